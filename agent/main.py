@@ -26,55 +26,55 @@ import uvloop
 
 from agent.access.logins import Logins
 from agent.api.app import make_app
-from agent.api.connections import local_protocol
+from agent.api.connections import make_local_protocol
 from agent.api.server import LocalServer, make_server
-from agent.change_dispatcher import News
-from agent.edits.history.log import History
-from agent.edits.writer import Writer
+from agent.change_dispatcher import ChangeDispatcher
+from agent.edits.history.log import EditHistory
+from agent.edits.writer import EditWriter
 from agent.events.alarms import Alarms
 from agent.events.log import EventLog
-from agent.events.producer import EventSources
+from agent.events.producer import EventProducer
 from agent.listeners import Listeners
 from agent.loops.host import Host
-from agent.membership.address import OwnAddress
-from agent.membership.feature_level import Levels
-from agent.membership.key_rotation import Rekeying
-from agent.membership.leave import META, Departure
-from agent.membership.members import Members
-from agent.membership.removal import Endings
-from agent.membership.restored_copy import announce, copy_refusal, original_runs
+from agent.membership.address import AddressUpdater
+from agent.membership.feature_level import FeatureLevels
+from agent.membership.key_rotation import KeyRotation
+from agent.membership.leave import DEPARTED_META_KEY, Departure
+from agent.membership.members import MemberAdmin
+from agent.membership.removal import MemberRemoval
+from agent.membership.restored_copy import announce_clone, is_original_running, restored_copy_error
 from agent.node import Node
 from agent.settings.file import Settings
 from agent.statedir.applied_clock import AppliedClock
-from agent.statedir.bootstrap import advertised
-from agent.statedir.health_writeback import HealthKeeper
+from agent.statedir.bootstrap import advertised_endpoint
+from agent.statedir.health_writeback import HealthWriteback
 from agent.statedir.recovery import open_state
-from agent.statedir.watermarked_log import GuardedLog
-from agent.systemd import configure, forbid_core_dumps, notify
+from agent.statedir.watermarked_log import WatermarkedLog
+from agent.systemd import configure_logging, forbid_core_dumps, notify
 from agent.view.clock_skew import ClockSkew
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from agent.web.serving import PageService, PortService
 from gossip.engine import Engine
 from gossip.events import Alarm, Publish
 from gossip.join.server import JoinServer
-from gossip.join.tokens import TokenBook
-from gossip.recording.recorder import Options, Recording, image_of, take_image
+from gossip.join.tokens import TokenStore
+from gossip.recording.recorder import EngineOptions, Recording, initial_image, running_image
 from gossip.runner import Runner, boottime_ms
-from gossip.state import Identity
-from gossip.wire.keys import verify
+from gossip.state import EngineIdentity
+from gossip.wire.ed25519 import verify_signature
 from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import Knocked, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from store.database.sqlite import DatabaseRecords
 from store.errors import PathmeshError
-from store.health.storage_format import SINCE, decode_stream
+from store.health.storage_format import DELTA_ROW_SUFFIX, decode_stream
 from store.health.streams import HealthStream
 from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX
 
-UNANSWERED_QUESTIONS = 12
+MAX_QUERY_TIMEOUTS = 12
 """How many query timeouts may pass before a poll counts as late. A poll sends a handful of queries and tries each twice."""
-COLLECTOR = (4_000, 0, 300)
+GC_THRESHOLDS = (4_000, 0, 300)
 """Garbage collector thresholds, chosen to keep pauses short.
 
 A collection blocks the event loop for up to a microsecond per object. The young generation is therefore kept small, and its
@@ -84,11 +84,11 @@ survivors are collected with the next run. A full collection happens only after 
 log = structlog.get_logger("agent")
 
 
-def run(settings: Settings) -> int:
+def run_daemon(settings: Settings) -> int:
     """Run the agent until SIGTERM or SIGINT and return the exit status. Raises PathmeshError if it cannot start."""
-    configure(settings.log)
+    configure_logging(settings.log)
     forbid_core_dumps()
-    gc.set_threshold(*COLLECTOR)
+    gc.set_threshold(*GC_THRESHOLDS)
     uvloop.run(_main(settings))
     return 0
 
@@ -106,8 +106,8 @@ async def _main(settings: Settings) -> None:
 
 async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Event) -> None:
     """Run the agent until it must stop, or restart with new keys."""
-    async with opened(settings, listeners) as (node, server, local_socket, page, health_writeback):
-        ports = [service for service in (page, _metrics(node, listeners)) if service is not None]
+    async with open_agent(settings, listeners) as (node, server, local_socket, page, health_writeback):
+        ports = [service for service in (page, _metrics_service(node, listeners)) if service is not None]
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [
@@ -115,8 +115,8 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                     group.create_task(node.host.run(), name="host"),
                     group.create_task(health_writeback.run(), name="health-keeper"),
                     group.create_task(node.departure.run(), name="departure"),
-                    group.create_task(node.sources.run(), name="events"),
-                    group.create_task(node.keys.run(), name="keys"),
+                    group.create_task(node.event_producer.run(), name="events"),
+                    group.create_task(node.key_rotation.run(), name="keys"),
                     group.create_task(node.address.run(), name="address"),
                 ]
                 if node.alerts is not None:
@@ -126,14 +126,14 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                 gc.collect()
                 gc.freeze()
                 notify("READY=1")
-                log.info("started", node=node.birth.name, cluster=node.birth.cluster_name, epoch=node.runner.engine.identity.epoch)
-                stop_waiters = [group.create_task(event.wait()) for event in (stopping, node.keys.renewed)]
+                log.info("started", node=node.identity.name, cluster=node.identity.cluster_name, epoch=node.runner.engine.identity.epoch)
+                stop_waiters = [group.create_task(event.wait()) for event in (stopping, node.key_rotation.restart_needed)]
                 await asyncio.wait(stop_waiters, return_when=asyncio.FIRST_COMPLETED)
                 if stopping.is_set():
                     notify("STOPPING=1")
                     listeners.close()
                 log.info("stopping" if stopping.is_set() else "starting again with new keys")
-                node.news.tell()
+                node.dispatcher.flush()
                 server.finish()
                 for port in ports:
                     port.finish()
@@ -143,10 +143,10 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                 for task in serving:
                     task.cancel()
         except* PathmeshError as errors:
-            raise _first(errors) from None
+            raise _first_error(errors) from None
 
 
-def _metrics(node: Node, listeners: Listeners) -> PortService | None:
+def _metrics_service(node: Node, listeners: Listeners) -> PortService | None:
     if node.settings.metrics.listen is None:
         return None
     from agent.web.metrics_port import MetricsService
@@ -161,43 +161,45 @@ class RunningAgent(NamedTuple):
     server: LocalServer
     local_socket: socket.socket
     page: PageService | None
-    keeper: HealthKeeper
+    health_writeback: HealthWriteback
 
 
 @contextlib.asynccontextmanager
-async def opened(settings: Settings, listeners: Listeners | None = None) -> AsyncIterator[RunningAgent]:
+async def open_agent(settings: Settings, listeners: Listeners | None = None) -> AsyncIterator[RunningAgent]:
     """Open all components in order, and close them in reverse order on exit. `listeners` that are passed in stay open."""
     async with contextlib.AsyncExitStack() as stack:
         state = await open_state(settings)
-        node_identity, keys, database, watermark = state.birth, state.keys, state.database, state.keeper
+        node_identity, keys, database, watermark = state.identity, state.keys, state.database, state.watermark_file
         stack.push_async_callback(database.close)
-        await database.make_room()
+        await database.preallocate_wal()
         events = EventLog(database)
         await events.open()
         stack.push_async_callback(events.close)
         stop_event_stack = stack.enter_context(contextlib.ExitStack())  # an event after `agent-stopped` would look like a crash
-        check_file_limit(len(watermark.guard.members))
+        check_file_limit(len(watermark.watermark.members))
 
-        rng, now_ms, streams = random.Random(secrets.randbits(64)), boottime_ms(), _streams(state.streams)
-        options = Options(
+        rng, now_ms, streams = random.Random(secrets.randbits(64)), boottime_ms(), _decode_streams(state.streams)
+        options = EngineOptions(
             settings.gossip.pull_interval_ms,
-            2 * settings.multipath.poll_interval_ms + UNANSWERED_QUESTIONS * settings.multipath.query_timeout_ms,
+            2 * settings.multipath.poll_interval_ms + MAX_QUERY_TIMEOUTS * settings.multipath.query_timeout_ms,
         )
-        recording = Recording(limit("recording_bytes"), lambda at_ms: None if runner.rebasing else image_of(engine, rng, at_ms, options))
-        sign, nonce = recording.signing(keys.sign), secrets.token_bytes(16)
-        identity = Identity(
-            node_identity.name, node_identity.actor, state.epoch, nonce, sign, verify, node_identity.bootstrap, state.restored
+        recording = Recording(
+            limit("recording_bytes"), lambda at_ms: None if runner.writing_checkpoint else running_image(engine, rng, at_ms, options)
         )
-        recording.begin(take_image(identity, state.replica, streams, rng, now_ms, options))
+        sign, nonce = recording.wrap_signer(keys.sign), secrets.token_bytes(16)
+        identity = EngineIdentity(
+            node_identity.name, node_identity.actor, state.epoch, nonce, sign, verify_signature, node_identity.bootstrap, state.restored
+        )
+        recording.start_segment(initial_image(identity, state.replica, streams, rng, now_ms, options))
         engine = Engine(
             identity, state.replica, streams, rng, now_ms, pull_ms=options.pull_ms, snapshot_within_ms=options.snapshot_within_ms
         )
         # Registered early, so that it runs after the cleanups below, when nothing is written any more.
-        stack.push_async_callback(lambda: watermark.close(engine.replica.fold.clock.get(node_identity.actor, 0)))
+        stack.push_async_callback(lambda: watermark.close(engine.replica.registers.clock.get(node_identity.actor, 0)))
         alarms, skew = Alarms(), ClockSkew(engine)
-        view = Picture(engine, skew.known)
-        await stack.enter_async_context(view.terms.kept(DatabaseRecords(database)))
-        await stack.enter_async_context(view.times.kept(DatabaseRecords(database)))
+        view = ClusterView(engine, skew.offsets)
+        await stack.enter_async_context(view.expiry_timers.persisted(DatabaseRecords(database)))
+        await stack.enter_async_context(view.state_times.persisted(DatabaseRecords(database)))
         for notice in state.notices:
             alarms.raise_alarm(*notice)
 
@@ -209,46 +211,48 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             runner.dispatch(event)
 
         def on_knock(key: str) -> None:
-            if engine.concerns(key):
+            if engine.is_retired_key(key):
                 runner.dispatch(Knocked(key))
 
-        transport = ZeroMQTransport(keys, settings.gossip.listen, engine.allowed, on_transport_event, knocked=on_knock)
+        transport = ZeroMQTransport(keys, settings.gossip.listen, engine.allowed, on_transport_event, on_refused=on_knock)
         stack.callback(transport.close)
         records = DatabaseRecords(database)
         applied_clock = AppliedClock(records, watermark)
-        host = Host(settings, node_identity.name, records, applied_clock, view, engine, skew.known)
-        health_writeback = HealthKeeper(database, engine)
+        host = Host(settings, node_identity.name, records, applied_clock, view, engine, skew.offsets)
+        health_writeback = HealthWriteback(database, engine)
         changed = asyncio.Event()
 
         def notify_immediate(change: Publish) -> None:
-            view.news(change)
-            events.stir()
+            view.on_change(change)
+            events.wake_followers()
 
         def notify_deferred(change: Publish) -> None:
-            host.news(change)
-            health_writeback.news(change)
-            skew.news(change)
-            departure.news(change)
-            address.news(change)
-            event_producer.news(change)
+            host.on_change(change)
+            health_writeback.on_change(change)
+            skew.on_change(change)
+            departure.on_change(change)
+            address.on_change(change)
+            event_producer.on_change(change)
             changed.set()
             if change.settled:
-                watermark.settled(engine.replica.fold.clock, engine.replica.knows)
+                watermark.mark_caught_up(engine.replica.registers.clock, engine.replica.was_admitted)
             if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
-                watermark.follow(engine.replica.registry.active)
+                watermark.update_members(engine.replica.registry.active)
 
-        dispatcher = News(notify_immediate, notify_deferred, lambda key: engine.replica.fold.in_conflict(key), node_identity.name)
-        stack.callback(dispatcher.tell)
+        dispatcher = ChangeDispatcher(
+            notify_immediate, notify_deferred, lambda key: engine.replica.registers.in_conflict(key), node_identity.name
+        )
+        stack.callback(dispatcher.flush)
 
         def on_alarm(alarm: Alarm) -> None:
-            dispatcher.tell()
+            dispatcher.flush()
             alarms.raise_alarm(alarm.code, alarm.message, alarm.hint)
-            event_producer.alarmed(alarm)
+            event_producer.on_alarm(alarm)
 
         def has_reserved_counter() -> bool:
-            return watermark.guard.ceiling > engine.replica.fold.clock.get(node_identity.actor, 0)
+            return watermark.watermark.ceiling > engine.replica.registers.clock.get(node_identity.actor, 0)
 
-        watermarked_log = GuardedLog(database, watermark, applied_clock)
+        watermarked_log = WatermarkedLog(database, watermark, applied_clock)
         runner = Runner(
             engine,
             transport,
@@ -260,28 +264,28 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         )
         stack.push_async_callback(runner.stop)
         host.attach(runner)
-        writer = Writer(engine, runner, view, host.portals.known)
-        departure = Departure(engine, runner, writer, host, database, done=META in state.meta)
-        removals = Endings(engine, writer)
-        key_rotation = Rekeying(engine, writer, removals, node_identity, keys, settings.node)
-        runner.refusal = (lambda: copy_refusal(node_identity.name)) if state.copy else key_rotation.refusal
-        if state.copy:
+        writer = EditWriter(engine, runner, view, host.portals.cached)
+        departure = Departure(engine, runner, writer, host, database, done=DEPARTED_META_KEY in state.meta)
+        removals = MemberRemoval(engine, writer)
+        key_rotation = KeyRotation(engine, writer, removals, node_identity, keys, settings.node)
+        runner.refusal = (lambda: restored_copy_error(node_identity.name)) if state.is_copy else key_rotation.write_error
+        if state.is_copy:
             runner.withdraw()
-        if original_runs(state):
-            stack.callback(asyncio.create_task(announce(engine, keys)).cancel)
-        address = OwnAddress(runner, writer, advertised(settings.gossip.listen, settings.gossip.advertise))
-        members = Members(engine, writer, view, TokenBook(records), node_identity)
+        if is_original_running(state):
+            stack.callback(asyncio.create_task(announce_clone(engine, keys)).cancel)
+        address = AddressUpdater(runner, writer, advertised_endpoint(settings.gossip.listen, settings.gossip.advertise))
+        members = MemberAdmin(engine, writer, view, TokenStore(records), node_identity)
         join_server = JoinServer(settings.gossip.join_listen, keys, members.sponsor)
         stack.push_async_callback(join_server.close)
-        members.join_endpoint = advertised(settings.gossip.join_listen, settings.gossip.join_advertise)
+        members.join_endpoint = advertised_endpoint(settings.gossip.join_listen, settings.gossip.join_advertise)
         members.join_key = keys.join_public
 
         def counters() -> dict[str, int]:
             return {**engine.counters, **{f"transport_{name}": value for name, value in dataclasses.asdict(transport.counters).items()}}
 
         logins = Logins(settings.web.listen, node_identity.actor.hex()[:8])
-        levels = Levels(engine, writer, view)
-        history, event_producer = History(engine, view, writer, database), EventSources(engine, view, events, members.standing)
+        levels = FeatureLevels(engine, writer, view)
+        history, event_producer = EditHistory(engine, view, writer, database), EventProducer(engine, view, events, members.status_of)
         components = (runner, view, writer, host, members, alarms, departure, levels, skew)
         node = Node(
             settings,
@@ -297,43 +301,43 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             address,
             dispatcher,
         )
-        if settings.alerts.wanted:
+        if settings.alerts.enabled:
             from agent.alerts.loop import Alerts  # imported lazily, because it loads mail and HTTP clients
 
             alerts = Alerts(node, records, changed)
             await alerts.open()
             node = dataclasses.replace(node, alerts=alerts)
         api = make_app(node)
-        server = make_server(api, events.end_streams, protocol=local_protocol(settings.api.admin_group))
+        server = make_server(api, events.end_streams, protocol=make_local_protocol(settings.api.admin_group))
         page = None
         if logins.listen is not None:
             from agent.web.app import WebApp
             from agent.web.page import page_files
 
             page = PageService(logins.listen, listeners.page, logins, WebApp(logins, api, page_files()), events.end_streams)
-        event_producer.started()
+        event_producer.on_start()
         await events.save()
-        stop_event_stack.callback(event_producer.stopped)
+        stop_event_stack.callback(event_producer.on_stop)
         for notice in state.notices:
-            event_producer.alarmed(Alarm(notice.code, notice.message))
+            event_producer.on_alarm(Alarm(notice.code, notice.message))
         yield RunningAgent(node, server, local_socket, page, health_writeback)
 
 
-def _first(faults: BaseExceptionGroup[PathmeshError]) -> PathmeshError:
+def _first_error(errors: BaseExceptionGroup[PathmeshError]) -> PathmeshError:
     """Return the first error of a possibly nested exception group."""
-    error: BaseException = faults
+    error: BaseException = errors
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     assert isinstance(error, PathmeshError)
     return error
 
 
-def _streams(rows: dict[str, bytes]) -> dict[str, HealthStream]:
+def _decode_streams(rows: dict[str, bytes]) -> dict[str, HealthStream]:
     """Decode the peer health that was stored at the last shutdown. Unreadable rows are dropped and later pulled again."""
     streams = {}
-    for node in [name for name in rows if not name.endswith(SINCE)]:
+    for node in [name for name in rows if not name.endswith(DELTA_ROW_SUFFIX)]:
         try:
-            streams[node] = decode_stream(rows[node], boottime_ms(), rows.get(node + SINCE))
+            streams[node] = decode_stream(rows[node], boottime_ms(), rows.get(node + DELTA_ROW_SUFFIX))
         except ValueError as error:
             log.warning("health row dropped", node=node, why=str(error))
     return streams

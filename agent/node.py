@@ -6,24 +6,24 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from agent.access.logins import Logins
-from agent.change_dispatcher import News
-from agent.edits.history.log import History
-from agent.edits.writer import Writer
+from agent.change_dispatcher import ChangeDispatcher
+from agent.edits.history.log import EditHistory
+from agent.edits.writer import EditWriter
 from agent.events.alarms import Alarms
 from agent.events.log import EventLog
-from agent.events.producer import EventSources
+from agent.events.producer import EventProducer
 from agent.loops.host import Host
-from agent.membership.address import OwnAddress
-from agent.membership.feature_level import Levels
-from agent.membership.key_rotation import Rekeying
+from agent.membership.address import AddressUpdater
+from agent.membership.feature_level import FeatureLevels
+from agent.membership.key_rotation import KeyRotation
 from agent.membership.leave import Departure
-from agent.membership.members import Members
-from agent.membership.removal import Endings
+from agent.membership.members import MemberAdmin
+from agent.membership.removal import MemberRemoval
 from agent.settings.file import Settings
-from agent.statedir.node_identity import Birth
+from agent.statedir.node_identity import NodeIdentity
 from agent.view.clock_skew import ClockSkew
-from agent.view.cluster_view import Picture
-from agent.view.single_flight import SharedAnswer
+from agent.view.cluster_view import ClusterView
+from agent.view.single_flight import SingleFlight
 from gossip.runner import Runner
 from store.codes.entry import Code
 
@@ -36,31 +36,31 @@ class Node:
     """The components of a running node. The daemon creates it once, and the API reads it."""
 
     settings: Settings
-    birth: Birth
+    identity: NodeIdentity
     runner: Runner
-    picture: Picture
-    writer: Writer
+    view: ClusterView
+    writer: EditWriter
     host: Host
-    members: Members
+    members: MemberAdmin
     alarms: Alarms
     departure: Departure
-    levels: Levels
-    skew: ClockSkew
+    feature_levels: FeatureLevels
+    clock_skew: ClockSkew
     counters: Callable[[], Mapping[str, int]]
     """Returns the counters of the protocol and the transport."""
-    history: History
+    history: EditHistory
     events: EventLog
-    sources: EventSources
+    event_producer: EventProducer
     logins: Logins
-    endings: Endings
-    keys: Rekeying
-    address: OwnAddress
-    news: News
-    status: SharedAnswer = field(default_factory=SharedAnswer)
-    metrics: SharedAnswer = field(default_factory=SharedAnswer)
-    searching: asyncio.Lock = field(default_factory=asyncio.Lock)
+    removals: MemberRemoval
+    key_rotation: KeyRotation
+    address: AddressUpdater
+    dispatcher: ChangeDispatcher
+    status_response: SingleFlight = field(default_factory=SingleFlight)
+    metrics_response: SingleFlight = field(default_factory=SingleFlight)
+    search_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Serializes searches, because every busy thread makes the event loop wait longer for the GIL."""
-    unserved: dict[Code, str] = field(default_factory=dict)
+    port_errors: dict[Code, str] = field(default_factory=dict)
     """The reasons why configured ports are not being served, by code."""
     alerts: "Alerts | None" = None
     """None if no alert destination is configured."""

@@ -14,14 +14,14 @@ from agent.journald import is_journal, with_priority
 from agent.settings.file import LogSettings
 
 
-class _ForJournal(logging.Formatter):
+class _JournalFormatter(logging.Formatter):
     """Formatter that adds the journal priority to records of the standard `logging` module."""
 
     def format(self, record: logging.LogRecord) -> str:
         return with_priority(record.levelname.lower(), super().format(record))
 
 
-def configure(settings: LogSettings) -> None:
+def configure_logging(settings: LogSettings) -> None:
     """Configure structlog to write text or JSON lines to standard error. Call this once at startup.
 
     Lines for the journal get a priority and no timestamp, because the journal adds its own. JSON always keeps its `timestamp`,
@@ -29,7 +29,7 @@ def configure(settings: LogSettings) -> None:
     """
     journal = is_journal()
     if logging.lastResort is not None:
-        logging.lastResort.setFormatter(_ForJournal() if journal else None)
+        logging.lastResort.setFormatter(_JournalFormatter() if journal else None)
     renderer: structlog.typing.Processor
     if settings.format == "json":
         renderer = structlog.processors.JSONRenderer()

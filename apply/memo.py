@@ -5,21 +5,21 @@ from functools import wraps
 from itertools import compress
 from typing import Generic, TypeVar, TypeVarTuple
 
-from store.document import differing
+from store.document import changed_keys
 
 Value = TypeVar("Value")
 Result = TypeVar("Result")
 Arguments = TypeVarTuple("Arguments")
 
 
-class ByKey(Generic[Value, Result]):
+class PerKeyCache(Generic[Value, Result]):
     """An incremental map of a function over the values of a large mapping.
 
     Only the most recent mapping is cached. `compute` must depend on nothing but its argument. Values must never be mutated or be None.
     """
 
     def __init__(self, compute: Callable[[Value], Result]) -> None:
-        self._work = compute
+        self._compute = compute
         self._last: tuple[Mapping[str, Value], Mapping[str, Result]] = ({}, {})
 
     def __call__(self, values: Mapping[str, Value]) -> Mapping[str, Result]:
@@ -28,8 +28,8 @@ class ByKey(Generic[Value, Result]):
         The same object is returned for as long as the results are equal.
         """
         previous, results = self._last
-        if changed := differing(previous, values):
-            recomputed = {key: self._work(values[key]) for key in changed if key in values}
+        if changed := changed_keys(previous, values):
+            recomputed = {key: self._compute(values[key]) for key in changed if key in values}
             if len(recomputed) < len(changed) or not recomputed.items() <= results.items():
                 results = {**results, **recomputed}
                 for key in changed.difference(recomputed):
@@ -38,12 +38,12 @@ class ByKey(Generic[Value, Result]):
         return results
 
 
-def found_in(results: Mapping[str, object]) -> Iterator[str]:
+def truthy_keys(results: Mapping[str, object]) -> Iterator[str]:
     """Return the keys whose result is truthy. These are usually a few out of thousands, so `compress` avoids a loop in Python."""
     return compress(results, results.values())
 
 
-def once_for_the_same(function: Callable[[*Arguments], Result]) -> Callable[[*Arguments], Result]:
+def cache_last_call(function: Callable[[*Arguments], Result]) -> Callable[[*Arguments], Result]:
     """Cache the most recent call of a function whose arguments are not hashable. Thread-safe.
 
     Neither the arguments nor the result may be mutated.

@@ -29,11 +29,11 @@ def clock_hash(clock: Vector) -> bytes:
 class Stability(NamedTuple):
     """The stable clock, and the names of the members that are not known to have all of this node's edits."""
 
-    floor: Vector
+    stable_clock: Vector
     blocked_by: tuple[str, ...]
 
 
-class Clocks:
+class MemberClocks:
     """The latest known vector clock of each member.
 
     Invariant: a stored clock is never mutated, so equal clocks may share one object.
@@ -44,15 +44,15 @@ class Clocks:
         self._hash = b""
         self._unhashed: deque[Vector] = deque(maxlen=limit("past_clocks"))
         """This node's clocks since a hash was last needed. Hashing is lazy."""
-        self._past: OrderedDict[bytes, Vector] = OrderedDict()
-        self._known: dict[Actor, Vector] = {}
+        self._clock_by_tag: OrderedDict[bytes, Vector] = OrderedDict()
+        self._clock_by_member: dict[Actor, Vector] = {}
         """Keyed by identity actor, so that a new member that reuses a name starts without a clock."""
         self.advance(clock)
 
     @property
     def hash(self) -> bytes:
         """The `clock_hash` of this node's clock."""
-        self._catch_up()
+        self._hash_pending()
         return self._hash
 
     @property
@@ -66,52 +66,52 @@ class Clocks:
         if not self._unhashed or self._unhashed[-1] != self.own:
             self._unhashed.append(self.own)
 
-    def _catch_up(self) -> None:
+    def _hash_pending(self) -> None:
         while self._unhashed:
             clock = self._unhashed.popleft()
             self._hash = clock_hash(clock)
-            self._past[self._hash[:TAG_BYTES]] = clock
-            if len(self._past) > limit("past_clocks"):
-                self._past.popitem(last=False)
+            self._clock_by_tag[self._hash[:TAG_BYTES]] = clock
+            if len(self._clock_by_tag) > limit("past_clocks"):
+                self._clock_by_tag.popitem(last=False)
 
-    def told(self, member: Actor, clock: Vector) -> Vector | None:
+    def record_clock(self, member: Actor, clock: Vector) -> Vector | None:
         """Record the clock that a member reported. If the member has lost edits, return its previous clock."""
-        before = self._known.get(member)
-        self._known[member] = clock
+        before = self._clock_by_member.get(member)
+        self._clock_by_member[member] = clock
         return before if before is not None and not dominates(clock, before) else None
 
-    def same(self, member: Actor) -> None:
+    def record_same_clock(self, member: Actor) -> None:
         """Record that the member has the same clock as this node."""
-        self._known[member] = self.own
+        self._clock_by_member[member] = self.own
 
-    def tagged(self, member: Actor, tag: bytes) -> None:
+    def record_tag(self, member: Actor, tag: bytes) -> None:
         """Record the clock that a heartbeat's tag identifies, if this node has had the same clock."""
-        self._catch_up()
-        clock = self._past.get(tag)
+        self._hash_pending()
+        clock = self._clock_by_tag.get(tag)
         if clock is not None:
-            self._known[member] = clock
+            self._clock_by_member[member] = clock
 
-    def of(self, member: Actor) -> Vector | None:
+    def clock_of(self, member: Actor) -> Vector | None:
         """Return the member's latest known clock."""
-        return self._known.get(member)
+        return self._clock_by_member.get(member)
 
-    def keep(self, members: Iterable[Actor]) -> None:
+    def retain(self, members: Iterable[Actor]) -> None:
         """Forget the clocks of all members except these."""
         wanted = set(members)
-        for member in self._known.keys() - wanted:
-            del self._known[member]
+        for member in self._clock_by_member.keys() - wanted:
+            del self._clock_by_member[member]
 
     def stability(self, active: Mapping[str, Actor], departed: Mapping[Actor, Dot], floor: Vector) -> Stability:
         """Compute the stable clock, which is never less than the current one.
 
         `active` maps the other members' names to their actors. `departed` maps each removed member to the edit that removed it.
         """
-        member_clocks = {name: self._known.get(member) for name, member in active.items()}
+        member_clocks = {name: self._clock_by_member.get(member) for name, member in active.items()}
         blocked = tuple(sorted(name for name, clock in member_clocks.items() if clock is None or not dominates(clock, self.own)))
         stable = self._minimum(member_clocks.values())
         for member, dot in departed.items():
             if stable is not None and not covers(stable, dot):
-                stable = self._minimum((stable, self._known.get(member)))
+                stable = self._minimum((stable, self._clock_by_member.get(member)))
         return Stability(floor if stable is None or not dominates(stable, floor) else stable, blocked)
 
     def _minimum(self, clocks: Iterable[Vector | None]) -> Vector | None:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from gossip.wire.messages import Message
+from gossip.wire.messages import WireMessage
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.codes.entry import Code
 from store.document import Options
@@ -70,7 +70,7 @@ class SendRefused:
     """The transport could not accept a message for this peer."""
 
     key: str
-    message: Message
+    message: WireMessage
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +100,7 @@ class Located:
     endpoint: str
 
 
-Event = (
+EngineEvent = (
     Tick
     | Located
     | LocalEdit
@@ -122,7 +122,7 @@ class Send(msgspec.Struct, frozen=True):
     """Send the message to each of these peers, and report `SendRefused` for each send that fails."""
 
     keys: tuple[str, ...]
-    message: Message
+    message: WireMessage
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,4 +212,4 @@ class Alarm:
     hint: str = ""
 
 
-Effect = Send | Commit | Rebase | SetEpoch | Publish | Connect | Disconnect | Remake | Accepted | Rejected | Alarm
+EngineEffect = Send | Commit | Rebase | SetEpoch | Publish | Connect | Disconnect | Remake | Accepted | Rejected | Alarm

@@ -12,36 +12,36 @@ from typing import NamedTuple
 
 import msgspec
 
-from gossip.wire.messages import Beat, Digest, Place
-from store.health.streams import CellEntry, Head, HealthDelta, HealthStream, Held, Merge, OwnStream, new_stream
+from gossip.wire.messages import Beat, Digest, StreamVersion
+from store.health.streams import CellEntry, Head, HealthDelta, HealthStream, MergeResult, OwnStream, StoredEntry, new_stream
 from store.limits import limit
 from store.replica.auth.members import Registry
 from store.replica.edits import Verify
 
-NAMES_BYTES = 52
+FIELD_NAMES_BYTES = 52
 """Bytes that field names add to an entry on the wire, beyond the size in its `EntryDigest`."""
 ENVELOPE_BYTES = 640
 """Bytes of a health delta other than its cells: name, head, hash and signature."""
 PART_BYTES = limit("delta_bytes") // 2 - ENVELOPE_BYTES
 PART_CELLS = 4096
 
-Position = tuple[int, int]
+StreamPosition = tuple[int, int]
 """The epoch and seq of a stream's content."""
-Span = tuple[str, str]
+NameRange = tuple[str, str]
 """An inclusive range of node names. An empty last name means no upper bound."""
-EVERYBODY: Span = ("", "")
-NOBODY: Span = ("~", "~")
+ALL_NODES: NameRange = ("", "")
+NO_NODES: NameRange = ("~", "~")
 """An empty range, because no node can have this name."""
 
-_COUNTED = {
-    Merge.FORGED: "health_forged",
-    Merge.EQUIVOCATION: "health_equivocation",
-    Merge.MISMATCH: "health_mismatch",
-    Merge.GAP: "health_gap",
-    Merge.OVERSIZED: "health_oversized",
+_ERROR_COUNTERS = {
+    MergeResult.FORGED: "health_forged",
+    MergeResult.EQUIVOCATION: "health_equivocation",
+    MergeResult.MISMATCH: "health_mismatch",
+    MergeResult.GAP: "health_gap",
+    MergeResult.OVERSIZED: "health_oversized",
 }
 
-assert limit("stream_bytes") + limit("stream_cells") * NAMES_BYTES < (PART_BYTES - limit("cell_bytes")) * 256, (
+assert limit("stream_bytes") + limit("stream_cells") * FIELD_NAMES_BYTES < (PART_BYTES - limit("cell_bytes")) * 256, (
     "the parts of the largest map"
 )
 
@@ -51,10 +51,10 @@ class _Assembly:
     """The parts of a multi-part delta received so far from one peer."""
 
     first: HealthDelta
-    found: dict[int, tuple[CellEntry, ...]] = field(default_factory=dict)
+    parts: dict[int, tuple[CellEntry, ...]] = field(default_factory=dict)
     size: int = 0
 
-    def takes(self, delta: HealthDelta) -> bool:
+    def matches(self, delta: HealthDelta) -> bool:
         """Return whether the delta is a part of this assembly. Its heartbeat, signature and age may be newer."""
         first, other = self.first, delta
         return (first.node, first.head.actor, first.head.content, first.base, first.parts, first.map_hash, first.size) == (
@@ -62,22 +62,22 @@ class _Assembly:
         )  # fmt: skip
 
 
-class Cursor(NamedTuple):
+class ReplyCursor(NamedTuple):
     """The point at which the reply to a digest was truncated: the next part to send of a node's delta."""
 
     node: str
     part: int
 
 
-class Answer(NamedTuple):
+class HealthReply(NamedTuple):
     """The reply to a digest: health deltas grouped into messages, newer heartbeats, and a cursor if the reply was truncated."""
 
     messages: list[tuple[HealthDelta, ...]]
     beats: dict[str, Beat]
-    cursor: Cursor | None
+    cursor: ReplyCursor | None
 
 
-class Exchange:
+class HealthStreams:
     """The health streams of all nodes, including this one.
 
     Invariants:
@@ -115,27 +115,27 @@ class Exchange:
         """Discard a partly received delta from this peer."""
         self._assemblies.pop(sender, None)
 
-    def places(self, span: Span = EVERYBODY) -> dict[str, Place]:
+    def places(self, span: NameRange = ALL_NODES) -> dict[str, StreamVersion]:
         """Return the health section of a digest: the version of each stream in the range."""
         first, last = span
         return {
-            name: Place(stream.head.actor[:4], stream.head.epoch, stream.head.seq, stream.head.beat, stream.map_hash[:4])
+            name: StreamVersion(stream.head.actor[:4], stream.head.epoch, stream.head.seq, stream.head.beat, stream.map_hash[:4])
             for name, stream in self.streams.items()
             if first <= name and (not last or name <= last)
         }
 
-    def beat(self, node: str, now_ms: int) -> Beat:
+    def heartbeat(self, node: str, now_ms: int) -> Beat:
         """Return the latest heartbeat of a node, whose stream must be present."""
         stream = self.streams[node]
         head = stream.head
         return Beat(head.actor[:4], head.epoch, head.seq, head.beat, head.clock_tag, stream.age_ms(now_ms), stream.signature)
 
     @property
-    def refused(self) -> dict[str, Position]:
+    def refused(self) -> dict[str, StreamPosition]:
         """The latest position of each stream that was refused as too large. Peers need not send it again."""
         return {name: head.content for name, head in self._refused.items()}
 
-    def lacking(self, digest: Digest, asker: str, now_ms: int) -> tuple[list[str], dict[str, Beat]]:
+    def missing_at_peer(self, digest: Digest, asker: str, now_ms: int) -> tuple[list[str], dict[str, Beat]]:
         """Return the nodes whose content the digest's sender needs (stalest first) and the newer heartbeats, except refused streams."""
         wants_full = set(digest.whole)
         first, last = digest.span
@@ -156,17 +156,17 @@ class Exchange:
             ):
                 content.append(name)
             elif (peer_place.epoch, peer_place.seq) == position and peer_place.beat < head.beat:
-                beats[name] = self.beat(name, now_ms)
+                beats[name] = self.heartbeat(name, now_ms)
         content.sort(key=lambda n: ((p.epoch, p.seq) if (p := digest.health.get(n)) else (0, 0), n))
         return content, beats
 
-    def answer(self, digest: Digest, asker: str, cursor: Cursor | None, now_ms: int) -> Answer:
+    def build_reply(self, digest: Digest, asker: str, cursor: ReplyCursor | None, now_ms: int) -> HealthReply:
         """Build the reply to a digest, in at most `answer_parts` messages.
 
         A delta that was truncated last time resumes at `cursor`, so that a delta of any size eventually gets through.
         """
         wants_full = set(digest.whole)
-        content, beats = self.lacking(digest, asker, now_ms)
+        content, beats = self.missing_at_peer(digest, asker, now_ms)
         messages: list[tuple[HealthDelta, ...]] = []
         group: list[HealthDelta] = []
         used = 0
@@ -181,14 +181,14 @@ class Exchange:
                     messages.append(tuple(group))
                     group, used = [], 0
                     if len(messages) >= limit("answer_parts"):
-                        return Answer(messages, beats, Cursor(node, position))
+                        return HealthReply(messages, beats, ReplyCursor(node, position))
                 group.append(parts[position])
                 used += size
         if group:
             messages.append(tuple(group))
-        return Answer(messages, beats, None)
+        return HealthReply(messages, beats, None)
 
-    def wanted(self, places: Mapping[str, Place], registry: Registry) -> list[str]:
+    def newer_at_peer(self, places: Mapping[str, StreamVersion], registry: Registry) -> list[str]:
         """Return the nodes for which a peer with these stream versions has newer content than this node."""
         names = []
         for name, peer_place in places.items():
@@ -202,7 +202,7 @@ class Exchange:
                 names.append(name)
         return names
 
-    def fresher(self, places: Mapping[str, Place]) -> bool:
+    def peer_has_newer_heartbeats(self, places: Mapping[str, StreamVersion]) -> bool:
         """Return whether a peer with these stream versions has newer heartbeats for content that this node has."""
         own = self.own.stream.node
         return any(
@@ -211,7 +211,7 @@ class Exchange:
             for name, peer_place in places.items()
         )  # fmt: skip
 
-    def beyond_own(self, places: Mapping[str, Place]) -> int | None:
+    def conflicting_own_epoch(self, places: Mapping[str, StreamVersion]) -> int | None:
         """Return the epoch of a peer's copy of this node's stream if that copy is ahead or has different content, otherwise None."""
         head = self.own.stream.head
         peer_place = places.get(self.own.stream.node)
@@ -219,62 +219,62 @@ class Exchange:
             return None
         position = (peer_place.epoch, peer_place.seq)
         differs = position == head.content and peer_place.map_tag != self.own.stream.map_hash[:4]
-        ahead = differs or position > head.content or (peer_place.epoch, peer_place.beat) > head.life
+        ahead = differs or position > head.content or (peer_place.epoch, peer_place.beat) > head.heartbeat_position
         return peer_place.epoch if ahead else None
 
-    def deltas(self, node: str, since: Position | None, now_ms: int) -> list[HealthDelta]:
+    def deltas(self, node: str, since: StreamPosition | None, now_ms: int) -> list[HealthDelta]:
         """Return the node's changes since a position (all content if None), split into parts that each fit a message."""
         stream = self.streams[node]
-        return split(stream.delta(since, now_ms), stream.entries)
+        return split_delta(stream.delta(since, now_ms), stream.entries)
 
-    def take(self, delta: HealthDelta, registry: Registry, now_ms: int, sender: str = "") -> Merge:
+    def merge_delta(self, delta: HealthDelta, registry: Registry, now_ms: int, sender: str = "") -> MergeResult:
         """Merge a delta received from the peer `sender`."""
         member = registry.by_name.get(delta.node)
         if member is None or member.actor != delta.head.actor or delta.node == self.own.stream.node:
-            return Merge.OLD
+            return MergeResult.OLD
 
         def verify(body: bytes, signature: bytes) -> bool:
             return self._verify(member.signing_key, body, signature)
 
         result = self._merge(delta, now_ms, sender, verify)
-        if result is Merge.TAKEN:
+        if result is MergeResult.TAKEN:
             self._refused.pop(delta.node, None)
-        elif result is Merge.OVERSIZED:
+        elif result is MergeResult.OVERSIZED:
             self._refused[delta.node] = delta.head
-        if result in _COUNTED:
-            self._counters[_COUNTED[result]] += 1
+        if result in _ERROR_COUNTERS:
+            self._counters[_ERROR_COUNTERS[result]] += 1
         return result
 
-    def hear(self, node: str, beat: Beat, registry: Registry, now_ms: int) -> Merge:
+    def merge_heartbeat(self, node: str, beat: Beat, registry: Registry, now_ms: int) -> MergeResult:
         """Merge a relayed heartbeat. Return BEAT, OLD, FORGED, or GAP if it refers to content that has not arrived yet."""
         stream, member = self.streams.get(node), registry.by_name.get(node)
         if member is None or node == self.own.stream.node or member.actor[:4] != beat.actor_tag:
-            return Merge.OLD
+            return MergeResult.OLD
         position = (beat.epoch, beat.seq)
         if stream is None or stream.head.actor != member.actor or position > stream.head.content:
-            return Merge.OLD if self._was_refused(node, member.actor, position) else Merge.GAP
+            return MergeResult.OLD if self._was_refused(node, member.actor, position) else MergeResult.GAP
 
         def verify(body: bytes, signature: bytes) -> bool:
             return self._verify(member.signing_key, body, signature)
 
         head = Head(stream.head.actor, beat.epoch, beat.seq, beat.beat, beat.clock_tag)
-        return stream.hear_beat(head, beat.signature, beat.age_ms, now_ms, verify)
+        return stream.merge_heartbeat(head, beat.signature, beat.age_ms, now_ms, verify)
 
-    def _was_refused(self, node: str, actor: bytes, content: Position) -> bool:
+    def _was_refused(self, node: str, actor: bytes, content: StreamPosition) -> bool:
         refused = self._refused.get(node)
         return refused is not None and refused.actor == actor and content <= refused.content
 
-    def _merge(self, delta: HealthDelta, now_ms: int, sender: str, verify: Callable[[bytes, bytes], bool]) -> Merge:
+    def _merge(self, delta: HealthDelta, now_ms: int, sender: str, verify: Callable[[bytes, bytes], bool]) -> MergeResult:
         current = self.streams.get(delta.node)
         if current is not None and current.head.actor == delta.head.actor and delta.head.content < current.head.content:
-            return Merge.OLD
+            return MergeResult.OLD
         if self._was_refused(delta.node, delta.head.actor, delta.head.content):
-            return Merge.OLD
+            return MergeResult.OLD
         if delta.parts > 1:
             if delta.part >= delta.parts or not verify(delta.body, delta.signature):
-                return Merge.FORGED
+                return MergeResult.FORGED
             if delta.size > limit("stream_bytes"):
-                return Merge.OVERSIZED
+                return MergeResult.OVERSIZED
             whole = self._assemble(delta, sender)
             if not isinstance(whole, HealthDelta):
                 return whole
@@ -286,42 +286,42 @@ class Exchange:
             self.streams[delta.node] = stream
         return result
 
-    def _assemble(self, delta: HealthDelta, sender: str) -> HealthDelta | Merge:
+    def _assemble(self, delta: HealthDelta, sender: str) -> HealthDelta | MergeResult:
         """Add a part, and return the whole delta once it is complete. Return OLD until then, or MISMATCH if the parts are inconsistent."""
         assembly = self._assemblies.get(sender)
-        if assembly is None or not assembly.takes(delta):
+        if assembly is None or not assembly.matches(delta):
             assembly = self._assemblies[sender] = _Assembly(delta)
-        if delta.part not in assembly.found:
-            assembly.found[delta.part] = delta.cells
-            assembly.size += len(msgspec.msgpack.encode(delta.cells)) - NAMES_BYTES * len(delta.cells) - ENVELOPE_BYTES
+        if delta.part not in assembly.parts:
+            assembly.parts[delta.part] = delta.cells
+            assembly.size += len(msgspec.msgpack.encode(delta.cells)) - FIELD_NAMES_BYTES * len(delta.cells) - ENVELOPE_BYTES
         if assembly.size > delta.size:
             del self._assemblies[sender]
-            return Merge.MISMATCH
-        if len(assembly.found) < delta.parts:
-            return Merge.OLD
+            return MergeResult.MISMATCH
+        if len(assembly.parts) < delta.parts:
+            return MergeResult.OLD
         del self._assemblies[sender]
-        cells = tuple(entry for part in sorted(assembly.found) for entry in assembly.found[part])
+        cells = tuple(entry for part in sorted(assembly.parts) for entry in assembly.parts[part])
         return msgspec.structs.replace(delta, cells=cells, part=0, parts=1)
 
     def _wire_bytes(self, delta: HealthDelta) -> int:
         """Return an upper bound on the delta's encoded size."""
         entries = self.streams[delta.node].entries
-        return ENVELOPE_BYTES + sum(entries[entry.cell.key].size + NAMES_BYTES for entry in delta.cells)
+        return ENVELOPE_BYTES + sum(entries[entry.cell.key].size + FIELD_NAMES_BYTES for entry in delta.cells)
 
 
-def split(delta: HealthDelta, held: Mapping[tuple[str, str], Held]) -> list[HealthDelta]:
+def split_delta(delta: HealthDelta, entries: Mapping[tuple[str, str], StoredEntry]) -> list[HealthDelta]:
     """Split a delta into parts of about `PART_BYTES`. The sizes come from `entries`, the stream that the delta was made from."""
-    parts = list(_chunks(delta.cells, held))
+    parts = list(_chunks(delta.cells, entries))
     if len(parts) <= 1:
         return [delta]
     return [msgspec.structs.replace(delta, cells=cells, part=n, parts=len(parts)) for n, cells in enumerate(parts)]
 
 
-def _chunks(cells: Iterable[CellEntry], held: Mapping[tuple[str, str], Held]) -> Iterator[tuple[CellEntry, ...]]:
+def _chunks(cells: Iterable[CellEntry], entries: Mapping[tuple[str, str], StoredEntry]) -> Iterator[tuple[CellEntry, ...]]:
     chunk: list[CellEntry] = []
     used = 0
     for entry in cells:
-        size = held[entry.cell.key].size + NAMES_BYTES
+        size = entries[entry.cell.key].size + FIELD_NAMES_BYTES
         if chunk and (used + size > PART_BYTES or len(chunk) >= PART_CELLS):
             yield tuple(chunk)
             chunk, used = [], 0

@@ -20,9 +20,9 @@ from gossip.events import (
     Committed,
     Connect,
     Disconnect,
-    Effect,
+    EngineEffect,
+    EngineEvent,
     EpochSet,
-    Event,
     LocalEdit,
     LocalSnapshot,
     Publish,
@@ -55,7 +55,7 @@ def boottime_ms() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
 
 
-def until_mark(wanted_ms: int, wall: float) -> float:
+def aligned_delay(wanted_ms: int, wall: float) -> float:
     """Return a delay in seconds of about `wanted_ms` or less. A whole number of ticks is aligned to a half second of the wall clock.
 
     Aligned timers share one wakeup with the tick, and with peers' messages if the clocks agree. Waking up with cold CPU caches
@@ -66,11 +66,11 @@ def until_mark(wanted_ms: int, wall: float) -> float:
     return wanted_ms / 1000 + (0 if wanted_ms % TICK_MS else early - (wall + early) % (TICK_MS / 1000))
 
 
-EPOCH_AGAIN_SECONDS = 1.0
+EPOCH_RETRY_SECONDS = 1.0
 """Retry interval for an epoch that could not be stored. Nothing may be sent in that epoch until it is."""
 
 
-class Log(Protocol):
+class DurableLog(Protocol):
     """Durable storage for edits. A method that raises PathmeshError has stored nothing."""
 
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
@@ -83,14 +83,14 @@ class Log(Protocol):
         """Store the boot epoch durably."""
 
 
-class RemakingTransport(Transport, Protocol):
+class ReconnectingTransport(Transport, Protocol):
     """A transport that can re-establish a connection on request."""
 
     def remake(self, key: str) -> None:
         """Close the connection to the peer and open it again."""
 
 
-class Trace(msgspec.Struct, frozen=True, gc=False):
+class TracePoint(msgspec.Struct, frozen=True, gc=False):
     """The time at which an edit or health update took effect here, in CLOCK_MONOTONIC nanoseconds (comparable within one host)."""
 
     cursor: int
@@ -105,8 +105,8 @@ class Runner:
     def __init__(
         self,
         engine: Engine,
-        transport: RemakingTransport,
-        log: Log,
+        transport: ReconnectingTransport,
+        log: DurableLog,
         *,
         published: Callable[[Publish], None],
         alarmed: Callable[[Alarm], None],
@@ -119,59 +119,59 @@ class Runner:
         """Returns the error if the node is read-only for a reason that the engine does not know, such as the state of its key files."""
         self.engine = engine
         self.recording = recording
-        self.rebasing = False
+        self.writing_checkpoint = False
         """Whether a checkpoint is being written. The recorder cannot capture an image of the engine meanwhile."""
         self._session = engine.identity.boot_nonce[:SESSION_BYTES]
-        self.traces: deque[Trace] = deque(maxlen=limit("traces"))
+        self.traces: deque[TracePoint] = deque(maxlen=limit("traces"))
         self._transport = transport
         self._log = log
-        self._published = published
-        self._alarmed = alarmed
+        self._on_publish = published
+        self._on_alarm = alarmed
         self._requests: dict[int, asyncio.Future[Dot]] = {}
-        self._numbers = itertools.count(1)
+        self._request_ids = itertools.count(1)
         self._cursor = itertools.count(1)
-        self._commits: set[asyncio.Future[Any]] = set()
+        self._pending_writes: set[asyncio.Future[Any]] = set()
         self._closed = False
         self._withdrawn = False
         self._timer: asyncio.TimerHandle | None = None
-        self._armed_ms = 0
-        self._broken: asyncio.Future[None] | None = None
+        self._scheduled_ms = 0
+        self._failure: asyncio.Future[None] | None = None
 
     async def run(self) -> None:
         """Run until cancelled. Any exception from an event or a commit, other than a disk error, is a bug and is raised here."""
-        self._broken = asyncio.get_running_loop().create_future()
+        self._failure = asyncio.get_running_loop().create_future()
         now_ms = boottime_ms()
         if self.recording is not None:
-            self.recording.started(now_ms)
+            self.recording.record_start(now_ms)
         self._perform(self.engine.start(now_ms))
-        self._arm()
+        self._schedule_tick()
         try:
-            await self._broken
+            await self._failure
         finally:
             if self._timer is not None:
                 self._timer.cancel()
 
-    def _arm(self) -> None:
+    def _schedule_tick(self) -> None:
         """Schedule the next tick, or bring it forward if the engine now wants a shorter interval."""
         wanted = self.engine.tick_ms
         if self._timer is not None:
-            if wanted >= self._armed_ms:
+            if wanted >= self._scheduled_ms:
                 return
             self._timer.cancel()
-        self._armed_ms = wanted
-        self._timer = asyncio.get_running_loop().call_later(until_mark(wanted, time.time()), self._tick)
+        self._scheduled_ms = wanted
+        self._timer = asyncio.get_running_loop().call_later(aligned_delay(wanted, time.time()), self._tick)
 
     def _tick(self) -> None:
         self._timer = None
         self.dispatch(Tick())
         if not self._closed:
-            self._arm()
+            self._schedule_tick()
 
     async def stop(self) -> None:
         """Wait for the commit in flight and report its result, then fail all remaining requests."""
         self._closed = True
-        if self._commits:
-            await asyncio.wait(self._commits)
+        if self._pending_writes:
+            await asyncio.wait(self._pending_writes)
         for future in self._requests.values():
             if not future.done():
                 future.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
@@ -192,29 +192,29 @@ class Runner:
         for key in self.engine.peers:
             self._transport.remove_peer(key)
 
-    def dispatch(self, event: Event) -> None:
+    def dispatch(self, event: EngineEvent) -> None:
         """Pass an event to the engine and perform the resulting effects."""
         if self._closed or (self._withdrawn and isinstance(event, TransportEvent)):
             return
         try:
-            self._perform(self._tell(event))
+            self._perform(self._handle(event))
         except Exception as error:
-            self._break(error)
+            self._fail(error)
             raise
         if self._timer is not None:
-            self._arm()
+            self._schedule_tick()
 
-    def _tell(self, event: Event) -> list[Effect]:
+    def _handle(self, event: EngineEvent) -> list[EngineEffect]:
         """Pass an event to the engine and return its effects. The event is recorded first, in case the engine raises."""
         now_ms = boottime_ms()
         if self.recording is not None:
-            self.recording.note(event, now_ms)
+            self.recording.record(event, now_ms)
         return self.engine.handle(event, now_ms)
 
-    def _break(self, fault: BaseException) -> None:
+    def _fail(self, error: BaseException) -> None:
         """Make `run` raise this error, because the engine's state can no longer be trusted."""
-        if self._broken is not None and not self._broken.done():
-            self._broken.set_exception(fault)
+        if self._failure is not None and not self._failure.done():
+            self._failure.set_exception(error)
 
     async def submit(
         self,
@@ -243,7 +243,7 @@ class Runner:
             return ()
         futures: list[asyncio.Future[Dot]] = []
         for edit in edits:
-            request = next(self._numbers)
+            request = next(self._request_ids)
             futures.append(asyncio.get_running_loop().create_future())
             self._requests[request] = futures[-1]
             self.dispatch(replace(edit, request=request, more=len(futures) < len(edits), reserved=self._reserved()))
@@ -253,8 +253,8 @@ class Runner:
         """Report this node's complete health."""
         self.dispatch(LocalSnapshot(tuple(cells)))
 
-    def _perform(self, effects: list[Effect]) -> None:
-        self.rebasing = self.rebasing or Rebase in map(type, effects)
+    def _perform(self, effects: list[EngineEffect]) -> None:
+        self.writing_checkpoint = self.writing_checkpoint or Rebase in map(type, effects)
         pending = deque(effects)
         blocked: set[str] = set()
         while pending:
@@ -267,14 +267,14 @@ class Runner:
                 case Commit():
                     self._commit(effect.batch)
                 case Rebase():
-                    self._published(Publish())  # lets readers process the latest edits before they leave the log
-                    self._write(self._rebase(effect))
+                    self._on_publish(Publish())  # lets readers process the latest edits before they leave the log
+                    self._start_write(self._install_checkpoint(effect))
                 case SetEpoch():
-                    self._write(self._set_epoch(effect.epoch))
+                    self._start_write(self._set_epoch(effect.epoch))
                 case Publish():
                     for node in effect.health:
                         self._trace("health", f"{node}:{self._seq(node)}")
-                    self._published(effect)
+                    self._on_publish(effect)
                 case Connect():
                     self._transport.add_peer(effect.key, effect.endpoint)
                 case Disconnect():
@@ -290,52 +290,52 @@ class Runner:
                     if not future.done():
                         future.set_exception(PathmeshError(effect.message, code=effect.code))
                 case Alarm():
-                    self._alarmed(effect)
+                    self._on_alarm(effect)
 
-    def _send(self, effect: Send, full: set[str]) -> list[Effect]:
+    def _send(self, effect: Send, blocked: set[str]) -> list[EngineEffect]:
         """Send to each peer that is not in `blocked`, and add those that refuse. If all are blocked, the message is not even encoded."""
-        if not full.issuperset(effect.keys):
+        if not blocked.issuperset(effect.keys):
             try:
-                frames = codec.encode(effect.message, self._session)
+                frames = codec.encode_message(effect.message, self._session)
             except codec.BadMessage as error:
                 # The engine stays within the limits, so this should not happen. Dropping a message is better than stopping the node.
                 return [Alarm(MESSAGE_TOO_LARGE, f"not sent: {error}")]
-            full.update(key for key in effect.keys if key not in full and not self._transport.send(key, frames))
-        effects: list[Effect] = []
-        for key in full.intersection(effect.keys):
-            effects.extend(self._tell(SendRefused(key, effect.message)))
+            blocked.update(key for key in effect.keys if key not in blocked and not self._transport.send(key, frames))
+        effects: list[EngineEffect] = []
+        for key in blocked.intersection(effect.keys):
+            effects.extend(self._handle(SendRefused(key, effect.message)))
         return effects
 
     def _commit(self, batch: tuple[SignedEdit, ...]) -> None:
         """Start a commit. No task is created unless the log needs one, because this is on every edit's critical path on every node."""
         if not self._closed:
             commit = asyncio.ensure_future(self._log.commit_edits(batch))
-            self._commits.add(commit)
-            commit.add_done_callback(partial(self._committed, batch))
+            self._pending_writes.add(commit)
+            commit.add_done_callback(partial(self._on_commit_done, batch))
 
-    def _committed(self, batch: tuple[SignedEdit, ...], commit: asyncio.Future[int]) -> None:
-        self._commits.discard(commit)
+    def _on_commit_done(self, batch: tuple[SignedEdit, ...], commit: asyncio.Future[int]) -> None:
+        self._pending_writes.discard(commit)
         if commit.cancelled():
             return
         try:
             if isinstance(failure := commit.exception(), PathmeshError):
-                self._perform(self._tell(CommitFailed(batch, failure.message)))
+                self._perform(self._handle(CommitFailed(batch, failure.message)))
                 return
             for signed in batch:
                 self._trace("edit", str(signed.dot), commit.result())
-            self._perform(self._tell(Committed(batch)))
+            self._perform(self._handle(Committed(batch)))
         except Exception as fault:
-            self._break(fault)
+            self._fail(fault)
 
-    async def _rebase(self, effect: Rebase) -> None:
+    async def _install_checkpoint(self, effect: Rebase) -> None:
         try:
             await self._log.rebase(effect.base, effect.gone, effect.log)
         except PathmeshError as error:
-            done: Event = RebaseFailed(error.message)
+            done: EngineEvent = RebaseFailed(error.message)
         else:
             done = Rebased()
-        effects = self._tell(done)
-        self.rebasing = False
+        effects = self._handle(done)
+        self.writing_checkpoint = False
         self._perform(effects)
 
     async def _set_epoch(self, epoch: int) -> None:
@@ -346,30 +346,30 @@ class Runner:
                 await self._log.set_epoch(epoch)
             except PathmeshError as error:
                 if not alarm_raised:
-                    self._alarmed(Alarm(STORAGE_FAILED, error.message))
+                    self._on_alarm(Alarm(STORAGE_FAILED, error.message))
                     alarm_raised = True
-                await asyncio.sleep(EPOCH_AGAIN_SECONDS)
+                await asyncio.sleep(EPOCH_RETRY_SECONDS)
             else:
-                self._perform(self._tell(EpochSet(epoch)))
+                self._perform(self._handle(EpochSet(epoch)))
                 return
 
-    def _write(self, writing: Coroutine[None, None, None]) -> None:
+    def _start_write(self, writing: Coroutine[None, None, None]) -> None:
         """Run the write in a background task, unless the runner is stopping."""
         if self._closed:
             writing.close()
             return
         task = asyncio.get_running_loop().create_task(writing)
-        self._commits.add(task)
-        task.add_done_callback(self._write_ended)
+        self._pending_writes.add(task)
+        task.add_done_callback(self._on_write_done)
 
-    def _write_ended(self, task: asyncio.Task[None]) -> None:
-        self._commits.discard(task)
+    def _on_write_done(self, task: asyncio.Task[None]) -> None:
+        self._pending_writes.discard(task)
         if not task.cancelled() and (error := task.exception()) is not None:
-            self._break(error)
+            self._fail(error)
 
     def _seq(self, node: str) -> str:
-        stream = self.engine.exchange.streams.get(node)
+        stream = self.engine.health.streams.get(node)
         return f"{stream.head.epoch}.{stream.head.seq}" if stream else "-"
 
-    def _trace(self, what: str, name: str, at_ns: int | None = None) -> None:
-        self.traces.append(Trace(next(self._cursor), what, name, time.monotonic_ns() if at_ns is None else at_ns))
+    def _trace(self, kind: str, name: str, at_ns: int | None = None) -> None:
+        self.traces.append(TracePoint(next(self._cursor), kind, name, time.monotonic_ns() if at_ns is None else at_ns))

@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from gossip.causal_stability import Clocks
-from gossip.events import Alarm, Effect, Publish, Send
-from gossip.health_streams import Exchange
-from gossip.wire.messages import SESSION_BYTES, Message
+from gossip.causal_stability import MemberClocks
+from gossip.events import Alarm, EngineEffect, Publish, Send
+from gossip.health_streams import HealthStreams
+from gossip.wire.messages import SESSION_BYTES, WireMessage
 from store.codes.entry import Code
 from store.replica.auth.members import Member
 from store.replica.clocks import Dot
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class EngineIdentity:
     """The identity that an engine runs under.
 
     `epoch` counts this node's starts, and `boot_nonce` (16 bytes) identifies this incarnation. `bootstrap` lists the members from
@@ -45,21 +45,21 @@ class Identity:
 
 
 @dataclass(slots=True)
-class State:
+class EngineState:
     """Mutable state shared by reference. Components must not retain `replica`, because it can be replaced as a whole."""
 
-    identity: Identity
+    identity: EngineIdentity
     replica: Replica
-    clocks: Clocks
-    exchange: Exchange
+    clocks: MemberClocks
+    health: HealthStreams
     counters: Counter[str]
     random: "Random"
-    effects: list[Effect] = field(default_factory=list)
+    effects: list[EngineEffect] = field(default_factory=list)
     nonces: Iterator[int] = field(default_factory=lambda: itertools.count(1))
     """The source of ping nonces."""
     damaged: frozenset[Dot] = frozenset()
     """Stored edits that do not match their signatures. While there are any, nothing is written, applied or forwarded."""
-    twinned: bool = False
+    has_duplicate_dot: bool = False
     """Whether another process has signed an edit with this node's key, using a dot that this process has also used."""
 
     @property
@@ -68,7 +68,7 @@ class State:
         member = self.replica.registry.by_name.get(self.identity.name)
         return member if member is not None and member.actor == self.identity.actor else None
 
-    def send(self, keys: Iterable[str], message: Message) -> None:
+    def send(self, keys: Iterable[str], message: WireMessage) -> None:
         """Queue a `Send` effect for these peers."""
         targets = tuple(keys)
         if targets:
@@ -82,7 +82,7 @@ class State:
         """Queue a `Publish` effect."""
         self.effects.append(Publish(frozenset(keys), frozenset(health), frozenset(standing)))
 
-    def publish_settled(self) -> None:
+    def publish_caught_up(self) -> None:
         """Notify readers that this node has caught up. If the last effect is a `Publish`, the flag is added to it."""
         last = self.effects[-1] if self.effects else None
         if isinstance(last, Publish):

@@ -40,7 +40,7 @@ def config_rank(key: str) -> tuple[int, str]:
     return 1 if key.startswith(WWID_PREFIX) else 0 if key == DEFAULTS else 2, key
 
 
-def differing(before: Mapping[str, object], after: Mapping[str, object]) -> set[str]:
+def changed_keys(before: Mapping[str, object], after: Mapping[str, object]) -> set[str]:
     """Return the keys that were added, removed or changed.
 
     This is fast if unchanged values are the same objects in both mappings. No value may be None.
@@ -54,6 +54,6 @@ def differing(before: Mapping[str, object], after: Mapping[str, object]) -> set[
     return changed if none_removed else changed | (before.keys() - after.keys())
 
 
-def beyond(keys: Iterable[str], others: Container[str]) -> set[str]:
+def keys_not_in(keys: Iterable[str], others: Container[str]) -> set[str]:
     """Return the keys that are not in `others`. Unlike `keys - others`, this builds no intermediate set of all keys."""
     return {*filterfalse(others.__contains__, keys)}

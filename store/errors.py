@@ -12,20 +12,20 @@ from typing import Self
 from store.codes.entry import Code
 
 
-def one_line(fault: object) -> str:
+def escape_unprintable(error: object) -> str:
     """Return an error's text with unprintable characters escaped. Decoders quote their input, including line breaks."""
-    return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in str(fault))
+    return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in str(error))
 
 
-def listed(names: Sequence[str], most: int) -> str:
+def abbreviate_list(names: Sequence[str], max_shown: int) -> str:
     """Join the first `max_shown` names and count the rest, as in "a, b and 3 more"."""
-    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+    return ", ".join(names[:max_shown]) + (f" and {len(names) - max_shown} more" if len(names) > max_shown else "")
 
 
-def _advice(code: str) -> str:
-    from store.codes.table import advice  # imported lazily, so that successful commands start faster
+def _default_hint(code: str) -> str:
+    from store.codes.table import hint_for  # imported lazily, so that successful commands start faster
 
-    return advice(code)
+    return hint_for(code)
 
 
 class PathmeshError(Exception):
@@ -39,7 +39,7 @@ class PathmeshError(Exception):
         super().__init__(message)
         self.message = message
         self.code = code
-        self.hint = hint or _advice(code)
+        self.hint = hint or _default_hint(code)
 
     def detached(self) -> Self:
         """Return a copy without traceback and cause. Use it to store an error, and to raise a stored error.

@@ -40,7 +40,7 @@ FAILPOINTS: dict[str, str] = {
 _armed = os.environ.get("PATHMESH_FAILPOINT", "")
 
 
-def reach(name: str) -> None:
+def failpoint(name: str) -> None:
     """Kill this process with SIGKILL, simulating a power cut, if `PATHMESH_FAILPOINT` is set to `name`."""
     if name not in FAILPOINTS:
         raise LookupError(f"failpoint {name!r} is not in the table store/failpoints.py")

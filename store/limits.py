@@ -207,7 +207,7 @@ def limit(name: str) -> int:
     return LIMITS[name].value
 
 
-def web_connections() -> int:
+def max_web_connections() -> int:
     """Return the connection limit of the web port: the sum of the limits for unauthenticated clients and for all sessions."""
     return limit("web_strangers") + limit("web_sessions") * limit("web_session_connections")
 

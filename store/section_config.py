@@ -19,11 +19,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import unquote_to_bytes
 
-from store.booleans import FALSE_WORDS, TRUE_WORDS, truth
+from store.booleans import FALSE_WORDS, TRUE_WORDS, parse_bool
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
 from store.errors import UsageError
 from store.limits import limit
-from store.text_decoding import InvalidText, Issue, remark, visible
+from store.text_decoding import InvalidText, Issue, hash_comment_start, is_visible_char
 
 DEFAULTS_ID = "global"
 MAX_CONFIG_BYTES = limit("config_bytes")
@@ -54,15 +54,15 @@ _TYPE = re.compile(r"[a-z][a-z0-9-]*")
 _WORD = re.compile(r"[!-~]+")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _COMMENT = re.compile(r"[ \t]*comment(?:[ \t]+|[:=])", re.IGNORECASE)
-_IS_COMMENT = re.compile(r"\A([ \t]+comment)=(?=[^ \t])", re.IGNORECASE)
+_COMMENT_ASSIGNMENT = re.compile(r"\A([ \t]+comment)=(?=[^ \t])", re.IGNORECASE)
 """Matches `comment=` directly followed by text. This needs its own pattern because only comments can contain spaces."""
 _DISABLES = re.compile(r"\s*disabled?(?![\w-])", re.IGNORECASE)
-_MERGE = re.compile(r"(?:<{7}|={7}|>{7})(?: .*)?")
+_MERGE_MARKER = re.compile(r"(?:<{7}|={7}|>{7})(?: .*)?")
 _COMMENT_LINE = re.compile(r"^(\tcomment )(.*)$", re.MULTILINE)
 _SECRET = re.compile(r"\A([\w-]*(?:password|secret|keyring|encryption-key))[\s:=]+\S.*", re.ASCII | re.IGNORECASE | re.DOTALL)
 """Matches a secret option from other SectionConfig files, such as Proxmox VE's storage.cfg."""
 _COMMENT_SAFE = bytes(range(0x20, 0x7F)).replace(b":", b"")
-_MISREAD = re.compile(r"%(?=[0-9A-Fa-f]{2})|\A[\s=]|\s\Z")
+_NEEDS_ENCODING = re.compile(r"%(?=[0-9A-Fa-f]{2})|\A[\s=]|\s\Z")
 """Characters that would not survive a round trip unless they are encoded."""
 
 
@@ -77,7 +77,7 @@ class Section:
     id: str
     options: dict[str, str]
     line: int = 0
-    places: dict[str, int] = field(default_factory=dict, compare=False)
+    option_lines: dict[str, int] = field(default_factory=dict, compare=False)
 
     @property
     def key(self) -> str:
@@ -88,7 +88,7 @@ class Section:
 
 
 @dataclass(frozen=True)
-class Parsed:
+class ParsedConfig:
     """The result of parsing. Any `issues` make the text unusable. `notes` describe how lenient parsing handled irregularities."""
 
     sections: tuple[Section, ...]
@@ -96,33 +96,33 @@ class Parsed:
     notes: tuple[Issue, ...] = ()
 
 
-def own_words(line: str) -> int:
+def free_text_start(line: str) -> int:
     """Return the offset where a line's free text begins: a `#` comment or the value of `comment`. See `store.text_decoding`."""
     match = _COMMENT.match(line)
-    return match.end() if match else remark(line)
+    return match.end() if match else hash_comment_start(line)
 
 
-def parse(text: str, *, lenient: bool = False) -> Parsed:
+def parse(text: str, *, lenient: bool = False) -> ParsedConfig:
     """Parse text that `store.text_decoding` has decoded. Never raises.
 
     In strict mode, every deviation from the format is an issue. Lenient mode is for imported files and records in `notes` what was
     dropped or changed. It reports an issue only for an exceeded limit, or where it is unclear which LUN is meant or whether a
     section is disabled.
     """
-    reader = _Reader(lenient)
-    lines = reader.lines(text)
+    reader = _Parser(lenient)
+    lines = reader.split_lines(text)
     for number, line in enumerate(lines, start=1):
         reader.feed(number, line)
         if len(reader.issues) >= MAX_ISSUES:
             break
-    parsed = Parsed(tuple(reader.sections.values()), tuple(reader.issues), tuple(reader.notes))
-    if reader.assigned and not _is_canonical(parsed, lines):
-        for section in reader.assigned:
+    parsed = ParsedConfig(tuple(reader.sections.values()), tuple(reader.issues), tuple(reader.notes))
+    if reader.assigned_comments and not _is_canonical(parsed, lines):
+        for section in reader.assigned_comments:
             section.options["comment"] = section.options["comment"][2:].lstrip(_BLANKS)
     return parsed
 
 
-def _is_canonical(parsed: Parsed, lines: Sequence[str]) -> bool:
+def _is_canonical(parsed: ParsedConfig, lines: Sequence[str]) -> bool:
     """Return whether the text is in canonical form. In that case, a leading `=` is part of a comment's value."""
     try:
         return not parsed.issues and write(to_document(parsed)) == "".join(f"{line}\n" for line in lines)
@@ -131,36 +131,36 @@ def _is_canonical(parsed: Parsed, lines: Sequence[str]) -> bool:
 
 
 @dataclass
-class _Reader:
+class _Parser:
     """Parser state for one pass over a text."""
 
     lenient: bool
     sections: dict[str, Section] = field(default_factory=dict)
     issues: list[Issue] = field(default_factory=list)
     notes: list[Issue] = field(default_factory=list)
-    wwids: int = 0
-    open: bool = False
+    wwid_count: int = 0
+    in_section: bool = False
     """True until an empty line ends the latest section."""
     current: Section | None = None
     """The section that receives properties. None while an open section is being skipped."""
-    blank: int = 0
+    blank_line: int = 0
     """The first whitespace-only line since the last property, or 0. It ends the section if a header follows, else it is ambiguous."""
-    assigned: list[Section] = field(default_factory=list)
+    assigned_comments: list[Section] = field(default_factory=list)
     """Sections with a line `comment = words`."""
-    text: str = ""
+    current_line: str = ""
     """The line that is being parsed."""
 
-    def quirk(self, line: int, what: str, handling: str = "ignored") -> None:
+    def record_deviation(self, line: int, problem: str, handling: str = "ignored") -> None:
         """Record a deviation from the format. `handling` describes what lenient mode does with it.
 
         A line that disables a section is never ignored, because that would enable the section.
         """
-        if not self.lenient or ("ignored" in handling and _DISABLES.match(self.text)):
-            self.issues.append(Issue(line, what))
+        if not self.lenient or ("ignored" in handling and _DISABLES.match(self.current_line)):
+            self.issues.append(Issue(line, problem))
         elif len(self.notes) < MAX_ISSUES:
-            self.notes.append(Issue(line, f"{what}: {handling}"))
+            self.notes.append(Issue(line, f"{problem}: {handling}"))
 
-    def lines(self, text: str) -> list[str]:
+    def split_lines(self, text: str) -> list[str]:
         """Split the text into lines without line ends. Return no lines if the text is too large."""
         if len(text) > MAX_CONFIG_BYTES or len(text.encode(errors="surrogatepass")) > MAX_CONFIG_BYTES:
             self.issues.append(Issue(1, f"the text is larger than {MAX_CONFIG_BYTES} bytes"))
@@ -170,119 +170,121 @@ class _Reader:
 
     def feed(self, number: int, line: str) -> None:
         if "\xa0" in line:
-            line = _soft_blanks(line)
-        self.text = line
+            line = _replace_nbsp(line)
+        self.current_line = line
         stripped = line.strip(_BLANKS)
         if line == "":
-            self.open, self.current, self.blank = False, None, 0
+            self.in_section, self.current, self.blank_line = False, None, 0
         elif stripped.startswith("#"):
             pass
         elif line == "0" and self.lenient:
-            self.quirk(number, "a line of a single 0", "it ends a section")
-            self.open, self.current = False, None
+            self.record_deviation(number, "a line of a single 0", "it ends a section")
+            self.in_section, self.current = False, None
         elif stripped == "":
-            self.blank = self.blank or number
+            self.blank_line = self.blank_line or number
         elif line[0] in _BLANKS:
-            self.property(number, line)
+            self.parse_property(number, line)
         else:
-            self.header(number, line)
+            self.parse_header(number, line)
 
-    def header(self, number: int, line: str) -> None:
+    def parse_header(self, number: int, line: str) -> None:
         match = (_HEADER_AS_PVE if self.lenient else _HEADER).fullmatch(line)
         if match is None:
-            self.no_header(number, line)
+            self.reject_header(number, line)
             return
-        if self.open and not self.blank:
-            self.quirk(number, f"an empty line is missing before {_shown(line)}", "it begins a section all the same")
-        self.blank = 0
-        self.open, self.current = True, None
+        if self.in_section and not self.blank_line:
+            self.record_deviation(number, f"an empty line is missing before {_quote(line)}", "it begins a section all the same")
+        self.blank_line = 0
+        self.in_section, self.current = True, None
         kind, name = match[1].lower(), match[2]
         if not _TYPE.fullmatch(kind) or not _WORD.fullmatch(name):
-            self.quirk(number, f"{_shown(line)}: no section can have this type and id", "section dropped")
+            self.record_deviation(number, f"{_quote(line)}: no section can have this type and id", "section dropped")
             return
         if kind == "defaults" and name != DEFAULTS_ID:
-            self.quirk(number, f"the defaults section has the id {_shown(name)}, and can only have {DEFAULTS_ID!r}", "changed")
+            self.record_deviation(number, f"the defaults section has the id {_quote(name)}, and can only have {DEFAULTS_ID!r}", "changed")
             name = DEFAULTS_ID
-        self.begin(number, Section(kind, name, {}, number))
+        self.begin_section(number, Section(kind, name, {}, number))
 
-    def no_header(self, number: int, line: str) -> None:
+    def reject_header(self, number: int, line: str) -> None:
         """Handle an unindented line that is not a header. The properties below it must not be added to the previous section."""
-        problem = f"{_shown(line)} is neither a section header ('type: id') nor an indented property"
+        problem = f"{_quote(line)} is neither a section header ('type: id') nor an indented property"
         if self.lenient and self.current is not None and _UNINDENTED.fullmatch(line):
-            self.quirk(number, f"{_shown(line)} is not indented", "read as an option of the section above it")
-            self.property(number, f" {line}")
+            self.record_deviation(number, f"{_quote(line)} is not indented", "read as an option of the section above it")
+            self.parse_property(number, f" {line}")
             return
-        if _MERGE.fullmatch(line):
-            self.issues.append(Issue(number, f"{_shown(line)}: two versions of the text were merged here, and nobody chose one"))
+        if _MERGE_MARKER.fullmatch(line):
+            self.issues.append(Issue(number, f"{_quote(line)}: two versions of the text were merged here, and nobody chose one"))
         elif self.lenient and re.match(r"(?:wwid|defaults)\b", line):
             self.issues.append(Issue(number, problem))
         else:
-            self.quirk(number, problem, "ignored, with what is indented below it")
+            self.record_deviation(number, problem, "ignored, with what is indented below it")
         self.current = None
 
-    def begin(self, number: int, section: Section) -> None:
+    def begin_section(self, number: int, section: Section) -> None:
         self.current = section
         previous = self.sections.get(section.key)
         if previous is not None:
-            problem = "a second defaults section" if section.key == DEFAULTS else f"a second section {_shown(section.id)}"
-            self.quirk(number, f"{problem} (the first is at line {previous.line})", "it replaces the first")
+            problem = "a second defaults section" if section.key == DEFAULTS else f"a second section {_quote(section.id)}"
+            self.record_deviation(number, f"{problem} (the first is at line {previous.line})", "it replaces the first")
             if not self.lenient:
                 return
             del self.sections[section.key]
         elif section.type == "wwid":
-            self.wwids += 1
-            if self.wwids == MAX_WWIDS + 1:
+            self.wwid_count += 1
+            if self.wwid_count == MAX_WWIDS + 1:
                 self.issues.append(Issue(number, f"more than {MAX_WWIDS} wwid sections"))
         self.sections[section.key] = section
 
-    def property(self, number: int, line: str) -> None:
+    def parse_property(self, number: int, line: str) -> None:
         if _INDENTED_HEADER.match(line):
-            self.quirk(number, f"{_shown(line.strip(_BLANKS))} is indented, and a section begins in column 0", "read as if it did")
+            self.record_deviation(
+                number, f"{_quote(line.strip(_BLANKS))} is indented, and a section begins in column 0", "read as if it did"
+            )
             if self.lenient:
-                self.header(number, line.strip(_BLANKS))
+                self.parse_header(number, line.strip(_BLANKS))
             else:
                 self.current = None
             return
-        if self.open and self.blank:
-            self.quirk(self.blank, "the line holds only blanks; an empty line ends a section", "it ends none")
-            self.blank = 0
-        if not self.open:
-            self.quirk(number, f"{_shown(line.strip(_BLANKS))} stands outside of a section")
+        if self.in_section and self.blank_line:
+            self.record_deviation(self.blank_line, "the line holds only blanks; an empty line ends a section", "it ends none")
+            self.blank_line = 0
+        if not self.in_section:
+            self.record_deviation(number, f"{_quote(line.strip(_BLANKS))} stands outside of a section")
             return
-        match = _PROPERTY.fullmatch(_IS_COMMENT.sub(r"\1 ", line))
+        match = _PROPERTY.fullmatch(_COMMENT_ASSIGNMENT.sub(r"\1 ", line))
         if match is None or not _WORD.fullmatch(match[1]):
-            self.quirk(number, f"{_shown(line.strip(_BLANKS))} is no property ('key value')")
+            self.record_deviation(number, f"{_quote(line.strip(_BLANKS))} is no property ('key value')")
             return
         if self.current is None:
             if _DISABLES.match(line):
-                self.issues.append(Issue(number, f"{_shown(line.strip(_BLANKS))}: nobody can tell which section this disables"))
+                self.issues.append(Issue(number, f"{_quote(line.strip(_BLANKS))}: nobody can tell which section this disables"))
             return
-        key, value = _pair(match[1], match[2])
-        if key in self.current.places:
-            self.quirk(number, f"the property {_shown(key)} stands twice", "the second is ignored")
+        key, value = _split_property(match[1], match[2])
+        if key in self.current.option_lines:
+            self.record_deviation(number, f"the property {_quote(key)} stands twice", "the second is ignored")
         elif key == "type" and self.current.key.startswith(STORAGE_PREFIX):
-            self.quirk(number, "the type of a storage stands in its header, not in a property")
+            self.record_deviation(number, "the type of a storage stands in its header, not in a property")
         else:
-            self.current.places[key] = number
-            self.set(number, self.current.options, key, value)
+            self.current.option_lines[key] = number
+            self.set_option(number, self.current.options, key, value)
             if key == "comment" and value and value.startswith("= ") and key in self.current.options:
-                self.assigned.append(self.current)
+                self.assigned_comments.append(self.current)
 
-    def set(self, number: int, options: dict[str, str], key: str, value: str | None) -> None:
+    def set_option(self, number: int, options: dict[str, str], key: str, value: str | None) -> None:
         if value is None:
             if key.lower() not in _FLAGS:
-                self.quirk(number, f"the property {_shown(key)} has no value")
+                self.record_deviation(number, f"the property {_quote(key)} has no value")
                 return
             if key != "disable":
-                self.quirk(number, f"the property {_shown(key)} has no value", "read as 1")
+                self.record_deviation(number, f"the property {_quote(key)} has no value", "read as 1")
             value = "1"
         if _CONTROL.search(value):
-            self.quirk(number, f"the value of {_shown(key)} holds a control character")
+            self.record_deviation(number, f"the value of {_quote(key)} holds a control character")
             return
         if key == "disable":
-            disabled = truth(value)
+            disabled = parse_bool(value)
             if disabled is None:
-                self.issues.append(Issue(number, f"'disable' has the value {_shown(value)}: it stands alone, or with 0 or 1"))
+                self.issues.append(Issue(number, f"'disable' has the value {_quote(value)}: it stands alone, or with 0 or 1"))
             if not disabled:
                 return
             value = "1"
@@ -290,9 +292,9 @@ class _Reader:
             try:
                 value = unquote_to_bytes(value).decode()
             except UnicodeDecodeError:
-                self.quirk(number, "the comment's %-codes are not UTF-8", "left encoded")
+                self.record_deviation(number, "the comment's %-codes are not UTF-8", "left encoded")
         if len(value.encode()) > MAX_VALUE_BYTES:
-            self.issues.append(Issue(number, f"the value of {_shown(key)} is larger than {MAX_VALUE_BYTES} bytes"))
+            self.issues.append(Issue(number, f"the value of {_quote(key)} is larger than {MAX_VALUE_BYTES} bytes"))
             return
         options[key] = value
 
@@ -313,19 +315,19 @@ def write_section(key: str, options: Options) -> str:
     options = dict(options)
     kind, name = _header_of(key, options)
     if not _TYPE.fullmatch(kind) or not _WORD.fullmatch(name):
-        raise _unwritable(key, f"no section can have the type {_shown(kind)} and the id {_shown(name)}")
-    lines = [_property_line(key, option, options[option]) for option in _ordered(kind, options) if options[option] != ""]
+        raise _unwritable_error(key, f"no section can have the type {_quote(kind)} and the id {_quote(name)}")
+    lines = [_property_line(key, option, options[option]) for option in _ordered_options(kind, options) if options[option] != ""]
     return "".join([f"{kind}: {name}\n", *lines, "\n"])
 
 
-def for_people(text: str) -> str:
+def to_display_text(text: str) -> str:
     """Convert canonical text to display text, with comments as users wrote them. Both parse to the same values."""
     if "%" not in text and "=" not in text:
         return text
-    return _COMMENT_LINE.sub(lambda line: line[1] + _written(unquote_to_bytes(line[2]).decode()), text)
+    return _COMMENT_LINE.sub(lambda line: line[1] + _display_comment(unquote_to_bytes(line[2]).decode()), text)
 
 
-def to_document(parsed: Parsed) -> dict[str, dict[str, str]]:
+def to_document(parsed: ParsedConfig) -> dict[str, dict[str, str]]:
     """Convert parsed sections to a `config` document. Raises InvalidText with all issues, if there are any."""
     if parsed.issues:
         raise InvalidText(parsed.issues)
@@ -372,11 +374,11 @@ def _header_of(key: str, options: dict[str, str]) -> tuple[str, str]:
     kind = options.pop("type", "")
     # These types would not be parsed back as storages.
     if kind in ("defaults", "wwid"):
-        raise _unwritable(key, f"no storage can have the type {kind!r}")
+        raise _unwritable_error(key, f"no storage can have the type {kind!r}")
     return kind, key.removeprefix(STORAGE_PREFIX)
 
 
-def _ordered(kind: str, options: Mapping[str, str]) -> list[str]:
+def _ordered_options(kind: str, options: Mapping[str, str]) -> list[str]:
     rank = {"comment": 0, "disable": 1} | dict.fromkeys(_REQUIRED_FIRST.get(kind, ()), 2)
     return sorted(options, key=lambda option: (rank.get(option, 3), option))
 
@@ -384,13 +386,13 @@ def _ordered(kind: str, options: Mapping[str, str]) -> list[str]:
 def _property_line(key: str, option: str, value: str) -> str:
     """Return one property line with its line end, or an empty string for `disable 0`."""
     if not _WORD.fullmatch(option) or option.startswith("#"):
-        raise _unwritable(key, f"no property can be named {_shown(option)}")
+        raise _unwritable_error(key, f"no property can be named {_quote(option)}")
     try:
         encoded = value.encode()
     except UnicodeEncodeError:
-        raise _unwritable(key, f"the value of {option!r} is not Unicode text") from None
+        raise _unwritable_error(key, f"the value of {option!r} is not Unicode text") from None
     if len(encoded) > MAX_VALUE_BYTES:
-        raise _unwritable(key, f"the value of {option!r} is larger than {MAX_VALUE_BYTES} bytes")
+        raise _unwritable_error(key, f"the value of {option!r} is larger than {MAX_VALUE_BYTES} bytes")
     if option == "comment":
         return f"\tcomment {_canonical_comment(encoded)}\n"
     if option == "disable" and value in TRUE_WORDS:
@@ -398,9 +400,9 @@ def _property_line(key: str, option: str, value: str) -> str:
     if option == "disable" and value in FALSE_WORDS:
         return ""
     if _CONTROL.search(value):
-        raise _unwritable(key, f"the value of {option!r} holds a control character")
+        raise _unwritable_error(key, f"the value of {option!r} holds a control character")
     if value != value.strip(_BLANKS):
-        raise _unwritable(key, f"the value of {option!r} begins or ends with a blank")
+        raise _unwritable_error(key, f"the value of {option!r} begins or ends with a blank")
     return f"\t{option} {value}\n"
 
 
@@ -413,7 +415,7 @@ def _canonical_comment(raw: bytes) -> str:
     return (raw[:-1] + b"%20" if raw.endswith(b" ") else raw).decode()
 
 
-def _pair(key: str, value: str | None) -> tuple[str, str | None]:
+def _split_property(key: str, value: str | None) -> tuple[str, str | None]:
     """Return the key and value of a property, allowing a `=` between them.
 
     Only `comment` and `disable` are normalised further. The `apply` package knows the syntax of all other options.
@@ -426,7 +428,7 @@ def _pair(key: str, value: str | None) -> tuple[str, str | None]:
     return name, value.removeprefix("= ").lstrip(_BLANKS) if value and name == "disable" else value
 
 
-def _soft_blanks(line: str) -> str:
+def _replace_nbsp(line: str) -> str:
     """Replace no-break spaces before and after an option's name with plain spaces. The value is not changed."""
     blanks = f"{_BLANKS}\xa0"
     rest = line.lstrip(blanks)
@@ -436,25 +438,25 @@ def _soft_blanks(line: str) -> str:
     return line[: len(line) - len(line.lstrip(blanks))].replace("\xa0", " ") + rest
 
 
-def _written(comment: str) -> str:
+def _display_comment(comment: str) -> str:
     """Encode only the characters of a comment that would be misread or are invisible, such as line ends and direction marks."""
-    comment = _MISREAD.sub(_encoded, comment)
-    return comment if comment.isprintable() else "".join(char if visible(char) else _percent(char) for char in comment)
+    comment = _NEEDS_ENCODING.sub(_percent_encode_match, comment)
+    return comment if comment.isprintable() else "".join(char if is_visible_char(char) else _percent_encode(char) for char in comment)
 
 
-def _encoded(match: re.Match[str]) -> str:
-    return _percent(match[0])
+def _percent_encode_match(match: re.Match[str]) -> str:
+    return _percent_encode(match[0])
 
 
-def _percent(char: str) -> str:
+def _percent_encode(char: str) -> str:
     return "".join(f"%{byte:02X}" for byte in char.encode())
 
 
-def _unwritable(key: str, why: str) -> UsageError:
-    return UsageError(f"{key}: {why}", code="not-writable")
+def _unwritable_error(key: str, reason: str) -> UsageError:
+    return UsageError(f"{key}: {reason}", code="not-writable")
 
 
-def _shown(text: str) -> str:
+def _quote(text: str) -> str:
     """Quote input for a message: on one line, truncated to 60 characters, and with any password redacted."""
     text = _SECRET.sub(r"\1 ...", text)
     return repr(text if len(text) <= 60 else text[:57] + "...")

@@ -16,10 +16,10 @@ _TOML_TOKEN = re.compile(
 )
 
 
-def check_length(data: bytes, most: int) -> None:
+def check_length(data: bytes, max_bytes: int) -> None:
     """Refuse more than `max_bytes` bytes. The caller reads `max_bytes + 1` bytes, so that an endless file is refused too."""
-    if len(data) > most:
-        issue = Issue(data.count(b"\n", 0, most) + 1, f"the file is longer than {most:,} bytes, or never ends")
+    if len(data) > max_bytes:
+        issue = Issue(data.count(b"\n", 0, max_bytes) + 1, f"the file is longer than {max_bytes:,} bytes, or never ends")
         raise InvalidText([issue], hint="Check that this is the right file")
 
 

@@ -18,15 +18,15 @@ from unicodedata import category
 
 from store.errors import UsageError
 
-OwnWords = Callable[[str], int]
+FreeTextLocator = Callable[[str], int]
 """A function that returns the offset where a line's free text begins, or the line's length if it has none."""
 
-_MOST_ISSUES = 100
+_MAX_ISSUES = 100
 """Checking stops after this many issues. Such input is binary, or is entirely in another encoding."""
 
-_MARKS = re.compile(r"^\ufeff+", re.MULTILINE)
+_BYTE_ORDER_MARKS = re.compile(r"^\ufeff+", re.MULTILINE)
 """Byte order marks. They also occur in the middle of a text if files were concatenated."""
-_LONE = re.compile(r"[\udc80-\udcff]")
+_ESCAPED_BYTE = re.compile(r"[\udc80-\udcff]")
 _CONTROLS = bytes((*range(9), *range(13, 32), 127))
 """Control characters that are never valid. Each format has its own rules for tabs, vertical tabs and form feeds."""
 _SUSPECT = re.compile(f"[{re.escape(_CONTROLS.decode())}\udc80-\udcff]")
@@ -54,35 +54,37 @@ class InvalidText(UsageError):
         super().__init__(f"{self.issues[0]}{more}", code=code, hint=hint)
 
 
-def remark(line: str) -> int:
+def hash_comment_start(line: str) -> int:
     """Locate free text for most formats: the whole line is free text if it begins with `#`."""
     return 0 if line.lstrip().startswith("#") else len(line)
 
 
-def read_text(data: bytes, find_free_text: OwnWords = remark) -> str:
+def read_text(data: bytes, find_free_text: FreeTextLocator = hash_comment_start) -> str:
     """Decode bytes to text with LF line ends and no byte order marks. Raises InvalidText."""
-    return settled(undecided(data), find_free_text)
+    return finish_decoding(decode_partially(data), find_free_text)
 
 
-def undecided(data: bytes) -> str:
+def decode_partially(data: bytes) -> str:
     """Decode text whose format is not known yet. Pass the result to `finish_decoding` later.
 
     Bytes that are not UTF-8 are kept as surrogates. Raises InvalidText for damaged UTF-16.
     """
-    encoding = utf16(data)
+    encoding = detect_utf16(data)
     if encoding:
         try:
             text = data.decode(encoding)
         except UnicodeDecodeError as error:
-            before = _line_ends(data[: error.start].decode(encoding).removeprefix("\ufeff"))
+            before = _normalise_line_ends(data[: error.start].decode(encoding).removeprefix("\ufeff"))
             line, column = before.count("\n") + 1, len(before) - before.rfind("\n")
-            raise _no_text([Issue(line, "the text is UTF-16 and damaged here, or cut in the middle of a character", column)]) from None
+            raise _malformed_error(
+                [Issue(line, "the text is UTF-16 and damaged here, or cut in the middle of a character", column)]
+            ) from None
     else:
         text = data.decode("utf-8", "surrogateescape")
-    return _MARKS.sub("", _line_ends(text)) if "\ufeff" in text else _line_ends(text)
+    return _BYTE_ORDER_MARKS.sub("", _normalise_line_ends(text)) if "\ufeff" in text else _normalise_line_ends(text)
 
 
-def settled(text: str, find_free_text: OwnWords = remark) -> str:
+def finish_decoding(text: str, find_free_text: FreeTextLocator = hash_comment_start) -> str:
     """Decode the remaining bytes in free text. Raises InvalidText, with an issue per line, for other invalid characters."""
     if _is_plain(text):
         return text
@@ -95,43 +97,43 @@ def settled(text: str, find_free_text: OwnWords = remark) -> str:
         if invalid is None and "\r" in line:
             invalid = re.search("\r", line)  # a CR may hide the end of a comment
         if invalid is not None:
-            issues.append(Issue(number, _said(invalid[0]), invalid.start() + 1))
-            if len(issues) == _MOST_ISSUES:
+            issues.append(Issue(number, _describe_char(invalid[0]), invalid.start() + 1))
+            if len(issues) == _MAX_ISSUES:
                 break
-        lines[number - 1] = line[:free_start] + _windows(line[free_start:])
+        lines[number - 1] = line[:free_start] + _decode_windows_1252(line[free_start:])
     if issues:
-        raise _no_text(issues)
+        raise _malformed_error(issues)
     return "\n".join(lines)
 
 
-def comment(text: str) -> str:
+def decode_comment(text: str) -> str:
     """Decode a comment or reason from an argument or a URL. Lines that are not UTF-8 are read as Windows-1252."""
-    return "\n".join(map(_windows, text.split("\n"))) if has_bytes(text) else text
+    return "\n".join(map(_decode_windows_1252, text.split("\n"))) if has_undecoded_bytes(text) else text
 
 
-def argument(text: str) -> str:
+def clean_argument(text: str) -> str:
     """Remove a leading byte order mark and CR line ends from a command-line argument. `$(cat FILE)` leaves them in."""
-    if has_bytes(text):  # the shell drops the NUL bytes of a UTF-16 file, and the locale may not be UTF-8
+    if has_undecoded_bytes(text):  # the shell drops the NUL bytes of a UTF-16 file, and the locale may not be UTF-8
         text = _raw(text).removeprefix(BOM_UTF16_LE).removeprefix(BOM_UTF16_BE).decode("utf-8", "surrogateescape")
-    return _line_ends(text.removeprefix("\ufeff").removesuffix("\r"))
+    return _normalise_line_ends(text.removeprefix("\ufeff").removesuffix("\r"))
 
 
-def visible(char: str) -> bool:
+def is_visible_char(char: str) -> bool:
     """Return whether a character displays as itself and does not move the cursor, hide text or reverse it. Any space counts."""
     return char.isprintable() or category(char) == "Zs"
 
 
-def has_bytes(text: str) -> bool:
+def has_undecoded_bytes(text: str) -> bool:
     """Return whether the text still contains bytes that are not UTF-8."""
-    return _LONE.search(text) is not None
+    return _ESCAPED_BYTE.search(text) is not None
 
 
-def written_out(text: str) -> str:
+def escape_undecoded_bytes(text: str) -> str:
     """Return the text for use in a message, with bytes that are not UTF-8 escaped as `\\xf6`."""
-    return _LONE.sub(lambda byte: f"\\x{ord(byte[0]) - 0xDC00:02x}", text)
+    return _ESCAPED_BYTE.sub(lambda byte: f"\\x{ord(byte[0]) - 0xDC00:02x}", text)
 
 
-def utf16(data: bytes) -> str:
+def detect_utf16(data: bytes) -> str:
     """Return the name of the encoding if the data is UTF-16, or an empty string otherwise.
 
     Without a byte order mark, UTF-16 is recognised if the first character and most others are ASCII. Each of those has one zero byte.
@@ -158,7 +160,7 @@ def _is_plain(text: str) -> bool:
     return len(raw.translate(None, _CONTROLS)) == len(raw)
 
 
-def _line_ends(text: str) -> str:
+def _normalise_line_ends(text: str) -> str:
     """Convert line ends to LF: CRLF, CRLF that was converted twice, and CR if the text has no other line ends (classic Mac)."""
     if "\r" not in text:
         return text
@@ -166,20 +168,20 @@ def _line_ends(text: str) -> str:
     return text if "\n" in text else text.replace("\r", "\n")
 
 
-def _windows(words: str) -> str:
+def _decode_windows_1252(text: str) -> str:
     """Decode part of one line as Windows-1252 if it is not UTF-8."""
-    return _raw(words).decode("latin-1").translate(_WINDOWS_1252) if has_bytes(words) else words
+    return _raw(text).decode("latin-1").translate(_WINDOWS_1252) if has_undecoded_bytes(text) else text
 
 
 def _raw(text: str) -> bytes:
     return text.encode("utf-8", "surrogateescape")
 
 
-def _no_text(issues: Iterable[Issue]) -> InvalidText:
+def _malformed_error(issues: Iterable[Issue]) -> InvalidText:
     return InvalidText(issues, code="malformed", hint="save it as text in UTF-8")
 
 
-def _said(char: str) -> str:
+def _describe_char(char: str) -> str:
     if char >= "\udc80":
         return f"byte 0x{ord(char) - 0xDC00:02x} is not UTF-8"
     return {"\0": "a NUL byte", "\r": "a CR within the line"}.get(char, f"the control character 0x{ord(char):02x}")

@@ -13,34 +13,34 @@ _Result = TypeVar("_Result")
 _Call = tuple[asyncio.Future[Any], Callable[..., Any], tuple[Any, ...]]
 
 
-class Worker:
+class WorkerThread:
     """Runs calls in order on one thread. A call that is cancelled before it starts is skipped."""
 
     def __init__(self, name: str = "store") -> None:
         self._calls: SimpleQueue[_Call | None] = SimpleQueue()
-        self._ended = False
+        self._is_shut_down = False
         threading.Thread(target=self._work, name=name, daemon=True).start()
 
     def run(self, function: Callable[..., _Result], *arguments: Any) -> asyncio.Future[_Result]:
         """Queue a call and return a future for its result. Raises RuntimeError after `shutdown`."""
-        if self._ended:
+        if self._is_shut_down:
             raise RuntimeError("the store is closed")
         future: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
         self._calls.put((future, function, arguments))
         return future
 
-    def end(self) -> None:
+    def shutdown(self) -> None:
         """Stop the thread once the queued calls have finished."""
-        self._ended = True
+        self._is_shut_down = True
         self._calls.put(None)
 
     def _work(self) -> None:
         while call := self._calls.get():
-            _carry_out(*call)
+            _execute(*call)
             del call  # release the result, which may be the whole edit log
 
 
-def _carry_out(future: asyncio.Future[Any], function: Callable[..., Any], arguments: tuple[Any, ...]) -> None:
+def _execute(future: asyncio.Future[Any], function: Callable[..., Any], arguments: tuple[Any, ...]) -> None:
     if future.cancelled():
         return
     result, failure = None, None
@@ -49,12 +49,12 @@ def _carry_out(future: asyncio.Future[Any], function: Callable[..., Any], argume
     except BaseException as error:
         failure = error
     try:
-        future.get_loop().call_soon_threadsafe(_settle, future, result, failure)
+        future.get_loop().call_soon_threadsafe(_resolve_future, future, result, failure)
     except RuntimeError:  # the loop is closed, so no caller is waiting
         return
 
 
-def _settle(future: asyncio.Future[Any], result: Any, failure: BaseException | None) -> None:
+def _resolve_future(future: asyncio.Future[Any], result: Any, failure: BaseException | None) -> None:
     if future.cancelled():
         return
     if failure is None:

@@ -1,6 +1,7 @@
 """Shared by all tests.
 
-Whatever a test renders goes through the real parser of multipath-tools once its module has ended: `apply.files.render.render` is wrapped
+Whatever a test renders goes through the real parser of multipath-tools once its module has ended:
+`apply.files.render.render_drop_ins` is wrapped
 here,
 before anything that uses it is imported.
 """
@@ -22,14 +23,14 @@ from hypothesis import HealthCheck, settings
 import apply.files.header
 import apply.files.render
 from scripts.hostlab.checks import dropin
-from scripts.hostlab.checks.rendered_files import objections
+from scripts.hostlab.checks.rendered_files import unexpected_warnings
 from scripts.hostlab.errors import LabError
 from store.document import Options
 from store.replica.auth.authorization import CLUSTER_KEY
-from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, ended_value, member_value
-from store.replica.checkpoint import Base
-from store.replica.clocks import Dot, join
-from store.replica.edits import CHANGE, Edit, SignedEdit, encode_body, frozen_changes, seal, session_actor
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, member_value, retirement_value
+from store.replica.checkpoint import Checkpoint
+from store.replica.clocks import Dot, join_clocks
+from store.replica.edits import CHANGE, Edit, SignedEdit, encode_body, seal, session_actor, sorted_changes
 from store.replica.feature_level import LEVEL_KEY, level_value
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
@@ -115,7 +116,7 @@ class Scribe:
             lamport=lamport or sum(seen.values()) + 1,
             author=name or author,
             wall=wall,
-            changes=frozen_changes(changes),
+            changes=sorted_changes(changes),
             kind=kind,
             covers={key: [(d[0], d[1]) for d in dots] for key, dots in (covers or {}).items()},
             reason=reason,
@@ -134,7 +135,7 @@ class Scribe:
         return cls.edit(sponsor, {MEMBER_PREFIX + member.name: member_value(member)}, context)
 
     @classmethod
-    def replica(cls, *log: SignedEdit, base: Base | None = None) -> Replica:
+    def replica(cls, *log: SignedEdit, base: Checkpoint | None = None) -> Replica:
         return Replica(cls.cluster, cls.verify, log, base)
 
 
@@ -151,7 +152,7 @@ class Story:
     def clock(self, *seen):
         clock = {}
         for signed in (self.start, *seen):
-            clock = join(join(clock, signed.edit.context), {signed.dot.actor: signed.dot.counter})
+            clock = join_clocks(join_clocks(clock, signed.edit.context), {signed.dot.actor: signed.dot.counter})
         return clock
 
     def write(self, author, changes, *seen, **more):
@@ -162,7 +163,7 @@ class Story:
         return self.write(sponsor, {MEMBER_PREFIX + name: member_value(Scribe.member(name, role))}, *seen)
 
     def end(self, author, name, *seen, evict=True):
-        return self.write(author, {MEMBER_PREFIX + name: ended_value(Scribe.member(name), evicted=evict)}, *seen)
+        return self.write(author, {MEMBER_PREFIX + name: retirement_value(Scribe.member(name), evicted=evict)}, *seen)
 
     def replica(self):
         """With all edits; in every order in which they can come, and after a snapshot, it is the same."""
@@ -182,11 +183,11 @@ class Story:
     @staticmethod
     def by_snapshot(replica):
         snapshot = read_snapshot(make_snapshot(replica), Scribe.cluster, Scribe.verify, {})
-        return Scribe.replica(*snapshot.log, base=snapshot.base)
+        return Scribe.replica(*snapshot.log, base=snapshot.checkpoint)
 
     @staticmethod
     def shown(replica):
-        fold = replica.fold
+        fold = replica.registers
         return fold.state_hash, fold.conflicts, fold.level, replica.registry.by_name, replica.unconfirmed, replica.unknown_kinds
 
 
@@ -242,7 +243,7 @@ class Renders:
     def take(self, files: Mapping[str, bytes]) -> None:
         """Take what the present test has rendered."""
         test = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" (")[0]
-        bodies = [f"{name}\n".encode() + apply.files.header.body(content) for name, content in sorted(files.items())]
+        bodies = [f"{name}\n".encode() + apply.files.header.strip_header(content) for name, content in sorted(files.items())]
         known = hashlib.sha256(b"\0".join(bodies)).digest()
         if not files or known in self._known or self._of_test[test] >= self.OF_A_TEST or any(len(each) > self.BYTES for each in bodies):
             return
@@ -253,7 +254,7 @@ class Renders:
     def collect(self, conf_dir: Path) -> None:
         """Take the drop-ins that a process of its own has rendered into this directory, and that are still there."""
         found = {path.name: path.read_bytes() for path in conf_dir.glob("*.conf") if path.is_file()}
-        self.take({name: content for name, content in found.items() if apply.files.header.is_ours(content)})
+        self.take({name: content for name, content in found.items() if apply.files.header.has_marker(content)})
 
     def faults(self) -> list[str]:
         """What the parser has to object to, each with the test that made it; all that was taken has been seen then."""
@@ -271,12 +272,12 @@ class Renders:
         return [
             f"rendered in {test}: {objection}"
             for (test, files), verdict in zip(taken, verdicts, strict=True)
-            for objection in objections(files, verdict, release)
+            for objection in unexpected_warnings(files, verdict, release)
         ]
 
 
 RENDERS = Renders()
-_render = apply.files.render.render
+_render = apply.files.render.render_drop_ins
 
 
 @functools.wraps(_render)
@@ -286,7 +287,7 @@ def _watched(*words: Any, **named: Any) -> apply.files.render.Rendered:
     return rendered
 
 
-apply.files.render.render = _watched
+apply.files.render.render_drop_ins = _watched
 
 
 @pytest.fixture(scope="session")

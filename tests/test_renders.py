@@ -7,8 +7,8 @@ import pytest
 
 import apply.files.render
 from agent.loops import apply_loop, host
-from apply.config.model import build
-from apply.files.render import MAIN, render
+from apply.config.model import build_model
+from apply.files.render import MAIN_DROP_IN, render_drop_ins
 
 BAD = b"defaults {\n\tfoo 1\n}\n"
 HERE = "tests/test_renders.py::"
@@ -21,39 +21,39 @@ def fresh(renders: Any) -> Any:
 
 
 def test_what_is_rendered_is_taken_wherever_it_is(renders: Any) -> None:
-    assert {id(vars(module)["render"]) for module in (apply_loop, host, apply.files.render)} == {id(render)}
-    result = render(build({"defaults": {"comment": "here"}, "wwid/36001": {}}, {}), digest="d", tools_version=None)
+    assert {id(vars(module)["render"]) for module in (apply_loop, host, apply.files.render)} == {id(render_drop_ins)}
+    result = render_drop_ins(build_model({"defaults": {"comment": "here"}, "wwid/36001": {}}, {}), digest="d", tools_version=None)
     test, files = renders.unseen[-1]
     assert test == HERE + "test_what_is_rendered_is_taken_wherever_it_is"
-    assert files == {MAIN: result.files[MAIN].content}
+    assert files == {MAIN_DROP_IN: result.files[MAIN_DROP_IN].content}
 
 
 def test_each_is_taken_once_and_of_one_test_not_too_many(fresh: Any) -> None:
-    fresh.take({MAIN: b"# Written by pathmesh.\n# digest a\n\ndefaults {\n}\n"})
-    fresh.take({MAIN: b"# Written by pathmesh.\n# digest b\n\ndefaults {\n}\n"})
+    fresh.take({MAIN_DROP_IN: b"# Written by pathmesh.\n# digest a\n\ndefaults {\n}\n"})
+    fresh.take({MAIN_DROP_IN: b"# Written by pathmesh.\n# digest b\n\ndefaults {\n}\n"})
     assert len(fresh.unseen) == 1, "only their headers differ"
     fresh.take({})
-    fresh.take({MAIN: b"#" * (fresh.BYTES + 1)})
+    fresh.take({MAIN_DROP_IN: b"#" * (fresh.BYTES + 1)})
     assert len(fresh.unseen) == 1
     for number in range(100):
-        fresh.take({MAIN: b"# %d\n" % number})
+        fresh.take({MAIN_DROP_IN: b"# %d\n" % number})
     assert len(fresh.unseen) == fresh.OF_A_TEST
 
 
 def test_what_a_process_left_is_collected(fresh: Any, tmp_path: Path) -> None:
-    (tmp_path / MAIN).write_bytes(b"# Written by pathmesh.\n\ndefaults {\n}\n")
+    (tmp_path / MAIN_DROP_IN).write_bytes(b"# Written by pathmesh.\n\ndefaults {\n}\n")
     (tmp_path / "10-foreign.conf").write_bytes(BAD)
-    fresh.collect(tmp_path)
-    fresh.collect(tmp_path / "nowhere")
-    assert [set(files) for _, files in fresh.unseen] == [{MAIN}]
+    fresh.plan_compaction(tmp_path)
+    fresh.plan_compaction(tmp_path / "nowhere")
+    assert [set(files) for _, files in fresh.unseen] == [{MAIN_DROP_IN}]
 
 
 def test_an_objection_names_the_test(fresh: Any) -> None:
-    fresh.take({MAIN: BAD})
+    fresh.take({MAIN_DROP_IN: BAD})
     faults = fresh.faults()
     if fresh.unparsed and not faults:
         pytest.skip(fresh.unparsed)
-    line = f"conf.d/{MAIN} line 2, invalid keyword in the defaults section: foo"
+    line = f"conf.d/{MAIN_DROP_IN} line 2, invalid keyword in the defaults section: foo"
     assert faults == [f"rendered in {HERE}test_an_objection_names_the_test: {line}"]
     assert fresh.faults() == [], "told once"
 
@@ -63,5 +63,5 @@ def test_a_parser_that_is_not_there_is_told_and_is_an_error_where_it_has_to_be(f
     for required, faults in (("", []), ("1", ["it is not there"])):
         monkeypatch.setenv("PATHMESH_REQUIRE_LAB", required)
         collector = type(fresh)()
-        collector.take({MAIN: BAD})
+        collector.take({MAIN_DROP_IN: BAD})
         assert collector.faults() == faults and collector.unparsed == "it is not there"

@@ -37,7 +37,7 @@ class Client:
     session: str = ""
 
 
-def client_of(connection: socket.socket) -> Client:
+def peer_credentials(connection: socket.socket) -> Client:
     """Return the credentials of the connection's peer, as reported by the kernel."""
     pid, uid, gid = _CREDENTIALS.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
     groups = frozenset({gid})
@@ -57,10 +57,10 @@ async def may_write(client: Client, admin_group: str) -> bool:
     """
     if client.uid in (0, os.geteuid()):
         return True
-    admin_gid = await name_service.names.gid(admin_group)
+    admin_gid = await name_service.host_name_service.gid(admin_group)
     if admin_gid is None or admin_gid not in client.groups:
         return False
-    return not client.session or admin_gid in await name_service.names.ask(name_service.groups_of, client.uid)
+    return not client.session or admin_gid in await name_service.host_name_service.query(name_service.groups_of, client.uid)
 
 
 async def require_writer(request: Request, admin_group: str) -> Client:

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable
 import structlog
 
 from agent.access.clients import Client
-from agent.access.web_sessions import OpenedSession, WebSession, WebSessions, Who
+from agent.access.web_sessions import OpenedSession, SessionOwner, WebSession, WebSessions
 from store.codes.cluster import WEB_FAILED
 from store.errors import UnavailableError, UsageError
 
@@ -27,15 +27,15 @@ class Logins:
         # For `localhost`, a browser may try another address first, where another process could be listening to capture links.
         self.listen = listen and re.sub(r"^localhost(?=:)", "127.0.0.1", listen, flags=re.IGNORECASE)
         self.cookie = f"pathmesh-{name}"
-        self.fault = ""
+        self.server_error = ""
         """Why the page is not being served although it is enabled. Set by the page's server."""
-        self.ended: Callable[[str], None] = lambda session_id: None
+        self.on_session_end: Callable[[str], None] = lambda session_id: None
         """Called with the id of each session that ends. Clients that presented that session are unauthenticated from then on."""
         self._wall = wall
         self._sessions = WebSessions(secrets.token_bytes)
-        self._uses: dict[str, set[asyncio.Timeout]] = {}
+        self._request_timeouts: dict[str, set[asyncio.Timeout]] = {}
 
-    def offer(self, client: Client) -> str:
+    def issue_link(self, client: Client) -> str:
         """Return the URL of a new one-time link whose session will act for this client.
 
         Raises UsageError `web-off` or UnavailableError `web-failed` if the page is not served. Raises UsageError `forbidden` if the
@@ -45,9 +45,9 @@ class Logins:
             raise UsageError("this node serves no web page", code="web-off", hint='set web.listen, such as "127.0.0.1:480", and restart')
         if client.session:
             raise UsageError("a web session makes no links", code="forbidden", hint="ask on the node: pathmesh web-login")
-        if self.fault:
-            raise UnavailableError(self.fault, code=WEB_FAILED)
-        secret = self._sessions.offer(Who(client.uid, tuple(sorted(client.groups)), client.pid), self._wall())
+        if self.server_error:
+            raise UnavailableError(self.server_error, code=WEB_FAILED)
+        secret = self._sessions.issue_link(SessionOwner(client.uid, tuple(sorted(client.groups)), client.pid), self._wall())
         log.info("link given out", uid=client.uid, pid=client.pid)
         return f"http://{self.listen}/login#{secret}"
 
@@ -55,8 +55,8 @@ class Logins:
         """Exchange a link's secret for a session. See `WebSessions.redeem`."""
         opened = self._sessions.redeem(secret, self._wall())
         for session_id in opened.ended:
-            self._stop(session_id)
-        log.info("session opened", session=opened.session.label, uid=opened.session.who.uid)
+            self._cancel_requests(session_id)
+        log.info("session opened", session=opened.session.label, uid=opened.session.owner.uid)
         return opened
 
     def find(self, secret: str) -> WebSession | None:
@@ -66,14 +66,14 @@ class Logins:
     def sessions(self) -> tuple[WebSession, ...]:
         """Return the open sessions, oldest first. Expired sessions are removed, so that a clock change cannot revive them."""
         for session_id in self._sessions.expire(self._wall()):
-            self._stop(session_id)
-        return self._sessions.held(self._wall())
+            self._cancel_requests(session_id)
+        return self._sessions.active(self._wall())
 
     def end(self, session: WebSession) -> None:
         """End a session and cancel its responses in progress."""
         if self._sessions.end(session.id):
-            self._stop(session.id)
-            log.info("session ended", session=session.label, uid=session.who.uid)
+            self._cancel_requests(session.id)
+            log.info("session ended", session=session.label, uid=session.owner.uid)
 
     def end_all(self) -> tuple[WebSession, ...]:
         """End all sessions and invalidate all issued links. Return the sessions that were ended."""
@@ -84,19 +84,19 @@ class Logins:
         return ended
 
     @contextlib.asynccontextmanager
-    async def using(self, session: WebSession) -> AsyncIterator[None]:
+    async def while_valid(self, session: WebSession) -> AsyncIterator[None]:
         """Guard a response to a session. The block is interrupted with TimeoutError when the session ends."""
         async with asyncio.timeout(max(0.0, session.expires - self._wall())) as timeout:
-            timeouts = self._uses.setdefault(session.id, set())
+            timeouts = self._request_timeouts.setdefault(session.id, set())
             timeouts.add(timeout)
             try:
                 yield
             finally:
                 timeouts.discard(timeout)
                 if not timeouts:
-                    self._uses.pop(session.id, None)
+                    self._request_timeouts.pop(session.id, None)
 
-    def _stop(self, session_id: str) -> None:
-        for timeout in self._uses.get(session_id, ()):
+    def _cancel_requests(self, session_id: str) -> None:
+        for timeout in self._request_timeouts.get(session_id, ()):
             timeout.reschedule(asyncio.get_running_loop().time())
-        self.ended(session_id)
+        self.on_session_end(session_id)

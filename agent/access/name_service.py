@@ -14,9 +14,9 @@ from typing import Any, NamedTuple, TypeVar, cast
 from store.codes.cluster import NAMES_UNAVAILABLE
 from store.errors import UnavailableError
 
-MEMBERSHIP_SECONDS = 3.0
+LOOKUP_CACHE_SECONDS = 3.0
 """How long the result of a lookup is cached."""
-LOOKUP_SECONDS = 3.0
+LOOKUP_TIMEOUT_SECONDS = 3.0
 """How long callers wait for a lookup."""
 _Key = TypeVar("_Key", int, str)
 _Answer = TypeVar("_Answer")
@@ -47,16 +47,16 @@ def groups_of(uid: int) -> frozenset[int]:
     return frozenset(os.getgrouplist(user.pw_name, user.pw_gid))
 
 
-class _Asked(NamedTuple):
+class _Lookup(NamedTuple):
     """A pending or completed lookup. The future's result is a pair of the completion time and the value."""
 
-    began: float
+    started_at: float
     future: Future[Any]
 
-    def over(self, now: float) -> bool:
+    def is_expired(self, now: float) -> bool:
         """Return whether the lookup failed or its result is too old to reuse."""
         return self.future.done() and (
-            self.future.exception() is not None or now >= cast(float, self.future.result()[0]) + MEMBERSHIP_SECONDS
+            self.future.exception() is not None or now >= cast(float, self.future.result()[0]) + LOOKUP_CACHE_SECONDS
         )
 
 
@@ -70,21 +70,21 @@ class NameService:
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._asked: dict[tuple[Any, int | str], _Asked] = {}
+        self._cache: dict[tuple[Any, int | str], _Lookup] = {}
         self._gids: dict[str, int | None] = {}
-        self._work: SimpleQueue[tuple[Future[Any], Callable[[Any], Any], int | str]] = SimpleQueue()
+        self._queue: SimpleQueue[tuple[Future[Any], Callable[[Any], Any], int | str]] = SimpleQueue()
         self._started = False
 
-    async def ask(self, lookup: Callable[[_Key], _Answer], key: _Key) -> _Answer:
+    async def query(self, lookup: Callable[[_Key], _Answer], key: _Key) -> _Answer:
         """Return `lookup(key)` for a uid or a name. Raises UnavailableError `names-unavailable` on a timeout or an OSError."""
         now = self._clock()
-        self._asked = {query: entry for query, entry in self._asked.items() if not entry.over(now)}
-        entry = self._asked.get((lookup, key))
+        self._cache = {query: entry for query, entry in self._cache.items() if not entry.is_expired(now)}
+        entry = self._cache.get((lookup, key))
         if entry is None:
-            entry = self._asked[lookup, key] = _Asked(now, self._put(lookup, key))
+            entry = self._cache[lookup, key] = _Lookup(now, self._submit(lookup, key))
         try:
             if not entry.future.done():
-                remaining = entry.began + LOOKUP_SECONDS - now
+                remaining = entry.started_at + LOOKUP_TIMEOUT_SECONDS - now
                 if remaining <= 0:
                     raise TimeoutError
                 async with asyncio.timeout(remaining):
@@ -100,7 +100,7 @@ class NameService:
     async def name(self, uid: int) -> str:
         """Return a user's name, or the uid as text if the user is unknown or the name service is unavailable."""
         try:
-            return await self.ask(user_name, uid)
+            return await self.query(user_name, uid)
         except UnavailableError:
             return str(uid)
 
@@ -110,7 +110,7 @@ class NameService:
         Raises UnavailableError `names-unavailable` if no lookup of the group has ever succeeded.
         """
         try:
-            self._gids[group] = await self.ask(group_id, group)
+            self._gids[group] = await self.query(group_id, group)
         except UnavailableError:
             if group not in self._gids:
                 raise
@@ -120,18 +120,18 @@ class NameService:
         """Return the last result of `gid` for a group without a lookup, or `default` if there is none."""
         return self._gids.get(group, default)
 
-    def _put(self, lookup: Callable[[Any], Any], key: int | str) -> Future[Any]:
+    def _submit(self, lookup: Callable[[Any], Any], key: int | str) -> Future[Any]:
         if not self._started:
             self._started = True
             for _ in range(2):
-                threading.Thread(target=self._answer, name="names", daemon=True).start()
+                threading.Thread(target=self._run_worker, name="names", daemon=True).start()
         future: Future[Any] = Future()
-        self._work.put((future, lookup, key))
+        self._queue.put((future, lookup, key))
         return future
 
-    def _answer(self) -> None:
+    def _run_worker(self) -> None:
         while True:
-            future, lookup, key = self._work.get()
+            future, lookup, key = self._queue.get()
             if not future.set_running_or_notify_cancel():
                 continue
             try:
@@ -142,5 +142,5 @@ class NameService:
                 future.set_result((self._clock(), answer))
 
 
-names = NameService()
+host_name_service = NameService()
 """The shared client for this host's name service."""

@@ -9,7 +9,7 @@ from agent.access.clients import Client
 from store.errors import UsageError
 
 
-class Rank(Enum):
+class UserTier(Enum):
     """A class of users that compete with each other. Each tier has its own pool of slots."""
 
     OWNER = "root and the agent's user"
@@ -17,51 +17,51 @@ class Rank(Enum):
     READER = "readers"
 
 
-class Holder(NamedTuple):
+class SlotHolder(NamedTuple):
     """The user that a slot is charged to."""
 
-    rank: Rank
+    tier: UserTier
     uid: int
 
 
-def holder_of(client: Client, admin_gid: int | None) -> Holder:
+def slot_holder_of(client: Client, admin_gid: int | None) -> SlotHolder:
     """Return the user and tier that a client's slots are charged to. `admin_gid` is None if the admin group is unknown."""
     if client.uid in (0, os.geteuid()):
-        return Holder(Rank.OWNER, client.uid)
-    return Holder(Rank.WRITER if admin_gid in client.groups else Rank.READER, client.uid)
+        return SlotHolder(UserTier.OWNER, client.uid)
+    return SlotHolder(UserTier.WRITER if admin_gid in client.groups else UserTier.READER, client.uid)
 
 
-class Shares:
+class SlotQuota:
     """A pool of `capacity` slots for each tier.
 
     Owners may use their entire pool. Any other user may use half of the slots that the other users of the tier leave free. A
     rejection calls the slots `noun` and carries the given `code` and `hint`.
     """
 
-    def __init__(self, capacity: int, what: str, *, code: str, hint: str) -> None:
-        self._places = capacity
-        self._what, self._code, self._hint = what, code, hint
-        self._held: Counter[Holder] = Counter()
+    def __init__(self, capacity: int, noun: str, *, code: str, hint: str) -> None:
+        self._capacity = capacity
+        self._noun, self._code, self._hint = noun, code, hint
+        self._usage: Counter[SlotHolder] = Counter()
 
     @property
-    def taken(self) -> int:
+    def in_use(self) -> int:
         """The number of slots in use across all tiers."""
-        return self._held.total()
+        return self._usage.total()
 
-    def take(self, holder: Holder) -> None:
+    def acquire(self, holder: SlotHolder) -> None:
         """Acquire a slot. If none is available to this user, raise a UsageError that reports who is using how many."""
-        used = self._held[holder]
-        free = self._places - sum(count for other, count in self._held.items() if other.rank is holder.rank)
-        if free <= (0 if holder.rank is Rank.OWNER else used):
-            cause = f"uid {holder.uid} holds {used} {self._what}, which is its share"
+        used = self._usage[holder]
+        free = self._capacity - sum(count for other, count in self._usage.items() if other.tier is holder.tier)
+        if free <= (0 if holder.tier is UserTier.OWNER else used):
+            cause = f"uid {holder.uid} holds {used} {self._noun}, which is its share"
             if not free:
-                top_user, count = next(usage for usage in self._held.most_common() if usage[0].rank is holder.rank)
-                cause = f"all {self._places} {self._what} for {holder.rank.value} are taken, {count} by uid {top_user.uid}"
+                top_user, count = next(usage for usage in self._usage.most_common() if usage[0].tier is holder.tier)
+                cause = f"all {self._capacity} {self._noun} for {holder.tier.value} are taken, {count} by uid {top_user.uid}"
             raise UsageError(cause, code=self._code, hint=self._hint)
-        self._held[holder] += 1
+        self._usage[holder] += 1
 
-    def give_back(self, holder: Holder) -> None:
+    def release(self, holder: SlotHolder) -> None:
         """Release a slot."""
-        self._held[holder] -= 1
-        if not self._held[holder]:
-            del self._held[holder]
+        self._usage[holder] -= 1
+        if not self._usage[holder]:
+            del self._usage[holder]

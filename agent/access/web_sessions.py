@@ -16,15 +16,15 @@ from typing import NamedTuple
 from store.errors import UsageError
 from store.limits import limit
 
-SECRET_BYTES = 32
+_SECRET_BYTES = 32
 SECRET_CHARS = 43
 """The length of a secret in base64url without padding."""
 CLOCK_STEP_SECONDS = 300
 """A session whose start is more than this far in the future was opened before the clock was set back."""
-_ASK = "ask for a new one on the node: pathmesh web-login"
+_NEW_LINK_HINT = "ask for a new one on the node: pathmesh web-login"
 
 
-class Who(NamedTuple):
+class SessionOwner(NamedTuple):
     """The credentials of the process that requested a link, as reported by the kernel."""
 
     uid: int
@@ -36,7 +36,7 @@ class WebSession(NamedTuple):
     """An open session. `id` is the hex hash of its secret. Times are wall-clock seconds."""
 
     id: str
-    who: Who
+    owner: SessionOwner
     began: float
     expires: float
 
@@ -45,7 +45,7 @@ class WebSession(NamedTuple):
         """The short id that is shown in logs and to users."""
         return self.id[:8]
 
-    def lasts(self, now: float) -> bool:
+    def is_valid_at(self, now: float) -> bool:
         """Return whether the session is valid at `now`. Setting the clock back does not extend a session."""
         return self.began - CLOCK_STEP_SECONDS <= now < self.expires
 
@@ -59,7 +59,7 @@ class OpenedSession(NamedTuple):
 
 
 class _Link(NamedTuple):
-    who: Who
+    owner: SessionOwner
     expires: float
     used: bool
 
@@ -75,13 +75,13 @@ class WebSessions:
     def __len__(self) -> int:
         return len(self._sessions)
 
-    def offer(self, owner: Who, now: float) -> str:
+    def issue_link(self, owner: SessionOwner, now: float) -> str:
         """Create a link and return its secret. If the link limit is reached, an old link is evicted."""
         self._links = {key: link for key, link in self._links.items() if now < link.expires}
         while len(self._links) >= limit("web_links"):
-            del self._links[_first_to_go(self._links)]
-        secret = self._secret()
-        self._links[hashed(secret)] = _Link(owner, now + limit("web_link_seconds"), False)
+            del self._links[_eviction_candidate(self._links)]
+        secret = self._new_secret()
+        self._links[hash_secret(secret)] = _Link(owner, now + limit("web_link_seconds"), False)
         return secret
 
     def redeem(self, secret: str, now: float) -> OpenedSession:
@@ -89,33 +89,33 @@ class WebSessions:
 
         Raises UsageError: `link-used`, `link-expired`, or `link-unknown` if the link was never issued or has been discarded.
         """
-        key = hashed(secret)
+        key = hash_secret(secret)
         link = self._links.get(key)
         if link is None:
-            raise UsageError("this link is not known here, or was given out too long ago", code="link-unknown", hint=_ASK)
+            raise UsageError("this link is not known here, or was given out too long ago", code="link-unknown", hint=_NEW_LINK_HINT)
         if now >= link.expires:
-            raise UsageError("this link has expired", code="link-expired", hint=_ASK)
+            raise UsageError("this link has expired", code="link-expired", hint=_NEW_LINK_HINT)
         if link.used:
-            raise UsageError("this link was used already: it opens one session", code="link-used", hint=_ASK)
+            raise UsageError("this link was used already: it opens one session", code="link-used", hint=_NEW_LINK_HINT)
         self._links[key] = link._replace(used=True)
         ended = self.expire(now)
         while len(self._sessions) >= limit("web_sessions"):
-            evicted = _first_to_go(self._sessions)
+            evicted = _eviction_candidate(self._sessions)
             del self._sessions[evicted]
             ended += (evicted,)
-        cookie = self._secret()
-        session = WebSession(hashed(cookie), link.who, now, now + limit("web_session_seconds"))
+        cookie = self._new_secret()
+        session = WebSession(hash_secret(cookie), link.owner, now, now + limit("web_session_seconds"))
         self._sessions[session.id] = session
         return OpenedSession(cookie, session, ended)
 
     def find(self, secret: str, now: float) -> WebSession | None:
         """Return the session for a cookie's secret, or None if it is unknown or has expired."""
-        session = self._sessions.get(hashed(secret))
-        return session if session is not None and session.lasts(now) else None
+        session = self._sessions.get(hash_secret(secret))
+        return session if session is not None and session.is_valid_at(now) else None
 
-    def held(self, now: float) -> tuple[WebSession, ...]:
+    def active(self, now: float) -> tuple[WebSession, ...]:
         """Return the unexpired sessions, oldest first."""
-        return tuple(session for session in self._sessions.values() if session.lasts(now))
+        return tuple(session for session in self._sessions.values() if session.is_valid_at(now))
 
     def end(self, session_id: str) -> bool:
         """End a session and return whether it existed."""
@@ -127,22 +127,22 @@ class WebSessions:
 
     def expire(self, now: float) -> tuple[str, ...]:
         """Remove the expired sessions and return their ids."""
-        expired = tuple(key for key, session in self._sessions.items() if not session.lasts(now))
+        expired = tuple(key for key, session in self._sessions.items() if not session.is_valid_at(now))
         for key in expired:
             del self._sessions[key]
         return expired
 
-    def _secret(self) -> str:
-        return base64.urlsafe_b64encode(self._random(SECRET_BYTES)).decode().rstrip("=")
+    def _new_secret(self) -> str:
+        return base64.urlsafe_b64encode(self._random(_SECRET_BYTES)).decode().rstrip("=")
 
 
-def hashed(secret: str) -> str:
+def hash_secret(secret: str) -> str:
     """Return the hash under which a secret is stored."""
     return hashlib.sha256(secret.encode(errors="replace")).hexdigest()
 
 
-def _first_to_go(held: Mapping[str, _Link] | Mapping[str, WebSession]) -> str:
+def _eviction_candidate(entries: Mapping[str, _Link] | Mapping[str, WebSession]) -> str:
     """Return the key of the oldest entry of the user with the most entries, so that a heavy user does not evict other users."""
-    counts = Counter(entry.who.uid for entry in held.values())
+    counts = Counter(entry.owner.uid for entry in entries.values())
     highest = max(counts.values())
-    return next(key for key, entry in held.items() if counts[entry.who.uid] == highest)
+    return next(key for key, entry in entries.items() if counts[entry.owner.uid] == highest)

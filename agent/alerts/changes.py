@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 
-from agent.alerts.problem_tracker import Trouble, TroubleId
+from agent.alerts.problem_tracker import AlertProblem, ProblemId
 from store.codes.entry import Severity
 from store.codes.maps import (
     BELOW_EXPECTED,
@@ -24,7 +24,7 @@ _PARTIAL_LOSS = frozenset(
 """The codes that a LUN passes through while its paths return one by one."""
 
 
-class Change(Enum):
+class ChangeKind(Enum):
     """How the current problems differ from the last alert, most urgent first."""
 
     NEW_ERROR = auto()
@@ -33,19 +33,19 @@ class Change(Enum):
     BETTER_BUT_FLAPPING = auto()
 
 
-def worsened(current: Mapping[TroubleId, Trouble], reported: Mapping[TroubleId, Trouble]) -> list[Trouble]:
+def worsened(current: Mapping[ProblemId, AlertProblem], reported: Mapping[ProblemId, AlertProblem]) -> list[AlertProblem]:
     """Return the current problems that are new, or worse than they were reported."""
-    usable = {problem.place: problem.paths.usable for problem in reported.values() if problem.paths is not None}
-    places_with_errors = {problem.place for problem in reported.values() if is_error(problem)}
+    usable = {problem.location: problem.paths.usable for problem in reported.values() if problem.paths is not None}
+    places_with_errors = {problem.location for problem in reported.values() if is_error(problem)}
     return [
         problem
         for problem_id, problem in current.items()
-        if (is_error(problem) and problem.place not in places_with_errors)
-        or _is_worse(problem, reported.get(problem_id), usable.get(problem.place))
+        if (is_error(problem) and problem.location not in places_with_errors)
+        or _is_worse(problem, reported.get(problem_id), usable.get(problem.location))
     ]
 
 
-def _is_worse(problem: Trouble, before: Trouble | None, usable_before: int | None) -> bool:
+def _is_worse(problem: AlertProblem, before: AlertProblem | None, usable_before: int | None) -> bool:
     paths = problem.paths
     if before is None:
         regained_paths = paths is not None and usable_before is not None and paths.usable > usable_before
@@ -58,21 +58,21 @@ def _is_worse(problem: Trouble, before: Trouble | None, usable_before: int | Non
     return paths.usable < before.paths.usable or lost_another
 
 
-def has_new_error(worse: Iterable[Trouble], reported: Mapping[TroubleId, Trouble]) -> bool:
+def has_new_error(worse: Iterable[AlertProblem], reported: Mapping[ProblemId, AlertProblem]) -> bool:
     """Return whether one of the worsened problems is an error that was not reported as an error."""
     return any(is_error(problem) and not _is_same_error(problem, reported.get(problem.id)) for problem in worse)
 
 
-def _is_same_error(problem: Trouble, before: Trouble | None) -> bool:
+def _is_same_error(problem: AlertProblem, before: AlertProblem | None) -> bool:
     return before is not None and is_error(before) and problem.namespaces <= before.namespaces
 
 
-def improved(current: Mapping[TroubleId, Trouble], reported: Mapping[TroubleId, Trouble]) -> list[Trouble]:
+def improved(current: Mapping[ProblemId, AlertProblem], reported: Mapping[ProblemId, AlertProblem]) -> list[AlertProblem]:
     """Return the reported problems that have ended, or that are milder now."""
     return [problem for problem_id, problem in reported.items() if problem_id not in current or is_milder(current[problem_id], problem)]
 
 
-def is_milder(problem: Trouble, before: Trouble) -> bool:
+def is_milder(problem: AlertProblem, before: AlertProblem) -> bool:
     """Return whether the same problem has more usable paths than before, affects fewer namespaces, or is no longer an error."""
     if problem.namespaces < before.namespaces:
         return True
@@ -81,6 +81,6 @@ def is_milder(problem: Trouble, before: Trouble) -> bool:
     return is_error(before) and not is_error(problem)
 
 
-def is_error(problem: Trouble) -> bool:
+def is_error(problem: AlertProblem) -> bool:
     """Return whether the diagnosis rates the problem as an error."""
     return problem.finding.severity is Severity.ERROR

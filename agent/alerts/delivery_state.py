@@ -11,18 +11,18 @@ import msgspec
 from store.codes.entry import Code
 from store.health.detail import Detail
 
-DESTINATION = "alerts.destination"
+DESTINATION_KIND = "alerts.destination"
 """The kind of the cells that contain a `DeliveryReport` and of the records that contain a `SentAlert`. Both are keyed by destination id."""
-AGENT = ("alerts.agent", "agent")
+AGENT_CELL = ("alerts.agent", "agent")
 """The kind and id of the cell that contains `AgentFindings`."""
 
-Marks = Mapping[str, str]
+Fingerprints = Mapping[str, str]
 """A summary of a set of problems: maps each key (`NODE CODE`) to a hash of the problems under that key."""
 _Count = Annotated[int, msgspec.Meta(ge=0, le=2**53)]
-_Short = Annotated[str, msgspec.Meta(max_length=112, pattern="^[ -~]*$")]
+_ShortText = Annotated[str, msgspec.Meta(max_length=112, pattern="^[ -~]*$")]
 
 
-class Sent(Detail, frozen=True):
+class SentAlert(Detail, frozen=True):
     """The last alert that a destination received.
 
     `number` is its sequence number at that destination, `by` the sending node and `at` the sender's wall time. `marks` are the
@@ -30,32 +30,32 @@ class Sent(Detail, frozen=True):
     """
 
     number: _Count = 0
-    by: _Short = ""
+    by: _ShortText = ""
     at: _Count = 0
-    marks: Mapping[str, _Short] = {}
+    marks: Mapping[str, _ShortText] = {}
 
 
-class Report(Detail, frozen=True):
+class DeliveryReport(Detail, frozen=True):
     """One node's delivery state for one destination.
 
     `failed` is 0 if the node's last attempt succeeded. Otherwise it is a failure number, higher than that of every earlier failure
     on any node. `cleared` means that the destination has accepted a message, from any node, since the failures up to that number.
     """
 
-    sent: Sent = msgspec.field(default_factory=Sent)
+    sent: SentAlert = msgspec.field(default_factory=SentAlert)
     failed: _Count = 0
     cleared: _Count | msgspec.UnsetType = msgspec.UNSET
 
 
-class OwnFindings(Detail, frozen=True):
+class AgentFindings(Detail, frozen=True):
     """The codes of problems that only the affected agent can detect. They are shared so that any node can send the alert."""
 
     codes: Sequence[Code] = []
 
 
-def decode_sent(record: bytes) -> Sent:
+def decode_sent(record: bytes) -> SentAlert:
     """Decode a stored record. An unreadable record is treated as if no alert had been sent."""
     try:
-        return msgspec.json.decode(record, type=Sent)
+        return msgspec.json.decode(record, type=SentAlert)
     except (msgspec.DecodeError, UnicodeDecodeError):
-        return Sent()
+        return SentAlert()

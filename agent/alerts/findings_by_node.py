@@ -7,141 +7,144 @@ import asyncio
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from agent.alerts.delivery_state import AGENT, OwnFindings
-from agent.alerts.problem_tracker import Paths, Trouble
-from agent.diagnosis.cluster import RESOURCES
+from agent.alerts.delivery_state import AGENT_CELL, AgentFindings
+from agent.alerts.problem_tracker import AlertProblem, PathSummary
+from agent.diagnosis.cluster import RESOURCE_KINDS
 from agent.diagnosis.nvme import affected_namespaces
-from agent.diagnosis.redundancy import WITH_PATHS
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.node import Node
-from agent.reports.diagnose import judgement
+from agent.reports.diagnose import current_diagnosis
 from agent.view.matrix.cell_json import failed_paths
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
 from store.codes.entry import Code, Severity
-from store.codes.finding import About, Finding, finding
+from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import RECOVERING
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 from store.health.cells import MULTIPATH_MAP
-from store.health.matrix import CellState, Reporter, RollUp, Row, ShownCell
+from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
 
-_WELL = (RollUp.HEALTHY, RollUp.UNUSED)
-_NOT_KNOWN = (CellState.UNKNOWN, CellState.PENDING)
+_HEALTHY_STATES = (RollUp.HEALTHY, RollUp.UNUSED)
+_UNKNOWN_STATES = (CellState.UNKNOWN, CellState.PENDING)
 
 
-class Seen(NamedTuple):
+class ProblemScan(NamedTuple):
     """The input of `ProblemTracker.update`."""
 
-    troubles: list[Trouble]
-    lives: dict[str, int | None]
+    problems: list[AlertProblem]
+    epochs: dict[str, int | None]
     healthy: bool
 
 
-class Survey:
+class ProblemCollector:
     """A collector of per-node problems from the cluster view. The problems of a row are cached until the row object is replaced."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
-        self._read: dict[tuple[str, str], tuple[Row, list[Trouble]]] = {}
+        self._row_cache: dict[tuple[str, str], tuple[Row, list[AlertProblem]]] = {}
 
-    async def take(self) -> Seen:
+    async def collect(self) -> ProblemScan:
         """Return the problems as of the moment this method returns.
 
         A first pass fills the cache in batches and yields to the event loop between them, so the final, uninterrupted pass is short.
         """
-        view = self._node.picture
-        await view.ready()
-        await view.refreshed()
-        for count, row in enumerate(self._rows(), 1):
-            self._of_row(row)
-            if count % view.rows_at_once == 0:
+        view = self._node.view
+        await view.prepare_config()
+        await view.refresh_in_batches()
+        for count, row in enumerate(self._rows_with_findings(), 1):
+            self._row_problems(row)
+            if count % view.rows_per_batch == 0:
                 await asyncio.sleep(0)
-        await view.refreshed()
-        self._read = {(row.kind, row.id): (row, self._of_row(row)) for row in self._rows()}
-        diagnosis, epochs = judgement(self._node), self._lives()
-        general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.of_agent]
-        problems = [Trouble(_without_place(problem)) for problem in _by_node(general)]
+        await view.refresh_in_batches()
+        self._row_cache = {(row.kind, row.id): (row, self._row_problems(row)) for row in self._rows_with_findings()}
+        diagnosis, epochs = current_diagnosis(self._node), self._boot_epochs()
+        general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.local_findings]
+        problems = [AlertProblem(_strip_node_prefix(problem)) for problem in _split_by_node(general)]
         general_keys = {problem.key for problem in problems}
-        problems += [problem for _, row_problems in self._read.values() for problem in row_problems if problem.key not in general_keys]
-        problems += [problem for problem in self._of_agents(epochs) if problem.key not in general_keys]
-        return Seen(problems, epochs, diagnosis.state in _WELL)
+        problems += [problem for _, row_problems in self._row_cache.values() for problem in row_problems if problem.key not in general_keys]
+        problems += [problem for problem in self._agent_problems(epochs) if problem.key not in general_keys]
+        return ProblemScan(problems, epochs, diagnosis.state in _HEALTHY_STATES)
 
-    def _rows(self) -> list[Row]:
-        return [row for kind in RESOURCES for row in self._node.picture.rows(kind).values() if row.findings]
+    def _rows_with_findings(self) -> list[Row]:
+        return [row for kind in RESOURCE_KINDS for row in self._node.view.rows(kind).values() if row.findings]
 
-    def _of_row(self, row: Row) -> list[Trouble]:
-        cached = self._read.get((row.kind, row.id))
+    def _row_problems(self, row: Row) -> list[AlertProblem]:
+        cached = self._row_cache.get((row.kind, row.id))
         if cached is None or cached[0] is not row:
-            cells = row.nodes if row.kind in WITH_PATHS else {}
+            cells = row.nodes if row.kind in KINDS_WITH_PATHS else {}
             # A recovering cell mixes its former reasons with the current paths and flags, which would look like a new problem.
             recovering = {name for name, cell in cells.items() if RECOVERING in cell.reasons}
             problems = [problem._replace(recovering=True) for problem in (cached[1] if cached else ()) if problem.node in recovering]
             carried_over = {problem.node for problem in problems}
             problems += [
-                Trouble(
+                AlertProblem(
                     node_finding,
-                    _paths(cells.get(node)),
+                    _path_summary(cells.get(node)),
                     recovering=node in recovering,
                     namespaces=_namespaces(node_finding, cells.get(node)),
                 )
-                for node_finding in _by_node(row.findings)
+                for node_finding in _split_by_node(row.findings)
                 if (node := "".join(node_finding.nodes)) not in carried_over
             ]
-            cached = self._read[row.kind, row.id] = (row, problems)
+            cached = self._row_cache[row.kind, row.id] = (row, problems)
         return cached[1]
 
-    def _lives(self) -> dict[str, int | None]:
+    def _boot_epochs(self) -> dict[str, int | None]:
         """Return the boot epoch of each node that has not left and is not in maintenance, or None if the state of its LUNs is unknown."""
-        view, streams = self._node.picture, self._node.runner.engine.exchange.streams
-        unhealthy_rows = (row for row in view.rows(MULTIPATH_MAP).values() if row.state not in _WELL)
-        unknown_nodes = {name for row in unhealthy_rows for name, cell in row.nodes.items() if cell.state in _NOT_KNOWN}
+        view, streams = self._node.view, self._node.runner.engine.health.streams
+        unhealthy_rows = (row for row in view.rows(MULTIPATH_MAP).values() if row.state not in _HEALTHY_STATES)
+        unknown_nodes = {name for row in unhealthy_rows for name, cell in row.nodes.items() if cell.state in _UNKNOWN_STATES}
         in_maintenance = view.maintenance()
         return {
-            name: streams[name].head.epoch if freshness is Reporter.FRESH and name not in unknown_nodes else None
-            for name, freshness in view.reporters().items()
-            if freshness is not Reporter.LEFT and name not in in_maintenance
+            name: streams[name].head.epoch if freshness is Freshness.FRESH and name not in unknown_nodes else None
+            for name, freshness in view.freshness_by_node().items()
+            if freshness is not Freshness.LEFT and name not in in_maintenance
         }
 
-    def _of_agents(self, names: Iterable[str]) -> Iterator[Trouble]:
-        view = self._node.picture
-        for name in set(view.heard()).intersection(names):
-            if (cell := view.cell(name, *AGENT)) is not None:
-                codes = TABLE.keys() & cell.read(OwnFindings).codes
-                yield from (Trouble(agent_finding, of_agent=True) for agent_finding in _by_node(_of_agent(code, name) for code in codes))
+    def _agent_problems(self, names: Iterable[str]) -> Iterator[AlertProblem]:
+        view = self._node.view
+        for name in set(view.fresh_nodes()).intersection(names):
+            if (cell := view.cell(name, *AGENT_CELL)) is not None:
+                codes = CODE_TABLE.keys() & cell.read(AgentFindings).codes
+                yield from (
+                    AlertProblem(agent_finding, from_agent=True)
+                    for agent_finding in _split_by_node(_agent_finding(code, name) for code in codes)
+                )
 
 
-def _by_node(findings: Iterable[Finding]) -> Iterator[Finding]:
+def _split_by_node(findings: Iterable[Finding]) -> Iterator[Finding]:
     """Yield one finding per affected node. Skip informational findings, and failed deliveries, which must not trigger another alert."""
     for shared in findings:
         if shared.severity is not Severity.INFO and shared.code != ALERT_FAILED:
-            yield from [_on_node(shared, name) for name in shared.nodes] or [shared]
+            yield from [_restrict_to_node(shared, name) for name in shared.nodes] or [shared]
 
 
-def _on_node(shared: Finding, node: str) -> Finding:
+def _restrict_to_node(shared: Finding, node: str) -> Finding:
     return shared._replace(nodes=(node,), arguments=tuple(argument for argument in shared.arguments if argument[0] == node))
 
 
-def _of_agent(code: Code, node: str) -> Finding:
+def _agent_finding(code: Code, node: str) -> Finding:
     """Agents share only the codes of their own problems. A hint whose arguments are unknown is replaced by the general one."""
     agent_finding = finding(code, nodes=[node])
     return agent_finding._replace(hint="") if placeholders(agent_finding.hint) else agent_finding
 
 
-def _without_place(original: Finding) -> Finding:
+def _strip_node_prefix(original: Finding) -> Finding:
     """Strip the node list that the diagnosis prepends to a message. An alert lists the affected nodes itself."""
     return original._replace(message=original.message.split(": ", 1)[-1]) if original.nodes else original
 
 
-def _namespaces(node_finding: Finding, shown: ShownCell | None) -> frozenset[str]:
-    if node_finding.about is not About.SUBSYSTEM or shown is None or shown.cell is None:
+def _namespaces(node_finding: Finding, effective: EffectiveCell | None) -> frozenset[str]:
+    if node_finding.about is not Subject.SUBSYSTEM or effective is None or effective.cell is None:
         return frozenset()
-    return affected_namespaces(node_finding.code, shown.cell.read(SubsystemDetail))
+    return affected_namespaces(node_finding.code, effective.cell.read(SubsystemDetail))
 
 
-def _paths(shown: ShownCell | None) -> Paths | None:
-    if shown is None or shown.cell is None or shown.state in _NOT_KNOWN:
+def _path_summary(effective: EffectiveCell | None) -> PathSummary | None:
+    if effective is None or effective.cell is None or effective.state in _UNKNOWN_STATES:
         return None
-    detail = shown.cell.read(MapDetail)
+    detail = effective.cell.read(MapDetail)
     counts, gone = detail.paths, (*failed_paths(detail), *detail.missing_paths)
-    return Paths(counts["usable"], max(counts["expected"] or 0, counts["visible"]), gone, shown.state)
+    return PathSummary(counts["usable"], max(counts["expected"] or 0, counts["visible"]), gone, effective.state)

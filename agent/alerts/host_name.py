@@ -4,11 +4,11 @@ import contextlib
 import socket
 import threading
 
-LOOKUP_SECONDS = 3.0
+DNS_TIMEOUT_SECONDS = 3.0
 """How long a mail waits for the name service. A DNS outage must not use up the time that the delivery needs."""
 
 
-def full_host_name(seconds: float = LOOKUP_SECONDS) -> str:
+def full_host_name(seconds: float = DNS_TIMEOUT_SECONDS) -> str:
     """Return the fully qualified name, or the short name if none is found within `seconds`. This blocks, so call it in a worker thread."""
     short = socket.gethostname()
     if "." in short:

@@ -8,46 +8,46 @@ from typing import Any
 import msgspec
 import structlog
 
-from agent.alerts.delivery_state import AGENT, DESTINATION, OwnFindings, Report, Sent, decode_sent
-from agent.alerts.destinations import Destination, NotSent, destinations
-from agent.alerts.findings_by_node import Survey
+from agent.alerts.delivery_state import AGENT_CELL, DESTINATION_KIND, AgentFindings, DeliveryReport, SentAlert, decode_sent
+from agent.alerts.destinations import DeliveryError, Destination, configured_destinations
+from agent.alerts.findings_by_node import ProblemCollector
 from agent.alerts.message import Origin, compose
-from agent.alerts.problem_tracker import Situation, Watch
-from agent.alerts.schedule import Due, Occasion, Schedule
-from agent.loops.debounce import woken
+from agent.alerts.problem_tracker import ProblemSnapshot, ProblemTracker
+from agent.alerts.schedule import AlertKind, DueAlert, Schedule
+from agent.loops.debounce import wait_for_event
 from agent.node import Node
-from agent.reports.node_findings import standing
+from agent.reports.node_findings import persistent_findings
 from store.codes.entry import Severity
 from store.codes.files import CLONED
 from store.codes.host import ALERT_FAILED
 from store.errors import PathmeshError
 from store.health.cells import Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.kv import Records
 from store.limits import limit
 
-SETTLE_SECONDS = 0.3
+COALESCE_SECONDS = 0.3
 """The delay between a change and the check, so that one cable fault that affects several nodes produces one alert."""
 BUSY_SECONDS, IDLE_SECONDS = 0.7, 10.0
 """The time between checks when nothing changes: while an alert is pending, and otherwise."""
-START_SECONDS = 10.0
+STARTUP_WAIT_SECONDS = 10.0
 """How long a starting agent waits for unreachable members, which may know of alerts that were sent while it was down."""
-REST, MOST_REST_SECONDS = 10, 2.0
+PAUSE_FACTOR, MAX_PAUSE_SECONDS = 10, 2.0
 """After a check, the loop pauses for this multiple of the check's duration, up to the maximum."""
-_HEARD = (Reporter.FRESH, Reporter.SUSPECT)
+_REACHABLE = (Freshness.FRESH, Freshness.SUSPECT)
 
 log = structlog.get_logger("alerts")
 
 
 @dataclass
-class _Outlet:
+class _Channel:
     """A destination with its schedule, its last delivery error and the last alert that was saved to the database."""
 
     destination: Destination
     schedule: Schedule
-    fault: str = ""
+    error: str = ""
     sending: asyncio.Lock = field(default_factory=asyncio.Lock)
-    kept: Sent = field(default_factory=Sent)
+    saved: SentAlert = field(default_factory=SentAlert)
 
 
 class Alerts:
@@ -58,143 +58,153 @@ class Alerts:
         self._wake = changed
         self._node = node
         self._records = records
-        self._survey = Survey(node)
-        self._watch = Watch(settings.grace_seconds)
-        self._outlets = [
-            _Outlet(destination, Schedule(node.birth.name, settings.gather_seconds, settings.remind_seconds, settings.grace_seconds))
-            for destination in destinations(settings, node.birth.cluster_name, limit("alert_seconds"))
+        self._collector = ProblemCollector(node)
+        self._tracker = ProblemTracker(settings.grace_seconds)
+        self._channels = [
+            _Channel(destination, Schedule(node.identity.name, settings.gather_seconds, settings.remind_seconds, settings.grace_seconds))
+            for destination in configured_destinations(settings, node.identity.cluster_name, limit("alert_seconds"))
         ]
-        self._own = OwnFindings()
-        self._quiet_until = time.monotonic() + START_SECONDS
-        self._former: set[str] = set()
+        self._agent_findings = AgentFindings()
+        self._quiet_until = time.monotonic() + STARTUP_WAIT_SECONDS
+        self._obsolete_records: set[str] = set()
         """The record ids of destinations that have been removed from the settings."""
 
     async def open(self) -> None:
         """Load the last alert of each destination from the database."""
-        stored = await self._records.load(DESTINATION)
-        for channel in self._outlets:
-            channel.kept = decode_sent(stored.pop(channel.destination.id, b""))
-            self._learn(channel, channel.kept)
-        self._former = set(stored)
-        self._tell()
+        stored = await self._records.load(DESTINATION_KIND)
+        for channel in self._channels:
+            channel.saved = decode_sent(stored.pop(channel.destination.id, b""))
+            self._merge_sent(channel, channel.saved)
+        self._obsolete_records = set(stored)
+        self._publish()
 
     async def run(self) -> None:
         """Check for due alerts until cancelled."""
         async with asyncio.TaskGroup() as group:
             while True:
-                await asyncio.sleep(SETTLE_SECONDS)
+                await asyncio.sleep(COALESCE_SECONDS)
                 self._wake.clear()
                 started, busy = time.perf_counter(), False
                 try:
-                    busy = await self._look(group)
+                    busy = await self._check(group)
                 except Exception:  # the input comes from peers, and a failure here must not stop the rest of the agent
                     log.exception("alerts not worked out")
-                await asyncio.sleep(min(MOST_REST_SECONDS, REST * (time.perf_counter() - started)))
-                await woken(self._wake, BUSY_SECONDS if busy else IDLE_SECONDS)
+                await asyncio.sleep(min(MAX_PAUSE_SECONDS, PAUSE_FACTOR * (time.perf_counter() - started)))
+                await wait_for_event(self._wake, BUSY_SECONDS if busy else IDLE_SECONDS)
 
     async def test(self) -> list[dict[str, Any]]:
         """Send a test alert to every destination and return the results.
 
         The test is sent even if another node is the elected sender. It counts as this node's last delivery attempt.
         """
-        errors = await asyncio.gather(*(self._send(channel, Due(Occasion.TEST, {})) for channel in self._outlets))
+        errors = await asyncio.gather(*(self._send(channel, DueAlert(AlertKind.TEST, {})) for channel in self._channels))
         return [
-            {"destination": channel.destination.label, "sent": not error, "error": error and error.why, "said": error.said if error else ""}
-            for channel, error in zip(self._outlets, errors, strict=True)
+            {
+                "destination": channel.destination.label,
+                "sent": not error,
+                "error": error and error.reason,
+                "said": error.response if error else "",
+            }
+            for channel, error in zip(self._channels, errors, strict=True)
         ]
 
-    async def _look(self, group: asyncio.TaskGroup) -> bool:
+    async def _check(self, group: asyncio.TaskGroup) -> bool:
         """Start sending the alerts that are due. Return whether a change is still pending."""
-        scan, now = await self._survey.take(), time.monotonic()
-        snapshot = self._watch.look(scan.troubles, scan.lives, now, healthy=scan.healthy, maintenance=self._node.picture.maintenance())
-        self._own = OwnFindings(sorted({finding.code for finding in standing(self._node) if finding.severity is not Severity.INFO}))
-        reachable = {name for name, freshness in self._node.picture.reporters().items() if freshness in _HEARD}
-        may_send = self._speaks(now)
-        for channel in self._outlets:
-            peer_reports = self._others(channel)
+        scan, now = await self._collector.collect(), time.monotonic()
+        snapshot = self._tracker.update(scan.problems, scan.epochs, now, healthy=scan.healthy, maintenance=self._node.view.maintenance())
+        self._agent_findings = AgentFindings(
+            sorted({finding.code for finding in persistent_findings(self._node) if finding.severity is not Severity.INFO})
+        )
+        reachable = {name for name, freshness in self._node.view.freshness_by_node().items() if freshness in _REACHABLE}
+        may_send = self._may_send(now)
+        for channel in self._channels:
+            peer_reports = self._peer_reports(channel)
             if (
                 may_send
                 and not channel.sending.locked()
                 and (due := channel.schedule.due(snapshot, peer_reports, reachable, now)) is not None
             ):
                 group.create_task(self._send(channel, due))
-        self._tell()
-        await self._keep()
-        return any(_waits(channel, snapshot) for channel in self._outlets)
+        self._publish()
+        await self._save()
+        return any(_has_pending_change(channel, snapshot) for channel in self._channels)
 
-    def _speaks(self, now: float) -> bool:
+    def _may_send(self, now: float) -> bool:
         """Return whether this node may send alerts.
 
         A node that has left, or is a clone of another, reaches no peers and would wrongly report a partition.
         """
         engine = self._node.runner.engine
-        if engine.member is None or not engine.member.active or engine.name_taken or CLONED in self._own.codes:
+        if engine.member is None or not engine.member.active or engine.name_taken or CLONED in self._agent_findings.codes:
             return False
-        if not self._unheard():
+        if not self._unreachable():
             self._quiet_until = now
         return now >= self._quiet_until
 
-    def _unheard(self) -> list[str]:
-        others = (item for item in self._node.picture.reporters().items() if item[0] != self._node.birth.name)
-        return [name for name, freshness in others if freshness not in (*_HEARD, Reporter.LEFT)]
+    def _unreachable(self) -> list[str]:
+        others = (item for item in self._node.view.freshness_by_node().items() if item[0] != self._node.identity.name)
+        return [name for name, freshness in others if freshness not in (*_REACHABLE, Freshness.LEFT)]
 
-    def _others(self, channel: _Outlet) -> dict[str, Report]:
+    def _peer_reports(self, channel: _Channel) -> dict[str, DeliveryReport]:
         """Return the delivery reports of the peers that have this destination, and merge their last alerts into the schedule."""
-        view, reports = self._node.picture, {}
+        view, reports = self._node.view, {}
         for name in view.node_names():
-            if name != view.own_name and (cell := view.cell(name, DESTINATION, channel.destination.id)) is not None:
-                reports[name] = cell.read(Report)
-                self._learn(channel, reports[name].sent)
+            if name != view.own_name and (cell := view.cell(name, DESTINATION_KIND, channel.destination.id)) is not None:
+                reports[name] = cell.read(DeliveryReport)
+                self._merge_sent(channel, reports[name].sent)
         return reports
 
-    def _learn(self, channel: _Outlet, sent: Sent) -> None:
+    def _merge_sent(self, channel: _Channel, sent: SentAlert) -> None:
         if sent != channel.schedule.report.sent:
-            channel.schedule.learn(sent, time.time() + self._node.skew.known().get(sent.by, 0.0) - sent.at, time.monotonic())
+            channel.schedule.merge_sent(sent, time.time() + self._node.clock_skew.offsets().get(sent.by, 0.0) - sent.at, time.monotonic())
 
-    async def _send(self, channel: _Outlet, due: Due) -> NotSent | None:
-        identity, view, label = self._node.birth, self._node.picture, channel.destination.label
+    async def _send(self, channel: _Channel, due: DueAlert) -> DeliveryError | None:
+        identity, view, label = self._node.identity, self._node.view, channel.destination.label
         in_maintenance = sorted(view.maintenance())
-        cut_off = [name for name in self._unheard() if name not in in_maintenance]
+        cut_off = [name for name in self._unreachable() if name not in in_maintenance]
         origin = Origin(identity.cluster_name, identity.name, cut_off, in_maintenance, view.config.model.name_of)
         failure = None
         async with channel.sending:
             try:
                 await channel.destination.send(compose(due, origin, time.time()))
-            except NotSent as error:
-                log.warning("alert not sent", destination=label, kind=due.occasion.value, why=error.why)
-                channel.schedule.failed(time.monotonic())
-                channel.fault, failure = f"{ALERT_FAILED}: an alert could not be sent: {label}: {error.why}", error
+            except DeliveryError as error:
+                log.warning("alert not sent", destination=label, kind=due.kind.value, why=error.reason)
+                channel.schedule.record_failure(time.monotonic())
+                channel.error, failure = f"{ALERT_FAILED}: an alert could not be sent: {label}: {error.reason}", error
             else:
-                log.info("alert sent", destination=label, kind=due.occasion.value)
-                channel.schedule.worked(due, time.monotonic(), time.time())
-        self._tell()
+                log.info("alert sent", destination=label, kind=due.kind.value)
+                channel.schedule.record_success(due, time.monotonic(), time.time())
+        self._publish()
         self._wake.set()
-        await self._keep()
+        await self._save()
         return failure
 
-    def _tell(self) -> None:
-        cells = [Cell(DESTINATION, channel.destination.id, "healthy", detail=channel.schedule.report.told()) for channel in self._outlets]
-        cells.append(Cell(*AGENT, "healthy", detail=self._own.told()))
-        self._node.host.tell_also(cells, [channel.fault for channel in self._outlets if channel.schedule.failing])
+    def _publish(self) -> None:
+        cells = [
+            Cell(DESTINATION_KIND, channel.destination.id, "healthy", detail=channel.schedule.report.to_plain())
+            for channel in self._channels
+        ]
+        cells.append(Cell(*AGENT_CELL, "healthy", detail=self._agent_findings.to_plain()))
+        self._node.host.set_extra_health(cells, [channel.error for channel in self._channels if channel.schedule.failing])
 
-    async def _keep(self) -> None:
+    async def _save(self) -> None:
         """Save the last alert of each destination. A database error does not block alerts: at worst, one is repeated after a restart."""
         changed = {}
-        for channel in self._outlets:
-            if channel.kept != channel.schedule.report.sent:
-                channel.kept = channel.schedule.report.sent
-                changed[channel.destination.id] = msgspec.json.encode(channel.kept)
+        for channel in self._channels:
+            if channel.saved != channel.schedule.report.sent:
+                channel.saved = channel.schedule.report.sent
+                changed[channel.destination.id] = msgspec.json.encode(channel.saved)
         if changed:
             try:
                 # Shielded, because the database skips a queued write whose caller was cancelled. An agent that stops right
                 # after sending would forget the alert, and never report that the problem is resolved.
-                await asyncio.shield(self._records.change(DESTINATION, changed, self._former))
+                await asyncio.shield(self._records.change(DESTINATION_KIND, changed, self._obsolete_records))
             except PathmeshError as error:
                 log.warning("sent alerts not noted", code=error.code, why=error.message)
 
 
-def _waits(channel: _Outlet, snapshot: Situation) -> bool:
+def _has_pending_change(channel: _Channel, snapshot: ProblemSnapshot) -> bool:
     last_marks = channel.schedule.report.sent.marks
     return (
-        channel.schedule.waiting or (bool(last_marks) and snapshot.settling) or last_marks != snapshot.marks(last_marks, snapshot.troubles)
+        channel.schedule.waiting or (bool(last_marks) and snapshot.settling) or last_marks != snapshot.marks(last_marks, snapshot.problems)
     )

@@ -3,28 +3,28 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
-from agent.alerts.problem_tracker import Trouble
-from agent.alerts.schedule import Due, Occasion
-from agent.diagnosis.grouping import in_brief
-from agent.diagnosis.rank import LAST_PATH, PLENTY, is_last_path, paths_rank
-from agent.view.matrix.cell_json import iso
+from agent.alerts.problem_tracker import AlertProblem
+from agent.alerts.schedule import AlertKind, DueAlert
+from agent.diagnosis.grouping import group_findings
+from agent.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
+from agent.view.matrix.cell_json import format_timestamp
 from store.codes.entry import Severity
 from store.codes.table import worst_first
-from store.errors import listed
+from store.errors import abbreviate_list
 from store.limits import limit
 
-SCHEMA = 1
-_NAMED = 8
-_SUBJECT_CHARACTERS = 200
+ALERT_SCHEMA_VERSION = 1
+_MAX_LISTED_NAMES = 8
+_MAX_SUBJECT_CHARS = 200
 _OPENINGS = {
-    Occasion.PROBLEM: "Something needs your attention.",
-    Occasion.CHANGE: "Status changed. Current problems:",
-    Occasion.REMINDER: "Nothing has changed since the last message.",
-    Occasion.RESOLVED: "All is well again. There is nothing to do.",
-    Occasion.TEST: "This is a test: alerts arrive here. There is nothing to do.",
+    AlertKind.PROBLEM: "Something needs your attention.",
+    AlertKind.CHANGE: "Status changed. Current problems:",
+    AlertKind.REMINDER: "Nothing has changed since the last message.",
+    AlertKind.RESOLVED: "All is well again. There is nothing to do.",
+    AlertKind.TEST: "This is a test: alerts arrive here. There is nothing to do.",
 }
 
-Message = dict[str, Any]
+AlertMessage = dict[str, Any]
 """The JSON document that a webhook or a program receives (docs/alerts.md). A mail consists of its `subject` and `text`."""
 
 
@@ -38,42 +38,42 @@ class Origin(NamedTuple):
     name_of: Callable[[str], str] = str
 
 
-def compose(due: Due, origin: Origin, wall: float) -> Message:
+def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
     """Build the document for an alert that is due. `wall` is the wall-clock time of sending."""
     max_lines = limit("alert_lines")
-    luns, findings = _luns(due.troubles, origin), _findings(due.troubles, origin)
-    severities = {severity.finding.severity for severity in due.troubles}
+    luns, findings = _luns(due.problems, origin), _findings(due.problems, origin)
+    severities = {severity.finding.severity for severity in due.problems}
     message = {
-        "schema": SCHEMA,
-        "kind": due.occasion.value,
+        "schema": ALERT_SCHEMA_VERSION,
+        "kind": due.kind.value,
         "severity": next((severity.value for severity in Severity if severity in severities), "ok"),
         "cluster": origin.cluster,
         "node": origin.node,
-        "time": iso(wall),
+        "time": format_timestamp(wall),
         "cut_off_from": list(origin.cut_off_from),
         "maintenance": list(origin.maintenance),
         "luns": luns[:max_lines],
         "more_luns": len(luns[max_lines:]),
         "findings": findings[:max_lines],
         "more_findings": len(findings[max_lines:]),
-        "passed": _findings(due.passed, origin)[:max_lines],
+        "passed": _findings(due.transient, origin)[:max_lines],
     }
-    subject = _printable(_subject(message, due, origin))[:_SUBJECT_CHARACTERS]
+    subject = _printable(_subject(message, due, origin))[:_MAX_SUBJECT_CHARS]
     return {**message, "subject": subject, "text": "".join(f"{_printable(line)}\n" for line in _lines(message, due))}
 
 
-def _urgency(problem: Trouble) -> tuple[object, ...]:
+def _urgency(problem: AlertProblem) -> tuple[object, ...]:
     finding, paths = problem.finding, problem.paths
-    paths_left = (PLENTY, PLENTY) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)
+    paths_left = (RANK_OK, RANK_OK) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)
     return (paths_left, finding.severity is not Severity.ERROR, worst_first(finding.code), finding.ids, finding.nodes)
 
 
-def _findings(problems: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
-    findings = in_brief((finding.finding for finding in sorted(problems, key=_urgency)), origin.name_of)
+def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, Any]]:
+    findings = group_findings((finding.finding for finding in sorted(problems, key=_urgency)), origin.name_of)
     return [finding._replace(hint=finding.hint or "Run `pathmesh doctor` for details").json() for finding in findings]
 
 
-def _luns(problems: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
+def _luns(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, Any]]:
     paths = {
         (problem.finding.ids[0], problem.node): problem.paths for problem in sorted(problems, key=_urgency) if problem.paths is not None
     }
@@ -90,17 +90,17 @@ def _luns(problems: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
     ]
 
 
-def _subject(message: Message, due: Due, origin: Origin) -> str:
+def _subject(message: AlertMessage, due: DueAlert, origin: Origin) -> str:
     head = f"[pathmesh {message['cluster']}]"
-    if due.occasion is Occasion.TEST:
+    if due.kind is AlertKind.TEST:
         return f"{head} test from {message['node']}"
-    if not due.troubles:
+    if not due.problems:
         return f"{head} no problems outside maintenance" if message["maintenance"] else f"{head} all is well again"
-    still = "improved, but still " if due.improved else "still " if due.occasion is Occasion.REMINDER else ""
-    return f"{head} {still}{message['severity'].upper()}: {_headline(due.troubles, message['severity'], origin)}"
+    still = "improved, but still " if due.improved else "still " if due.kind is AlertKind.REMINDER else ""
+    return f"{head} {still}{message['severity'].upper()}: {_headline(due.problems, message['severity'], origin)}"
 
 
-def _headline(problems: Sequence[Trouble], severity: str, origin: Origin) -> str:
+def _headline(problems: Sequence[AlertProblem], severity: str, origin: Origin) -> str:
     """Return the most urgent problem of this severity. "One path left" lists only the LUNs and nodes to which it applies."""
     worst = [problem for problem in problems if problem.finding.severity.value == severity]
     on_last_path = [problem for problem in worst if problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable)]
@@ -113,27 +113,30 @@ def _headline(problems: Sequence[Trouble], severity: str, origin: Origin) -> str
         if problem.finding.code != first["code"] or (next(iter(problem.finding.ids), ""), problem.node) not in named
     ]
     others = len(_findings(rest, origin))
-    return f"{f'{LAST_PATH}: ' if last else ''}{first['message']}{f' (and {others} more)' if others else ''}"
+    return f"{f'{LAST_PATH_LABEL}: ' if last else ''}{first['message']}{f' (and {others} more)' if others else ''}"
 
 
-def _opening(message: Message, due: Due) -> str:
-    if not due.troubles and message["maintenance"] and due.occasion is not Occasion.TEST:
+def _opening(message: AlertMessage, due: DueAlert) -> str:
+    if not due.problems and message["maintenance"] and due.kind is not AlertKind.TEST:
         return "The nodes that are not in maintenance have no problems."
-    return "The status has improved. Remaining problems:" if due.improved else _OPENINGS[due.occasion]
+    return "The status has improved. Remaining problems:" if due.improved else _OPENINGS[due.kind]
 
 
-def _lines(message: Message, due: Due) -> Iterator[str]:
+def _lines(message: AlertMessage, due: DueAlert) -> Iterator[str]:
     yield _opening(message, due)
     if message["cut_off_from"]:
         yield from (
             "",
-            f"{message['node']} is cut off from {listed(message['cut_off_from'], _NAMED)}, and knows nothing of the LUNs there.",
+            (
+                f"{message['node']} is cut off from {abbreviate_list(message['cut_off_from'], _MAX_LISTED_NAMES)}, "
+                f"and knows nothing of the LUNs there."
+            ),
         )
         yield "If the network is split, the other side may send a message of its own."
     if message["luns"]:
         yield from ("", "Usable paths:")
     for lun in message["luns"]:
-        gone = f"; gone: {listed(lun['gone'], _NAMED)}" if lun["gone"] else ""
+        gone = f"; gone: {abbreviate_list(lun['gone'], _MAX_LISTED_NAMES)}" if lun["gone"] else ""
         expected = f" of {lun['expected']}" if lun["expected"] else ""
         yield f"  {lun['name']} on {lun['node']}: {lun['usable']}{expected}{gone}"
     if message["more_luns"]:
@@ -146,7 +149,7 @@ def _lines(message: Message, due: Due) -> Iterator[str]:
         yield from ("", "Meanwhile, and not seen any more (`pathmesh events` says when):")
         yield from (f"  {finding['message']}" for finding in message["passed"])
     if message["maintenance"]:
-        yield from ("", f"In maintenance, and not counted: {listed(message['maintenance'], _NAMED)}.")
+        yield from ("", f"In maintenance, and not counted: {abbreviate_list(message['maintenance'], _MAX_LISTED_NAMES)}.")
     yield from ("", f"Sent by {message['node']} of cluster {message['cluster']} at {message['time']}. How it is now: `pathmesh status`.")
 
 

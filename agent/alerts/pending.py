@@ -7,33 +7,33 @@ that cannot be matched, for example because it changed during a restart, counts 
 
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 
-from agent.alerts.changes import Change, has_new_error, improved, is_error, is_milder, worsened
-from agent.alerts.delivery_state import Marks
-from agent.alerts.problem_tracker import Place, Situation, Trouble, TroubleId
+from agent.alerts.changes import ChangeKind, has_new_error, improved, is_error, is_milder, worsened
+from agent.alerts.delivery_state import Fingerprints
+from agent.alerts.problem_tracker import AlertProblem, ProblemId, ProblemLocation, ProblemSnapshot
 from store.codes.maps import FLAPPING
 from store.limits import limit
 
 
-class Pending:
+class PendingChanges:
     """The difference between the cluster and the last alert, as of the last `update`. Times are seconds of a monotonic clock."""
 
     def __init__(self) -> None:
-        self.change: Change | None = None
+        self.change: ChangeKind | None = None
         """The most urgent kind of change; None if the last alert is up to date."""
         self.since = 0.0
         """When that change began, or when a recovery last made progress."""
         self.oldest = 0.0
         """When the last alert became outdated."""
-        self.current: Mapping[TroubleId, Trouble] = {}
+        self.current: Mapping[ProblemId, AlertProblem] = {}
         """The problems that are worth an alert now."""
-        self.passed: Sequence[Trouble] = ()
+        self.transient: Sequence[AlertProblem] = ()
         """The problems that came and went without being reported."""
         self.unconfirmed = False
         """Whether an alert would now present an outage that the next poll will probably show to be over."""
-        self._reported: dict[TroubleId, Trouble] = {}
-        self._unreported: dict[TroubleId, Trouble] = {}
+        self._reported: dict[ProblemId, AlertProblem] = {}
+        self._unreported: dict[ProblemId, AlertProblem] = {}
         """The worst that each problem has been since the last alert, if that was worse than reported."""
-        self._reported_flaps: dict[TroubleId, Trouble] = {}
+        self._reported_flaps: dict[ProblemId, AlertProblem] = {}
         """The problems of flapping LUNs that were reported as transient. Another flap of the same depth does not trigger an alert."""
         self._timers: dict[Hashable, float] = {}
 
@@ -42,58 +42,58 @@ class Pending:
         """Whether the last alert is known to have listed an error."""
         return any(map(is_error, self._reported.values()))
 
-    def sent(self, problems: Iterable[Trouble] = (), passed: Iterable[Trouble] = ()) -> None:
+    def mark_sent(self, problems: Iterable[AlertProblem] = (), passed: Iterable[AlertProblem] = ()) -> None:
         """Reset the state after an alert. If another node sent the alert, its problems are unknown and the arguments are empty."""
         self._reported = {problem.id: problem for problem in problems}
         self._reported_flaps |= {problem.id: problem for problem in passed}
         self._unreported, self._timers, self.change = {}, {}, None
 
-    def update(self, snapshot: Situation, last_marks: Marks, now: float, *, remember: bool) -> None:
+    def update(self, snapshot: ProblemSnapshot, last_marks: Fingerprints, now: float, *, remember: bool) -> None:
         """Compare the snapshot with the last alert. With `remember`, record new problems so that they are reported even if they end."""
-        marks = snapshot.marks(last_marks, snapshot.ripe)
-        keys = [key for key in snapshot.troubles if key in snapshot.ripe or key in last_marks]
-        self.current = {problem.id: problem for key in keys for problem in snapshot.troubles[key]}
+        marks = snapshot.marks(last_marks, snapshot.alertable)
+        keys = [key for key in snapshot.problems if key in snapshot.alertable or key in last_marks]
+        self.current = {problem.id: problem for key in keys for problem in snapshot.problems[key]}
         reported_keys = {key for key, _ in self._reported}
         for key in keys:
             if key not in reported_keys and (
                 last_marks.get(key) == snapshot.hashes[key] or (key not in last_marks and marks == last_marks)
             ):
-                self._reported |= {problem.id: problem for problem in snapshot.troubles[key]}
+                self._reported |= {problem.id: problem for problem in snapshot.problems[key]}
                 reported_keys.add(key)
         frozen = {key for key in (*last_marks, *reported_keys) if snapshot.is_frozen(key)}
         undecided = frozen - reported_keys if snapshot.settling else set()  # after a restart they may yet return to what was reported
         current = {problem_id: problem for problem_id, problem in self.current.items() if problem_id[0] not in undecided}
         worse = worsened(current, self._reported)
         better = improved(current, {problem_id: problem for problem_id, problem in self._reported.items() if problem_id[0] not in frozen})
-        flapping = {problem.place for problem in self.current.values() if problem.finding.code == FLAPPING}
-        self._track_passed(worse if remember else (), snapshot, flapping)
+        flapping = {problem.location for problem in self.current.values() if problem.finding.code == FLAPPING}
+        self._track_transient(worse if remember else (), snapshot, flapping)
 
-        lasting = [problem for problem in better if problem.place not in flapping or is_error(problem)]
+        lasting = [problem for problem in better if problem.location not in flapping or is_error(problem)]
         ended_unseen = last_marks.keys() - marks.keys() - reported_keys
         changes = {
-            Change.NEW_ERROR: has_new_error(worse, self._reported),
-            Change.WORSE: bool(worse or self.passed),
-            Change.BETTER: bool(lasting or ended_unseen or (marks != last_marks and not better)),
-            Change.BETTER_BUT_FLAPPING: bool(better),
+            ChangeKind.NEW_ERROR: has_new_error(worse, self._reported),
+            ChangeKind.WORSE: bool(worse or self.transient),
+            ChangeKind.BETTER: bool(lasting or ended_unseen or (marks != last_marks and not better)),
+            ChangeKind.BETTER_BUT_FLAPPING: bool(better),
         }
-        paths = {problem.place: problem.paths for problem in current.values()} if lasting else {}
-        progress = frozenset((problem.id, paths.get(problem.place)) for problem in lasting)
-        self._time([change for change, applies in changes.items() if applies], progress, now)
+        paths = {problem.location: problem.paths for problem in current.values()} if lasting else {}
+        progress = frozenset((problem.id, paths.get(problem.location)) for problem in lasting)
+        self._update_timers([change for change, applies in changes.items() if applies], progress, now)
         recovering = [
-            problem for problem in self.current.values() if problem.recovering and (problem.place not in flapping or is_error(problem))
+            problem for problem in self.current.values() if problem.recovering and (problem.location not in flapping or is_error(problem))
         ]
         self.unconfirmed = all(problem.recovering for problem in worse) and bool(worse or recovering)
 
-    def _time(self, changes: Sequence[Change], progress: Hashable, now: float) -> None:
+    def _update_timers(self, changes: Sequence[ChangeKind], progress: Hashable, now: float) -> None:
         """Keep one timer for each kind of change. The timer of a recovery restarts whenever its `progress` changes."""
-        timers = [(change, progress if change is Change.BETTER else None) for change in changes]
+        timers = [(change, progress if change is ChangeKind.BETTER else None) for change in changes]
         self._timers = {timer: self._timers.get(timer, now) for timer in timers}
         if self.change is None:
             self.oldest = now
         self.change, self.since = (changes[0], self._timers[timers[0]]) if changes else (None, now)
 
-    def _track_passed(self, worse: Iterable[Trouble], snapshot: Situation, flapping: Collection[Place]) -> None:
-        self._reported_flaps = {problem_id: problem for problem_id, problem in self._reported_flaps.items() if problem.place in flapping}
+    def _track_transient(self, worse: Iterable[AlertProblem], snapshot: ProblemSnapshot, flapping: Collection[ProblemLocation]) -> None:
+        self._reported_flaps = {problem_id: problem for problem_id, problem in self._reported_flaps.items() if problem.location in flapping}
         for problem in worse:
             before = self._unreported.get(problem.id) or self._reported_flaps.get(problem.id)
             if is_milder(before, problem) if before is not None else len(self._unreported) < limit("alert_marks"):
@@ -101,15 +101,15 @@ class Pending:
         self._unreported = {
             problem_id: problem for problem_id, problem in self._unreported.items() if problem.node not in snapshot.maintenance
         }
-        present = {problem.id: problem for key in {key for key, _ in self._unreported} for problem in snapshot.troubles.get(key, ())}
-        self.passed = [
+        present = {problem.id: problem for key in {key for key, _ in self._unreported} for problem in snapshot.problems.get(key, ())}
+        self.transient = [
             problem if problem_id not in present else _as_dip(problem)
             for problem_id, problem in self._unreported.items()
             if problem_id not in present or is_milder(present[problem_id], problem)
         ]
 
 
-def _as_dip(problem: Trouble) -> Trouble:
+def _as_dip(problem: AlertProblem) -> AlertProblem:
     """Describe a problem that persists, but was worse for a while."""
     if problem.paths is None:
         return problem

@@ -9,29 +9,29 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from agent.alerts.delivery_state import Marks
+from agent.alerts.delivery_state import Fingerprints
 from store.codes.finding import Finding
-from store.codes.host import APPLY_BEHIND, DAEMON, RECONFIGURE_PENDING
-from store.codes.maps import FLAPPING, IO_HANGS, MAPS, NOT_REPORTED, UNKNOWN
+from store.codes.host import APPLY_BEHIND, DAEMON_CODES, RECONFIGURE_PENDING
+from store.codes.maps import FLAPPING, IO_HANGS, MAP_CODES, NOT_REPORTED, UNKNOWN_STATE_CODES
 from store.health.matrix import CellState
 from store.limits import limit
 
-_OF_PATHS = frozenset({*MAPS.entries, IO_HANGS})
+_PATH_CODES = frozenset({*MAP_CODES.entries, IO_HANGS})
 """Codes that an agent restart cannot cause."""
-_PASSING = frozenset({*UNKNOWN.entries, *DAEMON.entries, NOT_REPORTED, APPLY_BEHIND, RECONFIGURE_PENDING})
+_RESTART_CODES = frozenset({*UNKNOWN_STATE_CODES.entries, *DAEMON_CODES.entries, NOT_REPORTED, APPLY_BEHIND, RECONFIGURE_PENDING})
 """Codes that a restart of the agent or of multipathd causes temporarily."""
-SILENT = "silent"
-_REST = " more"
+UNREACHABLE_KEY = "silent"
+_OVERFLOW_KEY = " more"
 _UNLISTED = "unlisted"
 """The mark of a problem that the last alert left out, because its node was unreachable or in maintenance. It matches no hash."""
 
-Place = tuple[str, tuple[str, ...]]
+ProblemLocation = tuple[str, tuple[str, ...]]
 """A node, and the LUNs or storages that a problem is about."""
-TroubleId = tuple[str, tuple[str, ...]]
+ProblemId = tuple[str, tuple[str, ...]]
 """A problem's key, and the LUNs or storages that it is about."""
 
 
-class Paths(NamedTuple):
+class PathSummary(NamedTuple):
     """The paths of one LUN on one node. `gone` identifies the failed and the missing paths. `state` is the state of the cell."""
 
     usable: int
@@ -40,7 +40,7 @@ class Paths(NamedTuple):
     state: CellState = CellState.DEGRADED
 
 
-class Trouble(NamedTuple):
+class AlertProblem(NamedTuple):
     """A finding on a single node, or a cluster-wide finding. `from_agent` means that the agent reported it about itself.
 
     `recovering` means that the last poll found the LUN better, and the next poll has yet to confirm that.
@@ -48,8 +48,8 @@ class Trouble(NamedTuple):
     """
 
     finding: Finding
-    paths: Paths | None = None
-    of_agent: bool = False
+    paths: PathSummary | None = None
+    from_agent: bool = False
     recovering: bool = False
     namespaces: frozenset[str] = frozenset()
 
@@ -62,21 +62,21 @@ class Trouble(NamedTuple):
     def key(self) -> str:
         """The problem's key in `Fingerprints`. All codes for an unreachable node share one key."""
         code = self.finding.code
-        return f"{self.node} {SILENT if code.startswith('reporter-') else code[:40]}"
+        return f"{self.node} {UNREACHABLE_KEY if code.startswith('reporter-') else code[:40]}"
 
     @property
-    def id(self) -> TroubleId:
+    def id(self) -> ProblemId:
         """The identity of the problem, which stays the same while it gets better or worse."""
         return self.key, self.finding.ids
 
     @property
-    def place(self) -> Place:
+    def location(self) -> ProblemLocation:
         """The node and the LUN, which all problems of that LUN on that node share."""
         return self.node, self.finding.ids
 
 
 @dataclass(frozen=True)
-class Situation:
+class ProblemSnapshot:
     """The problems at one moment, grouped by key.
 
     `alertable` contains the keys that justify an alert. `nearly_alertable` contains the keys to include if an alert is sent anyway,
@@ -86,25 +86,25 @@ class Situation:
     are not counted, which does not mean that they have ended either. `all_clear` means that nothing is wrong, unknown or pending.
     """
 
-    troubles: Mapping[str, Sequence[Trouble]]
-    hashes: Marks
-    ripe: frozenset[str]
-    nearly: frozenset[str]
-    unsure: frozenset[str]
-    well: bool
+    problems: Mapping[str, Sequence[AlertProblem]]
+    hashes: Fingerprints
+    alertable: frozenset[str]
+    nearly_alertable: frozenset[str]
+    uncertain_nodes: frozenset[str]
+    all_clear: bool
     maintenance: frozenset[str] = frozenset()
 
     @property
     def settling(self) -> bool:
         """Whether a node appeared, restarted or became unreachable within the grace period."""
-        return "" in self.unsure
+        return "" in self.uncertain_nodes
 
-    def marks(self, sent: Marks, new: Collection[str]) -> Marks:
+    def marks(self, sent: Fingerprints, new: Collection[str]) -> Fingerprints:
         """Return the current fingerprints for a recipient that last received `sent` and now also receives the keys in `new`."""
         current = {key: mark for key, mark in self.hashes.items() if key in new or key in sent}
         return _bounded(current | {key: mark for key, mark in sent.items() if self.is_frozen(key)})
 
-    def marks_after(self, sent: Marks, listed: Collection[str]) -> Marks:
+    def marks_after(self, sent: Fingerprints, listed: Collection[str]) -> Fingerprints:
         """Return the marks to record for an alert that lists these keys and follows the alert `sent`."""
         return _bounded({key: _UNLISTED for key in sent if self.is_frozen(key)} | {key: self.hashes[key] for key in listed})
 
@@ -112,65 +112,71 @@ class Situation:
         """Return whether a reported problem must be assumed unchanged, because its node's current report is inconclusive."""
         node, _, code = key.partition(" ")
         if key not in self.hashes:
-            return key != _REST and (node in self.unsure or node in self.maintenance)
-        return node in self.unsure and code not in _OF_PATHS
+            return key != _OVERFLOW_KEY and (node in self.uncertain_nodes or node in self.maintenance)
+        return node in self.uncertain_nodes and code not in _PATH_CODES
 
     def in_maintenance(self, key: str) -> bool:
         """Return whether the key belongs to a node in maintenance."""
         return key.partition(" ")[0] in self.maintenance
 
 
-def _bounded(marks: Marks) -> Marks:
+def _bounded(marks: Fingerprints) -> Fingerprints:
     """Limit the number of fingerprints by combining the excess into a single hash."""
     ordered, max_marks = sorted(marks.items()), limit("alert_marks")
-    return dict(ordered[:max_marks]) | ({_REST: _hash(ordered[max_marks:])} if ordered[max_marks:] else {})
+    return dict(ordered[:max_marks]) | ({_OVERFLOW_KEY: _hash(ordered[max_marks:])} if ordered[max_marks:] else {})
 
 
-class Watch:
+class ProblemTracker:
     """A record of when each problem began and when each node last changed state. Times are seconds of a monotonic clock."""
 
     def __init__(self, grace: float) -> None:
         self._grace = grace
         self._since: dict[str, float] = {}
-        self._lives: dict[tuple[str, int | None], float] = {}
+        self._epoch_since: dict[tuple[str, int | None], float] = {}
 
-    def look(
-        self, problems: Iterable[Trouble], epochs: Mapping[str, int | None], now: float, *, healthy: bool, maintenance: Collection[str] = ()
-    ) -> Situation:
+    def update(
+        self,
+        problems: Iterable[AlertProblem],
+        epochs: Mapping[str, int | None],
+        now: float,
+        *,
+        healthy: bool,
+        maintenance: Collection[str] = (),
+    ) -> ProblemSnapshot:
         """Record the current problems and return a snapshot.
 
         `epochs` maps each counted node to its boot epoch, or to None while the state of its LUNs is unknown. `healthy` is the state
         of the cluster.
         """
-        by_key: dict[str, list[Trouble]] = {}
+        by_key: dict[str, list[AlertProblem]] = {}
         for problem in problems:
             by_key.setdefault(problem.key, []).append(problem)
         self._since = {key: self._since.get(key, now) for key in by_key}
-        self._lives = {epoch: self._lives.get(epoch, now) for epoch in epochs.items()}
-        settling = {node for (node, _), since in self._lives.items() if now - since < self._grace}
+        self._epoch_since = {epoch: self._epoch_since.get(epoch, now) for epoch in epochs.items()}
+        settling = {node for (node, _), since in self._epoch_since.items() if now - since < self._grace}
         if settling:
             settling.add("")  # cluster-wide findings about the configuration depend on the nodes' reports
 
         def lasted(seconds: float) -> frozenset[str]:
-            return frozenset(key for key, since in self._since.items() if now - since >= seconds or _is_sure(by_key[key][0], settling))
+            return frozenset(key for key, since in self._since.items() if now - since >= seconds or _skips_grace(by_key[key][0], settling))
 
-        hashes = {key: _hash(sorted({_essence(problem) for problem in group})) for key, group in by_key.items()}
+        hashes = {key: _hash(sorted({_fingerprint_fields(problem) for problem in group})) for key, group in by_key.items()}
         uncertain = frozenset(settling).union(node for node, epoch in epochs.items() if epoch is None)
-        return Situation(
+        return ProblemSnapshot(
             by_key, hashes, lasted(self._grace), lasted(self._grace / 2), uncertain, healthy and not by_key, frozenset(maintenance)
         )
 
 
-def _is_sure(problem: Trouble, settling: Collection[str]) -> bool:
+def _skips_grace(problem: AlertProblem, settling: Collection[str]) -> bool:
     """Return whether a problem needs no grace period, because a restart cannot have caused it."""
     code = problem.finding.code
-    return code in _OF_PATHS or not (code in _PASSING or problem.of_agent or problem.node in settling)
+    return code in _PATH_CODES or not (code in _RESTART_CODES or problem.from_agent or problem.node in settling)
 
 
-def _essence(problem: Trouble) -> tuple[str, ...]:
+def _fingerprint_fields(problem: AlertProblem) -> tuple[str, ...]:
     """Return the fields whose change justifies a new alert. The message is excluded: it contains times and differs between versions."""
     finding, paths = problem.finding, problem.paths
-    usable = str(paths.usable) if paths is not None and finding.code in _OF_PATHS and finding.code != FLAPPING else ""
+    usable = str(paths.usable) if paths is not None and finding.code in _PATH_CODES and finding.code != FLAPPING else ""
     return (finding.severity.value, usable, *finding.ids, *sorted(problem.namespaces))
 
 

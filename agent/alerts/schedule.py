@@ -15,15 +15,15 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from agent.alerts.changes import Change
-from agent.alerts.delivery_state import Marks, Report, Sent
-from agent.alerts.pending import Pending
-from agent.alerts.problem_tracker import SILENT, Situation, Trouble
+from agent.alerts.changes import ChangeKind
+from agent.alerts.delivery_state import DeliveryReport, Fingerprints, SentAlert
+from agent.alerts.pending import PendingChanges
+from agent.alerts.problem_tracker import UNREACHABLE_KEY, AlertProblem, ProblemSnapshot
 from store.limits import limit
 
-RETRY_SECONDS = 30.0
+DELIVERY_RETRY_SECONDS = 30.0
 """The time between delivery attempts when the last attempt of every node has failed."""
-MEETING_SECONDS = 5.0
+PARTITION_HEAL_SECONDS = 5.0
 """How long alerts are suspended after the first report from across a healed partition, because those nodes return one by one."""
 CONFIRM_SECONDS = 2.0
 """How long a new problem waits for the other nodes' reports, so that a fault on all nodes is not blamed on the first to report it."""
@@ -35,7 +35,7 @@ FLAPPING_SECONDS = 600.0
 """How long a flapping LUN must stay better before that is reported. Otherwise each flap would send two alerts."""
 
 
-class Occasion(StrEnum):
+class AlertKind(StrEnum):
     """Why a message is sent."""
 
     PROBLEM = "problem"
@@ -45,20 +45,20 @@ class Occasion(StrEnum):
     TEST = "test"
 
 
-class Due(NamedTuple):
+class DueAlert(NamedTuple):
     """An alert that must be sent now. `transient` contains the problems that began and ended since the last alert.
 
     `improved` means that nothing is worse than in the last message.
     """
 
-    occasion: Occasion
-    marks: Marks
-    troubles: Sequence[Trouble] = ()
-    passed: Sequence[Trouble] = ()
+    kind: AlertKind
+    marks: Fingerprints
+    problems: Sequence[AlertProblem] = ()
+    transient: Sequence[AlertProblem] = ()
     improved: bool = False
 
 
-def sender(reports: Mapping[str, Report]) -> str:
+def elect_sender(reports: Mapping[str, DeliveryReport]) -> str:
     """Return the first node by name whose last attempt succeeded or, if there is none, the node that failed longest ago."""
     return min(reports, key=lambda name: (reports[name].failed, name))
 
@@ -70,23 +70,23 @@ class Schedule:
     """
 
     def __init__(self, name: str, gather: float, remind: float, grace: float = 30.0) -> None:
-        self.report = Report()
+        self.report = DeliveryReport()
         self._name = name
         self._gather = gather
         self._remind = remind
         self._sent_at = -inf
-        self._met_at = -inf
-        self._failed = 0
+        self._healed_at = -inf
+        self._latest_failure = 0
         """The highest failure number seen so far. It was first seen at `_failed_at`."""
         self._failed_at = -inf
         self._earlier_failures = 0
         """The highest failure number that does not belong to the currently pending alert."""
-        self._pending = Pending()
+        self._pending = PendingChanges()
         self._delays = {
-            Change.NEW_ERROR: CONFIRM_SECONDS,
-            Change.WORSE: CONFIRM_SECONDS,
-            Change.BETTER: max(grace, MIN_RECOVERY_SECONDS),
-            Change.BETTER_BUT_FLAPPING: FLAPPING_SECONDS,
+            ChangeKind.NEW_ERROR: CONFIRM_SECONDS,
+            ChangeKind.WORSE: CONFIRM_SECONDS,
+            ChangeKind.BETTER: max(grace, MIN_RECOVERY_SECONDS),
+            ChangeKind.BETTER_BUT_FLAPPING: FLAPPING_SECONDS,
         }
 
     @property
@@ -99,83 +99,87 @@ class Schedule:
         """Whether a change has not been reported yet."""
         return self._pending.change is not None
 
-    def learn(self, sent: Sent, age: float, now: float) -> None:
+    def merge_sent(self, sent: SentAlert, age: float, now: float) -> None:
         """Merge an alert that another node, or an earlier incarnation of this node, sent `age` seconds ago."""
         last = self.report.sent
         if (sent.number, sent.by) > (last.number, last.by) and len(sent.marks) <= limit("alert_marks") + 1:
-            if f"{self._name} {SILENT}" in sent.marks:  # after a partition, keep this side's marks for the nodes the sender could not reach
-                local_marks = {key: mark for key, mark in last.marks.items() if f"{key.partition(' ')[0]} {SILENT}" in sent.marks}
+            if (
+                f"{self._name} {UNREACHABLE_KEY}" in sent.marks
+            ):  # after a partition, keep this side's marks for the nodes the sender could not reach
+                local_marks = {key: mark for key, mark in last.marks.items() if f"{key.partition(' ')[0]} {UNREACHABLE_KEY}" in sent.marks}
                 marks = dict(islice({**sent.marks, **local_marks}.items(), limit("alert_marks") + 1))
-                sent, self._met_at = Sent(sent.number, sent.by, sent.at, marks), now
+                sent, self._healed_at = SentAlert(sent.number, sent.by, sent.at, marks), now
             self.report = replace(self.report, sent=sent)
             self._sent_at = max(self._sent_at, now - max(age, 0))
-            self._pending.sent()
+            self._pending.mark_sent()
 
-    def due(self, snapshot: Situation, others: Mapping[str, Report], heard: Collection[str], now: float) -> Due | None:
+    def due(
+        self, snapshot: ProblemSnapshot, peer_reports: Mapping[str, DeliveryReport], reachable: Collection[str], now: float
+    ) -> DueAlert | None:
         """Return the alert that this node must send now, if any. `peer_reports` are those of the other nodes with this destination."""
-        reports = {**others, self._name: self.report}
-        candidates = {name: report for name, report in reports.items() if name in heard} or {self._name: self.report}
-        chosen, healing = sender(candidates), now - self._met_at < MEETING_SECONDS
+        reports = {**peer_reports, self._name: self.report}
+        candidates = {name: report for name, report in reports.items() if name in reachable} or {self._name: self.report}
+        chosen, healing = elect_sender(candidates), now - self._healed_at < PARTITION_HEAL_SECONDS
         self._pending.update(snapshot, self.report.sent.marks, now, remember=not healing)
-        self._note_failures(reports.values(), now)
-        if chosen != self._name or healing or (self.failing and now - self._failed_at < RETRY_SECONDS):
+        self._merge_failures(reports.values(), now)
+        if chosen != self._name or healing or (self.failing and now - self._failed_at < DELIVERY_RETRY_SECONDS):
             return None
-        return self._message(snapshot, now)
+        return self._build_alert(snapshot, now)
 
-    def _note_failures(self, reports: Collection[Report], now: float) -> None:
+    def _merge_failures(self, reports: Collection[DeliveryReport], now: float) -> None:
         cleared = max(report.cleared or 0 for report in reports)
         self.report = replace(self.report, cleared=cleared or UNSET)  # passed on, so that a restarted node numbers its failures above it
-        if (failed := max(cleared, *(report.failed for report in reports))) > self._failed:
-            self._failed, self._failed_at = failed, now
+        if (failed := max(cleared, *(report.failed for report in reports))) > self._latest_failure:
+            self._latest_failure, self._failed_at = failed, now
         if not self.waiting:
-            self._earlier_failures = self._failed
+            self._earlier_failures = self._latest_failure
             # Become eligible as sender again, so that a local failure is detected again. With an alert pending, two nodes would send it.
             if self.report.failed and not self.failing:
                 self.report = replace(self.report, failed=0)
 
-    def _message(self, snapshot: Situation, now: float) -> Due | None:
+    def _build_alert(self, snapshot: ProblemSnapshot, now: float) -> DueAlert | None:
         last_marks, pending = self.report.sent.marks, self._pending
-        if not self._is_time(snapshot, now):
+        if not self._is_due(snapshot, now):
             return None
-        listed = [key for key in snapshot.troubles if key in snapshot.nearly or key in last_marks]
+        listed = [key for key in snapshot.problems if key in snapshot.nearly_alertable or key in last_marks]
         marks = snapshot.marks_after(last_marks, listed)
         if not pending.current:
-            if not self.waiting or not snapshot.well or not all(map(snapshot.in_maintenance, marks)):
+            if not self.waiting or not snapshot.all_clear or not all(map(snapshot.in_maintenance, marks)):
                 return None  # no problem is known to exist or to have ended
-            return Due(Occasion.CHANGE if marks else Occasion.RESOLVED, marks, (), pending.passed)
-        occasion = Occasion.PROBLEM if not last_marks else Occasion.CHANGE if self.waiting else Occasion.REMINDER
-        problems = [problem for key in listed for problem in snapshot.troubles[key]]
-        improved = pending.change in (Change.BETTER, Change.BETTER_BUT_FLAPPING) and snapshot.ripe.issuperset(listed)
-        return Due(occasion, marks, problems, pending.passed, improved)
+            return DueAlert(AlertKind.CHANGE if marks else AlertKind.RESOLVED, marks, (), pending.transient)
+        occasion = AlertKind.PROBLEM if not last_marks else AlertKind.CHANGE if self.waiting else AlertKind.REMINDER
+        problems = [problem for key in listed for problem in snapshot.problems[key]]
+        improved = pending.change in (ChangeKind.BETTER, ChangeKind.BETTER_BUT_FLAPPING) and snapshot.alertable.issuperset(listed)
+        return DueAlert(occasion, marks, problems, pending.transient, improved)
 
-    def _is_time(self, snapshot: Situation, now: float) -> bool:
+    def _is_due(self, snapshot: ProblemSnapshot, now: float) -> bool:
         """Return whether the pending change has lasted long enough, and enough time has passed since the last message."""
         pending, waited = self._pending, now - self._sent_at
         change = pending.change
         if change is None:
             return waited >= self._remind
         overdue = waited >= self._remind + self._delays[change] and now - pending.oldest >= FLAPPING_SECONDS
-        if not overdue and (pending.unconfirmed or (snapshot.settling and change is Change.BETTER)):
+        if not overdue and (pending.unconfirmed or (snapshot.settling and change is ChangeKind.BETTER)):
             return False  # further improvements may follow
         if not pending.current:
             return waited >= self._gather
         if not overdue and now - pending.since < self._delays[change]:
             return False
-        if change is Change.NEW_ERROR:
+        if change is ChangeKind.NEW_ERROR:
             return not pending.error_reported or waited >= min(self._gather, ERROR_GAP_SECONDS)
         return waited >= self._gather or all(map(snapshot.in_maintenance, self.report.sent.marks))
 
-    def worked(self, due: Due, now: float, wall: float) -> None:
+    def record_success(self, due: DueAlert, now: float, wall: float) -> None:
         """Record a successful delivery. A test alert does not change which problems count as reported."""
-        sent, is_test = self.report.sent, due.occasion is Occasion.TEST
+        sent, is_test = self.report.sent, due.kind is AlertKind.TEST
         if not is_test:
-            sent, self._sent_at = Sent(sent.number + 1, self._name, int(wall), due.marks), now
-            self._pending.sent(due.troubles, due.passed)
+            sent, self._sent_at = SentAlert(sent.number + 1, self._name, int(wall), due.marks), now
+            self._pending.mark_sent(due.problems, due.transient)
         # Delivering the very message that another node could not deliver points to a fault of that node, which must stay visible.
-        cleared = max(self.report.cleared or 0, self._failed if is_test or self.report.failed else self._earlier_failures)
-        self.report = Report(sent, cleared=cleared or UNSET)
+        cleared = max(self.report.cleared or 0, self._latest_failure if is_test or self.report.failed else self._earlier_failures)
+        self.report = DeliveryReport(sent, cleared=cleared or UNSET)
 
-    def failed(self, now: float) -> None:
+    def record_failure(self, now: float) -> None:
         """Record a failed delivery, which passes the sender role to the next node."""
-        self._failed, self._failed_at = self._failed + 1, now
-        self.report = replace(self.report, failed=self._failed)
+        self._latest_failure, self._failed_at = self._latest_failure + 1, now
+        self.report = replace(self.report, failed=self._latest_failure)

@@ -18,8 +18,8 @@ from starlette.types import Receive, Scope, Send
 
 from agent import __version__
 from agent.access.clients import Client, require_writer
-from agent.access.usernames import acting_for, people
-from agent.api.errors import http_error, pathmesh_error, unforeseen
+from agent.access.usernames import acting_for, username_cache
+from agent.api.errors import handle_http_error, handle_pathmesh_error, handle_unexpected_error
 from agent.api.operations import (
     alerts,
     cluster,
@@ -42,11 +42,11 @@ from agent.api.operations import (
     storages,
     web,
 )
-from agent.api.requests import ApiRequest, check_no_body, check_query, decoder_of, json_response, with_plain_query
+from agent.api.requests import ApiRequest, check_no_body, check_query, json_decoder_for, json_response, with_normalized_query
 from agent.api.routes import Access, Operation
-from agent.api.startup_gate import CatchingUp, is_caught_up
+from agent.api.startup_gate import StartupGate, is_caught_up
 from agent.node import Node
-from store.booleans import masked
+from store.booleans import redact_tokens
 from store.errors import PathmeshError
 
 _log = structlog.get_logger("api")
@@ -87,10 +87,14 @@ def make_app(node: Node) -> Starlette:
     for operation in OPERATIONS:
         by_path.setdefault(operation.path, {})[operation.method] = operation
         if operation.digest and operation.body is not None:
-            decoder_of(operation.body)  # build the decoder now, so that the first edit does not wait for it
-    gate = CatchingUp(lambda: is_caught_up(node.runner.engine))
-    routes = [Route(_route(path), _Endpoint(node, operations, gate), methods=list(operations)) for path, operations in by_path.items()]
-    app = Starlette(exception_handlers={PathmeshError: pathmesh_error, HTTPException: http_error, Exception: unforeseen})
+            json_decoder_for(operation.body)  # build the decoder now, so that the first edit does not wait for it
+    gate = StartupGate(lambda: is_caught_up(node.runner.engine))
+    routes = [
+        Route(_route_pattern(path), _Endpoint(node, operations, gate), methods=list(operations)) for path, operations in by_path.items()
+    ]
+    app = Starlette(
+        exception_handlers={PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error, Exception: handle_unexpected_error}
+    )
     app.router = _Router(routes)
     return app
 
@@ -100,14 +104,16 @@ class _Router(Router):
 
     def __init__(self, routes: list[Route]) -> None:
         super().__init__(routes)
-        self._plain = {(method, route.path): route.app for route in routes if not route.param_convertors for method in route.methods or ()}
+        self._static_routes = {
+            (method, route.path): route.app for route in routes if not route.param_convertors for method in route.methods or ()
+        }
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        endpoint = self._plain.get((scope["method"], scope["path"])) if scope["type"] == "http" else None
+        endpoint = self._static_routes.get((scope["method"], scope["path"])) if scope["type"] == "http" else None
         await (endpoint or self.app)(scope, receive, send)
 
 
-def _route(path: str) -> str:
+def _route_pattern(path: str) -> str:
     """Return the Starlette route pattern for an API path.
 
     A LUN may be identified by a device path such as /dev/mapper/vmpool-a, so `{wwid}` also matches slashes. Routes with further
@@ -116,13 +122,13 @@ def _route(path: str) -> str:
     return path.replace("{wwid}", "{wwid:any}")
 
 
-class _AnyText(PathConvertor):
+class _AnyTextConvertor(PathConvertor):
     """A path convertor that also matches newlines, which a name read from a file may contain. Starlette's `path` does not."""
 
     regex = "(?s:.*)"
 
 
-register_url_convertor("any", _AnyText())
+register_url_convertor("any", _AnyTextConvertor())
 
 
 class _Endpoint:
@@ -131,41 +137,41 @@ class _Endpoint:
     Starlette's own function wrapper is avoided because it accounts for a fifth of the time of a small request.
     """
 
-    def __init__(self, node: Node, operations: dict[str, Operation], start: CatchingUp) -> None:
+    def __init__(self, node: Node, operations: dict[str, Operation], gate: StartupGate) -> None:
         self._node = node
         self._operations = operations
-        self._start = start
+        self._startup_gate = gate
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        request = ApiRequest(with_plain_query(scope), receive, send)
+        request = ApiRequest(with_normalized_query(scope), receive, send)
         operation = self._operations["GET" if request.method == "HEAD" else request.method]
         check_query(request, operation.query)
         if operation.access is Access.READ:
-            await self._answer(operation, request, send)
+            await self._dispatch(operation, request, send)
             return
         client = await require_writer(request, self._node.settings.api.admin_group)
         if operation.method != "GET" and operation.body is None and not operation.text:
             await check_no_body(request, operation.query)
         if not operation.digest:
-            _note_write(operation, request, client)
+            _log_write(operation, request, client)
         try:
-            with acting_for(people.name(client.uid)):
-                await self._answer(operation, request, send)
+            with acting_for(username_cache.name(client.uid)):
+                await self._dispatch(operation, request, send)
         finally:
             if operation.digest:  # defer the audit log line, so that it does not delay the edit
-                self._node.news.afterwards(partial(_note_write, operation, request, client))
+                self._node.dispatcher.after_flush(partial(_log_write, operation, request, client))
 
-    async def _answer(self, operation: Operation, request: Request, send: Send) -> None:
-        if not operation.at_once:
-            await self._start.wait()
-        self._node.news.tell()
+    async def _dispatch(self, operation: Operation, request: Request, send: Send) -> None:
+        if not operation.skip_startup_gate:
+            await self._startup_gate.wait()
+        self._node.dispatcher.flush()
         response = await operation.handler(self._node, request)
         await response(request.scope, request.receive, send)
 
 
-def _note_write(operation: Operation, request: Request, client: Client) -> None:
+def _log_write(operation: Operation, request: Request, client: Client) -> None:
     session = {"session": client.session} if client.session else {}
-    _log.info("write", method=operation.method, path=masked(request.scope["path"]), uid=client.uid, pid=client.pid, **session)
+    _log.info("write", method=operation.method, path=redact_tokens(request.scope["path"]), uid=client.uid, pid=client.pid, **session)
 
 
 @cache
@@ -176,7 +182,7 @@ def openapi() -> dict[str, Any]:
     paths: dict[str, dict[str, Any]] = {}
     for operation in OPERATIONS:
         path = operation.path.replace(":path}", "}")
-        paths.setdefault(path, {})[operation.method.lower()] = _describe(operation, path)
+        paths.setdefault(path, {})[operation.method.lower()] = _describe_operation(operation, path)
     return {
         "openapi": "3.1.0",
         "info": {"title": "Pathmesh", "version": __version__, "description": "The local API of one node, on its unix socket."},
@@ -185,7 +191,7 @@ def openapi() -> dict[str, Any]:
     }
 
 
-def _describe(operation: Operation, path: str) -> dict[str, Any]:
+def _describe_operation(operation: Operation, path: str) -> dict[str, Any]:
     names = [part[1:-1] for part in path.split("/") if part.startswith("{")]
     parameters: list[dict[str, Any]] = [{"name": n, "in": "path", "required": True, "schema": {"type": "string"}} for n in names]
     if operation.digest:

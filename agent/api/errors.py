@@ -9,19 +9,19 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.edits.history.log import ChangedSince
-from agent.edits.writer import ConflictOpen, Refused, StaleDigest, problem_json
+from agent.edits.writer import ConflictOpen, EditRejected, StaleDigest, problem_json
 from apply.options.problems import Problem
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.files import CLONED
 from store.codes.host import INTERNAL, PURGE_FAILED, STOPPING
 from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 from store.errors import ConflictError, PathmeshError, UnavailableError, UsageError
 from store.text_decoding import InvalidText
 
 log = structlog.get_logger("api")
 
-_OF_THE_TABLE = {
+_SHARED_CODE_STATUSES = {
     LEFT: HTTPStatus.FORBIDDEN,
     CLONED: HTTPStatus.FORBIDDEN,
     KEY_REPLACED: HTTPStatus.FORBIDDEN,
@@ -39,8 +39,8 @@ _OF_THE_TABLE = {
 }
 """HTTP statuses of codes that are also used outside the API. Their descriptions come from the shared code table."""
 
-CODES: dict[str, tuple[HTTPStatus, str]] = {
-    **{code: (status, TABLE[code].words) for code, status in _OF_THE_TABLE.items()},
+API_ERROR_CODES: dict[str, tuple[HTTPStatus, str]] = {
+    **{code: (status, CODE_TABLE[code].description) for code, status in _SHARED_CODE_STATUSES.items()},
     "malformed": (HTTPStatus.BAD_REQUEST, "the request itself is wrong: its JSON, a field, a header or a query parameter"),
     "no-session": (HTTPStatus.UNAUTHORIZED, "on the web page's port: there is no session, or it has ended"),
     "link-unknown": (HTTPStatus.FORBIDDEN, "this node gave out no such one-time link to its web page"),
@@ -72,18 +72,18 @@ CODES: dict[str, tuple[HTTPStatus, str]] = {
 """The HTTP status and description of each code that needs a more specific status than its exception class implies."""
 
 
-def status_of(fault: PathmeshError) -> HTTPStatus:
+def http_status_of(error: PathmeshError) -> HTTPStatus:
     """Return the HTTP status for an error, chosen by its code if that is listed and otherwise by its class."""
-    if (entry := CODES.get(fault.code)) is not None:
+    if (entry := API_ERROR_CODES.get(error.code)) is not None:
         return entry[0]
-    if isinstance(fault, ConflictError):
+    if isinstance(error, ConflictError):
         return HTTPStatus.CONFLICT
-    if isinstance(fault, UsageError):
+    if isinstance(error, UsageError):
         return HTTPStatus.UNPROCESSABLE_ENTITY
-    return HTTPStatus.SERVICE_UNAVAILABLE if isinstance(fault, UnavailableError) else HTTPStatus.INTERNAL_SERVER_ERROR
+    return HTTPStatus.SERVICE_UNAVAILABLE if isinstance(error, UnavailableError) else HTTPStatus.INTERNAL_SERVER_ERROR
 
 
-def problem(status: HTTPStatus, code: str, message: str, hint: str = "", **more: Any) -> Response:
+def problem_response(status: HTTPStatus, code: str, message: str, hint: str = "", **extra: Any) -> Response:
     """Build a problem document response. Additional keyword arguments become additional members of the document."""
     body = {
         "type": f"about:blank#{code}",
@@ -92,33 +92,33 @@ def problem(status: HTTPStatus, code: str, message: str, hint: str = "", **more:
         "code": code,
         "detail": message,
         "hint": hint,
-    } | more
+    } | extra
     # Close a refused stream's connection. Otherwise it would still occupy one of its user's connection slots.
     headers = {"connection": "close"} if code == "too-many-streams" else None
     return Response(msgspec.json.encode(body), status.value, headers, media_type="application/problem+json")
 
 
-async def pathmesh_error(_: Request, fault: Exception) -> Response:
+async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
     """Convert a `PathmeshError` to a problem document. This is a Starlette exception handler."""
-    assert isinstance(fault, PathmeshError)
+    assert isinstance(error, PathmeshError)
     extra: dict[str, Any] = {}
-    if isinstance(fault, StaleDigest):
-        extra["digest"] = fault.current
-    elif isinstance(fault, ConflictOpen):
-        extra["key"] = fault.key
-    elif isinstance(fault, ChangedSince):
-        extra["key"], extra["edit"] = fault.key, fault.edit
-    elif isinstance(fault, Refused):
-        extra["problems"] = [problem_json(p) for p in fault.problems]
-    elif isinstance(fault, InvalidText):
-        extra["problems"] = [problem_json(Problem(fault.code, "", str(i), line=i.line, column=i.column)) for i in fault.issues]
-    return problem(status_of(fault), fault.code, fault.message, fault.hint, **extra)
+    if isinstance(error, StaleDigest):
+        extra["digest"] = error.current
+    elif isinstance(error, ConflictOpen):
+        extra["key"] = error.key
+    elif isinstance(error, ChangedSince):
+        extra["key"], extra["edit"] = error.key, error.edit
+    elif isinstance(error, EditRejected):
+        extra["problems"] = [problem_json(p) for p in error.problems]
+    elif isinstance(error, InvalidText):
+        extra["problems"] = [problem_json(Problem(error.code, "", str(i), line=i.line, column=i.column)) for i in error.issues]
+    return problem_response(http_status_of(error), error.code, error.message, error.hint, **extra)
 
 
-async def unforeseen(request: Request, fault: Exception) -> Response:
+async def handle_unexpected_error(request: Request, error: Exception) -> Response:
     """Handle an unexpected exception. The traceback is logged but is not sent to the client."""
-    log.error("request failed", method=request.method, path=request.url.path, exc_info=fault)
-    return problem(
+    log.error("request failed", method=request.method, path=request.url.path, exc_info=error)
+    return problem_response(
         HTTPStatus.INTERNAL_SERVER_ERROR,
         INTERNAL,
         "a fault of pathmesh; nothing is known to be written",
@@ -126,10 +126,10 @@ async def unforeseen(request: Request, fault: Exception) -> Response:
     )
 
 
-async def http_error(_: Request, fault: Exception) -> Response:
+async def handle_http_error(_: Request, error: Exception) -> Response:
     """Convert Starlette's own errors (unknown path, method not allowed) to problem documents."""
-    status = HTTPStatus(getattr(fault, "status_code", 500))
+    status = HTTPStatus(getattr(error, "status_code", 500))
     code = {404: "not-found", 405: "method-not-allowed"}.get(status.value, "refused")
-    response = problem(status, code, status.description or status.phrase, "GET /v1/openapi.json lists what there is")
-    response.headers.update(getattr(fault, "headers", None) or {})  # a 405 carries the Allow header
+    response = problem_response(status, code, status.description or status.phrase, "GET /v1/openapi.json lists what there is")
+    response.headers.update(getattr(error, "headers", None) or {})  # a 405 carries the Allow header
     return response

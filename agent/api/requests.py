@@ -16,16 +16,23 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.types import Scope
 
-from agent.api.routes import ParameterKind, Query
-from agent.api.validation_errors import fault_of
-from store.booleans import truth
+from agent.api.routes import ParameterKind, QueryParam
+from agent.api.validation_errors import describe_body_error
+from store.booleans import parse_bool
 from store.errors import UsageError
 from store.limits import limit
-from store.text_decoding import OwnWords, comment, has_bytes, settled, undecided, written_out
+from store.text_decoding import (
+    FreeTextLocator,
+    decode_comment,
+    decode_partially,
+    escape_undecoded_bytes,
+    finish_decoding,
+    has_undecoded_bytes,
+)
 
 _Body = TypeVar("_Body")
-Values = dict[str, str | int | bool]
-Reason = Annotated[str, Meta(max_length=4096)]
+OptionValues = dict[str, str | int | bool]
+ReasonText = Annotated[str, Meta(max_length=4096)]
 _ETAG = re.compile(r'(?:W/)?"([0-9a-f]{64})"')
 _NO_QUERY = QueryParams()
 
@@ -39,46 +46,46 @@ class ApiRequest(Request):
 
 
 @cache
-def decoder_of(kind: type) -> msgspec.json.Decoder[Any]:
+def json_decoder_for(kind: type) -> msgspec.json.Decoder[Any]:
     """Return the JSON decoder for a body type. Decoders are cached because building one takes much longer than using it."""
     return msgspec.json.Decoder(kind)
 
 
-async def body_bytes(request: Request, most: int) -> bytes:
+async def body_bytes(request: Request, max_bytes: int) -> bytes:
     """Read the whole body. Stops reading and raises UsageError `request-too-large` if the body exceeds `max_bytes`."""
     declared = request.headers.get("content-length", "0")
-    if declared.isdigit() and int(declared) > most:
-        raise _too_large(most)
+    if declared.isdigit() and int(declared) > max_bytes:
+        raise _too_large(max_bytes)
     chunks, size = [], 0
     try:
         async for chunk in request.stream():
             size += len(chunk)
-            if size > most:
-                raise _too_large(most)
+            if size > max_bytes:
+                raise _too_large(max_bytes)
             chunks.append(chunk)
     except ClientDisconnect:
         raise UsageError("the request's body: the client went away before its end", code="malformed") from None
     return b"".join(chunks)
 
 
-async def body_as(request: Request, kind: type[_Body], *, most: int | None = None) -> _Body:
+async def body_as(request: Request, kind: type[_Body], *, max_bytes: int | None = None) -> _Body:
     """Read the JSON body and decode it as `kind`.
 
     Raises UsageError: `malformed`, which names the offending field, or `unsupported-type` if the content type is not JSON.
     """
-    _check_type(request, "application/json")
-    data = (await body_bytes(request, most or limit("request_bytes"))).removeprefix(BOM_UTF8)
+    _check_content_type(request, "application/json")
+    data = (await body_bytes(request, max_bytes or limit("request_bytes"))).removeprefix(BOM_UTF8)
     try:
-        return cast(_Body, decoder_of(cast(type, kind)).decode(data or b"{}"))
+        return cast(_Body, json_decoder_for(cast(type, kind)).decode(data or b"{}"))
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
-        raise UsageError(f"the request's body: {fault_of(data, kind)}", code="malformed") from None
+        raise UsageError(f"the request's body: {describe_body_error(data, kind)}", code="malformed") from None
 
 
-class _Reason(msgspec.Struct, forbid_unknown_fields=True):
-    reason: Reason
+class _ReasonOnlyBody(msgspec.Struct, forbid_unknown_fields=True):
+    reason: ReasonText
 
 
-async def check_no_body(request: Request, known: Collection[Query]) -> None:
+async def check_no_body(request: Request, parameters: Collection[QueryParam]) -> None:
     """Raise UsageError `malformed` if an operation without a body receives one. An ignored `dry_run` must not cause a write.
 
     A body that contains only a reason is accepted if `parameters` includes `reason`. See `request_reason`.
@@ -86,9 +93,9 @@ async def check_no_body(request: Request, known: Collection[Query]) -> None:
     data = (await body_bytes(request, limit("request_bytes"))).removeprefix(BOM_UTF8).strip()
     if data in (b"", b"{}"):
         return
-    if Query("reason") in known:
+    if QueryParam("reason") in parameters:
         with suppress(msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
-            request.state.reason = msgspec.json.decode(data, type=_Reason).reason
+            request.state.reason = msgspec.json.decode(data, type=_ReasonOnlyBody).reason
             return
     raise UsageError(
         "the request's body: this operation takes none",
@@ -97,29 +104,29 @@ async def check_no_body(request: Request, known: Collection[Query]) -> None:
     )
 
 
-def reason_of(request: Request) -> str:
+def request_reason(request: Request) -> str:
     """Return the reason for a write that has no JSON body type. The query parameter takes precedence over a reason-only body."""
     return str(request.query_params.get("reason") or getattr(request.state, "reason", ""))
 
 
-async def body_text(request: Request, own_words: OwnWords) -> str:
+async def body_text(request: Request, own_words: FreeTextLocator) -> str:
     """Read the body as text in a known format.
 
     Raises UsageError: `malformed` with the positions of undecodable input, or `unsupported-type` unless the body is `text/plain`.
     """
-    return await asyncio.to_thread(settled, await body_undecided(request), own_words)
+    return await asyncio.to_thread(finish_decoding, await body_partly_decoded(request), own_words)
 
 
-async def body_undecided(request: Request) -> str:
+async def body_partly_decoded(request: Request) -> str:
     """Read a `text/plain` body whose format must be detected from its content.
 
-    The text is only partly decoded. Finish decoding it with `store.text_decoding.settled`.
+    The text is only partly decoded. Finish decoding it with `store.text_decoding.finish_decoding`.
     """
-    _check_type(request, "text/plain")
-    return undecided(await body_bytes(request, limit("document_request_bytes")))
+    _check_content_type(request, "text/plain")
+    return decode_partially(await body_bytes(request, limit("document_request_bytes")))
 
 
-def with_plain_query(scope: Scope) -> Scope:
+def with_normalized_query(scope: Scope) -> Scope:
     """Return the scope with a canonically encoded query string, so that every parser reads it the same way.
 
     The client may have sent arbitrary bytes. Raises UsageError `malformed` if any parameter other than `reason` is not UTF-8.
@@ -128,10 +135,13 @@ def with_plain_query(scope: Scope) -> Scope:
     if query.isascii() and b"%" not in query:
         return scope
     raw_pairs = parse_qsl(query.decode("utf-8", "surrogateescape"), keep_blank_values=True, errors="surrogateescape")
-    pairs = [(name, comment(text) if name == "reason" else text) for name, text in raw_pairs]
+    pairs = [(name, decode_comment(text) if name == "reason" else text) for name, text in raw_pairs]
     for name, text in pairs:
-        if has_bytes(name + text):
-            raise UsageError(f"query parameter '{written_out(name[:40])}': '{written_out(text[:40])}' is not UTF-8", code="malformed")
+        if has_undecoded_bytes(name + text):
+            raise UsageError(
+                f"query parameter '{escape_undecoded_bytes(name[:40])}': '{escape_undecoded_bytes(text[:40])}' is not UTF-8",
+                code="malformed",
+            )
     return {**scope, "query_string": urlencode(pairs).encode()}
 
 
@@ -142,10 +152,10 @@ def wants_text(request: Request) -> bool:
 
 def sends_text(request: Request) -> bool:
     """Return True for a plain text body and False for JSON. Raises UsageError `unsupported-type` for any other type."""
-    return _check_type(request, "application/json", "text/plain") == "text/plain"
+    return _check_content_type(request, "application/json", "text/plain") == "text/plain"
 
 
-def digest_of(request: Request) -> str:
+def if_match_digest(request: Request) -> str:
     """Return the digest in the `If-Match` header.
 
     Raises UsageError: `digest-required` (428) if the header is missing, or `malformed` if it does not contain a digest.
@@ -163,23 +173,23 @@ def digest_of(request: Request) -> str:
     return match[1]
 
 
-def flag(request: Request, name: str) -> bool:
+def query_flag(request: Request, name: str) -> bool:
     """Return a boolean query parameter, or False if it is absent."""
     query = request.query_params
-    return name in query and _truth(name, query[name])
+    return name in query and _parse_flag(name, query[name])
 
 
-def whole(request: Request, name: str, default: int, most: int, *, least: int = 1) -> int:
+def query_int(request: Request, name: str, default: int, maximum: int, *, least: int = 1) -> int:
     """Return an integer query parameter, which must be between `least` and `maximum` inclusive."""
     text = request.query_params.get(name)
     if text is None:
         return default
-    if not text.isascii() or not text.isdigit() or len(text) > len(str(most)) or not least <= int(text) <= most:
-        raise UsageError(f"{name}: {text[:40]!r} is not a number from {least} to {most:,}", code="malformed")
+    if not text.isascii() or not text.isdigit() or len(text) > len(str(maximum)) or not least <= int(text) <= maximum:
+        raise UsageError(f"{name}: {text[:40]!r} is not a number from {least} to {maximum:,}", code="malformed")
     return int(text)
 
 
-def check_query(request: Request, known: Collection[Query]) -> None:
+def check_query(request: Request, parameters: Collection[QueryParam]) -> None:
     """Raise UsageError `malformed` if the query might not do what the client intended.
 
     This rejects unknown parameters (a misspelt `dry_run` must not cause a write), parameters repeated with different values, and
@@ -187,7 +197,7 @@ def check_query(request: Request, known: Collection[Query]) -> None:
     """
     if not request.scope["query_string"]:
         return
-    kinds = dict(known)
+    kinds = dict(parameters)
     values: dict[str, str] = {}
     for name, text in request.query_params.multi_items():
         if name not in kinds:
@@ -196,27 +206,27 @@ def check_query(request: Request, known: Collection[Query]) -> None:
         if values.setdefault(name, text) != text:
             raise UsageError(f"{name}: said twice, {values[name][:40]!r} and {text[:40]!r}", code="malformed")
         if kinds[name] is ParameterKind.FLAG:
-            _truth(name, text)
+            _parse_flag(name, text)
 
 
-def _truth(name: str, text: str) -> bool:
+def _parse_flag(name: str, text: str) -> bool:
     """Parse the value of a flag. A flag without a value (`?dry_run`, `?dry_run=`) is true."""
-    value = truth(text) if text else True
+    value = parse_bool(text) if text else True
     if value is None:
         raise UsageError(f"{name}: {text[:40]!r} is not true or false", code="malformed")
     return value
 
 
-def _check_type(request: Request, *known: str) -> str:
+def _check_content_type(request: Request, *accepted: str) -> str:
     """Return the body's media type, which must be one of `accepted`. A missing header counts as the first accepted type."""
-    media_type = request.headers.get("content-type", known[0]).partition(";")[0].strip().lower()
-    if media_type not in known:
-        raise UsageError(f"content type {media_type[:80]!r}: send {' or '.join(known)}", code="unsupported-type")
+    media_type = request.headers.get("content-type", accepted[0]).partition(";")[0].strip().lower()
+    if media_type not in accepted:
+        raise UsageError(f"content type {media_type[:80]!r}: send {' or '.join(accepted)}", code="unsupported-type")
     return media_type
 
 
-def _too_large(most: int) -> UsageError:
-    return UsageError(f"the request's body has more than {most:,} bytes", code="request-too-large")
+def _too_large(max_bytes: int) -> UsageError:
+    return UsageError(f"the request's body has more than {max_bytes:,} bytes", code="request-too-large")
 
 
 _encoder = msgspec.json.Encoder()
@@ -227,6 +237,6 @@ def json_response(body: Any, headers: Mapping[str, str] | None = None) -> Respon
     return Response(_encoder.encode(body), 200, headers, "application/json")
 
 
-def etag(digest: str) -> dict[str, str]:
+def etag_header(digest: str) -> dict[str, str]:
     """Return the `ETag` header for a digest."""
     return {"etag": f'"{digest}"'}

@@ -19,19 +19,19 @@ class ParameterKind(Enum):
     FLAG = "boolean"
 
 
-class Query(NamedTuple):
+class QueryParam(NamedTuple):
     """A query parameter."""
 
     name: str
     kind: ParameterKind = ParameterKind.TEXT
 
 
-DRY = (Query("dry_run", ParameterKind.FLAG),)
-DRY_REASON = (*DRY, Query("reason"))
-PREVIEW = (Query("preview", ParameterKind.FLAG),)
+DRY_RUN = (QueryParam("dry_run", ParameterKind.FLAG),)
+DRY_RUN_REASON = (*DRY_RUN, QueryParam("reason"))
+PREVIEW_QUERY = (QueryParam("preview", ParameterKind.FLAG),)
 """Query parameters shared by writes. With `preview`, a dry run also returns the files that the nodes would write."""
 
-Handler = Callable[[Node, Request], Awaitable[Response]]
+ApiHandler = Callable[[Node, Request], Awaitable[Response]]
 
 
 class Access(Enum):
@@ -54,11 +54,11 @@ class Operation:
 
     method: str
     path: str
-    handler: Handler
+    handler: ApiHandler
     summary: str
     access: Access = Access.READ
     body: type | None = None
     text: bool = False
     digest: bool = False
-    query: tuple[Query, ...] = ()
-    at_once: bool = False
+    query: tuple[QueryParam, ...] = ()
+    skip_startup_gate: bool = False

@@ -13,7 +13,7 @@ import uvicorn
 from starlette.types import ASGIApp
 
 from agent.access.name_service import group_id
-from agent.api.timeouts import PatientProtocol
+from agent.api.timeouts import TimeoutProtocol
 from agent.settings.file import ApiSettings
 from store.codes.files import SOCKET_FAILED, SOCKET_IN_USE
 from store.errors import UnavailableError
@@ -28,7 +28,7 @@ def bind_socket(settings: ApiSettings) -> socket.socket:
     path = settings.socket
     try:
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-        _remove_dead(path)
+        _remove_stale_socket(path)
         listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         old_umask = os.umask(0o777)
         try:
@@ -49,7 +49,7 @@ def bind_socket(settings: ApiSettings) -> socket.socket:
     return listener
 
 
-def _remove_dead(path: Path) -> None:
+def _remove_stale_socket(path: Path) -> None:
     """Remove the socket file if no process is listening on it. Raises UnavailableError if it is in use or is not a socket."""
     try:
         if not stat.S_ISSOCK(path.lstat().st_mode):
@@ -73,7 +73,7 @@ class LocalServer(uvicorn.Server):
 
     def __init__(self, config: uvicorn.Config, on_finish: Callable[[], None]) -> None:
         super().__init__(config)
-        self._finishing = on_finish
+        self._on_finish = on_finish
         self._finished = asyncio.Event()
 
     @contextlib.contextmanager
@@ -93,15 +93,15 @@ class LocalServer(uvicorn.Server):
             async with asyncio.timeout(limit("last_request_ms") / 1000):
                 await asyncio.gather(
                     *(
-                        self._last_request(connection)
+                        self._allow_last_request(connection)
                         for connection in self.server_state.connections
-                        if isinstance(connection, PatientProtocol)
+                        if isinstance(connection, TimeoutProtocol)
                     )
                 )
         await super().shutdown(sockets)
 
     @staticmethod
-    async def _last_request(connection: PatientProtocol) -> None:
+    async def _allow_last_request(connection: TimeoutProtocol) -> None:
         """Wait for the connection's first request, then prevent further requests."""
         while not connection.transport.is_closing():
             if cast(object, connection.cycle) is not None:
@@ -111,12 +111,12 @@ class LocalServer(uvicorn.Server):
 
     def finish(self) -> None:
         """Stop serving. Requests in progress get `timeout_graceful_shutdown` seconds to complete."""
-        self._finishing()
+        self._on_finish()
         self.should_exit = True
         self._finished.set()
 
 
-def make_server(app: ASGIApp, on_finish: Callable[[], None] = lambda: None, *, protocol: type[PatientProtocol]) -> LocalServer:
+def make_server(app: ASGIApp, on_finish: Callable[[], None] = lambda: None, *, protocol: type[TimeoutProtocol]) -> LocalServer:
     """Create the server without starting it. Run it with `serve(sockets=[…])` and stop it with `finish`.
 
     `finish` first calls `on_finish`, which must end any streaming responses. `protocol` enforces the connection limits.

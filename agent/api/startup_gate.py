@@ -10,8 +10,8 @@ from collections.abc import Callable
 from gossip.engine import Engine
 from store.limits import limit
 
-WAIT_SECONDS = limit("catch_up_ms") / 1000
-LOOK_SECONDS = 0.01
+MAX_CATCH_UP_SECONDS = limit("catch_up_ms") / 1000
+CATCH_UP_POLL_SECONDS = 0.01
 
 
 def is_caught_up(engine: Engine) -> bool:
@@ -20,18 +20,18 @@ def is_caught_up(engine: Engine) -> bool:
     return me is not None and (engine.caught_up or all(member.name == me.name for member in engine.replica.registry.active))
 
 
-class CatchingUp:
+class StartupGate:
     """A gate that opens permanently once `caught_up()` is true, or after `MAX_CATCH_UP_SECONDS`. `clock` returns seconds."""
 
     def __init__(self, caught_up: Callable[[], bool], clock: Callable[[], float] = time.monotonic) -> None:
         self._caught_up = caught_up
         self._clock = clock
-        self._began = clock()
-        self._over = False
+        self._started_at = clock()
+        self._is_open = False
 
     async def wait(self) -> None:
         """Wait until the gate is open."""
-        while not self._over:
-            self._over = self._caught_up() or self._clock() >= self._began + WAIT_SECONDS
-            if not self._over:
-                await asyncio.sleep(LOOK_SECONDS)
+        while not self._is_open:
+            self._is_open = self._caught_up() or self._clock() >= self._started_at + MAX_CATCH_UP_SECONDS
+            if not self._is_open:
+                await asyncio.sleep(CATCH_UP_POLL_SECONDS)

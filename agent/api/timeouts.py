@@ -7,10 +7,10 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol, RequestResp
 
 from store.limits import limit
 
-HEAD_SECONDS = limit("request_head_seconds")
+HEAD_TIMEOUT_SECONDS = limit("request_head_seconds")
 
 
-class PatientProtocol(HttpToolsProtocol):
+class TimeoutProtocol(HttpToolsProtocol):
     """uvicorn's HTTP protocol, extended with limits for slow clients and a way for handlers to drop the connection.
 
     uvicorn accepts request heads of any size, and lets a client that never finishes its request occupy a connection slot
@@ -20,32 +20,32 @@ class PatientProtocol(HttpToolsProtocol):
     A handler drops the connection by calling `abort` in the request state.
     """
 
-    _owed: asyncio.TimerHandle | None = None
+    _deadline: asyncio.TimerHandle | None = None
     """Runs while waiting for a request head, or for the rest of a request that has already been answered."""
     _in_head = False
-    _unread = 0
+    _head_bytes = 0
     """The number of bytes received since the last complete request, excluding body bytes."""
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
         self.app_state = {**self.app_state, "abort": transport.abort}
-        self._expect_rest()
+        self._start_deadline()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._have_rest()
+        self._cancel_deadline()
         super().connection_lost(exc)
 
     def data_received(self, data: bytes) -> None:
-        self._unread += len(data)
+        self._head_bytes += len(data)
         super().data_received(data)
-        if self._unread > limit("request_head_bytes"):
+        if self._head_bytes > limit("request_head_bytes"):
             self.transport.abort()
             return
         if self._in_head:  # most heads arrive in one piece and need no timer
-            self._expect_rest()
+            self._start_deadline()
         cycle = cast(RequestResponseCycle | None, self.cycle)  # None until the first head is complete
         if cycle is None or cycle.response_complete or cycle.more_body:
-            self._limit_waiting()
+            self._start_idle_timer()
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
@@ -53,32 +53,32 @@ class PatientProtocol(HttpToolsProtocol):
 
     def on_headers_complete(self) -> None:
         self._in_head = False
-        self._have_rest()
+        self._cancel_deadline()
         super().on_headers_complete()
 
     def on_body(self, body: bytes) -> None:
-        self._unread -= len(body)
+        self._head_bytes -= len(body)
         super().on_body(body)
 
     def on_message_complete(self) -> None:
-        self._unread = 0
-        self._have_rest()
+        self._head_bytes = 0
+        self._cancel_deadline()
         super().on_message_complete()
 
     def on_response_complete(self) -> None:
         super().on_response_complete()
         if self.cycle.response_complete and self.cycle.more_body:
-            self._expect_rest()
+            self._start_deadline()
 
-    def _expect_rest(self) -> None:
-        if self._owed is None:
-            self._owed = self.loop.call_later(HEAD_SECONDS, self.transport.abort)
+    def _start_deadline(self) -> None:
+        if self._deadline is None:
+            self._deadline = self.loop.call_later(HEAD_TIMEOUT_SECONDS, self.transport.abort)
 
-    def _have_rest(self) -> None:
-        if self._owed is not None:
-            self._owed.cancel()
-            self._owed = None
+    def _cancel_deadline(self) -> None:
+        if self._deadline is not None:
+            self._deadline.cancel()
+            self._deadline = None
 
-    def _limit_waiting(self) -> None:
+    def _start_idle_timer(self) -> None:
         if self.timeout_keep_alive_task is None and not self.transport.is_closing():
             self.timeout_keep_alive_task = self.loop.call_later(self.timeout_keep_alive, self.timeout_keep_alive_handler)

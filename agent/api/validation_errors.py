@@ -9,20 +9,20 @@ from typing import Any, Never
 
 import msgspec.inspect as types
 
-from store.text_decoding import InvalidText, has_bytes, settled, undecided, utf16
+from store.text_decoding import InvalidText, decode_partially, detect_utf16, finish_decoding, has_undecoded_bytes
 
-_QUOTED = 40
+_MAX_NAME_CHARS = 40
 
 
-def fault_of(data: bytes, kind: type) -> str:
+def describe_body_error(data: bytes, kind: type) -> str:
     """Describe the first reason why the body is not a valid `kind`: the location, what was sent and what was expected."""
-    if utf16(data):
+    if detect_utf16(data):
         return "UTF-16: JSON is sent as UTF-8"
     try:
-        text = undecided(data)
-        if has_bytes(text):
-            settled(text, len)
-        value = json.loads(text, parse_constant=_refuse)
+        text = decode_partially(data)
+        if has_undecoded_bytes(text):
+            finish_decoding(text, len)
+        value = json.loads(text, parse_constant=_reject_constant)
         json.dumps(value, ensure_ascii=False).encode()
     except InvalidText as error:
         return error.message
@@ -36,57 +36,57 @@ def fault_of(data: bytes, kind: type) -> str:
         return "lists or objects nested too deeply"
     except ValueError:
         return "a number that JSON does not have, or one with too many digits"
-    return next(_faults(value, types.type_info(kind), ""), "not what this operation takes")
+    return next(_errors(value, types.type_info(kind), ""), "not what this operation takes")
 
 
-def _refuse(constant: str) -> Never:
+def _reject_constant(constant: str) -> Never:
     raise ValueError(constant)
 
 
-def _faults(value: Any, kind: types.Type, place: str) -> Iterator[str]:
+def _errors(value: Any, kind: types.Type, location: str) -> Iterator[str]:
     """Yield a message for each way in which `value` does not match `kind`. Types that no request uses are not checked."""
     options = kind.types if isinstance(kind, types.UnionType) else (kind,)
-    matching = [option for option in options if _fits(value, option)]
+    matching = [option for option in options if _matches_type(value, option)]
     if not matching:
-        yield _at(place, f"{_sent(value)}, expected {' or '.join(map(_name, options))}")
+        yield _with_location(location, f"{_describe_value(value)}, expected {' or '.join(map(_describe_type, options))}")
         return
     match matching[0]:
         case types.StructType(fields=fields):
-            yield from _field_faults(value, fields, place)
+            yield from _field_errors(value, fields, location)
         case types.DictType(value_type=inner):
             for name, item in value.items():
-                yield from _faults(item, inner, _inside(place, name))
+                yield from _errors(item, inner, _field_location(location, name))
         case types.ListType(item_type=inner, min_length=minimum, max_length=maximum):
-            yield from _size_faults(len(value), minimum, maximum, "entries", place)
+            yield from _size_errors(len(value), minimum, maximum, "entries", location)
             for number, item in enumerate(value):
-                yield from _faults(item, inner, f"{place}[{number}]")
+                yield from _errors(item, inner, f"{location}[{number}]")
         case types.StrType(min_length=minimum, max_length=maximum):
-            yield from _size_faults(len(value), minimum, maximum, "characters", place)
+            yield from _size_errors(len(value), minimum, maximum, "characters", location)
         case types.IntType(ge=minimum, le=maximum):
-            yield from _size_faults(value, minimum, maximum, "", place)
+            yield from _size_errors(value, minimum, maximum, "", location)
 
 
-def _field_faults(value: dict[str, Any], fields: tuple[types.Field, ...], place: str) -> Iterator[str]:
+def _field_errors(value: dict[str, Any], fields: tuple[types.Field, ...], location: str) -> Iterator[str]:
     by_name = {field.encode_name: field for field in fields}
     for name, item in value.items():
         if name in by_name:
-            yield from _faults(item, by_name[name].type, _inside(place, name))
+            yield from _errors(item, by_name[name].type, _field_location(location, name))
         else:
-            yield _at(_inside(place, name), f"unknown field; known: {', '.join(by_name)}")
+            yield _with_location(_field_location(location, name), f"unknown field; known: {', '.join(by_name)}")
     for name, field in by_name.items():
         if field.required and name not in value:
-            yield _at(_inside(place, name), "this field is missing")
+            yield _with_location(_field_location(location, name), "this field is missing")
 
 
-def _size_faults(size: int, least: int | None, most: int | None, unit: str, place: str) -> Iterator[str]:
+def _size_errors(size: int, minimum: int | None, maximum: int | None, unit: str, location: str) -> Iterator[str]:
     unit = f" {unit}" if unit else ""
-    if least is not None and size < least:
-        yield _at(place, f"{size:,}{unit}, expected at least {least:,}")
-    if most is not None and size > most:
-        yield _at(place, f"{size:,}{unit}, expected at most {most:,}")
+    if minimum is not None and size < minimum:
+        yield _with_location(location, f"{size:,}{unit}, expected at least {minimum:,}")
+    if maximum is not None and size > maximum:
+        yield _with_location(location, f"{size:,}{unit}, expected at most {maximum:,}")
 
 
-def _fits(value: Any, kind: types.Type) -> bool:
+def _matches_type(value: Any, kind: types.Type) -> bool:
     match kind:
         case types.StructType() | types.DictType():
             return isinstance(value, dict)
@@ -103,7 +103,7 @@ def _fits(value: Any, kind: types.Type) -> bool:
     return True
 
 
-def _name(kind: types.Type) -> str:
+def _describe_type(kind: types.Type) -> str:
     match kind:
         case types.StructType() | types.DictType():
             return "an object"
@@ -118,7 +118,7 @@ def _name(kind: types.Type) -> str:
     return "null"
 
 
-def _sent(value: Any) -> str:
+def _describe_value(value: Any) -> str:
     match value:
         case dict():
             return "an object"
@@ -131,11 +131,11 @@ def _sent(value: Any) -> str:
     return "a number"
 
 
-def _inside(place: str, name: str) -> str:
+def _field_location(location: str, name: str) -> str:
     """Append a field name to a location. Unusual or long names from the client are escaped and truncated."""
-    label = name if name.isidentifier() and len(name) <= _QUOTED else ascii(name[:_QUOTED])
-    return f"{place}.{label}" if place else label
+    label = name if name.isidentifier() and len(name) <= _MAX_NAME_CHARS else ascii(name[:_MAX_NAME_CHARS])
+    return f"{location}.{label}" if location else label
 
 
-def _at(place: str, fault: str) -> str:
-    return f"{place}: {fault}" if place else fault
+def _with_location(location: str, message: str) -> str:
+    return f"{location}: {message}" if location else message

@@ -9,39 +9,39 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import click
 
 from agent.cli.console import Console
-from agent.cli.errors import FAILED, USAGE
-from agent.cli.output import one_line
-from agent.cli.process import INTERRUPTED, run_command
-from store.text_decoding import argument, comment, has_bytes, written_out
+from agent.cli.errors import EXIT_FAILED, EXIT_USAGE
+from agent.cli.output import printable_line
+from agent.cli.process import EXIT_INTERRUPTED, run_command
+from store.text_decoding import clean_argument, decode_comment, escape_undecoded_bytes, has_undecoded_bytes
 
 if TYPE_CHECKING:
     IntParamType = click.ParamType[int]
 else:
     IntParamType = click.ParamType  # generic only since click 8.4
 
-COMPLETE = "_PATHMESH_COMPLETE"
+COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
 
 
-def _remember(change: Callable[[Console, Any], None]) -> Callable[[click.Context, click.Parameter, Any], None]:
+def _console_callback(store: Callable[[Console, Any], None]) -> Callable[[click.Context, click.Parameter, Any], None]:
     """Return an option callback that stores the option's value, if one was given, in the `Console`."""
 
     def callback(ctx: click.Context, param: click.Parameter, value: Any) -> None:
         console = ctx.ensure_object(Console)
         if value is not None and value is not False:
-            change(console, value)
+            store(console, value)
 
     return callback
 
 
-def _assign(name: str) -> Callable[[Console, Any], None]:
+def _setter(name: str) -> Callable[[Console, Any], None]:
     return lambda console, value: setattr(console, name, value)
 
 
-def _no_color(console: Console, value: Any) -> None:
+def _disable_color(console: Console, value: Any) -> None:
     console.color = False
 
 
-def _json(console: Console, value: Any) -> None:
+def _select_json(console: Console, value: Any) -> None:
     console.output = "json"
 
 
@@ -51,54 +51,56 @@ def global_options(*, environment: bool) -> list[click.Option]:
     def option(names: Sequence[str], store: Callable[[Console, Any], None], help: str, **kwargs: Any) -> click.Option:
         if not environment:
             kwargs.pop("envvar", None)
-        return click.Option(names, expose_value=False, callback=_remember(store), help=help, default=None, **kwargs)
+        return click.Option(names, expose_value=False, callback=_console_callback(store), help=help, default=None, **kwargs)
 
     positive = click.FloatRange(min=0, min_open=True)
     return [
-        option(["--socket"], _assign("socket"), "The agent's socket.", metavar="PATH", envvar="PATHMESH_SOCKET"),
-        option(["--config"], _assign("config"), "The settings file.", metavar="FILE", envvar="PATHMESH_CONFIG"),
+        option(["--socket"], _setter("socket"), "The agent's socket.", metavar="PATH", envvar="PATHMESH_SOCKET"),
+        option(["--config"], _setter("config"), "The settings file.", metavar="FILE", envvar="PATHMESH_CONFIG"),
         option(
             ["-o", "--output"],
-            _assign("output"),
+            _setter("output"),
             "Results as a table, as JSON, or as tab-separated values.",
             type=click.Choice(["table", "json", "tsv"]),
         ),
-        option(["--json"], _json, "Short for --output json.", is_flag=True),
-        option(["--no-color"], _no_color, "No colours, as NO_COLOR does.", is_flag=True),
-        option(["--timeout"], _assign("timeout"), "How long to wait for the agent.", type=positive, metavar="SECONDS"),
-        option(["-q", "--quiet"], _assign("quiet"), "Only results and errors, no other messages.", is_flag=True),
-        option(["-v", "--verbose"], _assign("verbose"), "Show more details.", is_flag=True),
+        option(["--json"], _select_json, "Short for --output json.", is_flag=True),
+        option(["--no-color"], _disable_color, "No colours, as NO_COLOR does.", is_flag=True),
+        option(["--timeout"], _setter("timeout"), "How long to wait for the agent.", type=positive, metavar="SECONDS"),
+        option(["-q", "--quiet"], _setter("quiet"), "Only results and errors, no other messages.", is_flag=True),
+        option(["-v", "--verbose"], _setter("verbose"), "Show more details.", is_flag=True),
     ]
 
 
 class _GlobalOptions(click.Command):
     """Mixin that adds the global options, unless the command's own options shadow them, and lists them on one line of its help."""
 
-    def __init__(self, *args: Any, **more: Any) -> None:
-        super().__init__(*args, **more)
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
         own_names = {name for param in self.params for name in param.opts}
-        self.shared = [option for option in global_options(environment=False) if not own_names & set(option.opts)]
+        self.global_params = [option for option in global_options(environment=False) if not own_names & set(option.opts)]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         rest = super().parse_args(ctx, args)
         if ctx.resilient_parsing:
-            from agent.cli.completion import teach
+            from agent.cli.completion import attach_completion
 
             for param in self.get_params(ctx):
-                teach(ctx, param, file=_names_file(param))
+                attach_completion(ctx, param, file=_is_file_param(param))
         for param in self.params:
             value = ctx.params.get(param.name or "")
-            if isinstance(value, str | tuple) and not _names_file(param):
-                decoded = _word(param, value) if isinstance(value, str) else tuple(_word(param, word) for word in value)
+            if isinstance(value, str | tuple) and not _is_file_param(param):
+                decoded = (
+                    _decode_argument(param, value) if isinstance(value, str) else tuple(_decode_argument(param, word) for word in value)
+                )
                 ctx.params[param.name or ""] = decoded
         return rest
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
         own = super().get_params(ctx)
-        return own if ctx.parent is None else [*own[:-1], *self.shared, *own[-1:]]
+        return own if ctx.parent is None else [*own[:-1], *self.global_params, *own[-1:]]
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        shared = [] if ctx.parent is None else self.shared
+        shared = [] if ctx.parent is None else self.global_params
         own = [p for p in self.get_params(ctx) if isinstance(p, click.Option) and p not in shared]
         records = [option.get_help_record(ctx) for option in own]
         with formatter.section("Options"):
@@ -109,23 +111,23 @@ class _GlobalOptions(click.Command):
                 formatter.write_text(names)
 
 
-def _names_file(param: click.Parameter) -> bool:
+def _is_file_param(param: click.Parameter) -> bool:
     """Return whether a parameter is a file name. File names may contain any bytes."""
     return (param.metavar or "").lstrip("[").startswith(("FILE", "PATH", "DIR"))
 
 
-def _word(param: click.Parameter, word: Any) -> Any:
+def _decode_argument(param: click.Parameter, word: Any) -> Any:
     """Decode a command-line argument. Bytes that are not UTF-8 are accepted only in comments and reasons (see `store.text_decoding`)."""
     if not isinstance(word, str):
         return word
-    text = argument(word)
+    text = clean_argument(word)
     name, equals, value = text.partition("=")
     if param.name == "reason":
-        text = comment(text)
+        text = decode_comment(text)
     elif equals and name.strip() == "comment":
-        text = name + equals + comment(value)
-    if has_bytes(text):
-        raise Misuse(f"the argument is not UTF-8: {written_out(text)}")
+        text = name + equals + decode_comment(value)
+    if has_undecoded_bytes(text):
+        raise CliUsageError(f"the argument is not UTF-8: {escape_undecoded_bytes(text)}")
     return text
 
 
@@ -133,31 +135,31 @@ class Command(_GlobalOptions):
     """A command that accepts the global options."""
 
 
-class Misuse(click.UsageError):
+class CliUsageError(click.UsageError):
     """A usage error raised by Pathmesh. Unlike click's messages, the text is shown unchanged, since it may begin with a file name."""
 
 
-class _HelpInstead(click.UsageError):
+class _NoCommandError(click.UsageError):
     """Raised when a group is invoked without a command. The message is the group's help text."""
 
 
-class Group(_GlobalOptions, click.Group):
+class CommandGroup(_GlobalOptions, click.Group):
     """A group of commands. Invoked without a command, it shows its help."""
 
     command_class = Command
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if not args and self.no_args_is_help and not ctx.resilient_parsing:
-            raise _HelpInstead(ctx.get_help(), ctx)  # click's own behaviour differs between versions
+            raise _NoCommandError(ctx.get_help(), ctx)  # click's own behaviour differs between versions
         return super().parse_args(ctx, args)
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
         name, commands = args[0].replace("_", "-"), self.list_commands(ctx)
         if name not in commands and not name.startswith("-") and not ctx.resilient_parsing:
-            from agent.cli.suggestions import meant
+            from agent.cli.suggestions import suggest_commands
 
-            suggestions = ", ".join(map(repr, meant(ctx, name)))
-            raise Misuse(f"no such command {args[0]!r}" + (f"; did you mean {suggestions}?" if suggestions else ""), ctx)
+            suggestions = ", ".join(map(repr, suggest_commands(ctx, name)))
+            raise CliUsageError(f"no such command {args[0]!r}" + (f"; did you mean {suggestions}?" if suggestions else ""), ctx)
         return super().resolve_command(ctx, args)
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -165,19 +167,19 @@ class Group(_GlobalOptions, click.Group):
         self.format_commands(ctx, formatter)
 
 
-class Root(Group):
+class RootGroup(CommandGroup):
     """The top-level group. It imports a command's module on first use and maps every error to an exit status."""
 
-    def __init__(self, *args: Any, sections: Mapping[str, Mapping[str, str]], **more: Any) -> None:
-        super().__init__(*args, **more)
+    def __init__(self, *args: Any, sections: Mapping[str, Mapping[str, str]], **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
         self.sections = sections
-        self.places = {name: target for commands in sections.values() for name, target in commands.items()}
+        self.import_paths = {name: target for commands in sections.values() for name, target in commands.items()}
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return list(self.places)
+        return list(self.import_paths)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        target = self.places.get(cmd_name)
+        target = self.import_paths.get(cmd_name)
         if target is None:
             return None
         module, _, attribute = target.partition(":")
@@ -190,59 +192,59 @@ class Root(Group):
                 loaded = ((name, self.get_command(ctx, name)) for name in commands)
                 formatter.write_dl([(name, command.get_short_help_str(100)) for name, command in loaded if command])
 
-    def main(self, *args: Any, **more: Any) -> NoReturn:
+    def main(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Run the command line and exit with its status. Errors caused by a user or a peer never end in a traceback."""
-        more["standalone_mode"] = False
-        console = more.setdefault("obj", Console())
-        sys.exit(run_command(console, lambda: self._run(*args, **more)))
+        kwargs["standalone_mode"] = False
+        console = kwargs.setdefault("obj", Console())
+        sys.exit(run_command(console, lambda: self._run(*args, **kwargs)))
 
-    def _run(self, *args: Any, **more: Any) -> object:
+    def _run(self, *args: Any, **kwargs: Any) -> object:
         try:
-            if os.environ.get(COMPLETE):
+            if os.environ.get(COMPLETE_ENV_VAR):
                 from agent.cli.completion import complete
 
-                return complete(self, COMPLETE)
-            return super().main(*args, **more)
-        except _HelpInstead as error:
+                return complete(self, COMPLETE_ENV_VAR)
+            return super().main(*args, **kwargs)
+        except _NoCommandError as error:
             click.echo(error.format_message(), err=True)
-            return USAGE
+            return EXIT_USAGE
         except click.UsageError as error:
-            _usage(error)
-            return USAGE
+            _print_usage_error(error)
+            return EXIT_USAGE
         except click.ClickException as error:
-            click.echo(f"pathmesh: {one_line(error.format_message())}", err=True)
-            return FAILED
+            click.echo(f"pathmesh: {printable_line(error.format_message())}", err=True)
+            return EXIT_FAILED
         except click.Abort:
-            return INTERRUPTED
+            return EXIT_INTERRUPTED
 
 
-def _usage(error: click.UsageError) -> None:
-    click.echo(f"pathmesh: {one_line(_words(error))}", err=True)
+def _print_usage_error(error: click.UsageError) -> None:
+    click.echo(f"pathmesh: {printable_line(_usage_message(error))}", err=True)
     if error.ctx is not None:
         click.echo(f"  hint: {error.ctx.command_path} --help", err=True)
 
 
-def _words(error: click.UsageError) -> str:
+def _usage_message(error: click.UsageError) -> str:
     """Return the message for a usage error.
 
     Sentences from click lose their initial capital and their full stop. Text that the user typed is never changed.
     """
-    if isinstance(error, Misuse):
+    if isinstance(error, CliUsageError):
         return error.message
     if isinstance(error, click.NoSuchOption):
         suggestions = " or ".join(error.possibilities or ())
         return f"no such option {error.option_name}" + (f"; did you mean {suggestions}?" if suggestions else "")
     message = error.format_message()
-    for suffix, replacement in _CLUMSY.items():
+    for suffix, replacement in _REWORDED_SUFFIXES.items():
         if message.endswith(suffix):
             message = message.removesuffix(suffix) + replacement
     return message[:1].lower() + message[1:].removesuffix(".")
 
 
-_CLUMSY = {"is not a valid integer range.": "is no whole number", "is not a valid float range.": "is no number"}
+_REWORDED_SUFFIXES = {"is not a valid integer range.": "is no whole number", "is not a valid float range.": "is no number"}
 """Replacements for the endings of click's messages that mention its internal type names."""
 
 
-def exits(status: int) -> NoReturn:
+def exit_with(status: int) -> NoReturn:
     """Exit the running command with `status`."""
     raise click.exceptions.Exit(status)

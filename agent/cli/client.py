@@ -48,7 +48,7 @@ class Response(NamedTuple):
         return self.headers.get("etag", "").removeprefix("W/").strip('"')
 
 
-def quoted(part: str) -> str:
+def percent_encode(part: str) -> str:
     """Percent-encode one path segment or query value (RFC 3986: everything but the unreserved characters)."""
     return "".join(chr(byte) if byte in _UNRESERVED else f"%{byte:02X}" for byte in part.encode())
 
@@ -77,12 +77,12 @@ class AgentClient:
 
         Raises `ApiError` for a status of 400 or above, and `AgentUnreachable` if no complete response arrives within the timeout.
         """
-        head = _head(method, path, query, accept)
+        head = _request_head(method, path, query, accept)
         if if_match is not None:
             head.append(f'If-Match: "{if_match}"')
         content = b""
         if body is not None:
-            content, content_type = _content(body)
+            content, content_type = _encode_body(body)
             head.append(f"Content-Type: {content_type}")
         if content or method in ("POST", "PUT", "PATCH"):
             head.append(f"Content-Length: {len(content)}")
@@ -96,7 +96,7 @@ class AgentClient:
         return self.request("GET", path, query=query).json()
 
     def stream(
-        self, path: str, *, query: Mapping[str, str | None] | None = None, accept: str, since: str | None, silence: float
+        self, path: str, *, query: Mapping[str, str | None] | None = None, accept: str, last_event_id: str | None, idle_timeout: float
     ) -> Iterator[bytes]:
         """Yield the lines of a streaming response, without their line endings.
 
@@ -105,28 +105,28 @@ class AgentClient:
         Raises `ApiError` if the agent refuses the request, and `AgentUnreachable` when the connection closes or no data arrives for
         `idle_timeout` seconds.
         """
-        head = _head("GET", path, query, accept)
-        if since is not None:
-            head.append(f"Last-Event-ID: {since}")
-        with self._connected("\r\n".join(head).encode() + b"\r\n\r\n") as reader:
-            status, headers = reader.begin()
+        head = _request_head("GET", path, query, accept)
+        if last_event_id is not None:
+            head.append(f"Last-Event-ID: {last_event_id}")
+        with self._send("\r\n".join(head).encode() + b"\r\n\r\n") as reader:
+            status, headers = reader.read_final_head()
             if status >= 400:
-                raise ApiError.from_response(status, headers.get("content-type", ""), reader.body(status, headers))
+                raise ApiError.from_response(status, headers.get("content-type", ""), reader.read_body(status, headers))
             yield b""
             rest = b""
-            for chunk in reader.pieces(silence):
+            for chunk in reader.iter_chunks(idle_timeout):
                 *lines, rest = (rest + chunk).split(b"\n")
                 if len(rest) > MAX_BODY_BYTES:
-                    raise _garbage()
+                    raise _bad_response()
                 yield from lines
-        raise _garbage()
+        raise _bad_response()
 
     def _exchange(self, message: bytes) -> Response:
-        with self._connected(message) as reader:
-            return reader.response()
+        with self._send(message) as reader:
+            return reader.read_response()
 
     @contextmanager
-    def _connected(self, message: bytes) -> "Iterator[_Reader]":
+    def _send(self, message: bytes) -> "Iterator[_ResponseReader]":
         """Connect, send `message`, and yield a reader for the response."""
         deadline = time.monotonic() + self.timeout
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
@@ -134,160 +134,160 @@ class AgentClient:
             try:
                 connection.connect(self.path)
             except TimeoutError:
-                raise self._late() from None
+                raise self._timeout_error() from None
             except (OSError, ValueError) as error:
                 raise AgentUnreachable.from_connect(self.path, error) from None
             try:
                 connection.sendall(message)
             except TimeoutError:
-                raise self._late() from None
+                raise self._timeout_error() from None
             except OSError:
                 pass  # the agent may reject a large body and close early, but its response can still be read
-            yield _Reader(connection, deadline, self._late)
+            yield _ResponseReader(connection, deadline, self._timeout_error)
 
-    def _late(self) -> AgentUnreachable:
+    def _timeout_error(self) -> AgentUnreachable:
         return AgentUnreachable(
             f"no answer from the agent at {self.path} within {self.timeout:g} s",
             hint="a write may still have been done; look before you repeat it, or give it longer with --timeout",
         )
 
 
-def _content(body: Mapping[str, Any] | str | bytes) -> tuple[bytes, str]:
+def _encode_body(body: Mapping[str, Any] | str | bytes) -> tuple[bytes, str]:
     """Return the encoded request body and its content type."""
     if isinstance(body, bytes):
         return body, TEXT
     return (body.encode(), f"{TEXT}; charset=utf-8") if isinstance(body, str) else (json.dumps(body).encode(), JSON)
 
 
-def _head(method: str, path: str, query: Mapping[str, str | None] | None, accept: str) -> list[str]:
+def _request_head(method: str, path: str, query: Mapping[str, str | None] | None, accept: str) -> list[str]:
     """Return the request line and the headers that all requests share."""
-    items = [f"{name}={quoted(value)}" for name, value in (query or {}).items() if value is not None]
+    items = [f"{name}={percent_encode(value)}" for name, value in (query or {}).items() if value is not None]
     target = f"{path}?{'&'.join(items)}" if items else path
     return [f"{method} {target} HTTP/1.1", "Host: localhost", f"Accept: {accept}", "User-Agent: pathmesh-cli", "Connection: close"]
 
 
-class _Reader:
+class _ResponseReader:
     """Reads one response from a connection, within a deadline."""
 
-    def __init__(self, connection: socket.socket, deadline: float, late: Any) -> None:
-        self.connection, self.deadline, self.late = connection, deadline, late
+    def __init__(self, connection: socket.socket, deadline: float, timeout_error: Any) -> None:
+        self.connection, self.deadline, self.timeout_error = connection, deadline, timeout_error
         self.buffer = b""
 
-    def response(self) -> Response:
-        status, headers = self.begin()
-        return Response(status, headers, self.body(status, headers))
+    def read_response(self) -> Response:
+        status, headers = self.read_final_head()
+        return Response(status, headers, self.read_body(status, headers))
 
-    def begin(self) -> tuple[int, dict[str, str]]:
+    def read_final_head(self) -> tuple[int, dict[str, str]]:
         """Read the status and the headers of the final response."""
         status = 100
         headers: dict[str, str] = {}
         while status < 200:  # interim responses (1xx) have a head only
-            status, headers = self._head()
+            status, headers = self._read_head()
         return status, headers
 
-    def body(self, status: int, headers: Mapping[str, str]) -> bytes:
+    def read_body(self, status: int, headers: Mapping[str, str]) -> bytes:
         """Read the whole body."""
         if status in (204, 304):
             return b""
         if headers.get("transfer-encoding", "").lower() == "chunked":
-            return self._chunks()
+            return self._read_chunked()
         length = headers.get("content-length")
-        return self._rest() if length is None else self._exactly(_whole(length, 10))
+        return self._read_to_eof() if length is None else self._read_exactly(_parse_unsigned(length, 10))
 
-    def _head(self) -> tuple[int, dict[str, str]]:
-        head = self._until(b"\r\n\r\n", MAX_HEAD_BYTES).decode("latin-1")
+    def _read_head(self) -> tuple[int, dict[str, str]]:
+        head = self._read_until(b"\r\n\r\n", MAX_HEAD_BYTES).decode("latin-1")
         first, *lines = head.split("\r\n")
         version, _, rest = first.partition(" ")
         if not version.startswith("HTTP/1."):
-            raise _garbage()
+            raise _bad_response()
         pairs = (line.partition(":") for line in lines)
-        return _whole(rest[:3], 10), {name.strip().lower(): value.strip() for name, _, value in pairs}
+        return _parse_unsigned(rest[:3], 10), {name.strip().lower(): value.strip() for name, _, value in pairs}
 
-    def pieces(self, silence: float | None = None) -> Iterator[bytes]:
+    def iter_chunks(self, idle_timeout: float | None = None) -> Iterator[bytes]:
         """Yield the chunks of a chunked body. If `idle_timeout` (seconds) is given, it applies per chunk instead of the deadline."""
         while True:
-            if silence is not None:
-                self.deadline = time.monotonic() + silence
-            size = _whole(self._until(b"\r\n", MAX_HEAD_BYTES).split(b";")[0].decode("latin-1"), 16)
+            if idle_timeout is not None:
+                self.deadline = time.monotonic() + idle_timeout
+            size = _parse_unsigned(self._read_until(b"\r\n", MAX_HEAD_BYTES).split(b";")[0].decode("latin-1"), 16)
             if size == 0:
-                while self._until(b"\r\n", MAX_HEAD_BYTES):  # trailers, up to the empty line
+                while self._read_until(b"\r\n", MAX_HEAD_BYTES):  # trailers, up to the empty line
                     pass
                 return
-            yield self._exactly(size)
-            if self._exactly(2) != b"\r\n":
-                raise _garbage()
+            yield self._read_exactly(size)
+            if self._read_exactly(2) != b"\r\n":
+                raise _bad_response()
 
-    def _chunks(self) -> bytes:
+    def _read_chunked(self) -> bytes:
         parts: list[bytes] = []
         total = 0
-        for chunk in self.pieces():
+        for chunk in self.iter_chunks():
             total += len(chunk)
             if total > MAX_BODY_BYTES:
-                raise _garbage()
+                raise _bad_response()
             parts.append(chunk)
         return b"".join(parts)
 
-    def _until(self, mark: bytes, limit: int) -> bytes:
-        while mark not in self.buffer:
-            if len(self.buffer) > limit or not self._more():
-                raise _garbage()
-        data, _, self.buffer = self.buffer.partition(mark)
+    def _read_until(self, delimiter: bytes, limit: int) -> bytes:
+        while delimiter not in self.buffer:
+            if len(self.buffer) > limit or not self._receive():
+                raise _bad_response()
+        data, _, self.buffer = self.buffer.partition(delimiter)
         return data
 
-    def _exactly(self, size: int) -> bytes:
+    def _read_exactly(self, size: int) -> bytes:
         if size > MAX_BODY_BYTES:
-            raise _garbage()
+            raise _bad_response()
         parts = [self.buffer]
         received = len(self.buffer)
         while received < size:
             self.buffer = b""
-            if not self._more():
-                raise _garbage()
+            if not self._receive():
+                raise _bad_response()
             parts.append(self.buffer)
             received += len(self.buffer)
         joined = b"".join(parts)
         self.buffer = joined[size:]
         return joined[:size]
 
-    def _rest(self) -> bytes:
+    def _read_to_eof(self) -> bytes:
         parts = [self.buffer]
         total = len(self.buffer)
         self.buffer = b""
-        while self._more():
+        while self._receive():
             parts.append(self.buffer)
             total += len(self.buffer)
             self.buffer = b""
             if total > MAX_BODY_BYTES:
-                raise _garbage()
+                raise _bad_response()
         return b"".join(parts)
 
-    def _more(self) -> bool:
+    def _receive(self) -> bool:
         """Append received data to the buffer. Return False at the end of the stream."""
         remaining = self.deadline - time.monotonic()
         if remaining <= 0:
-            raise self.late()
+            raise self.timeout_error()
         self.connection.settimeout(remaining)
         try:
             data = self.connection.recv(65536)
         except TimeoutError:
-            raise self.late() from None
+            raise self.timeout_error() from None
         except OSError:
             data = b""
         self.buffer += data
         return bool(data)
 
 
-def _whole(text: str, base: int) -> int:
+def _parse_unsigned(text: str, base: int) -> int:
     try:
         number = int(text, base)
     except ValueError:
-        raise _garbage() from None
+        raise _bad_response() from None
     if number < 0:
-        raise _garbage()
+        raise _bad_response()
     return number
 
 
-def _garbage() -> AgentUnreachable:
+def _bad_response() -> AgentUnreachable:
     return AgentUnreachable(
         "the agent closed the connection without a complete answer",
         hint="is it still running? `systemctl status pathmesh`, and its log",

@@ -14,15 +14,15 @@ from click.shell_completion import BashComplete, CompletionItem, ZshComplete, ad
 
 from agent.cli.console import Console
 from agent.cli.screens.filters import LUN_STATES
-from agent.cli.writes import DEFAULTS, STORAGES, WWIDS, option_name, section_path
+from agent.cli.writes import DEFAULTS_ROUTE, STORAGES_ROUTE, WWIDS_ROUTE, canonical_option_name, section_path
 from store.errors import PathmeshError, UsageError
 
-Source = Callable[[click.Context, str], Iterable[str]]
+CandidateSource = Callable[[click.Context, str], Iterable[str]]
 """A function that returns the candidates for a partly typed word."""
 
-WAIT_SECONDS = 2.0
+COMPLETION_TIMEOUT_SECONDS = 2.0
 """Timeout for requests to the agent. It is short because the shell blocks while it waits."""
-_PLAIN = re.compile(r"[\w.:/@+=,-]+")
+_SHELL_SAFE = re.compile(r"[\w.:/@+=,-]+")
 """Candidates that are safe to insert. bash inserts them unquoted, and names come from arrays and other nodes."""
 
 
@@ -53,41 +53,41 @@ def complete(root: click.Command, variable: str) -> int:
     return shell_complete(root, {"obj": Console()}, "pathmesh", variable, instruction)
 
 
-def teach(ctx: click.Context, param: click.Parameter, *, file: bool) -> None:
+def attach_completion(ctx: click.Context, param: click.Parameter, *, file: bool) -> None:
     """Attach a completion function to a parameter of the current command, if a source for its values is known."""
     path = ctx.command_path.split()[1:]
     keys = (" ".join([*path[:depth], str(param.name)]) for depth in range(len(path), -1, -1))
     source = next((_SOURCES[key] for key in keys if key in _SOURCES), None)
     if file or source is not None:
-        param.shell_complete = partial(_offers, None if file else source)  # type: ignore[method-assign]
+        param.shell_complete = partial(_completion_items, None if file else source)  # type: ignore[method-assign]
 
 
-def _offers(source: Source | None, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+def _completion_items(source: CandidateSource | None, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
     if source is None:
         return [CompletionItem(incomplete, type="file")]
     try:
         words = dict.fromkeys(source(ctx, incomplete))
     except PathmeshError:  # an error message would appear in the middle of the command line
         return []
-    return [CompletionItem(word) for word in words if word.startswith(incomplete) and _PLAIN.fullmatch(word)]
+    return [CompletionItem(word) for word in words if word.startswith(incomplete) and _SHELL_SAFE.fullmatch(word)]
 
 
 def _get(ctx: click.Context, path: str) -> Any:
-    return ctx.ensure_object(Console).client(WAIT_SECONDS).get(path)
+    return ctx.ensure_object(Console).client(COMPLETION_TIMEOUT_SECONDS).get(path)
 
 
-def _listed(path: str, field: str) -> Source:
+def _field_source(path: str, field: str) -> CandidateSource:
     """Return a source that lists one field of each entry at an API path. The list's JSON key is the path's last segment."""
     return lambda ctx, _: [entry[field] for entry in _get(ctx, path)[path.rpartition("/")[2]]]
 
 
-_nodes = _listed("/v1/nodes", "node")
-_storages = _listed("/v1/storages", "id")
+_nodes = _field_source("/v1/nodes", "node")
+_storages = _field_source("/v1/storages", "id")
 
 
 def _luns(ctx: click.Context, prefix: str) -> list[str]:
     """Return one name per LUN: its alias if that matches the typed prefix, otherwise its WWID."""
-    names = ((entry["options"].get("alias"), entry["wwid"]) for entry in _get(ctx, WWIDS)["wwids"])
+    names = ((entry["options"].get("alias"), entry["wwid"]) for entry in _get(ctx, WWIDS_ROUTE)["wwids"])
     return sorted(alias if alias and alias.startswith(prefix) else wwid for alias, wwid in names)
 
 
@@ -99,22 +99,22 @@ def _storage_types(ctx: click.Context, _: str) -> Iterable[str]:
 
 def _section(ctx: click.Context) -> Any:
     """Fetch the configuration section that the command line refers to."""
-    for name, base in (("wwid", WWIDS), ("storage_id", STORAGES)):
+    for name, base in (("wwid", WWIDS_ROUTE), ("storage_id", STORAGES_ROUTE)):
         if name in ctx.params:
             return _get(ctx, section_path(base, str(ctx.params[name])))
-    return _get(ctx, DEFAULTS)
+    return _get(ctx, DEFAULTS_ROUTE)
 
 
 def _options(ctx: click.Context) -> dict[str, tuple[str, ...]]:
     """Return the options that the section accepts, each with its keyword values."""
-    from apply.options.lookup import form_of, storage_scope
+    from apply.options.lookup import input_field_for, storage_scope
     from apply.options.option import Scope
-    from apply.options.tables import TABLES
+    from apply.options.tables import OPTION_TABLES
 
     scope: Scope | None = Scope.WWID if "wwid" in ctx.params else Scope.DEFAULTS
     if "storage_id" in ctx.params:
         scope = storage_scope(str(ctx.params.get("type") or _section(ctx)["type"]))
-    return {name: form_of(option.type).words for name, option in sorted(TABLES[scope].items())} if scope else {}
+    return {name: input_field_for(option.type).words for name, option in sorted(OPTION_TABLES[scope].items())} if scope else {}
 
 
 def _assignments(ctx: click.Context, prefix: str) -> list[str]:
@@ -123,16 +123,16 @@ def _assignments(ctx: click.Context, prefix: str) -> list[str]:
     name, equals, value = prefix.partition("=")
     head = name + equals
     if not equals:
-        name, value, head = _assigned_in_bash(), prefix, ""
+        name, value, head = _bash_assignment_name(), prefix, ""
     if not name:
         return [f"{option}=" for option in options]
     if name == "nodes":
         *chosen, _ = value.split(",")
         return [head + ",".join([*chosen, node]) for node in _nodes(ctx, "") if node not in chosen]
-    return [head + word for word in options.get(option_name(name), ())]
+    return [head + word for word in options.get(canonical_option_name(name), ())]
 
 
-def _assigned_in_bash() -> str:
+def _bash_assignment_name() -> str:
     """Return the option name before the `=` at or just before the cursor, or an empty string."""
     cursor = os.environ["COMP_CWORD"]
     match os.environ["COMP_WORDS"].split("\n")[: int(cursor) + 1] if cursor.isdecimal() else []:
@@ -141,7 +141,7 @@ def _assigned_in_bash() -> str:
     return ""
 
 
-_SOURCES: Mapping[str, Source] = {
+_SOURCES: Mapping[str, CandidateSource] = {
     **dict.fromkeys(("wwid", "wwids", "lun", "luns", "resource"), _luns),
     **dict.fromkeys(("node", "nodes", "node maps name", "member name", "storage create-vg ignored"), _nodes),
     **dict.fromkeys(("storage", "storages", "storage_id", "storage_ids"), _storages),
@@ -151,8 +151,8 @@ _SOURCES: Mapping[str, Source] = {
     "storage add type": _storage_types,
     "storage add storage_id": lambda ctx, _: (),
     "config history key": lambda ctx, begun: ["defaults", "overrides", *_luns(ctx, begun), *_storages(ctx, begun)],
-    "resolve key": _listed("/v1/conflicts", "key"),
-    "token_id": _listed("/v1/members/tokens", "id"),
+    "resolve key": _field_source("/v1/conflicts", "key"),
+    "token_id": _field_source("/v1/members/tokens", "id"),
     "matrix kind": lambda ctx, _: _get(ctx, "/v1/matrix?limit=1")["kinds"],
     "matrix state": lambda ctx, _: LUN_STATES,
 }

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, default_hint
-from agent.cli.output import Cell, aligned, one_line, paint, printable, tsv
-from agent.cli.screens.group_warnings import by_kind
+from agent.cli.output import TableCell, format_table, format_tsv, paint, printable, printable_line
+from agent.cli.screens.group_warnings import group_problems
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
@@ -52,9 +52,9 @@ class Console:
         """Load this node's settings. Raises `PathmeshError` if the file is invalid."""
         from pathlib import Path
 
-        from agent.settings.file import load
+        from agent.settings.file import load_settings
 
-        return load(Path(self.config) if self.config else None)
+        return load_settings(Path(self.config) if self.config else None)
 
     def _socket_path(self) -> str:
         if self.socket:
@@ -66,9 +66,9 @@ class Console:
     # -- standard output: results --------------------------------------------------------------------------------
 
     @property
-    def colors(self) -> bool:
+    def use_color(self) -> bool:
         """Whether results on standard output are coloured."""
-        return _colors(self.color, sys.stdout.isatty())
+        return _should_color(self.color, sys.stdout.isatty())
 
     @property
     def size(self) -> os.terminal_size:
@@ -79,7 +79,7 @@ class Console:
 
     def paint(self, text: str, role: str) -> str:
         """Return `text` in the colour of a state or role, if results are coloured."""
-        return paint(text, role) if self.colors else text
+        return paint(text, role) if self.use_color else text
 
     def lines(self, lines: Iterable[str]) -> None:
         """Print result lines."""
@@ -102,7 +102,7 @@ class Console:
         """Print a unified diff, coloured on a terminal."""
         for line in text.splitlines():
             role = {"+": "healthy", "-": "failed", "@": "dim"}.get(line[:1], "")
-            _echo(self.paint(printable(line.expandtabs()), role) if self.colors else line, color=True)
+            _echo(self.paint(printable(line.expandtabs()), role) if self.use_color else line, color=True)
 
     def json(self, body: Any) -> None:
         """Print a JSON body: indented on a terminal, on one line elsewhere."""
@@ -119,34 +119,34 @@ class Console:
             sys.stdout.buffer.write(response.body.rstrip(b"\n") + b"\n")
             sys.stdout.flush()
 
-    def table(self, header: Sequence[str], rows: Sequence[Sequence[Cell]], *, empty: str = "") -> None:
+    def table(self, header: Sequence[str], rows: Sequence[Sequence[TableCell]], *, empty: str = "") -> None:
         """Print rows as an aligned table or as TSV. `empty` is the message to show if there are no rows."""
         if self.output == "tsv":
-            self.lines(tsv(header, rows))
+            self.lines(format_tsv(header, rows))
         elif rows:
-            self.lines(aligned(header, rows, color=self.colors))
+            self.lines(format_table(header, rows, color=self.use_color))
         elif empty:
-            self.say(empty)
+            self.info(empty)
 
     # -- standard error: messages --------------------------------------------------------------------------------
 
-    def say(self, message: str) -> None:
+    def info(self, message: str) -> None:
         """Print an informational message, unless --quiet was given."""
         if not self.quiet:
-            _echo(one_line(message), err=True)
+            _echo(printable_line(message), err=True)
 
     def problem(self, problem: Mapping[str, Any]) -> None:
         """Print a problem from the API: severity, key, option and message, then the hint on a separate line."""
         head, hint = problem_text(problem)
         severity = str(problem.get("severity") or "error")
-        color = _colors(self.color, sys.stderr.isatty())
+        color = _should_color(self.color, sys.stderr.isatty())
         _echo((paint(severity, severity) if color else severity) + head, err=True, color=True)
         if hint:
             _echo(f"  hint: {hint}", err=True)
 
-    def remarks(self, problems: Iterable[Mapping[str, Any]]) -> None:
+    def print_warnings(self, problems: Iterable[Mapping[str, Any]]) -> None:
         """Print the problems of an accepted write: warnings before notes, and one line per kind."""
-        for problem in by_kind(({"severity": "warning", **warning} for warning in problems), verbose=self.verbose):
+        for problem in group_problems(({"severity": "warning", **warning} for warning in problems), verbose=self.verbose):
             self.problem(problem)
 
     def error(self, error: PathmeshError) -> None:
@@ -154,9 +154,9 @@ class Console:
         from agent.journald import is_journal, with_priority
 
         hint = default_hint(error)
-        text = f"pathmesh: {one_line(error.message)}" + (f"\n  hint: {one_line(hint)}" if hint else "")
+        text = f"pathmesh: {printable_line(error.message)}" + (f"\n  hint: {printable_line(hint)}" if hint else "")
         _echo(with_priority("error", text) if is_journal() else text, err=True)
-        for problem in error.problems if isinstance(error, ApiError) else _issues(error):
+        for problem in error.problems if isinstance(error, ApiError) else _text_problems(error):
             if str(problem.get("message")) not in error.message:
                 self.problem(problem)
 
@@ -168,7 +168,7 @@ def _echo(message: str | bytes, *, nl: bool = True, err: bool = False, color: bo
     click.echo(message, nl=nl, err=err, color=color)
 
 
-def _issues(error: PathmeshError) -> list[dict[str, Any]]:
+def _text_problems(error: PathmeshError) -> list[dict[str, Any]]:
     """Return the issues of a locally parsed text in the API's format for problems."""
     return [{"message": str(issue), "line": issue.line, "column": issue.column} for issue in getattr(error, "issues", ())]
 
@@ -176,9 +176,9 @@ def _issues(error: PathmeshError) -> list[dict[str, Any]]:
 def problem_text(problem: Mapping[str, Any]) -> tuple[str, str]:
     """Return `: location: message` and the hint of a problem, each as one line. A location that the message names is omitted."""
     message = str(problem.get("message") or problem.get("code") or "")
-    has_location = _names_place(message, str(problem.get("key") or ""))
+    has_location = _mentions_section(message, str(problem.get("key") or ""))
     location = "" if has_location else " ".join(str(problem[part]) for part in ("key", "option") if problem.get(part))
-    return one_line(f": {location}: {message}" if location else f": {message}"), one_line(str(problem.get("hint") or ""))
+    return printable_line(f": {location}: {message}" if location else f": {message}"), printable_line(str(problem.get("hint") or ""))
 
 
 def _utf8(text: str) -> bytes:
@@ -186,7 +186,7 @@ def _utf8(text: str) -> bytes:
     return text.encode("utf-8", "backslashreplace")
 
 
-def _names_place(message: str, key: str) -> bool:
+def _mentions_section(message: str, key: str) -> bool:
     """Return whether a message already names its section: anywhere for a LUN or storage, at the start for any other key."""
     kind, slash, name = key.partition("/")
     if slash and kind in ("wwid", "storage"):
@@ -195,5 +195,5 @@ def _names_place(message: str, key: str) -> bool:
     return bool(key) and message.startswith(f"{key}:")
 
 
-def _colors(wanted: bool | None, is_terminal: bool) -> bool:
-    return is_terminal and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb" if wanted is None else wanted
+def _should_color(override: bool | None, is_terminal: bool) -> bool:
+    return is_terminal and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb" if override is None else override

@@ -11,10 +11,10 @@ from typing import Any
 
 from store.errors import ConflictError, PathmeshError, UnavailableError
 
-FAILED = 1
-USAGE = 2
-UNREACHABLE = 3
-CONFLICT = 4
+EXIT_FAILED = 1
+EXIT_USAGE = 2
+EXIT_UNREACHABLE = 3
+EXIT_CONFLICT = 4
 
 CONFLICT_CODES = frozenset(("conflict", "conflict-open", "stale-digest"))
 
@@ -82,10 +82,10 @@ class ApiError(PathmeshError):
 def exit_status(error: PathmeshError) -> int:
     """Return the exit status for an error."""
     if isinstance(error, AgentUnreachable):
-        return UNREACHABLE
+        return EXIT_UNREACHABLE
     if isinstance(error, ConflictError) or error.code in CONFLICT_CODES:
-        return CONFLICT
-    return FAILED
+        return EXIT_CONFLICT
+    return EXIT_FAILED
 
 
 def default_hint(error: PathmeshError) -> str:

@@ -10,9 +10,9 @@ from agent.cli.console import Console
 from agent.cli.process import run_command
 
 
-def plain_status(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:
+def parse_plain_status(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:
     """Parse `[--socket PATH | --config FILE] status [--json]` as click would. Return None for any other command line."""
-    console, words = _after_options(arguments, environment)
+    console, words = _parse_global_options(arguments, environment)
     if words not in (["status"], ["status", "--json"]):
         return None
     if "--json" in words:
@@ -20,13 +20,13 @@ def plain_status(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
     return console
 
 
-def plain_agent(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:
+def parse_plain_agent(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:
     """Parse `[--socket PATH | --config FILE] agent` as click would. Return None for any other command line."""
-    console, words = _after_options(arguments, environment)
+    console, words = _parse_global_options(arguments, environment)
     return console if words == ["agent"] else None
 
 
-def _after_options(arguments: Sequence[str], environment: Mapping[str, str]) -> tuple[Console, list[str]]:
+def _parse_global_options(arguments: Sequence[str], environment: Mapping[str, str]) -> tuple[Console, list[str]]:
     """Return the console and the remaining arguments. No arguments are returned during shell completion."""
     console = Console()
     console.socket = environment.get("PATHMESH_SOCKET") or None
@@ -47,15 +47,15 @@ def run_status(console: Console) -> int:
 
 def run_agent(console: Console) -> int:
     """Run the agent until it is stopped, and return the exit status."""
-    return run_command(console, lambda: serve(console))
+    return run_command(console, lambda: load_and_run_agent(console))
 
 
-def serve(console: Console) -> int:
+def load_and_run_agent(console: Console) -> int:
     """Import and run the agent. Raises `PathmeshError` if the agent cannot start or fails while running."""
     from agent.cli.lazy_imports import defer_unused
 
     settings = console.settings()
     defer_unused()
-    from agent.main import run
+    from agent.main import run_daemon
 
-    return run(settings)
+    return run_daemon(settings)

@@ -11,7 +11,7 @@ from threading import RLock
 from types import ModuleType
 from typing import Any
 
-UNUSED = (
+UNUSED_MODULES = (
     "bz2",  # shutil's archives
     "lzma",
     "html",  # starlette's debug page
@@ -21,21 +21,21 @@ UNUSED = (
     "structlog.stdlib",
     "structlog.threadlocal",
 )
-PARTLY_USED = {
+PARTLY_USED_PACKAGES = {
     "uvicorn": {"Config": "uvicorn.config", "Server": "uvicorn.server"},  # the rest is its command line, with click and multiprocessing
 }
 """Packages that only re-export names from their modules. For each, the names that the agent uses and the module of each name."""
 
-_loading = RLock()
+_import_lock = RLock()
 
 
-class _Deferred(ModuleType):
+class _LazyModule(ModuleType):
     """A proxy that imports the real module on first attribute access."""
 
     def __getattr__(self, name: str) -> Any:
         if name == "__file__":  # `inspect` reads this attribute of every module
             raise AttributeError(name)
-        with _loading:
+        with _import_lock:
             if sys.modules.get(self.__name__) is self:
                 del sys.modules[self.__name__]
         return getattr(import_module(self.__name__), name)
@@ -44,15 +44,15 @@ class _Deferred(ModuleType):
 def defer_unused() -> None:
     """Install proxies for the unused modules that are not loaded yet. Call it in the agent's process before importing its libraries."""
     sys.modules.setdefault("rich", None)  # type: ignore[arg-type] # optional for structlog, which imports it eagerly if it is installed
-    deferred = [name for name in UNUSED if name not in sys.modules]
-    sys.modules.update({name: _Deferred(name) for name in deferred})
+    deferred = [name for name in UNUSED_MODULES if name not in sys.modules]
+    sys.modules.update({name: _LazyModule(name) for name in deferred})
     for name in deferred:
         package, _, submodule = name.rpartition(".")
         if package:
             setattr(import_module(package), submodule, sys.modules[name])
-    for package, names in PARTLY_USED.items():
+    for package, names in PARTLY_USED_PACKAGES.items():
         if package not in sys.modules and (spec := find_spec(package)) is not None:
-            proxy = sys.modules[package] = _Deferred(package)
+            proxy = sys.modules[package] = _LazyModule(package)
             proxy.__path__ = spec.submodule_search_locations or []
             for name, module in names.items():
                 setattr(proxy, name, getattr(import_module(module), name))

@@ -4,32 +4,32 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from store.booleans import masked
-from store.text_decoding import visible, written_out
+from store.booleans import redact_tokens
+from store.text_decoding import escape_undecoded_bytes, is_visible_char
 
 
-class Painted(NamedTuple):
+class ColouredCell(NamedTuple):
     """A table cell with the state or role that determines its colour."""
 
     text: str
     role: str
 
 
-Cell = str | Painted
+TableCell = str | ColouredCell
 
 
-class Worded(str):
+class FormattedValue(str):
     """A value formatted for people. TSV output uses `raw` instead."""
 
     raw: str
 
-    def __new__(cls, words: str, raw: object) -> "Worded":
-        value = super().__new__(cls, words)
+    def __new__(cls, text: str, raw: object) -> "FormattedValue":
+        value = super().__new__(cls, text)
         value.raw = str(raw)
         return value
 
 
-MISSING = Worded("-", "")
+MISSING = FormattedValue("-", "")
 """The table cell for a value that is unknown or not set."""
 
 _GREEN, _YELLOW, _RED, _DIM, _BOLD = "32", "33", "31", "2", "1"
@@ -54,7 +54,7 @@ def paint(text: str, role: str) -> str:
     return f"\x1b[{code}m{text}\x1b[0m" if code and text else text
 
 
-def clipped(line: str, width: int) -> str:
+def clip_line(line: str, width: int) -> str:
     """Truncate a line, which may contain colour codes, to `width` columns. `>` marks the cut."""
     characters = [match for match in re.finditer(r"\x1b\[\d+m|(.)", line) if match[1]]
     if len(characters) <= width:
@@ -70,25 +70,25 @@ def printable(text: str) -> str:
     """
     if text.isprintable():
         return text
-    return "".join(c if visible(c) else c.encode("unicode_escape", "surrogatepass").decode() for c in written_out(text))
+    return "".join(c if is_visible_char(c) else c.encode("unicode_escape", "surrogatepass").decode() for c in escape_undecoded_bytes(text))
 
 
-def one_line(text: str) -> str:
+def printable_line(text: str) -> str:
     """Return `text` as one printable line, with the secrets of join tokens masked.
 
     Spaces within a line are preserved, because they may be part of a name.
     """
-    return printable(re.sub(r"\s*[\r\n]\s*", " ", masked(text.strip())))
+    return printable(re.sub(r"\s*[\r\n]\s*", " ", redact_tokens(text.strip())))
 
 
-def aligned(header: Sequence[str], rows: Iterable[Sequence[Cell]], *, color: bool, indent: str = "") -> list[str]:
+def format_table(header: Sequence[str], rows: Iterable[Sequence[TableCell]], *, color: bool, indent: str = "") -> list[str]:
     """Return the lines of a table. Columns are as wide as their widest cell and two spaces apart, with no trailing spaces."""
-    plain = [[printable(_text(cell)) for cell in row] for row in rows_list(rows)]
-    roles = [[cell.role if isinstance(cell, Painted) else "" for cell in row] for row in rows_list(rows)]
+    plain = [[printable(_cell_text(cell)) for cell in row] for row in rows_list(rows)]
+    roles = [[cell.role if isinstance(cell, ColouredCell) else "" for cell in row] for row in rows_list(rows)]
     widths = [len(title) for title in header]
     for row in plain:
         widths = [max(width, len(text)) for width, text in zip(widths, row, strict=True)]
-    lines = [paint_if(indent + _joined(header, widths), "bold", color)] if any(header) else []
+    lines = [paint_if(indent + _header_line(header, widths), "bold", color)] if any(header) else []
     for row, row_roles in zip(plain, roles, strict=True):
         padded = [text.ljust(width) for text, width in zip(row, widths, strict=True)]
         last = max((i for i, text in enumerate(row) if text), default=0)
@@ -100,60 +100,60 @@ def aligned(header: Sequence[str], rows: Iterable[Sequence[Cell]], *, color: boo
     return lines
 
 
-def tsv(header: Sequence[str], rows: Iterable[Sequence[Cell]]) -> Iterator[str]:
+def format_tsv(header: Sequence[str], rows: Iterable[Sequence[TableCell]]) -> Iterator[str]:
     """Yield the lines of a TSV document: the header, then raw values. Tabs and newlines are escaped, and missing values are empty."""
     yield "\t".join(title.lower().replace(" ", "_") for title in header)
     for row in rows:
-        yield "\t".join(printable(text.raw if isinstance(text, Worded) else text) for text in map(_text, row))
+        yield "\t".join(printable(text.raw if isinstance(text, FormattedValue) else text) for text in map(_cell_text, row))
 
 
-def size_text(size: Any) -> str:
+def format_size(size: Any) -> str:
     """Format a size in bytes with a binary unit and at most one decimal, or as `-` if it is unknown."""
     if not isinstance(size, int) or size <= 0:
         return MISSING
     value = float(size)
     for unit in ("B", "KiB", "MiB", "GiB", "TiB"):
         if value < 1024:
-            return Worded(f"{value:.1f}".removesuffix(".0") + f" {unit}", size)
+            return FormattedValue(f"{value:.1f}".removesuffix(".0") + f" {unit}", size)
         value /= 1024
-    return Worded(f"{value:.1f}".removesuffix(".0") + " PiB", size)
+    return FormattedValue(f"{value:.1f}".removesuffix(".0") + " PiB", size)
 
 
-def age_text(seconds: Any) -> str:
+def format_age(seconds: Any) -> str:
     """Format an age in seconds with a suitable unit, or as `-` if it is unknown."""
     if not isinstance(seconds, int | float):
         return MISSING
     if seconds < 10:
-        return Worded(f"{seconds:.1f} s", seconds)
+        return FormattedValue(f"{seconds:.1f} s", seconds)
     for size, unit in ((86400, "d"), (3600, "h"), (60, "min")):
         if seconds >= 2 * size:
-            return Worded(f"{int(seconds // size)} {unit}", seconds)
-    return Worded(f"{int(seconds)} s", seconds)
+            return FormattedValue(f"{int(seconds // size)} {unit}", seconds)
+    return FormattedValue(f"{int(seconds)} s", seconds)
 
 
-def severity(state: Any, order: Sequence[str]) -> int:
+def severity_rank(state: Any, order: Sequence[str]) -> int:
     """Return the rank of a state in `order`. An unknown state from a newer agent ranks first, because it might be serious."""
     return order.index(state) if state in order else -1
 
 
-def counts_text(counts: Mapping[str, Any], order: Sequence[str]) -> str:
+def format_counts(counts: Mapping[str, Any], order: Sequence[str]) -> str:
     """Format counts by state as `1 degraded, 3 healthy`: worst first, without zeros."""
-    nonzero = sorted(((state, n) for state, n in counts.items() if n), key=lambda item: severity(item[0], order))
+    nonzero = sorted(((state, n) for state, n in counts.items() if n), key=lambda item: severity_rank(item[0], order))
     text = ", ".join(f"{n} {'down on some nodes' if state == 'partial' else state}" for state, n in nonzero)
-    return Worded(text or MISSING, ",".join(f"{state}={n}" for state, n in nonzero))
+    return FormattedValue(text or MISSING, ",".join(f"{state}={n}" for state, n in nonzero))
 
 
-def more_nodes(count: int, unhealthy: int) -> str:
+def more_nodes_line(count: int, unhealthy: int) -> str:
     """Return the summary line for the nodes that do not fit on the screen."""
     return f"and {count} more node{'' if count == 1 else 's'}" + (f", {unhealthy} with trouble" if unhealthy else "")
 
 
-def short(digest: Any, length: int = 12) -> str:
+def short_digest(digest: Any, length: int = 12) -> str:
     """Return the first characters of a digest or key, or `-` if there is none."""
-    return Worded(str(digest)[:length], digest) if digest else MISSING
+    return FormattedValue(str(digest)[:length], digest) if digest else MISSING
 
 
-def text_of(value: Any) -> str:
+def format_value(value: Any) -> str:
     """Format a JSON value for a table cell. An empty value becomes `-`, and lists are joined with commas."""
     if value is None or value == "":
         return MISSING
@@ -169,14 +169,14 @@ def paint_if(text: str, role: str, color: bool) -> str:
     return paint(text, role) if color else text
 
 
-def rows_list(rows: Iterable[Sequence[Cell]]) -> Sequence[Sequence[Cell]]:
+def rows_list(rows: Iterable[Sequence[TableCell]]) -> Sequence[Sequence[TableCell]]:
     """Return the rows as a sequence that can be iterated more than once."""
     return rows if isinstance(rows, list | tuple) else list(rows)
 
 
-def _text(cell: Cell) -> str:
-    return cell.text if isinstance(cell, Painted) else cell
+def _cell_text(cell: TableCell) -> str:
+    return cell.text if isinstance(cell, ColouredCell) else cell
 
 
-def _joined(header: Sequence[str], widths: Sequence[int]) -> str:
+def _header_line(header: Sequence[str], widths: Sequence[int]) -> str:
     return "  ".join(title.ljust(width) for title, width in zip(header, widths, strict=True)).rstrip()

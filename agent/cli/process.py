@@ -9,26 +9,26 @@ from agent.cli.console import Console
 from agent.cli.errors import exit_status
 from store.errors import PathmeshError
 
-INTERRUPTED = 130
-BROKEN_PIPE = 141
+EXIT_INTERRUPTED = 130
+EXIT_BROKEN_PIPE = 141
 """Exit statuses that a shell reports for a program killed by SIGINT or SIGPIPE: 128 plus the signal number."""
 
 
 def run_command(console: Console, command: Callable[[], object]) -> int:
     """Run a command and return its exit status: that of its error, otherwise the integer it returns, otherwise 0."""
     _open_closed_streams()
-    _forgiving_streams()
+    _escape_encoding_errors()
     try:
         status = command()
         sys.stdout.flush()
     except KeyboardInterrupt:
-        return INTERRUPTED
+        return EXIT_INTERRUPTED
     except PathmeshError as error:
         console.error(error)
         return exit_status(error)
     except (BrokenPipeError, SystemExit):  # the only SystemExit that click raises here is its own for a broken pipe
         _drop_stdout()
-        return BROKEN_PIPE
+        return EXIT_BROKEN_PIPE
     return status if isinstance(status, int) else 0
 
 
@@ -39,7 +39,7 @@ def _open_closed_streams() -> None:
             setattr(sys, name, os.fdopen(os.open(os.devnull, os.O_RDWR), mode))
 
 
-def _forgiving_streams() -> None:
+def _escape_encoding_errors() -> None:
     """Escape characters that the terminal's encoding lacks, instead of failing on them."""
     for stream, errors in ((sys.stdin, "surrogateescape"), (sys.stdout, "backslashreplace"), (sys.stderr, "backslashreplace")):
         if isinstance(stream, TextIOWrapper):

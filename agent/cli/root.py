@@ -2,9 +2,9 @@
 
 import click
 
-from agent.cli.base import Root, global_options
+from agent.cli.base import RootGroup, global_options
 
-SECTIONS = {
+COMMAND_SECTIONS = {
     "Look": {
         "status": "agent.cli.commands.status:status",
         "check": "agent.cli.commands.check:check",
@@ -60,7 +60,7 @@ def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> No
     ctx.exit()
 
 
-class _Program(Root):
+class _Program(RootGroup):
     """The root group, which reports an invalid option before `check` in the same way as one after it."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -68,16 +68,16 @@ class _Program(Root):
         try:
             return super().parse_args(ctx, args)
         except click.UsageError as error:
-            if next((word for word in words if word in self.places), None) != "check":
+            if next((word for word in words if word in self.import_paths), None) != "check":
                 raise
-            from agent.cli.commands.check import misused
+            from agent.cli.commands.check import exit_on_usage_error
 
-            misused(ctx, error, words)
+            exit_on_usage_error(ctx, error, words)
 
 
 root = _Program(
     name="pathmesh",
-    sections=SECTIONS,
+    sections=COMMAND_SECTIONS,
     params=[
         *global_options(environment=True),
         click.Option(

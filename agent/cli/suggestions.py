@@ -5,7 +5,7 @@ from difflib import get_close_matches
 
 import click
 
-_ALIKE = (
+_SYNONYMS = (
     ("ls", "list"),
     ("show", "get", "info", "describe", "inspect", "view", "cat", "print"),
     ("rm", "remove", "delete", "del", "destroy", "retire", "revoke", "clear"),
@@ -17,7 +17,7 @@ _ALIKE = (
 )
 """Groups of verbs that other programs use for the same action."""
 
-_ELSEWHERE = {
+_EQUIVALENTS = {
     **{verb: f"systemctl {verb} pathmesh" for verb in ("start", "stop", "restart", "enable", "disable")},
     **dict.fromkeys(("log", "logs"), "journalctl -u pathmesh"),
     **dict.fromkeys(("reload", "reconfigure", "sync"), "pathmesh apply --now"),
@@ -42,14 +42,14 @@ _ELSEWHERE = {
 """Suggested command lines by group and word. The first verb of a group in `_SYNONYMS` represents the whole group."""
 
 
-def meant(ctx: click.Context, word: str) -> list[str]:
+def suggest_commands(ctx: click.Context, word: str) -> list[str]:
     """Return suggestions for `word` in the current group: names of commands in that group, or whole command lines for others."""
     word = word.lower()
-    commands = _names(ctx, ctx.command)
-    synonyms = next((verbs for verbs in _ALIKE if word in verbs), (word,))
+    commands = _subcommand_names(ctx, ctx.command)
+    synonyms = next((verbs for verbs in _SYNONYMS if word in verbs), (word,))
     if word == "help":
         return [f"{ctx.command_path} --help"]
-    if command_line := _ELSEWHERE.get(synonyms[0] if ctx.parent is None else f"{ctx.command.name} {synonyms[0]}"):
+    if command_line := _EQUIVALENTS.get(synonyms[0] if ctx.parent is None else f"{ctx.command.name} {synonyms[0]}"):
         return [command_line]
     if matches := [name for name in commands if name in synonyms]:
         return matches
@@ -57,18 +57,18 @@ def meant(ctx: click.Context, word: str) -> list[str]:
         return matches
     if ctx.parent is not None and len(synonyms) > 1:  # the same verb in another group would act on something else
         return []
-    return list(_anywhere(ctx, word)) or list(_anywhere(ctx, synonyms[0])) or get_close_matches(word, commands)
+    return list(_search_all_groups(ctx, word)) or list(_search_all_groups(ctx, synonyms[0])) or get_close_matches(word, commands)
 
 
-def _anywhere(ctx: click.Context, verb: str) -> Iterator[str]:
+def _search_all_groups(ctx: click.Context, verb: str) -> Iterator[str]:
     root = ctx.find_root().command
     assert isinstance(root, click.Group)
     for name in root.list_commands(ctx):
         if name == verb:
             yield f"pathmesh {name}"
-        elif verb in _names(ctx, root.get_command(ctx, name)):
+        elif verb in _subcommand_names(ctx, root.get_command(ctx, name)):
             yield f"pathmesh {name} {verb}"
 
 
-def _names(ctx: click.Context, command: click.Command | None) -> list[str]:
+def _subcommand_names(ctx: click.Context, command: click.Command | None) -> list[str]:
     return command.list_commands(ctx) if isinstance(command, click.Group) else []

@@ -16,29 +16,29 @@ from typing import Any, NamedTuple, TypeVar
 
 import click
 
-from agent.cli.base import IntParamType, Misuse, exits
-from agent.cli.client import AgentClient, quoted
+from agent.cli.base import CliUsageError, IntParamType, exit_with
+from agent.cli.client import AgentClient, percent_encode
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
-from agent.cli.output import one_line, short
-from store.booleans import bare
-from store.errors import ConflictError, UsageError, listed
+from agent.cli.output import printable_line, short_digest
+from store.booleans import strip_punctuation
+from store.errors import ConflictError, UsageError, abbreviate_list
 from store.limits import limit
 from store.text_bounds import check_length
-from store.text_decoding import InvalidText, OwnWords, read_text
+from store.text_decoding import FreeTextLocator, InvalidText, read_text
 
-F = TypeVar("F", bound=Callable[..., Any])
+_Callback = TypeVar("_Callback", bound=Callable[..., Any])
 
-WWIDS = "/v1/config/wwids"
-STORAGES = "/v1/config/storages"
-DEFAULTS = "/v1/config/defaults"
-EDITS = "/v1/config/edits"
-OVERRIDES = "/v1/overrides"
+WWIDS_ROUTE = "/v1/config/wwids"
+STORAGES_ROUTE = "/v1/config/storages"
+DEFAULTS_ROUTE = "/v1/config/defaults"
+EDITS_ROUTE = "/v1/config/edits"
+OVERRIDES_ROUTE = "/v1/overrides"
 
-_TEXT_REFUSED = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HTTPStatus.UNPROCESSABLE_ENTITY)
+_CONTENT_ERROR_STATUSES = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HTTPStatus.UNPROCESSABLE_ENTITY)
 
-_ISSUES_NAMED = 10
-MOST_NAMED = 50
+_MAX_ISSUES_LISTED = 10
+MAX_LUNS_LISTED = 50
 """How many removed or changed LUNs are listed by name. With --verbose, all are listed."""
 
 DIGEST_CHARS = 64
@@ -49,7 +49,7 @@ _DURATION = re.compile(r"(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?
 _UNIT_SECONDS = (604800, 86400, 3600, 60, 1)
 
 
-class Write(NamedTuple):
+class WriteOptions(NamedTuple):
     """The options of a write: the digest it is based on, the reason for it, and whether it is a dry run."""
 
     digest: str | None
@@ -66,7 +66,7 @@ class Write(NamedTuple):
         return {**content, "reason": self.reason} if self.reason else content
 
     @property
-    def flags(self) -> dict[str, str | None]:
+    def dry_run_query(self) -> dict[str, str | None]:
         """The query parameters of a write whose JSON body carries the reason."""
         return {"dry_run": "true" if self.dry_run else None}
 
@@ -90,7 +90,7 @@ class Duration(IntParamType):
         return seconds
 
 
-def write_options(command: F) -> F:
+def write_options(command: _Callback) -> _Callback:
     """Add --digest, --reason and --dry-run to a command. The command receives them as one `write` argument."""
 
     @digest_option
@@ -98,35 +98,35 @@ def write_options(command: F) -> F:
     @click.option("--dry-run", is_flag=True, help="Validate and show the difference, write nothing.")
     @wraps(command)
     def with_write(*args: Any, digest: str | None, reason: str | None, dry_run: bool, **kwargs: Any) -> Any:
-        return command(*args, write=Write(digest, reason, dry_run), **kwargs)
+        return command(*args, write=WriteOptions(digest, reason, dry_run), **kwargs)
 
     return with_write  # type: ignore[return-value]
 
 
-def _digest(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
+def _parse_digest(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
     if value is None:
         return None
-    text = bare(value).lower()
+    text = strip_punctuation(value).lower()
     if not _DIGEST.fullmatch(text):
         raise click.BadParameter(f"{value!r} is no digest: 8 or more hexadecimal digits, as `pathmesh status` shows it", ctx, param)
     return text
 
 
-def digest_option(command: F) -> F:
+def digest_option(command: _Callback) -> _Callback:
     """Add the --digest option to a command. The API receives the value as `If-Match`."""
     help_text = "Only if the configuration still has this digest, whole or as `status` shows it."
-    return click.option("digest", "--digest", "--if-match", metavar="D", callback=_digest, help=help_text)(command)
+    return click.option("digest", "--digest", "--if-match", metavar="D", callback=_parse_digest, help=help_text)(command)
 
 
-def digest_for(client: AgentClient, write: Write, read: str = DEFAULTS) -> str:
+def digest_for(client: AgentClient, write: WriteOptions, path: str = DEFAULTS_ROUTE) -> str:
     """Return the digest for a write: the given one, or else the current digest at `path`.
 
     Raises `ConflictError` as `resolve_digest` does.
     """
-    return guarding(write, lambda: str(client.get(read)["digest"]))
+    return resolve_digest(write, lambda: str(client.get(path)["digest"]))
 
 
-def guarding(write: Write, fetch_current: Callable[[], str]) -> str:
+def resolve_digest(write: WriteOptions, fetch_current: Callable[[], str]) -> str:
     """Return the full digest for a write: the given one, which the agent verifies, or else the current one.
 
     An abbreviated digest, as shown to users, must be a prefix of the current digest. Raises `ConflictError` if it is not.
@@ -135,82 +135,84 @@ def guarding(write: Write, fetch_current: Callable[[], str]) -> str:
         return write.digest
     current = fetch_current()
     if write.digest is not None and not current.startswith(write.digest):
-        raise _stale(write.digest, current)
+        raise _stale_digest_error(write.digest, current)
     return current
 
 
-def check_digest(client: AgentClient, write: Write, read: str = DEFAULTS) -> None:
+def check_digest(client: AgentClient, write: WriteOptions, path: str = DEFAULTS_ROUTE) -> None:
     """Raise `ConflictError` if --digest does not match the current digest at `path`. Without --digest, nothing is fetched.
 
     This is for endpoints whose `If-Match` is something other than this digest.
     """
     if write.digest is not None:
-        current = str(client.get(read)["digest"])
+        current = str(client.get(path)["digest"])
         if not current.startswith(write.digest):
-            raise _stale(write.digest, current)
+            raise _stale_digest_error(write.digest, current)
 
 
-def _stale(given: str, current: str) -> ConflictError:
-    message = f"the configuration changed since it was read: its digest was {short(given)}, and is {short(current)} now"
+def _stale_digest_error(given: str, current: str) -> ConflictError:
+    message = f"the configuration changed since it was read: its digest was {short_digest(given)}, and is {short_digest(current)} now"
     return ConflictError(message, code="stale-digest")
 
 
-def assignments(words: tuple[str, ...]) -> dict[str, str]:
+def parse_assignments(words: tuple[str, ...]) -> dict[str, str]:
     """Parse `OPTION=VALUE` arguments. Names may be written with `_`. Raises `CliUsageError` for a malformed argument."""
     options: dict[str, str] = {}
     for word in words:
         name, equals, value = word.partition("=")
         value = value.lstrip() if name.endswith(" ") else value  # a quoted `comment = x`, as written in files
-        name = option_name(name)
+        name = canonical_option_name(name)
         if not equals or not name:
-            raise Misuse(f"{word!r} is no assignment: expected OPTION=VALUE")
+            raise CliUsageError(f"{word!r} is no assignment: expected OPTION=VALUE")
         if not value:
-            raise Misuse(f"{word!r} has no value: an option is removed with `unset` or --delete")
+            raise CliUsageError(f"{word!r} has no value: an option is removed with `unset` or --delete")
         if name in options:
-            raise Misuse(f"option {name!r} is given twice")
+            raise CliUsageError(f"option {name!r} is given twice")
         options[name] = value
     return options
 
 
-def option_name(name: str) -> str:
+def canonical_option_name(name: str) -> str:
     """Return the canonical spelling of a configuration option."""
     return name.strip().replace("_", "-")
 
 
 def section_path(base: str, name: str) -> str:
     """Return the API path of one configuration section."""
-    return f"{base}/{quoted(name)}"
+    return f"{base}/{percent_encode(name)}"
 
 
-def report(console: Console, answer: Mapping[str, Any], *, what: str = "") -> None:
+def print_write_result(console: Console, result: Mapping[str, Any], *, subject: str = "") -> None:
     """Print the result of a write as JSON or TSV, or else as one line on standard error. A dry run also prints its diff."""
     if console.output == "json":
-        console.json(answer)
+        console.json(result)
         return
-    console.remarks(answer.get("warnings") or ())
-    diff = str(answer.get("diff") or "")
-    changed = [str(key) for key in answer.get("changed") or ()]
+    console.print_warnings(result.get("warnings") or ())
+    diff = str(result.get("diff") or "")
+    changed = [str(key) for key in result.get("changed") or ()]
     if console.output == "tsv":
         header = ("dry_run", "edit", "digest", "overrides_digest", "changed")
-        dry = "true" if answer.get("dry_run") else "false"
-        row = [str(answer.get(name) or "") for name in ("edit", "digest", "overrides_digest")]
+        dry = "true" if result.get("dry_run") else "false"
+        row = [str(result.get(name) or "") for name in ("edit", "digest", "overrides_digest")]
         console.table(header, [(dry, *row, ",".join(changed))])
-    elif answer.get("dry_run"):
+    elif result.get("dry_run"):
         console.diff(diff)
-        console.say("dry run: this would change it, nothing was written" if diff or changed else "dry run: nothing would change")
-    elif answer.get("edit") is None:
-        console.say("nothing to change")
+        console.info("dry run: this would change it, nothing was written" if diff or changed else "dry run: nothing would change")
+    elif result.get("edit") is None:
+        console.info("nothing to change")
     else:
         if console.verbose:
             console.diff(diff)
-        summary = what or ", ".join(changed[:5]) + (f" and {len(changed) - 5} more" if len(changed) > 5 else "")
-        digest = answer.get("overrides_digest" if changed == ["overrides"] else "digest")  # the digest that the next write needs
-        count = len(answer.get("edits") or ())
-        edit = f"edit {edit_text(answer['edit'])}" if count < 2 else f"{count} edits, the last is {edit_text(answer['edit'])}"
-        console.say(f"changed {summary} ({edit}, digest {short(digest)})")
+        summary = subject or ", ".join(changed[:5]) + (f" and {len(changed) - 5} more" if len(changed) > 5 else "")
+        digest = result.get("overrides_digest" if changed == ["overrides"] else "digest")  # the digest that the next write needs
+        count = len(result.get("edits") or ())
+        edit = f"edit {format_edit(result['edit'])}" if count < 2 else f"{count} edits, the last is {format_edit(result['edit'])}"
+        console.info(f"changed {summary} ({edit}, digest {short_digest(digest)})")
 
 
-def told_first(console: Console, write: Write, send: Callable[[Write], dict[str, Any]], *, ask: bool = True) -> dict[str, Any]:
+def preview_and_write(
+    console: Console, write: WriteOptions, send: Callable[[WriteOptions], dict[str, Any]], *, ask: bool = True
+) -> dict[str, Any]:
     """Do a dry run, list the LUNs that the write removes or changes, and then write.
 
     On a terminal, ask for confirmation if any LUN is removed or disabled. Pass `ask=False` if the user named those LUNs explicitly.
@@ -218,8 +220,8 @@ def told_first(console: Console, write: Write, send: Callable[[Write], dict[str,
     """
     preview = send(write._replace(dry_run=True))
     loses_luns = any(lun["becomes"] != "changed" for lun in preview.get("luns") or ())
-    prompts = ask and loses_luns and not write.dry_run and interactive()
-    tell_luns(console, preview, asks=prompts)
+    prompts = ask and loses_luns and not write.dry_run and is_interactive()
+    print_affected_luns(console, preview, prompts=prompts)
     if write.dry_run:
         return preview
     if prompts and not click.confirm("Write this?", default=True, err=True):
@@ -227,33 +229,35 @@ def told_first(console: Console, write: Write, send: Callable[[Write], dict[str,
     return send(write)
 
 
-def tell_luns(console: Console, answer: Mapping[str, Any], *, asks: bool = False) -> None:
+def print_affected_luns(console: Console, result: Mapping[str, Any], *, prompts: bool = False) -> None:
     """List on standard error the LUNs that a write removes, disables or changes. If a prompt follows, --quiet is ignored."""
-    luns = answer.get("luns") or ()
+    luns = result.get("luns") or ()
     for becomes, verb in (("changed", "changes"), ("disabled", "disables"), ("removed", "removes")):
         labels = [str(lun["wwid"]) + (f" ({lun['alias']})" if lun.get("alias") else "") for lun in luns if lun["becomes"] == becomes]
-        if labels and (asks or not console.quiet):
-            names = listed(labels, len(labels) if console.verbose else MOST_NAMED)
-            click.echo(one_line(f"{verb} {len(labels)} LUN{'s' if len(labels) > 1 else ''}: {names}"), err=True)
+        if labels and (prompts or not console.quiet):
+            names = abbreviate_list(labels, len(labels) if console.verbose else MAX_LUNS_LISTED)
+            click.echo(printable_line(f"{verb} {len(labels)} LUN{'s' if len(labels) > 1 else ''}: {names}"), err=True)
 
 
-def interactive() -> bool:
+def is_interactive() -> bool:
     """Return whether the user can be prompted."""
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
-def edit_text(edit: Any) -> str:
+def format_edit(edit: Any) -> str:
     """Format an edit's dot with an abbreviated actor."""
     actor, colon, counter = str(edit).partition(":")
     return f"{actor[:8]}{colon}{counter}"
 
 
-def read_document(source: str, own_words: OwnWords) -> str:
+def read_document(source: str, own_words: FreeTextLocator) -> str:
     """Read a file, or standard input for `-`, as text. Raises `CliUsageError` if it cannot be read."""
     try:
         return read_text(read_bytes(source), own_words)
     except InvalidText as error:
-        raise Misuse(f"{source_name(source)}: {listed([str(issue) for issue in error.issues], _ISSUES_NAMED)} ({error.hint})") from None
+        raise CliUsageError(
+            f"{source_name(source)}: {abbreviate_list([str(issue) for issue in error.issues], _MAX_ISSUES_LISTED)} ({error.hint})"
+        ) from None
 
 
 def read_bytes(source: str) -> bytes:
@@ -266,7 +270,7 @@ def read_bytes(source: str) -> bytes:
 
     max_bytes = 2 * limit("document_request_bytes") + 2  # UTF-16 needs twice the space, plus a byte order mark
     if not source:
-        raise Misuse("the name of the file is empty")
+        raise CliUsageError("the name of the file is empty")
     try:
         if source == "-":
             data = sys.stdin.buffer.read(max_bytes + 1)
@@ -274,7 +278,7 @@ def read_bytes(source: str) -> bytes:
             with Path(source).open("rb") as stream:
                 data = stream.read(max_bytes + 1)
     except OSError as error:
-        raise Misuse(f"{source_name(source)}: {error.strerror}") from None
+        raise CliUsageError(f"{source_name(source)}: {error.strerror}") from None
     try:
         check_length(data, max_bytes)
     except InvalidText as error:
@@ -283,7 +287,7 @@ def read_bytes(source: str) -> bytes:
     return data
 
 
-def names_nothing(source: str) -> bool:
+def is_dev_null(source: str) -> bool:
     """Return whether a FILE argument is /dev/null. Only the name counts, because any other empty input may be a mistake."""
     return source == os.devnull
 
@@ -293,7 +297,7 @@ def source_name(source: str) -> str:
     return "standard input" if source == "-" else source
 
 
-def in_file(problem: Mapping[str, Any], source: str) -> dict[str, Any]:
+def locate_in_file(problem: Mapping[str, Any], source: str) -> dict[str, Any]:
     """Return a copy of a problem with its location as `FILE:LINE:COLUMN`, the format that compilers use."""
     line, column = int(problem.get("line") or 0), int(problem.get("column") or 0)
     location, message = source_name(source), str(problem.get("message") or "")
@@ -304,14 +308,14 @@ def in_file(problem: Mapping[str, Any], source: str) -> dict[str, Any]:
 
 
 @contextmanager
-def naming(source: str) -> Iterator[None]:
+def errors_with_filename(source: str) -> Iterator[None]:
     """Add the file name to an `ApiError` about the file's content. Other errors, such as a stale digest or a conflict, are unchanged."""
     try:
         yield
     except ApiError as error:
-        if error.status in _TEXT_REFUSED:
+        if error.status in _CONTENT_ERROR_STATUSES:
             error.message = f"{source_name(source)}: {error.message}"
-            error.problems = [in_file(problem, source) if problem.get("line") else problem for problem in error.problems]
+            error.problems = [locate_in_file(problem, source) if problem.get("line") else problem for problem in error.problems]
         raise
 
 
@@ -327,7 +331,7 @@ def hint_if_exists(command: str) -> Iterator[None]:
 
 
 @contextmanager
-def unless_done(console: Console, answer: Callable[[], Mapping[str, Any]]) -> Iterator[None]:
+def succeed_if_exists(console: Console, answer: Callable[[], Mapping[str, Any]]) -> Iterator[None]:
     """Exit successfully if the agent reports that exactly this change was already made. With --json, print `answer()`."""
     try:
         yield
@@ -337,5 +341,5 @@ def unless_done(console: Console, answer: Callable[[], Mapping[str, Any]]) -> It
         if console.output == "json":
             console.json({**answer(), "edit": None})
         else:
-            console.say(f"nothing to change: {error.message}")
-        exits(0)
+            console.info(f"nothing to change: {error.message}")
+        exit_with(0)

@@ -5,66 +5,70 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from apply.cells.multipath_map import MapDetail
 from apply.options.wwid import device_path
 from store.codes.entry import Code, Severity
-from store.codes.finding import About, Finding, finding
+from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import placeholders
 from store.codes.maps import NON_OPTIMIZED_GROUP, PATH_LEFT_OUT
-from store.codes.table import explain, matters, worst_first
-from store.health.matrix import CellState, Expectation, ShownCell
+from store.codes.table import lookup_code, needs_action, worst_first
+from store.health.matrix import CellState, EffectiveCell, Expectation
 
-CARRIES = frozenset({CellState.DEGRADED, CellState.FAILED})
-_LACKS = frozenset({CellState.MISSING, CellState.UNKNOWN, CellState.PENDING})
+IMPAIRED_STATES = frozenset({CellState.DEGRADED, CellState.FAILED})
+_UNAVAILABLE_STATES = frozenset({CellState.MISSING, CellState.UNKNOWN, CellState.PENDING})
 """States that are a problem only on nodes where the resource is expected."""
 
 
-def concerned(shown: Mapping[str, ShownCell], expectation: Expectation, excluded: Collection[str]) -> Iterator[tuple[str, ShownCell]]:
+def unhealthy_cells(
+    cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]
+) -> Iterator[tuple[str, EffectiveCell]]:
     """Yield each node whose cell is in a state that needs attention, with that cell, sorted by node."""
-    for node, cell in sorted(shown.items()):
-        if node not in excluded and (cell.state in CARRIES or (node in expectation.nodes and cell.state in _LACKS)):
+    for node, cell in sorted(cells.items()):
+        if node not in excluded and (cell.state in IMPAIRED_STATES or (node in expectation.nodes and cell.state in _UNAVAILABLE_STATES)):
             yield node, cell
 
 
 def cell_findings(
-    about: About,
+    subject: Subject,
     name: str,
-    shown: Mapping[str, ShownCell],
+    cells: Mapping[str, EffectiveCell],
     expectation: Expectation,
     excluded: Collection[str],
     flags: Mapping[str, Sequence[Code]],
 ) -> dict[Code, Finding]:
     """Return the findings by code, worst first. An unreachable node is reported once elsewhere, not for each of its resources."""
     nodes_by_code: dict[Code, list[str]] = {}
-    for node, cell in concerned(shown, expectation, excluded):
+    for node, cell in unhealthy_cells(cells, expectation, excluded):
         for code in cell.reasons:
-            if matters(code) and not code.startswith("reporter-") and not _is_cured(code, cell):
+            if needs_action(code) and not code.startswith("reporter-") and not _is_resolved(code, cell):
                 nodes_by_code.setdefault(code, []).append(node)
     for node, codes in sorted(flags.items()):
         for code in codes if node not in excluded else ():
-            if explain(code) is not None and node not in nodes_by_code.setdefault(code, []):
+            if lookup_code(code) is not None and node not in nodes_by_code.setdefault(code, []):
                 nodes_by_code[code].append(node)
-    return {code: _finding(code, about, name, sorted(nodes_by_code[code]), shown) for code in sorted(nodes_by_code, key=worst_first)}
+    return {
+        code: _build_finding(code, subject, name, sorted(nodes_by_code[code]), cells) for code in sorted(nodes_by_code, key=worst_first)
+    }
 
 
-def _is_cured(code: Code, shown: ShownCell) -> bool:
+def _is_resolved(code: Code, effective: EffectiveCell) -> bool:
     """Return whether a recovering map still lists this reason although the path or the group that its hint needs is no longer reported."""
-    if code not in (PATH_LEFT_OUT, NON_OPTIMIZED_GROUP) or shown.cell is None:
+    if code not in (PATH_LEFT_OUT, NON_OPTIMIZED_GROUP) or effective.cell is None:
         return False
-    detail = shown.cell.read(MapDetail)
+    detail = effective.cell.read(MapDetail)
     return not (detail.left_out if code == PATH_LEFT_OUT else detail.better_group)
 
 
-def _finding(code: Code, about: About, name: str, nodes: Sequence[str], shown: Mapping[str, ShownCell]) -> Finding:
-    if explain(code) is None:
+def _build_finding(code: Code, subject: Subject, name: str, nodes: Sequence[str], cells: Mapping[str, EffectiveCell]) -> Finding:
+    if lookup_code(code) is None:
         hint = "another version says so: its own documents have the code"
-        return Finding(code, Severity.WARNING, code, hint, about, (name,), tuple(nodes))
-    result = finding(code, about=about, ids=(name,), nodes=nodes)
-    if about is not About.LUN or not placeholders(result.hint):
+        return Finding(code, Severity.WARNING, code, hint, subject, (name,), tuple(nodes))
+    result = finding(code, about=subject, ids=(name,), nodes=nodes)
+    if subject is not Subject.LUN or not placeholders(result.hint):
         return result
-    return result._replace(arguments=tuple((node, *item) for node in nodes for item in _arguments(name, shown[node]).items()))
+    return result._replace(arguments=tuple((node, *item) for node in nodes for item in _hint_arguments(name, cells[node]).items()))
 
 
-def _arguments(wwid: str, shown: ShownCell) -> dict[str, str]:
+def _hint_arguments(wwid: str, effective: EffectiveCell) -> dict[str, str]:
     """Return the values for the placeholders in a LUN's hints on one node."""
-    detail = shown.cell.read(MapDetail) if shown.cell is not None else MapDetail()
+    detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
     values = {"DEVICE": device_path(wwid), "MAP": detail.alias or wwid}
     if detail.better_group:
         values["GROUP"] = str(detail.better_group)

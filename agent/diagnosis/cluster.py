@@ -6,28 +6,28 @@ Each row of the health matrix is diagnosed when it changes, so this step only ag
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from agent.diagnosis.grouping import in_brief
+from agent.diagnosis.grouping import group_findings
 from apply.options.problems import Problem
 from store.codes.cluster import CONFLICTS
 from store.codes.entry import Code, Severity
-from store.codes.finding import About, Finding, finding
-from store.codes.host import APPLY_BEHIND, DAEMON, DISABLED_CMDLINE, MODULE_MISSING
+from store.codes.finding import Finding, Subject, finding
+from store.codes.host import APPLY_BEHIND, DAEMON_CODES, DISABLED_CMDLINE, MODULE_MISSING
 from store.codes.maps import REPORTER_OFFLINE, REPORTER_STALE, REPORTER_UNHEARD
-from store.codes.table import TABLE, explain, matters, worst_first
+from store.codes.table import CODE_TABLE, lookup_code, needs_action, worst_first
 from store.document import STORAGE_PREFIX, WWID_PREFIX
-from store.errors import listed
+from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
-from store.health.matrix import Reporter, RollUp, Row, worst
+from store.health.matrix import Freshness, RollUp, Row, worst
 
-RESOURCES = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
+RESOURCE_KINDS = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
 """The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
-_WITHOUT_DAEMON = frozenset({DISABLED_CMDLINE, MODULE_MISSING})
+_DAEMON_BLOCKERS = frozenset({DISABLED_CMDLINE, MODULE_MISSING})
 """Codes that explain why multipathd cannot run."""
-_GRAVITY = {severity: rank for rank, severity in enumerate(Severity)}
-_SILENT: Mapping[Reporter, Code] = {
-    Reporter.OFFLINE: REPORTER_OFFLINE,
-    Reporter.STALE: REPORTER_STALE,
-    Reporter.UNHEARD: REPORTER_UNHEARD,
+_SEVERITY_RANK = {severity: rank for rank, severity in enumerate(Severity)}
+_UNREACHABLE_CODES: Mapping[Freshness, Code] = {
+    Freshness.OFFLINE: REPORTER_OFFLINE,
+    Freshness.STALE: REPORTER_STALE,
+    Freshness.UNHEARD: REPORTER_UNHEARD,
 }
 
 
@@ -44,7 +44,7 @@ class Evidence:
     """
 
     rows: Mapping[str, Mapping[str, Row]]
-    reporters: Mapping[str, Reporter]
+    reporters: Mapping[str, Freshness]
     notes: Mapping[str, Sequence[str]] = field(default_factory=dict)
     problems: Sequence[Problem] = ()
     conflicts: Sequence[str] = ()
@@ -54,7 +54,7 @@ class Evidence:
 
 
 @dataclass(frozen=True)
-class Judgement:
+class ClusterDiagnosis:
     """The cluster's state and its findings, worst first. The same problem on several nodes or LUNs is one finding.
 
     `local_findings` are the local node's findings about itself.
@@ -62,71 +62,73 @@ class Judgement:
 
     state: RollUp
     findings: tuple[Finding, ...]
-    of_agent: tuple[Finding, ...] = ()
+    local_findings: tuple[Finding, ...] = ()
 
 
-def judge(evidence: Evidence) -> Judgement:
+def diagnose_cluster(evidence: Evidence) -> ClusterDiagnosis:
     """Diagnose the cluster. All interfaces report this one result."""
-    hosts = in_brief([*_silent(evidence.reporters), *_of(evidence, MULTIPATH_APPLY), *_noted(evidence)], evidence.name_of)
-    first = [*evidence.own, *_configuration(evidence), *_new(hosts, evidence.own)]
-    resources = in_brief((item for kind in RESOURCES for item in _of(evidence, kind)), evidence.name_of)
-    active = [*first, *_new(resources, first)]
+    hosts = group_findings(
+        [*_unreachable_findings(evidence.reporters), *_row_findings(evidence, MULTIPATH_APPLY), *_note_findings(evidence)], evidence.name_of
+    )
+    first = [*evidence.own, *_config_findings(evidence), *_not_yet_reported(hosts, evidence.own)]
+    resources = group_findings((item for kind in RESOURCE_KINDS for item in _row_findings(evidence, kind)), evidence.name_of)
+    active = [*first, *_not_yet_reported(resources, first)]
     active_codes = {item.code for item in active}
     recent = [item for item in evidence.recent if item.code not in active_codes]
     combined = [*active, *recent]
-    findings = sorted(combined, key=lambda item: (_GRAVITY[item.severity], worst_first(item.code)))
-    return Judgement(_state(evidence, active), tuple(findings), (*evidence.own, *recent))
+    findings = sorted(combined, key=lambda item: (_SEVERITY_RANK[item.severity], worst_first(item.code)))
+    return ClusterDiagnosis(_cluster_state(evidence, active), tuple(findings), (*evidence.own, *recent))
 
 
-def _of(evidence: Evidence, kind: str) -> Iterator[Finding]:
+def _row_findings(evidence: Evidence, kind: str) -> Iterator[Finding]:
     rows = sorted((row for row in evidence.rows[kind].values() if row.findings), key=lambda row: row.rank)
     return (item for row in rows for item in row.findings)
 
 
-def _new(findings: Iterable[Finding], told: Iterable[Finding]) -> Iterator[Finding]:
+def _not_yet_reported(findings: Iterable[Finding], reported: Iterable[Finding]) -> Iterator[Finding]:
     """Yield the findings that add to those already reported for the same nodes.
 
     For example, a daemon that is down is reported once, and not again for each LUN.
     """
-    covered = {(item.code, node) for item in told for node in item.nodes}
+    covered = {(item.code, node) for item in reported for node in item.nodes}
     return (item for item in findings if not item.nodes or any((item.code, node) not in covered for node in item.nodes))
 
 
-def _state(evidence: Evidence, standing: Iterable[Finding]) -> RollUp:
+def _cluster_state(evidence: Evidence, active: Iterable[Finding]) -> RollUp:
     """Return the worst state of any resource, or a worse one if an active finding or an unreachable node requires it."""
-    states = {row.state for kind in RESOURCES for row in evidence.rows[kind].values()}
-    any_unreachable = any(freshness in _SILENT or freshness is Reporter.SUSPECT for freshness in evidence.reporters.values())
-    return worst([*states, *map(_allows, standing), RollUp.UNKNOWN if any_unreachable else RollUp.UNUSED])
+    states = {row.state for kind in RESOURCE_KINDS for row in evidence.rows[kind].values()}
+    any_unreachable = any(freshness in _UNREACHABLE_CODES or freshness is Freshness.SUSPECT for freshness in evidence.reporters.values())
+    return worst([*states, *map(_best_state_with, active), RollUp.UNKNOWN if any_unreachable else RollUp.UNUSED])
 
 
-def _allows(problem: Finding) -> RollUp:
+def _best_state_with(problem: Finding) -> RollUp:
     """Return the best state that the cluster can have with this finding. An error or a host that is behind degrades the cluster."""
-    if problem.severity is Severity.ERROR and (problem.code in DAEMON.entries or problem.code in _WITHOUT_DAEMON):
+    if problem.severity is Severity.ERROR and (problem.code in DAEMON_CODES.entries or problem.code in _DAEMON_BLOCKERS):
         return RollUp.UNKNOWN  # a node that cannot query multipathd does not know its state
     return RollUp.DEGRADED if problem.severity is Severity.ERROR or problem.code == APPLY_BEHIND else RollUp.UNUSED
 
 
-def _configuration(evidence: Evidence) -> Iterator[Finding]:
+def _config_findings(evidence: Evidence) -> Iterator[Finding]:
     for problem in evidence.problems:
-        subject, name = About.CLUSTER, ""
-        for prefix, kind in ((WWID_PREFIX, About.LUN), (STORAGE_PREFIX, About.STORAGE)):
+        subject, name = Subject.CLUSTER, ""
+        for prefix, kind in ((WWID_PREFIX, Subject.LUN), (STORAGE_PREFIX, Subject.STORAGE)):
             if problem.key.startswith(prefix):
                 subject, name = kind, problem.key.removeprefix(prefix)
         yield Finding(Code(problem.code), problem.severity, problem.message, problem.hint, subject, (name,) if name else ())
     if evidence.conflicts:
         count = len(evidence.conflicts)
         noun = "entry was" if count == 1 else "entries were"
-        message = f"{count} {noun} changed on both sides: {listed(sorted(evidence.conflicts), 5)}"
-        yield finding(CONFLICTS, message, about=About.CLUSTER)
+        message = f"{count} {noun} changed on both sides: {abbreviate_list(sorted(evidence.conflicts), 5)}"
+        yield finding(CONFLICTS, message, about=Subject.CLUSTER)
 
 
-def _silent(reporters: Mapping[str, Reporter]) -> Iterator[Finding]:
+def _unreachable_findings(reporters: Mapping[str, Freshness]) -> Iterator[Finding]:
     for node, freshness in sorted(reporters.items()):
-        if freshness in _SILENT:
-            yield finding(_SILENT[freshness], nodes=(node,))
+        if freshness in _UNREACHABLE_CODES:
+            yield finding(_UNREACHABLE_CODES[freshness], nodes=(node,))
 
 
-def _noted(evidence: Evidence) -> Iterator[Finding]:
+def _note_findings(evidence: Evidence) -> Iterator[Finding]:
     """Yield findings for the `code: message` notes that nodes report about themselves.
 
     A host that neither has nor needs multipath contributes no findings about multipath.
@@ -134,5 +136,5 @@ def _noted(evidence: Evidence) -> Iterator[Finding]:
     for node, notes in sorted(evidence.notes.items()):
         for note in notes:
             code, _, message = note.partition(": ")
-            if explain(code) is not None and matters(code):
-                yield finding(Code(code), message or TABLE[Code(code)].words, nodes=(node,))
+            if lookup_code(code) is not None and needs_action(code):
+                yield finding(Code(code), message or CODE_TABLE[Code(code)].description, nodes=(node,))

@@ -7,13 +7,13 @@ multipathd is down.
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from apply.health.disk_identity import Confirmation, Mismatch, compare_disks, normalized
+from apply.health.disk_identity import DiskConfirmation, DiskMismatch, compare_disks, normalized
 from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
 from store.health.detail import Detail
 
-AT_RISK = frozenset({MERGED_LUNS, LUN_SHRUNK})
-_NAMED = 4
+DATA_RISK_CODES = frozenset({MERGED_LUNS, LUN_SHRUNK})
+_MAX_LISTED = 4
 
 
 class DiskDetail(Detail, frozen=True):
@@ -43,7 +43,7 @@ class DiskReport(NamedTuple):
     current: bool
 
 
-class Identity(NamedTuple):
+class DiskIdentity(NamedTuple):
     """Everything that a set of nodes reports about the identity of the disk."""
 
     serials: frozenset[str]
@@ -70,17 +70,17 @@ def compare_reports(reports: Mapping[str, DiskReport], excluded: Collection[str]
     merging = {node for node, report in reports.items() if _is_merging(report, confirmations)}
     compared = {node: report for node, report in reports.items() if node not in excluded and node not in merging}
     current = {node: report for node, report in compared.items() if report.current}
-    apart = _differing(compared, Mismatch.DISKS, confirmations)
-    renamed = set() if apart else _differing(current, Mismatch.PRODUCT_NAME, confirmations)
+    apart = _mismatched_nodes(compared, DiskMismatch.DISKS, confirmations)
+    renamed = set() if apart else _mismatched_nodes(current, DiskMismatch.PRODUCT_NAME, confirmations)
     sizes = {report.disk.size_bytes for report in compared.values()}
     shrunk = {node for node, report in reports.items() if LUN_SHRUNK in report.risks}
     shrunk |= {node for node, report in current.items() if report.disk.accepted_size and report.disk.accepted_size in sizes}
     return DiskComparison(merging, apart, renamed, shrunk)
 
 
-def identity_of(disks: Collection[DiskDetail]) -> Identity:
+def identity_of(disks: Collection[DiskDetail]) -> DiskIdentity:
     """Return the serial numbers and names that any of these reports contains."""
-    return Identity(
+    return DiskIdentity(
         normalized({serial for disk in disks for serial in disk.serials}),
         normalized({vendor for disk in disks for vendor in disk.vendors or [disk.vendor]}),
         normalized({product for disk in disks for product in disk.products or [disk.product]}),
@@ -91,20 +91,20 @@ def describe_disks(reports: Mapping[str, DiskReport], nodes: Iterable[str]) -> s
     """Return which disk each of these nodes sees. One node of each disk comes first, so that the difference is always shown."""
     descriptions = {node: _describe(reports[node].disk) for node in sorted(nodes)}
     first_nodes = {text: node for node, text in reversed(descriptions.items())}.values()
-    named = sorted(sorted(descriptions, key=lambda node: node not in first_nodes)[:_NAMED])
+    named = sorted(sorted(descriptions, key=lambda node: node not in first_nodes)[:_MAX_LISTED])
     return "; ".join(f"{node} {descriptions[node]}" for node in named)
 
 
-def _confirmations(reports: Collection[DiskReport]) -> set[Confirmation]:
+def _confirmations(reports: Collection[DiskReport]) -> set[DiskConfirmation]:
     """Return the confirmations in force. An unreachable node may have missed a withdrawal, so current reports take precedence."""
     disks = [report.disk for report in reports if report.current] or [report.disk for report in reports]
-    return {Confirmation(frozenset(disk.confirmed_serials), frozenset(disk.confirmed_products)) for disk in disks}
+    return {DiskConfirmation(frozenset(disk.confirmed_serials), frozenset(disk.confirmed_products)) for disk in disks}
 
 
-def _is_merging(report: DiskReport, confirmations: Collection[Confirmation]) -> bool:
+def _is_merging(report: DiskReport, confirmations: Collection[DiskConfirmation]) -> bool:
     flagged = MERGED_LUNS in report.risks
     if report.current:
-        return flagged or (len(report.disk.serials) > 1 and compare_disks(*identity_of([report.disk]), confirmations) is Mismatch.DISKS)
+        return flagged or (len(report.disk.serials) > 1 and compare_disks(*identity_of([report.disk]), confirmations) is DiskMismatch.DISKS)
     if not flagged:
         return False
     identity = identity_of([report.disk])
@@ -112,7 +112,7 @@ def _is_merging(report: DiskReport, confirmations: Collection[Confirmation]) -> 
     return not (identity.serials and confirmed_since)
 
 
-def _differing(reports: Mapping[str, DiskReport], mismatch: Mismatch, confirmations: Collection[Confirmation]) -> set[str]:
+def _mismatched_nodes(reports: Mapping[str, DiskReport], mismatch: DiskMismatch, confirmations: Collection[DiskConfirmation]) -> set[str]:
     """Return the nodes that take part in the comparison, if it ends with this kind of mismatch."""
     disks = [report.disk for report in reports.values()]
     if all(disk.describes_same_disk(disks[0]) for disk in disks) or compare_disks(*identity_of(disks), confirmations) is not mismatch:

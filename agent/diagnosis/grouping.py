@@ -2,11 +2,11 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from store.codes.finding import About, Finding
-from store.errors import listed
+from store.codes.finding import Finding, Subject
+from store.errors import abbreviate_list
 
-_NAMED = 3
-_TITLES = {About.LUN: "", About.STORAGE: "storage ", About.SUBSYSTEM: ""}
+_MAX_LISTED = 3
+_TITLES = {Subject.LUN: "", Subject.STORAGE: "storage ", Subject.SUBSYSTEM: ""}
 _NONE = ("",)
 """Placeholder for the ids or the nodes of a finding that has none."""
 
@@ -14,7 +14,7 @@ _Group = tuple[tuple[str, ...], tuple[str, ...]]
 """Ids and nodes. The problem exists for each of the ids on each of the nodes."""
 
 
-def in_brief(findings: Iterable[Finding], name_of: Callable[[str], str]) -> list[Finding]:
+def group_findings(findings: Iterable[Finding], name_of: Callable[[str], str]) -> list[Finding]:
     """Return the findings grouped, in their order. Each message starts with the affected LUNs and nodes, and is true of all of them."""
     by_problem: dict[tuple[object, ...], list[Finding]] = {}
     for finding in findings:
@@ -30,8 +30,10 @@ def _merge(findings: Sequence[Finding], name_of: Callable[[str], str]) -> Iterat
         for name in finding.ids[:1]:
             arguments[name] = arguments.get(name, ()) + finding.arguments
     for ids, nodes in _groups(findings):
-        title = _TITLES.get(first.about, "") + listed([name_of(name) if first.about is About.LUN else name for name in ids], _NAMED)
-        location = " on ".join(filter(str.strip, (title, listed(nodes, _NAMED))))
+        title = _TITLES.get(first.about, "") + abbreviate_list(
+            [name_of(name) if first.about is Subject.LUN else name for name in ids], _MAX_LISTED
+        )
+        location = " on ".join(filter(str.strip, (title, abbreviate_list(nodes, _MAX_LISTED))))
         message = f"{location}: {first.message}" if location else first.message
         yield first._replace(message=message, ids=ids, nodes=nodes, arguments=arguments.get(ids[0], ()) if ids else ())
 

@@ -10,11 +10,11 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from agent.diagnosis.cells import CARRIES, cell_findings
-from agent.diagnosis.disks import AT_RISK, DiskDetail, DiskReport, compare_reports, describe_disks
+from agent.diagnosis.cells import IMPAIRED_STATES, cell_findings
+from agent.diagnosis.disks import DATA_RISK_CODES, DiskDetail, DiskReport, compare_reports, describe_disks
 from agent.diagnosis.learning import fewer_paths_than_peers, is_learning
 from store.codes.entry import Code
-from store.codes.finding import About, Finding
+from store.codes.finding import Finding, Subject
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     FEWER_THAN_PEERS,
@@ -32,13 +32,13 @@ from store.codes.maps import (
     REPORTER_LEFT,
     SIZES_DIFFER,
 )
-from store.errors import listed
+from store.errors import abbreviate_list
 from store.health.cells import CellView, PackedCell
-from store.health.detail import WHOLE
-from store.health.matrix import CellState, Expectation, Judged, RollUp, ShownCell, read_state
+from store.health.detail import ALL_OR_NOTHING
+from store.health.matrix import CellState, EffectiveCell, Expectation, RollUp, RowDiagnosis, read_state
 
-_KNOW_IT = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
-_SEES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
+_LOCAL_SIZE_CODES = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
+_VISIBLE_STATES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
 _SHRUNK_AND_NOT_ENABLED = (
     "Restore its former size on the array before anything is written. "
     "Only if the LUN was shrunk on purpose, rescan its paths on NODE and run `multipathd resize map MAP`"
@@ -50,7 +50,7 @@ class _LastDisk(DiskDetail, frozen=True):
     reasons: Sequence[Code] = []
 
 
-class JudgedDetail(DiskDetail, frozen=True):
+class DiagnosedDetail(DiskDetail, frozen=True):
     """The fields of a map's detail that the diagnosis reads."""
 
     allowed: bool | UnsetType = UNSET
@@ -59,58 +59,58 @@ class JudgedDetail(DiskDetail, frozen=True):
     flapping_paths: Sequence[str] = []
     formerly_marginal_paths: Sequence[str] = []
     health: str | UnsetType = UNSET
-    used_by: Annotated[Sequence[str], WHOLE] | UnsetType = UNSET
+    used_by: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
 
 
-def _read(cell: CellView) -> JudgedDetail:
-    return _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(JudgedDetail)
+def _read_detail(cell: CellView) -> DiagnosedDetail:
+    return _decode_cached(cell) if isinstance(cell, PackedCell) else cell.read(DiagnosedDetail)
 
 
 @lru_cache(maxsize=16_384)
-def _unpacked(cell: PackedCell) -> JudgedDetail:
+def _decode_cached(cell: PackedCell) -> DiagnosedDetail:
     """Decode a cell, with caching. All rows are diagnosed again when a node appears or disappears, but most cells are unchanged."""
-    return _alike(msgspec.msgpack.encode(cell.read(JudgedDetail)))
+    return _intern_detail(msgspec.msgpack.encode(cell.read(DiagnosedDetail)))
 
 
 @lru_cache(maxsize=4096)
-def _alike(told: bytes) -> JudgedDetail:
+def _intern_detail(encoded: bytes) -> DiagnosedDetail:
     """Return one shared object per distinct detail. This saves memory, since most nodes report the same detail for a LUN."""
-    return msgspec.msgpack.decode(told, type=JudgedDetail)
+    return msgspec.msgpack.decode(encoded, type=DiagnosedDetail)
 
 
-def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectation, excluded: Collection[str]) -> Judged:
+def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
     """Diagnose one LUN. Return its effective cells, its findings, and a lower bound for the severity of the row's state."""
-    details = {node: _read(cell.cell) for node, cell in shown.items() if cell.cell is not None and cell.state in _SEES}
-    min_state = RollUp.HEALTHY if any(map(_is_used, details.values())) else _lost_use(shown, excluded)
-    fewer = fewer_paths_than_peers(shown, expectation, excluded) if any(map(is_learning, shown.values())) else ()
-    if not fewer and _is_well(shown, details):
-        return Judged(shown, (), min_state)
-    cells = {node: _by_use(cell, details[node]) if node in details else cell for node, cell in shown.items()}
+    details = {node: _read_detail(cell.cell) for node, cell in reported.items() if cell.cell is not None and cell.state in _VISIBLE_STATES}
+    min_state = RollUp.HEALTHY if any(map(_is_used, details.values())) else _state_if_use_unknown(reported, excluded)
+    fewer = fewer_paths_than_peers(reported, expectation, excluded) if any(map(is_learning, reported.values())) else ()
+    if not fewer and _is_uniformly_healthy(reported, details):
+        return RowDiagnosis(reported, (), min_state)
+    cells = {node: _adjust_for_use(cell, details[node]) if node in details else cell for node, cell in reported.items()}
     counted = {node: detail for node, detail in details.items() if node not in excluded}
-    reports = disk_reports(shown)
+    reports = disk_reports(reported)
     disks = compare_reports(reports, excluded)
     at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk}
     unsafe = any(node not in excluded for nodes in at_risk.values() for node in nodes)
-    behind = {} if unsafe else _behind(counted, shown)
+    behind = {} if unsafe else _undersized_nodes(counted, reported)
     flags = {node: list(detail.flags) for node, detail in details.items()}
     for code, nodes in at_risk.items():
         for node in nodes:
             flags.setdefault(node, []).append(code)
-            cells[node] = _at_risk(cells[node], code, current=node in details)
-    cells.update({node: _worse(cells[node], CellState.DEGRADED, PRODUCT_DIFFERS) for node in disks.renamed})
-    cells.update({node: _worse(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in behind})
-    cells.update({node: _worse(cells[node], CellState.DEGRADED, FEWER_THAN_PEERS) for node in fewer})
-    cells.update({node: _worse(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only(counted, cells)})
+            cells[node] = _with_risk(cells[node], code, current=node in details)
+    cells.update({node: _escalate(cells[node], CellState.DEGRADED, PRODUCT_DIFFERS) for node in disks.renamed})
+    cells.update({node: _escalate(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in behind})
+    cells.update({node: _escalate(cells[node], CellState.DEGRADED, FEWER_THAN_PEERS) for node in fewer})
+    cells.update({node: _escalate(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only_nodes(counted, cells)})
     # Older versions report a flapping map as healthy while its paths are up.
-    cells.update({node: _worse(cell, CellState.DEGRADED, FLAPPING) for node, cell in cells.items() if _is_up_but_flapping(cell)})
-    findings = cell_findings(About.LUN, wwid, cells, expectation, excluded, flags)
+    cells.update({node: _escalate(cell, CellState.DEGRADED, FLAPPING) for node, cell in cells.items() if _is_up_but_flapping(cell)})
+    findings = cell_findings(Subject.LUN, wwid, cells, expectation, excluded, flags)
     if disks.apart:
-        findings[MERGED_LUNS] = _about(
+        findings[MERGED_LUNS] = _with_text(
             findings[MERGED_LUNS], f"data at risk: its nodes see different disks: {describe_disks(reports, disks.apart)}"
         )
     if disks.renamed:
         message = f"nodes see different product names: {describe_disks(reports, disks.renamed)}"
-        findings[PRODUCT_DIFFERS] = _about(findings[PRODUCT_DIFFERS], message)
+        findings[PRODUCT_DIFFERS] = _with_text(findings[PRODUCT_DIFFERS], message)
     if LUN_SHRUNK in findings and all(reports[node].disk.accepted_size for node in findings[LUN_SHRUNK].nodes):
         findings[LUN_SHRUNK] = _not_resized(findings[LUN_SHRUNK], reports)
     elif LUN_SHRUNK in findings and (expectation.stray or {detail.allowed for detail in details.values()} == {False}):
@@ -119,51 +119,51 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
         hint = "Restore the paths to the controller that owns the LUN. Paths can be accepted only for a LUN that is on the allow-list"
         findings[NO_OPTIMIZED] = findings[NO_OPTIMIZED]._replace(hint=hint)
     if behind:
-        findings[SIZES_DIFFER] = _grows(findings[SIZES_DIFFER], counted, behind)
+        findings[SIZES_DIFFER] = _with_sizes(findings[SIZES_DIFFER], counted, behind)
     if IO_HANGS in findings and not expectation.nodes:
-        findings[IO_HANGS] = _given_up(findings[IO_HANGS])
+        findings[IO_HANGS] = _with_removal_hint(findings[IO_HANGS])
     if (
         ALL_PATHS_FAILED in findings
         and PATH_FAILED in findings
         and set(findings[PATH_FAILED].nodes) <= set(findings[ALL_PATHS_FAILED].nodes)
     ):
         del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
-    return Judged(cells, tuple(_with_path_names(findings.values(), details)), RollUp.FAILED if unsafe else min_state)
+    return RowDiagnosis(cells, tuple(_with_path_names(findings.values(), details)), RollUp.FAILED if unsafe else min_state)
 
 
-def disk_reports(shown: Mapping[str, ShownCell]) -> dict[str, DiskReport]:
+def disk_reports(cells: Mapping[str, EffectiveCell]) -> dict[str, DiskReport]:
     """Return what each member reports about the disk, or reported last if it cannot see the map now."""
     reports = {}
-    for node, effective in shown.items():
+    for node, effective in cells.items():
         if effective.cell is None or REPORTER_LEFT in effective.reasons:
             continue
-        detail = _read(effective.cell)
+        detail = _read_detail(effective.cell)
         last = detail.last or _LastDisk()
-        risks = AT_RISK.intersection((*effective.cell.reasons, *detail.flags, *last.reasons, *last.flags))
-        reports[node] = DiskReport(last if last.serials or last.product else detail, risks, effective.state in _SEES)
+        risks = DATA_RISK_CODES.intersection((*effective.cell.reasons, *detail.flags, *last.reasons, *last.flags))
+        reports[node] = DiskReport(last if last.serials or last.product else detail, risks, effective.state in _VISIBLE_STATES)
     return reports
 
 
-def _at_risk(cell: ShownCell, code: Code, *, current: bool) -> ShownCell:
+def _with_risk(cell: EffectiveCell, code: Code, *, current: bool) -> EffectiveCell:
     """Return the cell with this risk among its reasons. A cell that is unknown or missing keeps its state."""
     if code in cell.reasons and (code == LUN_SHRUNK or not current):
         return cell
-    return _worse(cell, CellState.FAILED, code) if current else ShownCell(cell.state, (*cell.reasons, code), cell.cell)
+    return _escalate(cell, CellState.FAILED, code) if current else EffectiveCell(cell.state, (*cell.reasons, code), cell.cell)
 
 
 def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding:
     """Return the finding for maps that are still larger than the size that an admin has accepted."""
-    size = size_words(reports[finding.nodes[0]].disk.accepted_size)
+    size = format_precise_size(reports[finding.nodes[0]].disk.accepted_size)
     message = f"data at risk: the map is larger than the LUN's accepted size of {size}"
     hint = "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`"
-    return _about(finding, message, hint)
+    return _with_text(finding, message, hint)
 
 
-def _is_up_but_flapping(cell: ShownCell) -> bool:
+def _is_up_but_flapping(cell: EffectiveCell) -> bool:
     return cell.state is CellState.HEALTHY and FLAPPING in cell.reasons
 
 
-def _with_path_names(findings: Iterable[Finding], details: Mapping[str, JudgedDetail]) -> Iterator[Finding]:
+def _with_path_names(findings: Iterable[Finding], details: Mapping[str, DiagnosedDetail]) -> Iterator[Finding]:
     """Split the findings about unstable paths by node, and name the paths. They may be up now, so no other output points to them."""
     for problem in findings:
         if problem.code not in (FLAPPING, PATH_MARGINAL):
@@ -171,11 +171,11 @@ def _with_path_names(findings: Iterable[Finding], details: Mapping[str, JudgedDe
             continue
         nodes_by_message: dict[str, list[str]] = {}
         for node in problem.nodes:
-            detail = details.get(node, JudgedDetail())
+            detail = details.get(node, DiagnosedDetail())
             paths = detail.flapping_paths if problem.code == FLAPPING else detail.formerly_marginal_paths
             message = problem.message
             if paths:
-                subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {listed(paths, 4)} are"
+                subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {abbreviate_list(paths, 4)} are"
                 message = (
                     f"{subject} flapping" if problem.code == FLAPPING else f"{subject} still in the recovery time after being marginal"
                 )
@@ -183,96 +183,96 @@ def _with_path_names(findings: Iterable[Finding], details: Mapping[str, JudgedDe
         yield from (problem._replace(message=message, nodes=tuple(nodes)) for message, nodes in nodes_by_message.items())
 
 
-def _is_used(told: JudgedDetail) -> bool:
-    return told.used_by is not UNSET and bool(told.used_by)
+def _is_used(detail: DiagnosedDetail) -> bool:
+    return detail.used_by is not UNSET and bool(detail.used_by)
 
 
-def _lost_use(shown: Mapping[str, ShownCell], excluded: Collection[str]) -> RollUp:
+def _state_if_use_unknown(cells: Mapping[str, EffectiveCell], excluded: Collection[str]) -> RollUp:
     """Return the minimum state of a LUN with no known user: unknown if it was last in use on a node that cannot be checked now."""
-    last_cells = (cell.cell for node, cell in shown.items() if cell.state is CellState.UNKNOWN and node not in excluded)
-    return RollUp.UNKNOWN if any(cell is not None and _is_used(_read(cell)) for cell in last_cells) else RollUp.UNUSED
+    last_cells = (cell.cell for node, cell in cells.items() if cell.state is CellState.UNKNOWN and node not in excluded)
+    return RollUp.UNKNOWN if any(cell is not None and _is_used(_read_detail(cell)) for cell in last_cells) else RollUp.UNUSED
 
 
-def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, JudgedDetail]) -> bool:
+def _is_uniformly_healthy(cells: Mapping[str, EffectiveCell], details: Mapping[str, DiagnosedDetail]) -> bool:
     """Return whether all nodes are healthy and report the same disk. This is true of most LUNs, which need no further checks."""
     if (
-        not told
-        or len(told) < len(shown)
-        or any(cell.state is not CellState.HEALTHY or FLAPPING in cell.reasons for cell in shown.values())
+        not details
+        or len(details) < len(cells)
+        or any(cell.state is not CellState.HEALTHY or FLAPPING in cell.reasons for cell in cells.values())
     ):
         return False
-    first = next(iter(told.values()))
+    first = next(iter(details.values()))
     return (
         not any(
             other.flags
             or other.read_only != first.read_only
             or other.size_bytes != first.size_bytes
             or not other.describes_same_disk(first)
-            for other in told.values()
+            for other in details.values()
         )
         and len(first.serials) < 2
     )
 
 
-def _by_use(cell: ShownCell, told: JudgedDetail) -> ShownCell:
+def _adjust_for_use(cell: EffectiveCell, detail: DiagnosedDetail) -> EffectiveCell:
     """Return the cell of an unexpected map (not configured, or not for this node) with the state of its paths, if the map is in use.
 
     A failed map counts as failed unless it is known to be unused.
     """
-    if cell.state is not CellState.UNEXPECTED or told.health is UNSET:
+    if cell.state is not CellState.UNEXPECTED or detail.health is UNSET:
         return cell
-    health = read_state(told.health)
-    unused = told.used_by is not UNSET and not told.used_by
-    if (health is CellState.FAILED and (IO_HANGS in told.flags or not unused)) or (health in CARRIES and _is_used(told)):
-        return ShownCell(health, cell.reasons, cell.cell)
+    health = read_state(detail.health)
+    unused = detail.used_by is not UNSET and not detail.used_by
+    if (health is CellState.FAILED and (IO_HANGS in detail.flags or not unused)) or (health in IMPAIRED_STATES and _is_used(detail)):
+        return EffectiveCell(health, cell.reasons, cell.cell)
     return cell
 
 
-def _worse(cell: ShownCell, state: CellState, why: Code) -> ShownCell:
+def _escalate(cell: EffectiveCell, state: CellState, reason: Code) -> EffectiveCell:
     """Return the cell with at least this severity and with `reason` as its first reason."""
     worst = cell.state if cell.state is CellState.FAILED else state
-    return ShownCell(worst, tuple(dict.fromkeys((why, *cell.reasons))), cell.cell)
+    return EffectiveCell(worst, tuple(dict.fromkeys((reason, *cell.reasons))), cell.cell)
 
 
-def _read_only(heard: Mapping[str, JudgedDetail], cells: Mapping[str, ShownCell]) -> list[str]:
+def _read_only_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str, EffectiveCell]) -> list[str]:
     """Return the nodes that need the LUN and cannot write to it, if another node can. Older versions report neither."""
-    if not any(detail.read_only is False for detail in heard.values()):
+    if not any(detail.read_only is False for detail in details.values()):
         return []
     return [
-        node for node, detail in heard.items() if detail.read_only and (cells[node].state is not CellState.UNEXPECTED or _is_used(detail))
+        node for node, detail in details.items() if detail.read_only and (cells[node].state is not CellState.UNEXPECTED or _is_used(detail))
     ]
 
 
-def _behind(heard: Mapping[str, JudgedDetail], shown: Mapping[str, ShownCell]) -> dict[str, int]:
+def _undersized_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str, EffectiveCell]) -> dict[str, int]:
     """Return the nodes that see a smaller size than other nodes, with that size. Nodes that report a size problem themselves are
     omitted.
     """
-    sizes = {node: detail.size_bytes for node, detail in heard.items() if detail.size_bytes}
+    sizes = {node: detail.size_bytes for node, detail in details.items() if detail.size_bytes}
     largest = max(sizes.values(), default=0)
-    return {node: size for node, size in sizes.items() if size < largest and _KNOW_IT.isdisjoint(shown[node].reasons)}
+    return {node: size for node, size in sizes.items() if size < largest and _LOCAL_SIZE_CODES.isdisjoint(cells[node].reasons)}
 
 
-def _grows(finding: Finding, heard: Mapping[str, JudgedDetail], behind: Mapping[str, int]) -> Finding:
-    largest = max(detail.size_bytes or 0 for detail in heard.values())
-    ahead = sorted(node for node, detail in heard.items() if detail.size_bytes == largest)
-    smaller = [f"{node} sees {size_words(size)}" for node, size in sorted(behind.items())][:4]
-    return _about(finding, f"nodes see different sizes: {', '.join(smaller)}, {', '.join(ahead[:4])} {size_words(largest)}")
+def _with_sizes(finding: Finding, details: Mapping[str, DiagnosedDetail], behind: Mapping[str, int]) -> Finding:
+    largest = max(detail.size_bytes or 0 for detail in details.values())
+    ahead = sorted(node for node, detail in details.items() if detail.size_bytes == largest)
+    smaller = [f"{node} sees {format_precise_size(size)}" for node, size in sorted(behind.items())][:4]
+    return _with_text(finding, f"nodes see different sizes: {', '.join(smaller)}, {', '.join(ahead[:4])} {format_precise_size(largest)}")
 
 
-def _given_up(finding: Finding) -> Finding:
+def _with_removal_hint(finding: Finding) -> Finding:
     """Return the finding with a hint on how to remove a map that is no longer wanted but still has queued I/O."""
     hint = (
         "Restore a path. If the disk is gone permanently, run `multipathd disablequeueing map MAP` on NODE (the queued I/O is lost), "
         "stop the processes that use the map, then run `multipath -f MAP`"
     )
-    return _about(finding, finding.message, hint)
+    return _with_text(finding, finding.message, hint)
 
 
-def _about(finding: Finding, message: str, hint: str = "") -> Finding:
+def _with_text(finding: Finding, message: str, hint: str = "") -> Finding:
     return finding._replace(message=message, hint=hint or finding.hint)
 
 
-def size_words(size: int) -> str:
+def format_precise_size(size: int) -> str:
     """Format a size with two decimals, so that small differences are visible."""
     value, unit = float(size), "B"
     for unit in ("B", "KiB", "MiB", "GiB", "TiB", "PiB"):

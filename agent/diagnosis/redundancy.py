@@ -7,37 +7,37 @@ from apply.cells.multipath_map import PathCounts, no_paths
 from store.codes.entry import Severity
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.detail import Detail
-from store.health.matrix import CellState, Row, ShownCell
+from store.health.matrix import CellState, EffectiveCell, Row
 
-WITH_PATHS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
+KINDS_WITH_PATHS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
 """The kinds of cell that contain path counts."""
 _HAS_MAP = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED})
 
 
-class _Counted(Detail, frozen=True):
+class _PathsDetail(Detail, frozen=True):
     paths: PathCounts = msgspec.field(default_factory=no_paths)
 
 
-def path_counts(shown: ShownCell) -> PathCounts:
+def path_counts(effective: EffectiveCell) -> PathCounts:
     """Return the numbers of paths that the node last reported."""
-    return shown.cell.read(_Counted).paths if shown.cell is not None else no_paths()
+    return effective.cell.read(_PathsDetail).paths if effective.cell is not None else no_paths()
 
 
-def usable_paths(shown: ShownCell) -> int | None:
+def usable_paths(effective: EffectiveCell) -> int | None:
     """Return the node's number of usable paths, or None if it is unknown."""
-    if shown.cell is not None and shown.state in _HAS_MAP:
-        return path_counts(shown)["usable"]
-    return 0 if shown.state is CellState.MISSING else None
+    if effective.cell is not None and effective.state in _HAS_MAP:
+        return path_counts(effective)["usable"]
+    return 0 if effective.state is CellState.MISSING else None
 
 
-def ailing_nodes(row: Row) -> list[tuple[float, int, str]]:
+def rank_affected_nodes(row: Row) -> list[tuple[float, int, str]]:
     """Return the rank, the usable paths and the name of each node that needs attention, worst first."""
     nodes = {node for finding in row.findings if finding.severity is not Severity.INFO for node in finding.nodes if node in row.nodes}
     counts = ((usable, node) for node in nodes if (usable := usable_paths(row.nodes[node])) is not None)
     return sorted((paths_rank(row.nodes[node].state, usable), usable, node) for usable, node in counts)
 
 
-def ranked(row: Row) -> Row:
+def with_rank(row: Row) -> Row:
     """Return the row with its rank set, if rows of its kind are ranked."""
-    affected = ailing_nodes(row) if row.findings and row.kind in WITH_PATHS else ()
+    affected = rank_affected_nodes(row) if row.findings and row.kind in KINDS_WITH_PATHS else ()
     return msgspec.structs.replace(row, rank=affected[0][0]) if affected else row

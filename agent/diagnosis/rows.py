@@ -2,27 +2,27 @@
 
 from collections.abc import Iterable, Mapping
 
-from agent.diagnosis.apply_state import judge_apply
-from agent.diagnosis.maps import judge_map
-from agent.diagnosis.nvme import judge_subsystem
-from agent.diagnosis.redundancy import ranked
-from agent.diagnosis.storages import judge_storage
+from agent.diagnosis.apply_state import diagnose_apply
+from agent.diagnosis.maps import diagnose_map
+from agent.diagnosis.nvme import diagnose_subsystem
+from agent.diagnosis.redundancy import with_rank
+from agent.diagnosis.storages import diagnose_storage
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
-from store.health.matrix import Expectation, Judge, Row, Sources, build_rows
+from store.health.matrix import DiagnoseRow, Expectation, Row, RowInputs, build_rows
 
-JUDGES: Mapping[str, Judge] = {
-    MULTIPATH_MAP: judge_map,
-    MULTIPATH_APPLY: judge_apply,
-    NVME_SUBSYSTEM: judge_subsystem,
-    STORAGE: judge_storage,
+DIAGNOSERS: Mapping[str, DiagnoseRow] = {
+    MULTIPATH_MAP: diagnose_map,
+    MULTIPATH_APPLY: diagnose_apply,
+    NVME_SUBSYSTEM: diagnose_subsystem,
+    STORAGE: diagnose_storage,
 }
 """The diagnosis function for each kind, in the order of the matrix."""
-_CONFIGURED = frozenset({MULTIPATH_MAP, STORAGE})
+_CONFIGURED_KINDS = frozenset({MULTIPATH_MAP, STORAGE})
 """The kinds for which a resource that is not configured should not be present on any node."""
 
 
-def judged_rows(kind: str, sources: Sources, expectations: Mapping[str, Expectation], *, ids: Iterable[str] | None = None) -> list[Row]:
+def diagnosed_rows(kind: str, inputs: RowInputs, expectations: Mapping[str, Expectation], *, ids: Iterable[str] | None = None) -> list[Row]:
     """Return the diagnosed rows of one kind: those for `ids`, or by default for all ids that are expected or reported."""
-    unconfigured = Expectation(stray=kind in _CONFIGURED)
-    rows = build_rows(kind, sources, expectations, ids=ids, judge=JUDGES[kind], nothing=unconfigured)
-    return [ranked(row) for row in rows]
+    unconfigured = Expectation(stray=kind in _CONFIGURED_KINDS)
+    rows = build_rows(kind, inputs, expectations, ids=ids, diagnose=DIAGNOSERS[kind], default_expectation=unconfigured)
+    return [with_rank(row) for row in rows]

@@ -4,21 +4,21 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from agent.diagnosis.cluster import Evidence
-from agent.diagnosis.redundancy import WITH_PATHS, ranked
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
 from apply.options.problems import Problem
 from store.codes.finding import Finding
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
-from store.codes.table import matters
+from store.codes.table import needs_action
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up
 
-_SECTIONS = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
+_KEY_PREFIXES = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
 _AT_RISK = frozenset({MERGED_LUNS, LUN_SHRUNK})
 """Codes that concern every node that has the LUN, whichever node reports them."""
 
 
-def of_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
+def scope_to_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
     """Return the evidence that concerns these nodes."""
     reporters = {name: freshness for name, freshness in evidence.reporters.items() if name in nodes}
     return replace(
@@ -34,9 +34,9 @@ def of_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
     )
 
 
-def of_node(evidence: Evidence, node: str) -> Evidence:
+def scope_to_node(evidence: Evidence, node: str) -> Evidence:
     """Return the evidence for one node, without the configuration's problems, which every node would report."""
-    return replace(of_nodes(evidence, (node,)), problems=(), conflicts=())
+    return replace(scope_to_nodes(evidence, (node,)), problems=(), conflicts=())
 
 
 def _findings_on(findings: Collection[Finding], nodes: Collection[str]) -> Iterator[Finding]:
@@ -58,17 +58,17 @@ def _row_on(row: Row, nodes: Collection[str]) -> Row:
     counted = {
         node: cell.state
         for node, cell in cells.items()
-        if cell.state is not CellState.MISSING or node in affected or not any(map(matters, cell.reasons))
+        if cell.state is not CellState.MISSING or node in affected or not any(map(needs_action, cell.reasons))
     }
     state = roll_up(counted, Expectation(frozenset(counted), wanted=True))
-    return ranked(Row(row.kind, row.id, min(state, row.state, key=ROLL_UP_SEVERITY.__getitem__), cells, findings))
+    return with_rank(Row(row.kind, row.id, min(state, row.state, key=ROLL_UP_SEVERITY.__getitem__), cells, findings))
 
 
-def of_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -> Evidence:
+def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -> Evidence:
     """Return the evidence for these resources, given by kind: their rows, their configuration sections and their nodes' freshness."""
     rows = {kind: {name: by_id[name] for name in ids.get(kind, ()) if name in by_id} for kind, by_id in evidence.rows.items()}
     nodes = {node for by_id in rows.values() for row in by_id.values() for node in row.nodes}
-    keys = {prefix + name for kind, prefix in _SECTIONS.items() for name in ids.get(kind, ())}
+    keys = {prefix + name for kind, prefix in _KEY_PREFIXES.items() for name in ids.get(kind, ())}
     return Evidence(
         rows,
         {name: freshness for name, freshness in evidence.reporters.items() if name in nodes},
@@ -78,14 +78,14 @@ def of_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -> Evid
     )
 
 
-def lun_by_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:
+def evidence_per_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:
     """Yield the row of each LUN and NVMe subsystem with the evidence that concerns it."""
     problems: dict[str, list[Problem]] = {}
     for problem in evidence.problems:
         problems.setdefault(problem.key, []).append(problem)
     conflicts = set(evidence.conflicts)
-    for kind in WITH_PATHS:
+    for kind in KINDS_WITH_PATHS:
         for name, row in evidence.rows[kind].items():
             key = WWID_PREFIX + name
             narrowed = replace(evidence, problems=problems.get(key, ()), conflicts=[key] if key in conflicts else ())
-            yield row, of_resources(narrowed, {kind: (name,)})
+            yield row, scope_to_resources(narrowed, {kind: (name,)})

@@ -4,31 +4,31 @@ from collections.abc import Collection, Iterator, Mapping
 
 import msgspec
 
-from agent.diagnosis.cells import cell_findings, concerned
-from apply.cells.storage import GroupDetail, SessionsDetail
-from apply.volumes.vg_messages import in_words
+from agent.diagnosis.cells import cell_findings, unhealthy_cells
+from apply.cells.storage import SessionsDetail, VolumeGroupDetail
+from apply.volumes.vg_messages import describe_vg_problem
 from store.codes.entry import Code, Severity
-from store.codes.finding import About, Finding, finding
+from store.codes.finding import Finding, Subject, finding
 from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING
-from store.codes.table import advice, explain
-from store.health.matrix import CellState, Expectation, Judged, ShownCell
+from store.codes.table import hint_for, lookup_code
+from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
 
 
-def judge_storage(name: str, shown: Mapping[str, ShownCell], expectation: Expectation, excluded: Collection[str]) -> Judged:
+def diagnose_storage(name: str, cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
     """Diagnose one storage."""
-    groups = {node: cell.cell.read(GroupDetail) for node, cell in shown.items() if cell.cell is not None}
+    groups = {node: cell.cell.read(VolumeGroupDetail) for node, cell in cells.items() if cell.cell is not None}
     findings: list[Finding] = []
     for code, problem in cell_findings(
-        About.STORAGE, name, shown, expectation, excluded, {node: group.flags for node, group in groups.items()}
+        Subject.STORAGE, name, cells, expectation, excluded, {node: group.flags for node, group in groups.items()}
     ).items():
         if code == SESSION_MISSING:
-            findings += _sessions(name, shown, expectation, excluded)
-        elif code == CHAP_FILE_REFUSED or SESSION_MISSING not in {reason for node in problem.nodes for reason in shown[node].reasons}:
-            findings += _of_group(problem, groups)
-    return Judged(shown, tuple(findings))
+            findings += _session_findings(name, cells, expectation, excluded)
+        elif code == CHAP_FILE_REFUSED or SESSION_MISSING not in {reason for node in problem.nodes for reason in cells[node].reasons}:
+            findings += _volume_group_findings(problem, groups)
+    return RowDiagnosis(cells, tuple(findings))
 
 
-def _of_group(problem: Finding, groups: Mapping[str, GroupDetail]) -> Iterator[Finding]:
+def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDetail]) -> Iterator[Finding]:
     """Split a finding by the facts that each node reports about the volume group.
 
     If another node has the volume group, the finding says so and does not advise creating it.
@@ -37,31 +37,31 @@ def _of_group(problem: Finding, groups: Mapping[str, GroupDetail]) -> Iterator[F
     present_on = sorted(node for node, group in groups.items() if group.size_bytes)
     nodes_by_text: dict[tuple[str, str], list[str]] = {}
     for node in problem.nodes:
-        group, code = groups.get(node, GroupDetail()), problem.code
+        group, code = groups.get(node, VolumeGroupDetail()), problem.code
         if code == VG_MISSING and present_on:  # older versions cannot report VG_ELSEWHERE themselves
             group, code = msgspec.structs.replace(group, elsewhere=present_on), VG_ELSEWHERE
-        text, hint = in_words(code, name, group)
+        text, hint = describe_vg_problem(code, name, group)
         title = f"volume group {group.vg}: " if group.vg else ""
         nodes_by_text.setdefault((f"{title}{text}", hint or problem.hint), []).append(node)
     for (message, hint), nodes in nodes_by_text.items():
         yield problem._replace(message=message, hint=hint, nodes=tuple(nodes))
 
 
-def _sessions(name: str, shown: Mapping[str, ShownCell], expectation: Expectation, excluded: Collection[str]) -> list[Finding]:
+def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation: Expectation, excluded: Collection[str]) -> list[Finding]:
     """Return findings for failed logins, or for missing sessions if no login failed. Having no session at all is an error."""
     nodes_by_problem: dict[tuple[Code, Severity | None, str, str], list[str]] = {}
-    for node, cell in concerned(shown, expectation, excluded):
+    for node, cell in unhealthy_cells(cells, expectation, excluded):
         if SESSION_MISSING not in cell.reasons or cell.cell is None:
             continue
         detail = cell.cell.read(SessionsDetail)
         severity = Severity.ERROR if cell.state is CellState.MISSING else None
         if not detail.errors:
-            message, hint = f"no session at {', '.join(detail.missing)}", advice(SESSION_MISSING, ID=name)
+            message, hint = f"no session at {', '.join(detail.missing)}", hint_for(SESSION_MISSING, ID=name)
             nodes_by_problem.setdefault((SESSION_MISSING, severity, message, hint), []).append(node)
         for error in detail.errors:
-            code = Code(error.code) if explain(error.code) else LOGIN_FAILED
+            code = Code(error.code) if lookup_code(error.code) else LOGIN_FAILED
             nodes_by_problem.setdefault((code, severity, error.message, error.hint), []).append(node)
     return [
-        finding(code, message, hint, severity, about=About.STORAGE, ids=(name,), nodes=nodes)
+        finding(code, message, hint, severity, about=Subject.STORAGE, ids=(name,), nodes=nodes)
         for (code, severity, message, hint), nodes in nodes_by_problem.items()
     ]

@@ -7,18 +7,18 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from itertools import accumulate, pairwise
 
-from agent.edits.diff import difference
+from agent.edits.diff import edit_diff
 from agent.edits.lun_changes import LunChange, lun_changes
-from agent.view.config_text_cache import SharedTexts
-from apply.config.affected_sections import Excerpt, are_few
-from apply.config.checks.unseen_luns import nobody_sees, with_suggestions
-from apply.config.checks.validate import canonical, check_edit, check_excerpt, enough_to_check, refused
+from agent.view.config_text_cache import ConfigTextCache
+from apply.config.affected_sections import AffectedSections, is_small_change
+from apply.config.checks.unseen_luns import check_unseen_luns, with_suggestions
+from apply.config.checks.validate import canonical_document, check_affected_sections, check_edit, has_errors, sections_to_check
 from apply.config.expected_nodes import expected_nodes
-from apply.config.host_facts import NOBODY, Hosts
-from apply.config.login_portals import Allowed, left_behind, waiting
-from apply.config.model import Model, Order, build
-from apply.config.model_cache import Build, SharedModels
-from apply.config.split_edit import Indivisible, edit_bytes, in_parts
+from apply.config.host_facts import NO_HOST_FACTS, HostFacts
+from apply.config.login_portals import PortalPolicy, check_leftover_sessions, check_unapproved_portals
+from apply.config.model import EditOrder, Model, build_model
+from apply.config.model_cache import ModelBuilder, ModelCache
+from apply.config.split_edit import IndivisibleEditError, edit_bytes, split_changes
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.codes.settings import DETECTED_INSTEAD, OVERRIDES_ACCESS
@@ -29,15 +29,15 @@ from store.section_config import text_digest
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class ValidationContext:
     """The facts about the cluster that a draft is validated against."""
 
-    hosts: Hosts
-    models: Build
-    texts: SharedTexts
+    hosts: HostFacts
+    models: ModelBuilder
+    texts: ConfigTextCache
     """Returns the canonical text of a document."""
     members: Collection[str]
-    portals: Allowed | None = None
+    portals: PortalPolicy | None = None
     """The iSCSI portals that the writing node may log in to, if known."""
     admin: bool = False
     """Whether the writing node is an admin."""
@@ -53,7 +53,7 @@ class Draft:
     problems: tuple[Problem, ...]
     parts: tuple[Changes, ...]
     """The changes of each edit to make. Empty if nothing changes or the draft has errors."""
-    excerpt: Excerpt | None = None
+    excerpt: AffectedSections | None = None
     """The sections that were validated, or None if the whole configuration was."""
 
     @property
@@ -63,7 +63,7 @@ class Draft:
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class DraftSummary:
     """The effects of a draft, as reported to the user."""
 
     digest: str
@@ -73,94 +73,100 @@ class Outcome:
     luns: tuple[LunChange, ...]
 
 
-def draft(before: Document, changes: Changes, known: Known, most: int, *, whole: bool = False, stored: bool = False) -> Draft:
+def make_draft(
+    before: Document, changes: Changes, context: ValidationContext, max_bytes: int, *, whole: bool = False, stored: bool = False
+) -> Draft:
     """Validate changes to the documents and split them into parts of at most `max_bytes` each.
 
     With `whole`, all changes are made in a single edit, including those that have no effect. `stored` means that the values were
     stored before, so an ineffective option causes a warning instead of an error. Raises UsageError if the changes cannot be made at
     all.
     """
-    changes = _left(before, changes, whole=whole)
-    after = _changed(before, changes)
-    problems = (*check_edit(before, after, known.hosts, known.models), *_of_portals(before, after, changes, known))
+    changes = _effective_changes(before, changes, whole=whole)
+    after = _apply_changes(before, changes)
+    problems = (*check_edit(before, after, context.hosts, context.models), *_portal_problems(before, after, changes, context))
     if stored:
-        problems = _as_stored(problems)
+        problems = _downgrade_for_stored(problems)
     if stored and whole:  # one side of a conflict: it may already be in effect, and the conflict must remain resolvable
         problems = tuple(replace(p, severity=Severity.WARNING) if p.code == OVERRIDES_ACCESS else p for p in problems)
     unsplit = Draft(changes, after, problems, ())
     if unsplit.errors or not changes:
         return unsplit
-    parts = (changes,) if whole else tuple(in_parts(before, changes, most))
-    _check_parts(before, parts, most)
+    parts = (changes,) if whole else tuple(split_changes(before, changes, max_bytes))
+    _check_parts(before, parts, max_bytes)
     return replace(unsplit, parts=parts)
 
 
-def small_draft(before: Document, order: Order, changes: Changes, known: Known, *, stored: bool = False) -> Draft | None:
+def make_small_draft(
+    before: Document, order: EditOrder, changes: Changes, context: ValidationContext, *, stored: bool = False
+) -> Draft | None:
     """Return the same result as `make_draft`, but validate only the few affected sections.
 
     Returns None if those sections are not sufficient, or if the changes might not fit into one edit.
     """
-    if not are_few(changes):
+    if not is_small_change(changes):
         return None
-    changes = _left(before, changes)
-    after = _changed(before, changes)
+    changes = _effective_changes(before, changes)
+    after = _apply_changes(before, changes)
     try:
-        text = known.texts(before)
+        text = context.texts(before)
     except UsageError:
         return None
-    excerpt = enough_to_check(known.models(before, order), text, before, after, changes)
+    excerpt = sections_to_check(context.models(before, order), text, before, after, changes)
     if excerpt is None or edit_bytes(changes) > limit("edit_bytes") // 8:  # leave room for the longest context and reason
         return None
-    problems = (*check_excerpt(excerpt, known.hosts), *_of_portals(before, after, changes, known))
+    problems = (*check_affected_sections(excerpt, context.hosts), *_portal_problems(before, after, changes, context))
     if stored:
-        problems = _as_stored(problems)
-    return Draft(changes, after, problems, (changes,) if changes and not refused([*problems]) else (), excerpt)
+        problems = _downgrade_for_stored(problems)
+    return Draft(changes, after, problems, (changes,) if changes and not has_errors([*problems]) else (), excerpt)
 
 
-def _left(before: Document, changes: Changes, *, whole: bool = False) -> Changes:
+def _effective_changes(before: Document, changes: Changes, *, whole: bool = False) -> Changes:
     """Return the changes in canonical form. Changes that have no effect are dropped, unless `whole` is set."""
-    values = canonical({key: value for key, value in changes.items() if value is not None and in_document(key)})
+    values = canonical_document({key: value for key, value in changes.items() if value is not None and in_document(key)})
     changes = {key: values.get(key) if in_document(key) else value for key, value in changes.items()}
     return {key: value for key, value in changes.items() if whole or not in_document(key) or before.get(key) != value}
 
 
-def _as_stored(problems: tuple[Problem, ...]) -> tuple[Problem, ...]:
+def _downgrade_for_stored(problems: tuple[Problem, ...]) -> tuple[Problem, ...]:
     return tuple(replace(p, severity=Severity.WARNING) if p.code == DETECTED_INSTEAD else p for p in problems)
 
 
-def outcome(before: Document, made: Draft, known: Known) -> Outcome:
+def summarize_draft(before: Document, validated: Draft, context: ValidationContext) -> DraftSummary:
     """Compute the digests, warnings, diff and LUN changes that result from a draft."""
-    _, expected = expected_nodes(made.excerpt.new if made.excerpt else known.models(made.after, {}), known.members)
-    old, new = map(known.texts.by_section, (before, made.after))
-    previous = {key: before[key] for key in made.changes if key in before}
-    return Outcome(
-        text_digest(new.whole),
-        text_digest(made.after.get(OVERRIDES, {}).get("text", "")),
+    _, expected = expected_nodes(validated.excerpt.new if validated.excerpt else context.models(validated.after, {}), context.members)
+    old, new = map(context.texts.by_section, (before, validated.after))
+    previous = {key: before[key] for key in validated.changes if key in before}
+    return DraftSummary(
+        text_digest(new.joined),
+        text_digest(validated.after.get(OVERRIDES, {}).get("text", "")),
         (
-            *with_suggestions(made.problems, made.after, known.hosts),
-            *(problem for problem in expected if problem.key in made.changes),
-            *(nobody_sees(before, made.after, known.hosts) if len(previous) < len(made.changes) else ()),
+            *with_suggestions(validated.problems, validated.after, context.hosts),
+            *(problem for problem in expected if problem.key in validated.changes),
+            *(check_unseen_luns(before, validated.after, context.hosts) if len(previous) < len(validated.changes) else ()),
         ),
-        difference(old, new, made.changes),
-        lun_changes(previous, made.after),
+        edit_diff(old, new, validated.changes),
+        lun_changes(previous, validated.after),
     )
 
 
-def _of_portals(before: Document, after: Document, changes: Changes, known: Known) -> list[Problem]:
+def _portal_problems(before: Document, after: Document, changes: Changes, context: ValidationContext) -> list[Problem]:
     """Report portals that nodes will not log in to, and portals that they will stay logged in to."""
     if not any("portals" in document.get(key, ()) for key in changes for document in (before, after)):
         return []
-    old, new = _storages(before), _storages(after)
+    old, new = _storage_model(before), _storage_model(after)
     written = [storage for storage in new.storages.values() if STORAGE_PREFIX + storage.id in changes]
-    pending = waiting(old, written, known.members, known.portals, admin=known.admin) if known.portals is not None else ()
-    return [*pending, *left_behind(old, new, known.members)]
+    pending = (
+        check_unapproved_portals(old, written, context.members, context.portals, admin=context.admin) if context.portals is not None else ()
+    )
+    return [*pending, *check_leftover_sessions(old, new, context.members)]
 
 
-def _storages(document: Document) -> Model:
-    return build({key: value for key, value in document.items() if key.startswith(STORAGE_PREFIX)}, {})
+def _storage_model(document: Document) -> Model:
+    return build_model({key: value for key, value in document.items() if key.startswith(STORAGE_PREFIX)}, {})
 
 
-def _changed(document: Document, changes: Changes) -> Document:
+def _apply_changes(document: Document, changes: Changes) -> Document:
     after = dict(document)
     for key, value in changes.items():
         if value is None:
@@ -170,13 +176,13 @@ def _changed(document: Document, changes: Changes) -> Document:
     return after
 
 
-def _check_parts(before: Document, parts: Collection[Changes], most: int) -> None:
-    """Raise `Indivisible` unless every part leaves a valid configuration. A node applies each part until it receives the next."""
+def _check_parts(before: Document, parts: Collection[Changes], max_bytes: int) -> None:
+    """Raise `IndivisibleEditError` unless every part leaves a valid configuration. A node applies each part until it receives the next."""
     if len(parts) == 1:
         return
-    models = SharedModels()  # each step is validated against the previous one
-    steps: Mapping[int, Document] = dict(enumerate(accumulate(parts, _changed, initial=before)))
+    models = ModelCache()  # each step is validated against the previous one
+    steps: Mapping[int, Document] = dict(enumerate(accumulate(parts, _apply_changes, initial=before)))
     for (_, old), (number, new) in pairwise(steps.items()):
-        errors = [problem for problem in check_edit(old, new, NOBODY, models) if problem.severity is Severity.ERROR]
+        errors = [problem for problem in check_edit(old, new, NO_HOST_FACTS, models) if problem.severity is Severity.ERROR]
         if errors and number < len(parts):
-            raise Indivisible({errors[0].key}, sum(map(edit_bytes, parts)), most)
+            raise IndivisibleEditError({errors[0].key}, sum(map(edit_bytes, parts)), max_bytes)

@@ -9,47 +9,49 @@ from functools import partial
 from pathlib import PurePosixPath
 from typing import Any
 
-from agent.edits.host_facts import read_version
+from agent.edits.host_facts import parse_tools_version
 from agent.edits.writer import problem_json
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from apply.config.model import Model
-from apply.files.render import render, render_diff
-from apply.options.option import Version
+from apply.files.render import render_diff, render_drop_ins
+from apply.options.option import ToolsVersion
 from store.document import OVERRIDES, Document
-from store.replica.feature_level import rendering
+from store.replica.feature_level import rendering_level
 from store.section_config import apply_digest, config_digest, text_digest
 
-_WHERE = PurePosixPath("/etc/multipath/conf.d")
+_DROP_IN_DIR = PurePosixPath("/etc/multipath/conf.d")
 
 
-def preview_of(picture: Picture, after: Document) -> Callable[[], dict[str, Any]]:
+def prepare_preview(view: ClusterView, after: Document) -> Callable[[], dict[str, Any]]:
     """Return a function that computes the preview for the documents `after`. The function is slow and may run in any thread.
 
     For each multipath-tools version, the preview lists the nodes, the diff of the files and the skipped options. A node that never
     reported its version is treated as having the newest, as it is when files are written. Nodes that have left are omitted.
     """
-    config = picture.config
-    groups: dict[Version | None, list[str]] = {}
+    config = view.config
+    groups: dict[ToolsVersion | None, list[str]] = {}
     for name in sorted(config.members):
-        groups.setdefault(read_version(picture.node_facts(name).tools_version), []).append(name)
-    return partial(_told, config.model, partial(picture.models, after, config.order), after, groups)
+        groups.setdefault(parse_tools_version(view.node_facts(name).tools_version), []).append(name)
+    return partial(_render_preview, config.model, partial(view.model_cache, after, config.order), after, groups)
 
 
-def _told(before: Model, then: Callable[[], Model], after: Document, groups: Mapping[Version | None, list[str]]) -> dict[str, Any]:
-    model = then()
-    digest = apply_digest(config_digest(after), text_digest(after.get(OVERRIDES, {}).get("text", "")), rendering(model.level))
+def _render_preview(
+    before: Model, build_model: Callable[[], Model], after: Document, groups: Mapping[ToolsVersion | None, list[str]]
+) -> dict[str, Any]:
+    model = build_model()
+    digest = apply_digest(config_digest(after), text_digest(after.get(OVERRIDES, {}).get("text", "")), rendering_level(model.level))
     previews = []
     for version, nodes in sorted(groups.items(), key=lambda item: item[1]):
         # Use the same digest in both headers. The real digests always differ, which would only add noise to the diff.
-        old, new = (render(source, digest=digest, tools_version=version) for source in (before, model))
+        old, new = (render_drop_ins(source, digest=digest, tools_version=version) for source in (before, model))
         present = {name: file.content for name, file in old.files.items()}
         previews.append(
             {
                 "nodes": nodes,
                 "tools_version": None if version is None else ".".join(map(str, version)),
-                "diff": render_diff(_WHERE, present, new),
+                "diff": render_diff(_DROP_IN_DIR, present, new),
                 "skipped": [problem_json(problem) for problem in new.skipped],
             }
         )
-    allowed, wanted = before.enabled, model.enabled
+    allowed, wanted = before.enabled_wwids, model.enabled_wwids
     return {"nodes": previews, "allow_list": {"append": sorted(wanted - allowed), "disable": sorted(allowed - wanted)}}

@@ -3,7 +3,7 @@
 Empty text is what a failed command in a pipeline produces, so the user must request an empty document explicitly.
 """
 
-from apply.syntax.reader import parse
+from apply.syntax.reader import parse_conf
 from store.document import Document, Options, config_keys
 from store.errors import UsageError
 
@@ -15,7 +15,7 @@ class NoSection(UsageError):
         super().__init__(message, code="no-section", hint=hint)
 
 
-def check_replaced(document: Document, current: Document) -> None:
+def check_config_not_emptied(document: Document, current: Document) -> None:
     """Raise `NoSection` if a document without sections would replace one that has sections."""
     if not document and config_keys(current):
         raise NoSection(
@@ -24,7 +24,7 @@ def check_replaced(document: Document, current: Document) -> None:
         )
 
 
-def check_overrides_replaced(text: str, current: Options | None, name: str = "pathmesh overrides clear") -> None:
+def check_overrides_not_emptied(text: str, current: Options | None, command: str = "pathmesh overrides clear") -> None:
     """Raise `NoSection` if a text without sections would replace overrides that have sections.
 
     `command` is shown in the hint as the way to clear the overrides deliberately.
@@ -32,11 +32,11 @@ def check_overrides_replaced(text: str, current: Options | None, name: str = "pa
     if not _has_section(text) and _has_section((current or {}).get("text", "")):
         raise NoSection(
             "there is no section in it: all overrides would go",
-            f"if that is meant, say it: `{name}`",
+            f"if that is meant, say it: `{command}`",
         )
 
 
 def _has_section(text: str) -> bool:
     """Return whether the overrides contain a section. An incomplete or invalid section counts, so that its own error is reported."""
-    root, errors = parse(text)
+    root, errors = parse_conf(text)
     return bool(root.children or errors)

@@ -4,23 +4,25 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 
-from agent.edits.writer import Refused
+from agent.edits.writer import EditRejected
 from apply.options.problems import Problem
 
 
 @contextmanager
-def placed(told: Callable[[], Mapping[tuple[str, str], int]]) -> Iterator[None]:
+def with_line_numbers(get_lines: Callable[[], Mapping[tuple[str, str], int]]) -> Iterator[None]:
     """Add line numbers to the problems of an `EditRejected` raised inside the block.
 
     `get_lines` returns the line of each (key, option) pair. The line of a section header is listed under the option "".
     """
     try:
         yield
-    except Refused as error:
-        lines = told()
-        problems = [_at(problem, lines.get((problem.key, problem.option)) or lines.get((problem.key, ""), 0)) for problem in error.problems]
-        raise Refused(sorted(problems, key=lambda problem: problem.line)) from None
+    except EditRejected as error:
+        lines = get_lines()
+        problems = [
+            _with_line(problem, lines.get((problem.key, problem.option)) or lines.get((problem.key, ""), 0)) for problem in error.problems
+        ]
+        raise EditRejected(sorted(problems, key=lambda problem: problem.line)) from None
 
 
-def _at(problem: Problem, line: int) -> Problem:
+def _with_line(problem: Problem, line: int) -> Problem:
     return problem if problem.line or not line else replace(problem, message=f"line {line}: {problem.message}", line=line)

@@ -6,7 +6,7 @@ from enum import Enum
 from store.document import WWID_PREFIX, Document, Options
 
 
-class Becomes(Enum):
+class LunChangeKind(Enum):
     """The effect of a write on an existing LUN."""
 
     REMOVED = "removed"
@@ -23,7 +23,7 @@ class LunChange:
 
     wwid: str
     alias: str | None
-    becomes: Becomes
+    becomes: LunChangeKind
 
     def json(self) -> dict[str, str | None]:
         """Return the JSON form used in the response to a write."""
@@ -33,13 +33,13 @@ class LunChange:
 def lun_changes(before: Document, after: Document) -> tuple[LunChange, ...]:
     """Return the changes to the LUNs in `before`, sorted by WWID. Unchanged and new LUNs are omitted."""
     return tuple(
-        LunChange(key.removeprefix(WWID_PREFIX), before[key].get("alias"), _becomes(before[key], after.get(key)))
+        LunChange(key.removeprefix(WWID_PREFIX), before[key].get("alias"), _change_kind(before[key], after.get(key)))
         for key in sorted(before)
         if key.startswith(WWID_PREFIX) and after.get(key) != before[key]
     )
 
 
-def _becomes(before: Options, after: Options | None) -> Becomes:
+def _change_kind(before: Options, after: Options | None) -> LunChangeKind:
     if after is None:
-        return Becomes.REMOVED
-    return Becomes.DISABLED if "disable" in after and "disable" not in before else Becomes.CHANGED
+        return LunChangeKind.REMOVED
+    return LunChangeKind.DISABLED if "disable" in after and "disable" not in before else LunChangeKind.CHANGED

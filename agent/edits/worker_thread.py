@@ -9,21 +9,21 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Concatenate, ParamSpec, TypeVar
 
-Arguments = ParamSpec("Arguments")
-Result = TypeVar("Result")
+_Arguments = ParamSpec("_Arguments")
+_Result = TypeVar("_Result")
 
-SHORT_TEXT = 32 * 1024
+MAX_INLINE_TEXT_CHARS = 32 * 1024
 """The longest text, in characters, that is parsed on the event loop. Parsing it blocks the loop for about 10 ms."""
-_thread = ThreadPoolExecutor(1, thread_name_prefix="aside")
+_executor = ThreadPoolExecutor(1, thread_name_prefix="aside")
 
 
-async def aside(work: Callable[Arguments, Result], *args: Arguments.args, **named: Arguments.kwargs) -> Result:
+async def run_in_worker(work: Callable[_Arguments, _Result], *args: _Arguments.args, **kwargs: _Arguments.kwargs) -> _Result:
     """Run `work` in the worker thread and return its result. `work` must not use data that can change while it runs."""
-    return await asyncio.get_running_loop().run_in_executor(_thread, lambda: work(*args, **named))
+    return await asyncio.get_running_loop().run_in_executor(_executor, lambda: work(*args, **kwargs))
 
 
-async def read_aside(
-    read: Callable[Concatenate[str, Arguments], Result], text: str, *args: Arguments.args, **named: Arguments.kwargs
-) -> Result:
+async def parse_in_worker(
+    parse: Callable[Concatenate[str, _Arguments], _Result], text: str, *args: _Arguments.args, **kwargs: _Arguments.kwargs
+) -> _Result:
     """Parse a text in the worker thread. A short text is parsed inline, so that it does not queue behind long jobs."""
-    return read(text, *args, **named) if len(text) <= SHORT_TEXT else await aside(read, text, *args, **named)
+    return parse(text, *args, **kwargs) if len(text) <= MAX_INLINE_TEXT_CHARS else await run_in_worker(parse, text, *args, **kwargs)

@@ -16,15 +16,15 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from agent.access.usernames import acting_person
-from agent.edits.draft import Draft, Known, Outcome, draft, outcome, small_draft
-from agent.edits.empty_input_check import check_overrides_replaced, check_replaced
-from agent.edits.host_facts import HostsSeen
+from agent.access.usernames import acting_user
+from agent.edits.draft import Draft, DraftSummary, ValidationContext, make_draft, make_small_draft, summarize_draft
+from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
+from agent.edits.host_facts import ReportedHostFacts
 from agent.edits.lun_changes import LunChange
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
-from agent.edits.worker_thread import aside
-from agent.view.cluster_view import Picture
-from apply.config.login_portals import Allowed
+from agent.edits.worker_thread import run_in_worker
+from agent.view.cluster_view import ClusterView
+from apply.config.login_portals import PortalPolicy
 from apply.options.problems import Problem
 from gossip.engine import Engine
 from gossip.events import LocalEdit
@@ -36,13 +36,13 @@ from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
 
-AT_ONCE = 256
+MAX_INLINE_SECTIONS = 256
 """The largest number of sections that is validated on the event loop. Validating them blocks the loop for about 20 ms."""
-Change = Callable[[Mapping[str, Options]], Changes]
+ChangeFunction = Callable[[Mapping[str, Options]], Changes]
 """A function that computes the changes from the document as it is at the time of the write."""
 
 
-class Refused(UsageError):
+class EditRejected(UsageError):
     """The edit failed validation. `problems` lists all errors."""
 
     def __init__(self, problems: list[Problem]) -> None:
@@ -77,7 +77,7 @@ class ConflictOpen(ConflictError):
 
 
 @dataclass(frozen=True, slots=True)
-class Expected:
+class ExpectedDigests:
     """The digests that a write is based on. The digest of a document that the write does not touch is None."""
 
     config: str | None = None
@@ -85,11 +85,11 @@ class Expected:
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class WriteResult:
     """The result of a write or a dry run."""
 
-    made: Draft
-    outcome: Outcome
+    draft: Draft
+    summary: DraftSummary
     edits: tuple[Dot, ...]
     """The edits in order, usually just one. Empty for a dry run or if nothing changed."""
     dry_run: bool
@@ -102,37 +102,37 @@ class Written:
     @property
     def digest(self) -> str:
         """The digest of the configuration after the write."""
-        return self.outcome.digest
+        return self.summary.digest
 
     @property
     def overrides_digest(self) -> str:
         """The digest of the overrides after the write."""
-        return self.outcome.overrides_digest
+        return self.summary.overrides_digest
 
     @property
     def changed(self) -> tuple[str, ...]:
         """The keys that changed."""
-        return tuple(sorted(self.made.changes))
+        return tuple(sorted(self.draft.changes))
 
     @property
     def warnings(self) -> tuple[Problem, ...]:
         """The warnings about the write."""
-        return self.outcome.warnings
+        return self.summary.warnings
 
     @property
     def diff(self) -> str:
         """The unified diff of the configuration and the overrides."""
-        return self.outcome.diff
+        return self.summary.diff
 
     @property
     def after(self) -> Mapping[str, Options]:
         """The configuration and the overrides after the write, by key."""
-        return self.made.after
+        return self.draft.after
 
     @property
     def luns(self) -> tuple[LunChange, ...]:
         """The existing LUNs that the write removes, disables or changes."""
-        return self.outcome.luns
+        return self.summary.luns
 
     def json(self) -> dict[str, Any]:
         """Return the body of the API response."""
@@ -162,28 +162,30 @@ def problem_json(problem: Problem) -> dict[str, Any]:
     }
 
 
-class Writer:
+class EditWriter:
     """Validates and submits this node's writes, one at a time."""
 
-    def __init__(self, engine: Engine, runner: Runner, picture: Picture, portals: Callable[[], Allowed | None] = lambda: None) -> None:
+    def __init__(
+        self, engine: Engine, runner: Runner, view: ClusterView, portals: Callable[[], PortalPolicy | None] = lambda: None
+    ) -> None:
         self._portals = portals
         self._engine = engine
         self._runner = runner
-        self._picture = picture
-        self.hosts = HostsSeen(picture)
+        self._view = view
+        self.hosts = ReportedHostFacts(view)
         self._lock = asyncio.Lock()
 
-    def check_digests(self, expected: Expected) -> None:
+    def check_digests(self, expected: ExpectedDigests) -> None:
         """Raise `StaleDigest` if the expected digests do not match the current state."""
-        config = self._picture.config
+        config = self._view.config
         if expected.config is not None and expected.config != config.digest:
             raise StaleDigest("configuration", config.digest, expected.config)
         if expected.overrides is not None and expected.overrides != config.overrides_digest:
             raise StaleDigest("overrides", config.overrides_digest, expected.overrides)
 
     async def change(
-        self, change: Changes | Change, expected: Expected, *, reason: str = "", dry_run: bool = False, known: bool = False
-    ) -> Written:
+        self, change: Changes | ChangeFunction, expected: ExpectedDigests, *, reason: str = "", dry_run: bool = False, stored: bool = False
+    ) -> WriteResult:
         """Write changes to configuration keys.
 
         `change` is either the changes or a function that computes them from the document whose digests were just checked. `stored`
@@ -195,21 +197,21 @@ class Writer:
 
         def prepare() -> Changes:
             self.check_digests(expected)
-            return change(self._picture.config.document) if callable(change) else change
+            return change(self._view.config.document) if callable(change) else change
 
         async with self._lock:
-            return await self._write(prepare, reason=reason, dry_run=dry_run, known=known)
+            return await self._write(prepare, reason=reason, dry_run=dry_run, stored=stored)
 
     async def replace(
         self,
         document: Mapping[str, Options],
-        expected: Expected,
+        expected: ExpectedDigests,
         *,
         reason: str = "",
         dry_run: bool = False,
         may_empty: bool = False,
-        known: bool = False,
-    ) -> Written:
+        stored: bool = False,
+    ) -> WriteResult:
         """Replace the `config` document in one write, removing the entries that `document` omits. See `change` for `stored`.
 
         Raises `NoSection` if the configuration would become empty, unless the user requested that explicitly (`may_empty`).
@@ -217,28 +219,28 @@ class Writer:
 
         def prepare() -> Changes:
             self.check_digests(expected)
-            current = self._picture.config.document
-            wanted = headers_by_wwid(document, self._picture)
+            current = self._view.config.document
+            wanted = headers_by_wwid(document, self._view)
             if not may_empty:
-                check_replaced(wanted, current)
+                check_config_not_emptied(wanted, current)
             changes: dict[str, Options | None] = {key: None for key in current if is_config_key(key) and key not in wanted}
             return changes | wanted
 
         async with self._lock:
-            return await self._write(prepare, reason=reason, dry_run=dry_run, known=known)
+            return await self._write(prepare, reason=reason, dry_run=dry_run, stored=stored)
 
     async def resolve(
         self, key: str, dots: list[str], *, take: int | None, value: Options | None, reason: str, dry_run: bool = False
-    ) -> Written:
+    ) -> WriteResult:
         """Resolve a conflict by replacing exactly the siblings in `dots` with one value.
 
         The value is that of sibling number `take` (counted from 1), or `value` if `take` is None.
         """
         async with self._lock:
-            self._resolved(key, dots, take, value)
-            covers = {key: tuple(_dot(dot) for dot in dots)}
-            prepare = partial(self._resolved, key, dots, take, value)
-            return await self._write(prepare, reason=reason, dry_run=dry_run, covers=covers, known=take is not None)
+            self._resolution_changes(key, dots, take, value)
+            covers = {key: tuple(_parse_user_dot(dot) for dot in dots)}
+            prepare = partial(self._resolution_changes, key, dots, take, value)
+            return await self._write(prepare, reason=reason, dry_run=dry_run, covers=covers, stored=take is not None)
 
     async def record(self, changes: Changes, *, reason: str = "", dry_run: bool = False, over_conflict: bool = False) -> Dot | None:
         """Write keys that belong to no document, such as members and acknowledgements. Returns the edit, or None in a dry run.
@@ -248,17 +250,17 @@ class Writer:
         """
         async with self._lock:
             for key in changes:
-                if self._engine.replica.fold.in_conflict(key) and not over_conflict:
+                if self._engine.replica.registers.in_conflict(key) and not over_conflict:
                     raise ConflictOpen(key)
-            dots = await self._runner.submit_parts([_edit(changes, reason)], dry_run=dry_run)
+            dots = await self._runner.submit_parts([_local_edit(changes, reason)], dry_run=dry_run)
             return dots[0] if dots else None
 
     # -- called with the lock held ------------------------------------------------------------------------------------
 
-    def _resolved(self, key: str, dots: list[str], take: int | None, value: Options | None) -> Changes:
+    def _resolution_changes(self, key: str, dots: list[str], take: int | None, value: Options | None) -> Changes:
         """Check a conflict resolution against the current siblings and return its change."""
-        siblings = {str(s.dot): s for s in self._engine.replica.fold.siblings(key)}
-        if not self._engine.replica.fold.in_conflict(key):
+        siblings = {str(s.dot): s for s in self._engine.replica.registers.siblings(key)}
+        if not self._engine.replica.registers.in_conflict(key):
             raise UsageError(f"{key} has no open conflict", code="no-conflict")
         if not dots or len(set(dots)) != len(dots):
             raise UsageError(
@@ -267,7 +269,7 @@ class Writer:
                 hint="see `pathmesh conflicts`",
             )
         for dot in dots:
-            _dot(dot)
+            _parse_user_dot(dot)
             if dot not in siblings:
                 raise ConflictError(
                     f"{key}: edit {dot} is not among its present values", code="stale-digest", hint="read `pathmesh conflicts` again"
@@ -282,7 +284,7 @@ class Writer:
             )
         elif key == OVERRIDES and value is not None:
             for sibling in siblings.values():
-                check_overrides_replaced(value.get("text", ""), sibling.value, "pathmesh resolve overrides --value /dev/null")
+                check_overrides_not_emptied(value.get("text", ""), sibling.value, "pathmesh resolve overrides --value /dev/null")
         return {key: value}
 
     async def _write(
@@ -292,60 +294,62 @@ class Writer:
         reason: str,
         dry_run: bool,
         covers: Mapping[str, tuple[Dot, ...]] | None = None,
-        known: bool = False,
-    ) -> Written:
+        stored: bool = False,
+    ) -> WriteResult:
         """Validate and submit the changes that `prepare` computes. `prepare` is called again for each attempt."""
         kind = CHANGE if covers is None else RESOLVE
         for may_yield in (True, True, False):  # the last attempt does not yield, so that constant remote edits cannot starve it
-            changes, registers = storages_by_wwid(prepare(), self._picture), self._engine.replica.fold
+            changes, registers = storages_by_wwid(prepare(), self._view), self._engine.replica.registers
             if covers is None:
                 for key in changes:
                     if registers.in_conflict(key):
                         raise ConflictOpen(key)
                 changes = {key: value for key, value in changes.items() if in_document(key) or registers.value(key) != value}
-            before, clock = self._picture.config.document, dict(registers.clock)
-            large = len(before) + len(changes) > AT_ONCE
-            context = self._known(beside=large)
-            validated = small_draft(before, self._picture.config.order, changes, context, stored=known) if covers is None else None
+            before, clock = self._view.config.document, dict(registers.clock)
+            large = len(before) + len(changes) > MAX_INLINE_SECTIONS
+            context = self._validation_context(in_worker=large)
+            validated = make_small_draft(before, self._view.config.order, changes, context, stored=stored) if covers is None else None
             if validated is not None:
                 large = large and not validated.changes.keys() <= before.keys()  # a new LUN is searched among all reported LUNs
                 break
-            max_bytes = self._engine.room(_edit({}, reason, kind, covers))
-            work = partial(draft, before, changes, context, max_bytes, whole=covers is not None, stored=known)
-            validated = await aside(work) if may_yield and large else work()
-            if not (may_yield and large) or self._engine.replica.fold.clock == clock:
+            max_bytes = self._engine.available_bytes(_local_edit({}, reason, kind, covers))
+            work = partial(make_draft, before, changes, context, max_bytes, whole=covers is not None, stored=stored)
+            validated = await run_in_worker(work) if may_yield and large else work()
+            if not (may_yield and large) or self._engine.replica.registers.clock == clock:
                 break
         assert validated is not None, "the last try gives one"
         if validated.errors:
-            raise Refused(validated.errors)
-        edits = [_edit(part, reason, kind, covers) for part in validated.parts]
+            raise EditRejected(validated.errors)
+        edits = [_local_edit(part, reason, kind, covers) for part in validated.parts]
         if not edits and self._engine.outcome_unknown:  # the user may be trying to undo the edit whose outcome is unknown
             message = "this changes nothing here, but other nodes may have an edit that this node's disk did not take: nothing was written"
             raise UnavailableError(message, code=STORAGE_FAILED, hint="write on another node")
         if len(edits) > 1:
-            edits = [replace(edit, reason=_part(reason, number, len(edits))) for number, edit in enumerate(edits, start=1)]
+            edits = [replace(edit, reason=_part_reason(reason, number, len(edits))) for number, edit in enumerate(edits, start=1)]
         dots = await self._runner.submit_parts(edits, dry_run=dry_run) if edits else ()
-        summarize = partial(outcome, before, validated, context)  # runs after the edit is sent, so only the client waits for it
-        return Written(validated, await aside(summarize) if large else summarize(), dots, dry_run)
+        summarize = partial(summarize_draft, before, validated, context)  # runs after the edit is sent, so only the client waits for it
+        return WriteResult(validated, await run_in_worker(summarize) if large else summarize(), dots, dry_run)
 
-    def _known(self, *, beside: bool) -> Known:
+    def _validation_context(self, *, in_worker: bool) -> ValidationContext:
         """Return the context for validating a draft. For use in a worker thread, the host facts are frozen."""
         members = [member.name for member in self._engine.replica.registry.active]
-        hosts, me = self.hosts.at_present() if beside else self.hosts, self._engine.member
-        return Known(hosts, self._picture.models, self._picture.texts, members, self._portals(), me is not None and me.role is Role.ADMIN)
+        hosts, me = self.hosts.snapshot() if in_worker else self.hosts, self._engine.member
+        return ValidationContext(
+            hosts, self._view.model_cache, self._view.text_cache, members, self._portals(), me is not None and me.role is Role.ADMIN
+        )
 
 
-def _part(reason: str, number: int, count: int) -> str:
+def _part_reason(reason: str, number: int, count: int) -> str:
     """Add "part N of M" to the reason, so that a reader who sees only some of the edits knows that there are more."""
     part = f"part {number} of {count}"
     return f"{reason[:4000]} ({part})" if reason else part
 
 
-def _edit(changes: Changes, reason: str, kind: str = CHANGE, covers: Mapping[str, tuple[Dot, ...]] | None = None) -> LocalEdit:
-    return LocalEdit(0, changes, time.time(), reason, kind, covers or {}, person=acting_person())
+def _local_edit(changes: Changes, reason: str, kind: str = CHANGE, covers: Mapping[str, tuple[Dot, ...]] | None = None) -> LocalEdit:
+    return LocalEdit(0, changes, time.time(), reason, kind, covers or {}, person=acting_user())
 
 
-def _dot(text: str) -> Dot:
+def _parse_user_dot(text: str) -> Dot:
     try:
         return parse_dot(text)
     except ValueError as error:

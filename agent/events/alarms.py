@@ -8,8 +8,8 @@ import structlog
 from store.codes.entry import Code
 from store.codes.finding import Finding, finding
 
-SHOWN_SECONDS = 3600
-KEPT = 64
+ALARM_VISIBLE_SECONDS = 3600
+MAX_ALARM_CODES = 64
 
 
 class Alarms:
@@ -17,14 +17,14 @@ class Alarms:
 
     def __init__(self) -> None:
         self._log = structlog.get_logger("alarm")
-        self._seen: OrderedDict[Code, tuple[float, int, str, str]] = OrderedDict()
+        self._recent: OrderedDict[Code, tuple[float, int, str, str]] = OrderedDict()
 
     def raise_alarm(self, code: Code, message: str, hint: str = "") -> None:
         """Record and log an alarm."""
-        count = self._seen.pop(code, (0.0, 0, "", ""))[1] + 1
-        self._seen[code] = (time.monotonic(), count, message, hint)
-        while len(self._seen) > KEPT:
-            self._seen.popitem(last=False)
+        count = self._recent.pop(code, (0.0, 0, "", ""))[1] + 1
+        self._recent[code] = (time.monotonic(), count, message, hint)
+        while len(self._recent) > MAX_ALARM_CODES:
+            self._recent.popitem(last=False)
         self._log.warning(message, code=code, count=count)
 
     def findings(self) -> list[Finding]:
@@ -32,6 +32,6 @@ class Alarms:
         now = time.monotonic()
         return [
             finding(code, f"{message} ({count} times)" if count > 1 else message, hint)
-            for code, (at, count, message, hint) in self._seen.items()
-            if now - at < SHOWN_SECONDS
+            for code, (at, count, message, hint) in self._recent.items()
+            if now - at < ALARM_VISIBLE_SECONDS
         ]

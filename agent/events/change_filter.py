@@ -5,18 +5,18 @@ from functools import lru_cache
 
 import msgspec
 
-from agent.diagnosis.maps import JudgedDetail
+from agent.diagnosis.maps import DiagnosedDetail
 from apply.health.classify import USABLE, PathClass
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.health.cells import MULTIPATH_MAP, CellView, PackedCell
 from store.health.detail import Detail
 from store.health.matrix import CellState
-from store.health.streams import Held, changed_keys
+from store.health.streams import StoredEntry, changed_entry_keys
 
-MOST_CELLS = 16
+MAX_FILTERED_CELLS = 16
 """The most changed cells that are inspected during a notification. Larger updates are left to the batched row comparison."""
 
-Entries = Mapping[tuple[str, str], Held]
+StreamEntries = Mapping[tuple[str, str], StoredEntry]
 
 
 class _PathClass(Detail, frozen=True):
@@ -24,7 +24,7 @@ class _PathClass(Detail, frozen=True):
     cls: str = msgspec.field(name="class", default="")
 
 
-class Gist(JudgedDetail, frozen=True):
+class EventFields(DiagnosedDetail, frozen=True):
     """The fields of a map's detail that can cause an event: the inputs of diagnosis, and the expected, missing and failed paths."""
 
     missing_paths: Sequence[str] = []
@@ -40,29 +40,29 @@ class Gist(JudgedDetail, frozen=True):
         return [path.id for path in self.path_list if path.cls in USABLE]
 
 
-def _gist(cell: CellView) -> Gist:
-    fields = _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(Gist)
+def _event_fields(cell: CellView) -> EventFields:
+    fields = _decode_cached(cell) if isinstance(cell, PackedCell) else cell.read(EventFields)
     return msgspec.structs.replace(fields, path_list=[path for path in fields.path_list if path.cls == PathClass.FAILED])
 
 
 @lru_cache(maxsize=128)
-def _unpacked(cell: PackedCell) -> Gist:
+def _decode_cached(cell: PackedCell) -> EventFields:
     """Decode a packed cell. The result is cached, because the new cell of one comparison is the old cell of the next."""
-    return cell.read(Gist)
+    return cell.read(EventFields)
 
 
-def same_gist(old: CellView | None, now: CellView | None) -> bool:
+def same_event_fields(old: CellView | None, new: CellView | None) -> bool:
     """Return whether two known cells of one map agree in everything that events report."""
-    if old is None or now is None or now.kind != MULTIPATH_MAP or now.state == CellState.UNKNOWN:
+    if old is None or new is None or new.kind != MULTIPATH_MAP or new.state == CellState.UNKNOWN:
         return False
-    if PATHS_NOT_LEARNED in now.reasons:
+    if PATHS_NOT_LEARNED in new.reasons:
         return False  # while paths are being learned, their number is compared with the other nodes' numbers
-    return old.state == now.state and old.reasons == now.reasons and _gist(old) == _gist(now)
+    return old.state == new.state and old.reasons == new.reasons and _event_fields(old) == _event_fields(new)
 
 
-def uneventful(before: Entries, after: Entries) -> bool:
+def is_uneventful(before: StreamEntries, after: StreamEntries) -> bool:
     """Return whether an update of one node's cells certainly produces no event."""
-    changed = changed_keys(before, after)
-    if not 0 < len(changed) <= MOST_CELLS:
+    changed = changed_entry_keys(before, after)
+    if not 0 < len(changed) <= MAX_FILTERED_CELLS:
         return False
-    return all(key in before and key in after and same_gist(before[key].cell, after[key].cell) for key in changed)
+    return all(key in before and key in after and same_event_fields(before[key].cell, after[key].cell) for key in changed)

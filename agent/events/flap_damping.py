@@ -8,54 +8,54 @@ from collections.abc import Iterable
 from itertools import takewhile
 from typing import NamedTuple
 
-CHANGES = 8
-SECONDS = 600.0
+FLAP_CHANGES = 8
+FLAP_WINDOW_SECONDS = 600.0
 """A resource is flapping after `FLAP_CHANGES` changes within this time, and has settled after this long without a change."""
 
-Key = tuple[str, str, str]
+FlapKey = tuple[str, str, str]
 """The resource's kind, its id, and the node. The node is empty for the resource as a whole."""
 
 
-class Moved(NamedTuple):
+class FlapDecision(NamedTuple):
     """Whether to report a change, and whether flapping starts with it."""
 
-    told: bool
-    begins: bool = False
+    report: bool
+    starts_flapping: bool = False
 
 
-class Unrest:
+class FlapDamper:
     """The recent state changes of each resource."""
 
     def __init__(self) -> None:
-        self._changes: OrderedDict[Key, deque[tuple[float, int]]] = OrderedDict()
+        self._changes: OrderedDict[FlapKey, deque[tuple[float, int]]] = OrderedDict()
         """The time and severity of recent changes. The key that has been quiet longest comes first."""
-        self._worst: dict[Key, int] = {}
+        self._worst: dict[FlapKey, int] = {}
         """The highest severity that each flapping resource has reached."""
 
-    def moved(self, key: Key, severity: int, now: float) -> Moved:
+    def record(self, key: FlapKey, severity: int, now: float) -> FlapDecision:
         """Record a change to a state of this severity. `now` is in monotonic seconds."""
-        changes = self._changes.setdefault(key, deque(maxlen=CHANGES))
+        changes = self._changes.setdefault(key, deque(maxlen=FLAP_CHANGES))
         self._changes.move_to_end(key)
-        while changes and now - changes[0][0] >= SECONDS:
+        while changes and now - changes[0][0] >= FLAP_WINDOW_SECONDS:
             changes.popleft()
         before = max((earlier_severity for _, earlier_severity in changes), default=-1)
         changes.append((now, severity))
         if key in self._worst:
             worse = severity > self._worst[key]
             self._worst[key] = max(severity, self._worst[key])
-            return Moved(worse)
-        if len(changes) < CHANGES:
-            return Moved(True)
+            return FlapDecision(worse)
+        if len(changes) < FLAP_CHANGES:
+            return FlapDecision(True)
         self._worst[key] = max(severity, before)
-        return Moved(severity > before, begins=True)
+        return FlapDecision(severity > before, starts_flapping=True)
 
-    def comes_and_goes(self, keys: Iterable[Key]) -> bool:
+    def is_flapping(self, keys: Iterable[FlapKey]) -> bool:
         """Return whether any of these resources is flapping."""
         return any(key in self._worst for key in keys)
 
-    def settled(self, now: float) -> list[Key]:
+    def pop_settled(self, now: float) -> list[FlapKey]:
         """Return the resources that have stopped flapping, each only once, and discard expired history."""
-        quiet = list(takewhile(lambda key: now - self._changes[key][-1][0] >= SECONDS, self._changes))
+        quiet = list(takewhile(lambda key: now - self._changes[key][-1][0] >= FLAP_WINDOW_SECONDS, self._changes))
         for key in quiet:
             del self._changes[key]
         return sorted(key for key in quiet if self._worst.pop(key, None) is not None)

@@ -5,7 +5,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 
-class Subject(StrEnum):
+class EventCategory(StrEnum):
     """The category of an event, by which the web page filters."""
 
     PATHS = "paths"
@@ -14,32 +14,32 @@ class Subject(StrEnum):
     AGENT = "agent"
 
 
-class Said(NamedTuple):
+class EventTemplate(NamedTuple):
     """A message template in one language, with event fields in braces. `singular` is used if the kind's count field is 1."""
 
     text: str
-    one: str = ""
+    singular: str = ""
 
 
 class EventKind(NamedTuple):
     """A kind of event. `about` is its text in the manual, and lists the fields besides `cursor`, `at`, `kind` and `message`."""
 
-    subject: Subject
+    subject: EventCategory
     about: str
     english: str
     """The label on the web page."""
     german: str
-    says: tuple[Said, Said] | None = None
+    templates: tuple[EventTemplate, EventTemplate] | None = None
     """The page's English and German templates. If None, the page uses its own code or the event's message."""
-    number: str = ""
+    count_field: str = ""
     """The event field that selects between `singular` and `text`."""
 
 
 AGENT_STOPPED = "agent-stopped"
 """The last event of a clean shutdown. It tells readers that no event is missing."""
-PATHS, CONFIGURATION, NODES, AGENT = Subject
+PATHS, CONFIGURATION, NODES, AGENT = EventCategory
 
-KINDS: Mapping[str, EventKind] = {
+EVENT_KINDS: Mapping[str, EventKind] = {
     "lun": EventKind(PATHS, "a LUN rolls up to another state: `wwid`, `before`, `after`", "LUN", "LUN"),
     "cell": EventKind(
         PATHS,
@@ -60,8 +60,8 @@ KINDS: Mapping[str, EventKind] = {
         "comes and goes",
         "kommt und geht",
         (
-            Said("On {node} {count} come and go: {ids}", "On {node} {ids} comes and goes"),
-            Said("Auf {node} kommen und gehen {count}: {ids}", "Auf {node} kommt und geht {ids}"),
+            EventTemplate("On {node} {count} come and go: {ids}", "On {node} {ids} comes and goes"),
+            EventTemplate("Auf {node} kommen und gehen {count}: {ids}", "Auf {node} kommt und geht {ids}"),
         ),
         "count",
     ),
@@ -71,8 +71,8 @@ KINDS: Mapping[str, EventKind] = {
         "settled",
         "wieder ruhig",
         (
-            Said("On {node} {count} have settled: {ids}", "On {node} {ids} has settled"),
-            Said("Auf {node} sind {count} wieder ruhig: {ids}", "Auf {node} ist {ids} wieder ruhig"),
+            EventTemplate("On {node} {count} have settled: {ids}", "On {node} {ids} has settled"),
+            EventTemplate("Auf {node} sind {count} wieder ruhig: {ids}", "Auf {node} ist {ids} wieder ruhig"),
         ),
         "count",
     ),
@@ -82,8 +82,10 @@ KINDS: Mapping[str, EventKind] = {
         "path lost",
         "Pfad verloren",
         (
-            Said("LUN {wwid} on {node} lost {count} paths: {paths}", "LUN {wwid} on {node} lost the path {paths}"),
-            Said("LUN {wwid} auf {node} hat {count} Pfade verloren: {paths}", "LUN {wwid} auf {node} hat den Pfad {paths} verloren"),
+            EventTemplate("LUN {wwid} on {node} lost {count} paths: {paths}", "LUN {wwid} on {node} lost the path {paths}"),
+            EventTemplate(
+                "LUN {wwid} auf {node} hat {count} Pfade verloren: {paths}", "LUN {wwid} auf {node} hat den Pfad {paths} verloren"
+            ),
         ),
         "count",
     ),
@@ -93,8 +95,8 @@ KINDS: Mapping[str, EventKind] = {
         "path failed",
         "Pfad ausgefallen",
         (
-            Said("LUN {wwid} on {node}: {count} paths failed: {paths}", "LUN {wwid} on {node}: the path {paths} failed"),
-            Said(
+            EventTemplate("LUN {wwid} on {node}: {count} paths failed: {paths}", "LUN {wwid} on {node}: the path {paths} failed"),
+            EventTemplate(
                 "LUN {wwid} auf {node}: {count} Pfade sind ausgefallen: {paths}", "LUN {wwid} auf {node}: der Pfad {paths} ist ausgefallen"
             ),
         ),
@@ -106,8 +108,8 @@ KINDS: Mapping[str, EventKind] = {
         "path back",
         "Pfad zurück",
         (
-            Said("LUN {wwid} on {node} has {count} paths again: {paths}", "LUN {wwid} on {node} has the path {paths} again"),
-            Said("LUN {wwid} auf {node} hat {count} Pfade wieder: {paths}", "LUN {wwid} auf {node} hat den Pfad {paths} wieder"),
+            EventTemplate("LUN {wwid} on {node} has {count} paths again: {paths}", "LUN {wwid} on {node} has the path {paths} again"),
+            EventTemplate("LUN {wwid} auf {node} hat {count} Pfade wieder: {paths}", "LUN {wwid} auf {node} hat den Pfad {paths} wieder"),
         ),
         "count",
     ),
@@ -117,11 +119,11 @@ KINDS: Mapping[str, EventKind] = {
         "expected paths",
         "erwartete Pfade",
         (
-            Said(
+            EventTemplate(
                 "LUN {wwid} on {node}: {after} paths are expected now, {before} before",
                 "LUN {wwid} on {node}: one path is expected now, {before} before",
             ),
-            Said(
+            EventTemplate(
                 "LUN {wwid} auf {node}: jetzt werden {after} Pfade erwartet, vorher {before}",
                 "LUN {wwid} auf {node}: jetzt wird ein Pfad erwartet, vorher {before}",
             ),
@@ -145,21 +147,21 @@ KINDS: Mapping[str, EventKind] = {
         "an entry was changed on both sides: `key`, `edits`, `writers` (as `alice@n1`), `applied` (what all nodes apply meanwhile)",
         "conflict",
         "Konflikt",
-        (Said("{key} was changed on both sides"), Said("{key} wurde auf beiden Seiten geändert")),
+        (EventTemplate("{key} was changed on both sides"), EventTemplate("{key} wurde auf beiden Seiten geändert")),
     ),
     "conflict-changed": EventKind(
         CONFIGURATION,
         "of an entry changed on both sides another value is applied, as after the cluster's level was raised: `key`, `applied`",
         "conflict, another value",
         "Konflikt, anderer Wert",
-        (Said("Another side's value of {key} is applied"), Said("Es gilt der Wert einer anderen Seite: {key}")),
+        (EventTemplate("Another side's value of {key} is applied"), EventTemplate("Es gilt der Wert einer anderen Seite: {key}")),
     ),
     "conflict-resolved": EventKind(
         CONFIGURATION,
         "it has one again: `key`, `edit`, `writers`",
         "conflict resolved",
         "Konflikt gelöst",
-        (Said("The conflict of {key} is resolved"), Said("Der Konflikt ist gelöst: {key}")),
+        (EventTemplate("The conflict of {key} is resolved"), EventTemplate("Der Konflikt ist gelöst: {key}")),
     ),
     "apply": EventKind(
         CONFIGURATION,
@@ -181,21 +183,21 @@ KINDS: Mapping[str, EventKind] = {
         "a member is registered: `node`",
         "member joined",
         "Mitglied beigetreten",
-        (Said("{node} joined the cluster"), Said("{node} ist dem Cluster beigetreten")),
+        (EventTemplate("{node} joined the cluster"), EventTemplate("{node} ist dem Cluster beigetreten")),
     ),
     "member-left": EventKind(
         NODES,
         "a member left: `node`",
         "member left",
         "Mitglied gegangen",
-        (Said("{node} left the cluster"), Said("{node} hat den Cluster verlassen")),
+        (EventTemplate("{node} left the cluster"), EventTemplate("{node} hat den Cluster verlassen")),
     ),
     "member-retired": EventKind(
         NODES,
         "a member was retired: `node`",
         "member retired",
         "Mitglied ausgeschieden",
-        (Said("{node} was retired from the cluster"), Said("{node} wurde aus dem Cluster entfernt")),
+        (EventTemplate("{node} was retired from the cluster"), EventTemplate("{node} wurde aus dem Cluster entfernt")),
     ),
     "alarm": EventKind(
         AGENT, "something that an operator should know: `code`; the same again within a minute is no event", "alarm", "Alarm"
@@ -206,8 +208,8 @@ KINDS: Mapping[str, EventKind] = {
         "agent started",
         "Agent gestartet",
         (
-            Said("The agent of {node} started, version {version}"),
-            Said("Der Agent von {node} wurde gestartet, Version {version}"),
+            EventTemplate("The agent of {node} started, version {version}"),
+            EventTemplate("Der Agent von {node} wurde gestartet, Version {version}"),
         ),
     ),
     AGENT_STOPPED: EventKind(
@@ -215,7 +217,7 @@ KINDS: Mapping[str, EventKind] = {
         "it stopped in order: `node`",
         "agent stopped",
         "Agent beendet",
-        (Said("The agent of {node} stopped"), Said("Der Agent von {node} wurde beendet")),
+        (EventTemplate("The agent of {node} stopped"), EventTemplate("Der Agent von {node} wurde beendet")),
     ),
     "snapshot-taken": EventKind(
         AGENT,
@@ -223,11 +225,11 @@ KINDS: Mapping[str, EventKind] = {
         "caught up",
         "aufgeholt",
         (
-            Said(
+            EventTemplate(
                 "A snapshot brought {edits} edits that a peer’s log no longer has",
                 "A snapshot brought one edit that a peer’s log no longer has",
             ),
-            Said(
+            EventTemplate(
                 "Ein Snapshot brachte {edits} Änderungen, die ein anderer Knoten nicht mehr im Log hat",
                 "Ein Snapshot brachte eine Änderung, die ein anderer Knoten nicht mehr im Log hat",
             ),
@@ -240,8 +242,10 @@ KINDS: Mapping[str, EventKind] = {
         "log collected",
         "Log bereinigt",
         (
-            Said("{edits} edits that everybody has left the log", "One edit that everybody has left the log"),
-            Said("{edits} Änderungen, die alle haben, haben das Log verlassen", "Eine Änderung, die alle haben, hat das Log verlassen"),
+            EventTemplate("{edits} edits that everybody has left the log", "One edit that everybody has left the log"),
+            EventTemplate(
+                "{edits} Änderungen, die alle haben, haben das Log verlassen", "Eine Änderung, die alle haben, hat das Log verlassen"
+            ),
         ),
         "edits",
     ),

@@ -16,14 +16,14 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import structlog
 
-from agent.access.quotas import Holder, Shares
-from agent.events.kinds import AGENT_STOPPED, KINDS
-from agent.view.matrix.cell_json import iso
+from agent.access.quotas import SlotHolder, SlotQuota
+from agent.events.kinds import AGENT_STOPPED, EVENT_KINDS
+from agent.view.matrix.cell_json import format_timestamp
 from store.errors import PathmeshError
 from store.limits import limit
 
-EVERY_SECONDS = 1.0
-AGAIN_SECONDS = 5.0
+EVENT_FLUSH_SECONDS = 1.0
+EVENT_RETRY_SECONDS = 5.0
 """The retry delay after a failed write."""
 STREAM_PAGE = 200
 
@@ -43,7 +43,7 @@ class EventStore(Protocol):
         """Return the stored events within the last `span` cursors, in order."""
 
 
-class Event(NamedTuple):
+class LoggedEvent(NamedTuple):
     """An event. `at` is an informational Unix time. `body` is a JSON object with `kind`, `message` and further fields."""
 
     cursor: int
@@ -52,7 +52,7 @@ class Event(NamedTuple):
 
     def json(self) -> bytes:
         """Return the JSON that readers receive."""
-        return b'{"cursor":%d,"at":"%s",%s' % (self.cursor, iso(self.at).encode(), self.body[1:])
+        return b'{"cursor":%d,"at":"%s",%s' % (self.cursor, format_timestamp(self.at).encode(), self.body[1:])
 
     @property
     def kind(self) -> str:
@@ -60,10 +60,10 @@ class Event(NamedTuple):
         return _read_kind(self.body)
 
 
-class Page(NamedTuple):
+class EventPage(NamedTuple):
     """A page of events. `next` is the cursor to continue from. `gap` means that events after the requested cursor were lost."""
 
-    events: tuple[Event, ...]
+    events: tuple[LoggedEvent, ...]
     next: int
     gap: bool
 
@@ -72,14 +72,14 @@ class _Kind(msgspec.Struct):
     kind: str
 
 
-_kinds = msgspec.json.Decoder(_Kind)
+_kind_decoder = msgspec.json.Decoder(_Kind)
 _encoder = msgspec.json.Encoder()
 
 
 def _read_kind(body: bytes) -> str:
     """Return the kind in an event body, or an empty string if the body is invalid."""
     try:
-        return _kinds.decode(body).kind
+        return _kind_decoder.decode(body).kind
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
         return ""
 
@@ -87,20 +87,20 @@ def _read_kind(body: bytes) -> str:
 class EventLog:
     """The event log of one process. Call `append` only from the event loop's thread, and only after `open`."""
 
-    def __init__(self, journal: EventStore, wall: Callable[[], float] = time.time) -> None:
+    def __init__(self, store: EventStore, wall: Callable[[], float] = time.time) -> None:
         self.unsaved = 0
         """The number of events that were dropped because the database could not be written."""
-        self._journal = journal
+        self._store = store
         self._wall = wall
-        self._recent: deque[Event] = deque(maxlen=limit("events_in_memory"))
-        self._pending: deque[Event] = deque()
+        self._recent: deque[LoggedEvent] = deque(maxlen=limit("events_in_memory"))
+        self._pending: deque[LoggedEvent] = deque()
         self._cursor = 0
         self._wake = asyncio.Event()
         self._arrived = asyncio.Event()
         self._ended = False
-        self._stirred = 0
+        self._wakeups = 0
         hint = "end one of them, or ask without following"
-        self._followers = Shares(limit("event_streams"), "streams of events", code="too-many-streams", hint=hint)
+        self._followers = SlotQuota(limit("event_streams"), "streams of events", code="too-many-streams", hint=hint)
         self._writing: asyncio.Task[PathmeshError | None] | None = None
 
     async def open(self) -> None:
@@ -108,9 +108,9 @@ class EventLog:
 
         After an unclean shutdown, skip ahead. The previous process may have shown cursors that it never wrote, and none may be reused.
         """
-        rows = await self._journal.newest_events(limit("events_in_memory"))
+        rows = await self._store.newest_events(limit("events_in_memory"))
         last = rows[-1][0] if rows else 0
-        self._recent.extend(_read(rows))
+        self._recent.extend(_valid_events(rows))
         clean_shutdown = not last or (bool(self._recent) and self._recent[-1].cursor == last and self._recent[-1].kind == AGENT_STOPPED)
         self._cursor = last if clean_shutdown else last + limit("events")
 
@@ -119,11 +119,11 @@ class EventLog:
         """The cursor of the newest event."""
         return self._cursor
 
-    def note(self, kind: str, message: str, **more: Any) -> None:
+    def append(self, kind: str, message: str, **fields: Any) -> None:
         """Append an event with the current time. `message` is one human-readable line, and the other fields are plain JSON values."""
-        assert kind in KINDS, kind
+        assert kind in EVENT_KINDS, kind
         self._cursor += 1
-        event = Event(self._cursor, self._wall(), _encoder.encode({"kind": kind, "message": message} | more))
+        event = LoggedEvent(self._cursor, self._wall(), _encoder.encode({"kind": kind, "message": message} | fields))
         self._recent.append(event)
         self._pending.append(event)
         if len(self._pending) > limit("events_in_memory"):
@@ -134,52 +134,56 @@ class EventLog:
 
     # -- reading ------------------------------------------------------------------------------------------------------
 
-    async def read(self, since: int | None, most: int) -> Page:
+    async def read(self, since: int | None, max_events: int) -> EventPage:
         """Return up to `max_events` events after the cursor `since`, or the newest events if it is None.
 
         May raise UnavailableError for events that are no longer in memory.
         """
         recent = self._recent
         if since is None:
-            newest = tuple(islice(recent, max(0, len(recent) - most), None))
-            return Page(newest, self._cursor, False)
+            newest = tuple(islice(recent, max(0, len(recent) - max_events), None))
+            return EventPage(newest, self._cursor, False)
         foreign_cursor = since > self._cursor  # from a log that no longer exists, so start from the beginning
         since = 0 if foreign_cursor else since
         if since == self._cursor or (recent and recent[0].cursor <= since + 1):
-            return self._page(since, (e for e in recent if e.cursor > since), self._cursor, most, gap=foreign_cursor)
-        stored = await self._journal.load_events(since, most)
-        oldest = await self._journal.load_events(0, 1)
+            return self._page(since, (e for e in recent if e.cursor > since), self._cursor, max_events, gap=foreign_cursor)
+        stored = await self._store.load_events(since, max_events)
+        oldest = await self._store.load_events(0, 1)
         first = min([row[0] for row in oldest] + [event.cursor for event in islice(self._recent, 1)], default=since + 1)
         last = stored[-1][0] if stored else since
-        reached_end = len(stored) < most
+        reached_end = len(stored) < max_events
         tail = [e for e in self._recent if e.cursor > last] if reached_end else []
         return self._page(
-            since, [*_read(stored), *tail], self._cursor if reached_end else last, most, gap=foreign_cursor or first > since + 1
+            since,
+            [*_valid_events(stored), *tail],
+            self._cursor if reached_end else last,
+            max_events,
+            gap=foreign_cursor or first > since + 1,
         )
 
-    def _page(self, since: int, events: Iterable[Event], end: int, most: int, *, gap: bool) -> Page:
+    def _page(self, since: int, events: Iterable[LoggedEvent], end: int, max_events: int, *, gap: bool) -> EventPage:
         """Build a page and detect gaps in it. `end` is the next cursor if there are no events.
 
         Cursors are consecutive, except for the fixed jump after an unclean shutdown. Any other step means that this process or an
         earlier one failed to write events.
         """
-        selected = tuple(islice(events, most))
+        selected = tuple(islice(events, max_events))
         steps = pairwise((since, *(event.cursor for event in selected)))
         contiguous = all(after - before in (1, limit("events") + 1) for before, after in steps)
-        return Page(selected, selected[-1].cursor if selected else end, gap or not contiguous)
+        return EventPage(selected, selected[-1].cursor if selected else end, gap or not contiguous)
 
-    async def follow(self, since: int | None) -> AsyncIterator[Page]:
+    async def follow(self, since: int | None) -> AsyncIterator[EventPage]:
         """Yield pages of events after the cursor as they arrive, until the agent stops. Without a cursor, start from now.
 
         `wake_followers` also causes a page to be yielded, which may be empty.
         """
         position = self._cursor if since is None else since
-        wakeups = self._stirred
+        wakeups = self._wakeups
         while not self._ended:
             page = await self.read(position, STREAM_PAGE)
             position = page.next
-            if page.events or page.gap or wakeups != self._stirred:
-                wakeups = self._stirred
+            if page.events or page.gap or wakeups != self._wakeups:
+                wakeups = self._wakeups
                 yield page
             elif position >= self._cursor:
                 arrived = self._arrived
@@ -187,25 +191,25 @@ class EventLog:
                 if self._arrived is arrived and not self._ended:
                     self._arrived = asyncio.Event()
 
-    def stir(self) -> None:
+    def wake_followers(self) -> None:
         """Wake all followers, because other data that their streams carry has changed."""
-        self._stirred += 1
+        self._wakeups += 1
         self._arrived.set()
 
     @property
     def streams(self) -> int:
         """The number of readers that are following the log."""
-        return self._followers.taken
+        return self._followers.in_use
 
     @contextmanager
-    def following(self, holder: Holder) -> Iterator[None]:
+    def follower_slot(self, holder: SlotHolder) -> Iterator[None]:
         """Hold one of the stream slots. Raises UsageError `too-many-streams` if the user's quota is exhausted."""
         followers = self._followers
-        followers.take(holder)
+        followers.acquire(holder)
         try:
             yield
         finally:
-            followers.give_back(holder)
+            followers.release(holder)
 
     # -- writing ------------------------------------------------------------------------------------------------------
 
@@ -214,7 +218,7 @@ class EventLog:
         failing = False
         while True:
             await self._wake.wait()
-            await asyncio.sleep(EVERY_SECONDS / 20)  # give priority to the work that caused the event
+            await asyncio.sleep(EVENT_FLUSH_SECONDS / 20)  # give priority to the work that caused the event
             self._wake.clear()
             try:
                 await self._flush()
@@ -224,7 +228,7 @@ class EventLog:
                     log.warning("events not written", why=error.message)
                 failing = True
                 self._wake.set()
-            await asyncio.sleep(AGAIN_SECONDS if failing else EVERY_SECONDS)
+            await asyncio.sleep(EVENT_RETRY_SECONDS if failing else EVENT_FLUSH_SECONDS)
 
     def end_streams(self) -> None:
         """End all streams, because the agent is stopping."""
@@ -256,9 +260,9 @@ class EventLog:
             if (error := await asyncio.shield(self._writing)) is not None:
                 raise error
 
-    async def _write(self, batch: Sequence[Event]) -> PathmeshError | None:
+    async def _write(self, batch: Sequence[LoggedEvent]) -> PathmeshError | None:
         try:
-            await self._journal.append_events(batch)
+            await self._store.append_events(batch)
         except PathmeshError as error:
             return error
         while self._pending and self._pending[0].cursor <= batch[-1].cursor:
@@ -266,6 +270,6 @@ class EventLog:
         return None
 
 
-def _read(rows: Iterable[tuple[int, float, bytes]]) -> list[Event]:
+def _valid_events(rows: Iterable[tuple[int, float, bytes]]) -> list[LoggedEvent]:
     """Convert rows to events, skipping invalid ones."""
-    return [event for event in (Event(*row) for row in rows) if event.kind]
+    return [event for event in (LoggedEvent(*row) for row in rows) if event.kind]

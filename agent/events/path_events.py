@@ -6,14 +6,14 @@ A cell lists the node's expected and missing paths. An unknown cell lists neithe
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from agent.events.change_filter import Gist
+from agent.events.change_filter import EventFields
 from apply.cells.multipath_map import MapDetail, MapMeasures
-from store.errors import listed
+from store.errors import abbreviate_list
 from store.health.cells import CellView
-from store.health.detail import read
+from store.health.detail import read_detail
 from store.health.matrix import CellState
 
-SHOWN = 8
+MAX_PATHS_PER_EVENT = 8
 """The maximum number of paths that one event lists."""
 
 
@@ -21,38 +21,40 @@ class PathEvent(NamedTuple):
     """A path event: its kind, the last part of its message, and its additional fields."""
 
     kind: str
-    what: str
-    more: dict[str, Any]
+    text: str
+    fields: dict[str, Any]
 
 
-def path_events(old_cell: CellView | None, now: CellView | None) -> Iterator[PathEvent]:
+def path_events(old_cell: CellView | None, new_cell: CellView | None) -> Iterator[PathEvent]:
     """Yield the path events between two cells of a map on one node. The first cell of a map produces no events."""
-    if old_cell is None or now is None or old_cell is now or CellState.UNKNOWN in (old_cell.state, now.state):
+    if old_cell is None or new_cell is None or old_cell is new_cell or CellState.UNKNOWN in (old_cell.state, new_cell.state):
         return
-    old, new = old_cell.read(Gist), now.read(Gist)
-    lost, back = _moved(old.missing_paths, new.missing_paths)
+    old, new = old_cell.read(EventFields), new_cell.read(EventFields)
+    lost, back = _added_and_removed(old.missing_paths, new.missing_paths)
     old_baseline, new_baseline = set(old.baseline), set(new.baseline)
     if lost:
-        yield PathEvent("path-lost", f"lost {_named(lost)}", {"paths": lost[:SHOWN], "count": len(lost)})
-    failed, no_longer_failed = _moved(old.failed_paths(), new.failed_paths())
+        yield PathEvent("path-lost", f"lost {_describe_paths(lost)}", {"paths": lost[:MAX_PATHS_PER_EVENT], "count": len(lost)})
+    failed, no_longer_failed = _added_and_removed(old.failed_paths(), new.failed_paths())
     if failed:
-        devices = read(now.measures, MapMeasures).devs
+        devices = read_detail(new_cell.measures, MapMeasures).devs
         names = [f"{name} ({devices[name]})" if devices.get(name) else name for name in failed]
-        yield PathEvent("path-failed", f"{_named(names)} failed", {"paths": failed[:SHOWN], "count": len(failed)})
+        yield PathEvent("path-failed", f"{_describe_paths(names)} failed", {"paths": failed[:MAX_PATHS_PER_EVENT], "count": len(failed)})
     returned = new_baseline.intersection(back).difference(failed)
     restored = sorted(returned.union(set(no_longer_failed).intersection(new.usable_paths())))
     if restored:
-        yield PathEvent("path-back", f"has {_named(restored)} again", {"paths": restored[:SHOWN], "count": len(restored)})
+        yield PathEvent(
+            "path-back", f"has {_describe_paths(restored)} again", {"paths": restored[:MAX_PATHS_PER_EVENT], "count": len(restored)}
+        )
     if old_baseline and old_baseline != new_baseline:
-        source = now.read(MapDetail).paths["expected_source"]
+        source = new_cell.read(MapDetail).paths["expected_source"]
         fields = {"before": len(old_baseline), "after": len(new_baseline), "expected_source": source}
         yield PathEvent("paths-expected", f"{len(new_baseline)} paths are expected now, {len(old_baseline)} before ({source})", fields)
 
 
-def _moved(before: Sequence[str], after: Sequence[str]) -> tuple[list[str], list[str]]:
+def _added_and_removed(before: Sequence[str], after: Sequence[str]) -> tuple[list[str], list[str]]:
     """Return the sorted lists of added and removed items."""
     return sorted(set(after) - set(before)), sorted(set(before) - set(after))
 
 
-def _named(names: Sequence[str]) -> str:
-    return ("the path " if len(names) == 1 else f"{len(names)} paths: ") + listed(names, SHOWN)
+def _describe_paths(names: Sequence[str]) -> str:
+    return ("the path " if len(names) == 1 else f"{len(names)} paths: ") + abbreviate_list(names, MAX_PATHS_PER_EVENT)

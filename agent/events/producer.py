@@ -11,129 +11,129 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 
 from agent import __version__
-from agent.edits.history.edit_json import applied_one, edit_line, is_late, short, why_applied, writer_of
-from agent.events.change_filter import Entries, uneventful
+from agent.edits.history.edit_json import describe_winner, edit_line, explain_winner, is_late, short_edit_id, writer_of
+from agent.events.change_filter import StreamEntries, is_uneventful
 from agent.events.kinds import AGENT_STOPPED
 from agent.events.log import EventLog
-from agent.events.matrix_events import Happening, MatrixEvents
-from agent.view.cluster_view import Picture
+from agent.events.matrix_events import EventDraft, MatrixEvents
+from agent.view.cluster_view import ClusterView
 from gossip.engine import Engine
 from gossip.events import Alarm, Publish
 from gossip.runner import boottime_ms
-from store.booleans import who
-from store.health.matrix import Reporter
+from store.booleans import format_author
+from store.health.matrix import Freshness
 from store.limits import limit
-from store.replica.audit_user import person_of
+from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, MemberState
 from store.replica.clocks import Actor, Dot
-from store.replica.registers import Fold
+from store.replica.registers import RegisterMap
 
-SETTLE_SECONDS = 0.1
+COMPARE_DELAY_SECONDS = 0.1
 """The delay between a change and the comparison of rows."""
-REST = 20
+COMPARE_PAUSE_FACTOR = 20
 """The pause after a comparison, as a multiple of its duration."""
-LEAST_REST_SECONDS = 0.25
+MIN_COMPARE_PAUSE_SECONDS = 0.25
 """The minimum pause after a comparison. A change that is undone within a pause is never reported."""
-LOOK_SECONDS = 10.0
+IDLE_COMPARE_SECONDS = 10.0
 """How often to check for things that come without a notification, such as a compaction or the end of flapping."""
-ALARM_AGAIN_SECONDS = 60.0
+ALARM_REPEAT_SECONDS = 60.0
 """An alarm that repeats within this time produces no new event."""
-KEYS_SHOWN = 16
+MAX_KEYS_PER_EVENT = 16
 
-_COLLECTED, _SNAPSHOTS = "edits_collected", "snapshots_taken"
+_COMPACTED, _SNAPSHOTS = "edits_collected", "snapshots_taken"
 
 
-class EventSources:
+class EventProducer:
     """Observer of a node's engine and cluster view that writes to its event log."""
 
-    def __init__(self, engine: Engine, picture: Picture, events: EventLog, standing: Callable[[str, int], str]) -> None:
+    def __init__(self, engine: Engine, view: ClusterView, events: EventLog, member_status: Callable[[str, int], str]) -> None:
         """Create the producer. `member_status(name, now_ms)` returns `online`, `suspect`, `offline`, `left` or `retired`."""
         self._engine = engine
-        self._picture = picture
+        self._view = view
         self._events = events
-        self._standing_of = standing
+        self._member_status = member_status
         self._wake = asyncio.Event()
-        self._clock: dict[Actor, int] = dict(engine.replica.fold.clock)
-        fold = engine.replica.fold
+        self._clock: dict[Actor, int] = dict(engine.replica.registers.clock)
+        fold = engine.replica.registers
         self._conflicts = {key: fold.winner(key) for key in fold.conflicts}
         """The current winner of each key that is in conflict."""
         self._members = self._read_members()
-        self._standing: dict[str, str] = {}
+        self._logged_status: dict[str, str] = {}
         self._flapping: set[str] = set()
-        self._counted = self._counts()
-        self._alarmed: dict[tuple[str, str], float] = {}
-        self._matrix = MatrixEvents(picture)
-        self._health: dict[str, Entries] = {}
+        self._last_counters = self._read_counters()
+        self._recent_alarms: dict[tuple[str, str], float] = {}
+        self._matrix = MatrixEvents(view)
+        self._health: dict[str, StreamEntries] = {}
         """Each node's cells at its last change."""
 
-    def started(self) -> None:
+    def on_start(self) -> None:
         """Log the start of the agent. The current state becomes the reference and produces no events."""
         now = boottime_ms()
-        self._standing = {name: self._standing_of(name, now) for name in self._members}
-        self._picture.watch()
+        self._logged_status = {name: self._member_status(name, now) for name in self._members}
+        self._view.track_row_changes()
         name, epoch = self._engine.identity.name, self._engine.identity.epoch
-        self._events.note("agent-started", f"the agent of {name} started", node=name, version=__version__, epoch=epoch)
+        self._events.append("agent-started", f"the agent of {name} started", node=name, version=__version__, epoch=epoch)
 
-    def stopped(self) -> None:
+    def on_stop(self) -> None:
         """Log the outstanding matrix events and the clean shutdown."""
-        self._look()
+        self._log_matrix_changes()
         name = self._engine.identity.name
-        self._events.note(AGENT_STOPPED, f"the agent of {name} stopped", node=name)
+        self._events.append(AGENT_STOPPED, f"the agent of {name} stopped", node=name)
 
-    def news(self, change: Publish) -> None:
+    def on_change(self, change: Publish) -> None:
         """Log the cheap events for a change, and schedule a comparison of rows."""
-        self._note_counts()
+        self._log_counters()
         if change.keys:
-            self._note_edits()
-            self._note_conflicts(change.keys)
+            self._log_edits()
+            self._log_conflicts(change.keys)
             if any(key.startswith(MEMBER_PREFIX) for key in change.keys):
-                self._note_members()
+                self._log_members()
         if change.standing:
-            self._note_standing(change.standing)
+            self._log_peer_status(change.standing)
         if change.keys or change.standing:
             self._wake.set()
         for name in change.health:
-            self._note_health(name)
+            self._check_health(name)
 
-    def alarmed(self, alarm: Alarm) -> None:
+    def on_alarm(self, alarm: Alarm) -> None:
         """Log an alarm, unless the same alarm was logged recently."""
         now, key = time.monotonic(), (alarm.code, alarm.message)
-        self._alarmed = {logged: at for logged, at in self._alarmed.items() if now - at < ALARM_AGAIN_SECONDS}
-        if key not in self._alarmed and len(self._alarmed) < limit("events_at_once"):
-            self._alarmed[key] = now
-            self._events.note("alarm", alarm.message, code=alarm.code)
+        self._recent_alarms = {logged: at for logged, at in self._recent_alarms.items() if now - at < ALARM_REPEAT_SECONDS}
+        if key not in self._recent_alarms and len(self._recent_alarms) < limit("events_at_once"):
+            self._recent_alarms[key] = now
+            self._events.append("alarm", alarm.message, code=alarm.code)
 
     async def run(self) -> None:
         """Compare rows after changes and write the event log, until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._events.run(), name="event-writer")
-            group.create_task(self._look_forever(), name="event-sources")
+            group.create_task(self._compare_forever(), name="event-sources")
 
-    async def _look_forever(self) -> None:
+    async def _compare_forever(self) -> None:
         while True:
             try:
-                async with asyncio.timeout(LOOK_SECONDS):
+                async with asyncio.timeout(IDLE_COMPARE_SECONDS):
                     await self._wake.wait()
             except TimeoutError:
-                self._note_counts()
-                self._note_flapping(tuple(self._flapping))
-                await self._picture.refreshed()
-                self._look()
+                self._log_counters()
+                self._log_flapping(tuple(self._flapping))
+                await self._view.refresh_in_batches()
+                self._log_matrix_changes()
                 continue
-            await asyncio.sleep(SETTLE_SECONDS)
+            await asyncio.sleep(COMPARE_DELAY_SECONDS)
             self._wake.clear()
-            await self._picture.ready()
+            await self._view.prepare_config()
             started = time.perf_counter()
-            await self._picture.refreshed()
-            self._look()
-            await asyncio.sleep(max(LEAST_REST_SECONDS, REST * (time.perf_counter() - started)))
+            await self._view.refresh_in_batches()
+            self._log_matrix_changes()
+            await asyncio.sleep(max(MIN_COMPARE_PAUSE_SECONDS, COMPARE_PAUSE_FACTOR * (time.perf_counter() - started)))
 
     # -- the configuration --------------------------------------------------------------------------------------------
 
-    def _note_edits(self) -> None:
+    def _log_edits(self) -> None:
         replica = self._engine.replica
-        ranges = {actor: (self._clock.get(actor, 0), counter) for actor, counter in replica.fold.clock.items()}
-        self._clock = dict(replica.fold.clock)
+        ranges = {actor: (self._clock.get(actor, 0), counter) for actor, counter in replica.registers.clock.items()}
+        self._clock = dict(replica.registers.clock)
         count = sum(new - old for old, new in ranges.values())
         max_events = limit("events_at_once")
         dots = (Dot(actor, counter) for actor, (old, new) in ranges.items() for counter in range(old + 1, min(new, old + max_events) + 1))
@@ -141,23 +141,23 @@ class EventSources:
         for signed in arrived:  # in causal order
             edit = signed.edit
             keys = sorted(edit.changes)
-            late, person = is_late(replica, edit), person_of(signed)
-            self._events.note(
+            late, person = is_late(replica, edit), audit_user_of(signed)
+            self._events.append(
                 "late-edit" if late else "edit",
-                edit_line(edit, who(replica.signed_by(edit), person), late=late),
+                edit_line(edit, format_author(replica.signed_by(edit), person), late=late),
                 edit=str(edit.dot),
                 edit_kind=edit.kind,
                 author=replica.signed_by(edit),
                 person=person,
                 reason=edit.reason,
-                keys=keys[:KEYS_SHOWN],
-                more_keys=max(0, len(keys) - KEYS_SHOWN),
+                keys=keys[:MAX_KEYS_PER_EVENT],
+                more_keys=max(0, len(keys) - MAX_KEYS_PER_EVENT),
             )
         if (omitted := count - len(arrived)) > 0:
-            self._more("edit", omitted, f"{omitted} more edits arrived: see `pathmesh config history`")
+            self._log_overflow("edit", omitted, f"{omitted} more edits arrived: see `pathmesh config history`")
 
-    def _note_conflicts(self, keys: Iterable[str]) -> None:
-        fold = self._engine.replica.fold
+    def _log_conflicts(self, keys: Iterable[str]) -> None:
+        fold = self._engine.replica.registers
         opened = [key for key in sorted(keys) if fold.in_conflict(key) and key not in self._conflicts]
         resolved = [key for key in sorted(keys) if not fold.in_conflict(key) and key in self._conflicts]
         still_open = [key for key in sorted(keys) if fold.in_conflict(key) and key in self._conflicts]
@@ -169,135 +169,139 @@ class EventSources:
         for key in opened[: limit("events_at_once") + 1]:
             siblings = fold.siblings(key)
             writers = sorted({writer_of(self._engine.replica, s) for s in siblings})
-            message = f"{key} has concurrent values, by {', '.join(writers)}: {applied_one(fold, key)}, because {why_applied(fold, key)}"
+            message = (
+                f"{key} has concurrent values, by {', '.join(writers)}: {describe_winner(fold, key)}, because {explain_winner(fold, key)}"
+            )
             edits = [str(s.dot) for s in siblings]
-            opened_events.append(Happening(message, {"key": key, "edits": edits, "applied": _applied(fold, key), "writers": writers}))
-        self._tell("conflict-opened", opened_events, len(opened))
+            opened_events.append(EventDraft(message, {"key": key, "edits": edits, "applied": _winning_edit(fold, key), "writers": writers}))
+        self._log_drafts("conflict-opened", opened_events, len(opened))
         changed_events = []
         for key in changed[: limit("events_at_once") + 1]:
-            message = f"{key} is still in conflict: {applied_one(fold, key)} instead, because {why_applied(fold, key)}"
-            changed_events.append(Happening(message, {"key": key, "applied": _applied(fold, key)}))
-        self._tell("conflict-changed", changed_events, len(changed))
+            message = f"{key} is still in conflict: {describe_winner(fold, key)} instead, because {explain_winner(fold, key)}"
+            changed_events.append(EventDraft(message, {"key": key, "applied": _winning_edit(fold, key)}))
+        self._log_drafts("conflict-changed", changed_events, len(changed))
         resolved_events = []
         for key in resolved[: limit("events_at_once") + 1]:
             winner = fold.winner(key)
             writers, edit = ([writer_of(self._engine.replica, winner)], str(winner.dot)) if winner else ([], None)
-            by = f" by {writers[0]} (edit {short(winner.dot)})" if winner is not None else ""
-            resolved_events.append(Happening(f"the conflict of {key} was resolved{by}", {"key": key, "edit": edit, "writers": writers}))
-        self._tell("conflict-resolved", resolved_events, len(resolved))
+            by = f" by {writers[0]} (edit {short_edit_id(winner.dot)})" if winner is not None else ""
+            resolved_events.append(EventDraft(f"the conflict of {key} was resolved{by}", {"key": key, "edit": edit, "writers": writers}))
+        self._log_drafts("conflict-resolved", resolved_events, len(resolved))
 
     def _read_members(self) -> dict[str, tuple[Actor, MemberState]]:
         return {name: (member.actor, member.state) for name, member in self._engine.replica.registry.by_name.items()}
 
-    def _note_members(self) -> None:
+    def _log_members(self) -> None:
         before, self._members = self._members, self._read_members()
-        by_kind: dict[str, list[Happening]] = {}
+        by_kind: dict[str, list[EventDraft]] = {}
         for name, (actor, state) in self._members.items():
             if before.get(name) != (actor, state):
-                by_kind.setdefault(f"member-{state.value}", []).append(Happening(f"{name} {_CAME[state]} the cluster", {"node": name}))
+                by_kind.setdefault(f"member-{state.value}", []).append(
+                    EventDraft(f"{name} {_MEMBER_VERBS[state]} the cluster", {"node": name})
+                )
         for kind, drafts in by_kind.items():
-            self._tell(kind, drafts)
+            self._log_drafts(kind, drafts)
 
     # -- nodes --------------------------------------------------------------------------------------------------------
 
-    def _note_health(self, name: str) -> None:
-        before, after = self._health.pop(name, {}), self._picture.entries(name)
+    def _check_health(self, name: str) -> None:
+        before, after = self._health.pop(name, {}), self._view.entries(name)
         if after:
             self._health[name] = after
-        if not self._wake.is_set() and not (self._engine.published_reporter(name) is Reporter.FRESH and uneventful(before, after)):
+        if not self._wake.is_set() and not (self._engine.published_freshness(name) is Freshness.FRESH and is_uneventful(before, after)):
             self._wake.set()
 
-    def _note_standing(self, names: Iterable[str]) -> None:
+    def _log_peer_status(self, names: Iterable[str]) -> None:
         """Log changes of peer status. While a node is flapping, log only a status that is worse than the last one logged."""
         now = boottime_ms()
         drafts = []
         for name in sorted(names):
             if name not in self._members:
-                self._standing.pop(name, None)
+                self._logged_status.pop(name, None)
                 continue
-            before, after = self._standing.get(name, "offline"), self._standing_of(name, now)
+            before, after = self._logged_status.get(name, "offline"), self._member_status(name, now)
             if name in self._flapping and _no_worse(after, before):
                 continue
-            self._standing[name] = after
+            self._logged_status[name] = after
             if before != after:
-                drafts.append(Happening(f"{name} is {after}, was {before}", {"node": name, "before": before, "after": after}))
-        self._tell("node", drafts)
-        self._note_flapping(names)
+                drafts.append(EventDraft(f"{name} is {after}, was {before}", {"node": name, "before": before, "after": after}))
+        self._log_drafts("node", drafts)
+        self._log_flapping(names)
 
-    def _note_flapping(self, names: Iterable[str]) -> None:
+    def _log_flapping(self, names: Iterable[str]) -> None:
         now, settled = boottime_ms(), []
         for name in sorted(names):
-            if self._members.get(name, _NOBODY)[1] is not MemberState.JOINED:
+            if self._members.get(name, _NO_MEMBER)[1] is not MemberState.JOINED:
                 self._flapping.discard(name)
                 continue
-            flaps = self._engine.liveness.flapping(name, now)
+            flaps = self._engine.failure_detector.flapping(name, now)
             if flaps != (name in self._flapping):
                 (self._flapping.add if flaps else self._flapping.discard)(name)
                 text = "comes and goes" if flaps else "no longer comes and goes"
-                self._events.note("node-flapping", f"{name} {text}", node=name, flapping=flaps)
+                self._events.append("node-flapping", f"{name} {text}", node=name, flapping=flaps)
                 if not flaps:
                     settled.append(name)
         if settled:
-            self._note_standing(settled)
+            self._log_peer_status(settled)
 
-    def _counts(self) -> dict[str, int]:
+    def _read_counters(self) -> dict[str, int]:
         counters = self._engine.counters
-        return {_COLLECTED: counters.get(_COLLECTED, 0), _SNAPSHOTS: counters.get(_SNAPSHOTS, 0)}
+        return {_COMPACTED: counters.get(_COMPACTED, 0), _SNAPSHOTS: counters.get(_SNAPSHOTS, 0)}
 
-    def _note_counts(self) -> None:
-        before, self._counted = self._counted, self._counts()
-        if (compacted := self._counted[_COLLECTED] - before[_COLLECTED]) > 0:
+    def _log_counters(self) -> None:
+        before, self._last_counters = self._last_counters, self._read_counters()
+        if (compacted := self._last_counters[_COMPACTED] - before[_COMPACTED]) > 0:
             remaining = len(self._engine.replica)
-            self._events.note(
+            self._events.append(
                 "log-collected", f"{compacted} edits that everybody has left the log, {remaining} are kept", edits=compacted, kept=remaining
             )
-        if self._counted[_SNAPSHOTS] > before[_SNAPSHOTS]:
-            clock = self._engine.replica.fold.clock
+        if self._last_counters[_SNAPSHOTS] > before[_SNAPSHOTS]:
+            clock = self._engine.replica.registers.clock
             received = sum(counter - self._clock.get(actor, 0) for actor, counter in clock.items())
             self._clock = dict(clock)
-            self._events.note("snapshot-taken", f"a snapshot brought {received} edits that a peer's log no longer has", edits=received)
+            self._events.append("snapshot-taken", f"a snapshot brought {received} edits that a peer's log no longer has", edits=received)
 
-    def _look(self) -> None:
+    def _log_matrix_changes(self) -> None:
         """Log the changes in the matrix since the last comparison."""
-        drafts = self._matrix.look(time.monotonic())
-        self._tell("path-lost", drafts["path-lost"])
-        self._tell("path-failed", drafts["path-failed"])
-        self._tell("path-back", drafts["path-back"])
-        self._tell("paths-expected", drafts["paths-expected"])
-        self._tell("lun", drafts["lun"])
-        self._tell("apply", drafts["apply"])
-        self._tell("cell", drafts["cell"])
-        self._tell("cells", drafts["cells"])
-        self._tell("flapping", drafts["flapping"])
-        self._tell("settled", drafts["settled"])
+        drafts = self._matrix.collect(time.monotonic())
+        self._log_drafts("path-lost", drafts["path-lost"])
+        self._log_drafts("path-failed", drafts["path-failed"])
+        self._log_drafts("path-back", drafts["path-back"])
+        self._log_drafts("paths-expected", drafts["paths-expected"])
+        self._log_drafts("lun", drafts["lun"])
+        self._log_drafts("apply", drafts["apply"])
+        self._log_drafts("cell", drafts["cell"])
+        self._log_drafts("cells", drafts["cells"])
+        self._log_drafts("flapping", drafts["flapping"])
+        self._log_drafts("settled", drafts["settled"])
 
     # -- logging ------------------------------------------------------------------------------------------------------
 
-    def _tell(self, kind: str, drafts: Sequence[Happening], count: int | None = None) -> None:
+    def _log_drafts(self, kind: str, drafts: Sequence[EventDraft], count: int | None = None) -> None:
         """Log the drafts up to the burst limit, and one summary event for the rest. `count` is the total if `drafts` is truncated."""
         logged = drafts[: limit("events_at_once")]
         for message, fields in logged:
-            self._events.note(kind, message, **fields)
+            self._events.append(kind, message, **fields)
         omitted = (len(drafts) if count is None else count) - len(logged)
         if omitted > 0:
-            self._more(kind, omitted, f"{omitted} more events of the kind {kind} at once: look at the whole")
+            self._log_overflow(kind, omitted, f"{omitted} more events of the kind {kind} at once: look at the whole")
 
-    def _more(self, kind: str, count: int, message: str) -> None:
-        self._events.note("more", message, of=kind, count=count)
+    def _log_overflow(self, kind: str, count: int, message: str) -> None:
+        self._events.append("more", message, of=kind, count=count)
 
 
-def _applied(fold: Fold, key: str) -> str | None:
+def _winning_edit(fold: RegisterMap, key: str) -> str | None:
     winner = fold.winner(key)
     return str(winner.dot) if winner is not None else None
 
 
-_COMES_AND_GOES = ("online", "suspect", "offline")
+_PEER_STATUSES = ("online", "suspect", "offline")
 """The statuses of a member that may come back, in order of increasing severity."""
 
 
 def _no_worse(after: str, before: str) -> bool:
-    return {after, before} <= set(_COMES_AND_GOES) and _COMES_AND_GOES.index(after) <= _COMES_AND_GOES.index(before)
+    return {after, before} <= set(_PEER_STATUSES) and _PEER_STATUSES.index(after) <= _PEER_STATUSES.index(before)
 
 
-_NOBODY = (b"", MemberState.RETIRED)
-_CAME = {MemberState.JOINED: "joined", MemberState.LEFT: "left", MemberState.RETIRED: "was retired from"}
+_NO_MEMBER = (b"", MemberState.RETIRED)
+_MEMBER_VERBS = {MemberState.JOINED: "joined", MemberState.LEFT: "left", MemberState.RETIRED: "was retired from"}

@@ -11,21 +11,29 @@ import msgspec
 import structlog
 from msgspec import UNSET
 
-from agent.loops.debounce import QUIET_SECONDS, woken
-from agent.loops.last_applied import SectionsInEffect
-from agent.loops.removal_gate import Knowledge
+from agent.loops.debounce import EDIT_DEBOUNCE_SECONDS, wait_for_event
+from agent.loops.last_applied import LastAppliedSections
+from agent.loops.removal_gate import RemovalGate
 from agent.loops.shared_state import HostState
 from agent.statedir.applied_clock import AppliedClock
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, awaiting, carry_on, told_clock, told_outcome
-from apply.config.model import build
-from apply.files.render import render
+from apply.cells.apply_outcome import (
+    ApplyError,
+    ApplyOutcome,
+    ApplyState,
+    mark_pending,
+    merge_error_history,
+    outcome_detail,
+    reported_clock,
+)
+from apply.config.model import build_model
+from apply.files.render import render_drop_ins
 from apply.multipathd.client import MultipathdError
-from apply.multipathd.facts import Version
-from apply.reconcile.attempt import Preview, told
+from apply.multipathd.facts import DaemonVersion
+from apply.reconcile.attempt import ApplyPreview, to_apply_error
 from apply.reconcile.backoff import Backoff
-from apply.reconcile.plan import Desired
+from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -34,15 +42,15 @@ from store.codes.revocation import EDITS_FELL
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
-from store.replica.auth.unconfirmed_revocations import CONFIRMED_KEY
+from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY
 from store.replica.feature_level import LEVEL_KEY
 from store.section_config import apply_digest, config_digest, text_digest
 
-CHECK_SECONDS = 60.0
+DRIFT_CHECK_SECONDS = 60.0
 """How often a host that is in sync is checked, to detect manual changes."""
-HELD_SECONDS = 10.0
+HOLD_RECHECK_SECONDS = 10.0
 """How often a host whose changes are on hold checks whether the hold has ended."""
-AT_RISK_SECONDS = 5.0
+AT_RISK_RECHECK_SECONDS = 5.0
 """How often an apply that waits for the sizes of a map checks them again."""
 _HOST = "host"
 _PURGE = "purge"
@@ -59,70 +67,70 @@ class ApplyLoop:
         reconciler: Reconciler,
         records: Records,
         applied_clock: AppliedClock,
-        picture: Picture,
+        view: ClusterView,
         engine: Engine,
-        removal_gate: Knowledge,
+        removal_gate: RemovalGate,
         *,
-        tools_version: Callable[[], Awaitable[Version | None]],
+        tools_version: Callable[[], Awaitable[DaemonVersion | None]],
         host_files: Callable[[], Collection[str]] = tuple,
-        retell: Callable[[ConfigView], None],
+        report_outcome: Callable[[ConfigView], None],
     ) -> None:
         """Create the loop. `report_outcome(config)` publishes an outcome that left the host unchanged. Other outcomes trigger a poll.
 
         `host_files()` reads the multipath configuration files that Pathmesh does not manage. It is called in a worker thread.
         """
-        self._retell = retell
+        self._report_outcome = report_outcome
         self._state = state
         self._reconciler = reconciler
         self._records = records
-        self._in_effect = applied_clock
-        self._sections = SectionsInEffect(records)
-        self._picture = picture
+        self._clock_store = applied_clock
+        self._last_applied = LastAppliedSections(records)
+        self._view = view
         self._engine = engine
-        self._knowledge = removal_gate
+        self._removal_gate = removal_gate
         self._tools_version = tools_version
         self._host_files = host_files
         self._backoff = Backoff()
-        self._applied: asyncio.Future[None] | None = None
+        self._completion: asyncio.Future[None] | None = None
         self._force = False
         self._may_harm = False
         """Whether the next apply was requested with `--force`."""
         self._purging = False
         """Whether everything that Pathmesh manages must be removed from this host, regardless of the configuration."""
         self._applied_clock: Mapping[str, int] = {}
-        self._moved = True
+        self._config_changed = True
         """Whether the configuration changed since the last applied clock."""
         self._behind = False
 
-    def news(self, change: Publish) -> None:
+    def on_change(self, change: Publish) -> None:
         """Wake the loop if the configuration changed, or if this version's ability to interpret it changed."""
         behind, self._behind = self._behind, self._engine.config_behind
-        if change.settled or any(is_config_key(key) or key in (OVERRIDES, LEVEL_KEY, CONFIRMED_KEY) for key in change.keys):
+        if change.settled or any(is_config_key(key) or key in (OVERRIDES, LEVEL_KEY, CONFIRMATION_KEY) for key in change.keys):
             self._state.apply.set()
-            self._moved = True
+            self._config_changed = True
         elif behind is not self._behind:
             self._state.apply.set()
 
-    def stopped(self) -> None:
+    def on_stop(self) -> None:
         """Fail pending `apply_now` calls, because the loop has ended."""
-        if self._applied is not None and not self._applied.done():
-            self._applied.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
+        if self._completion is not None and not self._completion.done():
+            self._completion.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
 
     async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
         """Apply again immediately, regardless of the last outcome, and return the new outcome in the form of the apply cell.
 
         With `may_harm`, this one apply does not wait for maps that it would damage.
         """
-        while may_harm and self._applied is not None and not self._applied.done():
-            await asyncio.shield(self._applied)  # an apply that is already under way would not be forced
+        while may_harm and self._completion is not None and not self._completion.done():
+            await asyncio.shield(self._completion)  # an apply that is already under way would not be forced
         self._may_harm |= may_harm
-        if self._applied is None or self._applied.done():
-            self._applied = asyncio.get_running_loop().create_future()
+        if self._completion is None or self._completion.done():
+            self._completion = asyncio.get_running_loop().create_future()
         self._force = True
         self._state.apply.set()
-        await asyncio.shield(self._applied)
+        await asyncio.shield(self._completion)
         assert self._state.outcome is not None
-        return msgspec.structs.replace(told_outcome(self._state.outcome), applied_clock=UNSET).told()
+        return msgspec.structs.replace(outcome_detail(self._state.outcome), applied_clock=UNSET).to_plain()
 
     async def purge(self) -> dict[str, Any]:
         """Permanently remove everything that Pathmesh manages from this host, and return the outcome in the form of the apply cell.
@@ -134,29 +142,33 @@ class ApplyLoop:
         self._purging = True
         outcome = await self.apply_now()
         if outcome["state"] == ApplyState.FAILED.value:
-            await self.keep()
+            await self.cancel_purge()
             first = outcome["errors"][0]
             raise UnavailableError(f"not everything could be removed: {first['message']}", code=PURGE_FAILED, hint=first["hint"])
         return outcome
 
-    async def keep(self) -> None:
+    async def cancel_purge(self) -> None:
         """Cancel a purge, so that the configuration is applied again."""
         await self._records.change(_HOST, {}, (_PURGE,))
         self._purging = False
         self._state.apply.set()
 
-    async def preview(self) -> Preview:
+    async def preview(self) -> ApplyPreview:
         """Return the effects that an apply would have on this host, apart from its files."""
-        return await self._reconciler.preview(await self._desired(await self.wanted() or self._picture.config, told=False))
+        return await self._reconciler.preview(await self._desired_state(await self.desired_config() or self._view.config, explicit=False))
 
-    async def wanted(self) -> ConfigView | None:
+    async def desired_config(self) -> ConfigView | None:
         """Return the configuration to apply, or None if the host's current sections are needed but unknown.
 
         Sections with unconfirmed revocations keep the values that this host last applied.
         """
-        config, outcome = self._picture.config, self._state.outcome
+        config, outcome = self._view.config, self._state.outcome
         keys = self._engine.replica.unconfirmed_keys
-        return await self._sections.kept(config, keys, outcome.applied if outcome else None) if keys and not self._purging else config
+        return (
+            await self._last_applied.restore_sections(config, keys, outcome.applied if outcome else None)
+            if keys and not self._purging
+            else config
+        )
 
     async def run(self) -> None:
         """Apply until cancelled."""
@@ -164,10 +176,10 @@ class ApplyLoop:
         await self._recover()
         wait = 0.0
         while True:
-            if await woken(self._state.apply, wait) and not self._force:
+            if await wait_for_event(self._state.apply, wait) and not self._force:
                 await self._debounce()
             self._state.apply.clear()
-            await self._picture.ready()
+            await self._view.prepare_config()
             wait = await self._apply_once()
 
     async def _debounce(self) -> None:
@@ -176,20 +188,20 @@ class ApplyLoop:
         The report is delayed briefly, because replicating the edit itself has priority.
         """
         total = self._state.settings.debounce_ms / 1000
-        quiet = min(total, QUIET_SECONDS)
+        quiet = min(total, EDIT_DEBOUNCE_SECONDS)
         await asyncio.sleep(quiet)
-        await self._picture.ready()
-        config = self._picture.config
+        await self._view.prepare_config()
+        config = self._view.config
         if self._state.outcome is not None and self._state.outcome.desired != config.apply_digest:
-            self._state.outcome = awaiting(self._state.outcome, config.apply_digest, time.time())
-            self._retell(config)
+            self._state.outcome = mark_pending(self._state.outcome, config.apply_digest, time.time())
+            self._report_outcome(config)
         await asyncio.sleep(total - quiet)
 
     async def _recover(self) -> None:
         try:
             self._purging = _PURGE in await self._records.load(_HOST)
             self._state.outcome = await self._reconciler.recover()
-            self._applied_clock = told_clock(await self._in_effect.read())
+            self._applied_clock = reported_clock(await self._clock_store.read())
             if self._state.outcome is not None:
                 self._state.outcome = msgspec.structs.replace(self._state.outcome, applied_clock=self._applied_clock)
         except PathmeshError as error:
@@ -197,23 +209,23 @@ class ApplyLoop:
 
     async def _apply_once(self) -> float:
         """Reconcile once, and return the number of seconds until the next run is due."""
-        config = self._picture.config
+        config = self._view.config
         force, self._force = self._force, False
         may_harm, self._may_harm = self._may_harm, False
-        changed, self._moved = self._moved, False
-        waiter = self._applied if force else None
+        changed, self._config_changed = self._config_changed, False
+        waiter = self._completion if force else None
         digest = config.apply_digest
-        self._backoff = self._backoff.wanted(digest)
-        hold_reason = None if self._purging else self._knowledge.held()
+        self._backoff = self._backoff.for_digest(digest)
+        hold_reason = None if self._purging else self._removal_gate.hold_reason()
         try:
-            desired_config = await self.wanted()
+            desired_config = await self.desired_config()
             if desired_config is None:
                 hold_reason = hold_reason or ApplyError(
                     EDITS_FELL, "edits fell, and it is not known which of them this host has: it stays as it is"
                 )
             config = desired_config or config
             outcome = (
-                self._unchanged(digest, hold_reason)
+                self._held_outcome(digest, hold_reason)
                 if hold_reason is not None
                 else await self._converge(config, force=force, may_harm=may_harm)
             )
@@ -222,54 +234,58 @@ class ApplyLoop:
                 and not self._purging
                 and (outcome.applied == config.apply_digest or outcome.state is ApplyState.NOT_APPLICABLE)
             ):
-                await self._sections.note(config)
+                await self._last_applied.record(config)
             if outcome.state is ApplyState.IN_SYNC and hold_reason is None and not self._purging:
-                await self._in_effect.reached(config.clock, lambda: self._picture.config.clock)
+                await self._clock_store.advance(config.clock, lambda: self._view.config.clock)
         except Exception as exc:  # the host can fail in any way: keep its last good state and retry later
             log.error("apply failed", why=str(exc), exc_info=not isinstance(exc, PathmeshError))
-            outcome = self._failed(digest, exc)
-        untouched = not force and not outcome.changed and self._picture.multipathd is self._reconciler.live
-        self._picture.multipathd = self._reconciler.live
+            outcome = self._failed_outcome(digest, exc)
+        untouched = not force and not outcome.changed and self._view.multipathd is self._reconciler.last_snapshot
+        self._view.multipathd = self._reconciler.last_snapshot
         if hold_reason is not None or self._purging or outcome.state not in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
-            self._moved |= changed
+            self._config_changed |= changed
         elif changed:  # otherwise only unrelated edits advanced the clock, which is not worth reporting
-            self._applied_clock = told_clock(config.clock)
+            self._applied_clock = reported_clock(config.clock)
         outcome = msgspec.structs.replace(outcome, applied_clock=self._applied_clock)
-        self._state.awaited = self._reconciler.awaited
-        self._tell(outcome, config if untouched else None)
+        self._state.awaited_maps = self._reconciler.awaiting_paths
+        self._publish(outcome, config if untouched else None)
         if waiter is not None and not waiter.done():
             waiter.set_result(None)
         if hold_reason is not None or outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
             self._backoff = self._backoff.succeeded(digest)
-            return CHECK_SECONDS if hold_reason is None else HELD_SECONDS
+            return DRIFT_CHECK_SECONDS if hold_reason is None else HOLD_RECHECK_SECONDS
         if outcome.errors and all(error.code == MAP_AT_RISK for error in outcome.errors):
-            return AT_RISK_SECONDS
+            return AT_RISK_RECHECK_SECONDS
         self._backoff = self._backoff.failed(digest)
         waits = outcome.state is ApplyState.TEARDOWN  # not a failure: a device is in use and may be released at any time
-        return min(self._backoff.seconds, CHECK_SECONDS) if waits else self._backoff.seconds
+        return min(self._backoff.seconds, DRIFT_CHECK_SECONDS) if waits else self._backoff.seconds
 
     async def _converge(self, config: ConfigView, *, force: bool, may_harm: bool) -> ApplyOutcome:
-        desired = await self._desired(config, told=force)
+        desired = await self._desired_state(config, explicit=force)
         if may_harm:
             log.warning("applying with --force: maps whose paths differ in size or whose LUN has shrunk may be damaged")
             desired = replace(desired, may_harm=True)
         return await self._reconciler.converge(desired, force=force)
 
-    def _unchanged(self, digest: str, why: ApplyError) -> ApplyOutcome:
+    def _held_outcome(self, digest: str, reason: ApplyError) -> ApplyOutcome:
         """Return the outcome for an apply that is on hold."""
         before = self._state.outcome or ApplyOutcome(ApplyState.PENDING, digest, since=time.time())
-        notes = carry_on([why], before.notes, time.time(), counted=False)
+        notes = merge_error_history([reason], before.notes, time.time(), counted=False)
         if before.state is ApplyState.IN_SYNC and before.desired != digest:
-            before = awaiting(before, digest, time.time())
+            before = mark_pending(before, digest, time.time())
         return msgspec.structs.replace(before, desired=digest, notes=notes, changed=False)
 
-    def _failed(self, digest: str, fault: Exception) -> ApplyOutcome:
-        error = told(fault) if isinstance(fault, PathmeshError) else ApplyError(INTERNAL, f"a fault of pathmesh: {type(fault).__name__}")
+    def _failed_outcome(self, digest: str, cause: Exception) -> ApplyOutcome:
+        error = (
+            to_apply_error(cause)
+            if isinstance(cause, PathmeshError)
+            else ApplyError(INTERNAL, f"a fault of pathmesh: {type(cause).__name__}")
+        )
         before = self._state.outcome or ApplyOutcome(ApplyState.FAILED, digest)
-        errors = carry_on([error], before.errors, time.time(), counted=True)
+        errors = merge_error_history([error], before.errors, time.time(), counted=True)
         return msgspec.structs.replace(before, state=ApplyState.FAILED, desired=digest, errors=errors, changed=False)
 
-    def _tell(self, outcome: ApplyOutcome, untouched: ConfigView | None) -> None:
+    def _publish(self, outcome: ApplyOutcome, untouched: ConfigView | None) -> None:
         """Store, log and publish the outcome.
 
         `untouched` is the configuration if multipathd's state is unchanged and no command was sent to it, and otherwise None.
@@ -282,24 +298,24 @@ class ApplyLoop:
             if note.code in (MAP_CHANGED, MAP_HARMED) and (before is None or note not in before.notes):
                 log.warning("side effect of an apply", code=note.code, why=note.message)
         same_problems = before is not None and (before.errors, before.differing) == (outcome.errors, outcome.differing)
-        if untouched is self._picture.config and same_problems:
-            self._retell(untouched)
+        if untouched is self._view.config and same_problems:
+            self._report_outcome(untouched)
         else:
             self._state.poll.set()
 
-    async def _desired(self, config: ConfigView, *, told: bool) -> Desired:
+    async def _desired_state(self, config: ConfigView, *, explicit: bool) -> DesiredState:
         if self._purging:
-            empty_model = build({}, {})
+            empty_model = build_model({}, {})
             digest = apply_digest(config_digest({}), text_digest(""))
-            rendered = render(empty_model, digest=digest, tools_version=None)
-            return Desired(
+            rendered = render_drop_ins(empty_model, digest=digest, tools_version=None)
+            return DesiredState(
                 digest,
                 rendered,
                 frozenset(),
                 may_remove=True,
                 empty=True,
                 needed=False,
-                rendering=lambda kept: render(empty_model, digest=digest, tools_version=None, kept=kept),
+                rendering=lambda kept: render_drop_ins(empty_model, digest=digest, tools_version=None, retained=kept),
             )
         model = config.model
         version, version_error = None, None
@@ -309,28 +325,28 @@ class ApplyLoop:
             except MultipathdError as error:
                 version_error = error.detached()
         host_files = await asyncio.to_thread(self._host_files)
-        render_for_host = partial(render, model, digest=config.apply_digest, tools_version=version, host_files=host_files)
-        return Desired(
+        render_for_host = partial(render_drop_ins, model, digest=config.apply_digest, tools_version=version, host_files=host_files)
+        return DesiredState(
             digest=config.apply_digest,
             rendered=await asyncio.to_thread(render_for_host),
-            allow_list=model.enabled,
-            may_remove=await self._knowledge.suffices(config, told=told),
-            kept=_kept(config),
+            allow_list=model.enabled_wwids,
+            may_remove=await self._removal_gate.may_remove(config, explicit=explicit),
+            retained=_retained_wwids(config),
             empty=model.empty,
             needed=any(self._state.name in expected.nodes for expected in config.expected.values()),
-            fault=version_error,
-            rendering=lambda kept: render_for_host(kept=kept),
+            error=version_error,
+            rendering=lambda kept: render_for_host(retained=kept),
         )
 
 
-def _kept(config: ConfigView) -> dict[str, str]:
+def _retained_wwids(config: ConfigView) -> dict[str, str]:
     """Return the WWIDs that stay in the allow-list even if they are no longer configured, each with the reason."""
     reasons: dict[str, str] = {}
     for storage in config.model.storages.values():
         if storage.enabled:
             used = set(storage.wwids or ()) | ({storage.base[1]} if storage.base else set())
             if storage.base is None and (group := storage.options.get("vgname")):
-                used |= {wwid for wwid, groups in config.inferred.items() if group in groups}
+                used |= {wwid for wwid, groups in config.inferred_groups.items() if group in groups}
             reasons.update(dict.fromkeys(used, f"the storage {storage.id} uses it"))
     reasons.update(
         (key.removeprefix(WWID_PREFIX), "its configuration is in conflict") for key in config.conflicts if key.startswith(WWID_PREFIX)

@@ -3,11 +3,11 @@
 import asyncio
 from collections.abc import Callable
 
-QUIET_SECONDS = 0.15
+EDIT_DEBOUNCE_SECONDS = 0.15
 """How long local work on an edit is delayed, so that replicating the edit has priority."""
 
 
-async def woken(event: asyncio.Event, seconds: float) -> bool:
+async def wait_for_event(event: asyncio.Event, seconds: float) -> bool:
     """Wait up to `seconds` for the event, and return whether it was set.
 
     `asyncio.wait_for` is avoided. Up to Python 3.11 it swallows a cancellation that coincides with the event, so the loop would never end.
@@ -20,7 +20,7 @@ async def woken(event: asyncio.Event, seconds: float) -> bool:
     return True
 
 
-async def rested(event: asyncio.Event, seconds: float) -> None:
+async def sleep_until_set(event: asyncio.Event, seconds: float) -> None:
     """Wait for the event, and set it after `seconds`. This is cheaper than `wait_for_event`.
 
     The caller must be the only task that waits for the event and clears it.
@@ -32,20 +32,20 @@ async def rested(event: asyncio.Event, seconds: float) -> None:
         timer.cancel()
 
 
-class AfterQuiet:
+class Debouncer:
     """Timer that calls `wake` once, `seconds` after the first of any number of triggers."""
 
-    def __init__(self, wake: Callable[[], object], seconds: float = QUIET_SECONDS) -> None:
+    def __init__(self, wake: Callable[[], object], seconds: float = EDIT_DEBOUNCE_SECONDS) -> None:
         self._wake = wake
         self._seconds = seconds
-        self._asked = False
+        self._scheduled = False
 
-    def ask(self) -> None:
+    def trigger(self) -> None:
         """Schedule the call. Further triggers do not postpone it."""
-        if not self._asked:
-            self._asked = True
-            asyncio.get_running_loop().call_later(self._seconds, self._due)
+        if not self._scheduled:
+            self._scheduled = True
+            asyncio.get_running_loop().call_later(self._seconds, self._fire)
 
-    def _due(self) -> None:
-        self._asked = False
+    def _fire(self) -> None:
+        self._scheduled = False
         self._wake()

@@ -12,22 +12,22 @@ from typing import Any
 
 from agent.edits.writer import problem_json
 from agent.loops.apply_loop import ApplyLoop
-from agent.loops.debounce import AfterQuiet
-from agent.loops.health.duplicate_iqn import Initiators
+from agent.loops.debounce import Debouncer
+from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
 from agent.loops.health.poll import PollLoop
-from agent.loops.records_cache import HeldRecords
-from agent.loops.removal_gate import Knowledge
+from agent.loops.records_cache import CachedRecords
+from agent.loops.removal_gate import RemovalGate
 from agent.loops.shared_state import HostState
-from agent.loops.storage.actions import StorageActs
+from agent.loops.storage.actions import StorageActions
 from agent.loops.storage.allowed_portals import AllowedPortals
 from agent.loops.storage.poll import StorageLoop
 from agent.loops.storage.proxmox import ProxmoxLoop
-from agent.loops.storage.proxmox_cfg_watch import StorageCfg
+from agent.loops.storage.proxmox_cfg_watch import StorageCfgWatcher
 from agent.settings.file import Settings
 from agent.statedir.applied_clock import AppliedClock
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
-from agent.view.connectivity import Reach
+from agent.view.connectivity import Connectivity
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
 from apply.cells.apply_outcome import ApplyError
 from apply.config.login_portals import PORTAL_PREFIX
@@ -35,24 +35,24 @@ from apply.config.model import Model
 from apply.files.dropins import DropIns
 from apply.files.host_paths import HostPaths
 from apply.files.initramfs import Initramfs
-from apply.files.other_managers import other_owners
-from apply.files.render import FRIENDLY, keeping_overrides, render, render_diff
+from apply.files.other_managers import other_manager_notes
+from apply.files.render import NAMES_DROP_IN, keeping_overrides, render_diff, render_drop_ins
 from apply.health.baseline import Baseline
 from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX
-from apply.host.run_command import HostPrograms
+from apply.host.run_command import HostProgramRunner
 from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev
 from apply.multipathd.client import MultipathdClient
-from apply.multipathd.control import Timing
-from apply.multipathd.reply_cache import Readings
-from apply.reconcile.attempt import Preview
+from apply.multipathd.control import DaemonTiming
+from apply.multipathd.reply_cache import ReplyCache
+from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.reconciler import Reconciler
 from apply.volumes.direct_use import direct_use
-from apply.volumes.in_use import HostInUse
+from apply.volumes.in_use import HostUsageCheck
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
-from store.codes.table import advice
+from store.codes.table import hint_for
 from store.health.cells import Cell
 from store.kv import Records
 
@@ -66,25 +66,25 @@ class Host:
         name: str,
         records: Records,
         applied_clock: AppliedClock,
-        picture: Picture,
+        view: ClusterView,
         engine: Engine,
-        skew: Callable[[], Mapping[str, float]],
+        clock_offsets: Callable[[], Mapping[str, float]],
     ) -> None:
         """Wire the loops. `clock_offsets()` returns the offsets of the peers' wall clocks, in seconds ahead."""
         multipath = settings.multipath
         client = MultipathdClient(
-            multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, busy_for=lambda: _busy_for(picture.config.model)
+            multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, daemon_timeout=lambda: _busy_timeout(view.config.model)
         )
-        devices, programs, reply_cache = Sysfs(), HostPrograms(), Readings()
-        in_use = HostInUse(programs=programs)
+        devices, programs, reply_cache = Sysfs(), HostProgramRunner(), ReplyCache()
+        in_use = HostUsageCheck(programs=programs)
         self._state = HostState(name, multipath)
-        self._picture = picture
+        self._view = view
         self._paths = HostPaths(multipath.etc_dir, settings.node.state_dir)
         reconciler = Reconciler(
             self._paths,
             client,
-            HeldRecords(records),
-            readings=reply_cache,
+            CachedRecords(records),
+            reply_cache=reply_cache,
             conversation=partial(client.conversation, patient=True),
             in_use=in_use,
             attached=devices.attached_wwids,
@@ -94,136 +94,136 @@ class Host:
             direct_use=direct_use,
             node=name,
             accept_renames=multipath.accept_renames,
-            timing=Timing(reconfigure=float(multipath.reconfigure_timeout_seconds)),
+            timing=DaemonTiming(reconfigure=float(multipath.reconfigure_timeout_seconds)),
         )
-        self._knowledge = Knowledge(name, engine, applied_clock)
-        self.portals = AllowedPortals(multipath.iscsi_portals, records, picture, engine, self._knowledge)
+        self._removal_gate = RemovalGate(name, engine, applied_clock)
+        self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, self._removal_gate)
         """The iSCSI portals at which this host may log in."""
-        self._storages = StorageLoop(
+        self._storage_loop = StorageLoop(
             self._state,
-            picture,
+            view,
             programs if multipath.storage_tools == "auto" else None,
             allowed=self.portals.current,
-            wanted=self._wanted,
+            desired_config=self._desired_config,
         )
-        self._poll_soon, self._storages_soon = AfterQuiet(self._state.poll.set), AfterQuiet(self._storages.wake)
-        self._proxmox = self._proxmox_loop(settings, records)
-        self.storages = StorageActs(name, picture, self._storages, in_use, self._knowledge)
+        self._poll_soon, self._storages_soon = Debouncer(self._state.poll.set), Debouncer(self._storage_loop.wake)
+        self._proxmox = self._create_proxmox_loop(settings, records)
+        self.storages = StorageActions(name, view, self._storage_loop, in_use, self._removal_gate)
         """The operations that an admin can request on this host's storages."""
-        self._polling = PollLoop(
+        self._poll_loop = PollLoop(
             self._state,
             client,
             devices,
             records,
-            picture,
+            view,
             engine,
-            storages=self._cells,
-            looks=_looks(self._paths, real=multipath.storage_tools == "auto"),
-            initiators=Initiators(name, picture) if multipath.storage_tools == "auto" else None,
-            skew=skew,
-            readings=reply_cache,
+            storages=self._add_storage_cells,
+            checks=_periodic_checks(self._paths, real=multipath.storage_tools == "auto"),
+            initiators=DuplicateIqnCheck(name, view) if multipath.storage_tools == "auto" else None,
+            clock_offsets=clock_offsets,
+            reply_cache=reply_cache,
         )
-        self._applying = ApplyLoop(
+        self._apply_loop = ApplyLoop(
             self._state,
             reconciler,
             records,
             applied_clock,
-            picture,
+            view,
             engine,
-            self._knowledge,
-            tools_version=self._polling.collector.tools_version,
+            self._removal_gate,
+            tools_version=self._poll_loop.collector.tools_version,
             host_files=self.host_files,
-            retell=self._polling.retell,
+            report_outcome=self._poll_loop.report_outcome,
         )
 
-    async def _wanted(self) -> ConfigView | None:
-        return await self._applying.wanted()
+    async def _desired_config(self) -> ConfigView | None:
+        return await self._apply_loop.desired_config()
 
-    def _proxmox_loop(self, settings: Settings, records: Records) -> ProxmoxLoop | None:
+    def _create_proxmox_loop(self, settings: Settings, records: Records) -> ProxmoxLoop | None:
         """Create the Proxmox VE loop, or return None if storage.cfg is not read on this host."""
         if settings.storage_cfg is None:
             return None
-        cfg = StorageCfg(settings.storage_cfg, HostPrograms(), records, self._state.poll.set)
-        return ProxmoxLoop(self._state.name, cfg, self._storages, self._picture, records)
+        cfg = StorageCfgWatcher(settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set)
+        return ProxmoxLoop(self._state.name, cfg, self._storage_loop, self._view, records)
 
-    def _cells(self, maps: Sequence[Cell]) -> list[Cell]:
+    def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information."""
-        cells = self._storages.cells(maps)
+        cells = self._storage_loop.cells(maps)
         return self._proxmox.cells(cells) if self._proxmox is not None else cells
 
     async def baselines(self) -> Mapping[str, Baseline]:
         """Return the paths that this host expects, by WWID or NQN."""
-        return await self._polling.collector.baselines()
+        return await self._poll_loop.collector.baselines()
 
     def attach(self, runner: Runner) -> None:
         """Set the runner to which health is published."""
-        self._polling.attach(runner)
+        self._poll_loop.attach(runner)
 
-    def tell_also(self, cells: Sequence[Cell], notes: Sequence[str]) -> None:
+    def set_extra_health(self, cells: Sequence[Cell], notes: Sequence[str]) -> None:
         """Replace the additional cells and notes that every health report of this node includes."""
         state = self._state
-        if (cells, notes) != (state.more_cells, state.more_notes):
-            state.more_cells, state.more_notes = cells, notes
+        if (cells, notes) != (state.extra_cells, state.extra_notes):
+            state.extra_cells, state.extra_notes = cells, notes
             state.poll.set()
 
-    def news(self, change: Publish) -> None:
+    def on_change(self, change: Publish) -> None:
         """Forward a change to the loops, and wake those that it affects."""
-        self._polling.news(change)
-        self._applying.news(change)
+        self._poll_loop.on_change(change)
+        self._apply_loop.on_change(change)
         if not change.keys and not change.settled:
             return
-        self.portals.news(change)
+        self.portals.on_change(change)
         acceptances = (f"ack/{self._state.name}/", DISK_PREFIX, SIZE_PREFIX)
         if any(key.startswith((*acceptances, MAINTENANCE + self._state.name, "storage/", "member/")) for key in change.keys):
-            self._poll_soon.ask()
+            self._poll_soon.trigger()
         if change.settled or any(key.startswith(("storage/", "wwid/", "member/", PORTAL_PREFIX)) for key in change.keys):
-            self._storages_soon.ask()
+            self._storages_soon.trigger()
 
     async def run(self) -> None:
         """Poll and apply until cancelled."""
         try:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self.portals.run(), name="portals")
-                group.create_task(self._polling.run(), name="health")
-                group.create_task(self._applying.run(), name="apply")
-                group.create_task(self._storages.run(), name="storages")
+                group.create_task(self._poll_loop.run(), name="health")
+                group.create_task(self._apply_loop.run(), name="apply")
+                group.create_task(self._storage_loop.run(), name="storages")
                 if self._proxmox is not None:
                     group.create_task(self._proxmox.run(), name="proxmox")
         finally:
-            self._applying.stopped()
+            self._apply_loop.on_stop()
 
     async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
         """Apply again immediately: see `ApplyLoop.apply_now`."""
-        return await self._applying.apply_now(may_harm=may_harm)
+        return await self._apply_loop.apply_now(may_harm=may_harm)
 
     async def purge(self) -> dict[str, Any]:
         """Remove everything that Pathmesh manages from this host. See `ApplyLoop.purge`."""
-        return await self._applying.purge()
+        return await self._apply_loop.purge()
 
-    async def keep(self) -> None:
+    async def cancel_purge(self) -> None:
         """Cancel a purge, so that the configuration is applied again."""
-        await self._applying.keep()
+        await self._apply_loop.cancel_purge()
 
     @property
-    def reach(self) -> Reach:
+    def connectivity(self) -> Connectivity:
         """This node's connectivity, as it is reported to its peers."""
-        return self._polling.reach
+        return self._poll_loop.connectivity
 
     def host_files(self) -> tuple[str, ...]:
         """Read the texts of this host's multipath configuration files that Pathmesh does not manage."""
-        return tuple(self._paths.files_of_others().values())
+        return tuple(self._paths.foreign_files().values())
 
     async def render(self) -> dict[str, Any]:
         """Return the files that an apply would write, their diff against the current files, and the apply's other effects."""
-        config = await self._applying.wanted() or self._picture.config
-        preview, version = await self._applying.preview(), self._polling.collector.facts.version
-        rendered = render(
-            config.model, digest=config.apply_digest, tools_version=version, kept=preview.kept_names, host_files=self.host_files()
+        config = await self._apply_loop.desired_config() or self._view.config
+        preview, version = await self._apply_loop.preview(), self._poll_loop.collector.facts.version
+        rendered = render_drop_ins(
+            config.model, digest=config.apply_digest, tools_version=version, retained=preview.kept_names, host_files=self.host_files()
         )
         rendered = keeping_overrides(rendered, preview.overrides)
-        current = DropIns(self._paths.conf_dir, self._paths.kept_dir).present()
+        current = DropIns(self._paths.conf_dir, self._paths.backup_dir).installed()
         unchanged = {name: current[name] for name in preview.standing & current.keys() & rendered.files.keys()}
-        friendly = {FRIENDLY: preview.friendly_names} if preview.friendly_names else {}
+        friendly = {NAMES_DROP_IN: preview.friendly_names} if preview.friendly_names else {}
         rendered = replace(rendered, files={**rendered.files, **friendly, **unchanged})
         return {
             "files": {name: file.content.decode() for name, file in sorted(rendered.files.items())},
@@ -233,23 +233,23 @@ class Host:
         }
 
 
-def _busy_for(model: Model) -> float:
+def _busy_timeout(model: Model) -> float:
     """Return the seconds after which multipathd replies that it is busy, or 0 if `uxsock_timeout` is not configured."""
     return int(model.defaults.get("uxsock_timeout", "0")) / 1000
 
 
-def _looks(paths: HostPaths, *, real: bool) -> list[Callable[[], Sequence[str]]]:
+def _periodic_checks(paths: HostPaths, *, real: bool) -> list[Callable[[], Sequence[str]]]:
     """Return the periodic host checks. The initramfs belongs to the real machine, so it is not checked for a simulated multipathd."""
     initramfs = Initramfs(paths)
-    return [partial(other_owners, paths), *([initramfs.notes] if real else [])]
+    return [partial(other_manager_notes, paths), *([initramfs.notes] if real else [])]
 
 
-def _preview_json(preview: Preview) -> dict[str, Any]:
+def _preview_json(preview: ApplyPreview) -> dict[str, Any]:
     return {
         "allow_list": {
             "append": list(preview.append),
             "disable": list(preview.disable),
-            "deferred": [_said(error) for error in preview.deferred],
+            "deferred": [_error_json(error) for error in preview.deferred],
         },
         "maps": {
             "known": preview.daemon,
@@ -257,9 +257,9 @@ def _preview_json(preview: Preview) -> dict[str, Any]:
             "made": list(preview.made),
             "released": list(preview.released),
         },
-        "refused": [_said(error) for error in preview.refused],
+        "refused": [_error_json(error) for error in preview.refused],
     }
 
 
-def _said(error: ApplyError) -> dict[str, str]:
-    return {"code": error.code, "message": error.message, "hint": error.hint or advice(error.code)}
+def _error_json(error: ApplyError) -> dict[str, str]:
+    return {"code": error.code, "message": error.message, "hint": error.hint or hint_for(error.code)}

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 import msgspec
 
 from agent.view.config_view import ConfigView
-from store.document import Document, differing
+from store.document import Document, changed_keys
 from store.kv import Records
 
 _KIND = "in-effect"
@@ -14,34 +14,37 @@ _DIGEST = "/digest"
 _decoder = msgspec.msgpack.Decoder(tuple[dict[str, str], tuple[int, bytes]])
 
 
-class SectionsInEffect:
+class LastAppliedSections:
     """A store with one record per applied section, and one record with the apply digest."""
 
     def __init__(self, records: Records) -> None:
         self._records = records
         self._digest = ""
-        self._noted: tuple[Document, Mapping[str, tuple[int, bytes]]] | None = None
+        self._recorded: tuple[Document, Mapping[str, tuple[int, bytes]]] | None = None
 
-    async def note(self, config: ConfigView) -> None:
+    async def record(self, config: ConfigView) -> None:
         """Record that the host has applied this configuration."""
         if config.apply_digest == self._digest:
             return
-        before, self._noted, self._digest = self._noted, None, ""  # if the write fails, the next call reloads from disk
+        before, self._recorded, self._digest = self._recorded, None, ""  # if the write fails, the next call reloads from disk
         if before is None:
             stored = await self._records.load(_KIND)
             put, removed = (
-                dict(_encoded(config, config.document).items() - stored.items()),
+                dict(_encode_records(config, config.document).items() - stored.items()),
                 stored.keys() - config.document.keys() - {_DIGEST},
             )
         else:
             document, order = before
-            changed = differing(document, config.document) | differing(order, config.order)
-            put, removed = _encoded(config, changed & config.document.keys()), (changed & document.keys()).difference(config.document)
+            changed = changed_keys(document, config.document) | changed_keys(order, config.order)
+            put, removed = (
+                _encode_records(config, changed & config.document.keys()),
+                (changed & document.keys()).difference(config.document),
+            )
         if put or removed:
             await self._records.change(_KIND, put, removed)
-        self._noted, self._digest = (config.document, config.order), config.apply_digest
+        self._recorded, self._digest = (config.document, config.order), config.apply_digest
 
-    async def kept(self, config: ConfigView, keys: Collection[str], applied: str | None) -> ConfigView | None:
+    async def restore_sections(self, config: ConfigView, keys: Collection[str], applied: str | None) -> ConfigView | None:
         """Return `config` with the sections `keys` reset to their last applied values.
 
         Return None if there are no records, or if they do not match the digest `applied`.
@@ -49,10 +52,10 @@ class SectionsInEffect:
         stored = await self._records.load(_KIND)
         if _DIGEST not in stored or (applied and stored[_DIGEST] != applied.encode()):
             return None
-        return config.but({key: _decoder.decode(stored[key]) if key in stored else None for key in keys})
+        return config.with_sections({key: _decoder.decode(stored[key]) if key in stored else None for key in keys})
 
 
-def _encoded(config: ConfigView, keys: Collection[str]) -> dict[str, bytes]:
+def _encode_records(config: ConfigView, keys: Collection[str]) -> dict[str, bytes]:
     """Return the records of these sections and the digest record."""
     return {key: msgspec.msgpack.encode((config.document[key], config.order[key])) for key in keys} | {
         _DIGEST: config.apply_digest.encode()

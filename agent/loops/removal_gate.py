@@ -11,15 +11,15 @@ from store.replica.auth.members import MemberState
 from store.replica.clocks import dominates
 
 
-class Knowledge:
+class RemovalGate:
     """Checks of whether this node's configuration is complete. `applied_clock` is the clock that its host last applied."""
 
     def __init__(self, name: str, engine: Engine, applied_clock: AppliedClock) -> None:
         self._name = name
         self._engine = engine
-        self._in_effect = applied_clock
+        self._applied_clock = applied_clock
 
-    def held(self) -> ApplyError | None:
+    def hold_reason(self) -> ApplyError | None:
         """Return why the host must stay unchanged regardless of the configuration, or None if it may be changed."""
         engine = self._engine
         if engine.member is not None and engine.member.state is MemberState.LEFT:
@@ -29,8 +29,8 @@ class Knowledge:
         if engine.config_behind:
             message = "the configuration holds edits of a newer version, which this one cannot apply: the host stays as it is"
             return ApplyError(CONFIG_BEHIND, message)
-        if (present := engine.replica.fold.level) > feature_level.LEVEL:
-            message = f"the cluster is at level {present}, this version speaks up to {feature_level.LEVEL}: the host stays as it is"
+        if (present := engine.replica.registers.level) > feature_level.MAX_LEVEL:
+            message = f"the cluster is at level {present}, this version speaks up to {feature_level.MAX_LEVEL}: the host stays as it is"
             return ApplyError(LEVEL_ABOVE, message)
         if engine.frozen:
             keys = ", ".join(sorted(engine.frozen)[:5])
@@ -38,7 +38,7 @@ class Knowledge:
             return ApplyError(FROZEN, message)
         return None
 
-    async def suffices(self, config: ConfigView, *, told: bool = False) -> bool:
+    async def may_remove(self, config: ConfigView, *, explicit: bool = False) -> bool:
         """Return whether this node knows enough to remove something from its host.
 
         All of these conditions must hold:
@@ -56,6 +56,6 @@ class Knowledge:
         alone = len(config.members) <= 1 and all(member.name == self._name for member in remembered)
         if engine.member is None or not engine.member.active or engine.in_doubt or not (alone or engine.caught_up):
             return False
-        if told:
-            await self._in_effect.give_up(config.clock)
-        return dominates(config.clock, await self._in_effect.read()) and not await self._in_effect.unknown()
+        if explicit:
+            await self._applied_clock.accept_loss(config.clock)
+        return dominates(config.clock, await self._applied_clock.read()) and not await self._applied_clock.is_unknown()

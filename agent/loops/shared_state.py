@@ -26,8 +26,8 @@ class HostState:
     """Set after the first health poll."""
     outcome: ApplyOutcome | None = None
     """The outcome of the last reconcile, or None before the first."""
-    awaited: frozenset[str] = frozenset()
+    awaited_maps: frozenset[str] = frozenset()
     """The WWIDs of the maps that apply will handle as soon as all their paths are usable."""
-    more_cells: Sequence[Cell] = ()
-    more_notes: Sequence[str] = ()
+    extra_cells: Sequence[Cell] = ()
+    extra_notes: Sequence[str] = ()
     """Cells and node notes that other parts of the agent add to every health report."""

@@ -2,21 +2,25 @@
 
 from gossip.engine import Engine
 from store.codes.revocation import NO_ADMIN
-from store.codes.table import advice
-from store.errors import PathmeshError, listed
+from store.codes.table import hint_for
+from store.errors import PathmeshError, abbreviate_list
 from store.replica.auth.members import Role
 
 
-def admins(engine: Engine) -> list[str]:
+def admin_names(engine: Engine) -> list[str]:
     """Return the names of the active admin nodes."""
     return [member.name for member in engine.replica.registry.active if member.role is Role.ADMIN]
 
 
-def require_admin(engine: Engine, what: str) -> None:
+def require_admin(engine: Engine, action: str) -> None:
     """Raise PathmeshError `forbidden` unless this node is an active admin. `action` completes the error message."""
     me = engine.member
     if me is None or not me.active or me.role is not Role.ADMIN:
         own_role = f"an {me.role}" if me is not None and me.active else "no member"
-        names = admins(engine)
-        hint = f"do it on an admin node: {listed(names, 5)}" if names else f"there is none. {advice(NO_ADMIN, NODE=engine.identity.name)}"
-        raise PathmeshError(f"only a node with the role admin may {what}: this one is {own_role}", code="forbidden", hint=hint)
+        names = admin_names(engine)
+        hint = (
+            f"do it on an admin node: {abbreviate_list(names, 5)}"
+            if names
+            else f"there is none. {hint_for(NO_ADMIN, NODE=engine.identity.name)}"
+        )
+        raise PathmeshError(f"only a node with the role admin may {action}: this one is {own_role}", code="forbidden", hint=hint)

@@ -7,21 +7,21 @@ from typing import Any
 import msgspec
 import structlog
 
-from agent.edits.writer import Writer
+from agent.edits.writer import EditWriter
 from agent.loops.host import Host
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.cluster import JOINING, LEAVE_UNHEARD, RETIRED
-from store.codes.table import advice
+from store.codes.table import hint_for
 from store.database.sqlite import Database
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.clocks import Dot, covers
 
-META = "departed"
+DEPARTED_META_KEY = "departed"
 """The `meta` key that records that another member knows this node has left, so that it need not reconnect after a restart."""
-LOOK_SECONDS = 0.1
+_POLL_SECONDS = 0.1
 
 log = structlog.get_logger("departure")
 
@@ -29,21 +29,21 @@ log = structlog.get_logger("departure")
 class Departure:
     """Completes this node's departure from the cluster, regardless of who requested it."""
 
-    def __init__(self, engine: Engine, runner: Runner, writer: Writer, host: Host, database: Database, *, done: bool) -> None:
+    def __init__(self, engine: Engine, runner: Runner, writer: EditWriter, host: Host, database: Database, *, done: bool) -> None:
         """`done` means that another member knew of the departure before this start."""
         self._engine = engine
         self._runner = runner
         self._writer = writer
         self._host = host
         self._database = database
-        self._one_at_a_time = asyncio.Lock()
-        self._begun = asyncio.Event()
-        self._told = asyncio.Event()
+        self._lock = asyncio.Lock()
+        self._started = asyncio.Event()
+        self._acknowledged = asyncio.Event()
         if done and self.left:
-            self._told.set()
+            self._acknowledged.set()
             self._runner.withdraw()
         elif self.left:
-            self._begun.set()
+            self._started.set()
 
     @property
     def left(self) -> bool:
@@ -51,35 +51,35 @@ class Departure:
         member = self._engine.member
         return member is not None and member.state is MemberState.LEFT
 
-    def news(self, change: Publish) -> None:
+    def on_change(self, change: Publish) -> None:
         """Start the departure if this node's member record now shows that it has left."""
         if MEMBER_PREFIX + self._engine.identity.name in change.keys and self.left:
-            self._begun.set()
+            self._started.set()
 
     async def run(self) -> None:
         """Close all connections once this node has left and another member knows it. Runs until then or until cancelled."""
-        await self._begun.wait()
-        while not self._told.is_set():
-            if self.known_by() or not self._others():
+        await self._started.wait()
+        while not self._acknowledged.is_set():
+            if self.known_by() or not self._other_members():
                 try:
-                    await self._database.put_meta({META: b"1"})
+                    await self._database.put_meta({DEPARTED_META_KEY: b"1"})
                 except PathmeshError as error:  # harmless: the node announces its departure again after a restart
                     log.warning("departure not noted", why=error.message)
                 self._runner.withdraw()
-                self._told.set()
+                self._acknowledged.set()
             else:
-                await asyncio.sleep(LOOK_SECONDS)
+                await asyncio.sleep(_POLL_SECONDS)
 
     def known_by(self) -> list[str]:
         """Return the members that have the edit with which this node left."""
-        winner = self._engine.replica.fold.winner(MEMBER_PREFIX + self._engine.identity.name)
-        return [name for name in self._others() if winner is not None and self._has(name, winner.dot)]
+        winner = self._engine.replica.registers.winner(MEMBER_PREFIX + self._engine.identity.name)
+        return [name for name in self._other_members() if winner is not None and self._has_edit(name, winner.dot)]
 
-    def _has(self, name: str, dot: Dot) -> bool:
+    def _has_edit(self, name: str, dot: Dot) -> bool:
         clock = self._engine.clock_of(name)
         return clock is not None and covers(clock, dot)
 
-    def _others(self) -> list[str]:
+    def _other_members(self) -> list[str]:
         return [member.name for member in self._engine.replica.registry.active if member.name != self._engine.identity.name]
 
     async def leave(self, *, purge: bool, wait_seconds: float, reason: str, dry_run: bool = False) -> dict[str, Any]:
@@ -88,7 +88,7 @@ class Departure:
         Raises UnavailableError `leave-unheard` if no member has the edit in time. The node has still left and keeps trying to send
         the edit. The call can be repeated.
         """
-        async with self._one_at_a_time:
+        async with self._lock:
             member, name = self._engine.member, self._engine.identity.name
             if member is None:
                 raise UnavailableError("this node is no member yet: nothing to leave", code=JOINING)
@@ -108,27 +108,27 @@ class Departure:
                     await self._writer.record(change, reason=reason)
                 except PathmeshError:
                     if purge:
-                        await self._host.keep()
+                        await self._host.cancel_purge()
                     raise
-            await self._until_told(wait_seconds)
+            await self._wait_for_acknowledgement(wait_seconds)
             return {"left": name, "known_by": self.known_by(), "purged": outcome, "warnings": warnings, "dry_run": False}
 
-    async def _until_told(self, seconds: float) -> None:
+    async def _wait_for_acknowledgement(self, seconds: float) -> None:
         started = time.monotonic()
         try:
             async with asyncio.timeout(seconds):
-                await self._told.wait()
+                await self._acknowledged.wait()
         except TimeoutError:
             raise UnavailableError(
                 f"this node has left, but no other member has heard of it within {time.monotonic() - started:.0f} s",
                 code=LEAVE_UNHEARD,
-                hint=advice(LEAVE_UNHEARD, NODE=self._engine.identity.name),
+                hint=hint_for(LEAVE_UNHEARD, NODE=self._engine.identity.name),
             ) from None
 
     def _warnings(self) -> list[str]:
         """Return warnings about the consequences for the remaining cluster."""
         registry, name = self._engine.replica.registry, self._engine.identity.name
-        if not self._others():
+        if not self._other_members():
             return ["this is the only member: the cluster ends with it"]
         if not any(m.role is Role.ADMIN and m.name != name for m in registry.active):
             return ["this is the only admin: without it nobody can join the cluster or be retired from it, until another is made"]

@@ -4,69 +4,69 @@ import asyncio
 import time
 from typing import Any
 
-from agent.edits.writer import Writer
+from agent.edits.writer import EditWriter
 from agent.membership.admins import require_admin
-from agent.statedir.node_identity import Birth
-from agent.view.cluster_view import Picture
+from agent.statedir.node_identity import NodeIdentity
+from agent.view.cluster_view import ClusterView
 from agent.view.expiry.maintenance import PREFIX, Maintenance, maintenance_reason, maintenance_value
-from agent.view.matrix.cell_json import iso
+from agent.view.matrix.cell_json import format_timestamp
 from gossip.engine import Engine
 from gossip.join.messages import JoinCode, JoinMember, JoinReply, JoinRequest
-from gossip.join.tokens import TokenBook
+from gossip.join.tokens import TokenStore
 from gossip.runner import boottime_ms
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from store.errors import UsageError
 from store.limits import limit
-from store.replica.audit_user import person_of
+from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
 from store.replica.clocks import Dot
 
 
-def _identity(node: Member | JoinRequest) -> set[bytes | str]:
+def _identifiers(node: Member | JoinRequest) -> set[bytes | str]:
     """Return the actor and the public keys, each of which must be unique to one node."""
     return {node.actor, node.curve_key, node.signing_key}
 
 
-class Members:
+class MemberAdmin:
     """The member administration operations of this node."""
 
-    def __init__(self, engine: Engine, writer: Writer, picture: Picture, tokens: TokenBook, birth: Birth) -> None:
+    def __init__(self, engine: Engine, writer: EditWriter, view: ClusterView, tokens: TokenStore, identity: NodeIdentity) -> None:
         self._engine = engine
         self._writer = writer
-        self._picture = picture
+        self._view = view
         self._tokens = tokens
-        self._birth = birth
-        self._sponsoring = asyncio.Lock()
+        self._identity = identity
+        self._join_lock = asyncio.Lock()
         self.join_endpoint = ""
         self.join_key = ""
 
     def describe(self) -> list[dict[str, Any]]:
         """Return all members as JSON, including this node's view of each member's liveness."""
-        now, maintenance = boottime_ms(), self._picture.maintenance()
+        now, maintenance = boottime_ms(), self._view.maintenance()
         return [
             {
                 "name": m.name,
                 "role": m.role.value,
                 "state": m.state.value,
-                "liveness": self.standing(m.name, now),
+                "liveness": self.status_of(m.name, now),
                 "maintenance": self.maintenance_json(m.name, maintenance[m.name]) if m.name in maintenance else None,
-                "connected": m.name == self._birth.name or self._engine.connected(m.name),
+                "connected": m.name == self._identity.name or self._engine.connected(m.name),
                 "actor": m.actor.hex(),
                 "public_key": m.curve_key,
                 "endpoints": [m.endpoint],
-                "age_seconds": self._picture.age_seconds(m.name),
+                "age_seconds": self._view.age_seconds(m.name),
             }
             for _, m in sorted(self._engine.replica.registry.by_name.items())
         ]
 
-    def standing(self, name: str, now_ms: int) -> str:
+    def status_of(self, name: str, now_ms: int) -> str:
         """Return a member's status: `online`, `suspect`, `offline`, `left` or `retired`."""
         member = self._engine.replica.registry.by_name.get(name)
         if member is None or member.state is MemberState.LEFT:
             return "left"
         if member.state is MemberState.RETIRED:
             return "retired"
-        return "online" if name == self._engine.identity.name else self._engine.liveness.opinion(name).value
+        return "online" if name == self._engine.identity.name else self._engine.failure_detector.status(name).value
 
     async def create_token(self, role: str, uses: int, ttl_seconds: int) -> dict[str, Any]:
         """Create a join token. Its secret appears only in the result."""
@@ -76,19 +76,25 @@ class Members:
         token = await self._tokens.create(
             (self.join_endpoint,),
             self.join_key,
-            self._birth.cluster_id,
+            self._identity.cluster_id,
             role=Role(role),
             uses=uses,
             ttl_seconds=ttl_seconds,
             now=time.time(),
         )
-        return {"token": token.text(), "id": token.id, "expires": iso(token.expires)}
+        return {"token": token.text(), "id": token.id, "expires": format_timestamp(token.expires)}
 
     async def list_tokens(self) -> list[dict[str, Any]]:
         """Return the tokens that this node created and still has records of."""
         now = time.time()
         return [
-            {"id": r.id, "role": r.role.value, "uses_left": r.uses_left, "expires": iso(r.expires), "state": r.state(now).value}
+            {
+                "id": r.id,
+                "role": r.role.value,
+                "uses_left": r.uses_left,
+                "expires": format_timestamp(r.expires),
+                "state": r.state(now).value,
+            }
             for r in await self._tokens.list(now)
         ]
 
@@ -112,7 +118,7 @@ class Members:
                 f"the joiner speaks protocol {request.version_min} to {request.version_max}, this cluster {VERSION_MIN} to {VERSION_MAX}",
                 code=JoinCode.VERSION_MISMATCH,
             )
-        level = self._engine.replica.fold.level
+        level = self._engine.replica.registers.level
         if request.level < level:
             raise UsageError(
                 f"this cluster is at feature level {level}, and the joiner speaks up to {request.level}: it would lack what the others do",
@@ -122,16 +128,16 @@ class Members:
         if not is_node_name(request.name):
             raise UsageError(f"{request.name!r} is no node name", code="bad-name")
         require_admin(self._engine, "let nodes in")
-        async with self._sponsoring:
+        async with self._join_lock:
             return await self._sponsor(request)
 
     async def _sponsor(self, request: JoinRequest) -> JoinReply:
         """Admit the joining node. The caller holds the lock, so that no other join can claim the name between check and edit."""
         await self._tokens.check(request.token_id, request.secret, request.actor, time.time())
         registry = self._engine.replica.registry
-        self._refuse_ended(request)
+        self._refuse_removed(request)
         joiner = registry.by_name.get(request.name)
-        if joiner is None or _identity(joiner) != _identity(request):
+        if joiner is None or _identifiers(joiner) != _identifiers(request):
             self._refuse_taken_name(request.name)
             self._refuse_known_keys(request)
             if len(registry.by_name) >= limit("members"):
@@ -152,20 +158,20 @@ class Members:
         return JoinReply(
             ok=True,
             code=JoinCode.OK,
-            cluster=self._birth.cluster_id,
-            cluster_name=self._birth.cluster_name,
+            cluster=self._identity.cluster_id,
+            cluster_name=self._identity.cluster_name,
             role=joiner.role,
-            sponsor=self._birth.name,
+            sponsor=self._identity.name,
             members=tuple(
                 JoinMember(name=m.name, actor=m.actor, curve_key=m.curve_key, signing_key=m.signing_key, endpoint=m.endpoint)
                 for m in self._engine.replica.registry.active
             ),
         )
 
-    def _refuse_ended(self, request: JoinRequest) -> None:
+    def _refuse_removed(self, request: JoinRequest) -> None:
         """Reject the actor and keys of a removed member. Removal is final, even if another node now has the same name."""
-        replica, identifiers = self._engine.replica, _identity(request)
-        removed = {*replica.endings, *(m.actor for m in replica.registry.by_name.values() if not m.active)}
+        replica, identifiers = self._engine.replica, _identifiers(request)
+        removed = {*replica.removals, *(m.actor for m in replica.registry.by_name.values() if not m.active)}
         for actor in removed:
             for author in replica.authors.get(actor, ()):
                 if identifiers & {actor, author.curve_key, author.signing_key}:
@@ -181,11 +187,11 @@ class Members:
         if not matches:
             return
         owner = name if name in matches else matches[0]
-        status = self.standing(owner, boottime_ms())
+        status = self.status_of(owner, boottime_ms())
         hints = ["choose another name with --name"] if status == "online" else []
-        if owner != self._birth.name:
+        if owner != self._identity.name:
             hints.append(
-                f"if this host is {owner}, installed anew: retire the old one (`pathmesh member retire {owner}` on {self._birth.name}), "
+                f"if this host is {owner}, installed anew: retire the old one (`pathmesh member retire {owner}` on {self._identity.name}), "
                 "then join with the same token"
             )
         case = "" if owner == name else f"; {name!r} differs from it only in upper and lower case"
@@ -196,7 +202,7 @@ class Members:
     def _refuse_known_keys(self, request: JoinRequest) -> None:
         """Reject another member's keys. A joining node proves that it has the token, but not that it owns the keys it presents."""
         for member in self._engine.replica.registry.by_name.values():
-            if _identity(member) & _identity(request):
+            if _identifiers(member) & _identifiers(request):
                 raise UsageError(
                     f"the keys of {request.name!r} belong to the member {member.name!r}",
                     code=JoinCode.FAILED,
@@ -206,8 +212,8 @@ class Members:
     def maintenance_json(self, name: str, maintenance: Maintenance) -> dict[str, Any]:
         """Return a member's maintenance entry as JSON, including its author."""
         replica = self._engine.replica
-        winner = replica.fold.winner(PREFIX + name)
-        return maintenance.json() | {"author": winner and winner.author, "person": winner and person_of(replica.signed(winner.dot))}
+        winner = replica.registers.winner(PREFIX + name)
+        return maintenance.json() | {"author": winner and winner.author, "person": winner and audit_user_of(replica.signed(winner.dot))}
 
     async def set_maintenance(
         self, name: str, on: bool, *, reason: str = "", expires_seconds: int | None = None, dry_run: bool = False
@@ -218,7 +224,7 @@ class Members:
             raise UsageError(f"{name} has left the cluster", code="not-found", hint="see `pathmesh member ls`")
         if member is None or not member.active:
             raise UsageError(f"no member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")
-        current = self._picture.config.maintenance.get(name)
+        current = self._view.config.maintenance.get(name)
         if not on and current is None:
             return None
         if on and current is not None and (current.reason, current.expires, expires_seconds) == (reason, None, None):

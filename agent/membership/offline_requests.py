@@ -6,24 +6,24 @@ import re
 
 from store.errors import UsageError
 
-REQUEST, VOTE = "pmk1", "pmv1"
-_WORDS = {REQUEST: ("request for new keys", "pathmesh key status"), VOTE: ("vote", "pathmesh member vote")}
-_CHECK_BYTES = 6
+KEY_REQUEST_PREFIX, VOTE_PREFIX = "pmk1", "pmv1"
+_NOUN_AND_COMMAND = {KEY_REQUEST_PREFIX: ("request for new keys", "pathmesh key status"), VOTE_PREFIX: ("vote", "pathmesh member vote")}
+_CHECKSUM_BYTES = 6
 
 
-def slip(kind: str, cluster: str, content: bytes) -> str:
+def encode_offline_request(kind: str, cluster: str, content: bytes) -> str:
     """Encode a request or a vote as a single word, with a checksum that ties it to the cluster."""
-    return f"{kind}.{base64.urlsafe_b64encode(content + _check(kind, cluster, content)).decode().rstrip('=')}"
+    return f"{kind}.{base64.urlsafe_b64encode(content + _checksum(kind, cluster, content)).decode().rstrip('=')}"
 
 
-def read_slips(kind: str, cluster: str, text: str) -> list[bytes]:
+def decode_offline_requests(kind: str, cluster: str, text: str) -> list[bytes]:
     """Decode all requests of this kind in a text. Raises UsageError if there is none, or if one is damaged or from another cluster."""
-    noun, command = _WORDS[kind]
+    noun, command = _NOUN_AND_COMMAND[kind]
     contents = []
     for number, word in enumerate(re.findall(rf"{kind}\.([A-Za-z0-9_-]*)", text), 1):
         data = base64.urlsafe_b64decode(word + "==") if len(word) % 4 != 1 else b""
-        content = data[:-_CHECK_BYTES]
-        if data[-_CHECK_BYTES:] != _check(kind, cluster, content):
+        content = data[:-_CHECKSUM_BYTES]
+        if data[-_CHECKSUM_BYTES:] != _checksum(kind, cluster, content):
             raise UsageError(
                 f"{noun} {number} is cut short, mistyped, or of another cluster", code="bad-text", hint=f"`{command}` shows it"
             )
@@ -33,5 +33,5 @@ def read_slips(kind: str, cluster: str, text: str) -> list[bytes]:
     return contents
 
 
-def _check(kind: str, cluster: str, content: bytes) -> bytes:
-    return hashlib.sha256(f"{kind} {cluster} ".encode() + content).digest()[:_CHECK_BYTES]
+def _checksum(kind: str, cluster: str, content: bytes) -> bytes:
+    return hashlib.sha256(f"{kind} {cluster} ".encode() + content).digest()[:_CHECKSUM_BYTES]

@@ -5,14 +5,14 @@ from typing import Any
 
 from gossip.engine import Engine
 from store.document import OVERRIDES, is_config_key
-from store.replica.clocks import covers, dominates, meet
-from store.section_config import for_people, write
+from store.replica.clocks import covers, dominates, meet_clocks
+from store.section_config import to_display_text, write
 
 
-def written_since(engine: Engine) -> dict[str, Any]:
+def changes_since_split(engine: Engine) -> dict[str, Any]:
     """Return the other sides, the sections that they are missing as text, the sections removed here, and any changed overrides."""
-    registers, sides = engine.replica.fold, engine.other_sides
-    common_clock = reduce(meet, (side.clock for side in sides.values()), dict(registers.clock))
+    registers, sides = engine.replica.registers, engine.split_sides
+    common_clock = reduce(meet_clocks, (side.clock for side in sides.values()), dict(registers.clock))
     newer = {
         key: winner.value
         for key in sorted(registers)
@@ -20,8 +20,8 @@ def written_since(engine: Engine) -> dict[str, Any]:
     }
     return {
         "sides": sorted(sides),
-        "text": for_people(write({key: value for key, value in newer.items() if value is not None})),
+        "text": to_display_text(write({key: value for key, value in newer.items() if value is not None})),
         "removed": [key for key, value in newer.items() if value is None and is_config_key(key)],
-        "removals_complete": dominates(common_clock, engine.replica.floor),
+        "removals_complete": dominates(common_clock, engine.replica.stable_clock),
         "overrides": (newer[OVERRIDES] or {}).get("text", "") if OVERRIDES in newer else None,
     }

@@ -6,86 +6,90 @@ from dataclasses import replace
 from typing import Any
 
 from agent.diagnosis.cluster import Evidence
-from agent.diagnosis.nagios import Status, Verdict, lun_verdict, verdict
-from agent.diagnosis.redundancy import WITH_PATHS
-from agent.diagnosis.scope import lun_by_lun, of_node, of_nodes, of_resources
+from agent.diagnosis.nagios import PluginResult, PluginStatus, check_cluster, check_lun_health
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.diagnosis.scope import evidence_per_lun, scope_to_node, scope_to_nodes, scope_to_resources
 from agent.node import Node
-from agent.reports.diagnose import evidence
+from agent.reports.diagnose import collect_evidence
 from agent.reports.storages import storages_json
 from agent.view.lun_names import lun_names
 from store.codes.cluster import CATCHING_UP, JOINING, LEFT, NAME_TAKEN, RETIRED
 from store.codes.revocation import KEY_REPLACED
-from store.errors import UsageError, listed
+from store.errors import UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
-from store.health.matrix import CellState, Reporter, RollUp, Row
+from store.health.matrix import CellState, Freshness, RollUp, Row
 
-_OUTSIDE = frozenset({JOINING, CATCHING_UP, LEFT, RETIRED, NAME_TAKEN, KEY_REPLACED})
+_STALE_VIEW_CODES = frozenset({JOINING, CATCHING_UP, LEFT, RETIRED, NAME_TAKEN, KEY_REPLACED})
 
 
-async def snapshot(node: Node) -> Evidence:
+async def snapshot_evidence(node: Node) -> Evidence:
     """Return a copy of the current evidence that a worker thread may read.
 
     A node that has not polled its host yet is treated as not having reported.
     """
-    view = node.picture
-    await view.ready()
-    await view.refreshed()
-    current = evidence(node)
+    view = node.view
+    await view.prepare_config()
+    await view.refresh_in_batches()
+    current = collect_evidence(node)
     reporters = {
-        name: Reporter.UNHEARD if freshness is Reporter.FRESH and view.cell(name, NODE_FACTS, "node") is None else freshness
+        name: Freshness.UNHEARD if freshness is Freshness.FRESH and view.cell(name, NODE_FACTS, "node") is None else freshness
         for name, freshness in current.reporters.items()
     }
     return replace(current, rows={kind: dict(rows) for kind, rows in current.rows.items()}, reporters=reporters)
 
 
-def outdated(whole: Evidence) -> str:
+def stale_view_reason(whole: Evidence) -> str:
     """Return the reason why this node's view does not reflect the cluster, or an empty string if it does."""
-    return next((f"{item.message} ({item.code})" for item in whole.own if item.code in _OUTSIDE), "")
+    return next((f"{item.message} ({item.code})" for item in whole.own if item.code in _STALE_VIEW_CODES), "")
 
 
-def of_storage(whole: Evidence, storage: Mapping[str, Any]) -> Evidence:
+def scope_to_storage(whole: Evidence, storage: Mapping[str, Any]) -> Evidence:
     """Narrow the evidence to one entry of `storages_json` and its LUNs, on the nodes that should have the storage."""
     name, status = storage["id"], storage["status"]
-    part = of_nodes(of_resources(whole, {STORAGE: (name,), MULTIPATH_MAP: [lun["wwid"] for lun in storage["luns"]]}), status)
+    part = scope_to_nodes(scope_to_resources(whole, {STORAGE: (name,), MULTIPATH_MAP: [lun["wwid"] for lun in storage["luns"]]}), status)
     reporters = {node: freshness for node, freshness in whole.reporters.items() if node in status}
     if not part.rows[STORAGE] and any(status[node]["state"] == CellState.UNKNOWN for node in reporters):
         part = replace(part, rows={**part.rows, STORAGE: {name: Row(STORAGE, name, RollUp.UNKNOWN, {})}})
     return replace(part, reporters=reporters)
 
 
-async def check_document(node: Node, *, lun: str | None, on: str | None, storage: str | None, each: bool) -> dict[str, Any]:
+async def check_document(node: Node, *, lun: str | None, on: str | None, storage: str | None, per_lun: bool) -> dict[str, Any]:
     """Check the intersection of the given LUN, node (`on`) and storage. With `per_lun`, also check each LUN in it.
 
     Raises `UsageError` if the intersection is empty.
     """
-    part = await snapshot(node)
-    if reason := outdated(part):
-        return {**_json(Verdict(Status.UNKNOWN, reason, {})), **({"luns": []} if each else {})}
-    in_maintenance = sorted(name for name in node.picture.maintenance() if on in (None, name))
+    part = await snapshot_evidence(node)
+    if reason := stale_view_reason(part):
+        return {**_result_json(PluginResult(PluginStatus.UNKNOWN, reason, {})), **({"luns": []} if per_lun else {})}
+    in_maintenance = sorted(name for name in node.view.maintenance() if on in (None, name))
     if on is not None:
         if on not in part.reporters and not in_maintenance:
             raise UsageError(f"no node named {on[:80]!r} is a member", code="not-found", hint="see `pathmesh node ls`")
-        part = await asyncio.to_thread(of_node, part, on)
+        part = await asyncio.to_thread(scope_to_node, part, on)
     if storage is not None:
-        part = await asyncio.to_thread(of_storage, part, _storage(node, storage, on))
+        part = await asyncio.to_thread(scope_to_storage, part, _find_storage(node, storage, on))
     if lun is not None:
-        part = _of_lun(node, part, lun)
+        part = _scope_to_lun(node, part, lun)
 
     def result_json(row: Row | None, scope: Evidence) -> dict[str, Any]:
-        note = f"in maintenance, and not judged: {listed(in_maintenance, 3)}"
+        note = f"in maintenance, and not judged: {abbreviate_list(in_maintenance, 3)}"
         if in_maintenance and on is not None:
-            return _json(Verdict(Status.OK, note, {}))
-        result = verdict(scope) if row is None else lun_verdict(row, scope)
-        return _json(result._replace(summary=f"{result.summary}; {note}") if in_maintenance else result)
+            return _result_json(PluginResult(PluginStatus.OK, note, {}))
+        result = check_cluster(scope) if row is None else check_lun_health(row, scope)
+        return _result_json(result._replace(summary=f"{result.summary}; {note}") if in_maintenance else result)
 
     def document() -> dict[str, Any]:
-        overall = result_json(None, part) if lun is None else result_json(*next(lun_by_lun(part)))
-        return {**overall, "luns": [{"id": row.id, **result_json(row, scope)} for row, scope in lun_by_lun(part)]} if each else overall
+        overall = result_json(None, part) if lun is None else result_json(*next(evidence_per_lun(part)))
+        return (
+            {**overall, "luns": [{"id": row.id, **result_json(row, scope)} for row, scope in evidence_per_lun(part)]}
+            if per_lun
+            else overall
+        )
 
     return await asyncio.to_thread(document)
 
 
-def _storage(node: Node, name: str, on: str | None) -> Mapping[str, Any]:
+def _find_storage(node: Node, name: str, on: str | None) -> Mapping[str, Any]:
     storage = next((entry for entry in storages_json(node) if entry["id"] == name), None)
     if storage is None:
         message = f"no storage named {name[:80]!r}"
@@ -96,17 +100,17 @@ def _storage(node: Node, name: str, on: str | None) -> Mapping[str, Any]:
     raise UsageError(message, code="not-found", hint="see `pathmesh storage ls`")
 
 
-def _of_lun(node: Node, part: Evidence, text: str) -> Evidence:
-    names = lun_names(node.picture)
-    name = text if text in node.picture.rows(NVME_SUBSYSTEM) else names.existing(text)
-    for kind in WITH_PATHS:
+def _scope_to_lun(node: Node, part: Evidence, text: str) -> Evidence:
+    names = lun_names(node.view)
+    name = text if text in node.view.rows(NVME_SUBSYSTEM) else names.resolve_existing(text)
+    for kind in KINDS_WITH_PATHS:
         if name in part.rows[kind]:
-            return of_resources(part, {kind: (name,)})
-        if name in node.picture.rows(kind):
+            return scope_to_resources(part, {kind: (name,)})
+        if name in node.view.rows(kind):
             hint = f"see `pathmesh lun show {name}`"
             raise UsageError(f"{part.name_of(name)} is no LUN of that node or storage", code="not-found", hint=hint)
-    raise names.missing(text)
+    raise names.not_found_error(text)
 
 
-def _json(said: Verdict) -> dict[str, Any]:
-    return {"status": said.status.name, "summary": said.summary, "values": said.values}
+def _result_json(result: PluginResult) -> dict[str, Any]:
+    return {"status": result.status.name, "summary": result.summary, "values": result.values}

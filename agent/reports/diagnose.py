@@ -5,74 +5,76 @@ from itertools import islice
 
 from msgspec import UNSET
 
-from agent.diagnosis.cluster import Evidence, Judgement, judge
+from agent.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.node import Node
-from agent.reports.node_findings import recent, standing
-from agent.view.cluster_view import KINDS
+from agent.reports.node_findings import persistent_findings, recent_alarms
+from agent.view.cluster_view import ROW_KINDS
 from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_apply import ApplyDetail
-from apply.config.checks.alua_autodetect import ignored
-from apply.config.checks.shadowed_defaults import without_effect
-from apply.config.checks.unseen_luns import mistyped
+from apply.config.checks.alua_autodetect import check_ignored_options
+from apply.config.checks.shadowed_defaults import defaults_needing_level
+from apply.config.checks.unseen_luns import check_mistyped_wwids
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.host import ALERT_FAILED
 from store.health.cells import MULTIPATH_APPLY
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 
-_MOST = 20
+_MAX_PROBLEMS_PER_CHECK = 20
 """Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
 
 
-def judgement(node: Node, *, at_work: bool = False) -> Judgement:
+def current_diagnosis(node: Node, *, include_self: bool = False) -> ClusterDiagnosis:
     """Diagnose the cluster as this node sees it. With `include_self`, this node counts even if it is in maintenance."""
-    return judge(evidence(node, at_work=at_work))
+    return diagnose_cluster(collect_evidence(node, include_self=include_self))
 
 
-def evidence(node: Node, *, at_work: bool = False) -> Evidence:
+def collect_evidence(node: Node, *, include_self: bool = False) -> Evidence:
     """Collect the inputs of the diagnosis. With `include_self`, this node counts even if it is in maintenance."""
-    view, hosts = node.picture, node.writer.hosts
-    config, excluded, own = view.config, set(view.maintenance()), standing(node)
-    forced = at_work and node.birth.name in excluded
+    view, hosts = node.view, node.writer.hosts
+    config, excluded, own = view.config, set(view.maintenance()), persistent_findings(node)
+    forced = include_self and node.identity.name in excluded
     if forced:
-        excluded.remove(node.birth.name)
-    reporters = {name: freshness for name, freshness in view.reporters().items() if name not in excluded and freshness is not Reporter.LEFT}
-    fresh = [name for name, freshness in reporters.items() if freshness is Reporter.FRESH]
+        excluded.remove(node.identity.name)
+    reporters = {
+        name: freshness for name, freshness in view.freshness_by_node().items() if name not in excluded and freshness is not Freshness.LEFT
+    }
+    fresh = [name for name, freshness in reporters.items() if freshness is Freshness.FRESH]
     return Evidence(
-        rows=view.rows_counting(node.birth.name) if forced else {kind: view.rows(kind) for kind in KINDS},
+        rows=view.rows_including(node.identity.name) if forced else {kind: view.rows(kind) for kind in ROW_KINDS},
         reporters=reporters,
         notes={name: _notes(node, name) for name in fresh},
         problems=(
             *config.problems,
-            *without_effect(config.model, hosts),
-            *islice(ignored(config.model, hosts), _MOST),
-            *islice(mistyped(config.model, hosts), _MOST),
+            *defaults_needing_level(config.model, hosts),
+            *islice(check_ignored_options(config.model, hosts), _MAX_PROBLEMS_PER_CHECK),
+            *islice(check_mistyped_wwids(config.model, hosts), _MAX_PROBLEMS_PER_CHECK),
         ),
         conflicts=config.conflicts,
         own=own,
-        recent=recent(node, {item.code for item in own}),
+        recent=recent_alarms(node, {item.code for item in own}),
         name_of=config.model.name_of,
     )
 
 
 def _notes(node: Node, name: str) -> list[str]:
     """Return the notes that a node reports about itself. If it does not need multipath, only failed alerts are relevant."""
-    notes = node.picture.node_facts(name).notes
-    if _needs_nothing(node, name):
+    notes = node.view.node_facts(name).notes
+    if _needs_no_multipath(node, name):
         return [note for note in notes if note.startswith(ALERT_FAILED)]
-    return [*notes, *_set_back(node, name)]
+    return [*notes, *_feature_level_notes(node, name)]
 
 
-def _set_back(node: Node, name: str) -> Iterator[str]:
+def _feature_level_notes(node: Node, name: str) -> Iterator[str]:
     """Yield a note if the node does not support the cluster's feature level.
 
     Such a node follows older rules, and may wrongly believe that it matches the configuration.
     """
-    level, supported = node.picture.config.level, node.picture.node_facts(name).level
+    level, supported = node.view.config.level, node.view.node_facts(name).level
     if supported is not UNSET and supported < level:
         yield f"{LEVEL_ABOVE}: the cluster is at level {level}, the version there speaks up to {supported}"
 
 
-def _needs_nothing(node: Node, name: str) -> bool:
+def _needs_no_multipath(node: Node, name: str) -> bool:
     """Return whether that host neither has nor needs multipath."""
-    cell = node.picture.cell(name, MULTIPATH_APPLY, "config")
+    cell = node.view.cell(name, MULTIPATH_APPLY, "config")
     return cell is not None and cell.read(ApplyDetail).state == ApplyState.NOT_APPLICABLE

@@ -7,14 +7,14 @@ from ipaddress import ip_address
 from typing import Any
 
 from agent.node import Node
-from agent.reports.diagnose import judgement
-from agent.statedir.bootstrap import advertised
-from agent.view.clock_skew import MOST_SECONDS
-from agent.view.connectivity import in_words, read_reach
-from agent.view.matrix.cell_json import lasting
+from agent.reports.diagnose import current_diagnosis
+from agent.statedir.bootstrap import advertised_endpoint
+from agent.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
+from agent.view.connectivity import describe_broken_links, read_connectivity
+from agent.view.matrix.cell_json import approximate_duration
 from apply.config import recheck_wwid
-from gossip.peers.failure_detector import Opinion
-from gossip.peers.peer import LATELY_MS, Peer
+from gossip.peers.failure_detector import PeerStatus
+from gossip.peers.peer import SESSION_ACTIVE_MS, Peer
 from gossip.runner import boottime_ms
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.sockets import check_file_limit
@@ -27,63 +27,63 @@ from store.codes.cluster import (
 )
 from store.codes.entry import Severity
 from store.codes.files import FILE_LIMIT
-from store.codes.finding import About, Finding, finding
+from store.codes.finding import Finding, Subject, finding
 from store.codes.host import CLOCK_SKEW
 from store.codes.maps import FLAPPING, LUN_SHRUNK, MERGED_LUNS
 from store.codes.settings import RECHECK_WWID_OFF
-from store.codes.table import advice
-from store.errors import PathmeshError, UsageError, listed
+from store.codes.table import hint_for
+from store.errors import PathmeshError, UsageError, abbreviate_list
 from store.health.cells import GOSSIP_REACH, MULTIPATH_MAP, STORAGE
 from store.replica.auth.key_rotation import successor_actor
 from store.replica.clocks import covers
 
-LEAST_FREE_BYTES = 256 * 2**20
-_NAMED = 5
-_GRAVITY = [*Severity]
+MIN_FREE_DISK_BYTES = 256 * 2**20
+_MAX_LISTED = 5
+_SEVERITY_ORDER = [*Severity]
 _AT_RISK = frozenset({MERGED_LUNS, LUN_SHRUNK})
 
 
-def diagnose(node: Node) -> list[Finding]:
+def doctor_findings(node: Node) -> list[Finding]:
     """Return all findings for this node, worst first.
 
     Two kinds of finding on other nodes are included if this node has the resource too: those about a storage, because a node that
     lacks it cannot take over, and those about a LUN whose data is at risk.
     """
-    name = node.birth.name
-    local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.picture.rows(kind).values() if name in row.nodes}
-    cluster_findings = judgement(node, at_work=True).findings
-    relevant = [item for item in cluster_findings if name in item.nodes or not item.nodes or _is_of(item, local_ids)]
-    findings = [*relevant, *_connections(node), *_storage(node), *_clocks(node), *_settings(node)]
-    return sorted(findings, key=lambda item: _GRAVITY.index(item.severity))
+    name = node.identity.name
+    local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.rows(kind).values() if name in row.nodes}
+    cluster_findings = current_diagnosis(node, include_self=True).findings
+    relevant = [item for item in cluster_findings if name in item.nodes or not item.nodes or _affects_local_resource(item, local_ids)]
+    findings = [*relevant, *_check_connections(node), *_check_resources(node), *_check_clocks(node), *_check_endpoint(node)]
+    return sorted(findings, key=lambda item: _SEVERITY_ORDER.index(item.severity))
 
 
 def recommendations(node: Node) -> list[Finding]:
     """Return advice for this node. It is separate from the findings, because any finding makes `pathmesh doctor` exit with status 1."""
-    snapshot = node.picture.multipathd
-    if snapshot is not None and recheck_wwid.is_recommended(node.picture.config.model, snapshot.config, node.host.host_files()):
+    snapshot = node.view.multipathd
+    if snapshot is not None and recheck_wwid.is_recommended(node.view.config.model, snapshot.config, node.host.host_files()):
         return [finding(RECHECK_WWID_OFF)]
     return []
 
 
-def _is_of(problem: Finding, shared: Collection[str]) -> bool:
-    return (problem.about is About.STORAGE or problem.code in _AT_RISK) and not set(shared).isdisjoint(problem.ids)
+def _affects_local_resource(problem: Finding, local_ids: Collection[str]) -> bool:
+    return (problem.about is Subject.STORAGE or problem.code in _AT_RISK) and not set(local_ids).isdisjoint(problem.ids)
 
 
-def _connections(node: Node) -> Iterator[Finding]:
+def _check_connections(node: Node) -> Iterator[Finding]:
     engine, now = node.runner.engine, boottime_ms()
     if engine.member is None or not engine.member.active or node.runner.withdrawn:
         return
-    in_maintenance, reach = node.picture.maintenance(), node.host.reach
+    in_maintenance, reach = node.view.maintenance(), node.host.connectivity
     for peer in sorted(engine.peers.values(), key=lambda peer: peer.name):
-        lost = engine.liveness.opinion(peer.name) is not Opinion.ONLINE or peer.name in reach.unheard | reach.unreached
+        lost = engine.failure_detector.status(peer.name) is not PeerStatus.ONLINE or peer.name in reach.unheard | reach.unreached
         if peer.contested or peer.guest or not lost:
             continue
         yield _not_connected(node, peer, Severity.INFO if peer.name in in_maintenance else None, now)
-    flapping = [peer.name for peer in engine.peers.values() if engine.liveness.flapping(peer.name, now)]
+    flapping = [peer.name for peer in engine.peers.values() if engine.failure_detector.flapping(peer.name, now)]
     if flapping:
-        yield finding(FLAPPING, f"lost and found again and again: {_named(flapping)}", "its network, its load, its agent")
-    reports = {name: read_reach(node.picture.cell(name, GOSSIP_REACH, "reach")) for name in node.picture.heard()}
-    for line in in_words({**reports, node.birth.name: node.host.reach}):
+        yield finding(FLAPPING, f"lost and found again and again: {_list_names(flapping)}", "its network, its load, its agent")
+    reports = {name: read_connectivity(node.view.cell(name, GOSSIP_REACH, "reach")) for name in node.view.fresh_nodes()}
+    for line in describe_broken_links({**reports, node.identity.name: node.host.connectivity}):
         yield finding(REACH, line)
 
 
@@ -92,20 +92,20 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
 
     For a peer that is not online, either direction may be broken. The only known fact is whether a connection to it is open.
     """
-    engine, reach, member = node.runner.engine, node.host.reach, node.runner.engine.member
-    status = engine.liveness.opinion(peer.name)
-    no_inbound = status is not Opinion.ONLINE or peer.name in reach.unheard
-    no_outbound = not peer.up if status is not Opinion.ONLINE else peer.name in reach.unreached
-    age = engine.liveness.direct_age_ms(peer.name, now)
-    since = "since this agent's start" if age is None else f"for {lasting(age / 1000)}"
+    engine, reach, member = node.runner.engine, node.host.connectivity, node.runner.engine.member
+    status = engine.failure_detector.status(peer.name)
+    no_inbound = status is not PeerStatus.ONLINE or peer.name in reach.unheard
+    no_outbound = not peer.up if status is not PeerStatus.ONLINE else peer.name in reach.unreached
+    age = engine.failure_detector.direct_age_ms(peer.name, now)
+    since = "since this agent's start" if age is None else f"for {approximate_duration(age / 1000)}"
     own_port = f"this node's mesh port{f' ({member.endpoint})' if member is not None else ''}"
-    attempt_ms = engine.replaced_knock_ms(peer.name)
+    attempt_ms = engine.replaced_key_seen_ms(peer.name)
     # A node that rotates its keys may use the old ones briefly, so only an attempt well after its last message counts.
-    if no_inbound and attempt_ms is not None and (age is None or attempt_ms - (now - age) > LATELY_MS):
+    if no_inbound and attempt_ms is not None and (age is None or attempt_ms - (now - age) > SESSION_ACTIVE_MS):
         problem = "a host has tried to connect with keys that this member has replaced, so it was probably restored from an older backup"
         hint = (
             f"Run `pathmesh doctor` on {peer.name} for the next steps. If {peer.name} has a new address, "
-            f"first run `pathmesh member find {peer.name} ADDRESS` on {node.birth.name}."
+            f"first run `pathmesh member find {peer.name} ADDRESS` on {node.identity.name}."
         )
     elif no_inbound and no_outbound:
         problem = f"neither heard nor reached {since}"
@@ -121,7 +121,7 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
 
 def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
     """Return the sentences to add to a hint if a key change can explain why a peer is unreachable."""
-    name, engine = node.birth.name, node.runner.engine
+    name, engine = node.identity.name, node.runner.engine
     me, added = engine.member, ""
     if me is None:
         return added
@@ -130,7 +130,7 @@ def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
         added += f" If it missed this node's key change and has moved, run `pathmesh member find {peer.name} ADDRESS` on {name}."
     if age_ms is not None:
         return added
-    address = advertised(node.settings.gossip.listen, node.settings.gossip.advertise)
+    address = advertised_endpoint(node.settings.gossip.listen, node.settings.gossip.advertise)
     if me.endpoint != address:
         find = shlex.join(["pathmesh", "member", "find", name, address])
         added += f" If keys were changed while this node was away, run `{find}` on {peer.name}."
@@ -139,10 +139,10 @@ def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
     return added
 
 
-def _storage(node: Node) -> Iterator[Finding]:
+def _check_resources(node: Node) -> Iterator[Finding]:
     directory = node.settings.node.state_dir
     free = shutil.disk_usage(directory).free
-    if free < LEAST_FREE_BYTES:
+    if free < MIN_FREE_DISK_BYTES:
         yield finding(DISK_LOW, f"{directory}: {free / 2**20:.0f} MiB are free")
     try:
         check_file_limit(len(node.runner.engine.replica.registry.active))
@@ -150,24 +150,24 @@ def _storage(node: Node) -> Iterator[Finding]:
         yield finding(FILE_LIMIT, error.message, error.hint)
 
 
-def _clocks(node: Node) -> Iterator[Finding]:
-    for name, seconds in sorted(node.skew.known().items()):
-        if name in node.picture.node_names() and abs(seconds) > MOST_SECONDS:
+def _check_clocks(node: Node) -> Iterator[Finding]:
+    for name, seconds in sorted(node.clock_skew.offsets().items()):
+        if name in node.view.node_names() and abs(seconds) > MAX_TOLERATED_SKEW_SECONDS:
             direction = "ahead of" if seconds > 0 else "behind"
-            yield finding(CLOCK_SKEW, f"the wall clock of {name} is {lasting(abs(seconds))} {direction} this node's")
+            yield finding(CLOCK_SKEW, f"the wall clock of {name} is {approximate_duration(abs(seconds))} {direction} this node's")
 
 
-def _settings(node: Node) -> Iterator[Finding]:
+def _check_endpoint(node: Node) -> Iterator[Finding]:
     member = node.runner.engine.member
     if member is None or node.runner.withdrawn:
         return
-    address = advertised(node.settings.gossip.listen, node.settings.gossip.advertise)
+    address = advertised_endpoint(node.settings.gossip.listen, node.settings.gossip.advertise)
     if member.active and member.endpoint != address:
         message = f"the cluster reaches this node at {member.endpoint}, but it is set to be reached at {address}: nothing may arrive here"
-        yield finding(ENDPOINT_DIFFERS, message, advice(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address))
+        yield finding(ENDPOINT_DIFFERS, message, hint_for(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address))
     others = [m.name for m in node.runner.engine.replica.registry.active if m.name != member.name and not _is_loopback(m.endpoint)]
     if others and _is_loopback(member.endpoint):
-        message = f"this node is registered at {member.endpoint}, where no other host can reach it; {_named(others)} are elsewhere"
+        message = f"this node is registered at {member.endpoint}, where no other host can reach it; {_list_names(others)} are elsewhere"
         yield finding(ADVERTISES_LOOPBACK, message)
 
 
@@ -179,6 +179,6 @@ def _is_loopback(endpoint: str) -> bool:
         return False  # a host name, or a format from another version
 
 
-def _named(names: Any) -> str:
+def _list_names(names: Any) -> str:
     """Return the first few names in sorted order, and how many more there are."""
-    return listed(sorted(names), _NAMED)
+    return abbreviate_list(sorted(names), _MAX_LISTED)

@@ -12,10 +12,10 @@ from prometheus_client.registry import Collector
 
 from agent import __version__
 from agent.diagnosis.cluster import Evidence
-from agent.diagnosis.nagios import Status, lun_verdict, standing, status_of
-from agent.diagnosis.scope import lun_by_lun, of_node
+from agent.diagnosis.nagios import PluginStatus, check_lun_health, diagnose_current, plugin_status
+from agent.diagnosis.scope import evidence_per_lun, scope_to_node
 from agent.node import Node
-from agent.reports.check import of_storage, outdated, snapshot
+from agent.reports.check import scope_to_storage, snapshot_evidence, stale_view_reason
 from agent.reports.status import node_json
 from agent.reports.storages import storages_json
 from apply.cells.apply_outcome import ApplyState
@@ -23,11 +23,11 @@ from apply.cells.multipath_map import MapDetail
 from apply.config.model import Model
 from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_MAP
-from store.health.matrix import CellState, Reporter, ShownCell, count_states
+from store.health.matrix import CellState, EffectiveCell, Freshness, count_states
 
-_STATUS = "0 OK, 1 warning, 2 critical, 3 unknown"
-_OF_PATHS = {
-    "status": f"How the {{}} is on this node: {_STATUS}.",
+_STATUS_LEGEND = "0 OK, 1 warning, 2 critical, 3 unknown"
+_PATH_METRICS = {
+    "status": f"How the {{}} is on this node: {_STATUS_LEGEND}.",
     "paths_usable": "Paths to the {} that this node can use.",
     "paths_expected": "Paths to the {} that this node should have.",
     "paths_failed": "Paths to the {} that are there and have failed.",
@@ -37,20 +37,20 @@ METRICS = {
     "up": "Whether the agent answered.",
     "report_timestamp_seconds": "When these values were taken.",
     "build_info": "The versions of Pathmesh and multipath-tools.",
-    "node_status": f"How this node is: {_STATUS}.",
+    "node_status": f"How this node is: {_STATUS_LEGEND}.",
     "node_maintenance": "Whether this node is in maintenance.",
     "node_apply_state": "How this host stands against the configuration: 1 for its state.",
     "node_luns": "LUNs of this node, by state.",
     "node_findings": "Findings on this node.",
-    **{f"lun_{name}": words.format("LUN") for name, words in _OF_PATHS.items()},
+    **{f"lun_{name}": words.format("LUN") for name, words in _PATH_METRICS.items()},
     "lun_size_bytes": "The size of the LUN as this node sees it.",
-    **{f"subsystem_{name}": words.format("NVMe subsystem") for name, words in _OF_PATHS.items()},
-    "storage_status": f"How the storage and its LUNs are on this node: {_STATUS}.",
+    **{f"subsystem_{name}": words.format("NVMe subsystem") for name, words in _PATH_METRICS.items()},
+    "storage_status": f"How the storage and its LUNs are on this node: {_STATUS_LEGEND}.",
     "storage_size_bytes": "The size of the volume group.",
     "storage_free_bytes": "What is free in the volume group.",
     "storage_sessions": "iSCSI sessions of this node.",
     "storage_sessions_expected": "iSCSI sessions that this node should have.",
-    "cluster_status": f"How the cluster is, as this node sees it: {_STATUS}.",
+    "cluster_status": f"How the cluster is, as this node sees it: {_STATUS_LEGEND}.",
     "cluster_luns": "LUNs of the cluster, by state.",
     "cluster_nodes": "Members that are not in maintenance.",
     "cluster_nodes_silent": "Those of them of which this node has no fresh report.",
@@ -63,8 +63,8 @@ METRICS = {
 class _Scrape(Collector):
     """The samples of one scrape. If the node's view is `stale`, every status is reported as unknown."""
 
-    def __init__(self, cluster: str, node: str, *, old: bool) -> None:
-        self.node, self.old = node, old
+    def __init__(self, cluster: str, node: str, *, stale: bool) -> None:
+        self.node, self.stale = node, stale
         self._labels = {"cluster": cluster, "node": node}
         self._families = {name: GaugeMetricFamily(f"pathmesh_{name}", text) for name, text in METRICS.items()}
 
@@ -73,10 +73,10 @@ class _Scrape(Collector):
             family = self._families[name]
             family.add_sample(family.name, self._labels | labels, value)
 
-    def status(self, name: str, status: Status, /, **labels: str) -> None:
-        self.add(name, Status.UNKNOWN if self.old else status, **labels)
+    def add_status(self, name: str, status: PluginStatus, /, **labels: str) -> None:
+        self.add(name, PluginStatus.UNKNOWN if self.stale else status, **labels)
 
-    def findings(self, name: str, findings: Iterable[Finding]) -> None:
+    def add_findings(self, name: str, findings: Iterable[Finding]) -> None:
         counts = Counter((item.code, item.severity.value, item.about.value) for item in findings)
         for (code, severity, subject), count in counts.items():
             self.add(name, count, code=code, severity=severity, about=subject)
@@ -87,22 +87,22 @@ class _Scrape(Collector):
 
 async def metrics_text(node: Node) -> bytes:
     """Return the metrics in version 0.0.4 of the text format. The text is rendered in a worker thread."""
-    whole, name = await snapshot(node), node.birth.name
-    scrape = _Scrape(node.birth.cluster_name, name, old=bool(outdated(whole)))
+    whole, name = await snapshot_evidence(node), node.identity.name
+    scrape = _Scrape(node.identity.cluster_name, name, stale=bool(stale_view_reason(whole)))
     scrape.add("up", 1)
     scrape.add("report_timestamp_seconds", time.time())
-    if name in node.picture.node_names():
-        _host(scrape, node_json(node, name))
+    if name in node.view.node_names():
+        _add_host_samples(scrape, node_json(node, name))
     storages = [entry for entry in storages_json(node) if name in entry["status"]]
-    return await asyncio.to_thread(_text, scrape, whole, node.picture.config.model, storages)
+    return await asyncio.to_thread(_render, scrape, whole, node.view.config.model, storages)
 
 
-def _text(scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Mapping[str, Any]]) -> bytes:
-    own = of_node(whole, scrape.node)
-    diagnosis = standing(own)
-    scrape.status("node_status", status_of(diagnosis))
-    scrape.findings("node_findings", diagnosis.findings)
-    for row, part in lun_by_lun(own):
+def _render(scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Mapping[str, Any]]) -> bytes:
+    own = scope_to_node(whole, scrape.node)
+    diagnosis = diagnose_current(own)
+    scrape.add_status("node_status", plugin_status(diagnosis))
+    scrape.add_findings("node_findings", diagnosis.findings)
+    for row, part in evidence_per_lun(own):
         effective = whole.rows[row.kind][row.id].nodes[scrape.node]
         detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
         kind, labels = "subsystem", {"nqn": row.id}
@@ -110,39 +110,39 @@ def _text(scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Map
             lun = model.luns.get(row.id)
             kind, labels = "lun", {"wwid": row.id, "alias": (lun.alias if lun else detail.alias) or row.id}
             scrape.add("lun_size_bytes", detail.size_bytes, **labels)
-        status = lun_verdict(row, part).status if part.reporters else Status.OK  # no reporters: this node is in maintenance
-        scrape.status(f"{kind}_status", status, **labels)
-        for name, count in _paths(effective, detail).items():
+        status = check_lun_health(row, part).status if part.reporters else PluginStatus.OK  # no reporters: this node is in maintenance
+        scrape.add_status(f"{kind}_status", status, **labels)
+        for name, count in _path_samples(effective, detail).items():
             scrape.add(f"{kind}_paths_{name}", count, **labels)
     for storage in storages:
-        _storage(scrape, own, storage)
-    _cluster(scrape, whole)
+        _add_storage_samples(scrape, own, storage)
+    _add_cluster_samples(scrape, whole)
     registry = CollectorRegistry()
     registry.register(scrape)
     return generate_latest(registry)
 
 
-def _host(scrape: _Scrape, told: Mapping[str, Any]) -> None:
-    scrape.add("build_info", 1, version=__version__, tools_version=told["tools_version"] or "")
-    scrape.add("node_maintenance", told["maintenance"])
+def _add_host_samples(scrape: _Scrape, report: Mapping[str, Any]) -> None:
+    scrape.add("build_info", 1, version=__version__, tools_version=report["tools_version"] or "")
+    scrape.add("node_maintenance", report["maintenance"])
     for state in (*map(str, ApplyState), "unknown"):
-        scrape.add("node_apply_state", told["apply"]["state"] == state, state=state)
+        scrape.add("node_apply_state", report["apply"]["state"] == state, state=state)
     for cell_state in CellState:
         if cell_state is not CellState.ABSENT:
-            scrape.add("node_luns", told["cells"].get(cell_state, 0), state=cell_state.value)
+            scrape.add("node_luns", report["cells"].get(cell_state, 0), state=cell_state.value)
 
 
-def _paths(shown: ShownCell, detail: MapDetail) -> dict[str, int | None]:
-    if shown.state in (CellState.UNKNOWN, CellState.PENDING):
+def _path_samples(cell: EffectiveCell, detail: MapDetail) -> dict[str, int | None]:
+    if cell.state in (CellState.UNKNOWN, CellState.PENDING):
         return {}
     paths = detail.paths
-    usable = 0 if shown.state is CellState.MISSING else paths["usable"]
+    usable = 0 if cell.state is CellState.MISSING else paths["usable"]
     return {"usable": usable, "expected": paths["expected"], "failed": paths["failed"], "missing": len(detail.missing_paths)}
 
 
-def _storage(scrape: _Scrape, own: Evidence, storage: Mapping[str, Any]) -> None:
+def _add_storage_samples(scrape: _Scrape, own: Evidence, storage: Mapping[str, Any]) -> None:
     local, labels = storage["status"][scrape.node], {"storage": storage["id"], "type": storage["type"]}
-    scrape.status("storage_status", status_of(standing(of_storage(own, storage))), **labels)
+    scrape.add_status("storage_status", plugin_status(diagnose_current(scope_to_storage(own, storage))), **labels)
     if local["state"] != CellState.UNKNOWN:
         group, sessions = local.get("vg", {}), local.get("sessions", {})
         scrape.add("storage_size_bytes", group.get("size_bytes"), **labels)
@@ -151,14 +151,14 @@ def _storage(scrape: _Scrape, own: Evidence, storage: Mapping[str, Any]) -> None
         scrape.add("storage_sessions_expected", sessions.get("expected"), **labels)
 
 
-def _cluster(scrape: _Scrape, whole: Evidence) -> None:
-    if scrape.old:
+def _add_cluster_samples(scrape: _Scrape, whole: Evidence) -> None:
+    if scrape.stale:
         return
-    diagnosis = standing(whole)
-    scrape.add("cluster_status", status_of(diagnosis))
+    diagnosis = diagnose_current(whole)
+    scrape.add("cluster_status", plugin_status(diagnosis))
     for state, count in count_states(whole.rows[MULTIPATH_MAP].values()).items():
         scrape.add("cluster_luns", count, state=state)
     scrape.add("cluster_nodes", len(whole.reporters))
-    scrape.add("cluster_nodes_silent", sum(freshness is not Reporter.FRESH for freshness in whole.reporters.values()))
+    scrape.add("cluster_nodes_silent", sum(freshness is not Freshness.FRESH for freshness in whole.reporters.values()))
     scrape.add("cluster_conflicts", len(whole.conflicts))
-    scrape.findings("cluster_findings", (item for item in diagnosis.findings if not item.nodes))
+    scrape.add_findings("cluster_findings", (item for item in diagnosis.findings if not item.nodes))

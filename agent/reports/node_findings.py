@@ -2,11 +2,11 @@
 
 from collections.abc import Collection, Iterable, Iterator
 
-from agent.edits.history.edit_json import short
-from agent.membership.admins import admins
+from agent.edits.history.edit_json import short_edit_id
+from agent.membership.admins import admin_names
 from agent.node import Node
-from agent.statedir.new_identity_hints import join_again
-from agent.view.matrix.cell_json import lasting
+from agent.statedir.new_identity_hints import rejoin_steps
+from agent.view.matrix.cell_json import approximate_duration
 from gossip.sync import quotas
 from gossip.sync.actor_choice import Continuity
 from store.codes.cluster import (
@@ -27,165 +27,179 @@ from store.codes.entry import Code, Severity
 from store.codes.files import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
 from store.codes.finding import Finding, finding
 from store.codes.revocation import EDITS_DAMAGED, EDITS_FELL, NAMES_ALIKE, NO_ADMIN, SPLIT
-from store.codes.table import TABLE, advice
-from store.errors import listed
+from store.codes.table import CODE_TABLE, hint_for
+from store.errors import abbreviate_list
 from store.replica import feature_level
 from store.replica.auth.members import MemberState
 
-LOG_SHARE = 0.1
+LOG_FILL_THRESHOLD = 0.1
 """Fraction of the edit log's capacity from which the members that block compaction are reported."""
-_NAMED = 5
-FOUND_AT_START = frozenset({DATABASE_RESTORED, DATABASE_LOST, DATABASE_DAMAGED, GUARD_MISSING})
+_MAX_LISTED = 5
+STARTUP_ALARMS = frozenset({DATABASE_RESTORED, DATABASE_LOST, DATABASE_DAMAGED, GUARD_MISSING})
 """Alarms from startup that explain in more detail why a node counts as restored."""
 
 
-def standing(node: Node) -> list[Finding]:
+def persistent_findings(node: Node) -> list[Finding]:
     """Return all persistent findings, each attributed to this node."""
-    findings = (*_membership(node), *_identity(node), *_configuration(node), *_trust(node), *_floor(node), *_page(node))
-    return [item._replace(nodes=(node.birth.name,)) for item in findings]
+    findings = (
+        *_check_membership(node),
+        *_check_identity(node),
+        *_check_configuration(node),
+        *_check_trust(node),
+        *_check_compaction(node),
+        *_check_listeners(node),
+    )
+    return [item._replace(nodes=(node.identity.name,)) for item in findings]
 
 
-def recent(node: Node, codes: Collection[Code]) -> list[Finding]:
+def recent_alarms(node: Node, codes: Collection[Code]) -> list[Finding]:
     """Return the alarms of the last hour that add information to the findings with these codes."""
     alarms = [alarm for alarm in node.alarms.findings() if alarm.code not in codes]
     alarm_codes = {alarm.code for alarm in alarms}
-    redundant = {RESTORED} if alarm_codes & FOUND_AT_START else set()
+    redundant = {RESTORED} if alarm_codes & STARTUP_ALARMS else set()
     if LEFT in codes:
-        redundant = {RESTORED, *FOUND_AT_START}
-    return [alarm._replace(nodes=(node.birth.name,)) for alarm in alarms if alarm.code not in redundant]
+        redundant = {RESTORED, *STARTUP_ALARMS}
+    return [alarm._replace(nodes=(node.identity.name,)) for alarm in alarms if alarm.code not in redundant]
 
 
-def _page(node: Node) -> list[Finding]:
+def _check_listeners(node: Node) -> list[Finding]:
     """Return findings for the web page and the metrics endpoint, if they should be served but are not."""
-    return [finding(code, error) for code, error in {WEB_FAILED: node.logins.fault, **node.unserved}.items() if error]
+    return [finding(code, error) for code, error in {WEB_FAILED: node.logins.server_error, **node.port_errors}.items() if error]
 
 
-def _membership(node: Node) -> Iterator[Finding]:
-    engine, name = node.runner.engine, node.birth.name
+def _check_membership(node: Node) -> Iterator[Finding]:
+    engine, name = node.runner.engine, node.identity.name
     member = engine.member
     if (error := node.runner.refusal()) is not None:
         yield finding(Code(error.code), error.message, error.hint)
     elif engine.name_taken:
-        hint = f"To join again, {join_again(node.settings.node, name, rename=True)}."
+        hint = f"To join again, {rejoin_steps(node.settings.node, name, rename=True)}."
         yield finding(NAME_TAKEN, f"another node holds the name {name!r}: this one is read-only", hint)
     elif member is None:
         yield finding(JOINING)
     elif member.state is MemberState.LEFT:
-        hint = f"Stop its agent. To join again, {join_again(node.settings.node, name)}."
+        hint = f"Stop its agent. To join again, {rejoin_steps(node.settings.node, name)}."
         yield finding(LEFT, "this node has left the cluster: it hears nobody, and what it shows is old", hint)
     elif member.state is MemberState.RETIRED:
-        removal = engine.replica.endings.get(member.actor)
-        revoked = removal is not None and engine.replica.authors[member.actor][0].by in engine.replica.fallen
-        message = "the node that let this one in was evicted: its membership fell, and it is read-only" if revoked else TABLE[RETIRED].words
-        yield finding(RETIRED, message, f"Stop its agent. To join again, {join_again(node.settings.node, name)}.")
+        removal = engine.replica.removals.get(member.actor)
+        revoked = removal is not None and engine.replica.authors[member.actor][0].by in engine.replica.revoked
+        message = (
+            "the node that let this one in was evicted: its membership fell, and it is read-only"
+            if revoked
+            else CODE_TABLE[RETIRED].description
+        )
+        yield finding(RETIRED, message, f"Stop its agent. To join again, {rejoin_steps(node.settings.node, name)}.")
 
 
-def _trust(node: Node) -> Iterator[Finding]:
+def _check_trust(node: Node) -> Iterator[Finding]:
     engine = node.runner.engine
     if engine.damaged:
-        yield finding(EDITS_DAMAGED, f"{TABLE[EDITS_DAMAGED].words}: {_named([short(dot) for dot in engine.damaged])}")
+        yield finding(
+            EDITS_DAMAGED, f"{CODE_TABLE[EDITS_DAMAGED].description}: {_list_names([short_edit_id(dot) for dot in engine.damaged])}"
+        )
     if (member := engine.member) is None or not member.active:
         return
     if unconfirmed := engine.replica.unconfirmed_keys:
-        yield finding(EDITS_FELL, f"{TABLE[EDITS_FELL].words}: {_named(unconfirmed)}")
-    if engine.other_sides:
+        yield finding(EDITS_FELL, f"{CODE_TABLE[EDITS_FELL].description}: {_list_names(unconfirmed)}")
+    if engine.split_sides:
         yield finding(
-            SPLIT, f"this node and {_named(engine.other_sides)} have retired each other, and both go on: two clusters, one storage"
+            SPLIT, f"this node and {_list_names(engine.split_sides)} have retired each other, and both go on: two clusters, one storage"
         )
-    if not admins(engine):
-        yield finding(NO_ADMIN, hint=advice(NO_ADMIN, NODE=member.name))
-    yield from _names_alike(other.name for other in engine.replica.registry.active)
+    if not admin_names(engine):
+        yield finding(NO_ADMIN, hint=hint_for(NO_ADMIN, NODE=member.name))
+    yield from _check_name_collisions(other.name for other in engine.replica.registry.active)
 
 
-def _names_alike(names: Iterable[str]) -> Iterator[Finding]:
+def _check_name_collisions(names: Iterable[str]) -> Iterator[Finding]:
     """Report member names that differ only in case. A sponsor rejects such a name, but two partitioned sponsors cannot detect it."""
     spellings: dict[str, list[str]] = {}
     for name in names:
         spellings.setdefault(name.lower(), []).append(name)
-    entry, retire = TABLE[NAMES_ALIKE], "`pathmesh member retire {}`".format
+    entry, retire = CODE_TABLE[NAMES_ALIKE], "`pathmesh member retire {}`".format
     for variants in spellings.values():
         if len(variants) > 1:
-            choice = " or ".join(map(retire, variants[:_NAMED]))
-            yield finding(NAMES_ALIKE, f"{entry.words}: {_named(variants)}", entry.hint.replace(retire("NODE"), choice))
+            choice = " or ".join(map(retire, variants[:_MAX_LISTED]))
+            yield finding(NAMES_ALIKE, f"{entry.description}: {_list_names(variants)}", entry.hint.replace(retire("NODE"), choice))
 
 
-def _identity(node: Node) -> Iterator[Finding]:
+def _check_identity(node: Node) -> Iterator[Finding]:
     continuity = node.runner.engine.continuity
     if continuity is Continuity.CLONED:
-        hint = f"Stop one of the two. To keep this copy, {join_again(node.settings.node, node.birth.name, rename=True)}."
+        hint = f"Stop one of the two. To keep this copy, {rejoin_steps(node.settings.node, node.identity.name, rename=True)}."
         yield finding(CLONED, hint=hint)
-    elif continuity is Continuity.RESTORED and not _left(node) and not _why_restored(node):
+    elif continuity is Continuity.RESTORED and not _has_left(node) and not _has_startup_alarm(node):
         yield finding(RESTORED)
-    forgotten = _forgotten(node)
+    forgotten = _forgotten_members(node)
     if forgotten:
         message = (
-            f"this node remembers {_named(forgotten)} as members from before it was restored, and no other knows of them: what they wrote "
+            f"this node remembers {_list_names(forgotten)} as members from before it was restored, "
+            f"and no other knows of them: what they wrote "
             "may be in effect here, so it is not taken off this host"
         )
-        hint = f"{TABLE[MEMBER_FORGOTTEN].hint} (this stands here until the agent's next start)"
+        hint = f"{CODE_TABLE[MEMBER_FORGOTTEN].hint} (this stands here until the agent's next start)"
         yield finding(MEMBER_FORGOTTEN, message, hint)
 
 
-def _forgotten(node: Node) -> list[str]:
+def _forgotten_members(node: Node) -> list[str]:
     """Return the members that a restored node's watermark file lists, but whose admission no other node knows of."""
     engine = node.runner.engine
     if not engine.identity.restored or not engine.caught_up:
         return []
-    return [member.name for member in engine.identity.bootstrap if not engine.replica.knows(member.actor)]
+    return [member.name for member in engine.identity.bootstrap if not engine.replica.was_admitted(member.actor)]
 
 
-def _left(node: Node) -> bool:
+def _has_left(node: Node) -> bool:
     member = node.runner.engine.member
     return member is not None and member.state is MemberState.LEFT
 
 
-def _why_restored(node: Node) -> bool:
+def _has_startup_alarm(node: Node) -> bool:
     """Return whether an alarm from startup already reports the restore in more detail."""
-    return any(alarm.code in FOUND_AT_START for alarm in node.alarms.findings())
+    return any(alarm.code in STARTUP_ALARMS for alarm in node.alarms.findings())
 
 
-def _configuration(node: Node) -> Iterator[Finding]:
+def _check_configuration(node: Node) -> Iterator[Finding]:
     engine = node.runner.engine
     if engine.config_behind:
         yield finding(CONFIG_BEHIND)
-    level = engine.replica.fold.level
-    if level > feature_level.LEVEL:
+    level = engine.replica.registers.level
+    if level > feature_level.MAX_LEVEL:
         message = (
-            f"the cluster is at feature level {level}, this version speaks up to {feature_level.LEVEL}: "
+            f"the cluster is at feature level {level}, this version speaks up to {feature_level.MAX_LEVEL}: "
             "it does not know all that is written"
         )
         yield finding(LEVEL_ABOVE, message)
     if engine.frozen:
-        message = f"{len(engine.frozen)} keys differ from a peer's beyond repair, so nothing is applied here: {_named(engine.frozen)}"
+        message = f"{len(engine.frozen)} keys differ from a peer's beyond repair, so nothing is applied here: {_list_names(engine.frozen)}"
         yield finding(FROZEN, message)
     elif engine.diverged:
-        yield finding(DIVERGED, f"the same edits have led to another state on {_named(engine.diverged)}")
-    if engine.catching_up is not None:
-        received, total = engine.catch_up_bytes
+        yield finding(DIVERGED, f"the same edits have led to another state on {_list_names(engine.diverged)}")
+    if engine.snapshot_source is not None:
+        received, total = engine.snapshot_progress
         progress = f": {received:,} of {total:,} bytes" if total else ""
-        yield finding(CATCHING_UP, f"this node is far behind and fetches the whole state from {engine.catching_up}{progress}")
+        yield finding(CATCHING_UP, f"this node is far behind and fetches the whole state from {engine.snapshot_source}{progress}")
 
 
-def _floor(node: Node) -> Iterator[Finding]:
+def _check_compaction(node: Node) -> Iterator[Finding]:
     """Report the members that block log compaction, once the log is full enough to matter. A full log blocks all writes."""
     engine = node.runner.engine
-    fill = quotas.fill(engine.replica)
-    blocked = engine.stability().blocked_by if fill >= LOG_SHARE else ()
+    fill = quotas.log_usage(engine.replica)
+    blocked = engine.stability().blocked_by if fill >= LOG_FILL_THRESHOLD else ()
     if blocked:
-        names = ", ".join(_since(node, name) for name in blocked[:_NAMED])
-        others = "and others " if len(blocked) > _NAMED else ""
+        names = ", ".join(_name_with_age(node, name) for name in blocked[:_MAX_LISTED])
+        others = "and others " if len(blocked) > _MAX_LISTED else ""
         message = f"the log of edits is {fill:.0%} full: {names} {others}{'has' if len(blocked) == 1 else 'have'} not received them"
-        yield finding(FLOOR_BLOCKED, message, advice(FLOOR_BLOCKED, NODE=blocked[0]), Severity.ERROR if fill >= 0.8 else None)
+        yield finding(FLOOR_BLOCKED, message, hint_for(FLOOR_BLOCKED, NODE=blocked[0]), Severity.ERROR if fill >= 0.8 else None)
 
 
-def _since(node: Node, name: str) -> str:
+def _name_with_age(node: Node, name: str) -> str:
     """Return a member's name and, unless it reported recently, how long it has been unreachable."""
-    age = node.picture.age_seconds(name)
+    age = node.view.age_seconds(name)
     if age is None:
         return f"{name} (not heard since this agent's start)"
-    return f"{name} (last heard {lasting(age)} ago)" if age > 15 else name
+    return f"{name} (last heard {approximate_duration(age)} ago)" if age > 15 else name
 
 
-def _named(names: Collection[str]) -> str:
+def _list_names(names: Collection[str]) -> str:
     """Return the first few names in sorted order, and how many more there are."""
-    return listed(sorted(names), _NAMED)
+    return abbreviate_list(sorted(names), _MAX_LISTED)

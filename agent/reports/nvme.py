@@ -3,15 +3,15 @@
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from agent.view.matrix.cell_json import cell_json, paths_json
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from store.health.cells import NVME_SUBSYSTEM
-from store.health.matrix import CellState, Expectation, Row, ShownCell, read_state, roll_up
+from store.health.matrix import CellState, EffectiveCell, Expectation, Row, read_state, roll_up
 
 
-def subsystem_json(picture: Picture, row: Row) -> dict[str, Any]:
+def subsystem_json(view: ClusterView, row: Row) -> dict[str, Any]:
     """Return one subsystem: its identity, its state on each node, and its namespaces with their state on each node."""
     details = {name: effective.cell.read(SubsystemDetail) for name, effective in row.nodes.items() if effective.cell is not None}
     return {
@@ -19,19 +19,19 @@ def subsystem_json(picture: Picture, row: Row) -> dict[str, Any]:
         "product": next((detail.product for detail in details.values() if detail.product), None),
         "serial": next((detail.serial for detail in details.values() if detail.serial), None),
         "state": row.state.value,
-        **picture.since(row.kind, row.id).json(),
-        "namespaces": _namespaces(row, details, picture.maintenance()),
-        "nodes": {name: _node_json(picture, row, name, effective) for name, effective in row.nodes.items()},
+        **view.state_since(row.kind, row.id).json(),
+        "namespaces": _namespaces(row, details, view.maintenance()),
+        "nodes": {name: _node_json(view, row, name, effective) for name, effective in row.nodes.items()},
     }
 
 
-def find_namespace(picture: Picture, text: str) -> tuple[str, str] | None:
+def find_namespace(view: ClusterView, text: str) -> tuple[str, str] | None:
     """Return the NQN and the WWID of the namespace that `text` names by its WWID or its link in /dev/disk/by-id, or None.
 
     If several subsystems present the namespace, one that has lost it takes precedence.
     """
     wwid, match = text.removeprefix("/dev/disk/by-id/").removeprefix("nvme-"), None
-    for nqn, row in picture.rows(NVME_SUBSYSTEM).items():
+    for nqn, row in view.rows(NVME_SUBSYSTEM).items():
         for detail in (effective.cell.read(SubsystemDetail) for effective in row.nodes.values() if effective.cell is not None):
             if any(namespace.wwid == wwid for namespace in detail.lost_namespaces or ()):
                 return nqn, wwid
@@ -40,12 +40,12 @@ def find_namespace(picture: Picture, text: str) -> tuple[str, str] | None:
     return match
 
 
-def _node_json(picture: Picture, row: Row, name: str, shown: ShownCell) -> dict[str, Any]:
+def _node_json(view: ClusterView, row: Row, name: str, effective: EffectiveCell) -> dict[str, Any]:
     """Return a node's cell with the same members as the cell of a LUN, whatever else that node has sent."""
-    cell = cell_json(shown, picture.seq(name, row.kind, row.id))
-    detail = shown.cell.read(MapDetail) if shown.cell is not None else MapDetail()
-    subsystem = shown.cell.read(SubsystemDetail) if shown.cell is not None else SubsystemDetail()
-    age = picture.host_age_seconds(name)
+    cell = cell_json(effective, view.seq(name, row.kind, row.id))
+    detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
+    subsystem = effective.cell.read(SubsystemDetail) if effective.cell is not None else SubsystemDetail()
+    age = view.host_age_seconds(name)
     return {
         **{member: cell[member] for member in ("state", "reasons", "acked", "observed_at", "seq") if member in cell},
         **({"last": cell["last"]} if isinstance(cell.get("last"), Mapping) else {}),

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from agent.settings.file import DEFAULT_PATH, Settings
-from agent.settings.file import check as check_settings
-from agent.statedir.node_identity import decode_birth
-from agent.statedir.watermark import FILE_NAME as GUARD_NAME
-from agent.statedir.watermark import Guard, GuardDamaged, read_guard
+from agent.settings.file import check_settings as check_settings
+from agent.statedir.node_identity import decode_node_identity
+from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME
+from agent.statedir.watermark import Watermark, WatermarkDamaged, read_watermark
 from gossip.wire.keys import NodeKeys
 from store.codes.entry import Code, Severity
 from store.codes.files import (
@@ -29,40 +29,40 @@ from store.codes.files import (
     STATE_MODE,
 )
 from store.codes.finding import Finding, finding
-from store.database.sqlite import FILE_NAME
+from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError
-from store.replica.checkpoint import decode_base
-from store.replica.clocks import Vector, join
+from store.replica.checkpoint import decode_checkpoint
+from store.replica.clocks import Vector, join_clocks
 
 
-def examine(config: Path | None) -> list[Finding]:
+def check_offline(config: Path | None) -> list[Finding]:
     """Check the files of the node that uses this settings file (None for the default file), and return the findings."""
     try:
         settings, errors = check_settings(config)
     except PathmeshError as error:
-        return [_of(error)]
+        return [_error_finding(error)]
     file = config or DEFAULT_PATH
     locations = [f"{file}: {error.key}" if error.key else f"{file}" for error in errors]
     invalid = [finding(SETTINGS_INVALID, f"{location}: {f.message}", f.hint) for location, f in zip(locations, errors, strict=True)]
-    return [*invalid, *_keys(settings), *_state(settings)]
+    return [*invalid, *_check_keys(settings), *_check_state_dir(settings)]
 
 
-def _of(fault: PathmeshError) -> Finding:
-    return Finding(Code(fault.code), Severity.ERROR, fault.message, fault.hint)
+def _error_finding(error: PathmeshError) -> Finding:
+    return Finding(Code(error.code), Severity.ERROR, error.message, error.hint)
 
 
-def _keys(settings: Settings) -> Iterator[Finding]:
+def _check_keys(settings: Settings) -> Iterator[Finding]:
     try:
         NodeKeys.load(settings.node.keys_dir)
     except PathmeshError as error:
-        yield _of(error)
+        yield _error_finding(error)
 
 
-def _state(settings: Settings) -> Iterator[Finding]:
+def _check_state_dir(settings: Settings) -> Iterator[Finding]:
     directory = settings.node.state_dir
     try:
         mode = stat.S_IMODE(directory.stat().st_mode)
-        watermark = read_guard(directory)
+        watermark = read_watermark(directory)
     except FileNotFoundError:
         yield finding(NOT_A_MEMBER, f"{directory}: there is no such directory")
         return
@@ -70,20 +70,20 @@ def _state(settings: Settings) -> Iterator[Finding]:
         yield finding(STATE_DIR, f"{directory}: {error.strerror}", "run it as root, or as the agent's user")
         return
     except PathmeshError as error:
-        yield _of(error)
+        yield _error_finding(error)
         return
-    except GuardDamaged as error:
+    except WatermarkDamaged as error:
         yield finding(GUARD_DAMAGED, f"{directory / GUARD_NAME}: cannot be used: {error}")
         watermark = None
     if mode & 0o077:
         yield finding(STATE_MODE, f"{directory}: mode {mode:04o} lets others look into it", f"chmod 700 {directory}")
-    if _locked(directory / "lock"):
+    if _is_locked(directory / "lock"):
         yield finding(ALREADY_RUNNING, f"{directory}: a process uses it")
         return
-    yield from _database(settings, watermark)
+    yield from _check_database(settings, watermark)
 
 
-def _locked(path: Path) -> bool:
+def _is_locked(path: Path) -> bool:
     try:
         with path.open("rb") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -94,8 +94,8 @@ def _locked(path: Path) -> bool:
     return False
 
 
-def _database(settings: Settings, watermark: Guard | None) -> Iterator[Finding]:
-    path = settings.node.state_dir / FILE_NAME
+def _check_database(settings: Settings, watermark: Watermark | None) -> Iterator[Finding]:
+    path = settings.node.state_dir / DATABASE_FILE_NAME
     if not path.exists():
         if watermark is None:
             yield finding(NOT_A_MEMBER, f"{path}: there is none")
@@ -109,7 +109,7 @@ def _database(settings: Settings, watermark: Guard | None) -> Iterator[Finding]:
             [[result]] = database.execute("PRAGMA quick_check(1)").fetchall()
             if result != "ok":
                 raise sqlite3.DatabaseError(result)
-            actor, epoch, clock = _read(database, settings)
+            actor, epoch, clock = _read_position(database, settings)
     except sqlite3.OperationalError as error:
         yield finding(DATABASE_FAILED, f"{path}: {error}", "run it as root, or as the agent's user; check the disk")
     except (sqlite3.DatabaseError, ValueError) as error:
@@ -118,30 +118,30 @@ def _database(settings: Settings, watermark: Guard | None) -> Iterator[Finding]:
             hint = "keep the file; bring it back from a backup"
         yield finding(DATABASE_CORRUPT, f"{path}: {error}", hint)
     except PathmeshError as error:
-        yield _of(error)
+        yield _error_finding(error)
     else:
-        yield from _compared(path, watermark, actor, epoch, clock)
+        yield from _check_watermark(path, watermark, actor, epoch, clock)
 
 
-def _read(database: sqlite3.Connection, settings: Settings) -> tuple[bytes, int, Vector]:
+def _read_position(database: sqlite3.Connection, settings: Settings) -> tuple[bytes, int, Vector]:
     """Return the node's actor, its boot epoch, and the vector clock of the stored edits."""
     meta = dict(database.execute("SELECT name, value FROM meta").fetchall())
-    identity = decode_birth(meta.get("node"), settings)
+    identity = decode_node_identity(meta.get("node"), settings)
     clock = dict(database.execute("SELECT actor, max(counter) FROM edits GROUP BY actor").fetchall())
-    checkpoint = database.execute("SELECT body FROM base").fetchall() if _has_base(database) else []
-    compacted = decode_base(checkpoint[0][0]).clock if checkpoint else {}
-    return identity.actor, int.from_bytes(meta.get("epoch", b""), "big"), join(clock, compacted)
+    checkpoint = database.execute("SELECT body FROM base").fetchall() if _has_checkpoint_table(database) else []
+    compacted = decode_checkpoint(checkpoint[0][0]).clock if checkpoint else {}
+    return identity.actor, int.from_bytes(meta.get("epoch", b""), "big"), join_clocks(clock, compacted)
 
 
-def _has_base(database: sqlite3.Connection) -> bool:
+def _has_checkpoint_table(database: sqlite3.Connection) -> bool:
     """Return whether the database has a checkpoint table. Versions without log compaction did not create one."""
     return bool(database.execute("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = 'base'").fetchall())
 
 
-def _compared(path: Path, watermark: Guard | None, actor: bytes, epoch: int, clock: Vector) -> Iterator[Finding]:
+def _check_watermark(path: Path, watermark: Watermark | None, actor: bytes, epoch: int, clock: Vector) -> Iterator[Finding]:
     if watermark is None:
         yield finding(GUARD_MISSING, f"{path.with_name(GUARD_NAME)}: there is none")
     elif watermark.birth.actor != actor:
         yield finding(GUARD_MISMATCH, f"{path.with_name(GUARD_NAME)}: guards another node, {watermark.birth.name}")
-    elif not watermark.fits(epoch, clock):
+    elif not watermark.is_consistent_with(epoch, clock):
         yield finding(DATABASE_RESTORED, f"{path}: it is not the newest that this node had")

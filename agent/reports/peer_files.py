@@ -3,24 +3,24 @@
 import asyncio
 from typing import Any
 
-from agent.edits.host_facts import read_version
+from agent.edits.host_facts import parse_tools_version
 from agent.edits.writer import problem_json
-from agent.view.cluster_view import Picture
-from apply.files.render import render
+from agent.view.cluster_view import ClusterView
+from apply.files.render import render_drop_ins
 from store.errors import UsageError
 
 
-async def rendered_for(picture: Picture, name: str) -> dict[str, Any]:
+async def render_for_node(view: ClusterView, name: str) -> dict[str, Any]:
     """Render the configuration for the multipath-tools version that a node reported, or else for the newest version.
 
     Only that node knows its files on disk. The result therefore has no `diff`, and lacks the settings that the node retains for
     maps in use. Raises `UsageError` (`not-found`) for an unknown node.
     """
-    if name not in picture.node_names():
+    if name not in view.node_names():
         raise UsageError(f"no node named {name[:80]!r}", code="not-found", hint="see `pathmesh node ls`")
-    config, reported = picture.config, picture.node_facts(name).tools_version
-    version = read_version(reported)
-    rendered = await asyncio.to_thread(render, config.model, digest=config.apply_digest, tools_version=version)
+    config, reported = view.config, view.node_facts(name).tools_version
+    version = parse_tools_version(reported)
+    rendered = await asyncio.to_thread(render_drop_ins, config.model, digest=config.apply_digest, tools_version=version)
     return {
         "other_node": name,
         "tools_version": reported if version else None,

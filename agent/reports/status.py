@@ -10,24 +10,24 @@ import msgspec
 
 from agent.edits.writer import problem_json
 from agent.node import Node
-from agent.reports.diagnose import judgement
+from agent.reports.diagnose import current_diagnosis
 from agent.reports.nvme import subsystem_json
-from agent.view.matrix.cell_json import cell_json, iso
-from agent.view.single_flight import joined
-from apply.cells.multipath_apply import ApplyDetail, ToldFault
+from agent.view.matrix.cell_json import cell_json, format_timestamp
+from agent.view.single_flight import join_json_array
+from apply.cells.multipath_apply import ApplyDetail, ReportedError
 from apply.cells.multipath_map import MapDetail
 from apply.options.wwid import device_path
 from gossip.runner import boottime_ms
 from store.codes.entry import Severity
-from store.codes.table import matters
+from store.codes.table import needs_action
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
-from store.health.matrix import Reporter, Row, count_states
+from store.health.matrix import Freshness, Row, count_states
 
-SCHEMA = 1
+STATUS_SCHEMA = 1
 _Value = TypeVar("_Value", str, int)
-_GAP = b"\0"
+_PLACEHOLDER = b"\0"
 """Marks where a value is filled in later. No JSON text contains this byte (RFC 8259, section 7)."""
-_PASSES = 4
+_MAX_PASSES = 4
 """How many passes encode changed LUNs in batches. LUNs that change after the last pass are encoded all at once."""
 
 
@@ -36,62 +36,62 @@ async def status_body(node: Node) -> bytes:
 
     Each LUN's JSON is cached, and is reused as long as only its ages change.
     """
-    await _encode_in_turns(node)
-    view = node.picture
-    texts = [view.lun_texts.get(wwid) or _encode(node, row) for wwid, row in view.rows(MULTIPATH_MAP).items()]
+    await _encode_in_batches(node)
+    view = node.view
+    texts = [view.lun_status_cache.get(wwid) or _encode_lun(node, row) for wwid, row in view.rows(MULTIPATH_MAP).items()]
     age = {name: msgspec.json.encode(_rounded(view.host_age_seconds(name))) for name in view.node_names()}
     ages = {names: tuple(age[name] for name in names) for names in {names for _, names in texts}}
-    head, tail = msgspec.json.encode(_document(node, [msgspec.Raw(_GAP)])).split(_GAP)
-    return await joined(head, (text % ages[names] for text, names in texts), tail)
+    head, tail = msgspec.json.encode(_document(node, [msgspec.Raw(_PLACEHOLDER)])).split(_PLACEHOLDER)
+    return await join_json_array(head, (text % ages[names] for text, names in texts), tail)
 
 
-async def _encode_in_turns(node: Node) -> None:
+async def _encode_in_batches(node: Node) -> None:
     """Encode uncached rows in batches, yielding to the event loop in between, until at most one batch remains."""
-    view = node.picture
-    for _ in range(_PASSES):
-        await view.ready()
-        await view.refreshed()
-        pending, batch_size = list(view.rows(MULTIPATH_MAP).keys() - view.lun_texts.keys()), view.rows_at_once
+    view = node.view
+    for _ in range(_MAX_PASSES):
+        await view.prepare_config()
+        await view.refresh_in_batches()
+        pending, batch_size = list(view.rows(MULTIPATH_MAP).keys() - view.lun_status_cache.keys()), view.rows_per_batch
         if len(pending) <= batch_size:
             return
         for start in range(0, len(pending), batch_size):
             rows = view.rows(MULTIPATH_MAP)
             for wwid in rows.keys() & pending[start : start + batch_size]:
-                _encode(node, rows[wwid])
+                _encode_lun(node, rows[wwid])
             await asyncio.sleep(0)
-            await view.refreshed()
+            await view.refresh_in_batches()
 
 
-def _encode(node: Node, row: Row) -> tuple[bytes, tuple[str, ...]]:
+def _encode_lun(node: Node, row: Row) -> tuple[bytes, tuple[str, ...]]:
     """Encode and cache a LUN's JSON as a format string with a placeholder per age. Return it with the nodes that the ages belong to."""
-    text = msgspec.json.encode(_lun(node, row, lambda _: msgspec.Raw(_GAP)))
-    entry = node.picture.lun_texts[row.id] = (text.replace(b"%", b"%%").replace(_GAP, b"%b"), _shared(tuple(row.nodes)))
+    text = msgspec.json.encode(_build_lun(node, row, lambda _: msgspec.Raw(_PLACEHOLDER)))
+    entry = node.view.lun_status_cache[row.id] = (text.replace(b"%", b"%%").replace(_PLACEHOLDER, b"%b"), _intern_names(tuple(row.nodes)))
     return entry
 
 
 @lru_cache(maxsize=64)
-def _shared(names: tuple[str, ...]) -> tuple[str, ...]:
+def _intern_names(names: tuple[str, ...]) -> tuple[str, ...]:
     """Return one shared tuple per distinct list of nodes. This saves memory, since most LUNs are on the same nodes."""
     return names
 
 
 def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
-    view = node.picture
+    view = node.view
     config = view.config
     rows = view.rows(MULTIPATH_MAP)
-    diagnosis = judgement(node)
+    diagnosis = current_diagnosis(node)
     return {
-        "schema": SCHEMA,
-        "generated": iso(time.time()),
-        "node": node.birth.name,
-        "cluster": node.birth.cluster_name,
+        "schema": STATUS_SCHEMA,
+        "generated": format_timestamp(time.time()),
+        "node": node.identity.name,
+        "cluster": node.identity.cluster_name,
         "cluster_state": diagnosis.state.value,
         "config": {
             "digest": config.digest,
             "overrides_digest": config.overrides_digest,
             "edits": len(node.runner.engine.replica),
             "conflicts": len(config.conflicts),
-            "problems": [problem_json(p) for p in config.problems] + [finding.problem() for finding in diagnosis.of_agent],
+            "problems": [problem_json(p) for p in config.problems] + [finding.problem() for finding in diagnosis.local_findings],
         },
         "findings": [finding.json() for finding in diagnosis.findings],
         "counts": count_states(rows.values()),
@@ -103,25 +103,25 @@ def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
 
 def lun_json(node: Node, row: Row) -> dict[str, Any]:
     """Return one LUN: its identity, the nodes that should have it and why, and each node's cell."""
-    return _lun(node, row, lambda name: _rounded(node.picture.host_age_seconds(name)))
+    return _build_lun(node, row, lambda name: _rounded(node.view.host_age_seconds(name)))
 
 
-def _lun(node: Node, row: Row, age: Callable[[str], object]) -> dict[str, Any]:
-    view = node.picture
+def _build_lun(node: Node, row: Row, age: Callable[[str], object]) -> dict[str, Any]:
+    view = node.view
     config = view.config
     lun = config.model.luns.get(row.id)
     expected = config.expected.get(row.id)
     details = [cell.cell.read(MapDetail) for cell in row.nodes.values() if cell.cell is not None]
     return {
         "wwid": row.id,
-        "alias": (lun.alias if lun else None) or _first(detail.alias for detail in details),
+        "alias": (lun.alias if lun else None) or _first_reported(detail.alias for detail in details),
         "configured": lun is not None and lun.enabled,
-        "vendor": _first(detail.vendor for detail in details),
-        "product": _first(detail.product for detail in details),
-        "size_bytes": _first(detail.size_bytes for detail in details),
+        "vendor": _first_reported(detail.vendor for detail in details),
+        "product": _first_reported(detail.product for detail in details),
+        "size_bytes": _first_reported(detail.size_bytes for detail in details),
         "device": device_path(row.id),
         "state": row.state.value,
-        **view.since(row.kind, row.id).json(),
+        **view.state_since(row.kind, row.id).json(),
         "expected_nodes": sorted(expected.nodes) if expected else [],
         "expected_source": expected.source if expected else "none",
         "consumers": [{"storage": c.storage, "type": c.type, "via": c.via} for c in expected.consumers] if expected else [],
@@ -131,9 +131,9 @@ def _lun(node: Node, row: Row, age: Callable[[str], object]) -> dict[str, Any]:
     }
 
 
-def _first(told: Iterable[_Value | None]) -> _Value | None:
+def _first_reported(values: Iterable[_Value | None]) -> _Value | None:
     """Return the first value that is not empty, or None."""
-    return next((value for value in told if value is not None and value != ""), None)
+    return next((value for value in values if value is not None and value != ""), None)
 
 
 def node_json(node: Node, name: str) -> dict[str, Any]:
@@ -141,20 +141,20 @@ def node_json(node: Node, name: str) -> dict[str, Any]:
 
     If the node has no fresh report, the multipathd and apply states are unknown, and the last reported ones appear under `last`.
     """
-    view = node.picture
+    view = node.view
     member = node.runner.engine.replica.registry.by_name[name]
-    is_fresh = node.runner.engine.reporter(name, boottime_ms()) is Reporter.FRESH
+    is_fresh = node.runner.engine.freshness(name, boottime_ms()) is Freshness.FRESH
     facts = view.node_facts(name)
     apply_cell = view.cell(name, MULTIPATH_APPLY, "config")
     apply = apply_json(apply_cell)
     observed_at = view.observed_at(name)
     return {
         "node": name,
-        "state": node.members.standing(name, boottime_ms()),
+        "state": node.members.status_of(name, boottime_ms()),
         "role": member.role.value,
         "maintenance": name in view.maintenance(),
         "age_seconds": _rounded(view.host_age_seconds(name)),
-        "observed_at": iso(observed_at) if observed_at else None,
+        "observed_at": format_timestamp(observed_at) if observed_at else None,
         "tools_version": facts.tools_version or None,
         "daemon": facts.daemon if is_fresh else "unknown",
         "apply": apply if is_fresh else {**apply, "state": "unknown", "errors": [], "notes": []},
@@ -172,19 +172,19 @@ def apply_json(cell: CellView | None) -> dict[str, Any]:
         "desired": detail.desired or None,
         "applied": detail.applied or None,
         "at": detail.at or None,
-        "errors": [_fault_json(error) for error in detail.errors],
-        "notes": [_fault_json(note) for note in detail.notes],
+        "errors": [_error_json(error) for error in detail.errors],
+        "notes": [_error_json(note) for note in detail.notes],
     }
 
 
-def _fault_json(fault: ToldFault) -> dict[str, Any]:
+def _error_json(error: ReportedError) -> dict[str, Any]:
     return {
-        "code": fault.code,
-        "message": fault.message,
-        "hint": fault.hint,
-        "since": fault.since,
-        "count": fault.count,
-        "severity": (Severity.ERROR if matters(fault.code) else Severity.INFO).value,
+        "code": error.code,
+        "message": error.message,
+        "hint": error.hint,
+        "since": error.since,
+        "count": error.count,
+        "severity": (Severity.ERROR if needs_action(error.code) else Severity.INFO).value,
     }
 
 

@@ -5,9 +5,9 @@ from typing import Any
 
 from agent.edits.writer import problem_json
 from agent.node import Node
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
-from apply.cells.storage import PROXMOX_PREFIX, GroupDetail, GroupMeasures, SessionsDetail, StorageDetail
+from apply.cells.storage import PROXMOX_PREFIX, SessionsDetail, StorageDetail, VolumeGroupDetail, VolumeGroupMeasures
 from apply.config.model import Storage
 from apply.options.wwid import device_path
 from apply.volumes.checks import volumes_of
@@ -15,47 +15,47 @@ from store.codes.maps import NOT_REPORTED
 from store.document import STORAGE_PREFIX
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, STORAGE, CellView
-from store.health.detail import read
-from store.health.matrix import SEVERITY, CellState, Expectation, Reporter, Row, ShownCell, roll_up
+from store.health.detail import read_detail
+from store.health.matrix import SEVERITY, CellState, EffectiveCell, Expectation, Freshness, Row, roll_up
 
-_MAP_STATES_THAT_ARE_THERE = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED, CellState.UNKNOWN})
+_MAP_PRESENT_STATES = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED, CellState.UNKNOWN})
 
 
 def storages_json(node: Node) -> list[dict[str, Any]]:
     """Return all storages sorted by id: first those that Pathmesh manages, then the Proxmox VE storages on LUNs."""
-    view = node.picture
+    view = node.view
     model = view.config.model
-    expectations = {name: Expectation(_nodes_of(storage, view), wanted=True) for name, storage in model.storages.items()}
+    expectations = {name: Expectation(_enabled_nodes(storage, view), wanted=True) for name, storage in model.storages.items()}
     rows = view.rows(STORAGE)
     managed = [_storage_json(storage, expectations[name], rows.get(name), view) for name, storage in sorted(model.storages.items())]
     return [*managed, *(_proxmox_json(name, kind, rows.get(name), view) for name, kind in sorted(view.proxmox.storages.items()))]
 
 
-def _proxmox_json(name: str, kind: str, own: Row | None, picture: Picture) -> dict[str, Any]:
+def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> dict[str, Any]:
     """Return a Proxmox VE storage in the same format as a managed one. Every node that should have the storage reports it."""
-    rows, nodes = picture.rows(MULTIPATH_MAP), picture.proxmox.nodes_of(name)
+    rows, nodes = view.rows(MULTIPATH_MAP), view.proxmox.nodes_of(name)
     luns = sorted({wwid for wwids in nodes.values() for wwid in wwids})
     return {
         "id": name,
         "type": kind,
         "owner": "proxmox",
         "enabled": True,
-        "nodes": sorted(picture.config.members.intersection(nodes)),
+        "nodes": sorted(view.config.members.intersection(nodes)),
         "base": None,
-        "state": own.state.value if own is not None else "unknown",
+        "state": row.state.value if row is not None else "unknown",
         "luns": [{"wwid": w, "state": rows[w].state.value if w in rows else "unknown"} for w in luns],
-        "status": {node: _one_status(node, [cell], cell.cell, picture) for node, cell in own.nodes.items()} if own is not None else {},
-        "findings": [finding.json() for finding in own.findings] if own is not None else [],
+        "status": {node: _combine_cells(node, [cell], cell.cell, view) for node, cell in row.nodes.items()} if row is not None else {},
+        "findings": [finding.json() for finding in row.findings] if row is not None else [],
         "problems": [],
     }
 
 
-def _storage_json(storage: Storage, expectation: Expectation, own: Row | None, picture: Picture) -> dict[str, Any]:
-    config, rows = picture.config, picture.rows(MULTIPATH_MAP)
+def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, view: ClusterView) -> dict[str, Any]:
+    config, rows = view.config, view.rows(MULTIPATH_MAP)
     luns = set(volumes_of(storage, config.model))
     luns |= {wwid for wwid, entry in config.expected.items() if any(storage.id in (c.storage, c.via) for c in entry.consumers)}
-    status = {name: _status(name, storage, sorted(luns), own, rows, picture) for name in sorted(expectation.nodes)}
-    counted = {name: CellState(entry["state"]) for name, entry in status.items() if name not in picture.maintenance()}
+    status = {name: _node_status(name, storage, sorted(luns), row, rows, view) for name in sorted(expectation.nodes)}
+    counted = {name: CellState(entry["state"]) for name, entry in status.items() if name not in view.maintenance()}
     return {
         "id": storage.id,
         "type": storage.type,
@@ -66,51 +66,53 @@ def _storage_json(storage: Storage, expectation: Expectation, own: Row | None, p
         "state": roll_up(counted, expectation).value,
         "luns": [{"wwid": w, "state": rows[w].state.value if w in rows else "unknown"} for w in sorted(luns)],
         "status": status,
-        "findings": [finding.json() for finding in own.findings] if own is not None else [],
+        "findings": [finding.json() for finding in row.findings] if row is not None else [],
         "problems": [problem_json(p) for p in config.problems if p.key == STORAGE_PREFIX + storage.id],
     }
 
 
-def _nodes_of(storage: Storage, picture: Picture) -> frozenset[str]:
+def _enabled_nodes(storage: Storage, view: ClusterView) -> frozenset[str]:
     if not storage.enabled:
         return frozenset()
-    members = picture.config.members
+    members = view.config.members
     return members if storage.nodes is None else storage.nodes & members
 
 
-def _status(name: str, storage: Storage, luns: list[str], own: Row | None, rows: Mapping[str, Row], picture: Picture) -> dict[str, Any]:
+def _node_status(
+    name: str, storage: Storage, luns: list[str], row: Row | None, rows: Mapping[str, Row], view: ClusterView
+) -> dict[str, Any]:
     """Return a storage's status on one node: the worst of the storage's own cell and the cells of its LUNs."""
     cells = [rows[wwid].nodes[name] for wwid in luns if wwid in rows and name in rows[wwid].nodes]
     cell = None
-    if own is not None and name in own.nodes:
-        cells.append(own.nodes[name])
-        cell = own.nodes[name].cell
+    if row is not None and name in row.nodes:
+        cells.append(row.nodes[name])
+        cell = row.nodes[name].cell
     if not cells:  # a storage of maps may have none on a node, but any other storage should have been reported
-        fresh = picture.reporters()[name] is Reporter.FRESH
+        fresh = view.freshness_by_node()[name] is Freshness.FRESH
         absent = storage.offers_maps and fresh
-        cells.append(ShownCell(CellState.ABSENT, (), None) if absent else ShownCell(CellState.UNKNOWN, (NOT_REPORTED,), None))
-    return _one_status(name, cells, cell, picture)
+        cells.append(EffectiveCell(CellState.ABSENT, (), None) if absent else EffectiveCell(CellState.UNKNOWN, (NOT_REPORTED,), None))
+    return _combine_cells(name, cells, cell, view)
 
 
-def _one_status(name: str, shown: Sequence[ShownCell], cell: CellView | None, picture: Picture) -> dict[str, Any]:
+def _combine_cells(name: str, cells: Sequence[EffectiveCell], cell: CellView | None, view: ClusterView) -> dict[str, Any]:
     """Return the worst state among one node's cells, with the details that the node reported about the storage."""
-    state = max((item.state for item in shown), key=lambda item: SEVERITY[item])
-    reasons = dict.fromkeys(reason for item in shown if item.state is state for reason in item.reasons)
+    state = max((item.state for item in cells), key=lambda item: SEVERITY[item])
+    reasons = dict.fromkeys(reason for item in cells if item.state is state for reason in item.reasons)
     return {
         "state": state.value,
         "reasons": list(reasons),
-        "age_seconds": picture.age_seconds(name),
-        **_told(cell),
+        "age_seconds": view.age_seconds(name),
+        **_reported_details(cell),
     }
 
 
-def _told(cell: CellView | None) -> dict[str, Any]:
+def _reported_details(cell: CellView | None) -> dict[str, Any]:
     """Return the volume group or the iSCSI sessions that the node last reported for the storage, or an empty dict."""
     if cell is None:
         return {}
     match cell.read(StorageDetail).type:
         case "lvm" | "lvmthin":
-            group, measures = cell.read(GroupDetail), read(cell.measures, GroupMeasures)
+            group, measures = cell.read(VolumeGroupDetail), read_detail(cell.measures, VolumeGroupMeasures)
             return {
                 "vg": {
                     "name": group.vg,
@@ -143,7 +145,7 @@ def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
 
     Raises `UsageError`: `not-found` for an unknown storage, or `no-volumes` if the storage's volumes are not maps.
     """
-    view = node.picture
+    view = node.view
     model = view.config.model
     storage = model.storages.get(storage_id)
     if storage is None:
@@ -151,10 +153,10 @@ def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
     if not storage.offers_maps:
         hint = f"lvs {storage.options['vgname']}" if "vgname" in storage.options else "set `multipath 1` if they are maps"
         raise UsageError(f"the volumes of the storage {storage_id} are no maps", code="no-volumes", hint=hint)
-    rows, nodes = view.rows(MULTIPATH_MAP), _nodes_of(storage, view)
+    rows, nodes = view.rows(MULTIPATH_MAP), _enabled_nodes(storage, view)
     volumes = []
     for wwid in volumes_of(storage, model) if name in nodes else ():
-        by_node = _uses(rows.get(wwid), nodes)
+        by_node = _usage_by_node(rows.get(wwid), nodes)
         local = by_node.get(name)
         if local is not None:
             volumes.append(
@@ -172,13 +174,13 @@ def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
     return {"storage": storage_id, "node": name, "volumes": volumes}
 
 
-def _uses(row: Row | None, on: frozenset[str]) -> dict[str, dict[str, Any]]:
+def _usage_by_node(row: Row | None, nodes: frozenset[str]) -> dict[str, dict[str, Any]]:
     """Return the known state, users and size of a LUN on each of `nodes` that has its map."""
     usage = {}
     for name, effective in sorted(row.nodes.items()) if row is not None else ():
-        if name not in on or effective.cell is None or effective.cell.state == CellState.MISSING:
+        if name not in nodes or effective.cell is None or effective.cell.state == CellState.MISSING:
             continue
         detail = effective.cell.read(MapDetail)
-        if effective.state in _MAP_STATES_THAT_ARE_THERE or (effective.state is CellState.PENDING and detail.path_list):
+        if effective.state in _MAP_PRESENT_STATES or (effective.state is CellState.PENDING and detail.path_list):
             usage[name] = {"state": effective.state.value, "used_by": detail.used_by or [], "size_bytes": detail.size_bytes or None}
     return usage

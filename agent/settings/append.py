@@ -14,7 +14,7 @@ from store.errors import UnavailableError
 
 
 @contextlib.contextmanager
-def adding(path: Path, table: str, values: Mapping[str, str]) -> Iterator[None]:
+def adding_settings(path: Path, table: str, values: Mapping[str, str]) -> Iterator[None]:
     """Add `values`, which the file must not contain yet, to `table` if the `with` block succeeds.
 
     The new file is prepared first, so a file that cannot be changed raises `UnavailableError` before the block runs.
@@ -34,7 +34,7 @@ def adding(path: Path, table: str, values: Mapping[str, str]) -> Iterator[None]:
             old_stat = file.stat() if file.exists() else None
             if old_stat and not stat.S_ISREG(old_stat.st_mode):
                 raise refusal("it is no regular file")
-            text = _with(file.read_bytes().decode("utf-8-sig") if old_stat else "", table, lines)
+            text = _insert_lines(file.read_bytes().decode("utf-8-sig") if old_stat else "", table, lines)
             if not values.items() <= tomllib.loads(text).get(table, {}).items():
                 raise ValueError
             atomic_file.make_directory(file.parent, 0o755)
@@ -54,7 +54,7 @@ def adding(path: Path, table: str, values: Mapping[str, str]) -> Iterator[None]:
             raise refusal(f"{error.strerror}; all else is done") from None
 
 
-def _with(text: str, table: str, lines: list[str]) -> str:
+def _insert_lines(text: str, table: str, lines: list[str]) -> str:
     newline = "\r\n" if "\r\n" in text else "\n"
     if header := re.search(rf"^[ \t]*\[[ \t]*{table}[ \t]*\][^\r\n]*", text, re.MULTILINE):
         return newline.join([text[: header.end()], *lines]) + text[header.end() :]

@@ -5,7 +5,7 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any, Protocol
 
-from store.booleans import truth
+from store.booleans import parse_bool
 
 UNIX_PATH_BYTES = 107
 """The longest path that a unix socket can be bound to (`sun_path` is 108 bytes with its NUL)."""
@@ -16,7 +16,7 @@ WILDCARDS = frozenset(("*", "0.0.0.0", "[::]"))
 _HOST = r"(?:\*|\[[0-9A-Fa-f:.]+(?:%[A-Za-z0-9_.-]+)?\]|[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?)"
 
 
-class SettingKind(Protocol):
+class SettingType(Protocol):
     """The type of a setting. `parse` returns the typed value or raises `ValueError`. `expected` describes the valid values."""
 
     expected: str
@@ -26,7 +26,7 @@ class SettingKind(Protocol):
     def show(self, value: Any) -> str: ...
 
 
-class _Plain:
+class _BaseType:
     """The base class of all value types. It formats a value as TOML."""
 
     expected = ""
@@ -37,7 +37,7 @@ class _Plain:
         return str(value) if isinstance(value, int) else f'"{value}"'
 
 
-class Whole(_Plain):
+class IntRange(_BaseType):
     """An integer from `low` to `high`, inclusive."""
 
     def __init__(self, low: int, high: int) -> None:
@@ -50,19 +50,19 @@ class Whole(_Plain):
         return value
 
 
-class Flag(_Plain):
+class BoolType(_BaseType):
     """A TOML boolean, or a string with the same meaning."""
 
     expected = "true or false"
 
     def parse(self, value: object) -> bool:
-        parsed = truth(value) if isinstance(value, str) else value
+        parsed = parse_bool(value) if isinstance(value, str) else value
         if not isinstance(parsed, bool):
             raise ValueError
         return parsed
 
 
-class OneOf(_Plain):
+class OneOf(_BaseType):
     """One of a fixed set of strings, ignoring case."""
 
     def __init__(self, *words: str) -> None:
@@ -75,7 +75,7 @@ class OneOf(_Plain):
         return value.lower()
 
 
-class Matching(_Plain):
+class PatternType(_BaseType):
     """A string that fully matches a pattern."""
 
     def __init__(self, pattern: re.Pattern[str], expected: str) -> None:
@@ -87,7 +87,7 @@ class Matching(_Plain):
         return value
 
 
-class AbsolutePath(_Plain):
+class AbsolutePath(_BaseType):
     """An absolute path. With `for_socket`, its length is limited to `UNIX_PATH_BYTES` bytes."""
 
     def __init__(self, *, for_socket: bool = False) -> None:
@@ -116,7 +116,7 @@ class PathOrNone(AbsolutePath):
         return super().show(value or "")
 
 
-class Networks(_Plain):
+class Networks(_BaseType):
     """A list of IP networks. A single address counts as a network of one host."""
 
     expected = 'a list of IP networks or addresses without ports, as ["10.0.1.0/24", "2001:db8::10"]'
@@ -130,7 +130,7 @@ class Networks(_Plain):
         return "[" + ", ".join(f'"{network}"' for network in value) + "]"
 
 
-class DaemonSocket(_Plain):
+class DaemonSocket(_BaseType):
     """The address of multipathd's socket: `@name` is in the abstract name space, anything else is a path."""
 
     expected = f'"@" and an abstract socket name, or an absolute path, at most {UNIX_PATH_BYTES} bytes'
@@ -143,7 +143,7 @@ class DaemonSocket(_Plain):
         return value
 
 
-class Endpoint(_Plain):
+class EndpointType(_BaseType):
     """HOST:PORT after a fixed prefix. `wildcard` allows the addresses that are only valid for listening."""
 
     def __init__(self, prefix: str, *, wildcard: bool) -> None:
@@ -162,7 +162,7 @@ class Endpoint(_Plain):
         return match[0]
 
 
-class ListenAddress(Endpoint):
+class ListenAddress(EndpointType):
     """ADDRESS:PORT to listen on. Host names other than localhost are rejected, so that the agent never has to wait for DNS."""
 
     def __init__(self) -> None:
@@ -182,7 +182,7 @@ def is_loopback(endpoint: str) -> bool:
     return host in ("localhost", "[::1]") or bool(re.fullmatch(r"127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}", host))
 
 
-class Server(Endpoint):
+class ServerEndpoint(EndpointType):
     """HOST:PORT of a server that this node connects to."""
 
     def __init__(self) -> None:
@@ -190,7 +190,7 @@ class Server(Endpoint):
         self.expected = self.expected.partition(";")[0]
 
 
-class Loopback(Endpoint):
+class LoopbackEndpoint(EndpointType):
     """A loopback HOST:PORT, which cannot be reached from other hosts."""
 
     def __init__(self) -> None:
@@ -207,15 +207,17 @@ class Loopback(Endpoint):
 MAIL_ADDRESS = re.compile(r"[\w+=%'-]{1,64}(?:\.[\w+=%'-]{1,64}){0,8}(?:@[A-Za-z0-9-]{1,63}(?:\.[A-Za-z0-9-]{1,63}){0,8})?", re.ASCII)
 
 
-class MailAddresses(_Plain):
+class MailAddresses(_BaseType):
     """A list of mail addresses, or a single address. Duplicates are removed, ignoring case."""
 
-    MOST = 8
-    expected = f'a list of at most {MOST} plain mail addresses, as ["storage@example.org", "root"]'
+    MAX_COUNT = 8
+    expected = f'a list of at most {MAX_COUNT} plain mail addresses, as ["storage@example.org", "root"]'
 
     def parse(self, value: object) -> tuple[str, ...]:
         addresses: list[Any] = value if isinstance(value, list) else [value]
-        if len(addresses) > self.MOST or not all(isinstance(address, str) and MAIL_ADDRESS.fullmatch(address) for address in addresses):
+        if len(addresses) > self.MAX_COUNT or not all(
+            isinstance(address, str) and MAIL_ADDRESS.fullmatch(address) for address in addresses
+        ):
             raise ValueError
         return tuple({address.lower(): address for address in addresses}.values())
 
@@ -234,7 +236,7 @@ def is_url(text: str) -> bool:
         return False
 
 
-class UrlOrFile(_Plain):
+class UrlOrFile(_BaseType):
     """A URL, or the path of a file that contains one."""
 
     expected = "an http:// or https:// URL in ASCII without blanks, or the absolute path of a file that holds one"
@@ -243,11 +245,11 @@ class UrlOrFile(_Plain):
         return value if isinstance(value, str) and is_url(value) else str(AbsolutePath().parse(value))
 
 
-_MEANT_OCTAL = frozenset({400, 440, 444, 500})
+_DECIMAL_MISTAKES = frozenset({400, 440, 444, 500})
 """Read-only modes mistakenly written as decimal integers. They equal 0620, 0670, 0674 and 0764, which would grant write access."""
 
 
-class Mode(_Plain):
+class FileMode(_BaseType):
     """The permission bits of a file, in octal."""
 
     expected = 'permission bits in octal, "0600" to "0777" (or 0o660 without quotes)'
@@ -255,7 +257,7 @@ class Mode(_Plain):
     def parse(self, value: object) -> int:
         if isinstance(value, str) and re.fullmatch(r"0?[0-7]{3}", value):
             value = int(value, 8)
-        elif isinstance(value, int) and value in _MEANT_OCTAL:
+        elif isinstance(value, int) and value in _DECIMAL_MISTAKES:
             raise ValueError
         if isinstance(value, bool) or not isinstance(value, int) or not 0o600 <= value <= 0o777:
             raise ValueError

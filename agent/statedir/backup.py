@@ -12,46 +12,46 @@ from pathlib import Path
 
 from agent import __version__
 from agent.settings.file import Settings
-from agent.statedir.backup_format import Label, packed
-from agent.statedir.node_identity import decode_birth, not_a_member
+from agent.statedir.backup_format import BackupLabel, pack_backup
+from agent.statedir.node_identity import decode_node_identity, not_a_member_error
 from agent.statedir.recovery import load_keys
-from agent.statedir.restore_swap import DECIDED, key_files
+from agent.statedir.restore_swap import RESTORE_DIR, read_key_files
 from store import atomic_file
 from store.codes.files import DATABASE_FAILED, STATE_DIR
-from store.database.export import snapshot
-from store.database.sqlite import FILE_NAME
+from store.database.export import open_snapshot
+from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError
 
 
-def back_up(settings: Settings, target: Path) -> Label:
+def create_backup(settings: Settings, target: Path) -> BackupLabel:
     """Atomically write a backup to a new file with mode 0600. The file is durable on return. Raises PathmeshError."""
     state, keys_dir = settings.node.state_dir, settings.node.keys_dir
-    _check_new(target)
+    _require_absent(target)
     try:
-        if (state / DECIDED).exists():
+        if (state / RESTORE_DIR).exists():
             raise UsageError(f"{state}: a restore is not finished", code="busy", hint="start the agent: it finishes it")
-        if not (state / FILE_NAME).exists():
-            raise not_a_member(settings)
+        if not (state / DATABASE_FILE_NAME).exists():
+            raise not_a_member_error(settings)
         load_keys(settings)
-        keys = key_files(keys_dir)
-        with snapshot(state / FILE_NAME) as dump:
-            if key_files(keys_dir) != keys:
+        keys = read_key_files(keys_dir)
+        with open_snapshot(state / DATABASE_FILE_NAME) as dump:
+            if read_key_files(keys_dir) != keys:
                 raise UsageError(f"{keys_dir}: the keys are being changed; nothing was written", code="busy", hint="try again")
-            identity = decode_birth(dump.meta.get("node"), settings)
-            label = Label(
+            identity = decode_node_identity(dump.meta.get("node"), settings)
+            label = BackupLabel(
                 identity.name, identity.cluster_name, time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), __version__, dump.revision
             )
-            _write(target, packed(label, keys, dump.rows()))
+            _write(target, pack_backup(label, keys, dump.rows()))
     except OSError as error:
         message = f"{error.filename}: cannot be read: {error.strerror}"
         raise UnavailableError(message, code=STATE_DIR, hint="run it as root, or as the agent's user") from None
     except (sqlite3.Error, ValueError) as error:
-        message = f"{state / FILE_NAME}: {error}; nothing was written"
+        message = f"{state / DATABASE_FILE_NAME}: {error}; nothing was written"
         raise UnavailableError(message, code=DATABASE_FAILED, hint="see `pathmesh doctor`") from None
     return label
 
 
-def _check_new(target: Path) -> None:
+def _require_absent(target: Path) -> None:
     if os.path.lexists(target):
         raise UsageError(f"{target}: exists; nothing was written", code="file-exists", hint="name another file")
 
@@ -71,7 +71,7 @@ def _write(target: Path, chunks: Iterable[bytes]) -> None:
                 file.writelines(chunks)
                 file.flush()
                 os.fsync(descriptor)
-            _check_new(target)
+            _require_absent(target)
             Path(name).rename(target)
         finally:
             Path(name).unlink(missing_ok=True)

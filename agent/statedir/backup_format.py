@@ -15,18 +15,18 @@ import msgpack
 import msgspec
 
 from agent.statedir.key_change import KEY_FILES
-from store.database.export import Row
+from store.database.export import TableRow
 from store.database.schema import REVISION
 from store.errors import UsageError
 from store.limits import limit
 
-FORMAT = 1
-_KIND = "pathmesh-backup"
-_SUM_BYTES = 34
+BACKUP_FORMAT_VERSION = 1
+_MAGIC = "pathmesh-backup"
+_CHECKSUM_BYTES = 34
 _READ_BYTES = 64 * 1024
 
 
-class Label(msgspec.Struct, frozen=True):
+class BackupLabel(msgspec.Struct, frozen=True):
     """The node that a backup belongs to, when it was made (RFC 3339) and by which version. `revision` is the database schema."""
 
     node: str
@@ -36,10 +36,10 @@ class Label(msgspec.Struct, frozen=True):
     revision: str
 
 
-def packed(label: Label, keys: Mapping[str, bytes], rows: Iterable[Row]) -> Iterator[bytes]:
+def pack_backup(label: BackupLabel, keys: Mapping[str, bytes], rows: Iterable[TableRow]) -> Iterator[bytes]:
     """Yield the backup file in chunks. Raises ValueError for a row that is too large to be read back."""
     packer, checksum = msgpack.Packer(), hashlib.sha256()
-    for value in chain((_KIND, FORMAT, msgspec.structs.asdict(label), dict(keys)), rows, (None,)):
+    for value in chain((_MAGIC, BACKUP_FORMAT_VERSION, msgspec.structs.asdict(label), dict(keys)), rows, (None,)):
         chunk = packer.pack(value)
         if len(chunk) > limit("backup_row_bytes"):
             raise ValueError(f"a row has {len(chunk):,} bytes, more than {limit('backup_row_bytes'):,}")
@@ -48,12 +48,12 @@ def packed(label: Label, keys: Mapping[str, bytes], rows: Iterable[Row]) -> Iter
     yield packer.pack(checksum.digest())
 
 
-def unpacked(file: IO[bytes]) -> tuple[Label, dict[str, bytes], Iterator[Row]]:
+def unpack_backup(file: IO[bytes]) -> tuple[BackupLabel, dict[str, bytes], Iterator[TableRow]]:
     """Verify the file's checksum and return its label, keys and rows.
 
     Raises UsageError: `not-a-backup`, `backup-damaged` or `backup-newer`.
     """
-    _check(file)
+    _verify(file)
     file.seek(0)
     values = msgpack.Unpacker(file, read_size=_READ_BYTES, max_buffer_size=limit("backup_row_bytes"), max_array_len=64, max_map_len=64)
 
@@ -61,37 +61,37 @@ def unpacked(file: IO[bytes]) -> tuple[Label, dict[str, bytes], Iterator[Row]]:
         try:
             return msgspec.convert(values.unpack(), kind)
         except (msgpack.UnpackException, msgspec.ValidationError, ValueError):
-            raise damaged(file.name, f"what stands before byte {values.tell():,} cannot be read") from None
+            raise damaged_backup_error(file.name, f"what stands before byte {values.tell():,} cannot be read") from None
 
     read_next(str)
-    if (number := read_next(int)) > FORMAT:
-        raise _newer(file.name, f"format {number}, this version reads up to {FORMAT}")
-    label, keys = read_next(Label), read_next(dict[str, bytes])
+    if (number := read_next(int)) > BACKUP_FORMAT_VERSION:
+        raise _too_new_error(file.name, f"format {number}, this version reads up to {BACKUP_FORMAT_VERSION}")
+    label, keys = read_next(BackupLabel), read_next(dict[str, bytes])
     if label.revision > REVISION:
-        raise _newer(file.name, f"schema {label.revision} (pathmesh {label.version}), this version reads up to {REVISION}")
+        raise _too_new_error(file.name, f"schema {label.revision} (pathmesh {label.version}), this version reads up to {REVISION}")
     if not keys.keys() <= set(KEY_FILES):
-        raise damaged(file.name, "it has a file that is no key")
-    return label, keys, iter(lambda: read_next(Row | None), None)
+        raise damaged_backup_error(file.name, "it has a file that is no key")
+    return label, keys, iter(lambda: read_next(TableRow | None), None)
 
 
-def _check(file: IO[bytes]) -> None:
-    magic = msgpack.Packer().pack(_KIND)
+def _verify(file: IO[bytes]) -> None:
+    magic = msgpack.Packer().pack(_MAGIC)
     if not magic.startswith(file.read(len(magic))):
         raise UsageError(f"{file.name}: not a backup", code="not-a-backup", hint="name a file that `pathmesh backup` wrote, unpacked")
     size = file.seek(0, os.SEEK_END)
     file.seek(0)
     checksum = hashlib.sha256()
-    for remaining in range(size - _SUM_BYTES, 0, -_READ_BYTES):
+    for remaining in range(size - _CHECKSUM_BYTES, 0, -_READ_BYTES):
         checksum.update(file.read(min(remaining, _READ_BYTES)))
-    if file.read(_SUM_BYTES) != msgpack.Packer().pack(checksum.digest()):
-        raise damaged(file.name, f"its {size:,} bytes do not end with their checksum")
+    if file.read(_CHECKSUM_BYTES) != msgpack.Packer().pack(checksum.digest()):
+        raise damaged_backup_error(file.name, f"its {size:,} bytes do not end with their checksum")
 
 
-def damaged(file: object, why: str) -> UsageError:
+def damaged_backup_error(file: object, why: str) -> UsageError:
     """Return the error for a backup that cannot be used."""
     message = f"{file}: cut off or damaged: {why}; nothing was changed"
     return UsageError(message, code="backup-damaged", hint="copy it again, or take another backup")
 
 
-def _newer(file: object, what: str) -> UsageError:
-    return UsageError(f"{file}: the backup has {what}; nothing was changed", code="backup-newer", hint="upgrade pathmesh first")
+def _too_new_error(file: object, detail: str) -> UsageError:
+    return UsageError(f"{file}: the backup has {detail}; nothing was changed", code="backup-newer", hint="upgrade pathmesh first")

@@ -12,26 +12,27 @@ from enum import Enum
 from pathlib import Path
 
 from agent.settings.file import Settings
-from agent.statedir.new_identity_hints import set_aside
-from agent.statedir.node_identity import Birth, encode_birth
+from agent.statedir.new_identity_hints import set_aside_command
+from agent.statedir.node_identity import NodeIdentity, encode_node_identity
 from agent.statedir.recovery import COPY_MARKER
 from agent.statedir.restore_swap import finish_if_interrupted
-from agent.statedir.watermark import FILE_NAME as GUARD_NAME
-from agent.statedir.watermark import Guard, GuardDamaged, read_guard, write_guard
-from gossip.join.client import request_join, request_of
+from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME
+from agent.statedir.watermark import Watermark, WatermarkDamaged, read_watermark, write_watermark
+from gossip.join.client import build_join_request, request_join
 from gossip.join.messages import JoinCode, JoinReply
 from gossip.join.tokens import JoinToken
-from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys, verify
+from gossip.wire.ed25519 import verify_signature
+from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys
 from store import atomic_file
 from store.codes.files import ALREADY_RUNNING, JOIN_FAILED, JOIN_TIMEOUT
-from store.database.sqlite import FILE_NAME, Database, Loaded
+from store.database.sqlite import DATABASE_FILE_NAME, Database, StoredState
 from store.errors import PathmeshError, UnavailableError, UsageError
-from store.failpoints import reach
+from store.failpoints import failpoint
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
 from store.replica.clocks import ACTOR_BYTES
 from store.replica.edits import Edit, SignedEdit, encode_body, seal
-from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from store.replica.replica import Replica
 
 JOIN_TIMEOUT_SECONDS = 15.0
@@ -52,33 +53,33 @@ class _Stage(Enum):
     MADE = "a member"
 
 
-def init(settings: Settings, name: str, cluster: str) -> None:
+def init_cluster(settings: Settings, name: str, cluster: str) -> None:
     """Create the keys, the database and a new cluster with this node as its first admin. Fails if the node is already set up."""
     check_names(name, cluster)
-    check_new(settings, None)
+    check_not_set_up(settings, None)
     asyncio.run(_init(settings, name, cluster))
 
 
-def join(settings: Settings, token_text: str, name: str) -> JoinReply:
+def join_cluster(settings: Settings, token_text: str, name: str) -> JoinReply:
     """Create the keys, join the token's cluster, and store and return the sponsor's reply.
 
     If the reply is lost, the node may already be registered. The keys and the actor are then kept, and the next attempt reuses them.
     """
     check_names(name, "x")
     token = JoinToken.parse(token_text)
-    check_new(settings, token_text)
+    check_not_set_up(settings, token_text)
     return asyncio.run(_join(settings, token, name))
 
 
-def check_new(settings: Settings, token_text: str | None) -> None:
+def check_not_set_up(settings: Settings, token_text: str | None) -> None:
     """Raise the error that setup would raise for an invalid token or an existing node. Pass no token to check for `init`."""
     token = None if token_text is None else JoinToken.parse(token_text)
-    stage = asyncio.run(_stage(settings))
+    stage = asyncio.run(_read_stage(settings))
     if stage is _Stage.JOINING and token is None:
-        hint = f"Repeat the join command on this host. To create a cluster instead, first run {set_aside(settings.node)}."
+        hint = f"Repeat the join command on this host. To create a cluster instead, first run {set_aside_command(settings.node)}."
         raise UsageError(f"{settings.node.state_dir}: a join was interrupted; nothing was changed", code="already-member", hint=hint)
     if stage not in (_Stage.BEGUN, _Stage.JOINING):
-        _refuse_if_made(settings, stage, token)
+        _refuse_if_set_up(settings, stage, token)
 
 
 def check_names(name: str, cluster: str) -> None:
@@ -89,7 +90,7 @@ def check_names(name: str, cluster: str) -> None:
         raise UsageError(f"{cluster!r} is no cluster name: 1 to 63 printable characters", code="bad-name")
 
 
-def advertised(listen: str, advertise: str | None) -> str:
+def advertised_endpoint(listen: str, advertise: str | None) -> str:
     """Return the endpoint to advertise: `advertise` if set, otherwise `listen` with a wildcard replaced by this host's address."""
     if advertise is not None:
         return advertise
@@ -98,10 +99,10 @@ def advertised(listen: str, advertise: str | None) -> str:
         return listen
     if routed := _routed_address():
         return f"tcp://{routed}:{port}"
-    from agent.settings.own_addresses import at, reachable
+    from agent.settings.own_addresses import external_addresses, with_host
 
-    addresses = reachable(listen)
-    return at(addresses[0].ip, listen) if len(addresses) == 1 else f"tcp://127.0.0.1:{port}"
+    addresses = external_addresses(listen)
+    return with_host(addresses[0].ip, listen) if len(addresses) == 1 else f"tcp://127.0.0.1:{port}"
 
 
 def _routed_address() -> str | None:
@@ -114,22 +115,22 @@ def _routed_address() -> str | None:
             return None
 
 
-def _refuse_if_made(settings: Settings, stage: _Stage, token: JoinToken | None = None) -> None:
+def _refuse_if_set_up(settings: Settings, stage: _Stage, token: JoinToken | None = None) -> None:
     directory = settings.node.state_dir
     traces = (directory / GUARD_NAME, *(settings.node.keys_dir / name for name in _KEY_FILES))
-    existing = directory / FILE_NAME if stage is not _Stage.NOTHING else next((path for path in traces if path.exists()), None)
+    existing = directory / DATABASE_FILE_NAME if stage is not _Stage.NOTHING else next((path for path in traces if path.exists()), None)
     if existing is not None:
         raise UsageError(
-            f"{existing}: this node was set up before{_home(directory, token)}; nothing was changed",
+            f"{existing}: this node was set up before{_describe_cluster(directory, token)}; nothing was changed",
             code="already-member",
-            hint=f"Run `systemctl start pathmesh` on this host to use it. To start over, run {set_aside(settings.node)}.",
+            hint=f"Run `systemctl start pathmesh` on this host to use it. To start over, run {set_aside_command(settings.node)}.",
         )
 
 
-def _home(state_dir: Path, token: JoinToken | None) -> str:
+def _describe_cluster(state_dir: Path, token: JoinToken | None) -> str:
     """Return a message suffix that names this node's cluster, if known, and notes if the token is for another cluster."""
-    with contextlib.suppress(GuardDamaged, PathmeshError):
-        watermark = read_guard(state_dir)
+    with contextlib.suppress(WatermarkDamaged, PathmeshError):
+        watermark = read_watermark(state_dir)
         if watermark is not None:
             other = ", and the token is of another one" if token is not None and token.cluster != watermark.birth.cluster_id else ""
             return f": it belongs to the cluster {watermark.birth.cluster_name!r}{other}"
@@ -138,15 +139,15 @@ def _home(state_dir: Path, token: JoinToken | None) -> str:
 
 def _undo(settings: Settings) -> None:
     """Remove the files that setup created. The keys are removed first, because only the database marks them as leftovers."""
-    _forget_keys(settings)
-    _forget(settings.node.state_dir, [GUARD_NAME, *(f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
+    _remove_keys(settings)
+    _remove_files(settings.node.state_dir, [GUARD_NAME, *(f"{DATABASE_FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
 
 
-def _forget_keys(settings: Settings) -> None:
-    _forget(settings.node.keys_dir, [name + suffix for name in _KEY_FILES for suffix in ("", atomic_file.TEMPORARY_SUFFIX)])
+def _remove_keys(settings: Settings) -> None:
+    _remove_files(settings.node.keys_dir, [name + suffix for name in _KEY_FILES for suffix in ("", atomic_file.TEMPORARY_SUFFIX)])
 
 
-def _forget(directory: Path, names: "list[str] | tuple[str, ...]") -> None:
+def _remove_files(directory: Path, names: "list[str] | tuple[str, ...]") -> None:
     for name in names:
         with contextlib.suppress(OSError):
             (directory / name).unlink(missing_ok=True)
@@ -156,16 +157,16 @@ async def _open_new(settings: Settings) -> Database:
     """Open the database of a node that is being set up. Its lock keeps a second `init` or `join` away from the keys."""
     with contextlib.suppress(OSError):  # Saving the keys reports the error.
         atomic_file.make_directory(settings.node.keys_dir, 0o700)
-    existed = (settings.node.state_dir / FILE_NAME).exists()
+    existed = (settings.node.state_dir / DATABASE_FILE_NAME).exists()
     try:
         database = await Database.open(settings.node.state_dir)
     except PathmeshError as error:
         if not existed and error.code != ALREADY_RUNNING:
-            _forget(settings.node.state_dir, [*(f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
+            _remove_files(settings.node.state_dir, [*(f"{DATABASE_FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
         raise
     try:
         if _stage_of(settings, await database.load()) is _Stage.MADE:  # Another command has finished since the first check.
-            _refuse_if_made(settings, _Stage.MADE)
+            _refuse_if_set_up(settings, _Stage.MADE)
     except BaseException:
         await database.close()
         raise
@@ -174,12 +175,12 @@ async def _open_new(settings: Settings) -> Database:
 
 async def _new_keys(settings: Settings, database: Database) -> NodeKeys:
     """Replace whatever an interrupted `init` or `join` has left with new keys."""
-    await database.begin_anew({_BEGUN: b""}, (), ())
-    _forget(settings.node.state_dir, [COPY_MARKER])
-    _forget_keys(settings)
+    await database.reset_for_new_cluster({_BEGUN: b""}, (), ())
+    _remove_files(settings.node.state_dir, [COPY_MARKER])
+    _remove_keys(settings)
     keys = NodeKeys.generate()
     keys.save(settings.node.keys_dir)
-    reach("setup.keys")
+    failpoint("setup.keys")
     return keys
 
 
@@ -187,7 +188,7 @@ async def _init(settings: Settings, name: str, cluster: str) -> None:
     database = await _open_new(settings)
     try:
         try:
-            await _found(settings, database, name, cluster)
+            await _write_first_node(settings, database, name, cluster)
         finally:
             await database.close()
     except BaseException:
@@ -195,7 +196,7 @@ async def _init(settings: Settings, name: str, cluster: str) -> None:
         raise
 
 
-def founding(settings: Settings, keys: NodeKeys, name: str, cluster: str, level: int) -> tuple[Birth, Member, SignedEdit]:
+def found_cluster(settings: Settings, keys: NodeKeys, name: str, cluster: str, level: int) -> tuple[NodeIdentity, Member, SignedEdit]:
     """Return the identity, the member record and the first edit of a new cluster with this node as its admin."""
     actor, cluster_id = secrets.token_bytes(ACTOR_BYTES), secrets.token_hex(16)
     member = Member(
@@ -203,7 +204,7 @@ def founding(settings: Settings, keys: NodeKeys, name: str, cluster: str, level:
         actor,
         keys.mesh_public,
         keys.signing_public,
-        advertised(settings.gossip.listen, settings.gossip.advertise),
+        advertised_endpoint(settings.gossip.listen, settings.gossip.advertise),
         Role.ADMIN,
         MemberState.JOINED,
     )
@@ -223,21 +224,21 @@ def founding(settings: Settings, keys: NodeKeys, name: str, cluster: str, level:
     )
     body = encode_body(edit)
     signed = seal(edit, body, keys.sign(body))
-    Replica(cluster_id, verify).commit(signed)
-    return Birth(name, actor, cluster_id, cluster), member, signed
+    Replica(cluster_id, verify_signature).commit(signed)
+    return NodeIdentity(name, actor, cluster_id, cluster), member, signed
 
 
-async def _found(settings: Settings, database: Database, name: str, cluster: str) -> None:
+async def _write_first_node(settings: Settings, database: Database, name: str, cluster: str) -> None:
     keys = await _new_keys(settings, database)
-    identity, member, signed = founding(settings, keys, name, cluster, LEVEL)  # older versions are refused when they try to join
-    await database.begin_anew({"node": encode_birth(identity)}, [signed], ())
-    write_guard(settings.node.state_dir, Guard(identity, least=1, ceiling=1, members=(member,)))
+    identity, member, signed = found_cluster(settings, keys, name, cluster, MAX_LEVEL)  # older versions are refused when they try to join
+    await database.reset_for_new_cluster({"node": encode_node_identity(identity)}, [signed], ())
+    write_watermark(settings.node.state_dir, Watermark(identity, least=1, ceiling=1, members=(member,)))
 
 
-async def _stage(settings: Settings) -> _Stage:
+async def _read_stage(settings: Settings) -> _Stage:
     """Return the setup stage recorded in the database. An empty database counts as no database."""
     finish_if_interrupted(settings)  # Otherwise the agent would finish that restore later, and replace the new node.
-    if not (settings.node.state_dir / FILE_NAME).exists():
+    if not (settings.node.state_dir / DATABASE_FILE_NAME).exists():
         return _Stage.NOTHING
     try:
         database = await Database.open(settings.node.state_dir)
@@ -251,7 +252,7 @@ async def _stage(settings: Settings) -> _Stage:
         await database.close()
 
 
-def _stage_of(settings: Settings, loaded: Loaded) -> _Stage:
+def _stage_of(settings: Settings, loaded: StoredState) -> _Stage:
     # The watermark file is the last thing that a join writes, and the epoch is the first thing that an agent writes.
     complete = "node" in loaded.meta and ("epoch" in loaded.meta or (settings.node.state_dir / GUARD_NAME).exists())
     if _JOINING in loaded.meta and not complete and not loaded.log:
@@ -278,16 +279,16 @@ async def _join(settings: Settings, token: JoinToken, name: str) -> JoinReply:
             await database.put_meta({_JOINING: actor})
             can_undo = False
             try:
-                endpoint = advertised(settings.gossip.listen, settings.gossip.advertise)
-                reply = await request_join(token, request_of(token, name, actor, keys, endpoint), JOIN_TIMEOUT_SECONDS)
+                endpoint = advertised_endpoint(settings.gossip.listen, settings.gossip.advertise)
+                reply = await request_join(token, build_join_request(token, name, actor, keys, endpoint), JOIN_TIMEOUT_SECONDS)
             except PathmeshError as error:
                 can_undo = error.code == JoinCode.RETIRED or (earlier is None and error.code not in _UNANSWERED)
                 raise
-            reach("setup.admitted")
-            identity = Birth(name, actor, reply.cluster, reply.cluster_name, _bootstrap(reply))
-            await database.put_meta({"node": encode_birth(identity)})
-            reach("setup.stored")
-            write_guard(settings.node.state_dir, Guard(identity, members=identity.bootstrap))
+            failpoint("setup.admitted")
+            identity = NodeIdentity(name, actor, reply.cluster, reply.cluster_name, _bootstrap_members(reply))
+            await database.put_meta({"node": encode_node_identity(identity)})
+            failpoint("setup.stored")
+            write_watermark(settings.node.state_dir, Watermark(identity, members=identity.bootstrap))
         finally:
             await database.close()
     except BaseException:
@@ -297,6 +298,6 @@ async def _join(settings: Settings, token: JoinToken, name: str) -> JoinReply:
     return reply
 
 
-def _bootstrap(reply: JoinReply) -> tuple[Member, ...]:
+def _bootstrap_members(reply: JoinReply) -> tuple[Member, ...]:
     """Return the members that the sponsor listed. They are trusted until this node has received the registry."""
     return tuple(Member(m.name, m.actor, m.curve_key, m.signing_key, m.endpoint, Role.OBSERVER, MemberState.JOINED) for m in reply.members)

@@ -10,33 +10,33 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from store.database.sqlite import Database
 from store.errors import PathmeshError
-from store.health.storage_format import SINCE, encode_stream_in_turns
-from store.health.streams import SMALL_STREAM_BYTES, Head, HealthStream, Held, changed_keys
+from store.health.storage_format import DELTA_ROW_SUFFIX, encode_stream_incrementally
+from store.health.streams import SMALL_STREAM_BYTES, Head, HealthStream, StoredEntry, changed_entry_keys
 
-EVERY_SECONDS = 1.0
-RAREST_SECONDS = 16.0
+MIN_WRITE_INTERVAL_SECONDS = 1.0
+MAX_WRITE_INTERVAL_SECONDS = 16.0
 """While health keeps changing, the interval between writes doubles up to this limit."""
-BYTES_A_SECOND = 64 * 1024
+WRITE_BYTES_PER_SECOND = 64 * 1024
 """The target write rate. A large write lengthens the following interval, up to the same limit."""
-CHANGED_SHARE = 1 / 8
+MAX_DELTA_FRACTION = 1 / 8
 """For a large stream, only the changed entries are written until they exceed this fraction of the stream."""
-_Whole = tuple[Head, Mapping[tuple[str, str], Held]]
+_FullRow = tuple[Head, Mapping[tuple[str, str], StoredEntry]]
 
 log = structlog.get_logger("health-keeper")
 
 
-class HealthKeeper:
+class HealthWriteback:
     """Keeps the `health` table up to date with the engine's health streams."""
 
     def __init__(self, database: Database, engine: Engine) -> None:
         self._database = database
         self._engine = engine
         self._dirty: set[str] = set()
-        self._whole: dict[str, _Whole] = {}
+        self._full_rows: dict[str, _FullRow] = {}
         """The content of each large stream's full row, if this process wrote it."""
         self._wake = asyncio.Event()
 
-    def news(self, change: Publish) -> None:
+    def on_change(self, change: Publish) -> None:
         """Mark the nodes whose health changed as dirty."""
         others = change.health - {self._engine.identity.name}
         if others:
@@ -45,14 +45,14 @@ class HealthKeeper:
 
     async def run(self) -> None:
         """Write dirty streams until cancelled, then flush the rest. A failed write is logged and retried with the next change."""
-        interval = EVERY_SECONDS
+        interval = MIN_WRITE_INTERVAL_SECONDS
         try:
             while True:
                 await self._wake.wait()
                 self._wake.clear()
-                interval = min(max(interval, await self._write() // BYTES_A_SECOND), RAREST_SECONDS)
+                interval = min(max(interval, await self._write() // WRITE_BYTES_PER_SECOND), MAX_WRITE_INTERVAL_SECONDS)
                 await asyncio.sleep(interval)
-                interval = min(2 * interval, RAREST_SECONDS) if self._wake.is_set() else EVERY_SECONDS
+                interval = min(2 * interval, MAX_WRITE_INTERVAL_SECONDS) if self._wake.is_set() else MIN_WRITE_INTERVAL_SECONDS
         finally:
             if self._dirty:
                 await self._write()
@@ -60,21 +60,23 @@ class HealthKeeper:
     async def _write(self) -> int:
         """Write the dirty streams and return the number of bytes in their rows."""
         dirty, self._dirty = self._dirty, set()
-        streams = self._engine.exchange.streams
+        streams = self._engine.health.streams
         rows: dict[str, bytes] = {}
-        full_rows: dict[str, _Whole] = {}
+        full_rows: dict[str, _FullRow] = {}
         try:
             for node, stream in [(node, streams[node]) for node in dirty & streams.keys()]:
-                changed = self._since_whole(node, stream)
+                changed = self._delta_entries(node, stream)
                 if changed is None and stream.size > SMALL_STREAM_BYTES:
                     full_rows[node] = (stream.head, stream.entries)
-                for encoded in encode_stream_in_turns(stream, changed):
-                    rows[node if changed is None else node + SINCE] = encoded
+                for encoded in encode_stream_incrementally(stream, changed):
+                    rows[node if changed is None else node + DELTA_ROW_SUFFIX] = encoded
                     await asyncio.sleep(0)
-            rewritten = {node for node in dirty if node + SINCE not in rows}
-            self._whole = {node: row for node, row in self._whole.items() if node not in rewritten}
-            await self._database.save_streams(rows, (rewritten - rows.keys()).union(node + SINCE for node in rewritten), time.time())
-            self._whole |= full_rows
+            rewritten = {node for node in dirty if node + DELTA_ROW_SUFFIX not in rows}
+            self._full_rows = {node: row for node, row in self._full_rows.items() if node not in rewritten}
+            await self._database.save_streams(
+                rows, (rewritten - rows.keys()).union(node + DELTA_ROW_SUFFIX for node in rewritten), time.time()
+            )
+            self._full_rows |= full_rows
         except asyncio.CancelledError:
             self._dirty |= dirty
             raise
@@ -83,12 +85,12 @@ class HealthKeeper:
             log.warning("health not written", why=error.message)
         return sum(map(len, rows.values()))
 
-    def _since_whole(self, node: str, stream: HealthStream) -> list[Held] | None:
+    def _delta_entries(self, node: str, stream: HealthStream) -> list[StoredEntry] | None:
         """Return the entries that changed since the node's full row was written, or None if a new full row must be written."""
-        head, before = self._whole.get(node, (None, {}))
+        head, before = self._full_rows.get(node, (None, {}))
         if head is None or head.actor != stream.head.actor or head.content > stream.head.content:
             return None
-        changed = changed_keys(before, stream.entries)
-        if len(changed) > len(before) * CHANGED_SHARE or not all(key in stream.entries for key in changed):
+        changed = changed_entry_keys(before, stream.entries)
+        if len(changed) > len(before) * MAX_DELTA_FRACTION or not all(key in stream.entries for key in changed):
             return None
         return [stream.entries[key] for key in changed]

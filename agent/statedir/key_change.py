@@ -14,18 +14,18 @@ from pathlib import Path
 
 import msgspec
 
-from agent.statedir.node_identity import Birth
-from agent.statedir.watermark import Guard
+from agent.statedir.node_identity import NodeIdentity
+from agent.statedir.watermark import Watermark
 from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys
 from store import atomic_file
 from store.codes.files import KEY_MALFORMED, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
-from store.failpoints import reach
+from store.failpoints import failpoint
 from store.replica.auth.key_rotation import successor_actor
 
-FILE_NAME = "change.key"
-KEY_FILES = (MESH_FILE, JOIN_FILE, SIGNING_FILE, FILE_NAME)
-_KIND = "pathmesh-key-change-1"
+KEY_CHANGE_FILE = "change.key"
+KEY_FILES = (MESH_FILE, JOIN_FILE, SIGNING_FILE, KEY_CHANGE_FILE)
+_MAGIC = "pathmesh-key-change-1"
 
 
 class KeyChange(msgspec.Struct, frozen=True):
@@ -51,24 +51,33 @@ class KeyChange(msgspec.Struct, frozen=True):
         return successor_actor(self.name, self.signing_key, self.curve_key)
 
 
-def prepared(birth: Birth, old: NodeKeys, *, leaked: bool) -> KeyChange:
+def prepare_key_change(identity: NodeIdentity, old: NodeKeys, *, leaked: bool) -> KeyChange:
     """Generate new keys for this node. Leaked keys are not retained, and the change is then decided immediately."""
-    keys, proof = NodeKeys.succeeding(birth.name, birth.actor)
+    keys, proof = NodeKeys.generate_for_rotation(identity.name, identity.actor)
     old_mesh = None if leaked else (old.mesh_public, old.mesh_secret)
     return KeyChange(
-        birth.cluster_id, birth.name, birth.actor, keys.mesh_public, keys.signing_public, proof, leaked, leaked, keys.files(), old_mesh
+        identity.cluster_id,
+        identity.name,
+        identity.actor,
+        keys.mesh_public,
+        keys.signing_public,
+        proof,
+        leaked,
+        leaked,
+        keys.files(),
+        old_mesh,
     )
 
 
-def write_change(directory: Path, change: KeyChange) -> None:
+def write_key_change(directory: Path, change: KeyChange) -> None:
     """Durably write the change. On failure, raises UnavailableError and leaves the previous file in place."""
     body = msgspec.msgpack.encode(change)
-    _write(directory / FILE_NAME, msgspec.msgpack.encode((_KIND, body, hashlib.sha256(body).digest())))
+    _write(directory / KEY_CHANGE_FILE, msgspec.msgpack.encode((_MAGIC, body, hashlib.sha256(body).digest())))
 
 
-def read_change(directory: Path) -> KeyChange | None:
+def read_key_change(directory: Path) -> KeyChange | None:
     """Return the last key change, or None if there has been none. Raises UsageError if the file is unreadable or damaged."""
-    path = directory / FILE_NAME
+    path = directory / KEY_CHANGE_FILE
     try:
         return _decode_change(path, path.read_bytes())
     except FileNotFoundError:
@@ -77,9 +86,9 @@ def read_change(directory: Path) -> KeyChange | None:
         raise UsageError(f"{path}: cannot be read: {error.strerror}", code=KEY_UNREADABLE) from None
 
 
-def keys_in(files: Mapping[str, bytes]) -> tuple[NodeKeys, KeyChange | None]:
+def keys_from_files(files: Mapping[str, bytes]) -> tuple[NodeKeys, KeyChange | None]:
     """Return the keys that an agent would use with these key files, and their last change, without writing them. Raises UsageError."""
-    change = _decode_change(Path(FILE_NAME), files[FILE_NAME]) if FILE_NAME in files else None
+    change = _decode_change(Path(KEY_CHANGE_FILE), files[KEY_CHANGE_FILE]) if KEY_CHANGE_FILE in files else None
     pending = change.files if change is not None and change.decided else {}
     return NodeKeys.from_files({**files, **pending}), change
 
@@ -87,36 +96,36 @@ def keys_in(files: Mapping[str, bytes]) -> tuple[NodeKeys, KeyChange | None]:
 def _decode_change(path: Path, content: bytes) -> KeyChange:
     with suppress(msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
         kind, body, checksum = msgspec.msgpack.decode(content, type=tuple[str, bytes, bytes])
-        if kind == _KIND and hashlib.sha256(body).digest() == checksum:
+        if kind == _MAGIC and hashlib.sha256(body).digest() == checksum:
             return msgspec.msgpack.decode(body, type=KeyChange)
     raise UsageError(
         f"{path}: damaged", code=KEY_MALFORMED, hint="bring it back from a backup; if no change of keys is under way, remove it"
     )
 
 
-def install(directory: Path) -> KeyChange | None:
+def install_decided_keys(directory: Path) -> KeyChange | None:
     """Install the new keys if the change is decided. Returns the last change."""
-    change = read_change(directory)
+    change = read_key_change(directory)
     if change is not None and change.decided and change.files:
         for name, content in change.files.items():
             _write(directory / name, content)
-            reach("keys.replaced")
+            failpoint("keys.replaced")
         change = msgspec.structs.replace(change, files={})
-        write_change(directory, change)
-        reach("keys.installed")
+        write_key_change(directory, change)
+        failpoint("keys.installed")
     return change
 
 
-def reborn(birth: Birth, change: KeyChange | None) -> Birth:
+def identity_after_change(identity: NodeIdentity, change: KeyChange | None) -> NodeIdentity:
     """Return the node's identity with the actor that belongs to its current keys."""
-    if change is None or (change.cluster, change.name) != (birth.cluster_id, birth.name):
-        return birth
-    return msgspec.structs.replace(birth, actor=change.actor if change.decided else change.former)
+    if change is None or (change.cluster, change.name) != (identity.cluster_id, identity.name):
+        return identity
+    return msgspec.structs.replace(identity, actor=change.actor if change.decided else change.former)
 
 
-def guarding(watermark: Guard, change: KeyChange | None) -> Guard:
+def watermark_after_change(watermark: Watermark, change: KeyChange | None) -> Watermark:
     """Return the watermark with the current actor. Its counters belong to one actor, so they are reset if the actor changed."""
-    identity = reborn(watermark.birth, change)
+    identity = identity_after_change(watermark.birth, change)
     return watermark if identity == watermark.birth else msgspec.structs.replace(watermark, birth=identity, least=0, ceiling=0)
 
 

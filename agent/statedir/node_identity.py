@@ -4,12 +4,12 @@ import msgspec
 
 from agent.settings.file import Settings
 from store.codes.files import DATABASE_CORRUPT, NOT_A_MEMBER
-from store.database.sqlite import FILE_NAME
+from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError
 from store.replica.auth.members import Member
 
 
-class Birth(msgspec.Struct, frozen=True):
+class NodeIdentity(msgspec.Struct, frozen=True):
     """The identity that a node receives at setup. It is stored in the database under the `meta` key `node`."""
 
     name: str
@@ -19,12 +19,12 @@ class Birth(msgspec.Struct, frozen=True):
     bootstrap: tuple[Member, ...] = ()
 
 
-def encode_birth(birth: Birth) -> bytes:
+def encode_node_identity(identity: NodeIdentity) -> bytes:
     """Encode the identity for storage."""
-    return msgspec.msgpack.encode(birth)
+    return msgspec.msgpack.encode(identity)
 
 
-def not_a_member(settings: Settings) -> UsageError:
+def not_a_member_error(settings: Settings) -> UsageError:
     """Return the error for a node that has not been set up."""
     return UsageError(
         f"{settings.node.state_dir}: this node belongs to no cluster yet",
@@ -33,11 +33,13 @@ def not_a_member(settings: Settings) -> UsageError:
     )
 
 
-def decode_birth(data: bytes | None, settings: Settings) -> Birth:
+def decode_node_identity(data: bytes | None, settings: Settings) -> NodeIdentity:
     """Decode a stored identity. Raises UsageError `not-a-member` if there is none."""
     if data is None:
-        raise not_a_member(settings)
+        raise not_a_member_error(settings)
     try:
-        return msgspec.msgpack.decode(data, type=Birth)
+        return msgspec.msgpack.decode(data, type=NodeIdentity)
     except msgspec.MsgspecError as error:
-        raise UnavailableError(f"{settings.node.state_dir / FILE_NAME}: damaged node record: {error}", code=DATABASE_CORRUPT) from None
+        raise UnavailableError(
+            f"{settings.node.state_dir / DATABASE_FILE_NAME}: damaged node record: {error}", code=DATABASE_CORRUPT
+        ) from None

@@ -25,13 +25,14 @@ import msgspec
 
 from agent.settings.file import Settings
 from agent.statedir.applied_clock import RESTORE_KIND
-from agent.statedir.key_change import KeyChange, guarding, install, reborn
-from agent.statedir.new_identity_hints import set_aside
-from agent.statedir.node_identity import Birth, decode_birth, encode_birth, not_a_member
+from agent.statedir.key_change import KeyChange, identity_after_change, install_decided_keys, watermark_after_change
+from agent.statedir.new_identity_hints import set_aside_command
+from agent.statedir.node_identity import NodeIdentity, decode_node_identity, encode_node_identity, not_a_member_error
 from agent.statedir.restore_swap import finish_if_interrupted
-from agent.statedir.watermark import BLOCK, Guard, GuardDamaged, Keeper, read_guard, write_guard
-from agent.statedir.watermark import FILE_NAME as GUARD_NAME
-from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys, verify
+from agent.statedir.watermark import COUNTER_BLOCK, Watermark, WatermarkDamaged, WatermarkFile, read_watermark, write_watermark
+from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME
+from gossip.wire.ed25519 import verify_signature
+from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys
 from store import atomic_file
 from store.codes.cluster import CLONE
 from store.codes.entry import Code
@@ -46,30 +47,30 @@ from store.codes.files import (
     STATE_DIR,
 )
 from store.codes.revocation import KEY_FOREIGN
-from store.database.sqlite import FILE_NAME, Database, Loaded
+from store.database.sqlite import DATABASE_FILE_NAME, Database, StoredState
 from store.errors import UnavailableError, UsageError
-from store.failpoints import reach
+from store.failpoints import failpoint
 from store.replica.auth.key_rotation import successor_actor
-from store.replica.auth.members import Member, registered
-from store.replica.checkpoint import decode_base
+from store.replica.auth.members import Member, registered_members
+from store.replica.checkpoint import decode_checkpoint
 from store.replica.edits import EditError, decode_edit
 from store.replica.replica import Replica
 
-FROM_BACKUP = "backup"
+BACKUP_META_KEY = "backup"
 """The `meta` key that marks a database as restored from a backup. Its value is the time of the backup."""
 COPY_MARKER = "restored-copy"
 """An empty file that marks a copy which has found its original. It is outside the database, so that it survives another restore."""
-_HOST_STAYS = (
+_FROM_BACKUP_HINT = (
     "peers send what is newer; if apply still says `prune-deferred` then, see `pathmesh render --diff`, and `pathmesh apply --now`"
 )
-_ALONE = (
+_NO_PEERS_HINT = (
     "what was written since is lost, for no other node has it; what would be taken off this host for that is kept "
     "until `pathmesh apply --now`"
 )
-_GOES_ON = "it goes on by itself: it fetches what it lacks from its peers, and its next edits carry a new actor"
+_RECOVERS_HINT = "it goes on by itself: it fetches what it lacks from its peers, and its next edits carry a new actor"
 
 
-class Notice(NamedTuple):
+class StartupNotice(NamedTuple):
     """A condition found at startup that an admin should know about."""
 
     code: Code
@@ -85,16 +86,16 @@ class OpenedState:
     """
 
     database: Database
-    birth: Birth
+    identity: NodeIdentity
     keys: NodeKeys
     replica: Replica
     meta: dict[str, bytes]
     streams: dict[str, bytes]
     epoch: int
-    keeper: Keeper
+    watermark_file: WatermarkFile
     restored: bool
-    notices: tuple[Notice, ...] = ()
-    copy: bool = False
+    notices: tuple[StartupNotice, ...] = ()
+    is_copy: bool = False
     """Whether this node has ever found its original running. See `agent.membership.restored_copy`."""
 
 
@@ -107,74 +108,74 @@ async def open_state(settings: Settings) -> OpenedState:
     finish_if_interrupted(settings)
     watermark, watermark_error = None, ""
     try:
-        watermark = read_guard(directory)
-    except GuardDamaged as error:
+        watermark = read_watermark(directory)
+    except WatermarkDamaged as error:
         watermark_error = str(error)
-    change = install(settings.node.keys_dir)
-    watermark = watermark and guarding(watermark, change)
-    if (directory / FILE_NAME).exists():
+    change = install_decided_keys(settings.node.keys_dir)
+    watermark = watermark and watermark_after_change(watermark, change)
+    if (directory / DATABASE_FILE_NAME).exists():
         try:
-            return await _as_it_is(settings, watermark, watermark_error, change)
+            return await _open_existing(settings, watermark, watermark_error, change)
         except UnavailableError as error:
             if error.code != DATABASE_CORRUPT or watermark is None:
                 raise
-            return await _anew(settings, watermark, error)
+            return await _recreate_database(settings, watermark, error)
     if watermark is None:
-        raise not_a_member(settings)  # without creating an empty database that could be mistaken for a node's
-    return await _anew(settings, watermark, None)
+        raise not_a_member_error(settings)  # without creating an empty database that could be mistaken for a node's
+    return await _recreate_database(settings, watermark, None)
 
 
 async def open_staged(settings: Settings, keys: NodeKeys, change: KeyChange | None) -> OpenedState:
     """Open the database that a restore has built, with keys that are not on the disk yet. Raises PathmeshError."""
-    return await _as_it_is(settings, None, "", change, keys)
+    return await _open_existing(settings, None, "", change, keys)
 
 
-async def _as_it_is(
-    settings: Settings, watermark: Guard | None, watermark_error: str, change: KeyChange | None, keys: NodeKeys | None = None
+async def _open_existing(
+    settings: Settings, watermark: Watermark | None, watermark_error: str, change: KeyChange | None, keys: NodeKeys | None = None
 ) -> OpenedState:
     """Open the existing database. Raises UnavailableError `database-corrupt` if it cannot be used."""
     directory = settings.node.state_dir
     database = await Database.open(directory)
     try:
         loaded = await database.load()
-        identity = _birth(loaded, watermark, change, settings)
+        identity = _load_identity(loaded, watermark, change, settings)
         keys = keys or load_keys(settings)
-        replica = _replica(identity, loaded, settings)
-        epoch, clock = int.from_bytes(loaded.meta.get("epoch", b""), "big"), replica.fold.clock
+        replica = _load_replica(identity, loaded, settings)
+        epoch, clock = int.from_bytes(loaded.meta.get("epoch", b""), "big"), replica.registers.clock
         counter = clock.get(identity.actor, 0)
-        previous = watermark or Guard(identity)
-        check_keys(keys, identity, (*_admitted(replica, identity), *previous.members, *identity.bootstrap), settings.node.keys_dir)
-        if decode_birth(loaded.meta["node"], settings) != identity:
-            await database.put_meta({"node": encode_birth(identity)})
-            reach("keys.adopted")
+        previous = watermark or Watermark(identity)
+        check_keys(keys, identity, (*_admission_records(replica, identity), *previous.members, *identity.bootstrap), settings.node.keys_dir)
+        if decode_node_identity(loaded.meta["node"], settings) != identity:
+            await database.put_meta({"node": encode_node_identity(identity)})
+            failpoint("keys.adopted")
         members = tuple(replica.registry.active)
         # An older database may not know the current members. The members in the watermark file let the node reconnect.
         remembered = tuple(m for m in previous.members if m.name not in replica.registry.by_name)
         others = {m.name for m in (*members, *remembered)} - {identity.name}
-        hint = _GOES_ON if others else _ALONE
-        notices: tuple[Notice, ...] = ()
+        hint = _RECOVERS_HINT if others else _NO_PEERS_HINT
+        notices: tuple[StartupNotice, ...] = ()
         if watermark is None:
-            notices = (Notice(GUARD_MISSING, _guard_missing(directory, watermark_error), hint),)
-        elif FROM_BACKUP in loaded.meta and await database.load_records(RESTORE_KIND):
-            message = f"{database.path}: restored from the backup of {loaded.meta[FROM_BACKUP].decode()}"
-            notices = (Notice(DATABASE_RESTORED, message, _HOST_STAYS),)
-        elif not watermark.fits(epoch, clock):
-            notices = (Notice(DATABASE_RESTORED, _restored(database, watermark, epoch, counter), hint),)
+            notices = (StartupNotice(GUARD_MISSING, _watermark_missing_message(directory, watermark_error), hint),)
+        elif BACKUP_META_KEY in loaded.meta and await database.load_records(RESTORE_KIND):
+            message = f"{database.path}: restored from the backup of {loaded.meta[BACKUP_META_KEY].decode()}"
+            notices = (StartupNotice(DATABASE_RESTORED, message, _FROM_BACKUP_HINT),)
+        elif not watermark.is_consistent_with(epoch, clock):
+            notices = (StartupNotice(DATABASE_RESTORED, _rollback_message(database, watermark, epoch, counter), hint),)
         restored = bool(notices) or previous.restored
-        updated = Guard(
+        updated = Watermark(
             identity,
             epoch=max(epoch, previous.epoch) + 1,
             least=counter,
-            ceiling=max(counter + BLOCK, previous.ceiling),
+            ceiling=max(counter + COUNTER_BLOCK, previous.ceiling),
             members=(*members, *remembered),
             restored=restored and bool(others),
             applied=previous.applied,
         )
         if restored:
             identity = msgspec.structs.replace(identity, bootstrap=updated.members)
-        if FROM_BACKUP in loaded.meta or _is_copy(directory):
-            notices += await _beside_original(directory, updated, keys)
-        watermark_file = await _begin(database, updated, {})
+        if BACKUP_META_KEY in loaded.meta or _is_copy(directory):
+            notices += await _detect_original(directory, updated, keys)
+        watermark_file = await _start_epoch(database, updated, {})
     except BaseException:
         await database.close()
         raise
@@ -197,48 +198,48 @@ def _is_copy(directory: Path) -> bool:
     return os.path.lexists(directory / COPY_MARKER)
 
 
-async def _beside_original(directory: Path, watermark: Guard, keys: NodeKeys) -> tuple[Notice, ...]:
+async def _detect_original(directory: Path, watermark: Watermark, keys: NodeKeys) -> tuple[StartupNotice, ...]:
     """Mark this node as a copy and return the alarm, if another process answers with its key at its registered address."""
-    from gossip.wire.clone_probe import answers
+    from gossip.wire.clone_probe import holds_mesh_key
 
     own = next((member for member in watermark.members if member.name == watermark.birth.name), None)
-    if own is None or not await asyncio.to_thread(answers, own.endpoint, keys):
+    if own is None or not await asyncio.to_thread(holds_mesh_key, own.endpoint, keys):
         return ()
     try:
         atomic_file.write(directory / COPY_MARKER, b"")
     except OSError as error:
         raise UnavailableError(f"{directory / COPY_MARKER}: cannot be written: {error.strerror}", code=STATE_DIR) from None
-    return (Notice(CLONE, f"this node is a clone: it came from a backup of {own.name}, which still runs at {own.endpoint}"),)
+    return (StartupNotice(CLONE, f"this node is a clone: it came from a backup of {own.name}, which still runs at {own.endpoint}"),)
 
 
-async def _anew(settings: Settings, watermark: Guard, damage: UnavailableError | None) -> OpenedState:
+async def _recreate_database(settings: Settings, watermark: Watermark, damage: UnavailableError | None) -> OpenedState:
     """Create an empty database for the peers to fill. A damaged database is moved aside."""
     directory = settings.node.state_dir
     keys = load_keys(settings)
     own = next((m for m in watermark.members if m.actor == watermark.birth.actor), None)
     if own is not None and own.curve_key != keys.mesh_public:
-        raise _mismatch(directory, "the keys", "other keys")
+        raise _mismatch_error(directory, "the keys", "other keys")
     check_keys(keys, watermark.birth, watermark.members, settings.node.keys_dir)
-    cause = damage.message if damage is not None else f"{directory / FILE_NAME}: the database is gone"
+    cause = damage.message if damage is not None else f"{directory / DATABASE_FILE_NAME}: the database is gone"
     if not watermark.others:
         raise UnavailableError(
             f"{cause}; this node is alone in its cluster, so no peer has a copy",
             code=DATABASE_CORRUPT if damage is not None else DATABASE_LOST,
-            hint=f"Keep the file and restore a backup. To start over instead, run {set_aside(settings.node)} on this host, "
+            hint=f"Keep the file and restore a backup. To start over instead, run {set_aside_command(settings.node)} on this host, "
             f"then `pathmesh init --name {watermark.birth.name}`.",
         )
-    notice = Notice(DATABASE_LOST, f"{cause}: a new one was made", _GOES_ON)
+    notice = StartupNotice(DATABASE_LOST, f"{cause}: a new one was made", _RECOVERS_HINT)
     # A journal that outlived its database would be replayed into the new one.
-    left_over = any((directory / f"{FILE_NAME}{part}").exists() for part in ("-wal", "-shm"))
+    left_over = any((directory / f"{DATABASE_FILE_NAME}{part}").exists() for part in ("-wal", "-shm"))
     quarantined = Database.quarantine(directory, cause) if left_over or damage is not None else None
     if damage is not None:
-        notice = Notice(DATABASE_DAMAGED, f"{cause}: it is kept as {quarantined}, and a new one was made", _GOES_ON)
+        notice = StartupNotice(DATABASE_DAMAGED, f"{cause}: it is kept as {quarantined}, and a new one was made", _RECOVERS_HINT)
     identity = msgspec.structs.replace(watermark.birth, bootstrap=watermark.members)
     updated = msgspec.structs.replace(watermark, birth=identity, epoch=watermark.epoch + 1, least=0, restored=True)
-    notices = (notice, *(await _beside_original(directory, updated, keys) if _is_copy(directory) else ()))
+    notices = (notice, *(await _detect_original(directory, updated, keys) if _is_copy(directory) else ()))
     database = await Database.open(directory)
     try:
-        watermark_file = await _begin(database, updated, {"node": encode_birth(identity)})
+        watermark_file = await _start_epoch(database, updated, {"node": encode_node_identity(identity)})
     except BaseException:
         await database.close()
         raise
@@ -246,7 +247,7 @@ async def _anew(settings: Settings, watermark: Guard, damage: UnavailableError |
         database,
         identity,
         keys,
-        Replica(identity.cluster_id, verify),
+        Replica(identity.cluster_id, verify_signature),
         {},
         {},
         updated.epoch,
@@ -257,11 +258,11 @@ async def _anew(settings: Settings, watermark: Guard, damage: UnavailableError |
     )
 
 
-async def _begin(database: Database, watermark: Guard, meta: dict[str, bytes]) -> Keeper:
+async def _start_epoch(database: Database, watermark: Watermark, meta: dict[str, bytes]) -> WatermarkFile:
     """Durably record the epoch. The database is written first, because a watermark that is ahead implies an outdated database."""
     await database.put_meta({**meta, "epoch": watermark.epoch.to_bytes(8, "big")})
-    write_guard(database.path.parent, watermark)
-    return Keeper(database.path.parent, watermark)
+    write_watermark(database.path.parent, watermark)
+    return WatermarkFile(database.path.parent, watermark)
 
 
 def load_keys(settings: Settings) -> NodeKeys:
@@ -271,46 +272,48 @@ def load_keys(settings: Settings) -> NodeKeys:
     except UsageError as error:
         if error.code != KEY_MISSING:
             raise
-        hint = f"Restore a backup of this node. If you have none, run {set_aside(settings.node)} on this host and let it join again."
+        hint = (
+            f"Restore a backup of this node. If you have none, run {set_aside_command(settings.node)} on this host and let it join again."
+        )
         raise UsageError(error.message, code=error.code, hint=hint) from None
 
 
-def check_keys(keys: NodeKeys, birth: Birth, known: Iterable[Member], directory: Path) -> None:
+def check_keys(keys: NodeKeys, identity: NodeIdentity, records: Iterable[Member], directory: Path) -> None:
     """Raise UsageError unless the node is registered with these keys.
 
     With other keys, the node would acknowledge edits that no peer accepts.
     """
-    members = list(known)
-    own = [member for member in members if member.actor == birth.actor]
-    if birth.actor == successor_actor(birth.name, keys.signing_public, keys.mesh_public):
+    members = list(records)
+    own = [member for member in members if member.actor == identity.actor]
+    if identity.actor == successor_actor(identity.name, keys.signing_public, keys.mesh_public):
         return
     for file, key in ((SIGNING_FILE, keys.signing_public), (MESH_FILE, keys.mesh_public)):
         holders = [member for member in members if key in (member.signing_key, member.curve_key)]
         if (own or holders) and not any(member in own for member in holders):
-            detail = f": it is {'an older one' if holders[0].name == birth.name else 'that'} of {holders[0].name}" if holders else ""
-            raise UsageError(f"{directory / file}: not the key that {birth.name} is registered with{detail}", code=KEY_FOREIGN)
+            detail = f": it is {'an older one' if holders[0].name == identity.name else 'that'} of {holders[0].name}" if holders else ""
+            raise UsageError(f"{directory / file}: not the key that {identity.name} is registered with{detail}", code=KEY_FOREIGN)
 
 
-def _admitted(replica: Replica, birth: Birth) -> list[Member]:
+def _admission_records(replica: Replica, identity: NodeIdentity) -> list[Member]:
     """Return the member records in the edits that admitted this node."""
-    edits = (replica.signed(author.by) for author in replica.authors.get(birth.actor, ()))
-    return [member for signed in edits if signed is not None for member in registered(signed.edit.changes)]
+    edits = (replica.signed(author.by) for author in replica.authors.get(identity.actor, ()))
+    return [member for signed in edits if signed is not None for member in registered_members(signed.edit.changes)]
 
 
-def _birth(loaded: Loaded, watermark: Guard | None, change: KeyChange | None, settings: Settings) -> Birth:
+def _load_identity(loaded: StoredState, watermark: Watermark | None, change: KeyChange | None, settings: Settings) -> NodeIdentity:
     record = loaded.meta.get("node")
     if record is None and watermark is not None:
-        raise UnavailableError(f"{settings.node.state_dir / FILE_NAME}: the database is empty", code=DATABASE_CORRUPT)
-    identity = reborn(decode_birth(record, settings), change)
+        raise UnavailableError(f"{settings.node.state_dir / DATABASE_FILE_NAME}: the database is empty", code=DATABASE_CORRUPT)
+    identity = identity_after_change(decode_node_identity(record, settings), change)
     if watermark is not None and (watermark.birth.actor, watermark.birth.cluster_id) != (identity.actor, identity.cluster_id):
-        raise _mismatch(settings.node.state_dir, f"the database of {identity.name}", f"the node {watermark.birth.name}")
+        raise _mismatch_error(settings.node.state_dir, f"the database of {identity.name}", f"the node {watermark.birth.name}")
     return identity
 
 
-def _replica(birth: Birth, loaded: Loaded, settings: Settings) -> Replica:
+def _load_replica(identity: NodeIdentity, loaded: StoredState, settings: Settings) -> Replica:
     try:
-        checkpoint = decode_base(loaded.base) if loaded.base is not None else None
-        return Replica(birth.cluster_id, verify, (decode_edit(raw) for raw in loaded.log), checkpoint)
+        checkpoint = decode_checkpoint(loaded.checkpoint) if loaded.checkpoint is not None else None
+        return Replica(identity.cluster_id, verify_signature, (decode_edit(raw) for raw in loaded.log), checkpoint)
     except (EditError, ValueError) as error:
         raise UnavailableError(
             f"{settings.node.state_dir}: the log of edits is damaged: {error}",
@@ -318,19 +321,19 @@ def _replica(birth: Birth, loaded: Loaded, settings: Settings) -> Replica:
         ) from None
 
 
-def _mismatch(directory: Path, actual: str, expected: str) -> UsageError:
+def _mismatch_error(directory: Path, actual: str, expected: str) -> UsageError:
     return UsageError(
         f"{directory}/{GUARD_NAME}: guards {expected}, not {actual} here",
         code=GUARD_MISMATCH,
     )
 
 
-def _guard_missing(directory: Path, watermark_error: str) -> str:
+def _watermark_missing_message(directory: Path, watermark_error: str) -> str:
     detail = f"cannot be used ({watermark_error})" if watermark_error else "is missing"
     return f"{directory / GUARD_NAME}: the guard file {detail}; without it nobody can tell whether the database is the newest"
 
 
-def _restored(database: Database, watermark: Guard, epoch: int, counter: int) -> str:
+def _rollback_message(database: Database, watermark: Watermark, epoch: int, counter: int) -> str:
     if epoch < watermark.epoch:
         why = f"it was started {epoch} times, this node {watermark.epoch} times"
     elif counter < watermark.least:

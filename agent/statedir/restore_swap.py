@@ -14,32 +14,32 @@ from pathlib import Path
 
 from agent.settings.file import Settings
 from agent.statedir import watermark
-from agent.statedir.backup_format import Label, packed, unpacked
+from agent.statedir.backup_format import BackupLabel, pack_backup, unpack_backup
 from agent.statedir.key_change import KEY_FILES
 from store import atomic_file
 from store.codes.files import STATE_DIR
-from store.database.sqlite import FILE_NAME, lock_directory
+from store.database.sqlite import DATABASE_FILE_NAME, lock_directory
 from store.errors import UnavailableError, UsageError
-from store.failpoints import reach
+from store.failpoints import failpoint
 
-DECIDED = "restoring"
-PREPARING = DECIDED + atomic_file.TEMPORARY_SUFFIX
-KEYS = "keys"
+RESTORE_DIR = "restoring"
+RESTORE_PREPARING_DIR = RESTORE_DIR + atomic_file.TEMPORARY_SUFFIX
+KEYS_SUBDIR = "keys"
 STAGED_KEYS = "keys.backup"
 """The keys that are to be installed, as a backup without rows. Its checksum shows whether the write was completed."""
-_FORMER = "former"
+_FORMER_DIR = "former"
 """The folder in which the former files are collected, before it is renamed to `before-restore-N`."""
-_KEPT = "kept"
+_SAVED_LINK = "kept"
 """A symbolic link that exists once the former files are saved. It points to their folder, which is absent if there were none."""
-_WAL = f"{FILE_NAME}-wal"
+_WAL = f"{DATABASE_FILE_NAME}-wal"
 
 
-def key_files(directory: Path) -> dict[str, bytes]:
+def read_key_files(directory: Path) -> dict[str, bytes]:
     """Return the content of each existing key file by name. Raises OSError."""
     return {name: (directory / name).read_bytes() for name in KEY_FILES if (directory / name).exists()}
 
 
-def put_key_files(directory: Path, files: dict[str, bytes]) -> None:
+def write_key_files(directory: Path, files: dict[str, bytes]) -> None:
     """Write these key files to the directory and remove all other key files. Raises OSError."""
     atomic_file.make_directory(directory, 0o700)
     directory.chmod(0o700)
@@ -50,7 +50,7 @@ def put_key_files(directory: Path, files: dict[str, bytes]) -> None:
         atomic_file.write(directory / name, content)
 
 
-def swap(settings: Settings, label: Label, keys: dict[str, bytes]) -> Path | None:
+def commit_restore(settings: Settings, label: BackupLabel, keys: dict[str, bytes]) -> Path | None:
     """Commit and finish the prepared restore, or undo it after an error. Return the folder with the former files, if there were any.
 
     The caller holds the directory's lock. Raises UnavailableError.
@@ -58,19 +58,19 @@ def swap(settings: Settings, label: Label, keys: dict[str, bytes]) -> Path | Non
     state = settings.node.state_dir
     try:
         _commit(state, label, keys)
-        reach("restore.decided")
+        failpoint("restore.decided")
         return _finish(settings)
     except KeyboardInterrupt:
-        finish(settings)
+        finish_restore(settings)
         raise
     except OSError as error:
         with suppress(OSError):
             if _undo(settings):
                 raise UnavailableError(f"{error.filename or state}: {error.strerror}; nothing was changed", code=STATE_DIR) from None
-        raise _unfinished(state, error) from None
+        raise _unfinished_error(state, error) from None
 
 
-def finish(settings: Settings) -> Path | None:
+def finish_restore(settings: Settings) -> Path | None:
     """Finish a committed restore, or discard an uncommitted one. Return the folder with the former files, if there were any.
 
     The caller holds the directory's lock. Raises UnavailableError.
@@ -78,46 +78,46 @@ def finish(settings: Settings) -> Path | None:
     try:
         return _finish(settings)
     except OSError as error:
-        raise _unfinished(settings.node.state_dir, error) from None
+        raise _unfinished_error(settings.node.state_dir, error) from None
 
 
 def finish_if_interrupted(settings: Settings) -> None:
     """Take the lock and call `finish_restore`, if a restore has left anything in the state directory."""
     state = settings.node.state_dir
-    if any(os.path.lexists(state / name) for name in (DECIDED, PREPARING)):
+    if any(os.path.lexists(state / name) for name in (RESTORE_DIR, RESTORE_PREPARING_DIR)):
         with lock_directory(state):
-            finish(settings)
+            finish_restore(settings)
 
 
-def _commit(state: Path, label: Label, keys: dict[str, bytes]) -> None:
-    (state / PREPARING).rename(state / DECIDED)
+def _commit(state: Path, label: BackupLabel, keys: dict[str, bytes]) -> None:
+    (state / RESTORE_PREPARING_DIR).rename(state / RESTORE_DIR)
     atomic_file.sync_directory(state)
     # A temporary file would leave keys behind after a kill, so this file is written under its final name.
-    with os.fdopen(os.open(state / DECIDED / STAGED_KEYS, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
-        file.write(b"".join(packed(label, keys, ())))
+    with os.fdopen(os.open(state / RESTORE_DIR / STAGED_KEYS, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+        file.write(b"".join(pack_backup(label, keys, ())))
         file.flush()
         os.fsync(file.fileno())
-    atomic_file.sync_directory(state / DECIDED)
+    atomic_file.sync_directory(state / RESTORE_DIR)
 
 
 def _finish(settings: Settings) -> Path | None:
     state = settings.node.state_dir
-    staging, previous_dir = state / DECIDED, None
+    staging, previous_dir = state / RESTORE_DIR, None
     keys = _staged_keys(staging)
-    if (staging / FILE_NAME).exists() and (keys or (staging / _KEPT).is_symlink()):
-        previous_dir = _keep(settings)
+    if (staging / DATABASE_FILE_NAME).exists() and (keys or (staging / _SAVED_LINK).is_symlink()):
+        previous_dir = _save_previous_files(settings)
         if keys:
-            put_key_files(settings.node.keys_dir, keys)
+            write_key_files(settings.node.keys_dir, keys)
         for part in ("-wal", "-shm"):
-            (state / f"{FILE_NAME}{part}").unlink(missing_ok=True)
-        atomic_file.write(state / watermark.FILE_NAME, (staging / watermark.FILE_NAME).read_bytes())
+            (state / f"{DATABASE_FILE_NAME}{part}").unlink(missing_ok=True)
+        atomic_file.write(state / watermark.WATERMARK_FILE, (staging / watermark.WATERMARK_FILE).read_bytes())
         (staging / STAGED_KEYS).unlink(missing_ok=True)
-        reach("restore.half")
-        (staging / FILE_NAME).replace(state / FILE_NAME)
+        failpoint("restore.half")
+        (staging / DATABASE_FILE_NAME).replace(state / DATABASE_FILE_NAME)
         atomic_file.sync_directory(state)
         atomic_file.sync_directory(staging)
-        reach("restore.swapped")
-    for folder in (staging, state / PREPARING):
+        failpoint("restore.swapped")
+    for folder in (staging, state / RESTORE_PREPARING_DIR):
         if folder.exists():
             shutil.rmtree(folder)
     return previous_dir
@@ -127,29 +127,29 @@ def _staged_keys(staging: Path) -> dict[str, bytes]:
     """Return the staged keys, if any. Earlier versions staged them as separate files."""
     try:
         with (staging / STAGED_KEYS).open("rb") as file:
-            return unpacked(file)[1]
+            return unpack_backup(file)[1]
     except (FileNotFoundError, UsageError):
-        return key_files(staging / KEYS)
+        return read_key_files(staging / KEYS_SUBDIR)
 
 
-def _keep(settings: Settings) -> Path | None:
+def _save_previous_files(settings: Settings) -> Path | None:
     """Save the current files in a `before-restore-N` directory and return it, or None if there are no files.
 
     The files are hard-linked. This needs no disk space, and the database is never missing, which would stop systemd from starting
     the agent.
     """
     state = settings.node.state_dir
-    link, building = state / DECIDED / _KEPT, state / DECIDED / _FORMER
+    link, building = state / RESTORE_DIR / _SAVED_LINK, state / RESTORE_DIR / _FORMER_DIR
     if not link.is_symlink():  # On a second attempt the keys in place may already be those of the backup.
-        keys = key_files(settings.node.keys_dir)
-        existing = [name for name in (FILE_NAME, _WAL, watermark.FILE_NAME) if (state / name).exists()]
+        keys = read_key_files(settings.node.keys_dir)
+        existing = [name for name in (DATABASE_FILE_NAME, _WAL, watermark.WATERMARK_FILE) if (state / name).exists()]
         previous_dir = next(path for number in count(1) if not (path := state / f"before-restore-{number}").exists())
         if existing or keys:
             shutil.rmtree(building, ignore_errors=True)
             building.mkdir(0o700)
             for name in existing:
                 (building / name).hardlink_to(state / name)
-            put_key_files(building / KEYS, keys)
+            write_key_files(building / KEYS_SUBDIR, keys)
             atomic_file.sync_directory(building)
         link.symlink_to(Path("..", previous_dir.name))
         atomic_file.sync_directory(link.parent)
@@ -163,26 +163,26 @@ def _keep(settings: Settings) -> Path | None:
 def _undo(settings: Settings) -> bool:
     """Put the former files back and remove the staged ones. Return False if the database has been replaced already."""
     state, keys_dir = settings.node.state_dir, settings.node.keys_dir
-    staging, previous_dir = state / DECIDED, None
-    if staging.exists() and not (staging / FILE_NAME).exists():
+    staging, previous_dir = state / RESTORE_DIR, None
+    if staging.exists() and not (staging / DATABASE_FILE_NAME).exists():
         return False
-    if (staging / _KEPT).is_symlink() and not (staging / _FORMER).exists():
-        previous_dir = state / (staging / _KEPT).readlink().name
-        if key_files(keys_dir) != (former := key_files(previous_dir / KEYS)):
-            put_key_files(keys_dir, former)
-        for name in (_WAL, watermark.FILE_NAME):
+    if (staging / _SAVED_LINK).is_symlink() and not (staging / _FORMER_DIR).exists():
+        previous_dir = state / (staging / _SAVED_LINK).readlink().name
+        if read_key_files(keys_dir) != (former := read_key_files(previous_dir / KEYS_SUBDIR)):
+            write_key_files(keys_dir, former)
+        for name in (_WAL, watermark.WATERMARK_FILE):
             (state / name).unlink(missing_ok=True)
             if (previous_dir / name).exists():
                 (state / name).hardlink_to(previous_dir / name)
         atomic_file.sync_directory(state)
     if staging.exists():
-        staging.rename(state / PREPARING)  # This step revokes the commit.
+        staging.rename(state / RESTORE_PREPARING_DIR)  # This step revokes the commit.
         atomic_file.sync_directory(state)
-    for folder in filter(None, (state / PREPARING, previous_dir)):
+    for folder in filter(None, (state / RESTORE_PREPARING_DIR, previous_dir)):
         shutil.rmtree(folder, ignore_errors=True)
     return True
 
 
-def _unfinished(state: Path, fault: OSError) -> UnavailableError:
-    message = f"{fault.filename or state}: the restore cannot be finished: {fault.strerror}"
+def _unfinished_error(state: Path, error: OSError) -> UnavailableError:
+    message = f"{error.filename or state}: the restore cannot be finished: {error.strerror}"
     return UnavailableError(message, code=STATE_DIR, hint="Fix the cause, then repeat the restore command on this host. Nothing is lost.")

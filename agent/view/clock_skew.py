@@ -15,10 +15,10 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import boottime_ms
 
-MOST_SECONDS = 60.0
+MAX_TOLERATED_SKEW_SECONDS = 60.0
 """The largest offset that is not reported."""
-SAMPLES = 8
-LEAST = 2
+MAX_SKEW_SAMPLES = 8
+MIN_SKEW_SAMPLES = 2
 """The number of samples that an estimate requires."""
 
 
@@ -27,13 +27,13 @@ class ClockSkew:
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
-        self._samples: defaultdict[str, deque[float]] = defaultdict(lambda: deque(maxlen=SAMPLES))
+        self._samples: defaultdict[str, deque[float]] = defaultdict(lambda: deque(maxlen=MAX_SKEW_SAMPLES))
         self._newest: dict[str, float] = {}
 
-    def news(self, change: Publish) -> None:
+    def on_change(self, change: Publish) -> None:
         """Take a sample from each peer whose health changed."""
         for name in change.health - {self._engine.identity.name}:
-            stream = self._engine.exchange.streams.get(name)
+            stream = self._engine.health.streams.get(name)
             if stream is None:
                 self._samples.pop(name, None)
                 self._newest.pop(name, None)
@@ -45,6 +45,6 @@ class ClockSkew:
                 sent = time.time() - stream.age_ms(boottime_ms()) / 1000
                 self._samples[name].append(newest - sent)
 
-    def known(self) -> Mapping[str, float]:
+    def offsets(self) -> Mapping[str, float]:
         """Return the estimated offset of each peer that has enough samples."""
-        return {name: max(samples) for name, samples in self._samples.items() if len(samples) >= LEAST}
+        return {name: max(samples) for name, samples in self._samples.items() if len(samples) >= MIN_SKEW_SAMPLES}

@@ -15,120 +15,120 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
-from agent.diagnosis.rows import JUDGES, judged_rows
-from agent.view.config_text_cache import SharedTexts
+from agent.diagnosis.rows import DIAGNOSERS, diagnosed_rows
+from agent.view.config_text_cache import ConfigTextCache
 from agent.view.config_view import ConfigView
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
 from agent.view.expiry.maintenance import Maintenance
-from agent.view.expiry.timers import Terms
-from agent.view.matrix.brief_json import brief_row, configured
-from agent.view.matrix.cell_json import Since, row_json
-from agent.view.matrix.dirty_rows import Grounds
-from agent.view.matrix.row_versions import Changes, Key, RowVersions
-from agent.view.matrix.state_since import RowTimes
-from agent.view.proxmox_storages import ProxmoxTold
-from agent.view.reported_cells import Told
-from agent.view.reported_volume_groups import InferredGroups
-from apply.config.model_cache import SharedModels
-from apply.multipathd.topology import Live
+from agent.view.expiry.timers import ExpiryTimers
+from agent.view.matrix.brief_json import brief_row, configured_fields
+from agent.view.matrix.cell_json import StateSince, row_json
+from agent.view.matrix.dirty_rows import DirtyRows
+from agent.view.matrix.row_versions import RowChanges, RowKey, RowVersions
+from agent.view.matrix.state_since import RowStateTimes
+from agent.view.proxmox_storages import ReportedProxmoxStorages
+from agent.view.reported_cells import ReportedCells
+from agent.view.reported_volume_groups import ReportedVolumeGroups
+from apply.config.model_cache import ModelCache
+from apply.multipathd.topology import DaemonSnapshot
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.document import Options
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, CellView
-from store.health.matrix import CellState, Reporter, Row, Sources
-from store.health.streams import Held
+from store.health.matrix import CellState, Freshness, Row, RowInputs
+from store.health.streams import StoredEntry
 from store.replica.auth.members import MemberState
 
-KINDS = tuple(JUDGES)
-AT_ONCE = 256
+ROW_KINDS = tuple(DIAGNOSERS)
+VIEW_BATCH_SIZE = 256
 """How many sections or cells are processed on the event loop without yielding. This blocks the loop for about 5 ms."""
-_PASSES = 4
+_MAX_REFRESH_PASSES = 4
 """How many batched passes over all rows one reader makes. If changes keep arriving, the rest is rebuilt without yielding."""
-_TRIES = 3
+_MAX_PREPARE_ATTEMPTS = 3
 """How often preparation is attempted while the configuration keeps changing."""
 
 
-class Picture(Told):
+class ClusterView(ReportedCells):
     """This node's view of the cluster's configuration and health."""
 
-    def __init__(self, engine: Engine, ahead: Callable[[], Mapping[str, float]] = dict) -> None:
+    def __init__(self, engine: Engine, clock_offsets: Callable[[], Mapping[str, float]] = dict) -> None:
         """Create the view. `clock_offsets()` returns the known offsets of the peers' wall clocks, in seconds ahead."""
         self._engine = engine
-        self._ahead = ahead
+        self._clock_offsets = clock_offsets
         self._config: ConfigView | None = None
-        self.terms = Terms(engine)
+        self.expiry_timers = ExpiryTimers(engine)
         """The local expiry times of maintenance windows and acceptances."""
-        self.models = SharedModels(lambda: engine.replica.fold.level)
+        self.model_cache = ModelCache(lambda: engine.replica.registers.level)
         """Cache of typed models, for the current configuration and for proposed edits."""
-        self.texts = SharedTexts()
+        self.text_cache = ConfigTextCache()
         """Cache of the canonical texts of the same documents."""
-        self.multipathd: Live | None = None
+        self.multipathd: DaemonSnapshot | None = None
         """The snapshot of the local multipathd from the last apply."""
         self.device_names: Callable[[], Mapping[str, str]] = dict
         """Returns the current local device names, each with the WWID of its LUN."""
-        self._inferred = InferredGroups()
-        self._inferred.look(engine.exchange.streams)
-        self.proxmox = ProxmoxTold()
+        self._volume_groups = ReportedVolumeGroups()
+        self._volume_groups.update(engine.health.streams)
+        self.proxmox = ReportedProxmoxStorages()
         """The Proxmox VE storages that nodes report on LUNs."""
-        self.proxmox.look(engine.exchange.streams)
-        self._rows: dict[str, dict[str, Row]] = {kind: {} for kind in KINDS}
-        self._encoded: dict[tuple[str, str], bytes] = {}
-        self._brief: dict[tuple[str, str], bytes] = {}
-        self.lun_texts: dict[str, tuple[bytes, tuple[str, ...]]] = {}
+        self.proxmox.update(engine.health.streams)
+        self._rows: dict[str, dict[str, Row]] = {kind: {} for kind in ROW_KINDS}
+        self._json_cache: dict[tuple[str, str], bytes] = {}
+        self._brief_cache: dict[tuple[str, str], bytes] = {}
+        self.lun_status_cache: dict[str, tuple[bytes, tuple[str, ...]]] = {}
         """The status report's encoded form of each LUN row, by WWID. This class evicts outdated entries."""
         self._versions = RowVersions()
-        self.times = RowTimes()
-        self._grounds = Grounds(self, self.proxmox)
-        self._unread = set(engine.exchange.streams)
+        self.state_times = RowStateTimes()
+        self._tracker = DirtyRows(self, self.proxmox)
+        self._changed_nodes = set(engine.health.streams)
         """The nodes whose health changed since the last `_mark_dirty`."""
         self._marked_version = -1
         self._marked_config: ConfigView | None = None
-        self._reporters: dict[str, Reporter] = {}
-        self._dirty: set[Key] = set()
+        self._freshness: dict[str, Freshness] = {}
+        self._dirty: set[RowKey] = set()
         self._all_dirty = True
-        self._lacking: dict[Key, list[str]] = {}
+        self._nodes_without_cell: dict[RowKey, list[str]] = {}
         """The nodes without a cell, by row. Only these rows depend on whether a node has applied the configuration."""
         self._map_counts: Counter[tuple[str, CellState]] = Counter()
-        self._newest: dict[str, float] = {}
-        self._reorder = False
+        self._newest_cache: dict[str, float] = {}
+        self._needs_sort = False
         """Whether rows were added or removed since the last sort."""
-        self._working = asyncio.Lock()
-        self._preparing = asyncio.Lock()
+        self._refresh_lock = asyncio.Lock()
+        self._prepare_lock = asyncio.Lock()
         self._prepared: Mapping[str, Options] | None = None
         """The document that `prepare_config` processed last."""
         self._ordered: list[tuple[str, str]] = []
-        self._answered: dict[str, tuple[CellView | None, float | None]] = {}
+        self._last_reply_cache: dict[str, tuple[CellView | None, float | None]] = {}
         """By node: its facts cell, and the time of multipathd's last reply if multipathd is not responding."""
         self._left: frozenset[str] = frozenset()
         self._excluded: frozenset[str] = frozenset()
         self._version = 0
-        self._moved: dict[tuple[str, str], Row | None] | None = None
+        self._previous_rows: dict[tuple[str, str], Row | None] | None = None
         """The previous values of the rows that changed since the last `pop_row_changes`. None while tracking is off."""
 
     # -- change notifications -----------------------------------------------------------------------------------------
 
-    def news(self, change: Publish) -> None:
+    def on_change(self, change: Publish) -> None:
         """Record a change from the engine, without rebuilding anything."""
         if change.keys or change.settled:
-            self.terms.news(change)
+            self.expiry_timers.on_change(change)
         if change.keys:
             self._config = None
-        self._unread |= change.health
+        self._changed_nodes |= change.health
         if change.health:
-            streams = self._engine.exchange.streams
-            if self._inferred.look(streams, change.health) | self.proxmox.look(streams, change.health):
+            streams = self._engine.health.streams
+            if self._volume_groups.update(streams, change.health) | self.proxmox.update(streams, change.health):
                 self._config = None
         self._version += 1
 
     @property
     def version(self) -> int:
         """A counter that increases whenever anything that readers can see changes."""
-        self._note_maintenance()
+        self._update_excluded()
         return self._version
 
-    def _note_maintenance(self) -> None:
+    def _update_excluded(self) -> None:
         """Update the nodes that are excluded from roll-ups: those in maintenance and those that have left.
 
         This is checked on every read, because maintenance expires without a change notification.
@@ -148,33 +148,33 @@ class Picture(Told):
         if self._config is None:
             registry = self._engine.replica.registry
             members = [member.name for member in registry.active]
-            fold, inferred = self._engine.replica.fold, self._inferred.groups
-            self._config = ConfigView(fold, members, inferred, self.models, self.proxmox.users, self.texts)
+            fold, inferred = self._engine.replica.registers, self._volume_groups.groups
+            self._config = ConfigView(fold, members, inferred, self.model_cache, self.proxmox.users, self.text_cache)
             self._left = frozenset(name for name, member in registry.by_name.items() if member.state is MemberState.LEFT)
         return self._config
 
-    async def ready(self) -> None:
+    async def prepare_config(self) -> None:
         """Build the model and text of a large configuration in a worker thread. Await this before using either."""
-        async with self._preparing:
-            for _ in range(_TRIES):
+        async with self._prepare_lock:
+            for _ in range(_MAX_PREPARE_ATTEMPTS):
                 config = self.config
-                if len(config.document) <= AT_ONCE or config.document is self._prepared:
+                if len(config.document) <= VIEW_BATCH_SIZE or config.document is self._prepared:
                     return
                 await asyncio.to_thread(self._prepare, config)
                 self._prepared = config.document
 
     def _prepare(self, config: ConfigView) -> None:
-        self.models(config.document, config.order)
+        self.model_cache(config.document, config.order)
         with suppress(UsageError):  # the document has no text form, and callers that need the text get the error
-            self.texts(config.document)
+            self.text_cache(config.document)
 
     def maintenance(self) -> Mapping[str, Maintenance]:
         """Return the nodes that are currently in maintenance. They are still shown, but do not count in any roll-up."""
         now, config, active = time.time(), self.config, {}
         for name, written in config.maintenance.items():
-            period = self.terms.here(MAINTENANCE + name, config.acks[MAINTENANCE + name][1])
+            period = self.expiry_timers.local_period(MAINTENANCE + name, config.acks[MAINTENANCE + name][1])
             maintenance = written if period is None else Maintenance(written.reason, *period)
-            if maintenance.holds(now):
+            if maintenance.is_active(now):
                 active[name] = maintenance
         return active
 
@@ -189,65 +189,65 @@ class Picture(Told):
         """Return the sorted names of all members that are not retired."""
         return [name for name, member in sorted(self._engine.replica.registry.by_name.items()) if member.state is not MemberState.RETIRED]
 
-    def reporters(self) -> dict[str, Reporter]:
+    def freshness_by_node(self) -> dict[str, Freshness]:
         """Return the current freshness of each listed member's reports."""
         now = boottime_ms()
-        return {member_name: self._engine.reporter(member_name, now) for member_name in self.node_names()}
+        return {member_name: self._engine.freshness(member_name, now) for member_name in self.node_names()}
 
-    def heard(self) -> list[str]:
+    def fresh_nodes(self) -> list[str]:
         """Return the sorted names of the members whose reports are fresh."""
-        return [name for name, freshness in self.reporters().items() if freshness is Reporter.FRESH]
+        return [name for name, freshness in self.freshness_by_node().items() if freshness is Freshness.FRESH]
 
-    def _told_reporters(self) -> dict[str, Reporter]:
+    def _published_freshness(self) -> dict[str, Freshness]:
         """Return each member's freshness as the engine last published it.
 
         The inputs of rows must not change without a notification, or the rows would never be corrected. For example, an agent that
         resumes after a pause would see all reports as stale, and would never be notified that they are fresh.
         """
         engine = self._engine
-        return {name: engine.published_reporter(name) or engine.reporter(name, boottime_ms()) for name in self.node_names()}
+        return {name: engine.published_freshness(name) or engine.freshness(name, boottime_ms()) for name in self.node_names()}
 
     def rows(self, kind: str) -> Mapping[str, Row]:
         """Return the rows of one kind, keyed and sorted by id."""
         self._refresh()
         return self._rows.get(kind, {})
 
-    def rows_counting(self, node: str) -> Mapping[str, Mapping[str, Row]]:
+    def rows_including(self, node: str) -> Mapping[str, Mapping[str, Row]]:
         """Return all rows by kind, diagnosed as if `node` were not in maintenance. This shows an admin what is left to repair."""
-        self._mark()
-        reporters, expectations = self._reporters, self._grounds.expectations
-        unsettled, excluded = self._grounds.unsettled, self._excluded - {node}
+        self._mark_dirty()
+        reporters, expectations = self._freshness, self._tracker.expectations
+        unsettled, excluded = self._tracker.unsettled, self._excluded - {node}
         rows = {}
-        for kind in KINDS:
-            sources = Sources({name: self.cells_of(name, kind) for name in reporters}, reporters, unsettled, excluded)
-            rows[kind] = {row.id: row for row in judged_rows(kind, sources, expectations.get(kind, {}))}
+        for kind in ROW_KINDS:
+            sources = RowInputs({name: self.cells_of(name, kind) for name in reporters}, reporters, unsettled, excluded)
+            rows[kind] = {row.id: row for row in diagnosed_rows(kind, sources, expectations.get(kind, {}))}
         return rows
 
     def encoded_rows(self, keys: Iterable[tuple[str, str]]) -> list[bytes]:
         """Return the JSON of the given rows. Each encoding is cached until its row changes."""
-        return self._rows_as(keys, self._encoded, lambda row: row_json(row, self.seq))
+        return self._encode_rows(keys, self._json_cache, lambda row: row_json(row, self.seq))
 
     def brief_rows(self, keys: Iterable[tuple[str, str]]) -> list[bytes]:
         """Return the cached brief JSON of the given rows. See `agent.view.matrix.brief_json`."""
 
         def brief(row: Row) -> dict[str, Any]:
-            return brief_row(row, configured(self.config, row.kind, row.id), self.since(row.kind, row.id))
+            return brief_row(row, configured_fields(self.config, row.kind, row.id), self.state_since(row.kind, row.id))
 
-        return self._rows_as(keys, self._brief, brief)
+        return self._encode_rows(keys, self._brief_cache, brief)
 
-    def _rows_as(
-        self, keys: Iterable[tuple[str, str]], kept: dict[tuple[str, str], bytes], document: Callable[[Row], dict[str, Any]]
+    def _encode_rows(
+        self, keys: Iterable[tuple[str, str]], cache: dict[tuple[str, str], bytes], to_json: Callable[[Row], dict[str, Any]]
     ) -> list[bytes]:
         self._refresh()
         encoded = []
         for key in keys:
-            row_json_bytes = kept.get(key)
+            row_json_bytes = cache.get(key)
             if row_json_bytes is None:
-                row_json_bytes = kept[key] = msgspec.json.encode(document(self._rows[key[0]][key[1]]))
+                row_json_bytes = cache[key] = msgspec.json.encode(to_json(self._rows[key[0]][key[1]]))
             encoded.append(row_json_bytes)
         return encoded
 
-    def changes(self, version: int) -> Changes | None:
+    def changes_since(self, version: int) -> RowChanges | None:
         """Return the rows that changed since `version`, or None if that is no longer known."""
         self._refresh()
         return self._versions.since(version) if version <= self._version else None
@@ -257,49 +257,49 @@ class Picture(Told):
         self._refresh()
         return self._ordered
 
-    def watch(self) -> None:
+    def track_row_changes(self) -> None:
         """Start recording row changes for `pop_row_changes`, relative to the current rows."""
         self._refresh()
-        self._moved = {}
+        self._previous_rows = {}
 
-    def moves(self) -> dict[tuple[str, str], tuple[Row | None, Row | None]]:
+    def pop_row_changes(self) -> dict[tuple[str, str], tuple[Row | None, Row | None]]:
         """Return the old and new value of each row that changed since the last call. None stands for an absent row."""
         self._refresh()
-        before, self._moved = self._moved or {}, {}
-        keys = sorted(before, key=lambda key: (KINDS.index(key[0]), key[1]))
+        before, self._previous_rows = self._previous_rows or {}, {}
+        keys = sorted(before, key=lambda key: (ROW_KINDS.index(key[0]), key[1]))
         pairs = ((key, (before[key], self._rows[key[0]].get(key[1]))) for key in keys)
         return {key: pair for key, pair in pairs if pair[0] != pair[1]}
 
-    def since(self, kind: str, name: str) -> Since:
+    def state_since(self, kind: str, name: str) -> StateSince:
         """Return since when this node has seen the row in its current roll-up state."""
-        return self.times.of((kind, name))
+        return self.state_times.get((kind, name))
 
-    def entries(self, node: str) -> Mapping[tuple[str, str], Held]:
+    def entries(self, node: str) -> Mapping[tuple[str, str], StoredEntry]:
         """Return the node's stream entries as received, including those marked absent."""
-        stream = self._engine.exchange.streams.get(node)
+        stream = self._engine.health.streams.get(node)
         return stream.entries if stream is not None else {}
 
     def age_seconds(self, node: str) -> float | None:
         """Return the age of the node's latest report, or None if the node was never reachable."""
-        stream = self._engine.exchange.streams.get(node)
+        stream = self._engine.health.streams.get(node)
         if stream is None or not stream.fresh:
             return None
-        return 0.0 if stream is self._engine.exchange.own.stream else stream.age_ms(boottime_ms()) / 1000
+        return 0.0 if stream is self._engine.health.own.stream else stream.age_ms(boottime_ms()) / 1000
 
     def host_age_seconds(self, node: str) -> float | None:
         """Return the age of the node's host data. It exceeds the age of the report while multipathd is not responding."""
         age, cell = self.age_seconds(node), self.cell(node, NODE_FACTS, "node")
-        cached = self._answered.get(node)
+        cached = self._last_reply_cache.get(node)
         if cached is None or cached[0] is not cell:  # called once per LUN, and cells are immutable
             answered = self.node_facts(node).answered
-            cached = self._answered[node] = (cell, None if answered is UNSET else answered)
+            cached = self._last_reply_cache[node] = (cell, None if answered is UNSET else answered)
         if age is None or cached[1] is None:
             return age
-        return max(age, time.time() - (cached[1] - self._ahead().get(node, 0.0)))
+        return max(age, time.time() - (cached[1] - self._clock_offsets().get(node, 0.0)))
 
     def seq(self, node: str, kind: str, name: str) -> int:
         """Return the stream position at which the cell last changed, or 0 if there is no such cell."""
-        stream = self._engine.exchange.streams.get(node)
+        stream = self._engine.health.streams.get(node)
         entry = stream.entries.get((kind, name)) if stream is not None else None
         return entry.seq if entry is not None else 0
 
@@ -310,109 +310,109 @@ class Picture(Told):
 
     def observed_at(self, node: str) -> float:
         """Return the Unix time of the node's newest cell, or 0 if it has none."""
-        self._mark()
-        if (stream := self._engine.exchange.streams.get(node)) is None:
+        self._mark_dirty()
+        if (stream := self._engine.health.streams.get(node)) is None:
             return 0.0
-        if node not in self._newest:
-            self._newest[node] = max((cell.observed_at for cell in stream.cells()), default=0.0)
-        return self._newest[node]
+        if node not in self._newest_cache:
+            self._newest_cache[node] = max((cell.observed_at for cell in stream.cells()), default=0.0)
+        return self._newest_cache[node]
 
     # -- rebuilding rows ----------------------------------------------------------------------------------------------
 
     @property
-    def rows_at_once(self) -> int:
+    def rows_per_batch(self) -> int:
         """The number of rows to process before yielding to the event loop."""
-        return max(1, AT_ONCE // max(1, len(self._reporters)))
+        return max(1, VIEW_BATCH_SIZE // max(1, len(self._freshness)))
 
-    async def refreshed(self) -> None:
+    async def refresh_in_batches(self) -> None:
         """Rebuild dirty rows in batches until at most one batch is left, yielding to the event loop after each."""
-        async with self._working:
-            self._mark()
-            for _ in range(_PASSES * max(len(self._dirty), len(self._ordered)) // self.rows_at_once):
-                if len(self._dirty) <= self.rows_at_once:
+        async with self._refresh_lock:
+            self._mark_dirty()
+            for _ in range(_MAX_REFRESH_PASSES * max(len(self._dirty), len(self._ordered)) // self.rows_per_batch):
+                if len(self._dirty) <= self.rows_per_batch:
                     return
-                self._refresh(self.rows_at_once)
+                self._refresh(self.rows_per_batch)
                 await asyncio.sleep(0)
-                self._mark()
+                self._mark_dirty()
 
-    def _mark(self) -> None:
+    def _mark_dirty(self) -> None:
         """Mark the rows that the recorded changes affect as dirty."""
         if self.version == self._marked_version:
             return
-        config, tracker, reporters = self.config, self._grounds, self._told_reporters()
-        touched: set[Key] = set()
-        for node in self._unread:
-            touched.update(tracker.take_cells(node))
-            self._newest.pop(node, None)
-        self._unread.clear()
+        config, tracker, reporters = self.config, self._tracker, self._published_freshness()
+        touched: set[RowKey] = set()
+        for node in self._changed_nodes:
+            touched.update(tracker.update_cells(node))
+            self._newest_cache.pop(node, None)
+        self._changed_nodes.clear()
         if config is not self._marked_config:
-            luns = tracker.take_luns(config)
-            self._versions.change((key for key in luns if key[1] in self._rows[MULTIPATH_MAP]), self._version)
+            luns = tracker.update_luns(config)
+            self._versions.mark_changed((key for key in luns if key[1] in self._rows[MULTIPATH_MAP]), self._version)
             touched.update(luns)
         for key in touched:  # the encodings contain more than the row, so they can change even if the row does not
-            self._drop(key)
+            self._evict_encodings(key)
         if config is not self._marked_config or any(kind == STORAGE for kind, _ in touched):
-            touched.update(tracker.take_others(config))
-        if flipped_nodes := tracker.take_unsettled(config, reporters):
-            touched.update(key for key, nodes in self._lacking.items() if any(node in flipped_nodes for node in nodes))
-        if self._all_dirty or reporters != self._reporters:
+            touched.update(tracker.update_other_kinds(config))
+        if flipped_nodes := tracker.update_unsettled(config, reporters):
+            touched.update(key for key, nodes in self._nodes_without_cell.items() if any(node in flipped_nodes for node in nodes))
+        if self._all_dirty or reporters != self._freshness:
             touched |= tracker.keys()
-        self._dirty.update(key for key in touched if key[0] in JUDGES)
-        self._marked_version, self._marked_config, self._reporters, self._all_dirty = self._version, config, reporters, False
+        self._dirty.update(key for key in touched if key[0] in DIAGNOSERS)
+        self._marked_version, self._marked_config, self._freshness, self._all_dirty = self._version, config, reporters, False
 
-    def _refresh(self, most: int | None = None) -> None:
+    def _refresh(self, max_rows: int | None = None) -> None:
         """Rebuild the dirty rows, or at most `max_rows` of them."""
-        self._mark()
+        self._mark_dirty()
         if not self._dirty:
             return
-        tracker, dirty = self._grounds, sorted(islice(self._dirty, most))
-        for kind in KINDS:
+        tracker, dirty = self._tracker, sorted(islice(self._dirty, max_rows))
+        for kind in ROW_KINDS:
             if ids := [name for k, name in dirty if k == kind]:
-                cells = {node: self._raw_cells(node, kind, ids) for node in self._reporters}
-                sources = Sources(cells, self._reporters, tracker.unsettled, self._excluded)
-                rows = {row.id: row for row in judged_rows(kind, sources, tracker.expectations.get(kind, {}), ids=ids)}
+                cells = {node: self._raw_cells(node, kind, ids) for node in self._freshness}
+                sources = RowInputs(cells, self._freshness, tracker.unsettled, self._excluded)
+                rows = {row.id: row for row in diagnosed_rows(kind, sources, tracker.expectations.get(kind, {}), ids=ids)}
                 for name in ids:
-                    self._store((kind, name), rows.get(name))
+                    self._store_row((kind, name), rows.get(name))
         self._dirty.difference_update(dirty)
-        if self._reorder and not self._dirty:  # readers always finish the remaining rows first
+        if self._needs_sort and not self._dirty:  # readers always finish the remaining rows first
             self._rows = {kind: {name: rows[name] for name in sorted(rows)} for kind, rows in self._rows.items()}
-            self._ordered = [(kind, name) for kind in KINDS for name in self._rows[kind]]
-            self._reorder = False
+            self._ordered = [(kind, name) for kind in ROW_KINDS for name in self._rows[kind]]
+            self._needs_sort = False
 
-    def _store(self, key: Key, row: Row | None) -> None:
+    def _store_row(self, key: RowKey, row: Row | None) -> None:
         """Replace the stored row, or remove it if `row` is None."""
         kind, name = key
         before = self._rows[kind].get(name)
         if before == row:
             return
-        if self._moved is not None:
-            self._moved.setdefault(key, before)
-        self._drop(key)
-        self._lacking.pop(key, None)
-        self._reorder |= before is None or row is None
+        if self._previous_rows is not None:
+            self._previous_rows.setdefault(key, before)
+        self._evict_encodings(key)
+        self._nodes_without_cell.pop(key, None)
+        self._needs_sort |= before is None or row is None
         if kind == MULTIPATH_MAP:
-            self._map_counts.subtract(_states(before))
-            self._map_counts.update(_states(row))
+            self._map_counts.subtract(_node_states(before))
+            self._map_counts.update(_node_states(row))
         if row is None:
             del self._rows[kind][name]
-            self.times.remove(key)
-            self._versions.remove(key, self._version)
+            self.state_times.remove(key)
+            self._versions.mark_removed(key, self._version)
             return
         self._rows[kind][name] = row
-        self._versions.change([key], self._version)
+        self._versions.mark_changed([key], self._version)
         if lacking := [node for node, effective in row.nodes.items() if effective.cell is None]:
-            self._lacking[key] = lacking
-        self.times.move(before, row, time.time())
+            self._nodes_without_cell[key] = lacking
+        self.state_times.update(before, row, time.time())
 
-    def _drop(self, key: Key) -> None:
-        self._encoded.pop(key, None)
-        self._brief.pop(key, None)
+    def _evict_encodings(self, key: RowKey) -> None:
+        self._json_cache.pop(key, None)
+        self._brief_cache.pop(key, None)
         if key[0] == MULTIPATH_MAP:
-            self.lun_texts.pop(key[1], None)
+            self.lun_status_cache.pop(key[1], None)
 
     def _raw_cells(self, node: str, kind: str, ids: list[str]) -> dict[str, CellView]:
         return {name: cell for name in ids if (cell := self.cell(node, kind, name)) is not None}
 
 
-def _states(row: Row | None) -> list[tuple[str, CellState]]:
+def _node_states(row: Row | None) -> list[tuple[str, CellState]]:
     return [(node, effective.state) for node, effective in row.nodes.items()] if row is not None else []

@@ -8,15 +8,15 @@ from dataclasses import replace
 from functools import cached_property
 
 from agent.view.expiry.maintenance import Maintenance, read_maintenance
-from apply.config.expected_nodes import NOBODY, ExpectedNodes, ProxmoxUsers, expected_nodes
-from apply.config.model import Model, build
-from apply.config.model_cache import Build
-from apply.config.reservations import shared_keys
+from apply.config.expected_nodes import NO_PROXMOX_USERS, ExpectedNodes, ProxmoxUsers, expected_nodes
+from apply.config.model import Model, build_model
+from apply.config.model_cache import ModelBuilder
+from apply.config.reservations import check_shared_keys
 from apply.options.problems import Problem
 from store.document import OVERRIDES, Document, Options
 from store.errors import UsageError
-from store.replica.feature_level import rendering
-from store.replica.registers import Fold
+from store.replica.feature_level import rendering_level
+from store.replica.registers import RegisterMap
 from store.section_config import apply_digest, config_digest, text_digest, write
 
 
@@ -25,11 +25,11 @@ class ConfigView:
 
     def __init__(
         self,
-        fold: Fold,
+        fold: RegisterMap,
         members: Collection[str],
         inferred: Mapping[str, frozenset[str]],
-        models: Build = build,
-        proxmox: ProxmoxUsers = NOBODY,
+        models: ModelBuilder = build_model,
+        proxmox: ProxmoxUsers = NO_PROXMOX_USERS,
         texts: Callable[[Document], str] = write,
     ) -> None:
         self._models = models
@@ -43,7 +43,7 @@ class ConfigView:
         self.acks: dict[str, tuple[str, Options]] = {
             key: (str(winner.dot), winner.value or {}) for key, winner in others.items() if key.startswith("ack/")
         }
-        self.inferred = dict(inferred)
+        self.inferred_groups = dict(inferred)
         """The volume groups that nodes report on each LUN, for storages that have no base."""
         self._proxmox = proxmox
 
@@ -52,7 +52,7 @@ class ConfigView:
         """The maintenance windows by node, including expired ones."""
         return read_maintenance((key, options) for key, (_, options) in self.acks.items())
 
-    def but(self, sections: Mapping[str, tuple[Options, tuple[int, bytes]] | None]) -> "ConfigView":
+    def with_sections(self, sections: Mapping[str, tuple[Options, tuple[int, bytes]] | None]) -> "ConfigView":
         """Return a copy in which these sections have the given value and rank. None removes a section."""
         view = ConfigView.__new__(ConfigView)
         vars(view).update({name: value for name, value in vars(self).items() if not hasattr(ConfigView, name)})  # no cached properties
@@ -87,7 +87,7 @@ class ConfigView:
     @cached_property
     def apply_digest(self) -> str:
         """The digest of a host's desired state. It covers both documents and how they are rendered."""
-        return apply_digest(self.digest, self.overrides_digest, rendering(self.level))
+        return apply_digest(self.digest, self.overrides_digest, rendering_level(self.level))
 
     @cached_property
     def model(self) -> Model:
@@ -97,7 +97,7 @@ class ConfigView:
 
     @cached_property
     def _expected(self) -> tuple[Mapping[str, ExpectedNodes], tuple[Problem, ...]]:
-        return expected_nodes(self.model, self.members, self.inferred, self._proxmox)
+        return expected_nodes(self.model, self.members, self.inferred_groups, self._proxmox)
 
     @property
     def expected(self) -> Mapping[str, ExpectedNodes]:
@@ -107,4 +107,4 @@ class ConfigView:
     @cached_property
     def problems(self) -> tuple[Problem, ...]:
         """The problems in the configuration that need an admin's attention."""
-        return (*self.model.problems, *self._expected[1], *(shared_keys(self.model) if len(self.members) > 1 else ()))
+        return (*self.model.problems, *self._expected[1], *(check_shared_keys(self.model) if len(self.members) > 1 else ()))

@@ -8,83 +8,83 @@ from typing import Any, NamedTuple
 
 from msgspec import UNSET
 
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
-from apply.cells.storage import GroupDetail
+from apply.cells.storage import VolumeGroupDetail
 from store.codes.maps import NOT_VISIBLE
 from store.health.cells import MULTIPATH_MAP, STORAGE, CellView
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 
 
-class Elsewhere(NamedTuple):
+class RemoteUsage(NamedTuple):
     """The users of a LUN by node, and the reason for each node whose usage is unknown. Nodes without users are in neither."""
 
     used: Mapping[str, tuple[str, ...]]
     unknown: Mapping[str, str]
 
 
-_SILENT: Mapping[Reporter, str] = {
-    Reporter.STALE: "what it said last is old",
-    Reporter.SUSPECT: "it may be offline",
-    Reporter.OFFLINE: "it is offline",
-    Reporter.LEFT: "it has left the cluster",
-    Reporter.UNHEARD: "it was not heard yet",
+_NOT_FRESH_REASONS: Mapping[Freshness, str] = {
+    Freshness.STALE: "what it said last is old",
+    Freshness.SUSPECT: "it may be offline",
+    Freshness.OFFLINE: "it is offline",
+    Freshness.LEFT: "it has left the cluster",
+    Freshness.UNHEARD: "it was not heard yet",
 }
 
 
-def users_elsewhere(picture: Picture, own: str, wwid: str, ignored: Collection[str] = ()) -> Elsewhere:
+def remote_users(view: ClusterView, local_name: str, wwid: str, ignored: Collection[str] = ()) -> RemoteUsage:
     """Return the usage of a LUN on all nodes except `local_name`. An `ignored` node counts only if a fresh report shows a user."""
     used: dict[str, tuple[str, ...]] = {}
     unknown: dict[str, str] = {}
-    for node, freshness in picture.reporters().items():
-        if node == own:
+    for node, freshness in view.freshness_by_node().items():
+        if node == local_name:
             continue
-        cell, fresh = picture.cell(node, MULTIPATH_MAP, wwid), freshness is Reporter.FRESH
-        uses = _uses(cell)
+        cell, fresh = view.cell(node, MULTIPATH_MAP, wwid), freshness is Freshness.FRESH
+        uses = _map_users(cell)
         if uses and (fresh or node not in ignored):
             used[node] = uses
         elif node in ignored:
             continue
         elif not fresh:
-            unknown[node] = _SILENT.get(freshness, "it is not heard")
-        elif uses is None and not _out_of_sight(cell, wwid):
+            unknown[node] = _NOT_FRESH_REASONS.get(freshness, "it is not heard")
+        elif uses is None and not _is_invisible(cell, wwid):
             unknown[node] = "it says nothing of the LUN" if cell is None else "it does not tell who uses the LUN"
-    return Elsewhere(used, unknown)
+    return RemoteUsage(used, unknown)
 
 
-def groups_elsewhere(picture: Picture, own: str, storage: str) -> dict[str, GroupDetail]:
+def remote_volume_groups(view: ClusterView, local_name: str, storage: str) -> dict[str, VolumeGroupDetail]:
     """Return the last reported volume group of an `lvm` storage from each other node that has the group."""
-    cells = {node: picture.cell(node, STORAGE, storage) for node in picture.reporters() if node != own}
-    groups = {node: cell.read(GroupDetail) for node, cell in cells.items() if cell is not None}
+    cells = {node: view.cell(node, STORAGE, storage) for node in view.freshness_by_node() if node != local_name}
+    groups = {node: cell.read(VolumeGroupDetail) for node, cell in cells.items() if cell is not None}
     return {node: group for node, group in groups.items() if group.size_bytes > 0}
 
 
-def active_elsewhere(picture: Picture, own: str, storage: str, volumes: Collection[str] = ()) -> list[dict[str, Any]]:
+def remote_active_volumes(view: ClusterView, local_name: str, storage: str, volumes: Collection[str] = ()) -> list[dict[str, Any]]:
     """Return the other nodes that last reported the given logical volumes as active. No `volumes` means all of the storage.
 
     In each entry, `heard` is true if the node's report is fresh.
     """
-    reporters, entries = picture.reporters(), []
-    for node, group in sorted(groups_elsewhere(picture, own, storage).items()):
+    reporters, entries = view.freshness_by_node(), []
+    for node, group in sorted(remote_volume_groups(view, local_name, storage).items()):
         if active := [name for name in group.names if not volumes or name in volumes]:
-            entries.append({"node": node, "volumes": active, "heard": reporters[node] is Reporter.FRESH})
+            entries.append({"node": node, "volumes": active, "heard": reporters[node] is Freshness.FRESH})
     return entries
 
 
-def group_elsewhere(picture: Picture, own: str, storage: str, ignored: Collection[str] = ()) -> str:
+def node_with_volume_group(view: ClusterView, local_name: str, storage: str, ignored: Collection[str] = ()) -> str:
     """Return a node whose last report contains the volume group of an `lvm` storage, or an empty string."""
-    reporters = picture.reporters()
-    groups = groups_elsewhere(picture, own, storage)
-    return next((node for node in groups if reporters[node] is Reporter.FRESH or node not in ignored), "")
+    reporters = view.freshness_by_node()
+    groups = remote_volume_groups(view, local_name, storage)
+    return next((node for node in groups if reporters[node] is Freshness.FRESH or node not in ignored), "")
 
 
-def _uses(cell: CellView | None) -> tuple[str, ...] | None:
+def _map_users(cell: CellView | None) -> tuple[str, ...] | None:
     """Return the reported users of a map, or None if they are not reported or have an unexpected format."""
     users = cell.read(MapDetail).used_by if cell is not None else UNSET
     return tuple(users) if users is not UNSET else None
 
 
-def _out_of_sight(cell: CellView | None, wwid: str) -> bool:
+def _is_invisible(cell: CellView | None, wwid: str) -> bool:
     """Return whether the node is known to see no disk of the LUN.
 
     Visibility is derived from the kernel's disk identifiers, which match multipathd's WWIDs only for NAA and EUI. A held-down or

@@ -4,21 +4,21 @@ from collections.abc import Iterator, Mapping
 from typing import Protocol
 
 from apply.cells.node_facts import MoreLuns, NodeFacts, VisibleLun
-from apply.multipathd.topology import Live
+from apply.multipathd.topology import DaemonSnapshot
 from store.health.cells import NODE_FACTS, VISIBLE_LUNS, CellView
-from store.health.streams import Held
+from store.health.streams import StoredEntry
 
 
-class Told(Protocol):
+class ReportedCells(Protocol):
     """The cells of all nodes."""
 
-    multipathd: Live | None
+    multipathd: DaemonSnapshot | None
     """The snapshot of the local multipathd from the last apply."""
 
     def node_names(self) -> list[str]:
         """Return the sorted names of the members that are shown."""
 
-    def entries(self, node: str) -> Mapping[tuple[str, str], Held]:
+    def entries(self, node: str) -> Mapping[tuple[str, str], StoredEntry]:
         """Return the node's stream entries as received, including those marked absent."""
 
     def cell(self, node: str, kind: str, name: str) -> CellView | None:
@@ -45,15 +45,15 @@ class Told(Protocol):
             number += 1
 
 
-class Moment(Told):
+class CellsSnapshot(ReportedCells):
     """A snapshot of all reported cells. Cells and entry maps are immutable, so they are not copied."""
 
-    def __init__(self, now: Told) -> None:
-        self.multipathd = now.multipathd
-        self._entries = {name: now.entries(name) for name in now.node_names()}
+    def __init__(self, source: ReportedCells) -> None:
+        self.multipathd = source.multipathd
+        self._entries = {name: source.entries(name) for name in source.node_names()}
 
     def node_names(self) -> list[str]:
         return list(self._entries)
 
-    def entries(self, node: str) -> Mapping[tuple[str, str], Held]:
+    def entries(self, node: str) -> Mapping[tuple[str, str], StoredEntry]:
         return self._entries.get(node, {})

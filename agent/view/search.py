@@ -10,24 +10,24 @@ from typing import Literal
 
 import msgspec
 
-from agent.diagnosis.redundancy import WITH_PATHS
-from agent.view.reported_cells import Told
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.view.reported_cells import ReportedCells
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from apply.cells.nvme_subsystem import SubsystemDetail
-from apply.config.lun_names import nearest
+from apply.config.lun_names import closest_name
 from apply.config.wwid_digits import WwidDigits
-from apply.options.wwid_notations import PARTITION, clean, meaning
+from apply.options.wwid_notations import PARTITION, interpret_wwid, strip_decoration
 from store.document import WWID_PREFIX, Document
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
-from store.health.detail import read
+from store.health.detail import read_detail
 
-By = Literal["name", "wwid", "former", "device", "serial", "port", "near"]
+MatchField = Literal["name", "wwid", "former", "device", "serial", "port", "near"]
 
 _DIRECTORY = re.compile(r"^(?:/dev/disk/by-id/dm-name-|/dev/mapper/|/dev/|dm-name-)")
 _DEVICE = re.compile(r"(sd[a-z]+)\d*|dm-\d+|nvme[\dcn]+")
 _NUMBER = re.compile(r"(?:0x|naa\.|eui\.)?([0-9a-f]+(?:[:\- ][0-9a-f]+)*)")
 _ADDRESS = re.compile(r"\d+(?:\.\d+){3}")
-_LEAST = 4
+_MIN_SUBSTRING = 4
 """The minimum length of a substring query. Shorter ones match almost every serial number and port."""
 
 
@@ -37,90 +37,92 @@ class Hit(msgspec.Struct):
     wwid: str
     alias: str | None
     configured: bool
-    by: By
+    by: MatchField
     text: str
     nodes: list[str] = []
 
 
-class _Sought:
+class _Query:
     """A search text, normalized into the forms that are compared."""
 
     def __init__(self, text: str) -> None:
-        self.word = PARTITION.sub("", _DIRECTORY.sub("", clean(text).lower()))
-        parsed = meaning(text)
-        self.wwids, self.misread = parsed.wwids, parsed.instead
+        self.word = PARTITION.sub("", _DIRECTORY.sub("", strip_decoration(text).lower()))
+        parsed = interpret_wwid(text)
+        self.wwids, self.misread = parsed.wwids, parsed.suggestions
         number, device = _NUMBER.fullmatch(self.word), _DEVICE.fullmatch(self.word)
         digits = re.sub(r"[:\- ]", "", number[1]) if number else ""
         # Names such as `db-01` are hexadecimal by accident, but they are short.
-        parts = [self.word, *([digits] if len(digits) >= 2 * _LEAST else [])] if len(self.word) >= _LEAST else []
-        if len(self.word) >= 2 * _LEAST:
+        parts = [self.word, *([digits] if len(digits) >= 2 * _MIN_SUBSTRING else [])] if len(self.word) >= _MIN_SUBSTRING else []
+        if len(self.word) >= 2 * _MIN_SUBSTRING:
             parts.append(text.encode().hex())  # NetApp's WWIDs contain the hex-encoded serial number
-        self._parts = re.compile(rf"(?<!\d){re.escape(self.word)}(?!\d)" if _ADDRESS.fullmatch(self.word) else _any_of(parts))
+        self._parts = re.compile(rf"(?<!\d){re.escape(self.word)}(?!\d)" if _ADDRESS.fullmatch(self.word) else _alternation(parts))
         self.devices = {self.word, device[1] or self.word} if device else set()
-        self.within: Callable[[str], bool] = cache(lambda whole: self._parts.search(whole.lower()) is not None)
+        self.matches: Callable[[str], bool] = cache(lambda whole: self._parts.search(whole.lower()) is not None)
 
 
-def _any_of(parts: Collection[str]) -> str:
+def _alternation(parts: Collection[str]) -> str:
     return "|".join(map(re.escape, parts)) or "(?!)"
 
 
-def search(text: str, document: Document, former: Mapping[str, Collection[str]], told: Told) -> list[Hit]:
+def search(text: str, document: Document, former: Mapping[str, Collection[str]], cells: ReportedCells) -> list[Hit]:
     """Return the matching LUNs, exact matches first. If none match, return the closest one, assuming a typo.
 
     `former` contains earlier names by WWID. A node name in the text (`sdb n2`) restricts devices and ports to that node. This
     function may read every cell, so call it in a worker thread.
     """
-    words, members = text.split(), told.node_names()
+    words, members = text.split(), cells.node_names()
     nodes = [node for node in members if node in words] if len(words) > 1 else []
-    query = _Sought(" ".join(word for word in words if word not in nodes))
+    query = _Query(" ".join(word for word in words if word not in nodes))
     if not query.word:
         return []
     aliases = {key.removeprefix(WWID_PREFIX): options.get("alias") for key, options in document.items() if key.startswith(WWID_PREFIX)}
     wwids = {*aliases, *former}
     for node in members:
-        wwids.update(told.cells_of(node, MULTIPATH_MAP), told.cells_of(node, NVME_SUBSYSTEM), (lun.wwid for lun in told.visible_luns(node)))
+        wwids.update(
+            cells.cells_of(node, MULTIPATH_MAP), cells.cells_of(node, NVME_SUBSYSTEM), (lun.wwid for lun in cells.visible_luns(node))
+        )
     hits: dict[str, Hit] = {}
 
-    def hit(wwid: str, by: By, matched: str) -> Hit:
+    def hit(wwid: str, by: MatchField, matched: str) -> Hit:
         return hits.setdefault(wwid, Hit(wwid, aliases.get(wwid), wwid in aliases, by, matched))
 
-    names: list[tuple[str, By, str]] = [(wwid, "name", alias) for wwid, alias in aliases.items() if alias]
+    names: list[tuple[str, MatchField, str]] = [(wwid, "name", alias) for wwid, alias in aliases.items() if alias]
     names += [(wwid, "former", name) for wwid, earlier in former.items() for name in sorted(earlier, key=len)]
     for wwid, by, name in names:
         if query.word in name.lower():
             hit(wwid, by, name)
     is_name = bool(hits) and not query.devices
     for wwid in wwids:
-        if wwid in query.wwids or query.within(wwid):
+        if wwid in query.wwids or query.matches(wwid):
             hit(wwid, "wwid", wwid)
     for node in () if is_name else nodes or members:
-        for wwid, by, matched in _on_node(query, told, node):
+        for wwid, by, matched in _node_matches(query, cells, node):
             if (result := hit(wwid, by, matched)).text == matched and result.by == by:
                 result.nodes.append(node)
     if not hits:
         candidates = {wwid: wwid for wwid in wwids} | {name: wwid for wwid, _, name in reversed(names)}
         misread = next((wwid for wwid in query.misread if wwid in wwids), None)
-        if near := misread or WwidDigits(wwids).contained_in(query.word) or nearest(query.word, candidates):
+        if near := misread or WwidDigits(wwids).contained_in(query.word) or closest_name(query.word, candidates):
             hit(candidates[near], "near", near)
     return sorted(hits.values(), key=lambda item: (item.text.lower() != query.word, item.alias or item.text, item.wwid))
 
 
-def _on_node(sought: _Sought, told: Told, node: str) -> Iterator[tuple[str, By, str]]:
-    for lun in told.visible_luns(node):
-        yield from ((lun.wwid, "device", name) for name in (lun.devs or "").split() if name in sought.devices)
-    for kind in WITH_PATHS:
-        for wwid, cell in told.cells_of(node, kind).items():
-            if match := next(_in_cell(sought, cell), None):
+def _node_matches(query: _Query, cells: ReportedCells, node: str) -> Iterator[tuple[str, MatchField, str]]:
+    for lun in cells.visible_luns(node):
+        yield from ((lun.wwid, "device", name) for name in (lun.devs or "").split() if name in query.devices)
+    for kind in KINDS_WITH_PATHS:
+        for wwid, cell in cells.cells_of(node, kind).items():
+            if match := next(_cell_matches(query, cell), None):
                 yield wwid, *match
 
 
-def _in_cell(sought: _Sought, cell: CellView) -> Iterator[tuple[By, str]]:
-    if sought.devices:
-        measures = read(cell.measures, MapMeasures)
-        yield from (("device", name) for name in (measures.sysfs, *measures.devs.values()) if name in sought.devices)
+def _cell_matches(query: _Query, cell: CellView) -> Iterator[tuple[MatchField, str]]:
+    if query.devices:
+        measures = read_detail(cell.measures, MapMeasures)
+        yield from (("device", name) for name in (measures.sysfs, *measures.devs.values()) if name in query.devices)
         return
     detail = cell.read(MapDetail)
-    if detail.alias and detail.alias.lower() == sought.word:
+    if detail.alias and detail.alias.lower() == query.word:
         yield "device", detail.alias
     serials = detail.serials or ()
     if cell.kind == NVME_SUBSYSTEM:
@@ -129,8 +131,8 @@ def _in_cell(sought: _Sought, cell: CellView) -> Iterator[tuple[By, str]]:
         yield from (
             ("wwid", namespace.wwid)
             for namespace in subsystem.namespaces or ()
-            if namespace.wwid in sought.wwids or sought.within(namespace.wwid)
+            if namespace.wwid in query.wwids or query.matches(namespace.wwid)
         )
-    yield from (("serial", serial) for serial in serials if sought.within(serial))
-    for path in filter(sought.within, (*(path.id for path in detail.path_list), *detail.missing_paths)):
-        yield "port", next(filter(sought.within, path.partition(":")[2].split(">")), path)
+    yield from (("serial", serial) for serial in serials if query.matches(serial))
+    for path in filter(query.matches, (*(path.id for path in detail.path_list), *detail.missing_paths)):
+        yield "port", next(filter(query.matches, path.partition(":")[2].split(">")), path)

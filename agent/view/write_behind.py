@@ -6,7 +6,9 @@ from contextlib import asynccontextmanager, suppress
 
 
 @asynccontextmanager
-async def saving(writer: Coroutine[None, None, None], last: Callable[[], Awaitable[None]], *, name: str) -> AsyncIterator[None]:
+async def write_behind(
+    writer: Coroutine[None, None, None], final_flush: Callable[[], Awaitable[None]], *, name: str
+) -> AsyncIterator[None]:
     """Run `writer` as the task `name` during the block. On exit, cancel and await that task, and then call `final_flush`."""
     task = asyncio.create_task(writer, name=name)
     try:
@@ -15,4 +17,4 @@ async def saving(writer: Coroutine[None, None, None], last: Callable[[], Awaitab
         task.cancel()
         with suppress(asyncio.CancelledError):
             await task
-        await last()
+        await final_flush()

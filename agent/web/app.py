@@ -20,9 +20,9 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from agent.access.clients import Client
 from agent.access.logins import Logins
 from agent.access.web_sessions import SECRET_CHARS, WebSession
-from agent.api.errors import pathmesh_error, problem
+from agent.api.errors import handle_pathmesh_error, problem_response
 from agent.api.requests import body_as
-from agent.web.files import File
+from agent.web.files import StaticFile
 from agent.web.headers import SECURITY_HEADERS, check_origin, cookie_of, set_cookie
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
@@ -40,7 +40,7 @@ class LoginBody(msgspec.Struct, forbid_unknown_fields=True):
 class WebApp:
     """The ASGI application of the web port."""
 
-    def __init__(self, logins: Logins, api: ASGIApp, files: dict[str, File]) -> None:
+    def __init__(self, logins: Logins, api: ASGIApp, files: dict[str, StaticFile]) -> None:
         self._logins = logins
         self._api = api
         self._files = files
@@ -62,26 +62,26 @@ class WebApp:
 
         try:
             check_origin(request.method, request.headers)
-            session = self._session(request)
+            session = self._find_session(request)
             scope["state"]["assign_session"]("" if session is None else session.id)
-            response = await self._own(request, session)
+            response = await self._handle_page_request(request, session)
             if response is not None:
                 await response(scope, receive, send_secured)
                 return
             if session is None:
                 await _no_session()(scope, receive, send_secured)
                 return
-            async with self._logins.using(session):
-                await self._api(_acting_for(scope, session), receive, send_secured)
+            async with self._logins.while_valid(session):
+                await self._api(_session_scope(scope, session), receive, send_secured)
         except PathmeshError as error:
-            await (await pathmesh_error(request, error))(scope, receive, send_secured)
+            await (await handle_pathmesh_error(request, error))(scope, receive, send_secured)
         except TimeoutError:  # the session ended during the request
             if started:
                 scope["state"]["abort"]()
             else:
                 await _no_session()(scope, receive, send_secured)
 
-    async def _own(self, request: Request, session: WebSession | None) -> Response | None:
+    async def _handle_page_request(self, request: Request, session: WebSession | None) -> Response | None:
         """Handle login, logout and static files. Return None for a request that the API must handle."""
         path, is_read = request.url.path, request.method in ("GET", "HEAD")
         if path == LOGOUT and request.method == "POST":
@@ -93,13 +93,13 @@ class WebApp:
             return None
         if path == "/" and session is None:
             return RedirectResponse(LOGIN, HTTPStatus.SEE_OTHER)
-        return self._files[name].answer(request.headers.get("if-none-match", ""))
+        return self._files[name].response(request.headers.get("if-none-match", ""))
 
     async def _login(self, request: Request) -> Response:
         seconds = limit("request_head_seconds")
         try:
             async with asyncio.timeout(seconds):
-                body = await body_as(request, LoginBody, most=limit("web_request_bytes"))
+                body = await body_as(request, LoginBody, max_bytes=limit("web_request_bytes"))
         except TimeoutError:
             raise UsageError(f"the request's body: not there within {seconds} s", code="malformed") from None
         session = self._logins.redeem(body.link)
@@ -112,17 +112,19 @@ class WebApp:
         self._logins.end(session)
         return Response(status_code=HTTPStatus.NO_CONTENT, headers={"set-cookie": set_cookie(self._logins.cookie, "", 0)})
 
-    def _session(self, request: Request) -> WebSession | None:
+    def _find_session(self, request: Request) -> WebSession | None:
         secret = cookie_of(request.headers.get("cookie", ""), self._logins.cookie)
         return self._logins.find(secret) if secret else None
 
 
 def _no_session() -> Response:
-    return problem(HTTPStatus.UNAUTHORIZED, "no-session", "this needs a session, and there is none (any more)", "pathmesh web-login")
+    return problem_response(
+        HTTPStatus.UNAUTHORIZED, "no-session", "this needs a session, and there is none (any more)", "pathmesh web-login"
+    )
 
 
-def _acting_for(scope: Scope, session: WebSession) -> dict[str, Any]:
+def _session_scope(scope: Scope, session: WebSession) -> dict[str, Any]:
     """Return the request's scope as if the process that requested the session's login link had sent it."""
-    client = Client(session.who.pid, session.who.uid, frozenset(session.who.groups), session.label)
+    client = Client(session.owner.pid, session.owner.uid, frozenset(session.owner.groups), session.label)
     headers = [(name, value) for name, value in Headers(scope=scope).raw if name != b"cookie"]
     return {**scope, "headers": headers, "state": {**scope["state"], "client": client}}

@@ -8,11 +8,11 @@ session has its own quota too. When a pool is full, a new connection evicts the 
 from collections.abc import Iterable
 from typing import Any
 
-from agent.api.timeouts import PatientProtocol
-from store.limits import limit, web_connections
+from agent.api.timeouts import TimeoutProtocol
+from store.limits import limit, max_web_connections
 
 
-class PageProtocol(PatientProtocol):
+class PageProtocol(TimeoutProtocol):
     """The HTTP protocol of the web port. The application reports each request's session by calling `assign_session` in its state."""
 
     session: str | None = None
@@ -22,11 +22,11 @@ class PageProtocol(PatientProtocol):
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
-        self.app_state = {**self.app_state, "assign_session": self.meet}
-        self.limit_concurrency = 1 + web_connections()  # never refuse a client because of other clients' connections
-        self.meet("")
+        self.app_state = {**self.app_state, "assign_session": self.assign_session}
+        self.limit_concurrency = 1 + max_web_connections()  # never refuse a client because of other clients' connections
+        self.assign_session("")
 
-    def meet(self, session: str) -> None:
+    def assign_session(self, session: str) -> None:
         """Move this connection to the pool of `session` (empty for anonymous), and close the oldest connections that exceed its limit."""
         if session == self.session or self not in self.connections:
             return
@@ -39,8 +39,8 @@ class PageProtocol(PatientProtocol):
             oldest.transport.abort()
 
 
-def estrange(connections: Iterable[Any], session: str) -> None:
+def detach_session(connections: Iterable[Any], session: str) -> None:
     """Move the connections of a session that has ended to the anonymous pool."""
     for connection in list(connections):
         if isinstance(connection, PageProtocol) and connection.session == session:
-            connection.meet("")
+            connection.assign_session("")

@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 from starlette.responses import Response
 
-from agent.web.bundler import ENTRY, join_modules
+from agent.web.bundler import ENTRY, bundle_modules
 
 STATIC = Path(__file__).with_name("static")
-TYPES = {
+MEDIA_TYPES = {
     ".html": "text/html; charset=utf-8",
     ".js": "text/javascript; charset=utf-8",
     ".css": "text/css; charset=utf-8",
@@ -17,14 +17,14 @@ TYPES = {
 }
 
 
-class File(NamedTuple):
+class StaticFile(NamedTuple):
     """A static file with its media type. The ETag is a hash of the content."""
 
     data: bytes
     media_type: str
     etag: str
 
-    def answer(self, if_none_match: str = "") -> Response:
+    def response(self, if_none_match: str = "") -> Response:
         """Return the file, or 304 if it is unchanged. Browsers must always revalidate, so they never mix two versions of the page."""
         headers = {"etag": self.etag, "cache-control": "no-cache"}
         if self.etag in if_none_match:
@@ -32,20 +32,20 @@ class File(NamedTuple):
         return Response(self.data, 200, headers, self.media_type)
 
 
-def load_files(directory: Path = STATIC) -> dict[str, File]:
+def load_files(directory: Path = STATIC) -> dict[str, StaticFile]:
     """Return the files to serve from `directory`, by relative path, with the JavaScript modules bundled."""
     texts = read_sources(directory)
     if ENTRY in texts:
-        texts |= join_modules({name: text for name, text in texts.items() if name.endswith(".js")})
-    return {name: file_of(Path(name).suffix, text.encode()) for name, text in texts.items()}
+        texts |= bundle_modules({name: text for name, text in texts.items() if name.endswith(".js")})
+    return {name: make_static_file(Path(name).suffix, text.encode()) for name, text in texts.items()}
 
 
 def read_sources(directory: Path = STATIC) -> dict[str, str]:
     """Return the unmodified text of every file below `directory` that has a served type."""
-    paths = (path for path in sorted(directory.rglob("*")) if path.suffix in TYPES and path.is_file())
+    paths = (path for path in sorted(directory.rglob("*")) if path.suffix in MEDIA_TYPES and path.is_file())
     return {path.relative_to(directory).as_posix(): path.read_text(encoding="utf-8") for path in paths}
 
 
-def file_of(suffix: str, data: bytes) -> File:
+def make_static_file(suffix: str, data: bytes) -> StaticFile:
     """Build a `StaticFile` from a file name suffix and the content."""
-    return File(data, TYPES[suffix], f'"{hashlib.sha256(data).hexdigest()[:32]}"')
+    return StaticFile(data, MEDIA_TYPES[suffix], f'"{hashlib.sha256(data).hexdigest()[:32]}"')

@@ -40,7 +40,7 @@ SECURITY_HEADERS: tuple[tuple[bytes, bytes], ...] = (
 )
 
 _SAFE_METHODS = frozenset({"GET", "HEAD"})
-_OWN = frozenset({"same-origin", "none"})
+_TRUSTED_FETCH_SITES = frozenset({"same-origin", "none"})
 _HOST = re.compile(r"(\[[0-9a-fA-F:.]{2,45}\]|[A-Za-z0-9.-]{1,253})(?::[0-9]{1,5})?")
 _LOOPBACK = re.compile(r"127(?:\.[0-9]{1,3}){3}|localhost|\[::1\]", re.IGNORECASE)
 
@@ -64,11 +64,11 @@ def check_origin(method: str, headers: Mapping[str, str]) -> None:
     own_origin = f"http://{host}"
     if method in _SAFE_METHODS:
         is_navigation = headers.get("sec-fetch-mode") == "navigate" and headers.get("sec-fetch-dest", "document") == "document"
-        allowed = origin in (None, own_origin) and (site is None or site in _OWN or is_navigation)
+        allowed = origin in (None, own_origin) and (site is None or site in _TRUSTED_FETCH_SITES or is_navigation)
     else:
         allowed = origin == own_origin and site in (None, "same-origin")
     if not allowed:
-        raise _foreign(origin or site or "none")
+        raise _wrong_origin(origin or site or "none")
 
 
 def cookie_of(header: str, name: str) -> str:
@@ -82,5 +82,5 @@ def set_cookie(name: str, value: str, seconds: int) -> str:
     return f"{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict"
 
 
-def _foreign(what: str) -> UsageError:
-    return UsageError(f"origin {what[:80]!r}: only this page itself may ask this", code="wrong-origin", hint="open the page anew")
+def _wrong_origin(origin: str) -> UsageError:
+    return UsageError(f"origin {origin[:80]!r}: only this page itself may ask this", code="wrong-origin", hint="open the page anew")

@@ -1,11 +1,11 @@
 """Favicons that show the number of problems. They are served as files because the page may not display images that it generates."""
 
-_LOOKS = {"failed": ("#b1231c", "#fff", 3), "degraded": ("#f1bb4e", "#000", 16)}
+_STYLES = {"failed": ("#b1231c", "#fff", 3), "degraded": ("#f1bb4e", "#000", 16)}
 """Background colour, text colour and corner radius per state. One is a square and one a disc, so they differ in more than colour."""
 _COUNTS = {**{str(count): str(count) for count in range(1, 10)}, "many": "9+"}
 
 
-def counting_icons() -> dict[str, str]:
+def badge_icons() -> dict[str, str]:
     """Return the SVG source of each icon, by path."""
     return {
         f"icons/{state}-{name}.svg": (
@@ -13,6 +13,6 @@ def counting_icons() -> dict[str, str]:
             f'<text x="16" y="24" text-anchor="middle" font-family="sans-serif" font-size="22" font-weight="700" fill="{foreground}">'
             f"{count}</text></svg>"
         )
-        for state, (background, foreground, radius) in _LOOKS.items()
+        for state, (background, foreground, radius) in _STYLES.items()
         for name, count in _COUNTS.items()
     }

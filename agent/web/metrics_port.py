@@ -16,14 +16,14 @@ from store.codes.cluster import METRICS_FAILED
 class MetricsService(PortService):
     """The service for `GET /metrics`."""
 
-    what = "the page of metrics"
+    description = "the page of metrics"
 
     def __init__(self, listen: str, port: Callable[[str], socket.socket], node: Node) -> None:
         super().__init__(listen, port, Starlette(routes=[Route("/metrics", partial(get_metrics, node))]), lambda: None)
-        self._unserved = node.unserved
+        self._unserved = node.port_errors
 
-    def _tell(self, why: str) -> None:
-        if why:
-            self._unserved[METRICS_FAILED] = f"metrics.listen {self._listen}: {why}: the metrics are not served"
+    def _report_bind_error(self, reason: str) -> None:
+        if reason:
+            self._unserved[METRICS_FAILED] = f"metrics.listen {self._listen}: {reason}: the metrics are not served"
         else:
             self._unserved.pop(METRICS_FAILED, None)

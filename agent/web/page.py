@@ -2,34 +2,34 @@
 
 import json
 
-from agent.events.kinds import KINDS
-from agent.web.files import File, file_of, load_files
-from agent.web.icons import counting_icons
-from store.codes.table import TABLE
+from agent.events.kinds import EVENT_KINDS
+from agent.web.files import StaticFile, load_files, make_static_file
+from agent.web.icons import badge_icons
+from store.codes.table import CODE_TABLE
 
 CODES, EVENTS = "strings/codes.js", "strings/events.js"
 
 
-def page_files() -> dict[str, File]:
+def page_files() -> dict[str, StaticFile]:
     """Return all files of the page, by path."""
-    generated = {CODES: _codes(), EVENTS: _events()}
-    icons = {name: file_of(".svg", text.encode()) for name, text in counting_icons().items()}
-    return {**load_files(), **icons, **{name: file_of(".js", text.encode()) for name, text in generated.items()}}
+    generated = {CODES: _codes_module(), EVENTS: _events_module()}
+    icons = {name: make_static_file(".svg", text.encode()) for name, text in badge_icons().items()}
+    return {**load_files(), **icons, **{name: make_static_file(".js", text.encode()) for name, text in generated.items()}}
 
 
-def _codes() -> str:
-    codes = {code: {"severity": entry.severity, "en": entry.words, "de": entry.german} for code, entry in TABLE.items()}
-    return _module("What the agent's codes mean, from its own table: how grave each is, and its words in each language.", codes)
+def _codes_module() -> str:
+    codes = {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CODE_TABLE.items()}
+    return _js_module("What the agent's codes mean, from its own table: how grave each is, and its words in each language.", codes)
 
 
-def _events() -> str:
+def _events_module() -> str:
     kinds = {}
-    for name, kind in KINDS.items():
-        english, german = kind.says or (None, None)
+    for name, kind in EVENT_KINDS.items():
+        english, german = kind.templates or (None, None)
         words = {"en": {"name": kind.english, "says": english}, "de": {"name": kind.german, "says": german}}
-        kinds[name] = {"subject": kind.subject, "number": kind.number, **words}
-    return _module("The kinds of events, from the agent's own table: what they are about, and their words in each language.", kinds)
+        kinds[name] = {"subject": kind.subject, "number": kind.count_field, **words}
+    return _js_module("The kinds of events, from the agent's own table: what they are about, and their words in each language.", kinds)
 
 
-def _module(about: str, content: object) -> str:
-    return f"// {about}\n\nexport default {json.dumps(content, ensure_ascii=False, separators=(',', ':'))};\n"
+def _js_module(comment: str, content: object) -> str:
+    return f"// {comment}\n\nexport default {json.dumps(content, ensure_ascii=False, separators=(',', ':'))};\n"

@@ -12,10 +12,10 @@ from starlette.types import ASGIApp
 
 from agent.access.logins import Logins
 from agent.api.server import LocalServer, make_server
-from agent.web.connections import PageProtocol, estrange
+from agent.web.connections import PageProtocol, detach_session
 from store.limits import limit
 
-AGAIN_SECONDS = 10.0
+BIND_RETRY_SECONDS = 10.0
 """The time between attempts to bind a port that is in use."""
 
 log = structlog.get_logger("web")
@@ -37,7 +37,7 @@ class PortService(ABC):
     `port` returns the listening socket for that address. `finishing` is called at shutdown to end streaming responses.
     """
 
-    what: str
+    description: str
 
     def __init__(self, listen: str, port: Callable[[str], socket.socket], app: ASGIApp, finishing: Callable[[], None]) -> None:
         self._listen, self._port = listen, port
@@ -50,7 +50,7 @@ class PortService(ABC):
         """Serve until `finish` is called. If the port is in use, keep retrying while the rest of the agent runs."""
         while (bound := self._bind()) is None:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(AGAIN_SECONDS):
+                async with asyncio.timeout(BIND_RETRY_SECONDS):
                     await self._finished.wait()
                 return
         self._server = make_server(self._app, self._finishing, protocol=PageProtocol)
@@ -68,33 +68,33 @@ class PortService(ABC):
             bound = self._port(self._listen)
         except OSError as error:
             if not self._failed:
-                log.warning(f"{self.what} is not served", address=self._listen, why=os.strerror(error.errno or 0))
+                log.warning(f"{self.description} is not served", address=self._listen, why=os.strerror(error.errno or 0))
             self._failed = True
-            self._tell(os.strerror(error.errno or 0))
+            self._report_bind_error(os.strerror(error.errno or 0))
             return None
-        self._tell("")
+        self._report_bind_error("")
         return bound
 
     @abstractmethod
-    def _tell(self, why: str) -> None:
+    def _report_bind_error(self, reason: str) -> None:
         """Publish in the status why the port is unavailable. An empty reason clears the error."""
 
 
 class PageService(PortService):
     """The service for the web page."""
 
-    what = "the web page"
+    description = "the web page"
 
     def __init__(
         self, listen: str, port: Callable[[str], socket.socket], logins: Logins, app: ASGIApp, finishing: Callable[[], None]
     ) -> None:
         super().__init__(listen, port, app, finishing)
         self._logins = logins
-        logins.ended = self._estrange
+        logins.on_session_end = self._detach_session
 
-    def _tell(self, why: str) -> None:
-        self._logins.fault = why and f"web.listen {self._listen}: {why}: the web page is not served"
+    def _report_bind_error(self, reason: str) -> None:
+        self._logins.server_error = reason and f"web.listen {self._listen}: {reason}: the web page is not served"
 
-    def _estrange(self, session_id: str) -> None:
+    def _detach_session(self, session_id: str) -> None:
         if self._server is not None:
-            estrange(self._server.server_state.connections, session_id)
+            detach_session(self._server.server_state.connections, session_id)

@@ -8,10 +8,10 @@ from functools import lru_cache
 import msgspec
 from msgspec import UNSET
 
-from apply.cells.multipath_apply import ApplyDetail, ToldFault
+from apply.cells.multipath_apply import ApplyDetail, ReportedError
 from store.codes.entry import Code
 from store.codes.host import APPLY_BEHIND, WWID_CREATE_FAILED
-from store.codes.table import advice, matters
+from store.codes.table import hint_for, needs_action
 from store.health.cells import MULTIPATH_APPLY, Cell
 from store.limits import limit
 from store.replica.clocks import Vector
@@ -19,8 +19,8 @@ from store.replica.clocks import Vector
 APPLY_ID = "config"
 BEHIND_SECONDS = 60.0
 """How long an apply may stay pending before the host is reported as behind."""
-PASSING_SECONDS = 20.0
-PASSING_TRIES = 3
+MAP_GRACE_SECONDS = 20.0
+MAP_GRACE_TRIES = 3
 """How many seconds and applies multipathd may take to create the map of a newly allowed LUN before that counts as an error."""
 
 
@@ -77,18 +77,18 @@ class ApplyOutcome(msgspec.Struct, frozen=True):
     keeps_names: bool = False
 
 
-def told_clock(clock: Vector) -> Mapping[str, int]:
+def reported_clock(clock: Vector) -> Mapping[str, int]:
     """Return the vector clock in the cell's format, or an empty mapping if it has too many actors for a cell."""
     return {actor.hex(): counter for actor, counter in sorted(clock.items())} if len(clock) <= limit("applied_clock") else {}
 
 
-def awaiting(outcome: ApplyOutcome, desired: str, now: float) -> ApplyOutcome:
+def mark_pending(outcome: ApplyOutcome, desired: str, now: float) -> ApplyOutcome:
     """Return the outcome as pending for a newer configuration. It is pending since `now` (unix seconds), unless it already was."""
     since = outcome.since if outcome.state is ApplyState.PENDING else now
     return msgspec.structs.replace(outcome, state=ApplyState.PENDING, desired=desired, since=since)
 
 
-def carry_on(errors: Sequence[ApplyError], before: Iterable[ApplyError], now: float, *, counted: bool) -> tuple[ApplyError, ...]:
+def merge_error_history(errors: Sequence[ApplyError], before: Iterable[ApplyError], now: float, *, counted: bool) -> tuple[ApplyError, ...]:
     """Return the errors with the time of their first occurrence and, if `counted`, an incremented count.
 
     An error continues an earlier one if code and message are equal. An error without a hint gets the hint from the table of codes.
@@ -98,7 +98,7 @@ def carry_on(errors: Sequence[ApplyError], before: Iterable[ApplyError], now: fl
     for error in dict.fromkeys(errors):
         old = previous.get((error.code, error.message))
         since, count = (now, 1) if old is None else (old.since, old.count + counted)
-        result.append(msgspec.structs.replace(error, hint=error.hint or advice(error.code), since=since, count=count))
+        result.append(msgspec.structs.replace(error, hint=error.hint or hint_for(error.code), since=since, count=count))
     return tuple(result)
 
 
@@ -111,51 +111,51 @@ _CELL_STATES = {
 }
 
 
-def _passes_yet(error: ApplyError, now: float) -> bool:
-    return bool(error.since) and error.count < PASSING_TRIES and 0 <= now - error.since < PASSING_SECONDS
+def _is_within_grace(error: ApplyError, now: float) -> bool:
+    return bool(error.since) and error.count < MAP_GRACE_TRIES and 0 <= now - error.since < MAP_GRACE_SECONDS
 
 
-def told_outcome(outcome: ApplyOutcome) -> ApplyDetail:
+def outcome_detail(outcome: ApplyOutcome) -> ApplyDetail:
     """Convert the outcome to the detail that its cell reports."""
     return ApplyDetail(
         state=outcome.state.value,
         desired=outcome.desired,
         applied=outcome.applied,
         at=_iso(outcome.at) if outcome.at else None,
-        errors=[_told(error) for error in outcome.errors],
-        notes=[_told(note) for note in outcome.notes],
+        errors=[_reported_error(error) for error in outcome.errors],
+        notes=[_reported_error(note) for note in outcome.notes],
         applied_clock=outcome.applied_clock or UNSET,
     )
 
 
-def ages(outcome: ApplyOutcome) -> bool:
+def is_time_dependent(outcome: ApplyOutcome) -> bool:
     """Return whether the outcome's cell can change through the passage of time alone."""
     return bool(outcome.errors) or outcome.state is ApplyState.PENDING
 
 
 def apply_cell(outcome: ApplyOutcome, wall: float) -> Cell:
     """Build the cell that reports this node's apply state. `wall` is the current time in unix seconds."""
-    outcome = _without_passing(outcome, wall)
+    outcome = _downgrade_transient_errors(outcome, wall)
     reasons = tuple(dict.fromkeys(error.code for error in outcome.errors))
     state = _CELL_STATES[outcome.state]
     if outcome.state is ApplyState.PENDING and outcome.since and wall - outcome.since >= BEHIND_SECONDS:
         state, reasons = "degraded", (APPLY_BEHIND, *reasons)
-    return Cell(MULTIPATH_APPLY, APPLY_ID, state, reasons, told_outcome(outcome).told(), {}, wall)
+    return Cell(MULTIPATH_APPLY, APPLY_ID, state, reasons, outcome_detail(outcome).to_plain(), {}, wall)
 
 
-def _without_passing(outcome: ApplyOutcome, now: float) -> ApplyOutcome:
+def _downgrade_transient_errors(outcome: ApplyOutcome, now: float) -> ApplyOutcome:
     """Downgrade recent failures to create a map to notes, because a newly allowed LUN may get its map in a moment."""
-    transient = [error for error in outcome.errors if error.code == WWID_CREATE_FAILED and _passes_yet(error, now)]
+    transient = [error for error in outcome.errors if error.code == WWID_CREATE_FAILED and _is_within_grace(error, now)]
     if not transient:
         return outcome
     errors = tuple(error for error in outcome.errors if error not in transient)
-    is_pending = outcome.state is ApplyState.FAILED and not any(matters(error.code) for error in errors)
+    is_pending = outcome.state is ApplyState.FAILED and not any(needs_action(error.code) for error in errors)
     state = ApplyState.PENDING if is_pending else outcome.state
     return msgspec.structs.replace(outcome, state=state, errors=errors, notes=(*outcome.notes, *transient))
 
 
-def _told(error: ApplyError) -> ToldFault:
-    return ToldFault(error.code, error.message, error.hint, _iso(error.since), error.count, error.wwid or UNSET)
+def _reported_error(error: ApplyError) -> ReportedError:
+    return ReportedError(error.code, error.message, error.hint, _iso(error.since), error.count, error.wwid or UNSET)
 
 
 @lru_cache(maxsize=64)

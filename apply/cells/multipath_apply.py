@@ -10,7 +10,7 @@ APPLIED_CLOCK = "applied_clock"
 """The name of a field that only nodes use. It is never shown to users."""
 
 
-class ToldFault(Detail, frozen=True):
+class ReportedError(Detail, frozen=True):
     """One error or note: its first occurrence, the number of consecutive failed applies that had it, and the affected LUN."""
 
     code: str = ""
@@ -28,7 +28,7 @@ class ApplyDetail(Detail, frozen=True):
     desired: str = ""
     applied: str = ""
     at: str | None = None
-    errors: Sequence[ToldFault] = []
-    notes: Sequence[ToldFault] = []
+    errors: Sequence[ReportedError] = []
+    notes: Sequence[ReportedError] = []
     applied_clock: Mapping[str, int] | UnsetType = UNSET
     """The vector clock of the edits that this host has applied, keyed by actor in hex."""

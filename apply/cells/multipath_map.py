@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 from store.codes.entry import Code
 from store.codes.storages import COPIED_LUN
 from store.health.cells import Cell, LastKnown
-from store.health.detail import WHOLE, Detail, read
+from store.health.detail import ALL_OR_NOTHING, Detail, read_detail
 
 
 class PathCounts(TypedDict):
@@ -48,7 +48,7 @@ class ListedPath(Detail, frozen=True):
     lun_number: int | UnsetType = UNSET
 
 
-class ToldAcceptance(Detail, frozen=True):
+class ReportedAcceptance(Detail, frozen=True):
     """The active acceptance: its edit, author, reason and expiry (unix seconds, 0 = never)."""
 
     id: str = ""
@@ -106,11 +106,11 @@ class MapDetail(Detail, frozen=True):
     """The path group that I/O should switch to, if it is using a non-optimized group."""
     left_out: Sequence[str] | UnsetType = UNSET
     """The device names of this LUN's paths that exist on the host and that multipathd has not added to the map."""
-    acked: ToldAcceptance | None = None
+    acked: ReportedAcceptance | None = None
     health: str | UnsetType = UNSET
     """For a map in the state `unexpected`, the state that it would otherwise have."""
     last: LastMap | UnsetType = UNSET
-    used_by: Annotated[Sequence[str], WHOLE] | UnsetType = UNSET
+    used_by: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
     """The users of the map on its node. UNSET means unknown, whereas an empty list means unused."""
 
 
@@ -148,7 +148,7 @@ def listed_paths(detail: Mapping[str, Any]) -> Iterator[tuple[ListedPath, Mappin
     listed = detail.get("path_list")
     for path in listed if isinstance(listed, list | tuple) else ():
         if isinstance(path, Mapping):
-            yield read(path, ListedPath), path
+            yield read_detail(path, ListedPath), path
 
 
 def with_uses(cell: Cell, uses: Sequence[str]) -> Cell:

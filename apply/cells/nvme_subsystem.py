@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from apply.cells.multipath_map import PathCounts, ToldAcceptance, no_paths
+from apply.cells.multipath_map import PathCounts, ReportedAcceptance, no_paths
 from store.codes.entry import Code
 from store.health.detail import Detail
 
@@ -59,7 +59,7 @@ class SubsystemDetail(Detail, frozen=True):
     namespaces: Sequence[ListedNamespace] | UnsetType = UNSET
     namespace_count: int | UnsetType = UNSET
     baseline: Sequence[str] = []
-    acked: ToldAcceptance | None = None
+    acked: ReportedAcceptance | None = None
     lost_namespaces: Sequence[LostNamespace] | UnsetType = UNSET
     lost_namespace_count: int | UnsetType = UNSET
 

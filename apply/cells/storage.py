@@ -12,7 +12,7 @@ class StorageDetail(Detail, frozen=True):
     type: str = ""
 
 
-class GroupName(StorageDetail, frozen=True):
+class BaseVolumeGroupDetail(StorageDetail, frozen=True):
     """An `lvm` storage whose volume group is missing or was not checked.
 
     `luns` are the WWIDs that a reason refers to: the LUNs on which LVM should find the volume group, or those that contain a copy
@@ -25,7 +25,7 @@ class GroupName(StorageDetail, frozen=True):
     aliases: Mapping[str, str] = {}
 
 
-class GroupDetail(GroupName, frozen=True):
+class VolumeGroupDetail(BaseVolumeGroupDetail, frozen=True):
     """An `lvm` storage with its volume group.
 
     `on` lists the underlying devices by WWID, or else by device name. `names` are the active logical volumes. `flags` are
@@ -41,14 +41,14 @@ class GroupDetail(GroupName, frozen=True):
     flags: Sequence[Code] = []
 
 
-class GroupMeasures(Detail, frozen=True):
+class VolumeGroupMeasures(Detail, frozen=True):
     """The number of logical volumes in a volume group."""
 
     volumes: int = 0
     active_volumes: int = 0
 
 
-class ToldComplaint(Detail, frozen=True):
+class ReportedLoginError(Detail, frozen=True):
     """The reason for a failed iSCSI login."""
 
     code: str = ""
@@ -62,7 +62,7 @@ class SessionsDetail(StorageDetail, frozen=True):
     sessions: int = 0
     expected: int = 0
     missing: Sequence[str] = []
-    errors: Sequence[ToldComplaint] = []
+    errors: Sequence[ReportedLoginError] = []
     flags: Sequence[Code] = []
 
 
@@ -70,7 +70,7 @@ PROXMOX_PREFIX = "proxmox:"
 """The id prefix of a Proxmox VE storage that is not configured in Pathmesh. No managed storage can have such a name."""
 
 
-class ProxmoxFound(Detail, frozen=True):
+class DiscoveredProxmoxStorage(Detail, frozen=True):
     """A Proxmox VE storage that a node should have: its type and its underlying LUNs.
 
     `nodes` are the lower-case names of the hosts that should have it, or None for all Proxmox VE nodes. If the storage is not
@@ -85,10 +85,10 @@ class ProxmoxFound(Detail, frozen=True):
 class ProxmoxStorages(Detail, frozen=True):
     """Proxmox VE's storages that a node should have and that are on LUNs, by row id (`proxmox:<id>`)."""
 
-    storages: Mapping[str, ProxmoxFound] = {}
+    storages: Mapping[str, DiscoveredProxmoxStorage] = {}
 
 
-class FoundGroups(Detail, frozen=True):
+class DiscoveredVolumeGroups(Detail, frozen=True):
     """The names of the volume groups on this node's LUNs, by WWID."""
 
     groups: Mapping[str, Sequence[str]] = {}

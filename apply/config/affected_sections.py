@@ -8,14 +8,14 @@ cause problems in the subset, but those are the same before and after the change
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
-from apply.config.model import Model, build
+from apply.config.model import Model, build_model
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document
 
-FEW = 64
+MAX_AFFECTED_SECTIONS = 64
 """The maximum number of changed sections, and of related sections. It is small because the subset is built on the event loop."""
 
 
-class Excerpt(NamedTuple):
+class AffectedSections(NamedTuple):
     """The same sections of two documents, with their models. Neither model depends on the order of edits."""
 
     before: Document
@@ -24,40 +24,44 @@ class Excerpt(NamedTuple):
     new: Model
 
 
-def excerpt(model: Model, before: Document, after: Document, changed: Collection[str]) -> Excerpt | None:
+def find_affected_sections(model: Model, before: Document, after: Document, changed: Collection[str]) -> AffectedSections | None:
     """Return the affected sections of two documents that differ at most in the keys `changed`, or None if no subset suffices.
 
     `model` is the model of `before`.
     """
-    if not are_few(changed) or have_rivals(model, before, after, changed):
+    if not is_small_change(changed) or may_clash_on_name(model, before, after, changed):
         return None
     if any(key.startswith(STORAGE_PREFIX) for key in changed):
-        if model.by_order or len(model.storages) > FEW:
+        if model.order_dependent or len(model.storages) > MAX_AFFECTED_SECTIONS:
             return None
         related = {*_storages_and_luns(model, after, changed)}
     else:
-        toggled = {key.removeprefix(WWID_PREFIX) for key in changed if _said(before, key, "disable") != _said(after, key, "disable")}
-        related = {*_storages_on(model, toggled)} if toggled else set()
-    if len(related) > FEW:
+        toggled = {
+            key.removeprefix(WWID_PREFIX)
+            for key in changed
+            if _option_state(before, key, "disable") != _option_state(after, key, "disable")
+        }
+        related = {*_storages_using(model, toggled)} if toggled else set()
+    if len(related) > MAX_AFFECTED_SECTIONS:
         return None
     # Removals are reported in document order.
     edited = sorted(changed) if sum(key not in after for key in changed) < 2 else [*filter(changed.__contains__, before), *changed]
     keys = (DEFAULTS, OVERRIDES, *edited, *related)
     first, second = ({key: document[key] for key in keys if key in document} for document in (before, after))
-    old, new = build(first, {}, model.level), build(second, {}, model.level)
-    return None if old.by_order or new.by_order else Excerpt(first, second, old, new)
+    old, new = build_model(first, {}, model.level), build_model(second, {}, model.level)
+    return None if old.order_dependent or new.order_dependent else AffectedSections(first, second, old, new)
 
 
-def are_few(changed: Collection[str]) -> bool:
+def is_small_change(changed: Collection[str]) -> bool:
     """Return whether only a few LUN and storage sections changed. Any other section affects all LUNs."""
-    return len(changed) <= FEW and all(key.startswith((WWID_PREFIX, STORAGE_PREFIX)) for key in changed)
+    return len(changed) <= MAX_AFFECTED_SECTIONS and all(key.startswith((WWID_PREFIX, STORAGE_PREFIX)) for key in changed)
 
 
-def have_rivals(model: Model, before: Document, after: Document, changed: Collection[str]) -> bool:
+def may_clash_on_name(model: Model, before: Document, after: Document, changed: Collection[str]) -> bool:
     """Return whether a changed LUN may compete for a name with an unchanged one, before or after. `model` is that of `before`."""
     keys = [key for key in changed if key.startswith(WWID_PREFIX)]
-    if not model.by_order:  # there was no name clash before
-        keys = [key for key in keys if key in after and _said(before, key, "alias") != _said(after, key, "alias")]
+    if not model.order_dependent:  # there was no name clash before
+        keys = [key for key in keys if key in after and _option_state(before, key, "alias") != _option_state(after, key, "alias")]
     if not keys:
         return False
     names = {key.removeprefix(WWID_PREFIX) for key in keys}
@@ -66,21 +70,21 @@ def have_rivals(model: Model, before: Document, after: Document, changed: Collec
     return any(key not in changed for key, options in before.items() if options.get("alias") in names or key.lower() in lowercase_keys)
 
 
-def _said(document: Document, key: str, option: str) -> tuple[bool, str | None]:
+def _option_state(document: Document, key: str, option: str) -> tuple[bool, str | None]:
     """Return whether the section exists, and its value of `option`."""
     return key in document, document.get(key, {}).get(option)
 
 
 def _storages_and_luns(model: Model, after: Document, changed: Collection[str]) -> Iterator[str]:
     """Yield the keys of all storages, and of the LUNs that they refer to before or after the change."""
-    written = build({key: after[key] for key in changed if key in after}, {})
+    written = build_model({key: after[key] for key in changed if key in after}, {})
     for storage in (*model.storages.values(), *written.storages.values()):
         yield STORAGE_PREFIX + storage.id
         volume = storage.options.get("base", "").partition(":")[2]
         yield from (WWID_PREFIX + wwid for wwid in (volume, *(storage.wwids or ())) if wwid)
 
 
-def _storages_on(model: Model, wwids: Collection[str]) -> Iterator[str]:
+def _storages_using(model: Model, wwids: Collection[str]) -> Iterator[str]:
     """Yield the keys of the storages that refer to one of these LUNs, and of all their bases."""
     visited = set()
     for name, storage in model.storages.items():

@@ -12,14 +12,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from apply.config.model import Model
-from apply.options.precedence import Reach, reach_of
+from apply.options.precedence import Precedence, precedence_of
 from apply.syntax.keywords import SYNONYMS
-from apply.syntax.reader import Statement, read
-from store.replica.feature_level import SETTINGS_REACH_LUNS
+from apply.syntax.reader import Statement, read_conf
+from store.replica.feature_level import DEFAULTS_PER_LUN_LEVEL
 
 
 @dataclass(frozen=True)
-class Placed:
+class PlacedDefaults:
     """Values by keyword, grouped by destination section. `luns` goes into each LUN's section, where its own values take precedence."""
 
     defaults: Mapping[str, str] = field(default_factory=dict)
@@ -27,22 +27,24 @@ class Placed:
     overrides: Mapping[str, str] = field(default_factory=dict)
 
 
-def place(model: Model, options: Mapping[str, str]) -> Placed:
+def place_defaults(model: Model, options: Mapping[str, str]) -> PlacedDefaults:
     """Distribute these options of the model's `defaults` over the sections of multipath.conf."""
-    if model.level < SETTINGS_REACH_LUNS:
-        return Placed(options)
-    root = read(model.overrides)
-    overridden, replacements = set_by(root), root.merged("defaults")
-    precedences = {keyword: Reach.ALL if keyword in overridden else reach_of(keyword) for keyword in options}
+    if model.level < DEFAULTS_PER_LUN_LEVEL:
+        return PlacedDefaults(options)
+    root = read_conf(model.overrides)
+    overridden, replacements = overridden_keywords(root), root.merged("defaults")
+    precedences = {keyword: Precedence.ALL if keyword in overridden else precedence_of(keyword) for keyword in options}
 
-    def options_with(precedence: Reach) -> dict[str, str]:
+    def options_with(precedence: Precedence) -> dict[str, str]:
         return {keyword: replacements.get(keyword, value) for keyword, value in options.items() if precedences[keyword] is precedence}
 
-    luns, ports = options_with(Reach.LUNS), options_with(Reach.PORTS)
-    return Placed({keyword: value for keyword, value in options.items() if keyword not in luns and keyword not in ports}, luns, ports)
+    luns, ports = options_with(Precedence.LUNS), options_with(Precedence.PORTS)
+    return PlacedDefaults(
+        {keyword: value for keyword, value in options.items() if keyword not in luns and keyword not in ports}, luns, ports
+    )
 
 
-def set_by(text: Statement) -> frozenset[str]:
+def overridden_keywords(root: Statement) -> frozenset[str]:
     """Return the keywords that the free-form overrides set for all maps or for a kind of device."""
-    sections = [*text.sections("overrides"), *(device for devices in text.sections("devices") for device in devices.sections("device"))]
+    sections = [*root.sections("overrides"), *(device for devices in root.sections("devices") for device in devices.sections("device"))]
     return frozenset(SYNONYMS.get(keyword, keyword) for section in sections for keyword in section.values())

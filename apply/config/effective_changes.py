@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from apply.config.checks.alua_autodetect import detects
-from apply.config.defaults_placement import place, set_by
-from apply.config.host_facts import Array, Hosts
+from apply.config.checks.alua_autodetect import autodetected_keywords
+from apply.config.defaults_placement import overridden_keywords, place_defaults
+from apply.config.host_facts import ArrayModel, HostFacts
 from apply.config.model import Model
 from apply.options.multipath import PER_MAP
-from apply.syntax.reader import read
+from apply.syntax.reader import read_conf
 from apply.syntax.same_value import same_value
 from store.limits import limit
 
@@ -18,7 +18,7 @@ _PER_MAP = frozenset(option.keyword for option in PER_MAP.values())
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class SettingChange:
     """A change of one option from `now` to `then`. `now` is None if this node does not know the current value."""
 
     option: str
@@ -34,12 +34,12 @@ class Setting:
 
 
 @dataclass(frozen=True, slots=True)
-class Effect:
+class LunSettingsChange:
     """A LUN whose settings change."""
 
     wwid: str
     alias: str | None
-    settings: Sequence[Setting]
+    settings: Sequence[SettingChange]
 
     def __str__(self) -> str:
         return f"{self.alias or self.wwid}: {', '.join(map(str, self.settings))}"
@@ -49,52 +49,52 @@ class Effect:
         return {"wwid": self.wwid, "alias": self.alias, "settings": [setting.json() for setting in self.settings]}
 
 
-def effects(before: Model, after: Model, hosts: Hosts) -> Iterator[Effect]:
+def effective_changes(before: Model, after: Model, hosts: HostFacts) -> Iterator[LunSettingsChange]:
     """Yield the LUNs whose effective settings change, sorted by WWID. Options whose configured value is unchanged are not compared.
 
     A new LUN that this node does not see is skipped, because its current settings are unknown.
     """
-    old, new = _Wanted(before), _Wanted(after)
+    old, new = _DesiredSettings(before), _DesiredSettings(after)
     for wwid, lun in sorted(after.luns.items()):
         array = hosts.array_of(wwid) if lun.enabled else None
-        previous, wanted = old.of(wwid, array), new.of(wwid, array)
+        previous, wanted = old.for_lun(wwid, array), new.for_lun(wwid, array)
         changed = {keyword: value for keyword, value in sorted(wanted.items()) if previous.get(keyword) != value}
         now = hosts.in_effect(wwid) if changed else None
         if now is None and wwid not in before.luns:
             continue
         settings = [
-            Setting(keyword.replace("_", "-"), None if now is None else now.get(keyword, ""), value)
+            SettingChange(keyword.replace("_", "-"), None if now is None else now.get(keyword, ""), value)
             for keyword, value in changed.items()
             if now is None or not same_value(keyword, value, now.get(keyword))
         ]
         if settings:
-            yield Effect(wwid, lun.alias, settings)
+            yield LunSettingsChange(wwid, lun.alias, settings)
 
 
-class _Wanted:
+class _DesiredSettings:
     """The settings that a configuration puts into effect for its LUNs."""
 
     def __init__(self, model: Model) -> None:
         self._model = model
-        self._placed = place(model, model.defaults)
-        overridden = set_by(read(model.overrides))
-        self._weak = {
+        self._placed = place_defaults(model, model.defaults)
+        overridden = overridden_keywords(read_conf(model.overrides))
+        self._plain_defaults = {
             keyword: value for keyword, value in self._placed.defaults.items() if keyword in _PER_MAP and keyword not in overridden
         }
 
-    def of(self, wwid: str, array: Array | None) -> Mapping[str, str]:
+    def for_lun(self, wwid: str, array: ArrayModel | None) -> Mapping[str, str]:
         """Return a LUN's values by keyword. A plain default is included only if the array is known and does not set the keyword."""
         lun = self._model.luns.get(wwid)
         if lun is None or not lun.enabled:
             return {}
         if array is None:
             return {**self._placed.luns, **lun.options}
-        defaults = {keyword: value for keyword, value in self._weak.items() if keyword not in array.settings}
-        detected = detects(self._model, array, lun.options) if array.alua else ()
+        defaults = {keyword: value for keyword, value in self._plain_defaults.items() if keyword not in array.settings}
+        detected = autodetected_keywords(self._model, array, lun.options) if array.alua else ()
         settings = {**defaults, **self._placed.luns, **lun.options}
         return {keyword: value for keyword, value in settings.items() if keyword not in detected}
 
 
-def named(changes: Iterator[Effect]) -> tuple[tuple[Effect, ...], int]:
+def truncate_changes(changes: Iterator[LunSettingsChange]) -> tuple[tuple[LunSettingsChange, ...], int]:
     """Return as many changes as a response lists, and the number of remaining ones."""
     return tuple(islice(changes, limit("changed_luns"))), sum(1 for _ in changes)

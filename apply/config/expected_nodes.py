@@ -25,19 +25,19 @@ class Consumer:
     via: str
 
 
-NOTHING: Mapping[str, frozenset[str]] = MappingProxyType({})
+NO_INFERRED_VGS: Mapping[str, frozenset[str]] = MappingProxyType({})
 
 
 class ProxmoxNodes(NamedTuple):
     """The nodes of a Proxmox VE storage: the members that report it, and the host names listed in its section (None for all)."""
 
-    telling: frozenset[str] = frozenset()
-    named: frozenset[str] | None = None
+    reporting: frozenset[str] = frozenset()
+    host_names: frozenset[str] | None = None
 
 
 ProxmoxUsers = Mapping[str, Mapping[Consumer, ProxmoxNodes]]
 """The Proxmox VE storages on each LUN, by WWID."""
-NOBODY: ProxmoxUsers = MappingProxyType({})
+NO_PROXMOX_USERS: ProxmoxUsers = MappingProxyType({})
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ class ExpectedNodes:
 
 
 @lru_cache(maxsize=4)
-def _alike(nodes: frozenset[str], source: str) -> ExpectedNodes:
+def _interned(nodes: frozenset[str], source: str) -> ExpectedNodes:
     """Return the same object across edits, so that comparing thousands of LUNs needs only identity checks."""
     return ExpectedNodes(nodes, source)
 
@@ -63,8 +63,8 @@ def _alike(nodes: frozenset[str], source: str) -> ExpectedNodes:
 def expected_nodes(
     model: Model,
     members: Collection[str],
-    inferred: Mapping[str, frozenset[str]] = NOTHING,
-    proxmox: ProxmoxUsers = NOBODY,
+    inferred: Mapping[str, frozenset[str]] = NO_INFERRED_VGS,
+    proxmox: ProxmoxUsers = NO_PROXMOX_USERS,
 ) -> tuple[Mapping[str, ExpectedNodes], tuple[Problem, ...]]:
     """Return the expected nodes of every LUN by WWID, and warnings about listed nodes that are not members.
 
@@ -76,15 +76,15 @@ def expected_nodes(
     # Most LUNs are not referenced anywhere, and they all have the same expected nodes.
     referenced = {*chains, *inferred, *proxmox, *(wwid for wwid, lun in model.luns.items() if lun.nodes is not None or not lun.enabled)}
     unrestricted = [storage for storage in model.storages.values() if storage.enabled and storage.offers_maps and storage.wwids is None]
-    result = dict.fromkeys(model.luns, _alike(_union(unrestricted, member_set), "fallback" if unrestricted else "none"))
+    result = dict.fromkeys(model.luns, _interned(_union(unrestricted, member_set), "fallback" if unrestricted else "none"))
     for wwid in referenced & result.keys():
         lun = model.luns[wwid]
-        expected = _expected(lun, model, member_set, chains.get(wwid, {}), inferred.get(wwid, frozenset()), proxmox.get(wwid, {}))
+        expected = _expected_for_lun(lun, model, member_set, chains.get(wwid, {}), inferred.get(wwid, frozenset()), proxmox.get(wwid, {}))
         result[wwid] = expected if lun.enabled else ExpectedNodes(frozenset(), "none", expected.consumers)
-    return result, tuple(_strangers(model, member_set))
+    return result, tuple(_unknown_node_warnings(model, member_set))
 
 
-def _expected(
+def _expected_for_lun(
     lun: Lun,
     model: Model,
     members: frozenset[str],
@@ -105,21 +105,21 @@ def _expected(
     fallback = [storage for storage in enabled if storage.exposes(lun.wwid)]
     if proxmox:
         consumers = tuple(sorted(proxmox, key=lambda consumer: consumer.storage))
-        return ExpectedNodes(_of_proxmox(proxmox.values(), members, _union(fallback, members)), "proxmox", consumers)
+        return ExpectedNodes(_proxmox_nodes(proxmox.values(), members, _union(fallback, members)), "proxmox", consumers)
     if fallback:
         return ExpectedNodes(_union(fallback, members), "fallback")
     return ExpectedNodes(frozenset(), "none")
 
 
-def _of_proxmox(storages: Collection[ProxmoxNodes], members: frozenset[str], fallback: frozenset[str]) -> frozenset[str]:
+def _proxmox_nodes(storages: Collection[ProxmoxNodes], members: frozenset[str], fallback: frozenset[str]) -> frozenset[str]:
     """Return the members that need a LUN with these Proxmox VE storages.
 
     A storage for all Proxmox VE nodes does not list them. A member that reports nothing may be such a node, so the `fallback` nodes
     are included.
     """
-    host_names = frozenset().union(*(storage.named or () for storage in storages))
-    nodes = frozenset(node for node in members if node.lower() in host_names).union(*(storage.telling for storage in storages))
-    return (nodes | (fallback if any(storage.named is None for storage in storages) else frozenset())) & members
+    host_names = frozenset().union(*(storage.host_names or () for storage in storages))
+    nodes = frozenset(node for node in members if node.lower() in host_names).union(*(storage.reporting for storage in storages))
+    return (nodes | (fallback if any(storage.host_names is None for storage in storages) else frozenset())) & members
 
 
 def _chains(model: Model, members: frozenset[str]) -> dict[str, dict[Consumer, frozenset[str]]]:
@@ -132,18 +132,18 @@ def _chains(model: Model, members: frozenset[str]) -> dict[str, dict[Consumer, f
             for wwid in storage.wwids or ():
                 chains.setdefault(wwid, {})[Consumer(storage.id, storage.type, "")] = _nodes(storage, members)
         if storage.base is not None:
-            wwid, nodes = _down(storage, model, members)
+            wwid, nodes = _follow_bases(storage, model, members)
             if wwid:
                 chains.setdefault(wwid, {})[Consumer(storage.id, storage.type, storage.base[0])] = nodes
     return chains
 
 
-def nodes_of(storage: Storage, model: Model, members: Collection[str]) -> frozenset[str]:
+def storage_nodes(storage: Storage, model: Model, members: Collection[str]) -> frozenset[str]:
     """Return the members on which a storage can be used: those that it has in common with its bases."""
-    return _down(storage, model, frozenset(members))[1]
+    return _follow_bases(storage, model, frozenset(members))[1]
 
 
-def _down(storage: Storage, model: Model, members: frozenset[str]) -> tuple[str, frozenset[str]]:
+def _follow_bases(storage: Storage, model: Model, members: frozenset[str]) -> tuple[str, frozenset[str]]:
     """Follow a storage's chain of bases. Return the LUN at its end ("" if there is none) and the nodes common to the whole chain."""
     nodes = _nodes(storage, members)
     visited = {storage.id}
@@ -168,7 +168,7 @@ def _union(storages: Collection[Storage], members: frozenset[str]) -> frozenset[
     return frozenset().union(*(_nodes(storage, members) for storage in storages))
 
 
-def _strangers(model: Model, members: frozenset[str]) -> list[Problem]:
+def _unknown_node_warnings(model: Model, members: frozenset[str]) -> list[Problem]:
     node_lists = [(WWID_PREFIX + lun.wwid, f"LUN {lun.wwid}", lun.nodes) for lun in model.luns.values() if lun.nodes]
     node_lists += [(STORAGE_PREFIX + s.id, f"storage {s.id}", s.nodes) for s in model.storages.values() if s.nodes]
     return [

@@ -8,13 +8,13 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from apply.config.model import Model, Storage
-from apply.host.path_identity import ANY, PathIdentity, PathKind, parse
+from apply.host.path_identity import ANY_ENDPOINT, PathIdentity, PathKind, parse_path_identity
 from apply.options.option import Scope
 from apply.options.portals import DEFAULT_INTERFACE, canonical_portal
 from apply.options.values import split_list
 
 
-class Target(NamedTuple):
+class IscsiTarget(NamedTuple):
     """The target of an `iscsi` storage. `interfaces` are names of open-iscsi's interface records."""
 
     name: str
@@ -22,25 +22,25 @@ class Target(NamedTuple):
     interfaces: tuple[str, ...]
 
     @property
-    def ways(self) -> tuple[tuple[str, str], ...]:
+    def portal_interfaces(self) -> tuple[tuple[str, str], ...]:
         """All (portal, interface) pairs. Each should have one session."""
         return tuple((portal, interface) for portal in self.portals for interface in self.interfaces)
 
 
-def target_of(storage: Storage) -> Target | None:
+def target_of(storage: Storage) -> IscsiTarget | None:
     """Return the target of a storage, or None if the storage has another type or incomplete options."""
     name, portals = storage.options.get("target", ""), split_list(storage.options.get("portals", ""))
     if storage.type != Scope.ISCSI or not name or not portals:
         return None
-    return Target(name, portals, split_list(storage.options.get("ifaces", "")) or (DEFAULT_INTERFACE,))
+    return IscsiTarget(name, portals, split_list(storage.options.get("ifaces", "")) or (DEFAULT_INTERFACE,))
 
 
-def is_on(storage: Storage, node: str) -> bool:
+def is_enabled_on(storage: Storage, node: str) -> bool:
     """Return whether the storage is enabled on `node`."""
     return storage.enabled and (storage.nodes is None or node in storage.nodes)
 
 
-def expected_portals(model: Model, node: str, wwid: str, known: Collection[str] = ()) -> Mapping[str, tuple[str, ...]]:
+def expected_portals(model: Model, node: str, wwid: str, identities: Collection[str] = ()) -> Mapping[str, tuple[str, ...]]:
     """Return the portals through which `node` should reach a LUN, by target name. A portal is repeated for each interface.
 
     A LUN belongs to an iSCSI storage that lists it in `wwids`, or whose volume for the LUN is the base of another storage. It
@@ -49,36 +49,38 @@ def expected_portals(model: Model, node: str, wwid: str, known: Collection[str] 
     portals: dict[str, tuple[str, ...]] = {}
     for storage in model.storages.values():
         target = target_of(storage)
-        if target is None or not is_on(storage, node) or not storage.exposes(wwid):
+        if target is None or not is_enabled_on(storage, node) or not storage.exposes(wwid):
             continue
-        if storage.wwids is not None or _stood_on(model, storage, wwid) or _leads_to(target.name, known):
-            portals[target.name] = tuple(portal for portal, _ in target.ways)
+        if storage.wwids is not None or _is_used_as_base(model, storage, wwid) or _leads_to(target.name, identities):
+            portals[target.name] = tuple(portal for portal, _ in target.portal_interfaces)
     return portals
 
 
-def missing_portals(expected: Mapping[str, Iterable[str]], known: Iterable[str]) -> tuple[str, ...]:
+def missing_portals(expected: Mapping[str, Iterable[str]], identities: Iterable[str]) -> tuple[str, ...]:
     """Return a sorted placeholder identity for each expected path that none of `identities` accounts for."""
     present: Counter[tuple[str, str]] = Counter()
-    for path in map(parse, known):
+    for path in map(parse_path_identity, identities):
         if path.portal:
             present[path.target.lower(), canonical_portal(path.portal)] += 1
     missing = []
     for name, portals in expected.items():
         for portal, count in Counter(portals).items():
             shortfall = count - present[name.lower(), portal]
-            missing += [PathIdentity(PathKind.ISCSI, ANY, name, portal, ANY, count=n).text() for n in range(1, shortfall + 1)]
+            missing += [
+                PathIdentity(PathKind.ISCSI, ANY_ENDPOINT, name, portal, ANY_ENDPOINT, count=n).text() for n in range(1, shortfall + 1)
+            ]
     return tuple(sorted(missing))
 
 
 def leads_to_session(missing: Iterable[str], sessions: Collection[tuple[str, str]]) -> bool:
     """Return whether a missing path would use one of the iSCSI `sessions`, which are lower-case (target, portal) pairs."""
-    paths = (parse(identity) for identity in missing) if sessions else ()
+    paths = (parse_path_identity(identity) for identity in missing) if sessions else ()
     return any(path.portal and (path.target.lower(), canonical_portal(path.portal)) in sessions for path in paths)
 
 
-def _stood_on(model: Model, storage: Storage, wwid: str) -> bool:
+def _is_used_as_base(model: Model, storage: Storage, wwid: str) -> bool:
     return any(other.enabled and other.base == (storage.id, wwid) for other in model.storages.values())
 
 
-def _leads_to(target: str, known: Iterable[str]) -> bool:
-    return any(path.portal and path.target.lower() == target.lower() for path in map(parse, known))
+def _leads_to(target: str, identities: Iterable[str]) -> bool:
+    return any(path.portal and path.target.lower() == target.lower() for path in map(parse_path_identity, identities))

@@ -4,11 +4,11 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from apply.options.option import Version
+from apply.options.option import ToolsVersion
 
 
 @dataclass(frozen=True, slots=True)
-class Sighting:
+class ReportedLun:
     """A LUN as one node reports it. Fields that the node does not report are empty."""
 
     node: str
@@ -23,7 +23,7 @@ class Sighting:
 
 
 @dataclass(frozen=True, slots=True)
-class Array:
+class ArrayModel:
     """An array model as this node's multipathd knows it."""
 
     vendor: str
@@ -38,60 +38,60 @@ class Array:
         return " ".join(filter(None, (self.vendor, self.product)))
 
 
-class Hosts(Protocol):
+class HostFacts(Protocol):
     """The source of host facts."""
 
-    def oldest_tools(self) -> tuple[Version, str] | None:
+    def oldest_tools(self) -> tuple[ToolsVersion, str] | None:
         """Return the oldest release of multipath-tools in the cluster and its node, or None if no node has reported one."""
 
-    def sightings(self, wwid: str) -> Sequence[Sighting]:
+    def lun_reports(self, wwid: str) -> Sequence[ReportedLun]:
         """Return the reports of all nodes that see the LUN."""
 
-    def seen(self) -> Collection[str] | None:
+    def visible_wwids(self) -> Collection[str] | None:
         """Return the WWIDs of all LUNs that any node sees, or None if no node has reported."""
 
-    def maps_besides(self, wwids: Collection[str]) -> Mapping[str, Sequence[Sighting]]:
+    def maps_except(self, wwids: Collection[str]) -> Mapping[str, Sequence[ReportedLun]]:
         """Return the reports, by WWID, of existing maps whose LUN is not in `wwids`."""
 
     def proxmox_storages(self) -> Mapping[str, Collection[str]]:
         """Return the names of the Proxmox VE storages on each LUN, by WWID."""
 
-    def arrays(self) -> Sequence[Array]:
+    def arrays(self) -> Sequence[ArrayModel]:
         """Return this node's array models, sorted by name. The result is empty until its multipathd has answered."""
 
-    def array_of(self, wwid: str) -> Array | None:
+    def array_of(self, wwid: str) -> ArrayModel | None:
         """Return the array model of a LUN, or None if this node has no LUN of that model."""
 
     def in_effect(self, wwid: str) -> Mapping[str, str] | None:
         """Return the values that this node's multipathd applies to a LUN, by keyword, or None if this node does not see the LUN."""
 
 
-class NoHosts:
+class NoHostFacts:
     """An empty source of host facts."""
 
-    def oldest_tools(self) -> tuple[Version, str] | None:
+    def oldest_tools(self) -> tuple[ToolsVersion, str] | None:
         return None
 
-    def sightings(self, wwid: str) -> Sequence[Sighting]:
+    def lun_reports(self, wwid: str) -> Sequence[ReportedLun]:
         return ()
 
-    def seen(self) -> Collection[str] | None:
+    def visible_wwids(self) -> Collection[str] | None:
         return None
 
-    def maps_besides(self, wwids: Collection[str]) -> Mapping[str, Sequence[Sighting]]:
+    def maps_except(self, wwids: Collection[str]) -> Mapping[str, Sequence[ReportedLun]]:
         return {}
 
     def proxmox_storages(self) -> Mapping[str, Collection[str]]:
         return {}
 
-    def arrays(self) -> Sequence[Array]:
+    def arrays(self) -> Sequence[ArrayModel]:
         return ()
 
-    def array_of(self, wwid: str) -> Array | None:
+    def array_of(self, wwid: str) -> ArrayModel | None:
         return None
 
     def in_effect(self, wwid: str) -> Mapping[str, str] | None:
         return None
 
 
-NOBODY = NoHosts()
+NO_HOST_FACTS = NoHostFacts()

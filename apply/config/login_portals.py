@@ -9,21 +9,21 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_network
 
-from apply.config.expected_portals import is_on, target_of
+from apply.config.expected_portals import is_enabled_on, target_of
 from apply.config.model import Model, Storage
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.codes.storages import PORTAL_NOT_ALLOWED, SESSIONS_STAY
 from store.document import STORAGE_PREFIX
-from store.errors import listed
+from store.errors import abbreviate_list
 
 PORTAL_PREFIX = "cluster/portal/"
 """The key prefix for an admin's decision on a portal (the option `login`, yes or no). Only admins can write below `cluster/`."""
-_NAMED = 8
+_MAX_LISTED = 8
 
 
 @dataclass(frozen=True, slots=True)
-class Allowed:
+class PortalPolicy:
     """The portals that one node may log in to.
 
     In order of precedence: the `networks` in the node's own settings, the portals on which admins have `decided`, and the portals
@@ -45,13 +45,15 @@ def login_portals(storages: Iterable[Storage]) -> frozenset[str]:
     return frozenset(portal for target in targets if target is not None for portal in target.portals)
 
 
-def how_to_allow(portals: Iterable[str]) -> str:
+def allow_portals_hint(portals: Iterable[str]) -> str:
     """Return the hint for portals that await approval."""
     words = (f"'{portal}'" if portal.startswith("[") else portal for portal in sorted(portals))
     return f"if that is your array, on an admin node: `pathmesh storage allow {' '.join(words)}`"
 
 
-def waiting(before: Model, written: Iterable[Storage], members: Collection[str], allowed: Allowed, *, admin: bool) -> Iterator[Problem]:
+def check_unapproved_portals(
+    before: Model, written: Iterable[Storage], members: Collection[str], allowed: PortalPolicy, *, admin: bool
+) -> Iterator[Problem]:
     """Report the portals of the `written` storages that are not allowed, as far as the writing node knows.
 
     An admin's edit allows every portal that it names. It is therefore rejected if it merely carries over an unapproved portal,
@@ -64,26 +66,32 @@ def waiting(before: Model, written: Iterable[Storage], members: Collection[str],
         portals = {portal for portal in login_portals([storage]) if storage.enabled and portal not in allowed}
         if admin:
             if carried := portals.intersection(login_portals([old] if old else [])).difference(allowed.decided):
-                message = f"storage {storage.id}: no admin has allowed {listed(sorted(carried), _NAMED)}, and this edit would in passing"
-                yield Problem(PORTAL_NOT_ALLOWED, key, message, "portals", f"{how_to_allow(carried)}; else take it out of `portals`")
+                message = (
+                    f"storage {storage.id}: no admin has allowed {abbreviate_list(sorted(carried), _MAX_LISTED)}, "
+                    f"and this edit would in passing"
+                )
+                yield Problem(PORTAL_NOT_ALLOWED, key, message, "portals", f"{allow_portals_hint(carried)}; else take it out of `portals`")
             portals.intersection_update(allowed.decided)
         if portals:
-            nodes = listed(sorted(node for node in members if is_on(storage, node)), _NAMED) or "its nodes"
+            nodes = abbreviate_list(sorted(node for node in members if is_enabled_on(storage, node)), _MAX_LISTED) or "its nodes"
             message = (
-                f"storage {storage.id}: {nodes} will not log in at {listed(sorted(portals), _NAMED)} before an admin allows it, "
+                f"storage {storage.id}: {nodes} will not log in at "
+                f"{abbreviate_list(sorted(portals), _MAX_LISTED)} before an admin allows it, "
                 "unless the node's own multipath.iscsi_portals does"
             )
-            yield Problem(PORTAL_NOT_ALLOWED, key, message, "portals", how_to_allow(portals), Severity.WARNING)
+            yield Problem(PORTAL_NOT_ALLOWED, key, message, "portals", allow_portals_hint(portals), Severity.WARNING)
 
 
-def left_behind(before: Model, after: Model, members: Collection[str]) -> Iterator[Problem]:
+def check_leftover_sessions(before: Model, after: Model, members: Collection[str]) -> Iterator[Problem]:
     """Report the sessions and open-iscsi records that remain on hosts although no storage uses their target and portal any more."""
     in_use = {(target.name, portal) for target in map(target_of, after.storages.values()) if target for portal in target.portals}
     for storage in before.storages.values():
         target = target_of(storage)
         if target is None or not (removed := [portal for portal in target.portals if (target.name, portal) not in in_use]):
             continue
-        nodes = listed(sorted(node for node in members if storage.nodes is None or node in storage.nodes), _NAMED) or "its nodes"
+        nodes = (
+            abbreviate_list(sorted(node for node in members if storage.nodes is None or node in storage.nodes), _MAX_LISTED) or "its nodes"
+        )
         message = f"storage {storage.id}: sessions and open-iscsi's records of {target.name} at {', '.join(removed)} stay on {nodes}"
         command = shlex.join(["iscsiadm", "-m", "node", "-T", target.name, "-p", removed[0]])
         hint = f"on each node, once nothing uses their paths: `{command} --logout`, then `{command} -o delete`"

@@ -9,17 +9,17 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property
 
 from apply.config.wwid_digits import WwidDigits
-from apply.options.problems import shown
-from apply.options.wwid import check_wwid, read_wwid
-from apply.options.wwid_notations import PARTITION, clean, meaning, odd_length
+from apply.options.problems import quote_for_message
+from apply.options.wwid import check_wwid, parse_wwid
+from apply.options.wwid_notations import PARTITION, interpret_wwid, naa_length_error, strip_decoration
 from store.document import WWID_PREFIX, Document
-from store.errors import UsageError, listed
+from store.errors import UsageError, abbreviate_list
 
-HostNames = Mapping[str, Mapping[str, str]]
+DeviceNamesByNode = Mapping[str, Mapping[str, str]]
 """By node: its device names, each with the WWID of its LUN."""
 
-_OF_DEVICES = ("/dev/disk/by-id/dm-name-", "/dev/mapper/", "/dev/", "dm-name-")
-_NEAR = 2
+_DEVICE_PREFIXES = ("/dev/disk/by-id/dm-name-", "/dev/mapper/", "/dev/", "dm-name-")
+_MAX_TYPO_LENGTH = 2
 """The maximum number of adjacent characters that may differ in a typo."""
 
 
@@ -30,27 +30,27 @@ class LunNames:
         self,
         document: Document,
         aliases: Mapping[str, str],
-        seen: Callable[[], Collection[str]],
-        hosts: Callable[[], HostNames],
+        get_visible: Callable[[], Collection[str]],
+        get_host_names: Callable[[], DeviceNamesByNode],
         local_node: str,
     ) -> None:
         """`aliases` maps the effective aliases to WWIDs, `get_visible()` returns the WWIDs that nodes see, and `local_node` is asked."""
         self._stored = {key.removeprefix(WWID_PREFIX): options for key, options in document.items() if key.startswith(WWID_PREFIX)}
         self._aliases = aliases
-        self._ask_seen, self._ask_hosts = seen, hosts
-        self._here = local_node
+        self._get_visible, self._get_host_names = get_visible, get_host_names
+        self._local_node = local_node
 
     @cached_property
-    def seen(self) -> Collection[str]:
+    def visible(self) -> Collection[str]:
         """The WWIDs that nodes see."""
-        return self._ask_seen()
+        return self._get_visible()
 
     @cached_property
-    def _hosts(self) -> HostNames:
-        return self._ask_hosts()
+    def _host_names(self) -> DeviceNamesByNode:
+        return self._get_host_names()
 
     @cached_property
-    def _named(self) -> Mapping[str, list[str]]:
+    def _wwids_by_alias(self) -> Mapping[str, list[str]]:
         """The WWIDs of each stored alias. Concurrent edits may have given the same alias to several LUNs."""
         wwids_by_alias: dict[str, list[str]] = {}
         for wwid, options in self._stored.items():
@@ -63,27 +63,27 @@ class LunNames:
 
         With `writing`, raise UsageError `ambiguous-alias` or `ambiguous-name` if several LUNs have the name.
         """
-        words = _words(text)
+        words = _variants(text)
         for word in words:
             if word in self._stored:
                 return word
         for word in words:
-            if writing and len(wwids := self._named.get(word, ())) > 1:
-                message = f"{shown(word)} is the alias of {' and '.join(wwids)}"
+            if writing and len(wwids := self._wwids_by_alias.get(word, ())) > 1:
+                message = f"{quote_for_message(word)} is the alias of {' and '.join(wwids)}"
                 raise UsageError(message, code="ambiguous-alias", hint="name the LUN by its WWID")
-            if word in self._aliases or word in self._named:
-                return self._aliases.get(word) or self._named[word][0]
+            if word in self._aliases or word in self._wwids_by_alias:
+                return self._aliases.get(word) or self._wwids_by_alias[word][0]
         return self._by_notation(text, words) or self._by_host(words, writing=writing)
 
-    def existing(self, text: str, *, writing: bool = False) -> str:
+    def resolve_existing(self, text: str, *, writing: bool = False) -> str:
         """Return the result of `find` or, if no such LUN is known, the WWID that the text denotes."""
         wwid = self.find(text, writing=writing)
         if wwid is None:
-            parsed = meaning(text)
-            wwid = parsed.wwids[0] if parsed.wwids and not parsed.fault else text
+            parsed = interpret_wwid(text)
+            wwid = parsed.wwids[0] if parsed.wwids and not parsed.error else text
         return wwid
 
-    def new(self, text: str) -> str:
+    def resolve_new(self, text: str) -> str:
         """Return the WWID of a known or unknown LUN that is to be allow-listed.
 
         Raise UsageError `bad-wwid` if the text denotes no WWID, or the errors of `find`. A WWID of unusual length is accepted
@@ -92,56 +92,56 @@ class LunNames:
         if (wwid := self.find(text, writing=True)) is not None:
             return wwid
         try:
-            return check_wwid(text) if odd_length(text) else read_wwid(text)
+            return check_wwid(text) if naa_length_error(text) else parse_wwid(text)
         except UsageError as error:
-            similar = self._contained_in(text) or nearest(_words(text)[-1], self.seen)
+            similar = self._contained_in(text) or closest_name(_variants(text)[-1], self.visible)
             raise UsageError(error.message, code=error.code, hint=f"did you mean {similar}?" if similar else error.hint) from None
 
-    def key_in_document(self, key: str) -> str:
+    def resolve_key(self, key: str) -> str:
         """Normalize the key of a section in a file: a LUN's key gets the WWID that its header denotes."""
-        return WWID_PREFIX + self.in_document(key.removeprefix(WWID_PREFIX)) if key.startswith(WWID_PREFIX) else key
+        return WWID_PREFIX + self.resolve_header(key.removeprefix(WWID_PREFIX)) if key.startswith(WWID_PREFIX) else key
 
-    def in_document(self, text: str) -> str:
+    def resolve_header(self, text: str) -> str:
         """Return the WWID that a section header in a file denotes, or else `text`. Aliases and device names are not resolved."""
         if text in self._stored:
             return text
-        parsed = meaning(text)
-        if len(parsed.wwids) == 1 and not parsed.fault:
+        parsed = interpret_wwid(text)
+        if len(parsed.wwids) == 1 and not parsed.error:
             return parsed.wwids[0]
-        return self._by_notation(text, (text,)) or (text if parsed.fault or not parsed.wwids else parsed.wwids[0])
+        return self._by_notation(text, (text,)) or (text if parsed.error or not parsed.wwids else parsed.wwids[0])
 
-    def missing(self, text: str) -> UsageError:
+    def not_found_error(self, text: str) -> UsageError:
         """Return the `not-found` error for a text that names no LUN that can be shown, with a suggestion."""
         if (wwid := self.find(text)) is not None and wwid not in self._stored:
             hint = f"`pathmesh lun scan` shows who sees it; `pathmesh lun add {wwid}` allows it"
             return UsageError(f"LUN {wwid}: it is seen, but not allow-listed, and no node has a map of it", code="not-found", hint=hint)
-        if not clean(text):
+        if not strip_decoration(text):
             return UsageError("the name of the LUN is empty", code="not-found", hint="see `pathmesh lun ls`")
         return UsageError(f"LUN {text[:140]}: nobody sees it and it is not allow-listed", code="not-found", hint=self.hint(text))
 
     def hint(self, text: str) -> str:
         """Return a hint that suggests which LUN was intended by an unknown name."""
-        word = _words(text)[-1]
-        parsed = meaning(text)
-        elsewhere = [f"on {node} that is {names[word]}" for node, names in sorted(self._hosts.items()) if word in names]
+        word = _variants(text)[-1]
+        parsed = interpret_wwid(text)
+        elsewhere = [f"on {node} that is {names[word]}" for node, names in sorted(self._host_names.items()) if word in names]
         if elsewhere:
-            return listed(elsewhere, 4)
-        similar = self._contained_in(text) or nearest(word, [*self._named, *self._stored, *self.seen])
+            return abbreviate_list(elsewhere, 4)
+        similar = self._contained_in(text) or closest_name(word, [*self._wwids_by_alias, *self._stored, *self.visible])
         if similar is not None:
             wwid = self._aliases.get(similar)
             return f"did you mean {similar}{f' ({wwid})' if wwid else ''}?"
-        if parsed.fault:
-            return parsed.fault + (f": did you mean {' or '.join(parsed.instead)}?" if parsed.instead else "")
+        if parsed.error:
+            return parsed.error + (f": did you mean {' or '.join(parsed.suggestions)}?" if parsed.suggestions else "")
         return "see `pathmesh lun ls` and `pathmesh lun scan`"
 
     def _contained_in(self, text: str) -> str | None:
         """Return the known LUN whose digits the text contains. A visible LUN comes first, because a stored WWID may be mistyped too."""
-        return WwidDigits(self.seen).contained_in(text) or WwidDigits(self._stored).contained_in(text)
+        return WwidDigits(self.visible).contained_in(text) or WwidDigits(self._stored).contained_in(text)
 
     def _by_notation(self, text: str, words: Iterable[str]) -> str | None:
         """Return the only known LUN that the text can denote. A stored LUN takes precedence over one that is only visible."""
-        candidates = dict.fromkeys((*words, *meaning(text).wwids))
-        for source in (self._stored, self.seen):
+        candidates = dict.fromkeys((*words, *interpret_wwid(text).wwids))
+        for source in (self._stored, self.visible):
             matches = [wwid for wwid in candidates if wwid in source]
             if matches:
                 return matches[0] if len(matches) == 1 else None
@@ -149,48 +149,48 @@ class LunNames:
 
     def _by_host(self, words: Iterable[str], *, writing: bool) -> str | None:
         for word in words:
-            local_wwid = self._hosts.get(self._here, {}).get(word)
+            local_wwid = self._host_names.get(self._local_node, {}).get(word)
             if local_wwid is None:
                 continue
-            wwid_by_node = {node: names[word] for node, names in sorted(self._hosts.items()) if word in names}
+            wwid_by_node = {node: names[word] for node, names in sorted(self._host_names.items()) if word in names}
             if writing and len({*wwid_by_node.values()}) > 1:
-                details = listed([f"{wwid} on {node}" for node, wwid in wwid_by_node.items()], 8)
-                hint = f"name the LUN by its WWID: on {self._here}, which was asked, it is {local_wwid}"
-                raise UsageError(f"{shown(word)} is not the same LUN on all nodes: {details}", code="ambiguous-name", hint=hint)
+                details = abbreviate_list([f"{wwid} on {node}" for node, wwid in wwid_by_node.items()], 8)
+                hint = f"name the LUN by its WWID: on {self._local_node}, which was asked, it is {local_wwid}"
+                raise UsageError(f"{quote_for_message(word)} is not the same LUN on all nodes: {details}", code="ambiguous-name", hint=hint)
             return local_wwid
         return None
 
 
-def nearest(word: str, names: Iterable[str]) -> str | None:
+def closest_name(word: str, names: Iterable[str]) -> str | None:
     """Return the name that differs from `word` only by case or by a few adjacent characters, or None."""
     folded = word.casefold()
-    best = min(((_apart(folded, name.casefold()), name) for name in names if name), default=None)
-    return best[1] if best is not None and best[0] <= min(_NEAR, len(word) // 4) else None
+    best = min(((_typo_distance(folded, name.casefold()), name) for name in names if name), default=None)
+    return best[1] if best is not None and best[0] <= min(_MAX_TYPO_LENGTH, len(word) // 4) else None
 
 
-def _apart(one: str, other: str) -> int:
+def _typo_distance(left: str, right: str) -> int:
     """Return how many characters of the longer text lie between the common prefix and the common suffix."""
-    longer, shorter = max(len(one), len(other)), min(len(one), len(other))
-    if longer - shorter > _NEAR:
+    longer, shorter = max(len(left), len(right)), min(len(left), len(right))
+    if longer - shorter > _MAX_TYPO_LENGTH:
         return longer
-    prefix = _common(one, other, shorter)
-    return longer - prefix - _common(one[::-1], other[::-1], shorter - prefix)
+    prefix = _common_prefix_length(left, right, shorter)
+    return longer - prefix - _common_prefix_length(left[::-1], right[::-1], shorter - prefix)
 
 
-def _common(one: str, other: str, most: int) -> int:
+def _common_prefix_length(left: str, right: str, high: int) -> int:
     """Return the length of the common prefix, up to `high`, by binary search."""
     low = 0
-    while low < most:
-        middle = (low + most + 1) // 2
-        if other.startswith(one[:middle]):
+    while low < high:
+        middle = (low + high + 1) // 2
+        if right.startswith(left[:middle]):
             low = middle
         else:
-            most = middle - 1
+            high = middle - 1
     return low
 
 
-def _words(text: str) -> tuple[str, ...]:
+def _variants(text: str) -> tuple[str, ...]:
     """Return the distinct variants of a text: as is, without decoration, without a device directory, and without a partition suffix."""
-    word = clean(text)
-    bare = next((word.removeprefix(folder) for folder in _OF_DEVICES if word.startswith(folder)), word)
+    word = strip_decoration(text)
+    bare = next((word.removeprefix(folder) for folder in _DEVICE_PREFIXES if word.startswith(folder)), word)
     return tuple(dict.fromkeys((text, word, bare, bare if bare == word else PARTITION.sub("", bare))))

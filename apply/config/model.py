@@ -11,27 +11,27 @@ from functools import cached_property
 from sys import intern
 from typing import Literal
 
-from apply.config.option_conflicts import check_section
-from apply.options.lookup import STORAGE_TYPES, check, storage_scope, tool_value
+from apply.config.option_conflicts import check_option_conflicts
+from apply.options.lookup import STORAGE_TYPES, check_option, conf_value, storage_scope
 from apply.options.option import Scope
 from apply.options.problems import Problem
-from apply.options.tables import STORAGES, TABLES
+from apply.options.tables import OPTION_TABLES, STORAGE_TYPE_INFO
 from apply.options.values import STORAGE_ID, split_list
 from apply.options.wwid import check_wwid
 from apply.syntax import overrides as overrides_text
 from store.codes.entry import Severity
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options
 from store.errors import UsageError
-from store.replica.feature_level import FIRST
+from store.replica.feature_level import FIRST_LEVEL
 
 ExpectedPaths = int | Literal["auto", "none"]
-Order = Mapping[str, tuple[int, bytes]]
-_FIRST = (-1, b"")
-_MAP_TYPES = frozenset(scope for scope, info in STORAGES.items() if info.offers_maps)
+EditOrder = Mapping[str, tuple[int, bytes]]
+_EARLIEST = (-1, b"")
+_MAP_TYPES = frozenset(scope for scope, info in STORAGE_TYPE_INFO.items() if info.offers_maps)
 
 
 @dataclass(frozen=True)
-class OwnDefaults:
+class PathmeshDefaults:
     """The options of `defaults` that only Pathmesh interprets and that are not rendered."""
 
     min_paths: int = 2
@@ -89,23 +89,23 @@ class Model:
     """The interpretation of a document. `defaults` contains multipath.conf values by keyword."""
 
     defaults: Mapping[str, str] = field(default_factory=dict)
-    settings: OwnDefaults = field(default_factory=OwnDefaults)
+    settings: PathmeshDefaults = field(default_factory=PathmeshDefaults)
     luns: Mapping[str, Lun] = field(default_factory=dict)
     storages: Mapping[str, Storage] = field(default_factory=dict)
     overrides: str = ""
     """The text of the overrides, or "" if there is none or it has errors."""
-    overrides_faulty: bool = False
+    overrides_invalid: bool = False
     """Whether the text has errors. If so, each host keeps its current overrides."""
     problems: tuple[Problem, ...] = ()
     empty: bool = True
     """Whether the document requires nothing of a host: it has no defaults, enabled LUN or overrides. Storages do not count."""
-    by_order: bool = False
+    order_dependent: bool = False
     """Whether the same document with another order of edits may produce a different model."""
-    level: int = FIRST
+    level: int = FIRST_LEVEL
     """The cluster's feature level, which determines how the model is rendered."""
 
     @cached_property
-    def enabled(self) -> frozenset[str]:
+    def enabled_wwids(self) -> frozenset[str]:
         """The WWIDs that may become maps: those of the enabled LUNs."""
         return frozenset([wwid for wwid, lun in self.luns.items() if lun.enabled])
 
@@ -115,7 +115,7 @@ class Model:
         return f"{lun.alias} ({wwid})" if lun is not None and lun.alias else wwid
 
 
-def build(document: Document, order: Order, level: int = FIRST, settled: Mapping[str, Lun] | None = None) -> Model:
+def build_model(document: Document, order: EditOrder, level: int = FIRST_LEVEL, reusable: Mapping[str, Lun] | None = None) -> Model:
     """Build the model of a document. This never raises.
 
     `order` gives the (Lamport time, actor) of each key's value. Of two LUNs with the same alias, the one with the smaller order
@@ -127,30 +127,32 @@ def build(document: Document, order: Order, level: int = FIRST, settled: Mapping
     for key in sorted(document):
         scope = _scope(key, document[key], problems)
         if scope is not None:
-            sections[key] = _checked(key, scope, document[key], problems)
+            sections[key] = _valid_options(key, scope, document[key], problems)
         elif _is_opaque_storage(key, document[key]):
             sections[key] = dict(document[key])
-    luns, by_order = _luns(sections, order, problems)
-    if settled:
-        luns = dict(sorted({**settled, **luns}.items()))
+    luns, by_order = _build_luns(sections, order, problems)
+    if reusable:
+        luns = dict(sorted({**reusable, **luns}.items()))
     storages = {
-        key.removeprefix(STORAGE_PREFIX): _storage(key, options) for key, options in sections.items() if key.startswith(STORAGE_PREFIX)
+        key.removeprefix(STORAGE_PREFIX): _build_storage(key, options)
+        for key, options in sections.items()
+        if key.startswith(STORAGE_PREFIX)
     }
     storages = _without_broken_bases(storages, problems)
-    problems += _references(storages, luns)
+    problems += _check_references(storages, luns)
     text = document.get(OVERRIDES, {}).get("text", "")
-    errors = [problem for problem in overrides_text.check(text) if problem.severity is Severity.ERROR] if text else []
-    problems += errors or overrides_text.check_new(text, Severity.WARNING)
+    errors = [problem for problem in overrides_text.check_overrides_text(text) if problem.severity is Severity.ERROR] if text else []
+    problems += errors or overrides_text.check_new_overrides(text, Severity.WARNING)
     return Model(
-        defaults=_rendered(Scope.DEFAULTS, sections.get(DEFAULTS, {})),
-        settings=_settings(sections.get(DEFAULTS, {})),
+        defaults=_rendered_options(Scope.DEFAULTS, sections.get(DEFAULTS, {})),
+        settings=_build_settings(sections.get(DEFAULTS, {})),
         luns=luns,
         storages=storages,
         overrides="" if errors else text,
-        overrides_faulty=bool(errors),
+        overrides_invalid=bool(errors),
         problems=tuple(problems),
         empty=DEFAULTS not in document and not text and not any(lun.enabled for lun in luns.values()),
-        by_order=by_order,
+        order_dependent=by_order,
         level=level,
     )
 
@@ -194,7 +196,7 @@ def _is_opaque_storage(key: str, options: Options) -> bool:
     return key.startswith(STORAGE_PREFIX) and not is_known_type and bool(STORAGE_ID.fullmatch(key.removeprefix(STORAGE_PREFIX)))
 
 
-def _checked(key: str, scope: Scope, options: Options, problems: list[Problem]) -> dict[str, str]:
+def _valid_options(key: str, scope: Scope, options: Options, problems: list[Problem]) -> dict[str, str]:
     """Return the valid options of a section in canonical form, and add a problem for each invalid or missing one."""
     valid: dict[str, str] = {}
     for name in sorted(options):
@@ -202,43 +204,43 @@ def _checked(key: str, scope: Scope, options: Options, problems: list[Problem]) 
             valid[name] = options[name]
             continue
         try:
-            valid[name] = check(scope, name, options[name])
-            if name not in TABLES[scope]:
+            valid[name] = check_option(scope, name, options[name])
+            if name not in OPTION_TABLES[scope]:
                 raise UsageError(f"{name!r} is written {name.replace('_', '-')!r}", code="unknown-option")
         except UsageError as error:
             valid.pop(name, None)
             severity = Severity.WARNING if error.code == "unknown-option" else Severity.ERROR
             problems.append(Problem(error.code, key, f"{_title(key)}: {error.message}", name, error.hint, severity))
-    for option in TABLES[scope].values():
+    for option in OPTION_TABLES[scope].values():
         if option.required and option.name not in options:
             problems.append(Problem("missing-option", key, f"{_title(key)}: {option.name} is missing", option.name, option.note))
     return valid
 
 
-def _luns(sections: Mapping[str, dict[str, str]], order: Order, problems: list[Problem]) -> tuple[dict[str, Lun], bool]:
+def _build_luns(sections: Mapping[str, dict[str, str]], order: EditOrder, problems: list[Problem]) -> tuple[dict[str, Lun], bool]:
     """Return the LUNs by WWID, and whether any of them clashed over a name.
 
     In a clash, an enabled LUN takes precedence over a disabled one, and otherwise the earlier one wins.
     """
     problem_count = len(problems)
     keys = [key for key in sections if key.startswith(WWID_PREFIX)]
-    keys.sort(key=lambda key: ("disable" in sections[key], order.get(key, _FIRST), key))
+    keys.sort(key=lambda key: ("disable" in sections[key], order.get(key, _EARLIEST), key))
     distinct = _distinct_wwids(keys, problems)
     _drop_bad_aliases(distinct, sections, problems)
     by_order = len(problems) > problem_count
     defaults = sections.get(DEFAULTS, {})
-    dropped = check_section(DEFAULTS, defaults, {})
+    dropped = check_option_conflicts(DEFAULTS, defaults, {})
     problems += dropped
     for problem in dropped:
         defaults.pop(problem.option, None)
     luns: dict[str, Lun] = {}
     for key in sorted(distinct):
         options = sections[key]
-        dropped = check_section(key, options, defaults)
+        dropped = check_option_conflicts(key, options, defaults)
         problems += dropped
         for problem in dropped:
             options.pop(problem.option, None)
-        lun = _lun(key, options)
+        lun = _build_lun(key, options)
         luns[lun.wwid] = lun
     return luns, by_order
 
@@ -274,8 +276,8 @@ def _drop_bad_aliases(keys: list[str], sections: Mapping[str, dict[str, str]], p
             del sections[key]["alias"]
 
 
-def _lun(key: str, options: Mapping[str, str]) -> Lun:
-    rendered = _rendered(Scope.WWID, options)
+def _build_lun(key: str, options: Mapping[str, str]) -> Lun:
+    rendered = _rendered_options(Scope.WWID, options)
     alias = rendered.pop("alias", None)
     return Lun(
         wwid=intern(key.removeprefix(WWID_PREFIX)),
@@ -289,9 +291,9 @@ def _lun(key: str, options: Mapping[str, str]) -> Lun:
     )
 
 
-def _settings(options: Mapping[str, str]) -> OwnDefaults:
-    builtin = OwnDefaults()
-    return OwnDefaults(
+def _build_settings(options: Mapping[str, str]) -> PathmeshDefaults:
+    builtin = PathmeshDefaults()
+    return PathmeshDefaults(
         min_paths=int(options.get("min-paths", builtin.min_paths)),
         expected_paths=_expected_paths(options.get("expected-paths", "auto")),
         learn_window_seconds=int(options.get("learn-window", builtin.learn_window_seconds)),
@@ -305,18 +307,18 @@ def _expected_paths(value: str) -> ExpectedPaths:
     return words[value] if value in words else int(value)
 
 
-def _rendered(scope: Scope, options: Mapping[str, str]) -> dict[str, str]:
+def _rendered_options(scope: Scope, options: Mapping[str, str]) -> dict[str, str]:
     """Return the options that are written to multipath.conf, as values by keyword."""
-    table = TABLES[scope]
+    table = OPTION_TABLES[scope]
     selected = [(table[name], value) for name, value in sorted(options.items()) if name in table]
-    return {option.keyword: tool_value(option, value) for option, value in selected if option.rendered}
+    return {option.keyword: conf_value(option, value) for option, value in selected if option.rendered}
 
 
 def _names(value: str | None) -> frozenset[str] | None:
     return None if value is None else frozenset(split_list(value))
 
 
-def _storage(key: str, options: Mapping[str, str]) -> Storage:
+def _build_storage(key: str, options: Mapping[str, str]) -> Storage:
     storage, _, volume = options.get("base", "").partition(":")
     return Storage(
         id=key.removeprefix(STORAGE_PREFIX),
@@ -333,7 +335,7 @@ def _without_broken_bases(storages: Mapping[str, Storage], problems: list[Proble
     """Return the storages, with the base removed from each whose base is missing or circular."""
     result: dict[str, Storage] = {}
     for storage in storages.values():
-        error = "" if storage.base is None else _base_fault(storage, storages)
+        error = "" if storage.base is None else _base_error(storage, storages)
         if error:
             key = STORAGE_PREFIX + storage.id
             problems.append(Problem("broken-base", key, f"storage {storage.id}: {error}", "base"))
@@ -342,7 +344,7 @@ def _without_broken_bases(storages: Mapping[str, Storage], problems: list[Proble
     return result
 
 
-def _base_fault(storage: Storage, storages: Mapping[str, Storage]) -> str:
+def _base_error(storage: Storage, storages: Mapping[str, Storage]) -> str:
     visited = {storage.id}
     current = storage
     while current.base is not None:
@@ -359,7 +361,7 @@ def _base_fault(storage: Storage, storages: Mapping[str, Storage]) -> str:
     return ""
 
 
-def _references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) -> Iterator[Problem]:
+def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) -> Iterator[Problem]:
     """Yield warnings about the LUNs and bases that storages refer to."""
     for storage in storages.values():
         if not storage.enabled:

@@ -17,7 +17,7 @@ MARGINAL = (
     "marginal-path-err-recheck-gap-time",
 )
 SAN_PATH_ERR = ("san-path-err-threshold", "san-path-err-forget-rate", "san-path-err-recovery-time")
-_COMBINED = frozenset({"prio", "prio-args", *MARGINAL, *SAN_PATH_ERR})
+_CONFLICTING = frozenset({"prio", "prio-args", *MARGINAL, *SAN_PATH_ERR})
 """The options of a LUN that can be part of a conflict."""
 PRIO_NEEDS_ARGS = frozenset({"weightedpath", "path_latency", "datacore", "iet"})
 DEV_LOSS_WITHOUT_FAST_FAIL = 600
@@ -25,25 +25,25 @@ DEV_LOSS_WITHOUT_FAST_FAIL = 600
 DEFAULT_POLLING_INTERVAL = 5
 
 
-def check_section(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> list[Problem]:
+def check_option_conflicts(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> list[Problem]:
     """Return the conflicts among a section's valid options. Each problem names one option to omit.
 
     `defaults` are the options that a LUN inherits. They are empty for the `defaults` section itself.
     """
-    if key != DEFAULTS and _COMBINED.isdisjoint(options):
+    if key != DEFAULTS and _CONFLICTING.isdisjoint(options):
         return []
-    problems = [*_prio(key, options), *_path_errors(key, options, defaults)]
+    problems = [*_check_prio(key, options), *_check_path_errors(key, options, defaults)]
     if key == DEFAULTS:
-        problems += [*_polling(options), *_timeouts(options)]
+        problems += [*_check_polling(options), *_check_timeouts(options)]
     return problems
 
 
-def switched_on(options: Mapping[str, str], names: tuple[str, ...]) -> list[str]:
+def enabled_options(options: Mapping[str, str], names: tuple[str, ...]) -> list[str]:
     """Return those of the named "no or number" options that are set to a number."""
     return [name for name in names if options.get(name, "no") != "no"]
 
 
-def _prio(key: str, options: Mapping[str, str]) -> Iterator[Problem]:
+def _check_prio(key: str, options: Mapping[str, str]) -> Iterator[Problem]:
     prio = options.get("prio")
     if prio is None and "prio-args" in options:
         yield Problem(
@@ -59,26 +59,26 @@ def _prio(key: str, options: Mapping[str, str]) -> Iterator[Problem]:
         )
 
 
-def _path_errors(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
+def _check_path_errors(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
     effective = {**defaults, **options}
     marginal = [name for name in MARGINAL if name in options]
     missing = [name for name in MARGINAL if name not in effective]
-    if marginal and missing and switched_on(effective, MARGINAL):
+    if marginal and missing and enabled_options(effective, MARGINAL):
         message = f"{', '.join(missing)} missing: the marginal-path options work only all four together"
-        yield from _each("marginal-path-incomplete", key, marginal, message)
+        yield from _problem_per_option("marginal-path-incomplete", key, marginal, message)
         marginal = []
-    legacy = switched_on(options, SAN_PATH_ERR)
-    if switched_on(options, tuple(marginal)) and legacy:
-        yield from _each(
+    legacy = enabled_options(options, SAN_PATH_ERR)
+    if enabled_options(options, tuple(marginal)) and legacy:
+        yield from _problem_per_option(
             "marginal-path-excludes", key, legacy, "san-path-err and marginal-path options are both set, and exclude each other"
         )
         legacy = []
     if effective.get("marginal-pathgroups") == "fpin":
         message = "marginal-pathgroups is fpin, which excludes the marginal-path and san-path-err options"
-        yield from _each("marginal-path-excludes", key, [*switched_on(options, tuple(marginal)), *legacy], message)
+        yield from _problem_per_option("marginal-path-excludes", key, [*enabled_options(options, tuple(marginal)), *legacy], message)
 
 
-def _polling(options: Mapping[str, str]) -> Iterator[Problem]:
+def _check_polling(options: Mapping[str, str]) -> Iterator[Problem]:
     interval = int(options.get("polling-interval", DEFAULT_POLLING_INTERVAL))
     longest = options.get("max-polling-interval")
     if longest is not None and int(longest) < interval:
@@ -86,7 +86,7 @@ def _polling(options: Mapping[str, str]) -> Iterator[Problem]:
         yield Problem("polling-interval", DEFAULTS, message, "max-polling-interval", "raise it, or leave it out")
 
 
-def _timeouts(options: Mapping[str, str]) -> Iterator[Problem]:
+def _check_timeouts(options: Mapping[str, str]) -> Iterator[Problem]:
     loss = options.get("dev-loss-tmo")
     if options.get("fast-io-fail-tmo") != "off" or loss is None:
         return
@@ -95,7 +95,7 @@ def _timeouts(options: Mapping[str, str]) -> Iterator[Problem]:
         yield Problem("dev-loss-tmo", DEFAULTS, message, "dev-loss-tmo", "set fast-io-fail-tmo to a number")
 
 
-def timeouts_fault(options: Mapping[str, str]) -> str:
+def fast_io_fail_conflict(options: Mapping[str, str]) -> str:
     """Return why these multipath.conf options prevent fast I/O failure on a lost port, or "" if it works or is off on purpose.
 
     multipathd disables fast I/O failure unless it would occur strictly before the port's devices are removed.
@@ -106,6 +106,6 @@ def timeouts_fault(options: Mapping[str, str]) -> str:
     return f"fast-io-fail-tmo {fail} is not below dev-loss-tmo {loss}, so it never acts"
 
 
-def _each(code: str, key: str, names: list[str], message: str) -> Iterator[Problem]:
+def _problem_per_option(code: str, key: str, names: list[str], message: str) -> Iterator[Problem]:
     for name in names:
         yield Problem(code, key, message, name, severity=Severity.ERROR)

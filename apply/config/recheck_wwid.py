@@ -7,30 +7,30 @@ map, so the default applies to the whole host, and any explicit value takes prec
 
 from collections.abc import Iterable, Iterator
 
-from apply.config.host_facts import Hosts
+from apply.config.host_facts import HostFacts
 from apply.config.model import Model
-from apply.options.option import Scope, Version
+from apply.options.option import Scope, ToolsVersion
 from apply.options.problems import Problem
-from apply.options.tables import TABLES
-from apply.syntax.reader import Statement, read
+from apply.options.tables import OPTION_TABLES
+from apply.syntax.reader import Statement, read_conf
 from apply.syntax.same_value import same_value
 from store.codes.entry import Severity
 from store.codes.settings import RECHECK_WWID_DEFAULT
 from store.document import DEFAULTS
-from store.replica.feature_level import RECHECK_WWID
+from store.replica.feature_level import RECHECK_WWID_LEVEL
 
 KEYWORD = "recheck_wwid"
-_OPTION = TABLES[Scope.DEFAULTS]["recheck-wwid"]
+_OPTION = OPTION_TABLES[Scope.DEFAULTS]["recheck-wwid"]
 
 
-def gets_default(model: Model, version: Version | None, host_files: Iterable[str]) -> bool:
+def gets_default(model: Model, version: ToolsVersion | None, host_files: Iterable[str]) -> bool:
     """Return whether a host's main file gets `recheck_wwid yes` although the configuration does not set it.
 
     `version` is the host's release of multipath-tools (None for the newest). `host_files` are the texts of the multipath configuration
     files that Pathmesh does not manage. Most of them are read before the main file, so the default would override them if it were written.
     """
     supported = version is None or version >= _OPTION.since
-    return model.level >= RECHECK_WWID and supported and _is_undecided(model, host_files)
+    return model.level >= RECHECK_WWID_LEVEL and supported and _is_undecided(model, host_files)
 
 
 def is_recommended(model: Model, in_effect: Statement, host_files: Iterable[str]) -> bool:
@@ -39,12 +39,12 @@ def is_recommended(model: Model, in_effect: Statement, host_files: Iterable[str]
     `in_effect` is the configuration that the host's multipathd reports.
     """
     disabled = in_effect.merged("defaults").get(KEYWORD) == "no"
-    return model.level < RECHECK_WWID and bool(model.enabled) and disabled and _is_undecided(model, host_files)
+    return model.level < RECHECK_WWID_LEVEL and bool(model.enabled_wwids) and disabled and _is_undecided(model, host_files)
 
 
-def level_remarks(before: Model, after: Model, hosts: Hosts) -> Iterator[Problem]:
+def level_change_notices(before: Model, after: Model, hosts: HostFacts) -> Iterator[Problem]:
     """Describe the new default to an admin who raises the level from that of `before` to that of `after`."""
-    if not before.level < RECHECK_WWID <= after.level or _is_configured(after):
+    if not before.level < RECHECK_WWID_LEVEL <= after.level or _is_configured(after):
         return
     when = "As soon as the configuration is no longer empty, every" if after.empty else "Every"
     message = (
@@ -72,6 +72,9 @@ def _sets_keyword(text: str) -> bool:
     if KEYWORD not in text:
         return False
     values = (
-        child.value for section in read(text).sections("defaults", "overrides") for child in section.children if child.keyword == KEYWORD
+        child.value
+        for section in read_conf(text).sections("defaults", "overrides")
+        for child in section.children
+        if child.keyword == KEYWORD
     )
     return any(same_value(KEYWORD, valid_value, value) for value in values for valid_value in ("yes", "no"))

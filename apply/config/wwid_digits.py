@@ -11,7 +11,7 @@ from store.limits import limit
 _PUNCTUATION = re.compile(r"[^0-9a-z]")
 _NUMERIC_WWID = re.compile(r"(?:[23]|eui|uuid)([0-9a-f]{16}|[0-9a-f]{32})")
 """The identifier without the prefix that Linux adds, which arrays and hypervisors do not show."""
-_SHORTEST = 12
+_MIN_LENGTH = 12
 """A shorter identifier could occur in a text by chance."""
 
 
@@ -20,21 +20,21 @@ class WwidDigits:
 
     def __init__(self, wwids: Iterable[str]) -> None:
         self._wwids = {_identifier(wwid): wwid for wwid in sorted(wwids)}
-        self._lengths = sorted({len(identifier) for identifier in self._wwids if len(identifier) >= _SHORTEST}, reverse=True)
+        self._lengths = sorted({len(identifier) for identifier in self._wwids if len(identifier) >= _MIN_LENGTH}, reverse=True)
 
     def contained_in(self, text: str) -> str | None:
         """Return the WWID with the longest identifier that the text contains, unless that WWID is the text itself."""
-        plain = _plain(text[: limit("wwid_search_chars")])
+        plain = _strip_punctuation(text[: limit("wwid_search_chars")])
         pieces = (plain[start : start + length] for length in self._lengths for start in range(len(plain) - length + 1))
         wwid = next((self._wwids[piece] for piece in pieces if piece in self._wwids), None)
         return None if wwid == text else wwid
 
 
-def _plain(text: str) -> str:
+def _strip_punctuation(text: str) -> str:
     return _PUNCTUATION.sub("", text.lower())
 
 
 def _identifier(wwid: str) -> str:
-    plain = _plain(wwid)
+    plain = _strip_punctuation(wwid)
     numeric = _NUMERIC_WWID.fullmatch(plain)
     return numeric[1] if numeric else plain

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from sys import intern
 
-HEADER = (
+WWIDS_FILE_HEADER = (
     b"# Multipath wwids, Version : 1.0\n"
     b"# NOTE: This file is automatically maintained by multipath and multipathd.\n"
     b"# You should not need to edit this file in normal circumstances.\n"
@@ -55,14 +55,18 @@ class AllowList:
         missing = set(wwids) - self.active
         if not missing:
             return Addition()
-        enable = {wwid: offset for offset, wwid in reversed([*_lines(self.content, b"#")]) if wwid in missing and self._bare(offset, wwid)}
+        enable = {
+            wwid: offset
+            for offset, wwid in reversed([*_lines(self.content, b"#")])
+            if wwid in missing and self._has_only_wwid(offset, wwid)
+        }
         new = sorted(missing - enable.keys())
         if not new:
             return Addition(b"", enable)
-        start = HEADER if not self.content else b"" if self.content.endswith(b"\n") else b"\n"
+        start = WWIDS_FILE_HEADER if not self.content else b"" if self.content.endswith(b"\n") else b"\n"
         return Addition(start + b"".join(b"/%s/\n" % wwid.encode() for wwid in new), enable)
 
-    def _bare(self, offset: int, wwid: str) -> bool:
+    def _has_only_wwid(self, offset: int, wwid: str) -> bool:
         end = offset + len(wwid.encode("utf-8", "surrogateescape")) + 2
         return self.content[end : end + 1] in (b"", b"\n")
 

@@ -15,12 +15,12 @@ from pathlib import Path
 from typing import TypeVar
 
 from apply.files.allow_list import Addition, AllowList, active_lines
-from apply.host.threads import uninterrupted
+from apply.host.threads import run_uninterrupted
 from store import atomic_file
 from store.codes.host import WRITE_FAILED, WWIDS_READONLY
 from store.errors import UnavailableError
 
-LOCK_SECONDS = 30.0
+ALLOW_LIST_LOCK_SECONDS = 30.0
 """How long to wait for the lock, as the tools do."""
 _POLL_SECONDS = 0.02
 _FLOCK = struct.Struct("hhqqi0q")
@@ -41,17 +41,17 @@ class WwidsChanged(Exception):
     """The file changed since the caller read it. Nothing was written."""
 
 
-def read(path: Path) -> AllowList:
+def read_allow_list(path: Path) -> AllowList:
     """Return the current contents of the file. A missing file allows nothing."""
     try:
         return AllowList(path.read_bytes())
     except FileNotFoundError:
         return AllowList(b"")
     except OSError as error:
-        raise _typed(path, error) from error
+        raise _to_wwids_error(path, error) from error
 
 
-async def append(path: Path, before: AllowList, wwids: Collection[str], *, wait: float = LOCK_SECONDS) -> Addition:
+async def append_to_allow_list(path: Path, before: AllowList, wwids: Collection[str], *, wait: float = ALLOW_LIST_LOCK_SECONDS) -> Addition:
     """Allow `wwids` in the file that `before` was read from, and return the addition once it is durable.
 
     A missing file is created with the tools' header and mode 0600. Raise WwidsChanged if another process has written since: the
@@ -60,23 +60,23 @@ async def append(path: Path, before: AllowList, wwids: Collection[str], *, wait:
     """
     addition = before.addition(wwids)
     if addition:
-        await _locked(path, wait, lambda fd: _append(fd, before.content, addition))
+        await _run_locked(path, wait, lambda fd: _append(fd, before.content, addition))
     return addition
 
 
-async def cut(path: Path, before: AllowList, size: int, *, wait: float = LOCK_SECONDS) -> None:
+async def truncate_allow_list(path: Path, before: AllowList, size: int, *, wait: float = ALLOW_LIST_LOCK_SECONDS) -> None:
     """Durably truncate the file that `before` was read from to `size` bytes. Raise the same errors as `append_to_allow_list`."""
-    await _locked(path, wait, lambda fd: _cut(fd, before.content, size))
+    await _run_locked(path, wait, lambda fd: _truncate(fd, before.content, size))
 
 
-async def disable(path: Path, wwids: Collection[str], *, wait: float = LOCK_SECONDS) -> frozenset[str]:
+async def disable(path: Path, wwids: Collection[str], *, wait: float = ALLOW_LIST_LOCK_SECONDS) -> frozenset[str]:
     """Durably disable the first active line of each of `wwids`, and return the WWIDs that had one. Raise WwidsError on failure.
 
     A second line for the same WWID is left alone. Someone else added it to keep the LUN allowed regardless of Pathmesh.
     """
     if not wwids or not path.exists():
         return frozenset()
-    return await _locked(path, wait, lambda fd: _disable(fd, wwids))
+    return await _run_locked(path, wait, lambda fd: _disable(fd, wwids))
 
 
 def _append(fd: int, before: bytes, addition: Addition) -> None:
@@ -91,11 +91,11 @@ def _append(fd: int, before: bytes, addition: Addition) -> None:
         with suppress(OSError, WwidsChanged):
             _mark(fd, addition.enable.values(), b"#")
             part = _content(fd)[len(before) :]
-            _cut(fd, before + addition.payload[: len(part)], len(before))
+            _truncate(fd, before + addition.payload[: len(part)], len(before))
         raise
 
 
-def _cut(fd: int, before: bytes, size: int) -> None:
+def _truncate(fd: int, before: bytes, size: int) -> None:
     if _content(fd) != before:
         raise WwidsChanged
     os.ftruncate(fd, size)
@@ -133,7 +133,7 @@ def _write(fd: int, data: bytes, offset: int) -> None:
         data, offset = data[written:], offset + written
 
 
-async def _locked(path: Path, wait: float, work: Callable[[int], Result]) -> Result:
+async def _run_locked(path: Path, wait: float, work: Callable[[int], Result]) -> Result:
     """Run `work` on the open file in a thread, under the write lock. The wait for the lock is on the event loop and is cancellable."""
     try:
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
@@ -141,14 +141,14 @@ async def _locked(path: Path, wait: float, work: Callable[[int], Result]) -> Res
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             async with _lock(path, fd, wait):
-                result = await uninterrupted(work, fd)
+                result = await run_uninterrupted(work, fd)
             if is_new:
-                await uninterrupted(atomic_file.sync_directory, path.parent)
+                await run_uninterrupted(atomic_file.sync_directory, path.parent)
             return result
         finally:
             os.close(fd)
     except OSError as error:
-        raise _typed(path, error) from error
+        raise _to_wwids_error(path, error) from error
 
 
 @asynccontextmanager
@@ -179,7 +179,7 @@ def _try_lock(fd: int) -> bool:
     return True
 
 
-def _typed(path: Path, error: OSError) -> WwidsError:
+def _to_wwids_error(path: Path, error: OSError) -> WwidsError:
     if error.errno in (errno.EROFS, errno.EACCES, errno.EPERM):
         return WwidsError(f"{path}: {error.strerror}", code=WWIDS_READONLY)
     return WwidsError(f"{path}: {error.strerror}", code=WRITE_FAILED, hint="check the disk and the file's type")

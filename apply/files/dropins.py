@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
-from apply.files.render import NAMES, RenderedFile
+from apply.files.render import DROP_IN_NAMES, RenderedFile
 from store import atomic_file
 from store.codes.host import WRITE_FAILED
 from store.errors import UnavailableError
@@ -22,9 +22,9 @@ _HINTS = {
     errno.ENOSPC: "the disk is full",
     errno.EACCES: "the agent has to run as root",
 }
-_TEMPORARY = re.compile(rf"(?:{'|'.join(map(re.escape, NAMES))})(?:\.[0-9])?{re.escape(atomic_file.TEMPORARY_SUFFIX)}")
+_TEMPORARY = re.compile(rf"(?:{'|'.join(map(re.escape, DROP_IN_NAMES))})(?:\.[0-9])?{re.escape(atomic_file.TEMPORARY_SUFFIX)}")
 
-Reach = Callable[[str], None]
+FailpointHook = Callable[[str], None]
 
 
 class WriteFailed(UnavailableError):
@@ -40,48 +40,48 @@ class DropIns:
 
     def __init__(self, conf_dir: Path, backup_dir: Path) -> None:
         self.conf_dir = conf_dir
-        self.kept_dir = backup_dir
+        self.backup_dir = backup_dir
         self._prepared: dict[tuple[str, RenderedFile], Path] = {}
 
-    def current(self) -> dict[str, bytes]:
+    def installed_bytes(self) -> dict[str, bytes]:
         """Return the bytes of the installed drop-ins, by name."""
-        return {name: file.content for name, file in self.present().items()}
+        return {name: file.content for name, file in self.installed().items()}
 
-    def present(self) -> dict[str, RenderedFile]:
+    def installed(self) -> dict[str, RenderedFile]:
         """Return the installed drop-ins, by name."""
         return _read_all(self.conf_dir)
 
-    def kept(self) -> dict[str, RenderedFile]:
+    def backups(self) -> dict[str, RenderedFile]:
         """Return the rollback copies that exist. The caller must verify them against their hashes."""
-        return _read_all(self.kept_dir)
+        return _read_all(self.backup_dir)
 
     def prepare(self, files: Iterable[tuple[str, RenderedFile]]) -> None:
         """Stage the files under temporary names, so that `install` and `restore` need no disk space. Raise WriteFailed on failure."""
         self.clear_temporaries()
-        present = self.present()
+        present = self.installed()
         for number, (name, file) in enumerate(dict.fromkeys(files)):
             path, staging_path = self.conf_dir / name, self.conf_dir / f"{name}.{number}"
             try:
                 atomic_file.make_directory(self.conf_dir, 0o755)
-                linked = _linked(path, staging_path) if present.get(name) == file else None
+                linked = _hard_link(path, staging_path) if present.get(name) == file else None
                 self._prepared[name, file] = linked or atomic_file.prepare(staging_path, file.content, file.mode)
             except OSError as error:
                 raise WriteFailed(path, error) from error
 
-    def install(self, name: str, wanted: RenderedFile, reach: Reach) -> None:
+    def install(self, name: str, wanted: RenderedFile, on_step: FailpointHook) -> None:
         """Install one file atomically and durably. Raise WriteFailed, with the path, on failure."""
         path = self.conf_dir / name
         try:
             atomic_file.make_directory(self.conf_dir, 0o755)
             if (prepared := self._prepared.pop((name, wanted), None)) is None:
-                atomic_file.write(path, wanted.content, wanted.mode, before_rename=lambda: reach("apply.install.temporary"))
+                atomic_file.write(path, wanted.content, wanted.mode, before_rename=lambda: on_step("apply.install.temporary"))
             else:
-                reach("apply.install.temporary")
+                on_step("apply.install.temporary")
                 prepared.rename(path)
                 atomic_file.sync_directory(self.conf_dir)
         except OSError as error:
             raise WriteFailed(path, error) from error
-        reach("apply.install.renamed")
+        on_step("apply.install.renamed")
 
     def remove(self, name: str) -> None:
         """Remove one file if it exists. Raise WriteFailed on failure."""
@@ -92,17 +92,17 @@ class DropIns:
         except OSError as error:
             raise WriteFailed(self.conf_dir / name, error) from error
 
-    def keep(self, files: Mapping[str, RenderedFile]) -> None:
+    def save_backups(self, files: Mapping[str, RenderedFile]) -> None:
         """Durably replace the set of rollback copies with `files`. Raise WriteFailed on failure."""
-        _replace_all(self.kept_dir, files)
+        _replace_all(self.backup_dir, files)
 
     def restore(self, files: Mapping[str, RenderedFile]) -> None:
         """Durably install `files` and remove the other drop-ins. Raise WriteFailed on failure."""
-        present = self.present()
-        for name in NAMES:
+        present = self.installed()
+        for name in DROP_IN_NAMES:
             if name in files and files[name] != present.get(name):
                 self.install(name, files[name], lambda _: None)
-        for name in reversed(NAMES):  # the friendly names go last: without them, the main file would rename those maps
+        for name in reversed(DROP_IN_NAMES):  # the friendly names go last: without them, the main file would rename those maps
             if name not in files:
                 self.remove(name)
 
@@ -115,9 +115,9 @@ class DropIns:
                     (self.conf_dir / name).unlink()
 
 
-def _linked(path: Path, beside: Path) -> Path | None:
+def _hard_link(path: Path, staging_path: Path) -> Path | None:
     """Create a temporary hard link to a file, which needs no disk space. Return None if the link cannot be created."""
-    link = beside.with_name(beside.name + atomic_file.TEMPORARY_SUFFIX)
+    link = staging_path.with_name(staging_path.name + atomic_file.TEMPORARY_SUFFIX)
     try:
         link.hardlink_to(path)
     except OSError:
@@ -129,10 +129,10 @@ def _replace_all(directory: Path, files: Mapping[str, RenderedFile]) -> None:
     path = directory
     try:
         atomic_file.make_directory(directory, 0o700)
-        for name in filter(files.__contains__, NAMES):
+        for name in filter(files.__contains__, DROP_IN_NAMES):
             path = directory / name
             atomic_file.write(path, files[name].content, files[name].mode)
-        for name in NAMES:
+        for name in DROP_IN_NAMES:
             path = directory / name
             if name not in files:
                 path.unlink(missing_ok=True)
@@ -143,7 +143,7 @@ def _replace_all(directory: Path, files: Mapping[str, RenderedFile]) -> None:
 
 def _read_all(directory: Path) -> dict[str, RenderedFile]:
     files = {}
-    for name in NAMES:
+    for name in DROP_IN_NAMES:
         try:
             with (directory / name).open("rb") as file:
                 files[name] = RenderedFile(file.read(), os.fstat(file.fileno()).st_mode & 0o777)

@@ -8,10 +8,10 @@ read before all others, so any other alias for the map takes precedence.
 import re
 from collections.abc import Iterable, Mapping
 
-from apply.files.header import headed
-from apply.files.render import FRIENDLY, RenderedFile, text_of
+from apply.files.header import with_header
+from apply.files.render import NAMES_DROP_IN, RenderedFile, rendered_text
 from apply.syntax.lexer import quote
-from apply.syntax.reader import read
+from apply.syntax.reader import read_conf
 
 _NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:+@=-]{0,126}")
 _WWID = re.compile(r"[^\s/\"#][^/\"\n]{0,126}")
@@ -22,30 +22,30 @@ def friendly_names_file(names: Mapping[str, str]) -> RenderedFile:
     """Render the drop-in for these names, given by WWID."""
     about = "# Names of maps that are not configured here. A name that any other file gives goes before.\n"
     blocks = "".join(f"\tmultipath {{\n\t\twwid {quote(wwid)}\n\t\talias {quote(name)}\n\t}}\n" for wwid, name in sorted(names.items()))
-    return RenderedFile(headed(f"{about}multipaths {{\n{blocks}}}\n"), 0o644)
+    return RenderedFile(with_header(f"{about}multipaths {{\n{blocks}}}\n"), 0o644)
 
 
-def names_in(text: str) -> dict[str, str]:
+def aliases_in(text: str) -> dict[str, str]:
     """Return the aliases that a configuration text sets, by WWID."""
-    return {wwid: values["alias"] for wwid, values in read(text).luns().items() if "alias" in values}
+    return {wwid: values["alias"] for wwid, values in read_conf(text).luns().items() if "alias" in values}
 
 
-def names_kept(files: Mapping[str, RenderedFile]) -> dict[str, str]:
+def names_in_drop_in(files: Mapping[str, RenderedFile]) -> dict[str, str]:
     """Return the names, by WWID, in the friendly-names drop-in among `files`. The result is empty if there is no such file."""
-    return names_in(text_of(files.get(FRIENDLY)))
+    return aliases_in(rendered_text(files.get(NAMES_DROP_IN)))
 
 
-def can_be_kept(wwid: str, name: str) -> bool:
+def can_preserve_name(wwid: str, name: str) -> bool:
     """Return whether the name can be written as an alias. device-mapper mangles other names, and other WWIDs cannot be allow-listed."""
     return _NAME.fullmatch(name) is not None and name != "control" and _WWID.fullmatch(wwid) is not None
 
 
-def friendly(options: Mapping[str, str]) -> bool:
+def uses_friendly_names(options: Mapping[str, str]) -> bool:
     """Return whether these settings make multipathd generate friendly names."""
     return options.get("user_friendly_names") in _ON
 
 
-def bound_names(bindings: str) -> dict[str, str]:
+def parse_bindings(bindings: str) -> dict[str, str]:
     """Return the names in a `bindings` file by WWID. A line is `NAME WWID`, and the first use of each wins (libmultipath/alias.c)."""
     names: dict[str, str] = {}
     used_names = set()
@@ -57,6 +57,6 @@ def bound_names(bindings: str) -> dict[str, str]:
     return names
 
 
-def named_by(texts: Iterable[str]) -> dict[str, str]:
+def aliases_in_texts(texts: Iterable[str]) -> dict[str, str]:
     """Return the aliases that these texts set together, by WWID. Later texts take precedence."""
-    return {wwid: name for text in texts for wwid, name in names_in(text).items()}
+    return {wwid: name for text in texts for wwid, name in aliases_in(text).items()}

@@ -4,7 +4,7 @@ import hashlib
 from dataclasses import dataclass
 from pathlib import Path
 
-from apply.files.render import MAIN, NAMES
+from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN
 
 
 @dataclass(frozen=True)
@@ -33,7 +33,7 @@ class HostPaths:
         return self.etc_dir / "wwids"
 
     @property
-    def written(self) -> Path:
+    def ownership_file(self) -> Path:
         """The ownership file, which records what Pathmesh wrote in case the node's database is lost."""
         return self.etc_dir / "pathmesh-written.json"
 
@@ -48,7 +48,7 @@ class HostPaths:
         return self.etc_dir.with_name(self.etc_dir.name + ".conf")
 
     @property
-    def kept_dir(self) -> Path:
+    def backup_dir(self) -> Path:
         """Copies of the drop-ins as they were last verified."""
         return self.state_dir / "dropins"
 
@@ -62,11 +62,11 @@ class HostPaths:
 
     def later_files(self) -> dict[str, str]:
         """Return the text, by path, of the foreign drop-ins that are read after the managed main file and so override it."""
-        return {str(path): _text(path) for path in self._drop_ins() if path.name > MAIN and path.name not in NAMES}
+        return {str(path): _text(path) for path in self._drop_ins() if path.name > MAIN_DROP_IN and path.name not in DROP_IN_NAMES}
 
-    def files_of_others(self) -> dict[str, str]:
+    def foreign_files(self) -> dict[str, str]:
         """Return the text, by path, of every foreign file that multipathd reads, in reading order."""
-        return {str(path): _text(path) for path in (self.main_conf, *self._drop_ins()) if path.name not in NAMES}
+        return {str(path): _text(path) for path in (self.main_conf, *self._drop_ins()) if path.name not in DROP_IN_NAMES}
 
     def fingerprint(self) -> str:
         """Return a hash of all files that multipathd reads. While it is unchanged, rereading them would change nothing."""

@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from apply.files.friendly_names import bound_names, names_in
+from apply.files.friendly_names import aliases_in, parse_bindings
 from apply.files.host_paths import HostPaths
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 
@@ -39,24 +39,24 @@ class Initramfs:
         except OSError:
             return []
         with_drop_ins = b"conf.d" in hook
-        return [*self._stale(built, with_drop_ins=with_drop_ins), *([] if with_drop_ins else self._nameless(built))]
+        return [*self._stale_notes(built, with_drop_ins=with_drop_ins), *([] if with_drop_ins else self._missing_name_notes(built))]
 
-    def _stale(self, built: int, *, with_drop_ins: bool) -> list[str]:
+    def _stale_notes(self, built: int, *, with_drop_ins: bool) -> list[str]:
         changed = []
-        if _written(self._paths.wwids) > built:
+        if _mtime(self._paths.wwids) > built:
             changed.append("allow-list (wwids)")
-        if with_drop_ins and max(map(_written, self._drop_ins()), default=0) > built:
+        if with_drop_ins and max(map(_mtime, self._drop_ins()), default=0) > built:
             changed.append("configuration (conf.d)")
         if not changed:
             return []
         return [f"{INITRAMFS_STALE}: {self._image} holds an older {' and '.join(changed)}; when it suits: update-initramfs -u"]
 
-    def _nameless(self, built: int) -> list[str]:
+    def _missing_name_notes(self, built: int) -> list[str]:
         """Return a warning for each map name in a `root=` argument that the image does not define."""
-        in_image = set(bound_names(self._paths.read_bindings()).values())
-        if _written(self._paths.main_conf) <= built:
-            in_image.update(names_in(_text(self._paths.main_conf)).values())
-        drop_in_only = {name: wwid for path in self._drop_ins() for wwid, name in names_in(_text(path)).items() if name not in in_image}
+        in_image = set(parse_bindings(self._paths.read_bindings()).values())
+        if _mtime(self._paths.main_conf) <= built:
+            in_image.update(aliases_in(_text(self._paths.main_conf)).values())
+        drop_in_only = {name: wwid for path in self._drop_ins() for wwid, name in aliases_in(_text(path)).items() if name not in in_image}
         wanted = {name: file for file in _BOOT_FILES for name in _ROOT.findall(_text(self._root / file))}
         return [
             f"{BOOT_NAME}: /{file} has root=/dev/mapper/{name}, and {self._image} does not know that name of {drop_in_only[name]}"
@@ -78,7 +78,7 @@ def _text(path: Path) -> str:
         return ""
 
 
-def _written(path: Path) -> int:
+def _mtime(path: Path) -> int:
     """Return the modification time in Unix nanoseconds, or 0 if the file does not exist."""
     try:
         return path.stat().st_mtime_ns

@@ -12,7 +12,7 @@ _CONTEXT = 3
 """The number of context lines around a change."""
 
 
-class Piece(NamedTuple):
+class DiffChunk(NamedTuple):
     """Consecutive lines, without line endings. The key is unique within a text."""
 
     key: object
@@ -34,18 +34,18 @@ class _Aligned(SequenceMatcher[str]):
 
     def __init__(self, opcodes: Sequence[_Opcode]) -> None:
         super().__init__()
-        self._known = list(opcodes)
+        self._precomputed = list(opcodes)
 
     def get_opcodes(self) -> list[_Opcode]:  # type: ignore[override]
-        return self._known
+        return self._precomputed
 
 
-def unified(before: Sequence[Piece], after: Sequence[Piece], old_name: str, new_name: str) -> Iterator[str]:
+def unified_chunk_diff(before: Sequence[DiffChunk], after: Sequence[DiffChunk], old_name: str, new_name: str) -> Iterator[str]:
     """Yield the lines of the diff without line endings. Yield nothing if the texts are equal."""
     old: list[str] = []
     new: list[str] = []
     opcodes: list[_Opcode] = []
-    for first, second in _beside(before, after):
+    for first, second in _align(before, after):
         old_offset, new_offset = len(old), len(new)
         old += first
         new += second
@@ -60,7 +60,7 @@ def unified(before: Sequence[Piece], after: Sequence[Piece], old_name: str, new_
         yield from _hunks(old, new, opcodes)
 
 
-def _beside(before: Sequence[Piece], after: Sequence[Piece]) -> Iterator[tuple[Sequence[str], Sequence[str]]]:
+def _align(before: Sequence[DiffChunk], after: Sequence[DiffChunk]) -> Iterator[tuple[Sequence[str], Sequence[str]]]:
     """Yield the old and new lines of each chunk. A chunk that has moved appears as a deletion and an insertion."""
     indexes = {chunk.key: index for index, chunk in enumerate(after)}
     done = 0

@@ -5,8 +5,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
-from apply.memo import ByKey, once_for_the_same
-from apply.syntax.incremental_reader import read_blocks
+from apply.memo import PerKeyCache, cache_last_call
+from apply.syntax.incremental_reader import read_incrementally
 from apply.syntax.lexer import quote
 
 _SPECIAL_IN_ERE = re.compile(r"[.\[\](){}\\*+?^$|]")
@@ -45,24 +45,31 @@ class MainFile:
         lines += _section("overrides", self.overrides, "") if self.overrides else []
         if self.luns:
             wwids = sorted(self.luns)
-            lines += ["blacklist_exceptions {", _exceptions(wwids), "}", "multipaths {", *map(_sections(self.luns).__getitem__, wwids), "}"]
+            lines += [
+                "blacklist_exceptions {",
+                _exceptions(wwids),
+                "}",
+                "multipaths {",
+                *map(_section_text_cache(self.luns).__getitem__, wwids),
+                "}",
+            ]
         return "\n".join(lines) + "\n"
 
 
 @lru_cache(maxsize=2)
 def read_main_file(text: str) -> MainFile:
     """Parse a main file that any version of Pathmesh wrote."""
-    root = read_blocks(text.partition("\n\n")[2] if _HEADER.match(text) else text)  # the header changes with every edit
+    root = read_incrementally(text.partition("\n\n")[2] if _HEADER.match(text) else text)  # the header changes with every edit
     return MainFile(root.merged("defaults"), root.luns(), root.merged("overrides"))
 
 
-_sections: ByKey[Mapping[str, str], str] = ByKey(lambda options: "\n".join(_section("multipath", options, "\t")))
+_section_text_cache: PerKeyCache[Mapping[str, str], str] = PerKeyCache(lambda options: "\n".join(_section("multipath", options, "\t")))
 
 
-@once_for_the_same
+@cache_last_call
 def _exceptions(wwids: list[str]) -> str:
     """Return the blacklist exception lines for these LUNs."""
-    return "\n".join(f"\twwid {quote(_exactly(wwid))}" for wwid in wwids)
+    return "\n".join(f"\twwid {quote(_exact_pattern(wwid))}" for wwid in wwids)
 
 
 def _section(name: str, options: Mapping[str, str], indent: str) -> list[str]:
@@ -70,6 +77,6 @@ def _section(name: str, options: Mapping[str, str], indent: str) -> list[str]:
     return [f"{indent}{name} {{", *lines, f"{indent}}}"]
 
 
-def _exactly(wwid: str) -> str:
+def _exact_pattern(wwid: str) -> str:
     """Return an anchored regular expression for exactly this WWID, because multipathd matches anywhere in the string."""
     return "^" + _SPECIAL_IN_ERE.sub(lambda match: "\\" + match[0], wwid) + "$"

@@ -10,10 +10,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN, NAMES
-from apply.syntax.reader import Statement, read
+from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN
+from apply.syntax.reader import Statement, read_conf
 from store.codes.host import DUPLICATE_MULTIPATH_OWNER
-from store.errors import listed
+from store.errors import abbreviate_list
 
 HEAD_BYTES = 2000
 """How much of the start of a file is searched for a manager's marker."""
@@ -25,7 +25,7 @@ _MARKS = (
 )
 
 
-def owner_of(text: str) -> str:
+def manager_of(text: str) -> str:
     """Return the program that manages a file according to its header comments, or "" if there is none."""
     head = "\n".join(line for line in text[:HEAD_BYTES].splitlines() if line.startswith("#"))
     for mark, name in _MARKS:
@@ -35,31 +35,31 @@ def owner_of(text: str) -> str:
     return ""
 
 
-def other_owners(paths: HostPaths) -> tuple[str, ...]:
+def other_manager_notes(paths: HostPaths) -> tuple[str, ...]:
     """Return a note, prefixed with its code, for each file of another manager that overlaps with Pathmesh's. This call blocks."""
-    managed = read(_text(paths.conf_dir / MAIN))
+    managed = read_conf(_text(paths.conf_dir / MAIN_DROP_IN))
     if not managed.children:
         return ()
     notes = []
-    for path in _others(paths):
+    for path in _foreign_paths(paths):
         text = _text(path)
-        owner = owner_of(text)
-        overlap = _shared(managed, read(text)) if owner else []
+        owner = manager_of(text)
+        overlap = _overlap(managed, read_conf(text)) if owner else []
         if overlap:
-            both = listed(overlap, 3)
+            both = abbreviate_list(overlap, 3)
             notes.append(f"{DUPLICATE_MULTIPATH_OWNER}: {path} is written by {owner} and sets {both} too: let one of the two do it")
     return tuple(notes)
 
 
-def _others(paths: HostPaths) -> Iterator[Path]:
+def _foreign_paths(paths: HostPaths) -> Iterator[Path]:
     yield paths.main_conf
     try:
-        yield from sorted(path for path in paths.conf_dir.iterdir() if path.name.endswith(".conf") and path.name not in NAMES)
+        yield from sorted(path for path in paths.conf_dir.iterdir() if path.name.endswith(".conf") and path.name not in DROP_IN_NAMES)
     except OSError:
         return
 
 
-def _shared(managed: Statement, foreign: Statement) -> list[str]:
+def _overlap(managed: Statement, foreign: Statement) -> list[str]:
     """Return the keywords of `defaults` and the LUNs that both files set."""
     keywords = {*foreign.merged("defaults"), *foreign.merged("overrides")}
     luns = managed.luns().keys() & foreign.luns().keys()

@@ -15,12 +15,12 @@ import msgspec
 
 from store import atomic_file
 
-KIND = "pathmesh-written-1"
-MAX_BYTES = 8 * 1024 * 1024
+OWNERSHIP_FORMAT = "pathmesh-written-1"
+MAX_OWNERSHIP_BYTES = 8 * 1024 * 1024
 """The maximum valid file size. The record of the largest configuration needs a tenth of it."""
 
 
-class Written(msgspec.Struct, frozen=True):
+class OwnershipRecord(msgspec.Struct, frozen=True):
     """The managed items: the hash of each drop-in as last verified, and the map name of each managed allow-list line, by WWID.
 
     `number` increases with each change, in this file and in the database, so the higher number marks the newer record.
@@ -39,24 +39,24 @@ class _File(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True)
-class WrittenRecord:
+class OwnershipFile:
     """The ownership file at `path`, for the host that `machine_id` identifies (machine-id(5))."""
 
     path: Path
     machine_id: Path = Path("/etc/machine-id")
 
-    def read(self) -> Written | None:
+    def read(self) -> OwnershipRecord | None:
         """Return the record, or None if there is none that is valid on this host."""
         try:
             with self.path.open("rb") as file:
-                return decode_written(file.read(MAX_BYTES + 1), self._host())
+                return decode_ownership(file.read(MAX_OWNERSHIP_BYTES + 1), self._host())
         except OSError:
             return None
 
-    def write(self, written: Written) -> None:
+    def write(self, written: OwnershipRecord) -> None:
         """Durably replace the record, or remove the file if nothing is managed. Raise OSError on failure."""
         if written.files or written.lines:
-            atomic_file.write(self.path, encode_written(written, self._host()))
+            atomic_file.write(self.path, encode_ownership(written, self._host()))
         elif self.path.exists():
             self.path.unlink()
             atomic_file.sync_directory(self.path.parent)
@@ -70,23 +70,27 @@ class WrittenRecord:
         return hashlib.sha256(b"pathmesh " + machine_id).hexdigest()[:32]
 
 
-def encode_written(written: Written, host: str) -> bytes:
+def encode_ownership(written: OwnershipRecord, host: str) -> bytes:
     """Return the contents of the file for a record."""
     content = msgspec.json.encode(written, order="deterministic")
-    return msgspec.json.encode(_File(KIND, host, _sum(host, content), msgspec.Raw(content))) + b"\n"
+    return msgspec.json.encode(_File(OWNERSHIP_FORMAT, host, _checksum(host, content), msgspec.Raw(content))) + b"\n"
 
 
 @lru_cache(maxsize=1)
-def decode_written(data: bytes, host: str) -> Written | None:
+def decode_ownership(data: bytes, host: str) -> OwnershipRecord | None:
     """Decode the output of `encode_ownership`. Return None for another host's file or any invalid data."""
     try:
-        file = msgspec.json.decode(data[: MAX_BYTES + 1], type=_File)
-        if len(data) > MAX_BYTES or (file.kind, file.host, file.sha256) != (KIND, host, _sum(host, bytes(file.written))):
+        file = msgspec.json.decode(data[: MAX_OWNERSHIP_BYTES + 1], type=_File)
+        if len(data) > MAX_OWNERSHIP_BYTES or (file.kind, file.host, file.sha256) != (
+            OWNERSHIP_FORMAT,
+            host,
+            _checksum(host, bytes(file.written)),
+        ):
             return None
-        return msgspec.json.decode(file.written, type=Written)
+        return msgspec.json.decode(file.written, type=OwnershipRecord)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return None
 
 
-def _sum(host: str, content: bytes) -> str:
+def _checksum(host: str, content: bytes) -> str:
     return hashlib.sha256(host.encode() + b"\n" + content).hexdigest()

@@ -6,12 +6,12 @@ from ipaddress import ip_address
 from typing import NamedTuple
 
 from apply.cells.multipath_map import MapDetail
-from apply.health.baseline import Baseline, usual
+from apply.health.baseline import Baseline, most_common_count
 from apply.health.classify import USABLE
-from apply.host.path_identity import ANY, parse
+from apply.host.path_identity import ANY_ENDPOINT, parse_path_identity
 from store.codes.maps import BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED, SINGLE_PATH
 
-_SILENCED = (SINGLE_PATH, BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED)
+_SUPPRESSED_REASONS = (SINGLE_PATH, BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED)
 """The reasons that any acceptance may suppress in addition to the loss of paths."""
 
 
@@ -23,29 +23,29 @@ class Replacement(NamedTuple):
 
     gone: list[str]
     new: list[str]
-    kept: list[str]
+    expected: list[str]
     obstacle: str
 
 
-def replacements(maps: Mapping[str, MapDetail], baselines: Mapping[str, Baseline], ports: Iterable[str]) -> dict[str, Replacement]:
+def find_replacements(maps: Mapping[str, MapDetail], baselines: Mapping[str, Baseline], ports: Iterable[str]) -> dict[str, Replacement]:
     """Return, by WWID, the replacement for each LUN that expects paths through a removed port.
 
     A port counts as removed if it is not among the host's `ports` and no path of any map uses it.
     """
-    present_ports = {"", *map(_plain, ports), *(_port(path.id) for detail in maps.values() for path in detail.path_list)}
+    present_ports = {"", *map(_normalize_port, ports), *(_initiator_port(path.id) for detail in maps.values() for path in detail.path_list)}
     by_wwid = {wwid: _replacement(maps.get(wwid, MapDetail()), baselines[wwid], present_ports) for wwid in sorted(baselines)}
     return {wwid: change for wwid, change in by_wwid.items() if change is not None}
 
 
-def hiding_nothing(replacement: Replacement, reasons: Collection[str], peers: Sequence[int]) -> Replacement:
+def block_if_hiding_problems(replacement: Replacement, reasons: Collection[str], peers: Sequence[int]) -> Replacement:
     """Add an obstacle if accepting the replacement would also suppress one of the cell's `reasons`, which no admin has reviewed.
 
     `peers` are the path counts of the other nodes. They are needed because the cell cannot report too few paths while it counts old
     and new paths together.
     """
-    if len(replacement.kept) < (usual(peers) or 0):
+    if len(replacement.expected) < (most_common_count(peers) or 0):
         reasons = (*reasons, FEWER_THAN_PEERS)
-    hidden = ", ".join(code for code in _SILENCED if code in reasons)
+    hidden = ", ".join(code for code in _SUPPRESSED_REASONS if code in reasons)
     if replacement.obstacle or not hidden:
         return replacement
     return replacement._replace(obstacle=f"that could also hide {hidden}; if its paths are right as they are: `pathmesh lun accept`")
@@ -53,12 +53,12 @@ def hiding_nothing(replacement: Replacement, reasons: Collection[str], peers: Se
 
 def _replacement(detail: MapDetail, baseline: Baseline, ports: Collection[str]) -> Replacement | None:
     learned = {*baseline.identities, *baseline.before}  # temporarily dropped paths would become expected again
-    gone = {name for name in learned if _port(name) not in ports}
+    gone = {name for name in learned if _initiator_port(name) not in ports}
     if not gone:
         return None
     later = {name for name in learned if all(name in baseline.successors.get(lost, ()) for lost in gone)}
-    old_ports = {"", *map(_port, learned - later)}
-    new = {path.id for path in detail.path_list if path.cls in USABLE and _port(path.id) not in old_ports}
+    old_ports = {"", *map(_initiator_port, learned - later)}
+    new = {path.id for path in detail.path_list if path.cls in USABLE and _initiator_port(path.id) not in old_ports}
     obstacle = ""
     if not new:
         obstacle = "it has no new path in their place; look at zoning and LUN masking for the new port"
@@ -70,13 +70,13 @@ def _replacement(detail: MapDetail, baseline: Baseline, ports: Collection[str]) 
 
 
 @lru_cache(maxsize=1024)
-def _port(name: str) -> str:
+def _initiator_port(name: str) -> str:
     """Return the initiator port of a path, or an empty string if its identity does not contain one."""
-    identity = parse(name)
-    return _plain(identity.initiator) if identity.has_ends and identity.initiator != ANY else ""
+    identity = parse_path_identity(name)
+    return _normalize_port(identity.initiator) if identity.has_endpoints and identity.initiator != ANY_ENDPOINT else ""
 
 
-def _plain(port: str) -> str:
+def _normalize_port(port: str) -> str:
     """Normalize a port name. The kernel writes IPv6 addresses in full, and NVMe names an FC port `nn-WWNN:pn-WWPN`."""
     port = port.lower().rpartition("pn-")[2]
     try:

@@ -12,11 +12,11 @@ from math import isfinite
 
 import msgspec
 
-from apply.cells.multipath_map import ToldAcceptance
-from apply.multipathd.topology import clean
+from apply.cells.multipath_map import ReportedAcceptance
+from apply.multipathd.topology import sanitize
 from store.codes.entry import Code
 
-OFF_HOURS = 7 * 24
+UNCONFIGURED_RETENTION_HOURS = 7 * 24
 """How long a baseline is retained after its LUN is removed from the configuration."""
 
 
@@ -85,7 +85,7 @@ class Baseline(msgspec.Struct, frozen=True):
             return "accepted"
         return "learned" if self.identities else "none"
 
-    def told_acceptance(self) -> ToldAcceptance | None:
+    def reported_acceptance(self) -> ReportedAcceptance | None:
         """Return the active acceptance in the cell's format, or None.
 
         An acceptance stays active when more paths are learned, because the paths that it dropped do not become expected again.
@@ -94,10 +94,10 @@ class Baseline(msgspec.Struct, frozen=True):
         if accepted is None:
             return None
         expires = accepted.expires if isfinite(accepted.expires) else 0.0  # a cell must not contain an infinite number
-        return ToldAcceptance(clean(accepted.id), clean(accepted.by), clean(accepted.reason), expires, accepted.person)
+        return ReportedAcceptance(sanitize(accepted.id), sanitize(accepted.by), sanitize(accepted.reason), expires, accepted.person)
 
 
-def observe(baseline: Baseline, usable: Collection[str], now: float, window: float) -> Baseline:
+def learn_paths(baseline: Baseline, usable: Collection[str], now: float, window: float) -> Baseline:
     """Record the paths that are `usable` at `now` (unix seconds), and learn those that have been so for `window` seconds.
 
     A window of 0 learns paths immediately. If the clock was set back, the window restarts instead of getting longer.
@@ -119,17 +119,17 @@ def observe(baseline: Baseline, usable: Collection[str], now: float, window: flo
     return msgspec.structs.replace(baseline, identities=_union(baseline.identities, ready), candidates=candidates, successors=successors)
 
 
-def _successors(baseline: Baseline, there: Collection[str], entering: Collection[str]) -> dict[str, tuple[str, ...]]:
+def _successors(baseline: Baseline, present: Collection[str], entering: Collection[str]) -> dict[str, tuple[str, ...]]:
     """Record the `entering` paths as successors of each known path that is not `present`.
 
     This must happen now, because a newly learned path cannot be distinguished from an old one later.
     """
     learned = {*baseline.identities, *baseline.before}
     new = set(entering) - learned
-    return {name: later for name in learned.difference(there) if (later := _union(baseline.successors.get(name, ()), new))}
+    return {name: later for name in learned.difference(present) if (later := _union(baseline.successors.get(name, ()), new))}
 
 
-def forget(baseline: Baseline, present: Collection[str], now: float, days: int) -> Baseline:
+def forget_absent_paths(baseline: Baseline, present: Collection[str], now: float, days: int) -> Baseline:
     """Drop paths that have not been `present` for `days` days (0 = never), provided that at least one expected path is present.
 
     Only hours in which this node polled are counted, each of them once. Neither downtime nor a jump of the wall clock can therefore
@@ -152,35 +152,35 @@ def forget(baseline: Baseline, present: Collection[str], now: float, days: int) 
     )
 
 
-def prefer(baseline: Baseline, priority: int) -> Baseline:
+def record_priority(baseline: Baseline, priority: int) -> Baseline:
     """Record the priority of the best path that currently serves I/O, if it is the highest so far."""
     return msgspec.structs.replace(baseline, priority=priority) if priority > baseline.priority else baseline
 
 
-def rest(baseline: Baseline) -> Baseline:
+def reset_candidates(baseline: Baseline) -> Baseline:
     """Restart the learning window of all candidates, because time without observation must not count as usable time."""
     return msgspec.structs.replace(baseline, candidates={}) if baseline.candidates else baseline
 
 
-def to_keep(baseline: Baseline, kept: Baseline) -> Baseline:
+def durable_part(baseline: Baseline, stored: Baseline) -> Baseline:
     """Return the part of a baseline that must be persisted immediately, given the `stored` version.
 
     Candidates that appeared since are omitted, because a restart merely begins their learning window again. A stored candidate that
     has failed must be removed immediately, or a restart would count its downtime as usable time. All other candidates are removed
     with it, so that further path failures do not cost a write each.
     """
-    pending = {name: start for name, start in kept.candidates.items() if name not in baseline.identities}
+    pending = {name: start for name, start in stored.candidates.items() if name not in baseline.identities}
     return msgspec.structs.replace(baseline, candidates=pending if pending.items() <= baseline.candidates.items() else {})
 
 
-def adopt(baseline: Baseline, known: Collection[str]) -> Baseline:
+def adopt_paths(baseline: Baseline, remembered: Collection[str]) -> Baseline:
     """Merge the paths that peers remember for this node after it lost its baseline. An active acceptance takes precedence."""
-    if baseline.accepted is not None or set(known) <= set(baseline.identities):
+    if baseline.accepted is not None or set(remembered) <= set(baseline.identities):
         return baseline
-    return msgspec.structs.replace(baseline, identities=_union(baseline.identities, known))
+    return msgspec.structs.replace(baseline, identities=_union(baseline.identities, remembered))
 
 
-def accept(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
+def apply_acceptance(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
     """Apply an acceptance once. An acceptance that has already expired is only recorded as applied.
 
     The expiry of the active acceptance is kept up to date, because its wall time changes when the clock is set.
@@ -196,14 +196,16 @@ def accept(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
     return Baseline(_union((), acceptance.identities), {}, acceptance, before, acceptance.id, successors=successors, disk=baseline.disk)
 
 
-def expire(baseline: Baseline, now: float) -> Baseline:
+def expire_acceptance(baseline: Baseline, now: float) -> Baseline:
     """Restore the previously expected paths if the active acceptance has expired."""
     if baseline.accepted is None or not baseline.accepted.expires or baseline.accepted.expires > now:
         return baseline
     return msgspec.structs.replace(baseline, identities=_union(baseline.identities, baseline.before), accepted=None, before=())
 
 
-def ended(baselines: Mapping[str, Baseline], configured: Collection[str], accepted: Collection[str], now: float) -> dict[str, Baseline]:
+def drop_unconfigured(
+    baselines: Mapping[str, Baseline], configured: Collection[str], accepted: Collection[str], now: float
+) -> dict[str, Baseline]:
     """Drop the baselines of LUNs that have not been `configured` for a week. A LUN that is added again later starts afresh.
 
     As in `forget_absent_paths`, only hours in which this node polled are counted. While the LUN is in `accepted`, the id of its
@@ -217,14 +219,14 @@ def ended(baselines: Mapping[str, Baseline], configured: Collection[str], accept
         hour = int(now // 3600)
         hours, last = baseline.off or (0, hour)
         off = (hours + (last != hour), hour)
-        if hours < OFF_HOURS:
+        if hours < UNCONFIGURED_RETENTION_HOURS:
             result[name] = baseline if baseline.off == off else msgspec.structs.replace(baseline, off=off)
         elif name in accepted:
-            result[name] = Baseline(applied=baseline.applied, off=(OFF_HOURS, 0))
+            result[name] = Baseline(applied=baseline.applied, off=(UNCONFIGURED_RETENTION_HOURS, 0))
     return result
 
 
-def agree(baseline: Baseline, peers: Sequence[int]) -> Baseline:
+def record_agreement(baseline: Baseline, peers: Sequence[int]) -> Baseline:
     """Record the path count if all peers have the same count. If counts differ later, this shows which node has changed."""
     size = len(baseline.identities)
     if not peers or size == baseline.agreed or any(peer != size for peer in peers):
@@ -232,7 +234,7 @@ def agree(baseline: Baseline, peers: Sequence[int]) -> Baseline:
     return msgspec.structs.replace(baseline, agreed=size)
 
 
-class Compared(Enum):
+class PeerComparison(Enum):
     """How a map's path count on this node compares with the counts on the other nodes."""
 
     ALIKE = "as many, or nothing to say"
@@ -241,36 +243,36 @@ class Compared(Enum):
     UNLIKE = "others, and nobody knows who is right"
 
 
-def compare(size: int, agreed: int, peers: Sequence[int]) -> Compared:
+def compare_path_counts(size: int, agreed: int, peers: Sequence[int]) -> PeerComparison:
     """Compare this node's path count with its peers', and flag the node if it differs from the majority.
 
     Without a majority, for example with two nodes, flag the node whose count has changed since all nodes agreed.
     """
     half = (1 + len(peers)) / 2
     if sum(peer > size for peer in peers) > half:
-        return Compared.FEWER
+        return PeerComparison.FEWER
     if sum(peer < size for peer in peers) > half:
-        return Compared.MORE
+        return PeerComparison.MORE
     if not peers or 2 * sum(peer == size for peer in peers) >= len(peers):
-        return Compared.ALIKE
+        return PeerComparison.ALIKE
     if not agreed:
-        return Compared.UNLIKE
+        return PeerComparison.UNLIKE
     if size == agreed:
-        return Compared.ALIKE
-    return Compared.MORE if size > agreed else Compared.FEWER
+        return PeerComparison.ALIKE
+    return PeerComparison.MORE if size > agreed else PeerComparison.FEWER
 
 
-def usual(sizes: Sequence[int]) -> int | None:
+def most_common_count(sizes: Sequence[int]) -> int | None:
     """Return the most common count, the smallest in case of a tie, or None if there are no counts."""
     return max(sorted(set(sizes)), key=list(sizes).count, default=None)
 
 
-def encode(baseline: Baseline) -> bytes:
+def encode_baseline(baseline: Baseline) -> bytes:
     """Serialize a baseline for storage."""
     return msgspec.msgpack.encode(baseline, order="deterministic")
 
 
-def decode(data: bytes) -> Baseline | None:
+def decode_baseline(data: bytes) -> Baseline | None:
     """Deserialize a stored baseline. Return None if the data is invalid, in which case the baseline is lost."""
     try:
         return msgspec.msgpack.decode(data, type=Baseline)
@@ -278,5 +280,5 @@ def decode(data: bytes) -> Baseline | None:
         return None
 
 
-def _union(known: Collection[str], more: Collection[str]) -> tuple[str, ...]:
-    return tuple(sorted({*known, *more}))
+def _union(names: Collection[str], more: Collection[str]) -> tuple[str, ...]:
+    return tuple(sorted({*names, *more}))

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from msgspec import Struct
 
-from apply.multipathd.topology import Map, Path
+from apply.multipathd.topology import DaemonPath, Map
 from store.codes.entry import Code, MaybeCode
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -54,7 +54,7 @@ SERVING = frozenset({PathClass.ACTIVE, PathClass.MARGINAL})
 """The classes of paths that carry I/O now. Standby paths carry none until the array fails over."""
 
 
-class MapState(enum.StrEnum):
+class MapHealth(enum.StrEnum):
     """The state of an existing map. It is `PENDING` while the first path checks are still running."""
 
     HEALTHY = "healthy"
@@ -72,14 +72,14 @@ class Redundancy(enum.StrEnum):
     NONE = "none"
 
 
-_AT_REST = frozenset({"idle", "running"})
+_IDLE_STATUSES = frozenset({"idle", "running"})
 """The statuses in `show daemon` that mean that multipathd has read its configuration and created its maps."""
 _FAILED_CHECKS = frozenset({"faulty", "i/o timeout"})
 _SUSPECT_CHECKS = frozenset({"shaky", "delayed"})
 _UNFINISHED_CHECKS = frozenset({"undef", "i/o pending"})
 
 
-def path_class(path: Path) -> tuple[PathClass, MaybeCode]:
+def classify_path(path: DaemonPath) -> tuple[PathClass, MaybeCode]:
     """Classify a path by its state fields alone. Return its class and the reason code of its problem, which may be empty.
 
     Failure is checked first, so a dead path that is also marginal never counts as usable. An unknown state makes a path suspect.
@@ -106,7 +106,7 @@ def path_class(path: Path) -> tuple[PathClass, MaybeCode]:
 
 def path_classes(mpath: Map) -> frozenset[PathClass]:
     """Return the classes of a map's paths."""
-    return frozenset(path_class(path)[0] for _, path in mpath.paths())
+    return frozenset(classify_path(path)[0] for _, path in mpath.paths())
 
 
 def is_usable(mpath: Map) -> bool:
@@ -117,7 +117,7 @@ def is_usable(mpath: Map) -> bool:
 def has_path(mpath: Map, classes: frozenset[PathClass]) -> bool:
     """Return whether a map has a path in one of `classes`. The first path is tried separately because it usually matches."""
     groups = mpath.path_groups
-    if groups and groups[0].paths and path_class(groups[0].paths[0])[0] in classes:
+    if groups and groups[0].paths and classify_path(groups[0].paths[0])[0] in classes:
         return True
     return not classes.isdisjoint(path_classes(mpath))
 
@@ -126,21 +126,21 @@ def has_path(mpath: Map, classes: frozenset[PathClass]) -> bool:
 class PathMemory:
     """The last definite class of a path, and since when (monotonic seconds) its checks have been unfinished."""
 
-    known: PathClass | None
+    last_class: PathClass | None
     transient_since: float | None = None
 
 
 _SETTLED = {cls: PathMemory(cls) for cls in PathClass}
 
 
-def settle(seen: PathClass, memory: PathMemory | None, now: float) -> tuple[PathClass, PathMemory]:
+def debounce_class(observed: PathClass, memory: PathMemory | None, now: float) -> tuple[PathClass, PathMemory]:
     """Return the class to report and the updated memory.
 
     During an unfinished check, a path keeps its previous class for `TRANSIENT_SECONDS` and then becomes suspect.
     """
-    if seen is not PathClass.TRANSIENT:
-        return seen, _SETTLED[seen]
-    previous = memory.known if memory else None
+    if observed is not PathClass.TRANSIENT:
+        return observed, _SETTLED[observed]
+    previous = memory.last_class if memory else None
     since = memory.transient_since if memory and memory.transient_since is not None else now
     if now - since >= TRANSIENT_SECONDS:
         return PathClass.SUSPECT, PathMemory(previous, since)
@@ -162,15 +162,15 @@ class PathExpectation(Struct, frozen=True):
     fewer_than_peers: bool = False
 
 
-class Verdict(Struct, frozen=True):
+class MapDiagnosis(Struct, frozen=True):
     """The state of a map, the reasons for it, and the remaining redundancy."""
 
-    state: MapState
+    state: MapHealth
     reasons: tuple[Code, ...]
     redundancy: Redundancy
 
 
-def map_verdict(
+def diagnose_map_paths(
     classes: Sequence[PathClass],
     faults: Collection[Code],
     present: Collection[str],
@@ -179,7 +179,7 @@ def map_verdict(
     suspended: bool,
     unsafe: Collection[Code] = (),
     optimized: bool = True,
-) -> Verdict:
+) -> MapDiagnosis:
     """Diagnose a map from the classes of its paths.
 
     `faults` are the reason codes of the paths, and `present` the identities of all paths in the map. `unsafe` are reasons why the
@@ -191,29 +191,31 @@ def map_verdict(
     if expected.names - set(present):
         reasons.append(PATH_LOST)
     if SERVING.isdisjoint(classes):
-        return _without_io(classes, [*reasons, *([SUSPENDED] if suspended else [])], bool(unsafe))
+        return _diagnose_without_io(classes, [*reasons, *([SUSPENDED] if suspended else [])], bool(unsafe))
     if not optimized:
         reasons.append(NO_OPTIMIZED)
-    if _unexplained(usable, len(classes), expected, reasons):
+    if _has_unexplained_loss(usable, len(classes), expected, reasons):
         reasons.append(BELOW_EXPECTED)
     reasons.extend(_below_minimum(usable, expected))
     if expected.fewer_than_peers:
         reasons.append(FEWER_THAN_PEERS)
     if suspended:
         reasons.append(SUSPENDED)
-    state = MapState.FAILED if unsafe else MapState.DEGRADED if reasons else MapState.HEALTHY
-    return Verdict(state, tuple(reasons), _redundancy(usable, len(classes), expected))
+    state = MapHealth.FAILED if unsafe else MapHealth.DEGRADED if reasons else MapHealth.HEALTHY
+    return MapDiagnosis(state, tuple(reasons), _redundancy(usable, len(classes), expected))
 
 
-def _without_io(classes: Sequence[PathClass], reasons: Sequence[Code], unsafe: bool) -> Verdict:
+def _diagnose_without_io(classes: Sequence[PathClass], reasons: Sequence[Code], unsafe: bool) -> MapDiagnosis:
     """Diagnose a map that has no path that serves I/O."""
     standby = PathClass.STANDBY in classes
     if PathClass.TRANSIENT in classes and not unsafe and (standby or set(classes) == {PathClass.TRANSIENT}):
-        return Verdict(MapState.PENDING, (PATHS_SETTLING,), Redundancy.NONE)
-    return Verdict(MapState.FAILED, (*reasons, STANDBY_ONLY if standby else ALL_PATHS_FAILED if classes else NO_PATHS), Redundancy.NONE)
+        return MapDiagnosis(MapHealth.PENDING, (PATHS_SETTLING,), Redundancy.NONE)
+    return MapDiagnosis(
+        MapHealth.FAILED, (*reasons, STANDBY_ONLY if standby else ALL_PATHS_FAILED if classes else NO_PATHS), Redundancy.NONE
+    )
 
 
-def _unexplained(usable: int, visible: int, expected: PathExpectation, reasons: Sequence[Code]) -> bool:
+def _has_unexplained_loss(usable: int, visible: int, expected: PathExpectation, reasons: Sequence[Code]) -> bool:
     """Return whether paths are missing that neither a lost identity nor another reason accounts for."""
     if expected.count is None or usable >= expected.count or (expected.fewer_than_peers and not expected.names):
         return False
@@ -236,13 +238,13 @@ def _redundancy(usable: int, visible: int, expected: PathExpectation) -> Redunda
     return Redundancy.FULL if usable >= wanted else Redundancy.REDUCED
 
 
-def is_at_rest(doing: str) -> bool:
+def is_daemon_idle(status: str) -> bool:
     """Return whether the daemon's status means normal operation rather than startup or a reconfigure. An empty status does."""
-    words = doing.split()
-    return not words or words[0] in _AT_REST
+    words = status.split()
+    return not words or words[0] in _IDLE_STATUSES
 
 
-def queueing(mpath: Map) -> str:
+def queueing_mode(mpath: Map) -> str:
     """Return how the map treats I/O without paths: `on` (queues), `retry` (queues for a while), `off` or `none` (fails).
 
     If queueing is not configured, multipathd leaves the map unchanged, so the map's features decide.

@@ -12,39 +12,48 @@ from typing import Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
-from apply.cells.apply_outcome import ApplyOutcome, ages, apply_cell
+from apply.cells.apply_outcome import ApplyOutcome, apply_cell, is_time_dependent
 from apply.cells.node_facts import VisibleLun
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Model
-from apply.health.baseline import Acceptance, Baseline, accept, adopt, decode, encode, ended, to_keep
+from apply.health.baseline import (
+    Acceptance,
+    Baseline,
+    adopt_paths,
+    apply_acceptance,
+    decode_baseline,
+    drop_unconfigured,
+    durable_part,
+    encode_baseline,
+)
 from apply.health.classify import PathMemory
-from apply.health.daemon_queries import Answers, Questions
-from apply.health.holddown import Shown, as_shown, hold
-from apply.health.maps.derive import Derived, Memory, derive
+from apply.health.daemon_queries import DaemonPoller, PollReplies
+from apply.health.holddown import HoldDownState, update_holddown, with_holddown
+from apply.health.maps.derive import DerivedCells, PollState, derive_map_cells
 from apply.health.maps.disk_risks import DiskAcceptance
-from apply.health.maps.inputs import HostView
+from apply.health.maps.inputs import PollInputs
 from apply.health.maps.paths_outside_map import OutsidePaths
 from apply.health.nvme.cells import NvmeKey, Subsystem, nvme_baselines, observe_nvme
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
 from apply.health.path_history import FLAP_FAILURES
-from apply.health.unconfigured_luns import MOST, PER_CELL, more_cells, visible_luns
+from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts, PathFacts
-from apply.multipathd.facts import Asks, DaemonFacts, Version, facts_cell, host_notes, read_version
-from apply.multipathd.reply_cache import Readings
-from apply.multipathd.topology import clean
+from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, facts_cell, host_notes, read_version
+from apply.multipathd.reply_cache import ReplyCache
+from apply.multipathd.topology import sanitize
 from store.codes.maps import SESSION_WITHOUT_PATH
-from store.document import beyond
-from store.errors import PathmeshError, listed
+from store.document import keys_not_in
+from store.errors import PathmeshError, abbreviate_list
 from store.health.cells import Cell
 from store.kv import Records
-from store.worker_thread import Worker
+from store.worker_thread import WorkerThread
 
 BASELINES = "baseline"
 NON_OPTIMIZED = "non-optimized"
 """The acceptance option that records that having no optimized path was also accepted."""
-WAITS_SECONDS = 60.0
+CANDIDATE_FLUSH_SECONDS = 60.0
 """How often the start times of candidate paths are persisted. A flapping path must not cause a disk flush on every poll."""
 
 
@@ -60,7 +69,7 @@ class DeviceFacts(PathFacts, Protocol):
     def sessions(self) -> tuple[IscsiSession, ...]: ...
 
 
-class Context(Struct, frozen=True):
+class PollContext(Struct, frozen=True):
     """The inputs that the rest of the agent supplies for a poll.
 
     The mappings are keyed by WWID. `acceptances` are the accepted paths of this node's LUNs. `allowed_since` is when a LUN entered
@@ -81,7 +90,7 @@ class Context(Struct, frozen=True):
     disk_acceptances: Mapping[str, DiskAcceptance] = {}
 
 
-def acceptance_of(options: Mapping[str, str], dot: str) -> Acceptance:
+def parse_acceptance(options: Mapping[str, str], dot: str) -> Acceptance:
     """Parse the acceptance in an `ack/<node>/<wwid>` section, which was written by the edit `dot`."""
     expires = options.get("expires", "")
     identities = tuple(line for line in options.get("paths", "").splitlines() if line)
@@ -100,55 +109,55 @@ class HealthCollector:
 
     def __init__(
         self,
-        client: Asks,
+        client: CommandClient,
         records: Records,
-        context: Callable[[], Context],
+        context: Callable[[], PollContext],
         *,
         devices: DeviceFacts | None = None,
         nvme: Callable[[], tuple[Subsystem, ...]] = tuple,
         notes: Callable[[], tuple[str, ...]] = host_notes,
-        conversation: Callable[[], contextlib.AbstractContextManager[Asks]] | None = None,
-        readings: Readings | None = None,
+        conversation: Callable[[], contextlib.AbstractContextManager[CommandClient]] | None = None,
+        reply_cache: ReplyCache | None = None,
         monotonic: Callable[[], float] = time.monotonic,
         wall: Callable[[], float] = time.time,
     ) -> None:
         self._client = client
-        self._questions = Questions(conversation or (lambda: contextlib.nullcontext(client)), readings or Readings())
-        self._worker = Worker("health")  # a dedicated thread, because a sysfs read may hang
-        weakref.finalize(self, self._worker.end)
+        self._poller = DaemonPoller(conversation or (lambda: contextlib.nullcontext(client)), reply_cache or ReplyCache())
+        self._worker = WorkerThread("health")  # a dedicated thread, because a sysfs read may hang
+        weakref.finalize(self, self._worker.shutdown)
         self._records = records
         self._context = context
         self._devices: DeviceFacts = devices or NoFacts()
         self._nvme = nvme
         self._subsystems: tuple[Subsystem, ...] = ()
         self._visible: list[VisibleLun] = []
-        self._told = Answers(None)
+        self._replies = PollReplies(None)
         self._nvme_memory: Mapping[NvmeKey, PathMemory] = {}
-        self._nvme_shown: dict[str, Shown] = {}
+        self._nvme_holddown: dict[str, HoldDownState] = {}
         self._notes = notes
         self._monotonic = monotonic
         self._wall = wall
-        self._one_at_a_time = asyncio.Lock()
-        self._memory = Memory()
+        self._lock = asyncio.Lock()
+        self._memory = PollState()
         self._outside = OutsidePaths()
-        self._idle: frozenset[IscsiSession] = frozenset()
+        self._diskless_once: frozenset[IscsiSession] = frozenset()
         """The sessions that had no disk in the last poll. A session that has just logged in may still be scanning."""
-        self._bare: tuple[IscsiSession, ...] = ()
+        self._diskless_twice: tuple[IscsiSession, ...] = ()
         """The sessions that had no disk in two consecutive polls."""
         self._baselines: dict[str, Baseline] | None = None
-        self._behind: dict[str, Baseline] = {}
+        self._lagging_records: dict[str, Baseline] = {}
         """The stored version of each baseline whose candidates are not fully persisted yet."""
-        self._caught_up = monotonic()
-        self._facts: tuple[object, list[Cell]] = (None, [])
+        self._flushed_at = monotonic()
+        self._facts_cache: tuple[object, list[Cell]] = (None, [])
         """The inputs of the node's facts cells, and the cells built from them."""
-        self._applied: tuple[ApplyOutcome, Cell] | None = None
-        self._lost: tuple[str, ...] = ()
+        self._apply_cell_cache: tuple[ApplyOutcome, Cell] | None = None
+        self._lost_baselines: tuple[str, ...] = ()
         """The LUNs whose stored baselines were unreadable at startup."""
 
     @property
     def facts(self) -> DaemonFacts:
         """The state of the daemon in the last poll."""
-        return self._questions.facts
+        return self._poller.facts
 
     async def poll(self) -> list[Cell]:
         """Return this node's current cells: its maps, its apply state and its facts.
@@ -156,13 +165,13 @@ class HealthCollector:
         Never raises because of the daemon's replies or their absence. If the baselines cannot be loaded or stored, nothing is
         learned and the facts report the error.
         """
-        async with self._one_at_a_time:
+        async with self._lock:
             return await self._poll(self._context())
 
-    async def _poll(self, context: Context) -> list[Cell]:
+    async def _poll(self, context: PollContext) -> list[Cell]:
         now, wall = self._monotonic(), self._wall()
-        self._told = replies = await self._questions.ask(now, wall)
-        view = HostView(
+        self._replies = replies = await self._poller.poll(now, wall)
+        view = PollInputs(
             node=context.node,
             now=now,
             wall=wall,
@@ -170,7 +179,7 @@ class HealthCollector:
             expected=context.expected,
             topology=replies.topology,
             failure=replies.failure,
-            seen=replies.seen,
+            lun_paths=replies.lun_paths,
             sizes=replies.sizes,
             facts=self._devices,
             outcome=context.outcome,
@@ -180,92 +189,93 @@ class HealthCollector:
             flap_failures=context.flap_failures,
             disk_acceptances=context.disk_acceptances,
             learning=context.learning and replies.fresh,
-            doing=self.facts.doing,
+            daemon_status=self.facts.doing,
             answered=self.facts.answered,
         )
-        view, derived, error = await self._derived(view, context.acceptances)
+        view, derived, error = await self._derive_and_persist(view, context.acceptances)
         self._memory = derived.memory
         nvme = await self._observe_nvme(view, context.acceptances, learning=context.learning and not error)
         cells = [*derived.cells, *nvme, *self._facts_cells(view, derived.truncated, error)]
         return [*cells, self._apply_cell(context.outcome, view.wall)] if context.outcome else cells
 
     def _apply_cell(self, outcome: ApplyOutcome, wall: float) -> Cell:
-        if self._applied is None or self._applied[0] is not outcome or ages(outcome):
-            self._applied = (outcome, apply_cell(outcome, wall))
-        return replace(self._applied[1], observed_at=wall)
+        if self._apply_cell_cache is None or self._apply_cell_cache[0] is not outcome or is_time_dependent(outcome):
+            self._apply_cell_cache = (outcome, apply_cell(outcome, wall))
+        return replace(self._apply_cell_cache[1], observed_at=wall)
 
     def device_names(self) -> dict[str, str]:
         """Return the WWID behind each device name of the last poll: map names, `dm-N` names and path devices.
 
         The result is empty while the daemon does not respond, because names can move from one LUN to another.
         """
-        replies = self._told
+        replies = self._replies
         if replies.topology is None or replies.failure or not replies.fresh:
             return {}
-        names = {dev: wwid for wwid, lun_paths in replies.seen.items() for dev in lun_paths.hcil}
+        names = {dev: wwid for wwid, lun_paths in replies.lun_paths.items() for dev in lun_paths.hcil}
         names |= {path.dev: mpath.uuid for mpath in replies.topology.maps for _, path in mpath.paths()}
         return names | {name: mpath.uuid for mpath in replies.topology.maps for name in (mpath.sysfs, mpath.name) if name}
 
-    async def tools_version(self) -> Version | None:
+    async def tools_version(self) -> DaemonVersion | None:
         """Return the multipath-tools version to render for, querying the daemon if necessary. None means that it reports none.
 
         Raises MultipathdError. The configuration that the tools accept is then unknown, so nothing may be written.
         """
         return self.facts.version or await read_version(self._client)
 
-    async def _derived(self, view: HostView, acceptances: Mapping[str, Acceptance]) -> tuple[HostView, Derived, str]:
+    async def _derive_and_persist(self, view: PollInputs, acceptances: Mapping[str, Acceptance]) -> tuple[PollInputs, DerivedCells, str]:
         """Return the inputs with the kernel's data added, the derived cells, and a message if the baselines could not be persisted.
 
         The next poll retries after such an error.
         """
         try:
-            before = await self._known_baselines()
+            before = await self._load_baselines()
         except PathmeshError as error:
-            return *await self._worker.run(self._look_and_derive, replace(view, learning=False), {}), error.message
-        current = _accepted(_of_today(before, view, acceptances), acceptances, view.wall)
-        view, derived = await self._worker.run(self._look_and_derive, view, current)
+            return *await self._worker.run(self._scan_and_derive, replace(view, learning=False), {}), error.message
+        current = _apply_acceptances(_prune_baselines(before, view, acceptances), acceptances, view.wall)
+        view, derived = await self._worker.run(self._scan_and_derive, view, current)
         try:
-            await self._remember(before, dict(derived.baselines))
+            await self._persist_baselines(before, dict(derived.baselines))
         except PathmeshError as error:
-            return view, await self._worker.run(derive, replace(view, learning=False), self._memory, before), error.message
+            return view, await self._worker.run(derive_map_cells, replace(view, learning=False), self._memory, before), error.message
         return view, derived, ""
 
-    def _look_and_derive(self, view: HostView, baselines: Mapping[str, Baseline]) -> tuple[HostView, Derived]:
+    def _scan_and_derive(self, view: PollInputs, baselines: Mapping[str, Baseline]) -> tuple[PollInputs, DerivedCells]:
         """Do all blocking work of a poll in one call, because switching threads is expensive."""
-        view = self._looked_at(view)
-        return view, derive(view, self._memory, baselines)
+        view = self._add_kernel_data(view)
+        return view, derive_map_cells(view, self._memory, baselines)
 
-    async def _observe_nvme(self, view: HostView, acceptances: Mapping[str, Acceptance], *, learning: bool) -> list[Cell]:
+    async def _observe_nvme(self, view: PollInputs, acceptances: Mapping[str, Acceptance], *, learning: bool) -> list[Cell]:
         """Return the cells of the native NVMe subsystems. Their controllers are learned like the paths of a LUN."""
         if self._baselines is None:
             return []  # the baselines could not be loaded, so neither overwrite them nor report anything as healthy
         before = self._baselines
-        if not self._subsystems and not nvme_baselines(beyond(before, view.model.enabled)):
+        if not self._subsystems and not nvme_baselines(keys_not_in(before, view.model.enabled_wwids)):
             return []
         after = learn_nvme(before, self._subsystems, acceptances, view.model.settings, view.wall, learning=learning)
         with contextlib.suppress(PathmeshError):  # the update takes effect only when a later poll has stored it
-            await self._remember(before, after)
+            await self._persist_baselines(before, after)
         observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall)
         self._nvme_memory = observed.memory
-        self._nvme_shown = {
-            cell.id: hold(self._nvme_shown.get(cell.id), cell, view.now, flap_failures=view.flap_failures) for cell in observed.cells
+        self._nvme_holddown = {
+            cell.id: update_holddown(self._nvme_holddown.get(cell.id), cell, view.now, flap_failures=view.flap_failures)
+            for cell in observed.cells
         }
-        return [as_shown(cell, self._nvme_shown[cell.id], view.wall) for cell in observed.cells]
+        return [with_holddown(cell, self._nvme_holddown[cell.id], view.wall) for cell in observed.cells]
 
-    async def lost(self) -> bool:
+    async def has_lost_baselines(self) -> bool:
         """Return whether any stored baseline was unreadable at startup. Raises PathmeshError if the records cannot be loaded."""
-        async with self._one_at_a_time:
-            await self._known_baselines()
-        return bool(self._lost)
+        async with self._lock:
+            await self._load_baselines()
+        return bool(self._lost_baselines)
 
-    async def adopt(self, known: Mapping[str, tuple[str, ...]]) -> None:
+    async def adopt(self, remembered: Mapping[str, tuple[str, ...]]) -> None:
         """Merge the baselines (by WWID) that peers remember for this node after it has lost its own."""
-        async with self._one_at_a_time:
-            before = await self._known_baselines()
-            merged = {wwid: adopt(before.get(wwid, Baseline()), identities) for wwid, identities in known.items()}
-            await self._remember(before, {**before, **merged})
+        async with self._lock:
+            before = await self._load_baselines()
+            merged = {wwid: adopt_paths(before.get(wwid, Baseline()), identities) for wwid, identities in remembered.items()}
+            await self._persist_baselines(before, {**before, **merged})
 
-    def _looked_at(self, view: HostView) -> HostView:
+    def _add_kernel_data(self, view: PollInputs) -> PollInputs:
         """Return the inputs with the kernel's data added: the attached disks, and exact sizes in place of the daemon's rounded ones.
 
         A map's size is read before the sizes of its paths, so a concurrent resize can make the map appear too small but never too large.
@@ -273,96 +283,96 @@ class HealthCollector:
         exact = self._devices.map_sizes(view.topology.devices) if view.topology else {}
         sizes, paths = {**view.sizes, **exact} if exact else view.sizes, {}
         for wwid in exact:
-            devices = view.seen[wwid].hcil if wwid in view.seen else ()
+            devices = view.lun_paths[wwid].hcil if wwid in view.lun_paths else ()
             paths[wwid] = {dev: size for dev in devices if (size := self._devices.path_size(dev))}
         self._subsystems = self._nvme()
-        self._visible = visible_luns(view.seen, view.model.luns, view.facts)
+        self._visible = visible_luns(view.lun_paths, view.model.luns, view.facts)
         sessions = self._devices.sessions()
         diskless = frozenset(session for session in sessions if not session.disks)
-        self._bare, self._idle = tuple(sorted(diskless & self._idle)), diskless
+        self._diskless_twice, self._diskless_once = tuple(sorted(diskless & self._diskless_once)), diskless
         endpoints = frozenset((session.target, session.portal) for session in sessions)
         disks = self._devices.attached_disks()
         outside = self._outside.update(disks, view.topology, self._devices.path_size, view.now)
         return replace(view, sizes=sizes, path_sizes=paths, outside_map=outside, attached=frozenset(disks.values()), sessions=endpoints)
 
-    def _facts_cells(self, view: HostView, truncated: int, fault: str) -> list[Cell]:
+    def _facts_cells(self, view: PollInputs, truncated: int, error: str) -> list[Cell]:
         notes = [*self._notes()] if self.facts.state not in ("running", "busy") else []
         if view.topology is not None and view.topology.issues:
-            notes.append(f"multipathd's answer: {clean(view.topology.issues[0])}")
-        if self._bare:
-            notes.append(_bare_note(self._bare))
-        if fault:
-            notes.append(f"learned paths could not be kept: {fault}")
-        if self._lost:
-            notes.append(_lost_note(self._lost))
+            notes.append(f"multipathd's answer: {sanitize(view.topology.issues[0])}")
+        if self._diskless_twice:
+            notes.append(_diskless_note(self._diskless_twice))
+        if error:
+            notes.append(f"learned paths could not be kept: {error}")
+        if self._lost_baselines:
+            notes.append(_lost_note(self._lost_baselines))
         if truncated:
             notes.append(f"{truncated} maps are not reported")
         visible = self._visible
-        if len(visible) > MOST:
-            notes.append(f"{len(visible) - MOST} more LUNs are visible")
+        if len(visible) > MAX_VISIBLE_LUNS:
+            notes.append(f"{len(visible) - MAX_VISIBLE_LUNS} more LUNs are visible")
         facts, wall = self.facts, view.wall
         inputs = (facts, notes, visible)
-        if facts.state != "running" or inputs != self._facts[0]:
-            self._facts = (inputs, [facts_cell(facts, tuple(notes), visible[:PER_CELL], wall), *more_cells(visible, wall)])
-        return [replace(cell, observed_at=wall) for cell in self._facts[1]]
+        if facts.state != "running" or inputs != self._facts_cache[0]:
+            self._facts_cache = (inputs, [facts_cell(facts, tuple(notes), visible[:LUNS_PER_CELL], wall), *overflow_cells(visible, wall)])
+        return [replace(cell, observed_at=wall) for cell in self._facts_cache[1]]
 
     async def baselines(self) -> dict[str, Baseline]:
         """Return this node's baselines by WWID or NQN."""
-        async with self._one_at_a_time:
-            return dict(await self._known_baselines())
+        async with self._lock:
+            return dict(await self._load_baselines())
 
-    async def _known_baselines(self) -> dict[str, Baseline]:
+    async def _load_baselines(self) -> dict[str, Baseline]:
         if self._baselines is None:
             stored = await self._records.load(BASELINES)
-            decoded = {intern(wwid): decode(data) for wwid, data in stored.items()}
-            self._lost = tuple(sorted(wwid for wwid, baseline in decoded.items() if baseline is None))
+            decoded = {intern(wwid): decode_baseline(data) for wwid, data in stored.items()}
+            self._lost_baselines = tuple(sorted(wwid for wwid, baseline in decoded.items() if baseline is None))
             self._baselines = {wwid: Baseline() if baseline is None else baseline for wwid, baseline in decoded.items()}
         return self._baselines
 
-    async def _remember(self, before: Mapping[str, Baseline], after: dict[str, Baseline]) -> None:
+    async def _persist_baselines(self, before: Mapping[str, Baseline], after: dict[str, Baseline]) -> None:
         """Persist the changed baselines before they are reported, so that a restart never forgets a path announced as expected."""
         now = self._monotonic()
-        due = now - self._caught_up >= WAITS_SECONDS
+        due = now - self._flushed_at >= CANDIDATE_FLUSH_SECONDS
         if before == after and not due:
             self._baselines = after
             return
         changed, lagging = {}, {}
         for wwid, baseline in after.items():
-            stored = self._behind.get(wwid) or before.get(wwid)
-            needed = baseline if due or stored is None or stored is baseline else to_keep(baseline, stored)
+            stored = self._lagging_records.get(wwid) or before.get(wwid)
+            needed = baseline if due or stored is None or stored is baseline else durable_part(baseline, stored)
             if needed != stored:
-                changed[wwid] = encode(needed)
+                changed[wwid] = encode_baseline(needed)
             if needed != baseline:
                 lagging[wwid] = needed
         gone = before.keys() - after.keys()
         if changed or gone:
             await self._records.change(BASELINES, changed, gone)
-        self._baselines, self._behind = after, lagging
+        self._baselines, self._lagging_records = after, lagging
         if due:
-            self._caught_up = now
+            self._flushed_at = now
 
 
-def _of_today(baselines: Mapping[str, Baseline], view: HostView, acceptances: Collection[str]) -> dict[str, Baseline]:
+def _prune_baselines(baselines: Mapping[str, Baseline], view: PollInputs, acceptances: Collection[str]) -> dict[str, Baseline]:
     """Return the baselines without those of long-removed LUNs. NVMe subsystems are never configured, so theirs are all retained."""
-    configured = view.model.enabled
+    configured = view.model.enabled_wwids
     if configured.issuperset(baselines) and not any(map(attrgetter("off"), baselines.values())):
         return dict(baselines)
-    return ended(baselines, configured.union(nvme_baselines(baselines)), acceptances, view.wall)
+    return drop_unconfigured(baselines, configured.union(nvme_baselines(baselines)), acceptances, view.wall)
 
 
-def _accepted(baselines: Mapping[str, Baseline], acceptances: Mapping[str, Acceptance], now: float) -> dict[str, Baseline]:
+def _apply_acceptances(baselines: Mapping[str, Baseline], acceptances: Mapping[str, Acceptance], now: float) -> dict[str, Baseline]:
     result = dict(baselines)
     for wwid, acceptance in acceptances.items():
         if not wwid.startswith(ACCEPTANCE_PREFIX):  # `learn_nvme` applies those of namespaces.
-            result[wwid] = accept(result.get(wwid, Baseline()), acceptance, now)
+            result[wwid] = apply_acceptance(result.get(wwid, Baseline()), acceptance, now)
     return result
 
 
-def _bare_note(bare: Sequence[IscsiSession]) -> str:
-    names = listed([f"{session.target} at {session.portal}" for session in bare], 3)
+def _diskless_note(sessions: Sequence[IscsiSession]) -> str:
+    names = abbreviate_list([f"{session.target} at {session.portal}" for session in sessions], 3)
     return f"{SESSION_WITHOUT_PATH}: logged in without any disk: {names}; the array's masking, or a rescan: iscsiadm -m session --rescan"
 
 
 def _lost_note(lost: Sequence[str]) -> str:
-    names = listed([*map(clean, lost)], 3)
+    names = abbreviate_list([*map(sanitize, lost)], 3)
     return f"the learned paths could not be read at the agent's start: {names}; the others are asked, and what they lack is learned anew"

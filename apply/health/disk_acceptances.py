@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
-from apply.health.disk_identity import Confirmation
+from apply.health.disk_identity import DiskConfirmation
 from apply.health.maps.disk_risks import NOTHING_ACCEPTED, DiskAcceptance
 from store.document import Options
 
@@ -17,7 +17,7 @@ _MAX_DIGITS = 19
 """The digits of the largest size that a block device can have."""
 
 
-def confirmation_options(confirmation: Confirmation) -> dict[str, str]:
+def confirmation_options(confirmation: DiskConfirmation) -> dict[str, str]:
     """Return the value of a key under `DISK_PREFIX`."""
     return {"serials": "\n".join(sorted(confirmation.serials)), "products": "\n".join(sorted(confirmation.products))}
 
@@ -33,7 +33,7 @@ def read_disk_acceptances(acks: Mapping[str, tuple[str, Options]]) -> dict[str, 
     for key, (edit, options) in acks.items():
         if key.startswith(DISK_PREFIX):
             wwid = key.removeprefix(DISK_PREFIX)
-            confirmation = Confirmation(_lines(options.get("serials", "")), _lines(options.get("products", "")))
+            confirmation = DiskConfirmation(_lines(options.get("serials", "")), _lines(options.get("products", "")))
             accepted[wwid] = replace(accepted.get(wwid, NOTHING_ACCEPTED), confirmation=confirmation)
         elif key.startswith(SIZE_PREFIX) and (size := options.get("bytes", "")).isdecimal() and len(size) <= _MAX_DIGITS:
             wwid = key.removeprefix(SIZE_PREFIX)

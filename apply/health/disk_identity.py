@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable
 from enum import Enum
 from typing import NamedTuple
 
-from apply.multipathd.topology import clean
+from apply.multipathd.topology import sanitize
 
 _SERIAL_PER_CONTROLLER = re.compile(
     # multipathd's device table (hwtable.c) groups the paths of these arrays by serial number.
@@ -20,14 +20,14 @@ _SERIAL_PER_CONTROLLER = re.compile(
 """Matches `VENDOR,PRODUCT` of arrays on which a path reports the serial number of its controller instead of the LUN's."""
 
 
-class Confirmation(NamedTuple):
+class DiskConfirmation(NamedTuple):
     """An admin's confirmation that these serial numbers and product names belong to one disk."""
 
     serials: frozenset[str] = frozenset()
     products: frozenset[str] = frozenset()
 
 
-class Mismatch(Enum):
+class DiskMismatch(Enum):
     """The result of a comparison."""
 
     NONE = "one disk"
@@ -36,18 +36,18 @@ class Mismatch(Enum):
 
 
 def compare_disks(
-    serials: frozenset[str], vendors: frozenset[str], products: frozenset[str], confirmations: Collection[Confirmation]
-) -> Mismatch:
+    serials: frozenset[str], vendors: frozenset[str], products: frozenset[str], confirmations: Collection[DiskConfirmation]
+) -> DiskMismatch:
     """Compare all `normalized` values that are reported for one WWID. The vendor alone may differ: mirrored arrays do that."""
     if (
         len(serials) > 1
         and not has_serial_per_controller(vendors, products)
         and not any(serials <= entry.serials for entry in confirmations)
     ):
-        return Mismatch.DISKS
+        return DiskMismatch.DISKS
     if len(products) < 2 or any(products <= entry.products for entry in confirmations):
-        return Mismatch.NONE
-    return Mismatch.DISKS if len(vendors) > 1 else Mismatch.PRODUCT_NAME
+        return DiskMismatch.NONE
+    return DiskMismatch.DISKS if len(vendors) > 1 else DiskMismatch.PRODUCT_NAME
 
 
 def has_serial_per_controller(vendors: Collection[str], products: Collection[str]) -> bool:
@@ -58,4 +58,4 @@ def has_serial_per_controller(vendors: Collection[str], products: Collection[str
 
 def normalized(values: Iterable[str]) -> frozenset[str]:
     """Return the non-empty values without their padding, which differs between releases of multipath-tools."""
-    return frozenset(filter(None, (" ".join(clean(value).split()) for value in values)))
+    return frozenset(filter(None, (" ".join(sanitize(value).split()) for value in values)))

@@ -18,13 +18,13 @@ from store.health.cells import Cell
 GOOD_POLLS = 2
 """The number of consecutive better polls after which a bad state is left."""
 
-RANK = {"absent": 0, "healthy": 1, "unexpected": 1, "pending": 2, "unknown": 3, "degraded": 4, "missing": 5, "failed": 6}
+STATE_RANK = {"absent": 0, "healthy": 1, "unexpected": 1, "pending": 2, "unknown": 3, "degraded": 4, "missing": 5, "failed": 6}
 _BAD = frozenset({"degraded", "missing", "failed"})
 _UNOBSERVED = frozenset({"unknown", "pending"})
 """States that give no evidence about the paths."""
 
 
-class Shown(Struct, frozen=True):
+class HoldDownState(Struct, frozen=True):
     """The reported state of one map, and the history that it depends on.
 
     `better_polls` counts the consecutive polls that were better than the reported state. `history` is the recent history of the
@@ -34,33 +34,38 @@ class Shown(Struct, frozen=True):
 
     state: str
     reasons: tuple[Code, ...]
-    good: int = 0
+    better_polls: int = 0
     history: PathHistory = PathHistory()
     last: Mapping[str, Any] = {}
-    seen: Mapping[str, Any] | None = None
+    last_detail: Mapping[str, Any] | None = None
 
 
-def show(before: Shown | None, state: str, reasons: tuple[Code, ...]) -> Shown:
+def next_holddown(before: HoldDownState | None, state: str, reasons: tuple[Code, ...]) -> HoldDownState:
     """Return the hold-down state after a poll that found `state`."""
     if before is None:
-        return Shown(state, reasons)
-    if before.state == state and before.reasons == reasons and not before.good:
+        return HoldDownState(state, reasons)
+    if before.state == state and before.reasons == reasons and not before.better_polls:
         return before
-    if before.state not in _BAD or state == "unknown" or RANK[state] >= RANK[before.state] or before.good + 1 >= GOOD_POLLS:
-        return replace(before, state=state, reasons=reasons, good=0)
-    return replace(before, good=before.good + 1)
+    if (
+        before.state not in _BAD
+        or state == "unknown"
+        or STATE_RANK[state] >= STATE_RANK[before.state]
+        or before.better_polls + 1 >= GOOD_POLLS
+    ):
+        return replace(before, state=state, reasons=reasons, better_polls=0)
+    return replace(before, better_polls=before.better_polls + 1)
 
 
-def hold(
-    before: Shown | None,
+def update_holddown(
+    before: HoldDownState | None,
     cell: Cell,
     now: float,
     marginal: frozenset[str] = frozenset(),
     recovery_seconds: float = DEFAULT_RECOVERY_SECONDS,
     flap_failures: int = FLAP_FAILURES,
-) -> Shown:
+) -> HoldDownState:
     """Return the hold-down state after a poll that produced `cell`, and record its paths. See `record_poll` for the arguments."""
-    holddown = show(before, cell.state, cell.reasons)
+    holddown = next_holddown(before, cell.state, cell.reasons)
     if cell.state in _UNOBSERVED:
         return holddown
     classes = {path["id"]: path["class"] for path in cell.detail.get("path_list", ())}
@@ -68,13 +73,13 @@ def hold(
     return holddown if history is holddown.history else replace(holddown, history=history)
 
 
-def as_shown(cell: Cell, shown: Shown, wall: float) -> Cell:
+def with_holddown(cell: Cell, holddown: HoldDownState, wall: float) -> Cell:
     """Return the cell, observed at `wall`, with the state that hold-down allows.
 
     A recovering cell keeps its previous reasons but has the current detail.
     """
-    reasons = shown.reasons if shown.state == cell.state else (*shown.reasons, RECOVERING)
-    return with_history(Cell(cell.kind, cell.id, shown.state, reasons, cell.detail, cell.measures, wall), shown.history)
+    reasons = holddown.reasons if holddown.state == cell.state else (*holddown.reasons, RECOVERING)
+    return with_history(Cell(cell.kind, cell.id, holddown.state, reasons, cell.detail, cell.measures, wall), holddown.history)
 
 
 def with_history(cell: Cell, history: PathHistory) -> Cell:

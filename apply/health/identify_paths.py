@@ -7,33 +7,46 @@ from functools import lru_cache
 import msgspec
 
 from apply.host.path_facts import NoFacts, PathFacts
-from apply.host.path_identity import NOT_KNOWN, PHANTOM, PathIdentity, PathKind, counted, of_iscsi, of_nvme, parse
-from apply.multipathd.topology import Path, clean
+from apply.host.path_identity import (
+    PHANTOM,
+    UNKNOWN_ENDPOINT,
+    PathIdentity,
+    PathKind,
+    iscsi_identity,
+    nvme_identity,
+    parse_path_identity,
+    with_count_suffix,
+)
+from apply.multipathd.topology import DaemonPath, sanitize
 
 _UNKNOWN = ("", "[undef]", "(null)", "-")
 
 
-def identity(path: Path, facts: PathFacts, hcil: str = "") -> PathIdentity:
+def identify_path(path: DaemonPath, facts: PathFacts, hcil: str = "") -> PathIdentity:
     """Return the identity of one path, without a duplicate count. `hcil` is its H:C:T:L, if known."""
     if path.host_wwpn not in _UNKNOWN and path.target_wwpn not in _UNKNOWN:
         return PathIdentity(PathKind.FC, path.host_wwpn.lower(), path.target_wwpn.lower())
     if path.dev.startswith("nvme"):
         address = facts.nvme_address(path.dev)
-        return of_nvme(address) if address else PathIdentity(PathKind.NVME, _word(path.host_adapter), _word(path.target_wwnn))
+        return (
+            nvme_identity(address)
+            if address
+            else PathIdentity(PathKind.NVME, _or_placeholder(path.host_adapter), _or_placeholder(path.target_wwnn))
+        )
     if path.target_wwnn.startswith(("iqn.", "eui.", "naa.")):
-        return of_iscsi(_word(path.host_adapter), path.target_wwnn, facts.iscsi_portal(path.dev))
-    if _known(path.target_wwnn):
-        return PathIdentity(PathKind.SAS, _word(path.host_adapter), path.target_wwnn.lower())
-    return PathIdentity(PathKind.OTHER, target=_place(path, facts, hcil))
+        return iscsi_identity(_or_placeholder(path.host_adapter), path.target_wwnn, facts.iscsi_portal(path.dev))
+    if _is_set(path.target_wwnn):
+        return PathIdentity(PathKind.SAS, _or_placeholder(path.host_adapter), path.target_wwnn.lower())
+    return PathIdentity(PathKind.OTHER, target=_location(path, facts, hcil))
 
 
-def identities(
-    paths: Iterable[Path],
+def identify_map_paths(
+    paths: Iterable[DaemonPath],
     facts: PathFacts | None = None,
     hcil: Mapping[str, str] | None = None,
     gone: Callable[[str], bool] = lambda _dev: False,
-    known: Iterable[str] = (),
-) -> list[tuple[str, Path]]:
+    previous: Iterable[str] = (),
+) -> list[tuple[str, DaemonPath]]:
     """Return (identity, path) for each path of one map, sorted by identity. Equal identities are numbered.
 
     `hcil` maps each device to its H:C:T:L. Paths without a device (`-`) all get the identity `phantom`. `previous` are the
@@ -44,30 +57,30 @@ def identities(
     """
     facts = facts or NoFacts()
     addresses = hcil or {}
-    named = [(_text(identity(p, facts, addresses.get(p.dev, ""))) if p.dev not in ("", "-") else PHANTOM.text(), p) for p in paths]
+    named = [(_text(identify_path(p, facts, addresses.get(p.dev, ""))) if p.dev not in ("", "-") else PHANTOM.text(), p) for p in paths]
     named = [(name, p) for name, p in named if p.dev in ("", "-") or not gone(p.dev)]
     counts: dict[str, int] = {}
     result = []
-    for name, path in sorted(_recognised(named, known), key=lambda item: (item[0], len(item[1].dev), item[1].dev)):
+    for name, path in sorted(_complete_identities(named, previous), key=lambda item: (item[0], len(item[1].dev), item[1].dev)):
         counts[name] = counts.get(name, 0) + 1
-        result.append((counted(name, counts[name]), path))
+        result.append((with_count_suffix(name, counts[name]), path))
     return result
 
 
 @lru_cache(maxsize=256)  # the LUNs of an array share their path identities
 def _text(path_id: PathIdentity) -> str:
-    return clean(path_id.text())
+    return sanitize(path_id.text())
 
 
 @lru_cache(maxsize=256)
-def _ends(name: str) -> tuple[str, str] | None:
-    parsed = parse(name)
-    return (parsed.near, parsed.far) if parsed.has_ends else None
+def _endpoints(name: str) -> tuple[str, str] | None:
+    parsed = parse_path_identity(name)
+    return (parsed.host_endpoint, parsed.storage_endpoint) if parsed.has_endpoints else None
 
 
-def is_lasting(name: str) -> bool:
+def is_stable_identity(name: str) -> bool:
     """Return whether a failed path will keep this identity when it works again."""
-    parsed = parse(name)
+    parsed = parse_path_identity(name)
     return parsed.kind is not PathKind.PHANTOM and not parsed.is_partial
 
 
@@ -76,7 +89,7 @@ def single_failure_domain(names: Iterable[str]) -> bool:
     near: set[str] = set()
     far: set[str] = set()
     count = 0
-    for ends in map(_ends, names):
+    for ends in map(_endpoints, names):
         if ends is not None:
             count += 1
             near.add(ends[0])
@@ -86,17 +99,17 @@ def single_failure_domain(names: Iterable[str]) -> bool:
     return count > 1
 
 
-def _recognised(named: list[tuple[str, Path]], known: Iterable[str]) -> list[tuple[str, Path]]:
+def _complete_identities(named: list[tuple[str, DaemonPath]], previous: Iterable[str]) -> list[tuple[str, DaemonPath]]:
     """Complete each partial identity with a matching previous identity that no other path has.
 
     The kernel does not know the initiator address of an iSCSI session that has lost its connection. When the session ends, it does
     not know the portal either.
     """
-    partial = {name: parsed for name, _ in named if name.startswith("iscsi:") and (parsed := parse(name)).is_partial}
+    partial = {name: parsed for name, _ in named if name.startswith("iscsi:") and (parsed := parse_path_identity(name)).is_partial}
     if not partial:
         return named
-    free = Counter(msgspec.structs.replace(parse(name), count=1) for name in sorted(set(known)))
-    free.subtract(parse(name) for name, _ in named)
+    free = Counter(msgspec.structs.replace(parse_path_identity(name), count=1) for name in sorted(set(previous)))
+    free.subtract(parse_path_identity(name) for name, _ in named)
     result = []
     for name, path in sorted(named, key=lambda item: (len(item[1].dev), item[1].dev)):
         full = next((other for other in free if free[other] > 0 and partial[name].is_part_of(other)), None) if name in partial else None
@@ -106,19 +119,19 @@ def _recognised(named: list[tuple[str, Path]], known: Iterable[str]) -> list[tup
     return result
 
 
-def _place(path: Path, facts: PathFacts, hcil: str) -> str:
+def _location(path: DaemonPath, facts: PathFacts, hcil: str) -> str:
     """Return the location of a path that has no transport-specific identity."""
     ancestry = facts.ancestry(path.dev)
     if ancestry is not None:
         port = facts.target_port(path.dev)
         return f"{ancestry},{port}" if port else ancestry
     address = hcil.partition(":")[2] if "#" not in hcil else ""
-    return f"{_word(path.host_adapter)}>{_word(path.target_wwnn)},{address or path.lun_hex or '-'}"
+    return f"{_or_placeholder(path.host_adapter)}>{_or_placeholder(path.target_wwnn)},{address or path.lun_hex or '-'}"
 
 
-def _known(text: str) -> bool:
+def _is_set(text: str) -> bool:
     return text not in _UNKNOWN
 
 
-def _word(text: str) -> str:
-    return text if _known(text) else NOT_KNOWN
+def _or_placeholder(text: str) -> str:
+    return text if _is_set(text) else UNKNOWN_ENDPOINT

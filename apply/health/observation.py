@@ -11,13 +11,13 @@ from typing import NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from apply.health.classify import SERVING, SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, path_class, settle
-from apply.health.identify_paths import identities
+from apply.health.classify import SERVING, SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, classify_path, debounce_class
+from apply.health.identify_paths import identify_map_paths
 from apply.host.path_facts import PathFacts
-from apply.multipathd.topology import Map, Path, Seen, Topology
+from apply.multipathd.topology import DaemonPath, LunPaths, Map, Topology
 from store.codes.entry import MaybeCode
 from store.codes.maps import PATH_SUSPECT
-from store.document import differing
+from store.document import changed_keys
 
 PathKey = tuple[str, str]
 """WWID and identity."""
@@ -30,7 +30,7 @@ class PathView(Struct, frozen=True):
     cls: PathClass
     reason: MaybeCode
     group: int
-    path: Path
+    path: DaemonPath
 
 
 @dataclass(frozen=True)
@@ -61,16 +61,16 @@ class MapView:
         return sum(1 for view in self.paths if view.cls in classes)
 
 
-class Sources(NamedTuple):
+class ObservationInputs(NamedTuple):
     """The inputs of one observation, by WWID. `tokens` is keyed by device and changes whenever the kernel's data changes."""
 
     maps: Mapping[str, Map]
-    seen: Mapping[str, Seen]
-    known: Mapping[str, Collection[str]]
+    lun_paths: Mapping[str, LunPaths]
+    expected: Mapping[str, Collection[str]]
     tokens: Mapping[str, object]
 
 
-class Observed(Struct, frozen=True):
+class MapObservations(Struct, frozen=True):
     """The maps of one poll by WWID, and the state for the next poll: the path classes, and since when maps are suspended.
 
     `steady` has the maps that cannot change through time alone, each with the devices whose tokens it depends on. `devices` is the
@@ -81,69 +81,69 @@ class Observed(Struct, frozen=True):
     paths: dict[PathKey, PathMemory]
     suspended: Mapping[str, float]
     steady: dict[str, Collection[str]]
-    sources: Sources
+    inputs: ObservationInputs
     devices: frozenset[str] = frozenset()
 
-    def outdated(self, now: Sources) -> set[str]:
+    def outdated(self, current: ObservationInputs) -> set[str]:
         """Return the WWIDs of the maps that must be observed again for the `current` inputs."""
-        old = self.sources
-        changed = differing(old.tokens, now.tokens)
+        old = self.inputs
+        changed = changed_keys(old.tokens, current.tokens)
         touched = (
             (wwid for wwid, devs in self.steady.items() if not changed.isdisjoint(devs)) if not changed.isdisjoint(self.devices) else ()
         )
         unsteady = self.maps.keys() - self.steady.keys() if len(self.steady) < len(self.maps) else ()
-        pairs = ((old.maps, now.maps), (old.seen, now.seen), (old.known, now.known))
-        return {*touched, *unsteady}.union(*[differing(before, after) for before, after in pairs if before != after])
+        pairs = ((old.maps, current.maps), (old.lun_paths, current.lun_paths), (old.expected, current.expected))
+        return {*touched, *unsteady}.union(*[changed_keys(before, after) for before, after in pairs if before != after])
 
 
-NOT_OBSERVED = Observed({}, {}, {}, {}, Sources({}, {}, {}, {}))
+NOT_OBSERVED = MapObservations({}, {}, {}, {}, ObservationInputs({}, {}, {}, {}))
 
 
 def observe_maps(
     topology: Topology,
-    seen: Mapping[str, Seen],
+    luns: Mapping[str, LunPaths],
     facts: PathFacts,
     paths: Mapping[PathKey, PathMemory],
     suspended: Mapping[str, float],
     now: float,
-    known: Mapping[str, Collection[str]] | None = None,
-    before: Observed = NOT_OBSERVED,
-) -> Observed:
+    expected: Mapping[str, Collection[str]] | None = None,
+    before: MapObservations = NOT_OBSERVED,
+) -> MapObservations:
     """Identify and classify every path.
 
     `paths`, `suspended` and `before` are the state from the last poll. `now` is in monotonic seconds. `expected` has the expected
     identities by WWID.
     """
-    inputs = Sources(topology.by_wwid, dict(seen), dict(known or {}), dict(facts.tokens()))
+    inputs = ObservationInputs(topology.by_wwid, dict(luns), dict(expected or {}), dict(facts.cache_tokens()))
     outdated = before.outdated(inputs)
     if not outdated:
-        return replace(before, sources=inputs)
+        return replace(before, inputs=inputs)
     maps, memory, steady = before.maps.copy(), before.paths.copy(), before.steady.copy()  # `dict` is slow after a `pop`
     for wwid in outdated & maps.keys():
         steady.pop(wwid, None)
         for path in (maps[wwid] if wwid in inputs.maps else maps.pop(wwid)).paths:  # remaining maps keep their order
             memory.pop((wwid, path.id), None)
     since: dict[str, float] = {}
-    for wwid, names in _names(sorted(outdated & inputs.maps.keys()), paths, inputs.known).items():
+    for wwid, names in _known_identities(sorted(outdated & inputs.maps.keys()), paths, inputs.expected).items():
         mpath = inputs.maps[wwid]
         if mpath.dm_st == "suspend":
             since[wwid] = suspended.get(wwid, now)
-        views, path_memory = _paths(mpath, list(mpath.paths()), facts, seen[wwid].hcil if wwid in seen else {}, names, paths, now)
+        views, path_memory = _observe_paths(mpath, list(mpath.paths()), facts, luns[wwid].hcil if wwid in luns else {}, names, paths, now)
         memory.update(path_memory)
         maps[wwid] = MapView(mpath, views, wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
         if wwid not in since and all(entry.transient_since is None for entry in path_memory.values()):
-            steady[wwid] = _devices(mpath, inputs.tokens)
+            steady[wwid] = _watched_devices(mpath, inputs.tokens)
     same = all(steady.get(wwid) == before.steady.get(wwid) for wwid in outdated)
-    return Observed(maps, memory, since, steady, inputs, before.devices if same else frozenset().union(*steady.values()))
+    return MapObservations(maps, memory, since, steady, inputs, before.devices if same else frozenset().union(*steady.values()))
 
 
-def _devices(mpath: Map, there: Collection[str]) -> tuple[str, ...]:
+def _watched_devices(mpath: Map, present: Collection[str]) -> tuple[str, ...]:
     """Return the map's path devices. If one is not `present`, add the map's own device, which decides whether that path is gone."""
     devs = tuple([path.dev for group in mpath.path_groups for path in group.paths])
-    return devs if all(dev in there for dev in devs) else (*devs, mpath.sysfs)
+    return devs if all(dev in present for dev in devs) else (*devs, mpath.sysfs)
 
 
-def _names(wwids: Iterable[str], paths: Iterable[PathKey], expected: Mapping[str, Collection[str]]) -> dict[str, set[str]]:
+def _known_identities(wwids: Iterable[str], paths: Iterable[PathKey], expected: Mapping[str, Collection[str]]) -> dict[str, set[str]]:
     """Return the previous and expected path identities of each of these maps."""
     names = {wwid: set(expected.get(wwid, ())) for wwid in wwids}
     for wwid, name in paths:
@@ -152,23 +152,23 @@ def _names(wwids: Iterable[str], paths: Iterable[PathKey], expected: Mapping[str
     return names
 
 
-def _paths(
+def _observe_paths(
     mpath: Map,
-    grouped: Iterable[tuple[int, Path]],
+    grouped: Iterable[tuple[int, DaemonPath]],
     facts: PathFacts,
     hcil: Mapping[str, str],
-    known: Collection[str],
+    previous: Collection[str],
     before: Mapping[PathKey, PathMemory],
     now: float,
 ) -> tuple[tuple[PathView, ...], dict[PathKey, PathMemory]]:
     """Return the paths of one map, sorted by identity, and their updated memory."""
     groups = {id(path): group for group, path in grouped}
-    gone = partial(facts.gone, sysfs=mpath.sysfs, wwid=mpath.uuid)
+    gone = partial(facts.is_removed, sysfs=mpath.sysfs, wwid=mpath.uuid)
     views, memory = [], {}
-    for name, path in identities([path for _, path in grouped], facts, hcil, gone, known):
-        raw, reason = path_class(path)
+    for name, path in identify_map_paths([path for _, path in grouped], facts, hcil, gone, previous):
+        raw, reason = classify_path(path)
         key = (mpath.uuid, name)
-        cls, memory[key] = settle(raw, before.get(key), now)
+        cls, memory[key] = debounce_class(raw, before.get(key), now)
         code = PATH_SUSPECT if cls is PathClass.SUSPECT and not reason else reason
         views.append(PathView(name, cls, code, groups[id(path)], path))
     return tuple(views), memory

@@ -5,30 +5,30 @@ from collections.abc import Collection, Mapping, Sequence
 
 from apply.cells.node_facts import MoreLuns, VisibleLun
 from apply.host.path_facts import PathFacts
-from apply.multipathd.topology import Seen, clean
-from store.document import beyond
+from apply.multipathd.topology import LunPaths, sanitize
+from store.document import keys_not_in
 from store.health.cells import VISIBLE_LUNS, Cell
 from store.limits import limit
 
-PER_CELL = 128
+LUNS_PER_CELL = 128
 """The number of LUNs that fit into one cell, even with the longest names. The first batch is part of the node's facts."""
-_MOST_PATHS = limit("paths_per_lun")
-MOST = limit("luns_per_node")
+_MAX_PATHS = limit("paths_per_lun")
+MAX_VISIBLE_LUNS = limit("luns_per_node")
 _VENDOR_SPECIFIC = "0"
 """The prefix that udev's scsi_id gives to a vendor-specific identifier, which is not guaranteed to be unique."""
 _LOCAL_BUS = re.compile(r"/(?:ata|usb)[0-9]")
 _FABRIC = re.compile(r"/(?:rport-|session|port-)")
 
 
-def visible_luns(seen: Mapping[str, Seen], configured: Collection[str], facts: PathFacts) -> list[VisibleLun]:
+def visible_luns(lun_paths: Mapping[str, LunPaths], configured: Collection[str], facts: PathFacts) -> list[VisibleLun]:
     """Return the visible LUNs that are not configured, sorted by WWID."""
-    return [_visible(seen[wwid], facts) for wwid in sorted(beyond(seen, configured))]
+    return [_to_visible_lun(lun_paths[wwid], facts) for wwid in sorted(keys_not_in(lun_paths, configured))]
 
 
-def more_cells(luns: Sequence[VisibleLun], wall: float) -> list[Cell]:
+def overflow_cells(luns: Sequence[VisibleLun], wall: float) -> list[Cell]:
     """Build the cells for the LUNs that do not fit into the node's facts."""
-    chunks = [luns[start : start + PER_CELL] for start in range(PER_CELL, min(len(luns), MOST), PER_CELL)]
-    return [Cell(VISIBLE_LUNS, str(number), "healthy", (), MoreLuns(chunk).told(), {}, wall) for number, chunk in enumerate(chunks, 1)]
+    chunks = [luns[start : start + LUNS_PER_CELL] for start in range(LUNS_PER_CELL, min(len(luns), MAX_VISIBLE_LUNS), LUNS_PER_CELL)]
+    return [Cell(VISIBLE_LUNS, str(number), "healthy", (), MoreLuns(chunk).to_plain(), {}, wall) for number, chunk in enumerate(chunks, 1)]
 
 
 def is_local(wwid: str, paths: int, locations: Collection[str] = ()) -> bool:
@@ -41,8 +41,8 @@ def is_local(wwid: str, paths: int, locations: Collection[str] = ()) -> bool:
     return wwid.startswith(_VENDOR_SPECIFIC) and paths < 2 and not any(map(_FABRIC.search, locations))
 
 
-def _visible(lun: Seen, facts: PathFacts) -> VisibleLun:
+def _to_visible_lun(lun: LunPaths, facts: PathFacts) -> VisibleLun:
     locations = [location for dev in lun.hcil if (location := facts.ancestry(dev))]
     local = is_local(lun.wwid, len(lun.hcil), locations)
-    devs = clean(" ".join(sorted(lun.hcil)[:_MOST_PATHS]))
-    return VisibleLun(clean(lun.wwid), clean(lun.vendor), clean(lun.product), lun.size_bytes, len(lun.hcil), local, devs)
+    devs = sanitize(" ".join(sorted(lun.hcil)[:_MAX_PATHS]))
+    return VisibleLun(sanitize(lun.wwid), sanitize(lun.vendor), sanitize(lun.product), lun.size_bytes, len(lun.hcil), local, devs)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from apply.options.portals import DEFAULT_INTERFACE, portal
+from apply.options.portals import DEFAULT_INTERFACE, format_portal
 
 
 class IscsiSession(NamedTuple):
@@ -18,21 +18,21 @@ class IscsiSession(NamedTuple):
     disks: bool
 
 
-def sessions(root: Path = Path("/")) -> Counter[tuple[str, str, str]]:
+def count_iscsi_sessions(root: Path = Path("/")) -> Counter[tuple[str, str, str]]:
     """Count the logged-in sessions by (target, portal, interface), with names in lower case.
 
     The portal is the address that was requested (`persistent_address`), even if the target redirected the login.
     """
-    return Counter((session.target, session.portal, session.interface) for session in logged_in(root / "sys"))
+    return Counter((session.target, session.portal, session.interface) for session in logged_in_sessions(root / "sys"))
 
 
-def initiators(root: Path = Path("/")) -> tuple[str, ...]:
+def initiator_names(root: Path = Path("/")) -> tuple[str, ...]:
     """Return the lower-case initiator names of this host's iSCSI sessions, in any state."""
     names = (_read(session / "initiatorname").lower() for session in _listing(root / "sys" / "class" / "iscsi_session", "session"))
     return tuple(sorted({name for name in names if name}))
 
 
-def logged_in(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
+def logged_in_sessions(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
     """Yield an entry for each connection of each logged-in session, read from the sysfs mounted at `sysfs`."""
     for session in _listing(sysfs / "class" / "iscsi_session", "session"):
         if _read(session / "state") != "LOGGED_IN":
@@ -42,7 +42,7 @@ def logged_in(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
         for connection in _listing(sysfs / "class" / "iscsi_connection", f"connection{session.name.removeprefix('session')}:"):
             address, port = _read(connection / "persistent_address"), _read(connection / "persistent_port")
             try:
-                yield IscsiSession(target, portal(address, int(port)), interface, disks)
+                yield IscsiSession(target, format_portal(address, int(port)), interface, disks)
             except ValueError:
                 continue
 

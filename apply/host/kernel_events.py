@@ -16,14 +16,14 @@ from store.codes.host import NO_KERNEL_EVENTS
 from store.errors import UnavailableError
 
 SUBSYSTEMS = ("block", "nvme", "nvme-subsystem")
-READ_AT_ONCE = 64
+EVENT_BATCH_SIZE = 64
 """The number of events read before yielding to other tasks. The rest stay in the socket, which wakes the reader again."""
 _PATH_OR_MAP = re.compile(r"sd[a-z]+|dasd[a-z]+|dm-[0-9]+|nvme[0-9]+(?:c[0-9]+)?n[0-9]+")
-_MOVES = frozenset({"add", "remove", "change", "online", "offline"})
+_RELEVANT_ACTIONS = frozenset({"add", "remove", "change", "online", "offline"})
 
 
 class KernelEvent(Protocol):
-    """One event, with the interface of pyudev's `Device`."""
+    """One event, with the interface of pyudev's `LvmDevice`."""
 
     @property
     def subsystem(self) -> str | None: ...
@@ -43,37 +43,37 @@ class KernelMonitor(Protocol):
     def poll(self, timeout: float | None = None) -> KernelEvent | None: ...
 
 
-def matters(event: KernelEvent) -> bool:
+def is_relevant_event(event: KernelEvent) -> bool:
     """Return whether the event may indicate a state change of a path, a map or an NVMe controller."""
-    if event.action not in _MOVES:
+    if event.action not in _RELEVANT_ACTIONS:
         return False
     if event.subsystem != "block":
         return event.subsystem in SUBSYSTEMS
     return event.device_type != "partition" and _PATH_OR_MAP.fullmatch(event.sys_name) is not None
 
 
-def heard(monitor: KernelMonitor) -> bool:
+def drain_events(monitor: KernelMonitor) -> bool:
     """Read up to `EVENT_BATCH_SIZE` pending events, and return whether any is relevant. Lost events count as relevant.
 
     Raise OSError for any other socket error.
     """
     relevant = False
-    for _ in range(READ_AT_ONCE):
+    for _ in range(EVENT_BATCH_SIZE):
         try:
             event = monitor.poll(0)
         except OSError as error:
             if error.errno is None:
-                forgive(monitor)
+                clear_socket_error(monitor)
             elif error.errno != errno.ENOBUFS:
                 raise
             return True
         if event is None:
             break
-        relevant = matters(event) or relevant
+        relevant = is_relevant_event(event) or relevant
     return relevant
 
 
-def forgive(monitor: KernelMonitor) -> None:
+def clear_socket_error(monitor: KernelMonitor) -> None:
     """Clear the socket's pending error. Until it is read, every poll fails with an OSError that has no errno.
 
     Raise OSError if the error is anything other than lost events.

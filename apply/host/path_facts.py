@@ -37,9 +37,9 @@ class PathFacts(Protocol):
 
     def target_port(self, dev: str) -> str: ...
 
-    def gone(self, dev: str, sysfs: str, wwid: str) -> bool: ...
+    def is_removed(self, dev: str, sysfs: str, wwid: str) -> bool: ...
 
-    def tokens(self) -> Mapping[str, object]:
+    def cache_tokens(self) -> Mapping[str, object]:
         """Return a cache token for each existing device. It equals the previous token as long as the device's facts are unchanged."""
         ...
 
@@ -59,10 +59,10 @@ class NoFacts:
     def target_port(self, dev: str) -> str:
         return ""
 
-    def gone(self, dev: str, sysfs: str, wwid: str) -> bool:
+    def is_removed(self, dev: str, sysfs: str, wwid: str) -> bool:
         return False
 
-    def tokens(self) -> Mapping[str, object]:
+    def cache_tokens(self) -> Mapping[str, object]:
         return {}
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:

@@ -18,9 +18,9 @@ import msgspec
 
 from apply.host.path_facts import IscsiPortal, NvmeAddress
 
-NOT_KNOWN = "-"
+UNKNOWN_ENDPOINT = "-"
 """An endpoint that this host cannot determine."""
-ANY = "*"
+ANY_ENDPOINT = "*"
 """A wildcard endpoint, used because the initiator of a missing path is unknown."""
 _COUNT = re.compile(r"(.*)#([2-9]|[1-9][0-9]{1,8})", re.DOTALL)
 _TRANSPORT = re.compile(r"([a-z-]*):(.*)", re.DOTALL)
@@ -39,7 +39,7 @@ class PathKind(StrEnum):
     FOREIGN = ""  # `target` is the whole text, which this version does not understand
 
 
-_WITH_ENDS = frozenset({PathKind.FC, PathKind.ISCSI, PathKind.SAS, PathKind.NVME})
+_WITH_ENDPOINTS = frozenset({PathKind.FC, PathKind.ISCSI, PathKind.SAS, PathKind.NVME})
 _SCSI = {PathKind.FC: "scsi:fcp", PathKind.ISCSI: "scsi:iscsi", PathKind.SAS: "scsi:sas"}
 
 
@@ -68,16 +68,16 @@ class PathIdentity(msgspec.Struct, frozen=True, gc=False):
             case PathKind.OTHER:
                 text = f"other:{self.target}"
             case kind:
-                text = f"{kind.value}:{self.near}>{self.far}"
-        return counted(text, self.count)
+                text = f"{kind.value}:{self.host_endpoint}>{self.storage_endpoint}"
+        return with_count_suffix(text, self.count)
 
     @property
-    def near(self) -> str:
+    def host_endpoint(self) -> str:
         """The host endpoint in text form. Empty if the identity has no endpoints."""
         return self.initiator if self.transport is None else f"{self.transport}:{self.initiator}"
 
     @property
-    def far(self) -> str:
+    def storage_endpoint(self) -> str:
         """The storage endpoint in text form."""
         return f"{self.portal},{self.group},{self.target}" if self.portal else self.target
 
@@ -89,26 +89,28 @@ class PathIdentity(msgspec.Struct, frozen=True, gc=False):
         return _SCSI.get(self.kind, "")
 
     @property
-    def has_ends(self) -> bool:
+    def has_endpoints(self) -> bool:
         """Whether both endpoints are known."""
-        return self.kind in _WITH_ENDS and self.initiator not in ("", NOT_KNOWN) and self.target not in ("", NOT_KNOWN)
+        return self.kind in _WITH_ENDPOINTS and self.initiator not in ("", UNKNOWN_ENDPOINT) and self.target not in ("", UNKNOWN_ENDPOINT)
 
     @property
     def is_partial(self) -> bool:
         """Whether this is an iSCSI path without a connection. The kernel then reports no initiator, and eventually no portal."""
-        return self.kind is PathKind.ISCSI and (self.initiator == NOT_KNOWN or not self.portal)
+        return self.kind is PathKind.ISCSI and (self.initiator == UNKNOWN_ENDPOINT or not self.portal)
 
     def is_part_of(self, whole: "PathIdentity") -> bool:
         """Return whether this equals the iSCSI identity `whole` with its initiator, its portal or both missing."""
         if not self.is_partial or whole.kind is not PathKind.ISCSI or self.target != whole.target:
             return False
-        return self.initiator in (NOT_KNOWN, whole.initiator) and (not self.portal or self.far == whole.far)
+        return self.initiator in (UNKNOWN_ENDPOINT, whole.initiator) and (
+            not self.portal or self.storage_endpoint == whole.storage_endpoint
+        )
 
 
 PHANTOM = PathIdentity(PathKind.PHANTOM)
 
 
-def parse(text: str) -> PathIdentity:
+def parse_path_identity(text: str) -> PathIdentity:
     """Parse the text form of an identity. This never raises: unknown or malformed text becomes a `FOREIGN` identity with that text."""
     numbered = _COUNT.fullmatch(text)
     plain, count = (numbered[1], int(numbered[2])) if numbered is not None else (text, 1)
@@ -131,12 +133,12 @@ def parse(text: str) -> PathIdentity:
     return PathIdentity(PathKind.FOREIGN, target=plain, count=count)
 
 
-def counted(text: str, count: int) -> str:
+def with_count_suffix(text: str, count: int) -> str:
     """Return the text of the `count`-th of several equal identities."""
     return text if count == 1 else f"{text}#{count}"
 
 
-def of_iscsi(initiator: str, target: str, portal: IscsiPortal | None) -> PathIdentity:
+def iscsi_identity(initiator: str, target: str, portal: IscsiPortal | None) -> PathIdentity:
     """Return the identity of an iSCSI path. `portal` is None if its session has no connection."""
     if portal is None:
         return PathIdentity(PathKind.ISCSI, initiator, target)
@@ -144,7 +146,7 @@ def of_iscsi(initiator: str, target: str, portal: IscsiPortal | None) -> PathIde
     return PathIdentity(PathKind.ISCSI, initiator, target, f"{address}:{portal.port}", str(portal.tpgt))
 
 
-def of_nvme(address: NvmeAddress) -> PathIdentity:
+def nvme_identity(address: NvmeAddress) -> PathIdentity:
     """Return the identity of a path through an NVMe controller."""
     service = f":{address.trsvcid}" if address.trsvcid else ""
-    return PathIdentity(PathKind.NVME, address.host_traddr or NOT_KNOWN, f"{address.traddr}{service}", transport=address.transport)
+    return PathIdentity(PathKind.NVME, address.host_traddr or UNKNOWN_ENDPOINT, f"{address.traddr}{service}", transport=address.transport)

@@ -23,22 +23,22 @@ from store.codes.host import PROGRAM_FAILED, PROGRAM_MISSING, PROGRAM_STUCK, PRO
 from store.errors import UnavailableError
 from store.limits import limit
 
-SEARCH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
+PROGRAM_SEARCH_PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
 """The search path for programs. A service's own PATH may lack the sbin directories.
 
 System directories come first because on some hosts a group, such as Debian's `staff`, can write below /usr/local.
 """
-DYING_SECONDS = 2.0
+KILL_WAIT_SECONDS = 2.0
 """How long a killed program may take to exit. One that takes longer is considered hung in the kernel."""
-PARTING_SECONDS = 3.0
+CANCEL_GRACE_SECONDS = 3.0
 """How long a modifying program is still awaited after a cancellation. It is short because the agent must stop in time."""
-_LOOK_SECONDS = 0.05
-_READERS = frozenset({"lvm", "wipefs", "blockdev", "dd"})
+_POLL_SECONDS = 0.05
+_DEVICE_READERS = frozenset({"lvm", "wipefs", "blockdev", "dd"})
 """Programs that open devices briefly, which must not be mistaken for the devices being in use."""
 
 
 @dataclass(frozen=True)
-class Output:
+class ProgramOutput:
     """A program's exit status (negative for a signal) and output. Each stream is truncated at the limit `program_output_bytes`."""
 
     status: int
@@ -46,63 +46,63 @@ class Output:
     stderr: str
 
     @property
-    def complaint(self) -> str:
+    def error_summary(self) -> str:
         """The error message on one line. Warnings are omitted if there is anything else, because they are usually unrelated."""
         lines = [line.strip() for line in self.stderr.splitlines() if line.strip()]
         errors = [line for line in lines if not line.startswith("WARNING:")] or lines
         return "; ".join(errors[:3])[:400] or f"exit status {self.status}"
 
 
-class Programs(Protocol):
+class ProgramRunner(Protocol):
     """The interface for running programs. Tests use the real implementation, with their own executables on its search path."""
 
     def has(self, name: str) -> bool:
         """Return whether the program is installed."""
 
-    async def run(self, *argv: str, seconds: float) -> Output:
+    async def run(self, *argv: str, seconds: float) -> ProgramOutput:
         """Run a program and return its output, whatever its exit status.
 
         Raise UnavailableError with the code `program-missing`, `program-failed` if it cannot be started, `program-timeout` if it
         takes longer than `seconds`, or `program-stuck` if an earlier instance still hangs.
         """
 
-    async def change(self, *argv: str, seconds: float) -> Output:
+    async def run_modifying(self, *argv: str, seconds: float) -> ProgramOutput:
         """Like `run`, for a program that modifies something. It is never killed, so `program-timeout` means that it is still running.
 
         A cancellation takes effect when the program exits, or after `CANCEL_GRACE_SECONDS`.
         """
 
-    async def readers(self, seconds: float) -> frozenset[int]:
+    async def wait_for_readers(self, seconds: float) -> frozenset[int]:
         """Wait up to `seconds` for the started programs that open devices to exit. Return the process IDs of those still running."""
 
 
 @dataclass
-class HostPrograms:
+class HostProgramRunner:
     """The programs of this host. `search` is a PATH."""
 
-    search: str = SEARCH
+    search: str = PROGRAM_SEARCH_PATH
     _stuck: dict[str, "asyncio.Task[object]"] = field(default_factory=dict)
-    _going_on: dict[str, list["subprocess.Popen[bytes]"]] = field(default_factory=dict)
+    _overdue: dict[str, list["subprocess.Popen[bytes]"]] = field(default_factory=dict)
     """Modifying programs that are still running after their timeout."""
-    _reading: list[tuple["subprocess.Popen[bytes] | asyncio.subprocess.Process", float]] = field(default_factory=list)
+    _device_readers: list[tuple["subprocess.Popen[bytes] | asyncio.subprocess.Process", float]] = field(default_factory=list)
     """Programs that may have devices open, each with its deadline in monotonic seconds."""
 
     def has(self, name: str) -> bool:
         return shutil.which(name, path=self.search) is not None
 
-    async def run(self, *argv: str, seconds: float) -> Output:
+    async def run(self, *argv: str, seconds: float) -> ProgramOutput:
         return await self._run(argv, asyncio.subprocess.DEVNULL, seconds)
 
-    async def feed(self, program: str, data: bytes, *, seconds: float) -> Output:
+    async def run_with_input(self, program: str, data: bytes, *, seconds: float) -> ProgramOutput:
         """Like `run`, with `data` on the program's standard input."""
-        with _memory() as stdin:
+        with _memory_file() as stdin:
             stdin.write(data)
             stdin.flush()
             stdin.seek(0)
             return await self._run((program,), stdin.fileno(), seconds)
 
-    async def _run(self, argv: tuple[str, ...], stdin: int, seconds: float) -> Output:
-        name, program = argv[0], self._startable(argv[0])
+    async def _run(self, argv: tuple[str, ...], stdin: int, seconds: float) -> ProgramOutput:
+        name, program = argv[0], self._resolve(argv[0])
         try:
             process = await asyncio.create_subprocess_exec(
                 program,
@@ -115,66 +115,66 @@ class HostPrograms:
             )
         except OSError as error:
             raise UnavailableError(f"{program}: {error.strerror}", code=PROGRAM_FAILED) from None
-        self._reading += [(process, time.monotonic() + seconds)] if name in _READERS else []
+        self._device_readers += [(process, time.monotonic() + seconds)] if name in _DEVICE_READERS else []
         reading = asyncio.ensure_future(_read(process))
         try:
             async with asyncio.timeout(seconds):
                 stdout, stderr = await asyncio.shield(reading)
                 await process.wait()
         except TimeoutError:
-            await self._end(name, process, reading)
+            await self._terminate(name, process, reading)
             message = f"{' '.join(argv[:2])} did not end within {seconds:g} s"
             raise UnavailableError(message, code=PROGRAM_TIMEOUT, hint="a device that it reads may not answer: pathmesh matrix") from None
         except asyncio.CancelledError:
-            self._stuck[name] = _abandoned(process, reading)  # the program is not started again until this process has exited
+            self._stuck[name] = _abandon(process, reading)  # the program is not started again until this process has exited
             raise
         assert process.returncode is not None
-        return Output(process.returncode, stdout, stderr)
+        return ProgramOutput(process.returncode, stdout, stderr)
 
-    async def change(self, *argv: str, seconds: float) -> Output:
-        program = self._startable(argv[0])
-        with _memory() as stdout, _memory() as stderr:
-            process = self._begin(program, argv, stdout.fileno(), stderr.fileno())
-            self._reading += [(process, time.monotonic() + seconds)] if argv[0] in _READERS else []
+    async def run_modifying(self, *argv: str, seconds: float) -> ProgramOutput:
+        program = self._resolve(argv[0])
+        with _memory_file() as stdout, _memory_file() as stderr:
+            process = self._spawn_detached(program, argv, stdout.fileno(), stderr.fileno())
+            self._device_readers += [(process, time.monotonic() + seconds)] if argv[0] in _DEVICE_READERS else []
             try:
-                await _ended(process, seconds)
+                await _wait_for_exit(process, seconds)
             finally:
                 if process.returncode is None:
-                    self._going_on.setdefault(argv[0], []).append(process)
+                    self._overdue.setdefault(argv[0], []).append(process)
             if process.returncode is None:
                 message = f"{' '.join(argv[:2])} did not end within {seconds:g} s; it goes on"
                 hint = (
                     "it is not killed half-way, and nothing of the kind is begun before it ends; a device may not answer: pathmesh matrix"
                 )
                 raise UnavailableError(message, code=PROGRAM_TIMEOUT, hint=hint)
-            return Output(process.returncode, _beginning(stdout), _beginning(stderr))
+            return ProgramOutput(process.returncode, _read_head(stdout), _read_head(stderr))
 
-    async def readers(self, seconds: float) -> frozenset[int]:
+    async def wait_for_readers(self, seconds: float) -> frozenset[int]:
         deadline = time.monotonic() + seconds
         while True:
             now = time.monotonic()
-            self._reading = [(process, end) for process, end in self._reading if _runs(process)]
-            if now >= deadline or all(end < now for _, end in self._reading):  # an overdue program may hang indefinitely
-                return frozenset(process.pid for process, _ in self._reading)
-            await asyncio.sleep(_LOOK_SECONDS)
+            self._device_readers = [(process, end) for process, end in self._device_readers if _is_running(process)]
+            if now >= deadline or all(end < now for _, end in self._device_readers):  # an overdue program may hang indefinitely
+                return frozenset(process.pid for process, _ in self._device_readers)
+            await asyncio.sleep(_POLL_SECONDS)
 
-    def _startable(self, name: str) -> str:
+    def _resolve(self, name: str) -> str:
         """Return the path of a program. Raise UnavailableError if it is missing or an earlier instance still hangs."""
         program = shutil.which(name, path=self.search)
         if program is None:
-            raise UnavailableError(f"there is no program {name} on this host", code=PROGRAM_MISSING, hint=_package(name))
+            raise UnavailableError(f"there is no program {name} on this host", code=PROGRAM_MISSING, hint=_install_hint(name))
         hint = "look for a map without paths that queues: pathmesh matrix"
         stuck = self._stuck.get(name)
         if stuck is not None and not stuck.done():
             message = f"an earlier {name} still hangs in the kernel: it waits for a device that does not answer"
             raise UnavailableError(message, code=PROGRAM_STUCK, hint=hint)
         self._stuck.pop(name, None)
-        running = self._going_on[name] = [process for process in self._going_on.get(name, ()) if process.poll() is None]
+        running = self._overdue[name] = [process for process in self._overdue.get(name, ()) if process.poll() is None]
         if running:
             raise UnavailableError(f"an earlier {name} that changes something has not ended yet", code=PROGRAM_STUCK, hint=hint)
         return program
 
-    def _begin(self, program: str, argv: tuple[str, ...], stdout: int, stderr: int) -> "subprocess.Popen[bytes]":
+    def _spawn_detached(self, program: str, argv: tuple[str, ...], stdout: int, stderr: int) -> "subprocess.Popen[bytes]":
         """Start a program that runs to completion. Unlike an asyncio subprocess, it is not killed when the event loop closes."""
         try:
             return subprocess.Popen(
@@ -188,21 +188,21 @@ class HostPrograms:
         except OSError as error:
             raise UnavailableError(f"{program}: {error.strerror}", code=PROGRAM_FAILED) from None
 
-    async def _end(self, name: str, process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> None:
+    async def _terminate(self, name: str, process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> None:
         """Kill the process group, and record the process as stuck if it does not exit."""
-        waiting = _abandoned(process, reading)
-        done, _ = await asyncio.wait([waiting], timeout=DYING_SECONDS)
+        waiting = _abandon(process, reading)
+        done, _ = await asyncio.wait([waiting], timeout=KILL_WAIT_SECONDS)
         if not done:
             self._stuck[name] = waiting
 
 
 async def _read(process: asyncio.subprocess.Process) -> tuple[str, str]:
     assert process.stdout is not None and process.stderr is not None
-    stdout, stderr = await asyncio.gather(_bounded(process.stdout), _bounded(process.stderr))
+    stdout, stderr = await asyncio.gather(_read_bounded(process.stdout), _read_bounded(process.stderr))
     return stdout, stderr
 
 
-async def _bounded(stream: asyncio.StreamReader) -> str:
+async def _read_bounded(stream: asyncio.StreamReader) -> str:
     """Return the beginning of a stream. The rest is read and discarded, so that the writer never blocks."""
     max_bytes, chunks, size = limit("program_output_bytes"), [], 0
     while chunk := await stream.read(65536):
@@ -212,25 +212,25 @@ async def _bounded(stream: asyncio.StreamReader) -> str:
     return b"".join(chunks).decode("utf-8", "replace")
 
 
-def _runs(process: "subprocess.Popen[bytes] | asyncio.subprocess.Process") -> bool:
+def _is_running(process: "subprocess.Popen[bytes] | asyncio.subprocess.Process") -> bool:
     return (process.poll() if isinstance(process, subprocess.Popen) else process.returncode) is None
 
 
-async def _ended(process: "subprocess.Popen[bytes]", seconds: float) -> None:
+async def _wait_for_exit(process: "subprocess.Popen[bytes]", seconds: float) -> None:
     """Wait up to `seconds` for the process to exit. A cancellation shortens the wait and is raised afterwards."""
     loop = asyncio.get_running_loop()
     deadline, cancelled = loop.time() + seconds, None
     while process.poll() is None and loop.time() < deadline:
         try:
-            await asyncio.sleep(_LOOK_SECONDS)
+            await asyncio.sleep(_POLL_SECONDS)
         except asyncio.CancelledError as error:
             if cancelled is None:
-                deadline, cancelled = min(deadline, loop.time() + PARTING_SECONDS), error
+                deadline, cancelled = min(deadline, loop.time() + CANCEL_GRACE_SECONDS), error
     if cancelled is not None:
         raise cancelled
 
 
-def _memory() -> BinaryIO:
+def _memory_file() -> BinaryIO:
     """Return an anonymous in-memory file, which a program can keep writing to after the agent has exited."""
     try:
         return os.fdopen(os.memfd_create("output"), "w+b")
@@ -238,12 +238,12 @@ def _memory() -> BinaryIO:
         raise UnavailableError(f"no memory for a program's output: {error.strerror}", code=PROGRAM_FAILED) from None
 
 
-def _beginning(file: BinaryIO) -> str:
+def _read_head(file: BinaryIO) -> str:
     file.seek(0)
     return file.read(limit("program_output_bytes")).decode("utf-8", "replace")
 
 
-def _abandoned(process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> "asyncio.Task[object]":
+def _abandon(process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> "asyncio.Task[object]":
     """Kill the process and stop reading its output. Return a task that completes when the process has exited."""
     _kill(process)
     reading.cancel()
@@ -271,5 +271,5 @@ _PACKAGES: Mapping[str, str] = {
 }
 
 
-def _package(name: str) -> str:
+def _install_hint(name: str) -> str:
     return _PACKAGES.get(name, "")

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from apply.host.iscsi_sessions import IscsiSession, logged_in
+from apply.host.iscsi_sessions import IscsiSession, logged_in_sessions
 from apply.host.path_facts import IscsiPortal, NvmeAddress, nvme_address
 from apply.host.vpd_page83 import target_port
 
@@ -42,25 +42,27 @@ class Sysfs:
         self.root = root
         self._udev = udev
         self._block = root / "block"
-        self._devices = str(self._block)
+        self._block_dir = str(self._block)
         """The same directory as a string, for use in every poll. Building a `Path` costs more than the system call."""
-        self._known: dict[str, _Device] = {}
-        self._maps: set[tuple[str, str, int]] = set()
+        self._device_cache: dict[str, _Device] = {}
+        self._verified_maps: set[tuple[str, str, int]] = set()
         """(WWID, device, inode) of the maps verified in the last `map_sizes` call. The kernel never changes a UUID once it is set."""
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
         """Return the exact sizes in bytes of the `maps` (WWID to `dm-N`) that exist both before and after the read."""
         before = self._inodes()
         existing = [(wwid, dev, before[dev]) for wwid, dev in maps.items() if dev in before]
-        verified = [(wwid, dev, inode) for wwid, dev, inode in existing if (wwid, dev, inode) in self._maps or self._is_map(dev, wwid)]
+        verified = [
+            (wwid, dev, inode) for wwid, dev, inode in existing if (wwid, dev, inode) in self._verified_maps or self._is_map(dev, wwid)
+        ]
         sizes = {wwid: self.path_size(dev) for wwid, dev, _ in verified}
         after = self._inodes() if verified else {}
-        self._maps = {(wwid, dev, inode) for wwid, dev, inode in verified if after.get(dev) == inode}
-        return {wwid: size for wwid, _, _ in self._maps if (size := sizes[wwid]) is not None}
+        self._verified_maps = {(wwid, dev, inode) for wwid, dev, inode in verified if after.get(dev) == inode}
+        return {wwid: size for wwid, _, _ in self._verified_maps if (size := sizes[wwid]) is not None}
 
     def path_size(self, dev: str) -> int | None:
         """Return the exact size in bytes of the device that currently has this name."""
-        sectors = _attribute(f"{self._devices}/{dev}/size")
+        sectors = _read_fast(f"{self._block_dir}/{dev}/size")
         return int(sectors) * 512 if sectors.isdigit() else None
 
     def map_device(self, sysfs: str, wwid: str) -> Path | None:
@@ -68,7 +70,7 @@ class Sysfs:
         return self._block / sysfs if self._is_map(sysfs, wwid) else None
 
     def _is_map(self, sysfs: str, wwid: str) -> bool:
-        return _DM.fullmatch(sysfs) is not None and _attribute(f"{self._devices}/{sysfs}/dm/uuid") == f"mpath-{wwid}"
+        return _DM.fullmatch(sysfs) is not None and _read_fast(f"{self._block_dir}/{sysfs}/dm/uuid") == f"mpath-{wwid}"
 
     def find_map(self, wwid: str) -> Path | None:
         """Return the sysfs directory of this WWID's map, whatever its number."""
@@ -84,19 +86,21 @@ class Sysfs:
     def attached_disks(self) -> Mapping[str, str]:
         """Return the WWID of each SCSI disk of this host by device name."""
         inodes = self._inodes()
-        for name in self._known.keys() - inodes.keys():
-            self._known.pop(name, None)  # an apply in another thread may have removed it already
+        for name in self._device_cache.keys() - inodes.keys():
+            self._device_cache.pop(name, None)  # an apply in another thread may have removed it already
         disks = ((name, self._device(name, inode)) for name, inode in inodes.items() if name.startswith("sd"))
         return {name: device.wwid for name, device in disks if device is not None and device.wwid}
 
     def disks_except(self, known: Collection[str]) -> Mapping[str, str]:
         """Return the WWID of each SCSI disk that is not in `known`, by device name. It is not cached, because a rescan can change it."""
         names = (name for name in self._inodes() if name.startswith("sd") and name not in known)
-        return {name: wwid for name in names if (wwid := _canonical(_attribute(f"{self._devices}/{name}/device/wwid")))}
+        return {name: wwid for name in names if (wwid := _to_multipath_wwid(_read_fast(f"{self._block_dir}/{name}/device/wwid")))}
 
     def sessions(self) -> tuple[IscsiSession, ...]:
         """Return the iSCSI sessions that are logged in."""
-        return tuple(logged_in(self.root)) if os.access(f"{self.root}/class/iscsi_session", os.F_OK) else ()  # many hosts have none
+        return (
+            tuple(logged_in_sessions(self.root)) if os.access(f"{self.root}/class/iscsi_session", os.F_OK) else ()
+        )  # many hosts have none
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         device = self._device(dev)
@@ -116,20 +120,20 @@ class Sysfs:
         device = self._device(dev)
         return device.target_port if device is not None else ""
 
-    def gone(self, dev: str, sysfs: str, wwid: str) -> bool:
+    def is_removed(self, dev: str, sysfs: str, wwid: str) -> bool:
         """Return whether the kernel has removed this path of the map `sysfs` (`dm-N`) although multipathd still lists it."""
-        return not self._has(dev) and self._has(sysfs) and self._is_map(sysfs, wwid)
+        return not self._exists(dev) and self._exists(sysfs) and self._is_map(sysfs, wwid)
 
-    def tokens(self) -> dict[str, object]:
+    def cache_tokens(self) -> dict[str, object]:
         """Return each device's inode as its cache token. A device whose facts are not cached gets a token that equals nothing."""
         return {
-            dev: inode if (cached := self._known.get(dev)) is not None and cached.inode == inode else object()
+            dev: inode if (cached := self._device_cache.get(dev)) is not None and cached.inode == inode else object()
             for dev, inode in self._inodes().items()
         }
 
     def _inodes(self) -> dict[str, int]:
         try:
-            with os.scandir(self._devices) as entries:
+            with os.scandir(self._block_dir) as entries:
                 return {entry.name: entry.inode() for entry in entries}
         except OSError:
             return {}
@@ -139,39 +143,41 @@ class Sysfs:
     def _device(self, dev: str, inode: int | None = None) -> _Device | None:
         """Return a device's facts. They are cached only if they are complete and the device existed before and after the read."""
         inode = self._inode(dev) if inode is None else inode
-        cached = self._known.get(dev)
+        cached = self._device_cache.get(dev)
         if inode is None or (cached is not None and cached.inode == inode):
             return cached if inode is not None else None
         device = self._read_device(dev, inode)
         if device.ancestry is not None and self._inode(dev) == inode:
-            self._known[dev] = device
+            self._device_cache[dev] = device
         return device
 
-    def _has(self, dev: str) -> bool:
+    def _exists(self, dev: str) -> bool:
         try:
-            return os.access(f"{self._devices}/{dev}", os.F_OK, follow_symlinks=False)
+            return os.access(f"{self._block_dir}/{dev}", os.F_OK, follow_symlinks=False)
         except ValueError:
             return False
 
     def _inode(self, dev: str) -> int | None:
         try:
-            return os.lstat(f"{self._devices}/{dev}").st_ino
+            return os.lstat(f"{self._block_dir}/{dev}").st_ino
         except (OSError, ValueError):
             return None
 
     def _read_device(self, dev: str, inode: int) -> _Device:
-        tree_path, directory = self._place(dev), self._block / dev / "device"
+        tree_path, directory = self._tree_path(dev), self._block / dev / "device"
         return _Device(
             inode,
             self._portal(tree_path),
             self._nvme(directory),
             _ancestry(tree_path) if tree_path is not None else self._id_path(dev),
             target_port(_read_bytes(directory / "vpd_pg83")),
-            _canonical(_read(directory / "wwid")),
+            _to_multipath_wwid(_read(directory / "wwid")),
         )
 
-    def _portal(self, place: Path | None) -> IscsiPortal | None:
-        session = next((p.name for p in place.parents if re.fullmatch(r"session[0-9]+", p.name)), None) if place is not None else None
+    def _portal(self, tree_path: Path | None) -> IscsiPortal | None:
+        session = (
+            next((p.name for p in tree_path.parents if re.fullmatch(r"session[0-9]+", p.name)), None) if tree_path is not None else None
+        )
         if session is None:
             return None
         for connection in _children(self.root / "class" / "iscsi_connection", f"connection{session.removeprefix('session')}:*"):
@@ -191,7 +197,7 @@ class Sysfs:
         match = re.search(r"^E:ID_PATH=(.+)$", _read(self._udev / f"b{number}"), re.MULTILINE) if number else None
         return match[1] if match is not None else None
 
-    def _place(self, dev: str) -> Path | None:
+    def _tree_path(self, dev: str) -> Path | None:
         link = self._block / dev / "device"
         try:
             return Path("/") / link.resolve(strict=True).relative_to(self.root.resolve())
@@ -199,12 +205,12 @@ class Sysfs:
             return None
 
 
-def _ancestry(place: Path) -> str:
-    parts = [part for part in place.parts if part not in ("/", "sys", "devices")]
+def _ancestry(tree_path: Path) -> str:
+    parts = [part for part in tree_path.parts if part not in ("/", "sys", "devices")]
     return "/".join(re.sub(r"^(host|target|session)[0-9]+", r"\1", re.sub(r"^[0-9]+(?=:[0-9]+:[0-9]+:)", "", part)) for part in parts)
 
 
-def _canonical(wwid: str) -> str:
+def _to_multipath_wwid(wwid: str) -> str:
     """Convert sysfs notation (`naa.6…`, `eui.…`) to udev's ID_SERIAL, which multipathd uses: 3 or 2 before the same digits."""
     kind, _, rest = wwid.partition(".")
     prefix = {"naa": "3", "eui": "2"}.get(kind)
@@ -218,7 +224,7 @@ def _children(directory: Path, pattern: str) -> Iterable[Path]:
         return ()
 
 
-def _attribute(path: str) -> str:
+def _read_fast(path: str) -> str:
     """Like `_read`, but in a third of the time. Used for attributes that are read for every map in every poll."""
     try:
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)

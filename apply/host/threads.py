@@ -9,7 +9,7 @@ Params = ParamSpec("Params")
 Result = TypeVar("Result")
 
 
-async def uninterrupted(work: Callable[Params, Result], *args: Params.args, **kwargs: Params.kwargs) -> Result:
+async def run_uninterrupted(work: Callable[Params, Result], *args: Params.args, **kwargs: Params.kwargs) -> Result:
     """Run `work` in a thread. A cancellation is deferred until it is done, so that nothing is written after the caller has exited."""
     future = asyncio.get_running_loop().run_in_executor(None, partial(work, *args, **kwargs))
     cancelled: asyncio.CancelledError | None = None

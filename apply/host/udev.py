@@ -12,22 +12,22 @@ from typing import Protocol
 
 import structlog
 
-from apply.host.run_command import HostPrograms, Programs
+from apply.host.run_command import HostProgramRunner, ProgramRunner
 from store.errors import UnavailableError
 
 TRIGGER_SECONDS = 10.0
-SETTLE_SECONDS = 5
+UDEV_SETTLE_SECONDS = 5
 """How long to wait for udev. Its queue may never empty while a LUN is unreachable."""
-AT_ONCE = 500
+TRIGGER_BATCH_SIZE = 500
 """The number of devices per `udevadm` call. The command line has room for somewhat more, and each device takes time."""
 _ARGV = ("udevadm", "trigger", "--action=change", "--subsystem-match=block")
 _DEVICE = re.compile(r"(sd[a-z]+|dasd[a-z]+|nvme[0-9]+n[0-9]+)")
 
 
-class Triggers(Protocol):
+class UdevNotifier(Protocol):
     """The interface for notifying udev."""
 
-    async def changed(self, devices: Iterable[str]) -> str:
+    async def trigger_change(self, devices: Iterable[str]) -> str:
         """Make udev process the named devices again. Return an error message if that failed for any of them, or else ""."""
 
     async def settle(self) -> None:
@@ -40,13 +40,17 @@ log = structlog.get_logger("host")
 class Udev:
     """Notifies udev by running `udevadm`. A host without that program has no udev to notify."""
 
-    def __init__(self, programs: Programs | None = None) -> None:
-        self._programs = programs or HostPrograms()
+    def __init__(self, programs: ProgramRunner | None = None) -> None:
+        self._programs = programs or HostProgramRunner()
 
-    async def changed(self, devices: Iterable[str]) -> str:
+    async def trigger_change(self, devices: Iterable[str]) -> str:
         """Send a change event for each existing device. A failure is returned and not raised, because multipathd works without it."""
         names = sorted({name for name in devices if _DEVICE.fullmatch(name)})
-        batches = [names[first : first + AT_ONCE] for first in range(0, len(names), AT_ONCE)] if self._programs.has("udevadm") else []
+        batches = (
+            [names[first : first + TRIGGER_BATCH_SIZE] for first in range(0, len(names), TRIGGER_BATCH_SIZE)]
+            if self._programs.has("udevadm")
+            else []
+        )
         errors = [error for batch in batches if (error := await self._trigger(batch))]
         if errors:
             log.warning("udev not told", why=errors[0], devices=len(names))
@@ -55,22 +59,22 @@ class Udev:
     async def settle(self) -> None:
         """Wait for udev's queue. A missing `udevadm` or a timeout is not an error, because the caller checks the devices itself."""
         with contextlib.suppress(UnavailableError):
-            await self._programs.run("udevadm", "settle", f"--timeout={SETTLE_SECONDS}", seconds=TRIGGER_SECONDS)
+            await self._programs.run("udevadm", "settle", f"--timeout={UDEV_SETTLE_SECONDS}", seconds=TRIGGER_SECONDS)
 
     async def _trigger(self, names: list[str]) -> str:
         """Trigger the devices by name match. If they were passed as arguments, one missing device would make the whole call fail."""
         matches = (f"--sysname-match={name}" for name in names)
         try:
-            output = await self._programs.change(*_ARGV, *matches, seconds=TRIGGER_SECONDS)
+            output = await self._programs.run_modifying(*_ARGV, *matches, seconds=TRIGGER_SECONDS)
         except UnavailableError as error:
             return error.message
-        return f"udevadm: {output.complaint}" if output.status else ""
+        return f"udevadm: {output.error_summary}" if output.status else ""
 
 
 class NoUdev:
     """Does nothing: `multipath.udev = off`, or a simulated host."""
 
-    async def changed(self, devices: Iterable[str]) -> str:
+    async def trigger_change(self, devices: Iterable[str]) -> str:
         """Do nothing."""
         return ""
 

@@ -7,11 +7,11 @@ target. A port may have a name (NAA or SCSI name string), a relative number and 
 from collections.abc import Iterator
 from typing import NamedTuple
 
-PAGE = 0x83
+VPD_PAGE_CODE = 0x83
 _HEADER = 4
-_OF_PORT = 1
+_PORT_ASSOCIATION = 1
 _NAA, _RELATIVE_PORT, _PORT_GROUP, _NAME = 3, 4, 5, 8
-_MOST = 64
+_MAX_DESIGNATORS = 64
 """The maximum number of designators that are examined. Real pages have fewer than ten."""
 
 
@@ -29,7 +29,7 @@ def target_port(page: bytes) -> str:
     """
     name = number = group = ""
     for designator in _designators(page):
-        if designator.association != _OF_PORT:
+        if designator.association != _PORT_ASSOCIATION:
             continue
         if designator.type == _NAA and len(designator.body) in (8, 16):
             name = name or f"naa.{designator.body.hex()}"
@@ -43,10 +43,10 @@ def target_port(page: bytes) -> str:
 
 
 def _designators(page: bytes) -> Iterator[_Designator]:
-    if len(page) < _HEADER or page[1] != PAGE:
+    if len(page) < _HEADER or page[1] != VPD_PAGE_CODE:
         return
     rest = page[_HEADER : _HEADER + int.from_bytes(page[2:4], "big")]
-    for _ in range(_MOST):
+    for _ in range(_MAX_DESIGNATORS):
         if len(rest) < _HEADER or len(rest) < _HEADER + rest[3]:
             return
         yield _Designator(rest[1] >> 4 & 3, rest[1] & 15, rest[_HEADER : _HEADER + rest[3]])

@@ -20,8 +20,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import ClassVar, Self
 
-from apply.multipathd.connection import Connection
-from apply.multipathd.socket_activation import Listener
+from apply.multipathd.connection import DaemonConnection
+from apply.multipathd.socket_activation import ActivationProbe
 from store.codes.entry import Code
 from store.codes.host import COMMAND_FAILED, DAEMON_DOWN, DAEMON_GARBAGE, DAEMON_TIMEOUT, NOT_INSTALLED, PERMISSION
 from store.errors import UnavailableError, UsageError
@@ -31,15 +31,15 @@ MAX_COMMAND_BYTES = 511
 """The longest command, without the NUL. multipathd silently closes the connection on a longer one (MAX_CMD_LEN 512)."""
 MAX_REPLY_BYTES = 32 * 1024 * 1024
 """multipathd's own limit (MAX_REPLY_LEN). 1,024 maps of 16 paths take about 10 MiB."""
-ANSWER_SECONDS = 1.0
+BUSY_REPLY_SECONDS = 1.0
 """The extra time allowed for the daemon's own timeout reply to arrive."""
-_WORDS = 4096
+_MAX_ERROR_CHARS = 4096
 """The number of characters searched for an error reply. No error reply is longer."""
-PIECE_BYTES = 64 * 1024
+REPLY_CHUNK_BYTES = 64 * 1024
 """A long reply is compared with the previous one in chunks of this size, because allocating megabytes costs more than reading them."""
-KEPT_ANSWERS = 4
+MAX_CACHED_REPLIES = 4
 """The number of long replies cached: maps, sizes, paths and configuration. Their parsers retain these texts anyway."""
-TRIES = 2
+MAX_TRIES = 2
 """The total number of attempts for a command that times out."""
 
 
@@ -74,7 +74,7 @@ class DaemonTimeout(MultipathdError):
     default_code = DAEMON_TIMEOUT
 
 
-class DaemonGarbage(MultipathdError):
+class MalformedReply(MultipathdError):
     """The reply violates the protocol."""
 
     default_code = DAEMON_GARBAGE
@@ -107,19 +107,19 @@ class MultipathdClient:
     The client waits for this reply even if `timeout` is shorter.
     """
 
-    def __init__(self, socket: str, program: Path, timeout: float = 5.0, *, busy_for: Callable[[], float] = lambda: 0.0) -> None:
+    def __init__(self, socket: str, program: Path, timeout: float = 5.0, *, daemon_timeout: Callable[[], float] = lambda: 0.0) -> None:
         self.socket = socket
         self.program = program
         self._timeout = timeout
-        self._busy_for = busy_for
-        self._listener = Listener(socket)
-        self._answers: dict[bytes, str] = {}
+        self._daemon_timeout = daemon_timeout
+        self._listener = ActivationProbe(socket)
+        self._reply_cache: dict[bytes, str] = {}
 
     @property
     def timeout(self) -> float:
         """The current time limit for one attempt, in seconds."""
-        busy = self._busy_for()
-        return max(self._timeout, busy + ANSWER_SECONDS) if busy else self._timeout
+        busy = self._daemon_timeout()
+        return max(self._timeout, busy + BUSY_REPLY_SECONDS) if busy else self._timeout
 
     async def ask(self, command: str) -> str:
         """Send `command` and return the reply, with invalid UTF-8 replaced. Raises MultipathdError.
@@ -136,25 +136,25 @@ class MultipathdClient:
 
         Both attempts of a command share one `timeout` unless `patient` is set. A poll is repeated soon, so it need not wait longer.
         """
-        return Conversation(self, self._listener, self._answers, patient=patient)
+        return Conversation(self, self._listener, self._reply_cache, patient=patient)
 
 
 class Conversation:
     """A sequence of commands on one connection, which is closed when the `with` block ends or a command fails."""
 
-    def __init__(self, client: MultipathdClient, listener: Listener, reply_cache: dict[bytes, str], *, patient: bool) -> None:
+    def __init__(self, client: MultipathdClient, listener: ActivationProbe, reply_cache: dict[bytes, str], *, patient: bool) -> None:
         self._socket, self._program, self._timeout = client.socket, client.program, client.timeout
         self._listener = listener
-        self._answers = reply_cache
+        self._reply_cache = reply_cache
         self._patient = patient
         self._loop = asyncio.get_running_loop()
-        self._connection: Connection | None = None
+        self._connection: DaemonConnection | None = None
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._hang_up()
+        self._disconnect()
 
     async def ask(self, command: str) -> str:
         """Send a command and return the reply. See `MultipathdClient.ask`."""
@@ -163,9 +163,9 @@ class Conversation:
             raise UsageError(f"multipathd command is longer than {MAX_COMMAND_BYTES} bytes or has a NUL: {command[:60]!r}…")
         failure: MultipathdError
         deadline = self._loop.time() + self._timeout
-        for _ in range(TRIES):
+        for _ in range(MAX_TRIES):
             try:
-                return await self._once(command, request, deadline)
+                return await self._try_command(command, request, deadline)
             except DaemonTimeout as error:
                 failure = error.detached()
             except CommandFailed as error:
@@ -175,57 +175,57 @@ class Conversation:
             except TimeoutError:
                 failure = DaemonTimeout(f"multipathd did not answer `{command}` within {self._timeout:g} s ({self._socket})")
             except OSError:
-                failure = DaemonGarbage(f"multipathd closed the connection inside its answer to `{command}` ({self._socket})")
+                failure = MalformedReply(f"multipathd closed the connection inside its answer to `{command}` ({self._socket})")
             if self._patient:
                 deadline = self._loop.time() + self._timeout
             elif self._loop.time() >= deadline:
                 break
         raise failure.detached()
 
-    async def _once(self, command: str, request: bytes, deadline: float) -> str:
+    async def _try_command(self, command: str, request: bytes, deadline: float) -> str:
         try:
             connection = self._connection or await self._connect(deadline)
-            text = await _converse(connection, request, self._answers.get(request, ""), deadline)
-            self._keep(request, text)
-            return _checked(command, text)
+            text = await _round_trip(connection, request, self._reply_cache.get(request, ""), deadline)
+            self._cache_reply(request, text)
+            return _check_reply(command, text)
         except BaseException:
-            self._hang_up()  # a late reply must not be mistaken for the reply to the next command
+            self._disconnect()  # a late reply must not be mistaken for the reply to the next command
             raise
 
-    async def _connect(self, deadline: float) -> Connection:
-        if self._listener.stopped():
+    async def _connect(self, deadline: float) -> DaemonConnection:
+        if self._listener.is_stopped():
             raise DaemonStopped("multipathd is stopped; it is not asked, for its socket unit would start it")
         try:
-            self._connection = Connection(self._loop)
+            self._connection = DaemonConnection(self._loop)
             await self._connection.connect(socket_address(self._socket), deadline)
         except PermissionError as error:
             raise PermissionDenied(f"{self._socket}: {error.strerror}") from error
         except TimeoutError:
             raise
         except OSError as error:
-            raise self._refused(error) from error
+            raise self._connect_error(error) from error
         return self._connection
 
-    def _hang_up(self) -> None:
+    def _disconnect(self) -> None:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
 
-    def _keep(self, request: bytes, text: str) -> None:
+    def _cache_reply(self, request: bytes, text: str) -> None:
         """Cache a long ASCII reply, evicting the least recently used one."""
-        self._answers.pop(request, None)
-        if len(text) > PIECE_BYTES and text.isascii():
-            self._answers[request] = text
-            if len(self._answers) > KEPT_ANSWERS:
-                del self._answers[next(iter(self._answers))]
+        self._reply_cache.pop(request, None)
+        if len(text) > REPLY_CHUNK_BYTES and text.isascii():
+            self._reply_cache[request] = text
+            if len(self._reply_cache) > MAX_CACHED_REPLIES:
+                del self._reply_cache[next(iter(self._reply_cache))]
 
-    def _refused(self, error: OSError) -> MultipathdError:
+    def _connect_error(self, error: OSError) -> MultipathdError:
         if self._program.exists():
             return DaemonDown(f"multipathd is not running: {self._socket}: {error.strerror or error}")
         return NotInstalled(f"multipath-tools is not installed: {self._program} is absent and {self._socket} refuses")
 
 
-async def _converse(connection: Connection, request: bytes, known: str, deadline: float) -> str:
+async def _round_trip(connection: DaemonConnection, request: bytes, cached: str, deadline: float) -> str:
     """Send a request and return the reply up to its first NUL, as libmpathcmd does.
 
     If the reply equals `cached`, which must be ASCII, that same object is returned.
@@ -233,25 +233,25 @@ async def _converse(connection: Connection, request: bytes, known: str, deadline
     connection.send(_LENGTH.pack(len(request) + 1) + request + b"\0")
     (length,) = _LENGTH.unpack(await connection.receive(_LENGTH.size, deadline))
     if not 0 < length <= MAX_REPLY_BYTES:
-        raise DaemonGarbage(f"multipathd announced an answer of {length} bytes")
+        raise MalformedReply(f"multipathd announced an answer of {length} bytes")
     received = b""
-    if length == len(known) + 1:
-        for offset in range(0, length, PIECE_BYTES):
-            chunk = await connection.receive(min(PIECE_BYTES, length - offset), deadline)
+    if length == len(cached) + 1:
+        for offset in range(0, length, REPLY_CHUNK_BYTES):
+            chunk = await connection.receive(min(REPLY_CHUNK_BYTES, length - offset), deadline)
             text = chunk.decode("latin-1")
-            if not (known.startswith(text, offset) if offset + PIECE_BYTES < length else text == known[offset:] + "\0"):
-                received = known[:offset].encode() + chunk
+            if not (cached.startswith(text, offset) if offset + REPLY_CHUNK_BYTES < length else text == cached[offset:] + "\0"):
+                received = cached[:offset].encode() + chunk
                 break
         else:
-            return known
+            return cached
     reply = await connection.receive(length, deadline, received)
     end = reply.find(0)
     return str(memoryview(reply)[: end if end >= 0 else None], "utf-8", "replace")
 
 
-def _checked(command: str, text: str) -> str:
+def _check_reply(command: str, text: str) -> str:
     """Return the reply, or raise the matching exception if it is one of the daemon's plain-text errors."""
-    reply = text[:_WORDS].strip()
+    reply = text[:_MAX_ERROR_CHARS].strip()
     if reply in ("timeout", "fail\ntimeout"):
         raise DaemonTimeout(f"multipathd was too busy to answer `{command}`")
     if reply.startswith("permission deny"):

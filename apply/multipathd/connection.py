@@ -14,7 +14,7 @@ QUEUE_FULL_SECONDS = 0.05
 """The delay between connection attempts while the daemon's listen backlog is full."""
 
 
-class Connection:
+class DaemonConnection:
     """One socket connection. Methods raise TimeoutError instead of waiting past `deadline`, which is in event loop time."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -22,7 +22,7 @@ class Connection:
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK)
         self._watched = False
         self._waiter: asyncio.Future[None] | None = None
-        self._alarm: asyncio.TimerHandle | None = None
+        self._timer: asyncio.TimerHandle | None = None
         """The timer is reused for later waits: deadlines only increase, and a waiter that wakes too early waits again."""
 
     async def connect(self, address: str, deadline: float) -> None:
@@ -36,7 +36,7 @@ class Connection:
                 self._socket.connect(address)
                 break
             except BlockingIOError:
-                await asyncio.sleep(min(QUEUE_FULL_SECONDS, self._left(deadline)))
+                await asyncio.sleep(min(QUEUE_FULL_SECONDS, self._remaining(deadline)))
         pid, uid, _ = _CREDENTIALS.unpack(self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
         if uid not in (0, os.geteuid()):
             raise ConnectionRefusedError(f"process {pid} of user {uid} listens in its place, and is not believed; end it first")
@@ -54,7 +54,7 @@ class Connection:
             try:
                 count = self._socket.recv_into(rest)
             except BlockingIOError:
-                await self._stirred(deadline)
+                await self._wait_readable(deadline)
                 self._waiter = None
                 continue
             if not count:
@@ -64,28 +64,28 @@ class Connection:
 
     def close(self) -> None:
         """Close the socket and remove its timer and reader from the event loop."""
-        if self._alarm is not None:
-            self._alarm.cancel()
+        if self._timer is not None:
+            self._timer.cancel()
         self._unwatch()
         self._socket.close()
 
-    def _left(self, deadline: float) -> float:
+    def _remaining(self, deadline: float) -> float:
         left = deadline - self._loop.time()
         if left <= 0:
             raise TimeoutError
         return left
 
-    def _stirred(self, deadline: float) -> asyncio.Future[None]:
-        if self._alarm is None:
-            self._alarm = self._loop.call_later(self._left(deadline), self._ring)
+    def _wait_readable(self, deadline: float) -> asyncio.Future[None]:
+        if self._timer is None:
+            self._timer = self._loop.call_later(self._remaining(deadline), self._on_timer)
         if not self._watched:
             self._loop.add_reader(self._socket.fileno(), self._wake)
             self._watched = True
         self._waiter = self._loop.create_future()
         return self._waiter
 
-    def _ring(self) -> None:
-        self._alarm = None
+    def _on_timer(self) -> None:
+        self._timer = None
         self._wake()
 
     def _wake(self) -> None:

@@ -7,22 +7,22 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from typing import TypeVar
 
-from apply.multipathd.client import CommandFailed, DaemonGarbage, DaemonTimeout
-from apply.multipathd.facts import Asks, Version, read_version
-from apply.multipathd.reply_cache import Readings
-from apply.multipathd.snapshot import MAP_STATES_COMMAND, PATH_STATES_COMMAND, Snapshot, parse_snapshot
-from apply.multipathd.topology import PATHS_COMMAND, Live
-from apply.multipathd.topology import parse as parse_maps
-from apply.syntax.incremental_reader import read_blocks
-from apply.syntax.reader import Statement, read
+from apply.multipathd.client import CommandFailed, DaemonTimeout, MalformedReply
+from apply.multipathd.facts import CommandClient, DaemonVersion, read_version
+from apply.multipathd.reply_cache import ReplyCache
+from apply.multipathd.snapshot import MAP_STATES_COMMAND, PATH_STATES_COMMAND, MapStates, parse_map_states
+from apply.multipathd.topology import PATHS_COMMAND, DaemonSnapshot
+from apply.multipathd.topology import parse_topology as parse_maps
+from apply.syntax.incremental_reader import read_incrementally
+from apply.syntax.reader import Statement, read_conf
 from store.codes.host import RECONFIGURE_FAILED, RECONFIGURE_PENDING
 from store.errors import UnavailableError
 
-Result = TypeVar("Result")
+_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True)
-class Timing:
+class DaemonTiming:
     """How long to wait for multipathd, in seconds."""
 
     reconfigure: float = 60.0
@@ -47,76 +47,76 @@ class ReconfigureFailed(UnavailableError):
         super().__init__(message, code=RECONFIGURE_FAILED)
 
 
-class Daemon:
+class DaemonControl:
     """The control interface of one multipathd."""
 
     def __init__(
         self,
-        client: Asks,
-        timing: Timing,
+        client: CommandClient,
+        timing: DaemonTiming,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
-        readings: Readings | None = None,
-        conversation: Callable[[], AbstractContextManager[Asks]] | None = None,
+        reply_cache: ReplyCache | None = None,
+        conversation: Callable[[], AbstractContextManager[CommandClient]] | None = None,
     ) -> None:
         """Create the interface. `conversation()` provides the client for the commands of one snapshot, and defaults to `client`."""
-        self._readings = readings or Readings()
+        self._reply_cache = reply_cache or ReplyCache()
         self._client = client
         self._conversation = conversation or (lambda: nullcontext(client))
         self._timing = timing
         self._sleep = sleep
-        self._answers: Sequence[object] = ()
-        self.last: Live | None = None
+        self._last_replies: Sequence[object] = ()
+        self.last: DaemonSnapshot | None = None
         """The most recent daemon snapshot."""
-        self.told = False
+        self.reconfigure_sent = False
         """Whether `reconfigure` was sent after `last` was read."""
 
-    async def read(self) -> Live:
+    async def read(self) -> DaemonSnapshot:
         """Read the state that a reconcile needs. Raises MultipathdError, including `MalformedReply` for a truncated map list."""
         with self._conversation() as daemon:
             pid = re.match(r"pid ([0-9]+)", await daemon.ask("show daemon"))
             if pid is None:
-                raise DaemonGarbage("multipathd's answer to `show daemon` makes no sense")
+                raise MalformedReply("multipathd's answer to `show daemon` makes no sense")
             replies = (
                 int(pid[1]),
                 await daemon.ask("show config local"),
                 await daemon.ask("show maps json"),
                 await daemon.ask(PATHS_COMMAND),
             )
-        if self.last is None or replies != self._answers:  # otherwise keep the snapshot and everything derived from it
-            self.last, self._answers = await asyncio.to_thread(self._understood, *replies), replies
-        self.told = False
+        if self.last is None or replies != self._last_replies:  # otherwise keep the snapshot and everything derived from it
+            self.last, self._last_replies = await asyncio.to_thread(self._parse_replies, *replies), replies
+        self.reconfigure_sent = False
         return self.last
 
-    def _understood(self, pid: int, config_text: str, maps: str, paths: str) -> Live:
-        config = read_blocks(config_text)
+    def _parse_replies(self, pid: int, config_text: str, maps: str, paths: str) -> DaemonSnapshot:
+        config = read_incrementally(config_text)
         if not any(config.sections()):
-            raise DaemonGarbage("multipathd's answer to `show config local` makes no sense")
-        topology = self._readings.maps.read(maps)
+            raise MalformedReply("multipathd's answer to `show config local` makes no sense")
+        topology = self._reply_cache.maps.read(maps)
         if not topology.complete or topology.unreadable:
-            raise DaemonGarbage(f"multipathd's list of maps cannot be read whole: {'; '.join(topology.issues[:3])}")
-        snapshot = Live(pid, config, topology, self._readings.paths.read(paths))
+            raise MalformedReply(f"multipathd's list of maps cannot be read whole: {'; '.join(topology.issues[:3])}")
+        snapshot = DaemonSnapshot(pid, config, topology, self._reply_cache.paths.read(paths))
         return self.last if self.last is not None and self.last.config is config and self.last == snapshot else snapshot
 
-    async def snapshot(self) -> Snapshot:
+    async def read_map_states(self) -> MapStates:
         """Return the present state of all maps and paths, with rounded sizes. Raises MultipathdError."""
         with self._conversation() as daemon:
             maps, paths = await daemon.ask(MAP_STATES_COMMAND), await daemon.ask(PATH_STATES_COMMAND)
-        snapshot = await asyncio.to_thread(parse_snapshot, maps, paths)
+        snapshot = await asyncio.to_thread(parse_map_states, maps, paths)
         if not snapshot.maps and maps.strip() not in ("", "ok"):
-            raise DaemonGarbage(f"multipathd's answer to `{MAP_STATES_COMMAND}` cannot be parsed")
+            raise MalformedReply(f"multipathd's answer to `{MAP_STATES_COMMAND}` cannot be parsed")
         return snapshot
 
     async def config(self) -> Statement:
         """Return the effective configuration with all built-in device entries. Raises MultipathdError."""
-        return await asyncio.to_thread(read, await self._client.ask("show config"))
+        return await asyncio.to_thread(read_conf, await self._client.ask("show config"))
 
     async def ask(self, command: str) -> str:
         """Send one command and return the reply. Raises MultipathdError."""
         return await self._client.ask(command)
 
-    async def tell(self) -> None:
+    async def reconfigure(self) -> None:
         """Send `reconfigure`, which the daemon runs after replying. Raises MultipathdError, ReconfigurePending or ReconfigureFailed."""
-        self.told = True
+        self.reconfigure_sent = True
         try:
             await self._client.ask("reconfigure")
         except DaemonTimeout as error:
@@ -124,16 +124,16 @@ class Daemon:
         except CommandFailed as error:
             raise ReconfigureFailed(error.message) from error
 
-    async def version(self) -> Version | None:
+    async def version(self) -> DaemonVersion | None:
         """Return the multipath-tools version, or None if the daemon does not report it. Raises MultipathdError."""
         return await read_version(self._client)
 
-    async def load_map(self, name: str) -> bool:
+    async def reload_map(self, name: str) -> bool:
         """Reload a map's table from the current configuration and paths, and return whether that succeeded.
 
         A map without a path that serves I/O is skipped. Raises MultipathdError.
         """
-        return await self._serves(name) and await self._done(f'reload map "{name}"')
+        return await self._serves_io(name) and await self._try_command(f'reload map "{name}"')
 
     async def end_queueing(self, name: str) -> bool:
         """Make a map fail I/O that has no path until `no_path_retry` is set again, and return whether that succeeded.
@@ -141,23 +141,23 @@ class Daemon:
         The second command clears the mark that queueing was disabled manually, but does not undo the effect. A map without a path
         that serves I/O is skipped, because its queued I/O would be lost. Raises MultipathdError.
         """
-        if not await self._serves(name):
+        if not await self._serves_io(name):
             return False
-        ended = await self._done(f'disablequeueing map "{name}"')
-        return await self._done(f'restorequeueing map "{name}"') and ended
+        ended = await self._try_command(f'disablequeueing map "{name}"')
+        return await self._try_command(f'restorequeueing map "{name}"') and ended
 
     async def disable_queueing(self, name: str) -> bool:
         """Repeat an admin's `disablequeueing`; return False if multipathd refuses. Raises MultipathdError."""
-        return await self._done(f'disablequeueing map "{name}"')
+        return await self._try_command(f'disablequeueing map "{name}"')
 
     async def add_map(self, wwid: str) -> None:
         """Ask multipathd to create the map of a LUN. Raises MultipathdError.
 
         Only a later reading shows the result: 0.9.4 answers `fail` for a map with an alias, although it creates the map.
         """
-        await self._done(f'add map "{wwid}"')
+        await self._try_command(f'add map "{wwid}"')
 
-    async def _serves(self, name: str) -> bool:
+    async def _serves_io(self, name: str) -> bool:
         """Return whether a path of the map serves I/O now. The daemon's own path count is unsuitable: it includes standby paths."""
         try:
             topology = parse_maps(await self._client.ask(f'show map "{name}" json'))
@@ -165,15 +165,15 @@ class Daemon:
             return False
         return any(path.chk_st == "ready" for mpath in topology.maps for _, path in mpath.paths())
 
-    async def _done(self, command: str) -> bool:
+    async def _try_command(self, command: str) -> bool:
         try:
             return (await self._client.ask(command)).strip() == "ok"
         except CommandFailed:
             return False
 
-    async def idle(self) -> None:
+    async def wait_idle(self) -> None:
         """Wait until the daemon is idle. It may not have started reconfiguring yet, so callers must verify by reading back."""
-        for pause in self._pauses(self._timing.reconfigure):
+        for pause in self._poll_delays(self._timing.reconfigure):
             try:
                 answer = await self._client.ask("show daemon")
                 if "idle" in answer and "pending" not in answer:
@@ -183,17 +183,19 @@ class Daemon:
             await self._sleep(pause)
         raise ReconfigurePending(f"multipathd has been reading its files for more than {self._timing.reconfigure:g} s")
 
-    async def settled(self, look: Callable[[Live], Result], acceptable: Callable[[Result], bool], *, patience: float = 1.0) -> Result:
+    async def poll_until(
+        self, check: Callable[[DaemonSnapshot], _Result], acceptable: Callable[[_Result], bool], *, patience: float = 1.0
+    ) -> _Result:
         """Poll until the result of `check` is `acceptable` or the settle time (times `patience`) ends. Return the last result."""
-        result = look(await self.read())
-        for pause in self._pauses(self._timing.settle * patience):
+        result = check(await self.read())
+        for pause in self._poll_delays(self._timing.settle * patience):
             if acceptable(result):
                 break
             await self._sleep(pause)
-            result = look(await self.read())
+            result = check(await self.read())
         return result
 
-    def _pauses(self, seconds: float) -> Iterator[float]:
+    def _poll_delays(self, seconds: float) -> Iterator[float]:
         clock = asyncio.get_running_loop().time
         deadline = clock() + seconds
         pause = self._timing.poll

@@ -9,7 +9,7 @@ from typing import Protocol
 from msgspec import UNSET
 
 from apply.cells.node_facts import DaemonMeasures, NodeFacts, VisibleLun
-from apply.multipathd.client import DaemonGarbage, DaemonTimeout, MultipathdError, NotInstalled
+from apply.multipathd.client import DaemonTimeout, MalformedReply, MultipathdError, NotInstalled
 from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DISABLED_CMDLINE, MODULE_MISSING
 from store.health.cells import NODE_FACTS, Cell
@@ -20,10 +20,10 @@ VERSION_COMMAND = "show maps version"
 _VERSION = re.compile(r"multipath-tools v([0-9]{1,9})\.([0-9]{1,9})(?:\.([0-9]{1,9}))?")
 _PID = re.compile(r"pid ([0-9]{1,10})(?![0-9])\s*(.*)")
 
-Version = tuple[int, int, int]
+DaemonVersion = tuple[int, int, int]
 
 
-class Asks(Protocol):
+class CommandClient(Protocol):
     """An object that executes multipathd commands. `ask` raises MultipathdError."""
 
     async def ask(self, command: str) -> str: ...
@@ -43,22 +43,22 @@ class DaemonFacts:
     state: str
     pid: int = 0
     doing: str = ""
-    version: Version | None = None
+    version: DaemonVersion | None = None
     answered: float = field(default=0.0, compare=False)
 
 
-_STATES: dict[type[MultipathdError], str] = {NotInstalled: "not-installed", DaemonTimeout: "timeout", DaemonGarbage: "garbage"}
+_STATES: dict[type[MultipathdError], str] = {NotInstalled: "not-installed", DaemonTimeout: "timeout", MalformedReply: "garbage"}
 
 
-def daemon_down(error: MultipathdError, known: DaemonFacts | None = None) -> DaemonFacts:
+def unreachable_facts(error: MultipathdError, previous: DaemonFacts | None = None) -> DaemonFacts:
     """Return the facts for a daemon that is unreachable, keeping the pid and version from `previous`."""
     state = "down" if error.code == DAEMON_DOWN else _STATES.get(type(error), "unknown")
-    if known is None or isinstance(error, NotInstalled):
+    if previous is None or isinstance(error, NotInstalled):
         return DaemonFacts(state)
-    return DaemonFacts(state, known.pid, version=known.version)
+    return DaemonFacts(state, previous.pid, version=previous.version)
 
 
-async def read_facts(client: Asks, known: DaemonFacts | None = None) -> DaemonFacts:
+async def read_facts(client: CommandClient, previous: DaemonFacts | None = None) -> DaemonFacts:
     """Query the daemon's pid and status. Never raises.
 
     The version is queried again only when the pid changes, because the tools may have been upgraded. It is unknown until the new
@@ -67,16 +67,16 @@ async def read_facts(client: Asks, known: DaemonFacts | None = None) -> DaemonFa
     try:
         match = _PID.search(await client.ask("show daemon"))
         if match is None:
-            raise DaemonGarbage("multipathd's answer to `show daemon` has no pid")
+            raise MalformedReply("multipathd's answer to `show daemon` has no pid")
         pid, status = int(match[1]), match[2].strip()
-        if known is None or known.pid != pid:
-            known = DaemonFacts("running", pid)
-        return DaemonFacts("running", pid, status, known.version or await read_version(client))
+        if previous is None or previous.pid != pid:
+            previous = DaemonFacts("running", pid)
+        return DaemonFacts("running", pid, status, previous.version or await read_version(client))
     except MultipathdError as error:
-        return daemon_down(error, known)
+        return unreachable_facts(error, previous)
 
 
-async def read_version(client: Asks) -> Version | None:
+async def read_version(client: CommandClient) -> DaemonVersion | None:
     """Return the multipath-tools version, or None if the daemon does not report it. Raises MultipathdError."""
     match = _VERSION.search(await client.ask(VERSION_COMMAND))
     return None if match is None else (int(match[1]), int(match[2]), int(match[3] or 0))
@@ -104,7 +104,9 @@ def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[Vis
         answered=facts.answered if unresponsive and facts.answered else UNSET,
     )
     state = "unknown" if unresponsive and facts.state != "busy" else "healthy"
-    return Cell(NODE_FACTS, FACTS_ID, state, tuple(map(Code, notes)), detail.told(), DaemonMeasures(facts.pid, facts.doing).told(), wall)
+    return Cell(
+        NODE_FACTS, FACTS_ID, state, tuple(map(Code, notes)), detail.to_plain(), DaemonMeasures(facts.pid, facts.doing).to_plain(), wall
+    )
 
 
 def _read(path: Path) -> str:

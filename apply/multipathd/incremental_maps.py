@@ -8,16 +8,16 @@ from typing import NamedTuple
 
 import msgspec
 
-from apply.multipathd.topology import Map, Topology, parse
+from apply.multipathd.topology import Map, Topology, parse_topology
 
 _HEAD = re.compile(r'\{\n   "major_version": [0-9],\n   "minor_version": [0-9],\n   "maps": \[')
 _MAP_END, _TAIL = "\n   }", "]\n}\n"
 _decoder = msgspec.json.Decoder(Map)
-RUN = 32
+COMPARE_BATCH = 32
 """The number of maps that are compared with their previous text in one step."""
 
 
-class _Answer(NamedTuple):
+class _ParsedReply(NamedTuple):
     """A parsed reply. `lengths` has the length of each map's text plus its delimiter, or is empty if the layout is unusual."""
 
     text: str
@@ -25,21 +25,21 @@ class _Answer(NamedTuple):
     lengths: list[int]
 
 
-class MapList:
+class IncrementalMapParser:
     """Parses like `parse_topology`, but caches the last reply. An unchanged map stays the same object."""
 
     def __init__(self) -> None:
-        self._last = _Answer("", parse(""), [])
+        self._last = _ParsedReply("", parse_topology(""), [])
 
     def read(self, text: str) -> Topology:
         """Parse a reply. This may be called from any thread."""
         last = self._last
         if text != last.text:
-            last = self._last = _map_by_map(text, last) or _at_once(text, last)
+            last = self._last = _parse_incrementally(text, last) or _parse_fully(text, last)
         return last.topology
 
 
-def _map_by_map(text: str, last: _Answer) -> _Answer | None:
+def _parse_incrementally(text: str, last: _ParsedReply) -> _ParsedReply | None:
     """Parse a reply map by map. Return None unless it consists of the usual head, comma-separated maps and the usual tail."""
     head = _HEAD.match(text)
     if head is None:
@@ -50,7 +50,7 @@ def _map_by_map(text: str, last: _Answer) -> _Answer | None:
     offset = head.end()
     while not maps or text[offset - 1] == ",":
         index = len(maps)
-        for stop in (index + RUN, index + 1) if index % RUN == 0 else (index + 1,):
+        for stop in (index + COMPARE_BATCH, index + 1) if index % COMPARE_BATCH == 0 else (index + 1,):
             if stop < len(starts) and text.startswith(last.text[starts[index] : starts[stop]], offset):
                 maps += last.topology.maps[index:stop]
                 lengths += last.lengths[index:stop]
@@ -59,7 +59,7 @@ def _map_by_map(text: str, last: _Answer) -> _Answer | None:
         else:
             try:
                 end = text.index(_MAP_END, offset) + len(_MAP_END)
-                maps.append(_shared(_decoder.decode(text[offset:end]), last))
+                maps.append(_reuse_or_intern(_decoder.decode(text[offset:end]), last))
             except (ValueError, msgspec.MsgspecError, RecursionError):
                 return None
             if end == len(text):
@@ -68,15 +68,15 @@ def _map_by_map(text: str, last: _Answer) -> _Answer | None:
             offset = end + 1
     topology = Topology(tuple(maps))
     complete = text[offset - 1 :] == _TAIL and len(topology.by_wwid) == len(maps) and "" not in topology.by_wwid
-    return _Answer(text, topology, lengths) if complete else None
+    return _ParsedReply(text, topology, lengths) if complete else None
 
 
-def _at_once(text: str, last: _Answer) -> _Answer:
-    topology = parse(text)
-    return _Answer(text, replace(topology, maps=tuple(_shared(mpath, last) for mpath in topology.maps)), [])
+def _parse_fully(text: str, last: _ParsedReply) -> _ParsedReply:
+    topology = parse_topology(text)
+    return _ParsedReply(text, replace(topology, maps=tuple(_reuse_or_intern(mpath, last) for mpath in topology.maps)), [])
 
 
-def _shared(mpath: Map, last: _Answer) -> Map:
+def _reuse_or_intern(mpath: Map, last: _ParsedReply) -> Map:
     """Return the equal map of the last reply if there is one, or else this map with its WWID and name interned."""
     old = last.topology.by_wwid.get(mpath.uuid, mpath)
     if old is not mpath and old == mpath:

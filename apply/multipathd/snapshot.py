@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from apply.multipathd.topology import QUEUE, clean, size_bytes
+from apply.multipathd.topology import QUEUE_FEATURE, parse_size_bytes, sanitize
 
 MAP_STATES_COMMAND = 'show maps raw format "%w|%d|%S|%Q|%N|%3|%r|%f|%n"'
 """The name comes last because it may contain the separator."""
@@ -40,31 +40,38 @@ class PathState(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Snapshot:
+class MapStates:
     """The maps by WWID, and the paths by WWID and device name. Either all sizes of a LUN are exact, or all are rounded."""
 
     maps: Mapping[str, MapState]
     paths: Mapping[str, Mapping[str, PathState]]
 
 
-def parse_snapshot(maps: str, paths: str) -> Snapshot:
+def parse_map_states(maps: str, paths: str) -> MapStates:
     """Parse the answers to `MAP_STATES_COMMAND` and `PATH_STATES_COMMAND`, ignoring lines of another form. The sizes are rounded."""
     states = {}
     for line in maps.splitlines():
         fields = [field.strip() for field in line.split("|", 8)]
         if len(fields) == 9 and fields[0]:
             wwid, device, size, queueing, active, queued, access, features, name = fields
-            queues = QUEUE in features.split()
+            queues = QUEUE_FEATURE in features.split()
             states[wwid] = MapState(
-                clean(name), device, size_bytes(size) or 0, clean(queueing), queues, _count(active), _count(queued), access == "ro"
+                sanitize(name),
+                device,
+                parse_size_bytes(size) or 0,
+                sanitize(queueing),
+                queues,
+                _count(active),
+                _count(queued),
+                access == "ro",
             )
     devices: dict[str, dict[str, PathState]] = {}
     for line in paths.splitlines():
         fields = [field.strip() for field in line.split("|")]
         if len(fields) == 4 and fields[0]:
             wwid, device, size, marginal = fields
-            devices.setdefault(wwid, {})[clean(device)] = PathState(size_bytes(size) or 0, marginal == "marginal")
-    return Snapshot(states, devices)
+            devices.setdefault(wwid, {})[sanitize(device)] = PathState(parse_size_bytes(size) or 0, marginal == "marginal")
+    return MapStates(states, devices)
 
 
 def _count(text: str) -> int:

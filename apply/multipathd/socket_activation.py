@@ -11,60 +11,62 @@ from pathlib import Path
 ADDRESSES = frozenset({"@/org/kernel/linux/storage/multipathd", "/run/multipathd.socket"})
 """The addresses of the real multipathd. Any other address belongs to a program that systemd does not start."""
 _NAME = "multipathd"
-_LISTENS = "00010000"
+_LISTENING_FLAGS = "00010000"
 """The flags of a unix socket that accepts connections (`__SO_ACCEPTCON`)."""
-_ALL_PROCESSES = "pid:[4026531836]"
+_HOST_PID_NAMESPACE = "pid:[4026531836]"
 """The initial PID namespace, which has a fixed inode number (`PROC_PID_INIT_INO`)."""
 
 
-class Listener:
+class ActivationProbe:
     """Checks which process is behind one socket address. `root` is the directory that contains `proc` and `run`."""
 
     def __init__(self, address: str, root: Path = Path("/")) -> None:
         self._address = address
         self._proc = root / "proc"
         self._pid_file = root / "run" / "multipathd.pid"
-        self._known: tuple[str, str] | None = None
+        self._cached_process: tuple[str, str] | None = None
         """The pid and start time of the daemon, once it has been found."""
 
-    def stopped(self) -> bool:
+    def is_stopped(self) -> bool:
         """Return whether the socket is listening although the daemon is not running. Return False if that cannot be determined."""
-        if self._address not in ADDRESSES or (self._known is not None and self._daemon(self._known[0]) == self._known):
+        if self._address not in ADDRESSES or (
+            self._cached_process is not None and self._daemon_process(self._cached_process[0]) == self._cached_process
+        ):
             return False
-        self._known = next((process for pid in self._candidates() if (process := self._daemon(pid)) is not None), None)
-        return self._known is None and self._sees_all() and self._is_open()
+        self._cached_process = next((process for pid in self._candidates() if (process := self._daemon_process(pid)) is not None), None)
+        return self._cached_process is None and self._in_host_pid_namespace() and self._is_listening()
 
     def _candidates(self) -> Iterator[str]:
         """Yield the pids that may belong to the daemon, starting with the one in its pid file."""
-        yield _text(self._pid_file).strip()
+        yield _read_text(self._pid_file).strip()
         try:
             yield from (path.name for path in self._proc.iterdir() if path.name.isdecimal())
         except OSError:
             return
 
-    def _daemon(self, pid: str) -> tuple[str, str] | None:
+    def _daemon_process(self, pid: str) -> tuple[str, str] | None:
         """Return (pid, start time) if the process is a live multipathd, or else None."""
         if not pid.isdecimal():
             return None
-        before, _, after = _text(self._proc / pid / "stat").rpartition(")")
+        before, _, after = _read_text(self._proc / pid / "stat").rpartition(")")
         fields = after.split()
         if before.partition("(")[2] != _NAME or len(fields) < 20 or fields[0] in ("Z", "X"):
             return None
         return pid, fields[19]
 
-    def _sees_all(self) -> bool:
+    def _in_host_pid_namespace(self) -> bool:
         """Return whether `proc` shows all of the host's processes. From another PID namespace the daemon would appear stopped."""
         try:
-            return str((self._proc / "self" / "ns" / "pid").readlink()) == _ALL_PROCESSES
+            return str((self._proc / "self" / "ns" / "pid").readlink()) == _HOST_PID_NAMESPACE
         except OSError:
             return False
 
-    def _is_open(self) -> bool:
-        lines = (line.split() for line in _text(self._proc / "net" / "unix").splitlines())
-        return any(len(fields) == 8 and fields[3] == _LISTENS and fields[7] == self._address for fields in lines)
+    def _is_listening(self) -> bool:
+        lines = (line.split() for line in _read_text(self._proc / "net" / "unix").splitlines())
+        return any(len(fields) == 8 and fields[3] == _LISTENING_FLAGS and fields[7] == self._address for fields in lines)
 
 
-def _text(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         return path.read_text("utf-8", "replace")
     except OSError:

@@ -17,7 +17,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 
-from apply.memo import ByKey, once_for_the_same
+from apply.memo import PerKeyCache, cache_last_call
 from apply.syntax.reader import Statement
 
 SIZES_COMMAND = 'show maps raw format "%w|%S"'
@@ -25,11 +25,11 @@ SIZES_COMMAND = 'show maps raw format "%w|%S"'
 PATHS_COMMAND = 'show paths raw format "%w|%i|%d|%S|%m|%z|%s"'
 """Lists WWID, H:C:T:L, device, size, map (`[orphan]` for none), serial and vendor,product[,revision]. The last may contain a `|`."""
 
-Whole = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
+Int64 = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
 """An integer that fits into a message to other nodes."""
 
 
-class Path(msgspec.Struct, frozen=True, gc=False):
+class DaemonPath(msgspec.Struct, frozen=True, gc=False):
     """One path, with the daemon's raw field names and values."""
 
     dev: str = "-"
@@ -38,7 +38,7 @@ class Path(msgspec.Struct, frozen=True, gc=False):
     dev_st: str = ""
     chk_st: str = ""
     checker: str = ""
-    pri: Whole = -1
+    pri: Int64 = -1
     host_wwnn: str = "[undef]"
     target_wwnn: str = "[undef]"
     host_wwpn: str = "[undef]"
@@ -52,11 +52,11 @@ class PathGroup(msgspec.Struct, frozen=True, gc=False):
     """One path group in the daemon's order."""
 
     selector: str = ""
-    pri: Whole = 0
+    pri: Int64 = 0
     dm_st: str = ""
     marginal_st: str = "normal"
-    group: Whole = 0
-    paths: tuple[Path, ...] = ()
+    group: Int64 = 0
+    paths: tuple[DaemonPath, ...] = ()
 
 
 class Map(msgspec.Struct, frozen=True, gc=False):
@@ -75,24 +75,24 @@ class Map(msgspec.Struct, frozen=True, gc=False):
     vend: str = ""
     prod: str = ""
     rev: str = ""
-    path_faults: Whole = 0
-    switch_grp: Whole = 0
-    map_loads: Whole = 0
-    total_q_time: Whole = 0
-    q_timeouts: Whole = 0
+    path_faults: Int64 = 0
+    switch_grp: Int64 = 0
+    map_loads: Int64 = 0
+    total_q_time: Int64 = 0
+    q_timeouts: Int64 = 0
     path_groups: tuple[PathGroup, ...] = ()
 
     @property
     def device(self) -> tuple[str, str]:
         """The vendor and product. Both are empty while the map has no path that reports them."""
-        return _told(self.vend), _told(self.prod)
+        return _strip_placeholder(self.vend), _strip_placeholder(self.prod)
 
     @property
     def queues(self) -> bool:
         """Whether the kernel queues I/O when no path is available, regardless of the configuration."""
-        return QUEUE in self.features.split()
+        return QUEUE_FEATURE in self.features.split()
 
-    def paths(self) -> Iterator[tuple[int, Path]]:
+    def paths(self) -> Iterator[tuple[int, DaemonPath]]:
         """Yield each path once, with its group number. A path that is listed in two groups belongs to the first."""
         devices: set[str] = set()
         for index, group in enumerate(self.path_groups, start=1):
@@ -107,7 +107,7 @@ class _Document(msgspec.Struct, frozen=True):
     maps: tuple[Map, ...]
 
 
-class SeenPath(NamedTuple):
+class PathDiskInfo(NamedTuple):
     """The disk attributes that one path reports, each empty if unknown. `size` is in the daemon's format, such as `64M`."""
 
     hcil: str
@@ -118,7 +118,7 @@ class SeenPath(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Seen:
+class LunPaths:
     """The paths that the daemon sees for one WWID.
 
     `hcil` maps each device to its H:C:T:L, and `paths` to its disk attributes. `assembled` is True if any path is in a map.
@@ -134,7 +134,7 @@ class Seen:
     sizes: frozenset[str] = frozenset()
     serials: frozenset[str] = frozenset()
     products: frozenset[str] = frozenset()
-    paths: Mapping[str, SeenPath] = field(default_factory=dict)
+    paths: Mapping[str, PathDiskInfo] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -161,15 +161,15 @@ class Topology:
         return dict(map(attrgetter("uuid", "sysfs"), self.maps))
 
 
-QUEUE = "queue_if_no_path"
+QUEUE_FEATURE = "queue_if_no_path"
 NO_VALUE = "##"
 """The placeholder that the daemon prints if a map has no path to take a value from."""
 REVISION_LENGTH = 8
 """The maximum length of a disk's revision: 4 characters for SCSI, 8 for NVMe."""
-MAX_TEXT = 256
+MAX_DAEMON_TEXT = 256
 """The maximum length of a string from the daemon. Real ones have at most 128 characters, and cells are sent to every node."""
 
-Built = TypeVar("Built", Map, PathGroup, Path)
+Built = TypeVar("Built", Map, PathGroup, DaemonPath)
 
 _decoder = msgspec.json.Decoder(_Document)
 _lenient_json = json.JSONDecoder(strict=False)
@@ -179,13 +179,13 @@ _SIZE = re.compile(r"([0-9]{1,4}(?:\.[0-9]+)?)([KMGTP])")  # the tools switch to
 _UUID = re.compile(r'"uuid"\s*:\s*"([^"\n]*)"')
 
 
-def clean(text: str) -> str:
+def sanitize(text: str) -> str:
     """Make a string from the daemon safe to display and to use as a name: truncated, on one line, without control characters."""
-    text = text[:MAX_TEXT]
+    text = text[:MAX_DAEMON_TEXT]
     return text if text.isprintable() else "".join(char if char.isprintable() else "\ufffd" for char in text)
 
 
-def parse(text: str | bytes) -> Topology:
+def parse_topology(text: str | bytes) -> Topology:
     """Parse a reply to `show maps json`. Never raises: a reply without JSON yields an empty, incomplete topology."""
     if isinstance(text, bytes):
         text = text.decode("utf-8", "replace")
@@ -195,7 +195,7 @@ def parse(text: str | bytes) -> Topology:
     issues = () if not text[:start].strip() else (f"{len(text[:start].splitlines())} lines before the JSON were skipped",)
     body = text[start:] if start else text
     try:
-        return distinct(_decoder.decode(body).maps, issues)
+        return deduplicate_maps(_decoder.decode(body).maps, issues)
     except (msgspec.MsgspecError, RecursionError):
         return _salvage(body, issues)
 
@@ -208,7 +208,7 @@ def _json_start(text: str) -> int | None:
     return None if match is None else match.end() - 1
 
 
-def distinct(maps: tuple[Map, ...], issues: tuple[str, ...]) -> Topology:
+def deduplicate_maps(maps: tuple[Map, ...], issues: tuple[str, ...]) -> Topology:
     """Build a topology with one map per WWID.
 
     multipathd lists a map twice while it has trouble with a mangled name. The entry with more paths is the live one.
@@ -237,17 +237,17 @@ def _salvage(body: str, issues: tuple[str, ...]) -> Topology:
     document = _value_at(body)
     if isinstance(document, dict) and isinstance(document.get("maps"), list):
         values = [(value, "") for value in document["maps"]]
-        return _collect(values, notes, complete=True)
+        return _build_topology(values, notes, complete=True)
     starts = [match.start() for match in _MAP_START.finditer(body)]
     pieces = [body[a:b] for a, b in itertools.pairwise([*starts, len(body)])]
     complete = bool(pieces) and _is_last(pieces[-1])
     notes.append("the JSON is damaged" if complete else "the JSON is cut or is not a list of maps")
-    return _collect([(_value_at(piece) or _value_at(_escaped(piece)), piece) for piece in pieces], notes, complete=complete)
+    return _build_topology([(_value_at(piece) or _value_at(_escape_strings(piece)), piece) for piece in pieces], notes, complete=complete)
 
 
 def _is_last(piece: str) -> bool:
     """Return whether the list ends after this map. If the map cannot be parsed, the list counts as truncated."""
-    for text in (piece, _escaped(piece)):
+    for text in (piece, _escape_strings(piece)):
         try:
             end = _lenient_json.raw_decode(text)[1]
         except (ValueError, RecursionError):
@@ -263,18 +263,18 @@ def _value_at(text: str) -> Any:
         return None
 
 
-def _escaped(piece: str) -> str:
+def _escape_strings(piece: str) -> str:
     """Escape the string value on each line as JSON requires. The daemon prints one field per line."""
     return _STRING_LINE.sub(lambda m: f"{m[1]}{json.dumps(m[2])}{m[3]}", piece)
 
 
-def _collect(values: list[tuple[Any, str]], notes: list[str], *, complete: bool) -> Topology:
+def _build_topology(values: list[tuple[Any, str]], notes: list[str], *, complete: bool) -> Topology:
     """Build a topology from decoded values. Each comes with its source text, which is used to identify an unreadable map."""
     maps: list[Map] = []
     unreadable: set[str] = set()
     for value, piece in values:
         if isinstance(value, dict):
-            maps.append(_map_of(value, notes))
+            maps.append(_parse_map(value, notes))
             continue
         match = _UUID.search(piece)
         if match is None:
@@ -282,24 +282,24 @@ def _collect(values: list[tuple[Any, str]], notes: list[str], *, complete: bool)
         else:
             unreadable.add(match[1])
         notes.append(f"map {match[1] if match else 'without a readable WWID'} could not be read")
-    topology = distinct(tuple(maps), tuple(notes))
+    topology = deduplicate_maps(tuple(maps), tuple(notes))
     lost = unreadable - {mpath.uuid for mpath in topology.maps}
     return Topology(topology.maps, frozenset(lost), complete, topology.issues)
 
 
-def _map_of(value: Mapping[str, Any], notes: list[str]) -> Map:
-    return msgspec.structs.replace(_build(Map, value, notes), path_groups=_each(value.get("path_groups"), _group_of, notes))
+def _parse_map(value: Mapping[str, Any], notes: list[str]) -> Map:
+    return msgspec.structs.replace(_build(Map, value, notes), path_groups=_parse_list(value.get("path_groups"), _parse_group, notes))
 
 
-def _group_of(value: Mapping[str, Any], notes: list[str]) -> PathGroup:
-    return msgspec.structs.replace(_build(PathGroup, value, notes), paths=_each(value.get("paths"), _path_of, notes))
+def _parse_group(value: Mapping[str, Any], notes: list[str]) -> PathGroup:
+    return msgspec.structs.replace(_build(PathGroup, value, notes), paths=_parse_list(value.get("paths"), _parse_path, notes))
 
 
-def _path_of(value: Mapping[str, Any], notes: list[str]) -> Path:
-    return _build(Path, value, notes)
+def _parse_path(value: Mapping[str, Any], notes: list[str]) -> DaemonPath:
+    return _build(DaemonPath, value, notes)
 
 
-def _each(values: Any, read: Callable[[Mapping[str, Any], list[str]], Built], notes: list[str]) -> tuple[Built, ...]:
+def _parse_list(values: Any, read: Callable[[Mapping[str, Any], list[str]], Built], notes: list[str]) -> tuple[Built, ...]:
     if not isinstance(values, list):
         return ()
     return tuple(read(value, notes) for value in values if isinstance(value, dict))
@@ -309,10 +309,10 @@ def _build(kind: type[Built], value: Mapping[str, Any], notes: list[str]) -> Bui
     """Build a struct from the scalar fields of `value`. A field of the wrong type keeps its default and adds a note."""
     fields: dict[str, str | int] = {}
     for member in msgspec.structs.fields(kind):
-        if member.type not in (str, Whole) or member.name not in value:
+        if member.type not in (str, Int64) or member.name not in value:
             continue
         raw = value[member.name]
-        if member.type is Whole and type(raw) is int and raw.bit_length() < 64:
+        if member.type is Int64 and type(raw) is int and raw.bit_length() < 64:
             fields[member.name] = raw
         elif member.type is str and isinstance(raw, str | int | float):
             fields[member.name] = str(raw).encode(errors="replace").decode()  # JSON can encode a lone surrogate
@@ -326,14 +326,14 @@ def parse_sizes(text: str) -> dict[str, int]:
     sizes: dict[str, int] = {}
     for line in text.splitlines():
         wwid, bar, size = line.rpartition("|")
-        in_bytes = size_bytes(size)
+        in_bytes = parse_size_bytes(size)
         if bar and in_bytes is not None:
             sizes[intern(wwid.strip())] = in_bytes
     return sizes
 
 
 @lru_cache(maxsize=1024)
-def size_bytes(text: str) -> int | None:
+def parse_size_bytes(text: str) -> int | None:
     """Convert a rounded size such as `64M` or `1.5T` to bytes. The tools use powers of 1,024, with one decimal below 10."""
     match = _SIZE.fullmatch(text.strip())
     return None if match is None else int(float(match[1]) * 1024 ** (1 + "KMGTP".index(match[2])))
@@ -350,41 +350,43 @@ def size_range(text: str) -> tuple[int, int]:
     return int((float(match[1]) - half) * unit), int((float(match[1]) + half) * unit)
 
 
-def parse_paths(text: str) -> dict[str, Seen]:
+def parse_paths(text: str) -> dict[str, LunPaths]:
     """Parse the reply to `PATHS_COMMAND` and group the paths by WWID. Paths without a WWID are skipped."""
-    rows: dict[str, list[tuple[str, str, SeenPath]]] = {}
+    rows: dict[str, list[tuple[str, str, PathDiskInfo]]] = {}
     for line in text.splitlines():
         fields = [part.strip() for part in line.split("|", 6)]
         if len(fields) == 7 and fields[0]:
             wwid, hcil, dev, size, in_map, serial, device = fields
-            info = SeenPath(hcil, size if size_bytes(size) else "", "" if serial == "[undef]" else serial, *_device(device))
+            info = PathDiskInfo(
+                hcil, size if parse_size_bytes(size) else "", "" if serial == "[undef]" else serial, *_split_vendor_product(device)
+            )
             rows.setdefault(intern(wwid), []).append((dev, in_map, info))
-    return {wwid: _seen(wwid, lun_rows) for wwid, lun_rows in rows.items()}
+    return {wwid: _build_lun_paths(wwid, lun_rows) for wwid, lun_rows in rows.items()}
 
 
 @lru_cache(maxsize=1024)
-def _device(text: str) -> tuple[str, str]:
+def _split_vendor_product(text: str) -> tuple[str, str]:
     """Split the text into vendor and product, dropping the revision that follows another comma since 0.9.9."""
     vendor, _, rest = text.partition(",")
     product, comma, revision = rest.rpartition(",")
-    return _told(vendor), _told(product if comma and len(revision.strip()) <= REVISION_LENGTH else rest)
+    return _strip_placeholder(vendor), _strip_placeholder(product if comma and len(revision.strip()) <= REVISION_LENGTH else rest)
 
 
-def _told(text: str) -> str:
+def _strip_placeholder(text: str) -> str:
     text = text.strip()
     return "" if text == NO_VALUE else text
 
 
-def _seen(wwid: str, rows: list[tuple[str, str, SeenPath]]) -> Seen:
+def _build_lun_paths(wwid: str, rows: list[tuple[str, str, PathDiskInfo]]) -> LunPaths:
     paths = {dev: info for dev, _, info in rows if dev not in ("", "-")}
     first = rows[0][2]
-    return Seen(
+    return LunPaths(
         wwid,
         {dev: info.hcil for dev, info in paths.items()},
         any(in_map not in ("", "[orphan]") for _, in_map, _ in rows),
         first.vendor,
         first.product,
-        size_bytes(first.size),
+        parse_size_bytes(first.size),
         frozenset(info.size for *_, info in rows if info.size),
         frozenset(info.serial for *_, info in rows if info.serial),
         frozenset(info.product for *_, info in rows if info.product),
@@ -393,13 +395,13 @@ def _seen(wwid: str, rows: list[tuple[str, str, SeenPath]]) -> Seen:
 
 
 @dataclass(frozen=True)
-class Live:
+class DaemonSnapshot:
     """One reading of multipathd: its pid, effective configuration, maps and visible paths."""
 
     pid: int
     config: Statement
     topology: Topology
-    seen: Mapping[str, Seen]
+    lun_paths: Mapping[str, LunPaths]
 
     @cached_property
     def maps(self) -> dict[str, Map]:
@@ -409,21 +411,21 @@ class Live:
     @cached_property
     def names(self) -> Mapping[str, str]:
         """The name of each map by WWID, in arbitrary order."""
-        return _names(self.maps)
+        return _names_cache(self.maps)
 
     @cached_property
     def luns(self) -> Mapping[str, Mapping[str, str]]:
         """The effective options of each LUN's own section, by WWID."""
         return self.config.luns()
 
-    def named_otherwise(self, names: Mapping[str, str]) -> Mapping[str, str]:
+    def name_mismatches(self, names: Mapping[str, str]) -> Mapping[str, str]:
         """Return the entries of `names` (by WWID) whose map exists under a different name."""
-        return _otherwise(names, self.names)
+        return _name_mismatches(names, self.names)
 
 
-_names: ByKey[Map, str] = ByKey(attrgetter("name"))
+_names_cache: PerKeyCache[Map, str] = PerKeyCache(attrgetter("name"))
 
 
-@once_for_the_same
-def _otherwise(names: Mapping[str, str], present: Mapping[str, str]) -> Mapping[str, str]:
+@cache_last_call
+def _name_mismatches(names: Mapping[str, str], present: Mapping[str, str]) -> Mapping[str, str]:
     return {wwid: name for wwid, name in names.items() if present.get(wwid, name) != name}

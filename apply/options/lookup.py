@@ -6,16 +6,16 @@ from dataclasses import dataclass
 from enum import StrEnum
 from functools import lru_cache
 
-from apply.options.option import Option, OptionGroup, Refusal, Scope, Version
+from apply.options.option import Option, OptionGroup, Refusal, Scope, ToolsVersion
 from apply.options.portals import PortalList
-from apply.options.precedence import Reach, reach_of
-from apply.options.problems import cannot_be, shown
-from apply.options.tables import REFUSED, REFUSED_PER_LUN, STORAGES, TABLES
-from apply.options.values import Choice, Comment, Flag, Integer, NameList, Printable, Selector, ValueType, YesNo
+from apply.options.precedence import Precedence, precedence_of
+from apply.options.problems import describe_bad_value, quote_for_message
+from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS, REFUSED_PER_LUN, STORAGE_TYPE_INFO
+from apply.options.values import Choice, Comment, Integer, NameList, NumericFlag, Printable, Selector, ValueType, YesNo
 from store.errors import UsageError
 from store.section_config import MAX_VALUE_BYTES
 
-STORAGE_TYPES: tuple[str, ...] = tuple(sorted(scope.value for scope in STORAGES))
+STORAGE_TYPES: tuple[str, ...] = tuple(sorted(scope.value for scope in STORAGE_TYPE_INFO))
 """The storage types that this version supports."""
 
 
@@ -30,43 +30,43 @@ def storage_scope(kind: str) -> Scope | None:
 
 
 @lru_cache(maxsize=256)
-def nearest(name: str, scope: Scope) -> str | None:
+def closest_option(name: str, scope: Scope) -> str | None:
     """Return the option of `scope` that is most similar to the misspelled `name`, if any."""
-    matches = difflib.get_close_matches(canonical_name(name).lower(), TABLES[scope], n=1, cutoff=0.7)
+    matches = difflib.get_close_matches(canonical_name(name).lower(), OPTION_TABLES[scope], n=1, cutoff=0.7)
     return matches[0] if matches else None
 
 
-def find(scope: Scope, name: str) -> Option:
+def find_option(scope: Scope, name: str) -> Option:
     """Return the option `name`, spelled with `-` or `_`. Raise UsageError with a hint if it is unknown or refused in `scope`."""
     canonical = canonical_name(name)
-    option = TABLES[scope].get(canonical)
+    option = OPTION_TABLES[scope].get(canonical)
     if option is not None:
         return option
-    refusal = _refused(scope).get(canonical)
+    refusal = _refusals(scope).get(canonical)
     if refusal is not None:
-        raise UsageError(f"{canonical} is not set here: {refusal.why}", code=refusal.code, hint=refusal.hint)
-    similar = nearest(name, scope)
-    available = f"there are {', '.join(TABLES[scope])}" if len(TABLES[scope]) < 12 else "docs/options.md lists them"
+        raise UsageError(f"{canonical} is not set here: {refusal.reason}", code=refusal.code, hint=refusal.hint)
+    similar = closest_option(name, scope)
+    available = f"there are {', '.join(OPTION_TABLES[scope])}" if len(OPTION_TABLES[scope]) < 12 else "docs/options.md lists them"
     hint = f"did you mean {similar}?" if similar else available
-    raise UsageError(f"there is no option {shown(name)} here", code="unknown-option", hint=hint)
+    raise UsageError(f"there is no option {quote_for_message(name)} here", code="unknown-option", hint=hint)
 
 
-def check(scope: Scope, name: str, value: str) -> str:
+def check_option(scope: Scope, name: str, value: str) -> str:
     """Return the canonical form of an option's value. Raise UsageError if the option is unknown or refused, or the value is invalid."""
-    option = find(scope, name)
+    option = find_option(scope, name)
     try:
         return option.type.parse(value)
     except ValueError as error:
-        message = f"{option.name} {cannot_be(value, option.type.text, error)}"
+        message = f"{option.name} {describe_bad_value(value, option.type.text, error)}"
         raise UsageError(message, code="bad-value", hint=option.note) from None
 
 
-def tool_value(option: Option, value: str) -> str:
+def conf_value(option: Option, value: str) -> str:
     """Convert a canonical value to its multipath.conf spelling in the newest release of multipath-tools."""
     return value + option.suffix
 
 
-def supported(option: Option, value: str, version: Version | None) -> str | None:
+def spelling_for_version(option: Option, value: str, version: ToolsVersion | None) -> str | None:
     """Return how multipath-tools `version` spells a result of `conf_value`, or None if it lacks the option or the value.
 
     Without a version, the newest release is assumed.
@@ -75,13 +75,13 @@ def supported(option: Option, value: str, version: Version | None) -> str | None
         return value
     if version < option.since or version < option.values_since.get(value, (0, 0, 0)):
         return None
-    if option.before is not None and version < option.before[0]:
-        return option.before[1].get(value, value)
+    if option.legacy_spellings is not None and version < option.legacy_spellings[0]:
+        return option.legacy_spellings[1].get(value, value)
     return value
 
 
 @dataclass(frozen=True)
-class Description:
+class OptionDescription:
     """The description of one option for manuals and help texts.
 
     `since` is a release of multipath-tools, or empty. For a refused option, `refused` gives the reason and `group` is None.
@@ -99,44 +99,46 @@ class Description:
     refused: str = ""
 
 
-_HOLDS: Mapping[Scope, Mapping[str, str]] = {
+_PRECEDENCE_NOTES: Mapping[Scope, Mapping[str, str]] = {
     Scope.DEFAULTS: {
-        name: "an array's own value goes before" if reach_of(option.keyword) is Reach.ARRAYS else "holds for all remote ports of a host"
-        for name, option in TABLES[Scope.DEFAULTS].items()
-        if reach_of(option.keyword) in (Reach.ARRAYS, Reach.PORTS)
+        name: "an array's own value goes before"
+        if precedence_of(option.keyword) is Precedence.ARRAYS
+        else "holds for all remote ports of a host"
+        for name, option in OPTION_TABLES[Scope.DEFAULTS].items()
+        if precedence_of(option.keyword) in (Precedence.ARRAYS, Precedence.PORTS)
     },
     Scope.WWID: dict.fromkeys(("prio", "path-grouping-policy"), "an array with ALUA says it by itself, and then this has no effect"),
 }
 """Notes for the options whose value does not apply exactly to the LUNs of their section."""
 
 
-def describe() -> tuple[Description, ...]:
+def describe_options() -> tuple[OptionDescription, ...]:
     """Describe all options by scope and group, followed by the refused options of `defaults` and `wwid` sections by name."""
     rows = []
-    for scope, table in TABLES.items():
+    for scope, table in OPTION_TABLES.items():
         for option in table.values():
             since = ".".join(map(str, option.since)) if option.since > (0, 0, 0) else ""
             notes = [option.note] + [f"{word} since {'.'.join(map(str, v))}" for word, v in option.values_since.items()]
-            notes += [_HOLDS[scope][option.name]] if option.name in _HOLDS.get(scope, {}) else []
+            notes += [_PRECEDENCE_NOTES[scope][option.name]] if option.name in _PRECEDENCE_NOTES.get(scope, {}) else []
             columns = (option.type.text, option.default, since, "; ".join(notes))
-            rows.append(Description(scope.value, option.group, option.name, *columns, option.rendered, option.required))
-        for name, refusal in sorted(_refused(scope).items()):
-            why = "; ".join(filter(None, [refusal.why, refusal.hint]))
-            rows.append(Description(scope.value, None, name, "", "", "", "", False, False, why))
+            rows.append(OptionDescription(scope.value, option.group, option.name, *columns, option.rendered, option.required))
+        for name, refusal in sorted(_refusals(scope).items()):
+            why = "; ".join(filter(None, [refusal.reason, refusal.hint]))
+            rows.append(OptionDescription(scope.value, None, name, "", "", "", "", False, False, why))
     return tuple(rows)
 
 
-def _refused(scope: Scope) -> dict[str, Refusal]:
+def _refusals(scope: Scope) -> dict[str, Refusal]:
     match scope:
         case Scope.DEFAULTS:
-            return dict(REFUSED)
+            return dict(REFUSED_OPTIONS)
         case Scope.WWID:
-            return {**REFUSED, **REFUSED_PER_LUN}
+            return {**REFUSED_OPTIONS, **REFUSED_PER_LUN}
         case _:
             return {}
 
 
-class Control(StrEnum):
+class InputControl(StrEnum):
     """The kind of input control that suits a value."""
 
     CHOICE = "choice"
@@ -152,10 +154,10 @@ class Control(StrEnum):
 
 
 @dataclass(frozen=True)
-class Form:
+class InputField:
     """A description of the input field for an option. It only assists input: the value types do the validation."""
 
-    control: Control
+    control: InputControl
     words: tuple[str, ...] = ()
     low: int | None = None
     high: int | None = None
@@ -163,22 +165,22 @@ class Form:
     longest: int = 0
 
 
-def form_of(kind: ValueType) -> Form:
+def input_field_for(value_type: ValueType) -> InputField:
     """Return the input field for a value type. Every word and number that the field offers is valid for the type."""
-    match kind:
+    match value_type:
         case YesNo():
-            return Form(Control.CHOICE, ("yes", "no"))
-        case Flag():
-            return Form(Control.CHOICE, ("1", "0"))
+            return InputField(InputControl.CHOICE, ("yes", "no"))
+        case NumericFlag():
+            return InputField(InputControl.CHOICE, ("1", "0"))
         case Choice(words=words) | Selector(words=words):
-            return Form(Control.CHOICE, words)
+            return InputField(InputControl.CHOICE, words)
         case Integer(low=low, high=high, words=words, unit=unit):
-            return Form(Control.NUMBER, words, low, high, unit)
+            return InputField(InputControl.NUMBER, words, low, high, unit)
         case NameList() | PortalList():
-            return Form(Control.LIST)
+            return InputField(InputControl.LIST)
         case Comment():
-            return Form(Control.LINES, longest=MAX_VALUE_BYTES)
-        case Printable(longest=longest):
-            return Form(Control.TEXT, longest=longest)
+            return InputField(InputControl.LINES, longest=MAX_VALUE_BYTES)
+        case Printable(max_length=longest):
+            return InputField(InputControl.TEXT, longest=longest)
         case _:
-            return Form(Control.TEXT)
+            return InputField(InputControl.TEXT)

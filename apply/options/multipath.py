@@ -11,7 +11,7 @@ from apply.options.option import Option, OptionGroup
 from apply.options.values import Choice, Features, Integer, Printable, ReservationKey, Selector, YesNo
 
 
-def table(group: OptionGroup, *options: Option) -> dict[str, Option]:
+def option_table(group: OptionGroup, *options: Option) -> dict[str, Option]:
     """Assign the options to `group` and index them by name."""
     return {option.name: replace(option, group=group) for option in options}
 
@@ -23,7 +23,7 @@ _SUPERSEDED = "superseded by marginal-path-*"
 _ALL_FOUR = "all four or none"
 
 PER_MAP: Mapping[str, Option] = (
-    table(
+    option_table(
         OptionGroup.FAILOVER,
         Option(
             "path-grouping-policy",
@@ -58,7 +58,7 @@ PER_MAP: Mapping[str, Option] = (
             "when I/O returns to the best group; followover keeps nodes that share an active/passive array from moving it to and fro",
         ),
     )
-    | table(
+    | option_table(
         OptionGroup.QUEUEING,
         Option(
             "no-path-retry",
@@ -72,12 +72,12 @@ PER_MAP: Mapping[str, Option] = (
             Choice(("always", "unused", "never"), {"yes": "always", "no": "unused", "1": "always", "0": "unused"}),
             "unused",
             "when a map goes whose last path was deleted; rendered as yes or no for releases before 0.9.9",
-            before=((0, 9, 9), {"always": "yes", "unused": "no", "never": "no"}),
+            legacy_spellings=((0, 9, 9), {"always": "yes", "unused": "no", "never": "no"}),
         ),
         Option("deferred-remove", YesNo(), "no", "a map in use whose last path was deleted goes with its last user"),
         Option("purge-disconnected", YesNo(), "no", "paths that the array has unmapped are deleted", since=(0, 14, 0)),
     )
-    | table(
+    | option_table(
         OptionGroup.MARGINAL,
         Option(
             "marginal-path-double-failed-time",
@@ -107,7 +107,7 @@ PER_MAP: Mapping[str, Option] = (
         Option("san-path-err-forget-rate", _PATH_ERROR, "no", f"checks within which those failures count; {_SUPERSEDED}", since=(0, 7, 0)),
         Option("san-path-err-recovery-time", _PATH_ERROR, "no", f"seconds for which the path is held back; {_SUPERSEDED}", since=(0, 7, 0)),
     )
-    | table(
+    | option_table(
         OptionGroup.MAPS,
         Option("skip-kpartx", YesNo(), "no", "no partition mappings on maps"),
         Option(
@@ -131,7 +131,7 @@ PER_MAP: Mapping[str, Option] = (
 """Options that multipathd accepts both for all maps and for a single map."""
 
 DEFAULTS_ONLY: Mapping[str, Option] = (
-    table(
+    option_table(
         OptionGroup.FAILOVER,
         Option("detect-prio", YesNo(), "yes", "for arrays with ALUA the prioritizer is chosen by what the array says"),
         Option(
@@ -139,7 +139,7 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
         ),
         Option("detect-pgpolicy-use-tpg", YesNo(), "no", "that grouping goes by target port group instead", since=(0, 9, 6)),
     )
-    | table(
+    | option_table(
         OptionGroup.QUEUEING,
         Option(
             "queue-without-daemon", YesNo(), "no", "yes: queueing goes on while multipathd is stopped, and nobody can end it until it runs"
@@ -168,7 +168,7 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
             since=(0, 9, 7),
         ),
     )
-    | table(
+    | option_table(
         OptionGroup.CHECKING,
         Option(
             "path-checker",
@@ -199,7 +199,7 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
         ),
         Option("log-checker-err", Choice(("once", "always")), "always", "whether each failed check of a path is logged, or the first"),
     )
-    | table(
+    | option_table(
         OptionGroup.MARGINAL,
         Option(
             "marginal-pathgroups",
@@ -211,7 +211,7 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
             values_since={"fpin": (0, 9, 0)},
         ),
     )
-    | table(
+    | option_table(
         OptionGroup.MAPS,
         Option(
             "auto-resize", Choice(("never", "grow_only", "grow_shrink")), "never", "maps follow when all paths change size", since=(0, 9, 7)
@@ -232,7 +232,7 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
         Option("retrigger-delay", Integer(0, 3600, unit="seconds"), "10", "how long multipathd waits between those tries"),
         Option("remove-retries", Integer(0, 1000), "0", "how often the removal of a map in use is tried again, once a second"),
     )
-    | table(
+    | option_table(
         OptionGroup.DAEMON,
         Option(
             "uxsock-timeout",

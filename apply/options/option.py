@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from apply.options.values import ValueType
 
-Version = tuple[int, int, int]
+ToolsVersion = tuple[int, int, int]
 
 
 class Scope(StrEnum):
@@ -64,15 +64,15 @@ class Option:
     type: ValueType
     default: str = ""
     note: str = ""
-    since: Version = (0, 0, 0)
+    since: ToolsVersion = (0, 0, 0)
     rendered: bool = True
     """Whether the option is written to multipath.conf. Other options are interpreted only by Pathmesh."""
     required: bool = False
     suffix: str = ""
     """Text that multipath.conf requires after the value."""
-    values_since: Mapping[str, Version] = field(default_factory=dict)
+    values_since: Mapping[str, ToolsVersion] = field(default_factory=dict)
     """The first supporting release of each value that is newer than the option."""
-    before: tuple[Version, Mapping[str, str]] | None = None
+    legacy_spellings: tuple[ToolsVersion, Mapping[str, str]] | None = None
     """A release, and how the releases before it spell the values."""
     group: OptionGroup = OptionGroup.STORAGE
 
@@ -86,7 +86,7 @@ class Option:
 class StorageType:
     """The properties of a storage type other than its options."""
 
-    about: str
+    description: str
     """Text for the manual: what the storage type is and how to add such a storage."""
     offers_maps: bool = False
     """Whether its volumes are always multipath maps."""
@@ -97,5 +97,5 @@ class Refusal:
     """The reason why Pathmesh does not offer an option of multipath.conf, and what to do instead."""
 
     code: str
-    why: str
+    reason: str
     hint: str = ""

@@ -4,13 +4,13 @@ import re
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from apply.options.problems import shown
+from apply.options.problems import quote_for_message
 from apply.options.values import split_list
 
 DEFAULT_PORT = 3260
 DEFAULT_INTERFACE = "default"
 """The interface record of open-iscsi that leaves the choice of the initiator's address to routing."""
-MOST = 32
+MAX_PORTALS = 32
 """The maximum number of portals per storage. It equals the number of a LUN's paths that are listed individually."""
 TARGET_NAME = re.compile(r"(?:iqn\.[0-9]{4}-[0-9]{2}\.[A-Za-z0-9.:_-]{1,210}|eui\.[0-9A-Fa-f]{16}|naa\.(?:[0-9A-Fa-f]{16}){1,2})")
 """An iSCSI name (RFC 3720, section 3.2.6; at most 223 bytes)."""
@@ -25,14 +25,15 @@ class PortalList:
     @property
     def text(self) -> str:
         return (
-            f"a list of at most {MOST} portals, each an IP address and a port, as 10.0.0.1:{DEFAULT_PORT} or [2001:db8::1]:{DEFAULT_PORT}"
+            f"a list of at most {MAX_PORTALS} portals, each an IP address and a port, "
+            f"as 10.0.0.1:{DEFAULT_PORT} or [2001:db8::1]:{DEFAULT_PORT}"
         )
 
     def parse(self, value: str) -> str:
         portals = {canonical_portal(word): word for word in split_list(value)}
         if "" in portals:
-            raise ValueError(f"{shown(portals[''])} is none" if len(portals) > 1 else "")
-        if not 0 < len(portals) <= MOST:
+            raise ValueError(f"{quote_for_message(portals[''])} is none" if len(portals) > 1 else "")
+        if not 0 < len(portals) <= MAX_PORTALS:
             raise ValueError(f"it has {len(portals)}")
         return ",".join(sorted(portals))
 
@@ -52,12 +53,12 @@ def canonical_portal(text: str) -> str:
     if "%" in host or not re.fullmatch(r"[0-9]{1,5}", port) or not 0 < int(port) < 65536:
         return ""
     try:
-        return portal(host, int(port))
+        return format_portal(host, int(port))
     except ValueError:
         return ""
 
 
-def portal(address: str, port: int) -> str:
+def format_portal(address: str, port: int) -> str:
     """Return the canonical text of a portal. Raise ValueError if `address` is not an IP address."""
     ip = ip_address(address)
     return f"[{ip}]:{port}" if ip.version == 6 else f"{ip}:{port}"

@@ -1,7 +1,7 @@
 """Precedence of the options in `defaults` relative to the built-in hardware table of multipath-tools.
 
 The hardware table takes precedence over `defaults` (multipath.conf(5)) and has settings for nearly all arrays. From feature level
-`SETTINGS_REACH_LUNS` on, a value is therefore written where it takes effect: for the configured LUNs, and for no other map.
+`DEFAULTS_PER_LUN_LEVEL` on, a value is therefore written where it takes effect: for the configured LUNs, and for no other map.
 """
 
 from enum import Enum
@@ -9,7 +9,7 @@ from enum import Enum
 from apply.options.multipath import PER_MAP
 
 
-class Reach(Enum):
+class Precedence(Enum):
     """Where a value from `defaults` is written, which determines the maps that it applies to."""
 
     LUNS = "in the section of each LUN that has no value of its own"
@@ -18,16 +18,16 @@ class Reach(Enum):
     ALL = "as a default, which nothing goes before"
 
 
-_REACH = {
-    **dict.fromkeys((option.keyword for option in PER_MAP.values()), Reach.LUNS),
-    **dict.fromkeys(("fast_io_fail_tmo", "dev_loss_tmo", "eh_deadline"), Reach.PORTS),
-    **dict.fromkeys(("path_grouping_policy", "prio", "prio_args", "path_checker", "detect_prio", "detect_checker"), Reach.ARRAYS),
-    **dict.fromkeys(("detect_pgpolicy", "detect_pgpolicy_use_tpg", "all_tg_pt"), Reach.ARRAYS),
-    "features": Reach.ARRAYS,  # includes what the array's handler needs, such as pg_init_retries, and can only be replaced as a whole
-    "reservation_key": Reach.ALL,  # no array sets a key, and moving it elsewhere would remove it from maps that are registered with it
+_PRECEDENCE = {
+    **dict.fromkeys((option.keyword for option in PER_MAP.values()), Precedence.LUNS),
+    **dict.fromkeys(("fast_io_fail_tmo", "dev_loss_tmo", "eh_deadline"), Precedence.PORTS),
+    **dict.fromkeys(("path_grouping_policy", "prio", "prio_args", "path_checker", "detect_prio", "detect_checker"), Precedence.ARRAYS),
+    **dict.fromkeys(("detect_pgpolicy", "detect_pgpolicy_use_tpg", "all_tg_pt"), Precedence.ARRAYS),
+    "features": Precedence.ARRAYS,  # includes what the array's handler needs, such as pg_init_retries, and can only be replaced as a whole
+    "reservation_key": Precedence.ALL,  # no array sets a key, and moving it elsewhere would remove it from maps that are registered with it
 }
 
 
-def reach_of(keyword: str) -> Reach:
+def precedence_of(keyword: str) -> Precedence:
     """Return the precedence of the option with this multipath.conf keyword."""
-    return _REACH.get(keyword, Reach.ALL)
+    return _PRECEDENCE.get(keyword, Precedence.ALL)

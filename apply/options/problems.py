@@ -25,11 +25,11 @@ class Problem:
     column: int = 0
 
 
-def cannot_be(value: str, rule: str, cause: object = "") -> str:
+def describe_bad_value(value: str, rule: str, cause: object = "") -> str:
     """Describe an invalid value, as text that follows the option's name. Pass `cause` if `rule` alone does not explain the error."""
-    return f"cannot be {shown(value)}: {f'{cause}; ' if str(cause) else ''}it must be {rule}"
+    return f"cannot be {quote_for_message(value)}: {f'{cause}; ' if str(cause) else ''}it must be {rule}"
 
 
-def shown(text: str) -> str:
+def quote_for_message(text: str) -> str:
     """Quote user input for a message: on one line, with non-ASCII letters preserved, and truncated if it is long."""
     return repr(text if len(text) <= 60 else text[:57] + "...")

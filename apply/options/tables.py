@@ -3,24 +3,24 @@
 import re
 from collections.abc import Mapping
 
-from apply.options.multipath import DEFAULTS_ONLY, PER_MAP, table
+from apply.options.multipath import DEFAULTS_ONLY, PER_MAP, option_table
 from apply.options.option import Option, OptionGroup, Refusal, Scope, StorageType
 from apply.options.portals import SUBSYSTEM_NAME, TARGET_NAME, PortalList
-from apply.options.values import NODE_NAME, WWID_IN_LISTS, Choice, Comment, Flag, Integer, Matching, NameList, YesNo
+from apply.options.values import NODE_NAME_PATTERN, WWID_IN_LISTS, Choice, Comment, Integer, NameList, NumericFlag, PatternText, YesNo
 from apply.options.wwid import AliasType
 
 
-def _grouped(*tables: Mapping[str, Option]) -> dict[str, Option]:
+def _merge_by_group(*tables: Mapping[str, Option]) -> dict[str, Option]:
     """Merge the tables and sort the options by group. Within a group, the order of the tables is preserved."""
     options = [option for source in tables for option in source.values()]
     return {option.name: option for group in OptionGroup for option in options if option.group is group}
 
 
-_NODES = NameList("node names", NODE_NAME)
+_NODES = NameList("node names", NODE_NAME_PATTERN)
 _EXPECTED = Integer(1, 64, ("auto", "none"), unit="paths")
 _COMMENT = Option("comment", Comment(), note="for people", rendered=False)
 
-_DEFAULTS_META = table(
+_DEFAULTS_META = option_table(
     OptionGroup.EXPECTATIONS,
     _COMMENT,
     Option("min-paths", Integer(1, 64, unit="paths"), "2", "fewer usable paths are degraded", rendered=False),
@@ -41,44 +41,44 @@ _DEFAULTS_META = table(
     ),
 )
 
-_WWID_META = table(
+_WWID_META = option_table(
     OptionGroup.EXPECTATIONS,
     Option("alias", AliasType(), note="the map's name; without it, its WWID"),
     _COMMENT,
-    Option("disable", Flag(), "0", "the entry is kept, the LUN is not allow-listed", rendered=False),
+    Option("disable", NumericFlag(), "0", "the entry is kept, the LUN is not allow-listed", rendered=False),
     Option("nodes", _NODES, note="the nodes that should have the LUN, instead of those derived", rendered=False),
     Option("min-paths", Integer(1, 64, unit="paths"), note="as in defaults, for this LUN", rendered=False),
     Option("expected-paths", _EXPECTED, "auto", "as in defaults, for this LUN; auto = that", rendered=False),
 )
 
-_STORAGE = table(
+_STORAGE = option_table(
     OptionGroup.STORAGE,
     _COMMENT,
-    Option("disable", Flag(), "0", "the entry is kept, no node is expected to have the storage", rendered=False),
+    Option("disable", NumericFlag(), "0", "the entry is kept, no node is expected to have the storage", rendered=False),
     Option("nodes", _NODES, note="the nodes that have the storage; all without it", rendered=False),
 )
 
 _YES = {"yes": "1", "on": "1", "true": "1"}
 _ALWAYS_MAPS = Option("multipath", Choice(("1",), _YES), "1", "its volumes are always multipath maps", rendered=False)
-_MAPS = table(
+_MAPS = option_table(
     OptionGroup.STORAGE,
     Option("content", Choice(("images", "none")), "images", "images: guests may use its LUNs as disks", rendered=False),
     Option("shared", Choice(("1",), _YES), "1", "always shared", rendered=False),
     Option("wwids", NameList("WWIDs", WWID_IN_LISTS), note="only these LUNs; all without it", rendered=False),
 )
 
-TABLES: Mapping[Scope, Mapping[str, Option]] = {
-    Scope.DEFAULTS: _grouped(_DEFAULTS_META, PER_MAP, DEFAULTS_ONLY),
-    Scope.WWID: _grouped(_WWID_META, PER_MAP),
+OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
+    Scope.DEFAULTS: _merge_by_group(_DEFAULTS_META, PER_MAP, DEFAULTS_ONLY),
+    Scope.WWID: _merge_by_group(_WWID_META, PER_MAP),
     Scope.MULTIPATH: _STORAGE | _MAPS,
     Scope.ISCSI: _STORAGE
     | _MAPS
-    | table(
+    | option_table(
         OptionGroup.STORAGE,
         Option("portals", PortalList(), note="each is expected to be one path of every LUN", rendered=False, required=True),
         Option(
             "target",
-            Matching("an iSCSI target's name, as iqn.2001-05.com.example:san", TARGET_NAME),
+            PatternText("an iSCSI target's name, as iqn.2001-05.com.example:san", TARGET_NAME),
             note="the target that all portals lead to",
             rendered=False,
             required=True,
@@ -91,29 +91,29 @@ TABLES: Mapping[Scope, Mapping[str, Option]] = {
             "each portal is logged in to, and expected, by each of them",
             rendered=False,
         ),
-        Option("multipath", Flag(), "0", "its volumes are multipath maps, on which other storages may stand", rendered=False),
+        Option("multipath", NumericFlag(), "0", "its volumes are multipath maps, on which other storages may stand", rendered=False),
     ),
-    Scope.FC: _STORAGE | _MAPS | table(OptionGroup.STORAGE, _ALWAYS_MAPS),
+    Scope.FC: _STORAGE | _MAPS | option_table(OptionGroup.STORAGE, _ALWAYS_MAPS),
     Scope.NVME: _STORAGE
     | _MAPS
-    | table(
+    | option_table(
         OptionGroup.STORAGE,
         _ALWAYS_MAPS,
         Option("subnqn", NameList("NVMe subsystem names", SUBSYSTEM_NAME), note="the subsystems of the array, for people", rendered=False),
     ),
     Scope.LVM: _STORAGE
-    | table(
+    | option_table(
         OptionGroup.STORAGE,
         Option(
             "vgname",
-            Matching("the name of a volume group", re.compile(r"(?!\.{1,2}$)[a-zA-Z0-9+_.][a-zA-Z0-9+_.-]{0,126}")),
+            PatternText("the name of a volume group", re.compile(r"(?!\.{1,2}$)[a-zA-Z0-9+_.][a-zA-Z0-9+_.-]{0,126}")),
             note="the volume group as LVM calls it",
             rendered=False,
             required=True,
         ),
         Option(
             "base",
-            Matching(
+            PatternText(
                 "a volume of another storage, '<storage>:<volume>'",
                 re.compile(r"[a-zA-Z][a-zA-Z0-9._-]*[a-zA-Z0-9]:[!-~]+"),
             ),
@@ -126,11 +126,11 @@ TABLES: Mapping[Scope, Mapping[str, Option]] = {
             note="what guests may keep on it: disks of machines (images), file systems of containers (rootdir)",
             rendered=False,
         ),
-        Option("shared", Flag(), "0", "1: it is the same group on all its nodes, not one of each node's own", rendered=False),
+        Option("shared", NumericFlag(), "0", "1: it is the same group on all its nodes, not one of each node's own", rendered=False),
     ),
 }
 
-STORAGES: Mapping[Scope, StorageType] = {
+STORAGE_TYPE_INFO: Mapping[Scope, StorageType] = {
     Scope.MULTIPATH: StorageType("A storage whose volumes are LUNs: `pathmesh storage add multipath ID`.", offers_maps=True),
     Scope.ISCSI: StorageType("An iSCSI target: `pathmesh storage add iscsi ID target=IQN portals=ADDRESS,…`. See [Storages](storages.md)."),
     Scope.FC: StorageType("LUNs that come over Fibre Channel: `pathmesh storage add fc ID`.", offers_maps=True),
@@ -146,20 +146,20 @@ PINNED: Mapping[str, str] = {"find-multipaths": "strict", "user-friendly-names":
 
 _IDENTITY = Refusal("refused-option", "all nodes must derive the WWID of a device in the same way")
 _FILES = Refusal("refused-option", "the files of multipath-tools stay where they are")
-_GONE = Refusal("refused-option", "multipath-tools ignores it")
+_IGNORED = Refusal("refused-option", "multipath-tools ignores it")
 _NO_EFFECT = Refusal("refused-option", "it has no effect on kernels since 4.6, and newer multipath-tools warn of it")
 _ACCESS = Refusal("refused-option", "access to maps belongs to udev rules")
 _MARGINAL = Refusal("refused-option", "it is superseded", "use the marginal-path-* options")
 _DEVICE = Refusal("refused-option", "it belongs to one kind of device", "put it into a devices { device { } } of the overrides")
 
-REFUSED: Mapping[str, Refusal] = {
+REFUSED_OPTIONS: Mapping[str, Refusal] = {
     **{
         name: Refusal("pinned-option", f"it is always '{value}', so that all nodes name and choose the same devices")
         for name, value in PINNED.items()
     },
     **dict.fromkeys(("uid-attribute", "uid-attrs", "getuid-callout"), _IDENTITY),
     **dict.fromkeys(("bindings-file", "wwids-file", "prkeys-file", "config-dir", "multipath-dir"), _FILES),
-    **dict.fromkeys(("pg-timeout", "disable-changed-wwids"), _GONE),
+    **dict.fromkeys(("pg-timeout", "disable-changed-wwids"), _IGNORED),
     **dict.fromkeys(("rr-min-io", "rr-min-io-rq", "rr-weight"), _NO_EFFECT),
     **dict.fromkeys(("delay-watch-checks", "delay-wait-checks"), _MARGINAL),
     **dict.fromkeys(("mode", "uid", "gid"), _ACCESS),
@@ -187,6 +187,6 @@ def _per_lun_refusal(option: Option) -> Refusal:
 
 
 REFUSED_PER_LUN: Mapping[str, Refusal] = {
-    name: _per_lun_refusal(option) for name, option in TABLES[Scope.DEFAULTS].items() if name not in TABLES[Scope.WWID]
+    name: _per_lun_refusal(option) for name, option in OPTION_TABLES[Scope.DEFAULTS].items() if name not in OPTION_TABLES[Scope.WWID]
 }
 """Options of `defaults` that cannot be set for a single LUN."""

@@ -9,15 +9,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from apply.options.posix_regex import read_rule
+from apply.options.posix_regex import compile_regex
 from apply.options.posix_regex_parser import ExpressionError
-from apply.options.problems import shown
-from store.booleans import truth
+from apply.options.problems import quote_for_message
+from store.booleans import parse_bool
 from store.section_config import MAX_VALUE_BYTES
 
-NODE_NAME = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?")
+NODE_NAME_PATTERN = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?")
 STORAGE_ID = re.compile(r"[a-zA-Z][a-zA-Z0-9._-]*[a-zA-Z0-9]")
-WWID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
+WWID_PATTERN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
 WWID_IN_LISTS = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@-]{0,126}")
 _SEPARATORS = re.compile(r"[,;\s\x00]+")
 _NUMBER = re.compile(r"[0-9]{1,12}")
@@ -43,14 +43,14 @@ class YesNo:
         return "yes or no"
 
     def parse(self, value: str) -> str:
-        enabled = truth(value)
+        enabled = parse_bool(value)
         if enabled is None:
             raise ValueError
         return "yes" if enabled else "no"
 
 
 @dataclass(frozen=True)
-class Flag:
+class NumericFlag:
     """A boolean of Pathmesh's configuration format: 1 or 0."""
 
     @property
@@ -58,7 +58,7 @@ class Flag:
         return "1 or 0"
 
     def parse(self, value: str) -> str:
-        enabled = truth(value)
+        enabled = parse_bool(value)
         if enabled is None:
             raise ValueError
         return "1" if enabled else "0"
@@ -150,14 +150,15 @@ class Features:
         rest = iter(words)
         for word in rest:
             argument = None if word in self.flags else next(rest, "")
-            if word in used_words or not self._takes(word, argument):
+            if word in used_words or not self._accepts(word, argument):
                 raise ValueError(
-                    f"{shown(word)} {'stands there twice' if word in used_words else 'is not known, or not with what follows it'}"
+                    f"{quote_for_message(word)} "
+                    f"{'stands there twice' if word in used_words else 'is not known, or not with what follows it'}"
                 )
             used_words.add(word)
         return " ".join([str(len(words)), *words])
 
-    def _takes(self, word: str, argument: str | None) -> bool:
+    def _accepts(self, word: str, argument: str | None) -> bool:
         if argument is None:
             return True
         if word in self.ranges:
@@ -187,7 +188,7 @@ class ReservationKey:
 class Printable:
     """Non-empty printable ASCII text for multipath.conf. It must not begin with a comment character."""
 
-    longest: int
+    max_length: int
     forbidden: str = ""
     regex: bool = False
 
@@ -195,10 +196,10 @@ class Printable:
     def text(self) -> str:
         without = "".join(f", without {char!r}" for char in self.forbidden)
         noun = "a regular expression" if self.regex else "text"
-        return f"{noun} of 1 to {self.longest} printable ASCII characters{without}, not beginning with '#' or '!'"
+        return f"{noun} of 1 to {self.max_length} printable ASCII characters{without}, not beginning with '#' or '!'"
 
     def parse(self, value: str) -> str:
-        if len(value) > self.longest:
+        if len(value) > self.max_length:
             raise ValueError(f"it has {len(value)} characters")
         if not value or value != value.strip():
             raise ValueError("it begins or ends with a blank" if value else "it is empty")
@@ -207,7 +208,7 @@ class Printable:
             raise ValueError(f"it has {bad_char!r} in it")
         if self.regex:
             try:
-                read_rule(value, invertible=False)
+                compile_regex(value, invertible=False)
             except ExpressionError as error:
                 raise ValueError(error) from None
         return value
@@ -238,32 +239,32 @@ class NameList:
     The canonical form is sorted and has no duplicates.
     """
 
-    what: str
-    shape: re.Pattern[str]
+    label: str
+    pattern: re.Pattern[str]
 
     @property
     def text(self) -> str:
-        return f"a list of {self.what}, separated by commas"
+        return f"a list of {self.label}, separated by commas"
 
     def parse(self, value: str) -> str:
         names = sorted(set(split_list(value)))
         if not names:
             raise ValueError
         for name in names:
-            if not self.shape.fullmatch(name):
-                raise ValueError(f"{shown(name)} is no such name" if len(names) > 1 else "")
+            if not self.pattern.fullmatch(name):
+                raise ValueError(f"{quote_for_message(name)} is no such name" if len(names) > 1 else "")
         return ",".join(names)
 
 
 @dataclass(frozen=True)
-class Matching:
+class PatternText:
     """Text that matches a pattern."""
 
     text: str
-    shape: re.Pattern[str]
+    pattern: re.Pattern[str]
 
     def parse(self, value: str) -> str:
-        if not self.shape.fullmatch(value):
+        if not self.pattern.fullmatch(value):
             raise ValueError
         return value
 

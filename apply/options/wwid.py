@@ -7,9 +7,9 @@ import re
 from dataclasses import dataclass
 from functools import lru_cache
 
-from apply.options.problems import shown
-from apply.options.values import WWID
-from apply.options.wwid_notations import meaning
+from apply.options.problems import quote_for_message
+from apply.options.values import WWID_PATTERN
+from apply.options.wwid_notations import interpret_wwid
 from store.errors import UsageError
 
 RESERVED = frozenset({"global", "defaults"})
@@ -29,11 +29,11 @@ _EMBEDDED = re.compile(r"(?<![0-9a-f])(?:36[0-9a-f]{31}|35[0-9a-f]{15})(?![0-9a-
 _UNSAFE_IN_DM_NAMES = re.compile(r"[^A-Za-z0-9#+.:=@_-]")
 
 
-def read_wwid(text: str) -> str:
+def parse_wwid(text: str) -> str:
     """Return the WWID that `text` denotes in any notation (see `apply.options.wwid_notations`), or raise UsageError `bad-wwid`."""
-    parsed = meaning(text)
-    if parsed.fault or not parsed.wwids:
-        raise _bad_wwid(text, parsed.fault, parsed.instead)
+    parsed = interpret_wwid(text)
+    if parsed.error or not parsed.wwids:
+        raise _bad_wwid(text, parsed.error, parsed.suggestions)
     return check_wwid(parsed.wwids[0])
 
 
@@ -43,23 +43,25 @@ def check_wwid(text: str) -> str:
 
     All nodes use this function to decide which stored sections are LUNs, so its rules may change only with a new feature level.
     """
-    error = _wwid_fault(text)
+    error = _wwid_error(text)
     if not error and not _is_other_notation(text):
         return text
-    parsed = meaning(text)
-    candidates = parsed.instead if parsed.fault else parsed.wwids[:1]
-    raise _bad_wwid(text, error or parsed.fault, tuple(wwid for wwid in candidates if wwid != text and not _wwid_fault(wwid)))
+    parsed = interpret_wwid(text)
+    candidates = parsed.suggestions if parsed.error else parsed.wwids[:1]
+    raise _bad_wwid(text, error or parsed.error, tuple(wwid for wwid in candidates if wwid != text and not _wwid_error(wwid)))
 
 
-def _bad_wwid(text: str, why: str, instead: tuple[str, ...]) -> UsageError:
-    if not instead and (embedded := _EMBEDDED.search(text.lower())) is not None and embedded[0] != text:
-        instead = (embedded[0],)
+def _bad_wwid(text: str, reason: str, suggestions: tuple[str, ...]) -> UsageError:
+    if not suggestions and (embedded := _EMBEDDED.search(text.lower())) is not None and embedded[0] != text:
+        suggestions = (embedded[0],)
     hint = (
-        f"did you mean {' or '.join(instead)}?"
-        if instead
+        f"did you mean {' or '.join(suggestions)}?"
+        if suggestions
         else "'multipathd show paths format \"%d %w\"' lists the WWIDs of a node's devices"
     )
-    return UsageError(f"{shown(text)} is not a WWID{': ' if why else ' as multipathd shows it'}{why}", code="bad-wwid", hint=hint)
+    return UsageError(
+        f"{quote_for_message(text)} is not a WWID{': ' if reason else ' as multipathd shows it'}{reason}", code="bad-wwid", hint=hint
+    )
 
 
 def _is_other_notation(text: str) -> bool:
@@ -72,7 +74,7 @@ def _is_other_notation(text: str) -> bool:
         candidate = "3" + (number[1] or number[2])
     if _HEX_WWID.fullmatch(candidate):
         candidate = candidate.lower()
-    return candidate != text and not _wwid_fault(candidate)
+    return candidate != text and not _wwid_error(candidate)
 
 
 def device_path(wwid: str) -> str:
@@ -93,13 +95,13 @@ class AliasType:
         return "a name of 1 to 127 letters, digits and _ . : + @ = -, beginning with a letter, digit or _, and unlike sda, dm-0 and mpatha"
 
     def parse(self, value: str) -> str:
-        error = _alias_fault(value)
+        error = _alias_error(value)
         if error:
             raise ValueError(error)
         return value
 
 
-def _wwid_fault(text: str) -> str:
+def _wwid_error(text: str) -> str:
     """Return why `text` is not a valid WWID, or "" if it is valid."""
     if not text:
         return "it is empty"
@@ -113,12 +115,12 @@ def _wwid_fault(text: str) -> str:
         return "it is the name of a map, which every node may give differently"
     if len(text) > 127:
         return "it is longer than 127 characters"
-    if not WWID.fullmatch(text):
+    if not WWID_PATTERN.fullmatch(text):
         return "it may hold letters, digits and . _ : + = @ , - only, and begins with a letter or digit"
     return ""
 
 
-def _alias_fault(text: str) -> str:
+def _alias_error(text: str) -> str:
     """Return why `text` is not a valid alias, or "" if it is valid."""
     if text == "control":
         return "device-mapper keeps this name for itself"

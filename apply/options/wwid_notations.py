@@ -10,21 +10,21 @@ begins with `eui.`, `uuid.` or `nvme.` and has no type digit (the kernel's `wwid
 import re
 from typing import NamedTuple
 
-AROUND = " \t\r\n\f\v\x00\u00a0\u200b\ufeff\"'`\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb,;()<>[]{}|*"
+SURROUNDING_CHARS = " \t\r\n\f\v\x00\u00a0\u200b\ufeff\"'`\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb,;()<>[]{}|*"
 """Characters that may surround a WWID that was copied from a text or a table."""
-_BEHIND = f"{AROUND}.:"
-_LONGEST = 1024
+_TRAILING_CHARS = f"{SURROUNDING_CHARS}.:"
+_MAX_LENGTH = 1024
 """A length in characters that no notation of a WWID reaches."""
 
 
-class Meaning(NamedTuple):
+class WwidInterpretation(NamedTuple):
     """The interpretation of a text as a WWID."""
 
     wwids: tuple[str, ...] = ()
     """The candidate WWIDs, the most likely first. If there are several, only the disk itself can settle which is right."""
-    fault: str = ""
+    error: str = ""
     """Why there is no candidate, or no certain one. If empty, the first candidate is used when none of them is a known LUN."""
-    instead: tuple[str, ...] = ()
+    suggestions: tuple[str, ...] = ()
     """The WWIDs that were probably intended, if there is an error."""
 
 
@@ -45,62 +45,62 @@ _NVME = re.compile(r"nvme\.[0-9a-f]{4}(?:-[0-9a-f]+){3}", re.IGNORECASE)
 _HEX = re.compile(r"[0-9a-f]+", re.IGNORECASE)
 _SEPARATOR = re.compile(r"[:\- ]")
 _GROUPS = re.compile(r"[0-9a-f]{1,8}(?:[:\- ][0-9a-f]{1,8}){5,}", re.IGNORECASE)
-_ALIKE = str.maketrans("OoIl", "0011")
+_LOOKALIKES = str.maketrans("OoIl", "0011")
 """Letters that are commonly mistaken for digits."""
 _NAA_DIGITS = {"2": 16, "3": 16, "5": 16, "6": 32}
 _EUI_DIGITS = (16, 32)
-_LINK_OF_WORDS = "the link's name holds vendor, model and serial number, not the WWID"
+_LINK_WITHOUT_WWID = "the link's name holds vendor, model and serial number, not the WWID"
 
 
-def clean(text: str) -> str:
+def strip_decoration(text: str) -> str:
     """Strip surrounding punctuation and a leading label such as `wwid=`."""
-    if len(text) > _LONGEST:
+    if len(text) > _MAX_LENGTH:
         return text
-    word = text.strip(AROUND)
+    word = text.strip(SURROUNDING_CHARS)
     label = _LABEL.match(word)
-    return word[label.end() if label else 0 :].strip(AROUND).rstrip(_BEHIND)
+    return word[label.end() if label else 0 :].strip(SURROUNDING_CHARS).rstrip(_TRAILING_CHARS)
 
 
-def meaning(text: str) -> Meaning:
+def interpret_wwid(text: str) -> WwidInterpretation:
     """Return the WWIDs that `text` may denote. This never raises: `apply.options.wwid` validates the result."""
-    if len(text) > _LONGEST or _PLAIN.fullmatch(text):
-        return Meaning((text,))
-    word = clean(text)
+    if len(text) > _MAX_LENGTH or _PLAIN.fullmatch(text):
+        return WwidInterpretation((text,))
+    word = strip_decoration(text)
     if (link := _LINK.match(word)) is not None:
         word = word[link.end() :]
     if (uuid := _MAP_UUID.match(word)) is not None:
         rest = _ESCAPED.sub(lambda escape: chr(int(escape[1], 16)), PARTITION.sub("", word[uuid.end() :]))
-        return _number(rest) or Meaning((rest,))
+        return _interpret_hex(rest) or WwidInterpretation((rest,))
     if (name := _MAP_NAME.match(word)) is not None:
-        return _number(PARTITION.sub("", word[name.end() :])) or Meaning((word,))
+        return _interpret_hex(PARTITION.sub("", word[name.end() :])) or WwidInterpretation((word,))
     if (bus := _BUS.match(word)) is None:
-        return _number(word) or Meaning((word,))
+        return _interpret_hex(word) or WwidInterpretation((word,))
     kind, rest = bus[1], PARTITION.sub("", word[bus.end() :])
-    if (parsed := _number(rest, kind.lower())) is not None:
+    if (parsed := _interpret_hex(rest, kind.lower())) is not None:
         return parsed
     if not kind.islower():
-        return Meaning((word,))
-    return Meaning((rest,), _LINK_OF_WORDS if kind in ("wwn", "nvme") or (kind == "scsi" and rest.startswith("S")) else "")
+        return WwidInterpretation((word,))
+    return WwidInterpretation((rest,), _LINK_WITHOUT_WWID if kind in ("wwn", "nvme") or (kind == "scsi" and rest.startswith("S")) else "")
 
 
-def _number(word: str, bus: str = "") -> Meaning | None:
+def _interpret_hex(word: str, bus: str = "") -> WwidInterpretation | None:
     """Interpret a hexadecimal form, or return None if `word` is not one. For a udev link, `bus` is the prefix before `word`."""
     if (uuid := _UUID.fullmatch(word)) is not None:
-        return Meaning((f"uuid.{uuid[1].lower()}",))
+        return WwidInterpretation((f"uuid.{uuid[1].lower()}",))
     if _NVME.fullmatch(word):
-        return Meaning((word.lower(),))
+        return WwidInterpretation((word.lower(),))
     prefix = _KIND.match(word)
     kind = prefix[1].lower().replace(":", ".") if prefix else ""
-    digits = _joined(word[len(kind) :])
+    digits = _join_groups(word[len(kind) :])
     if _HEX.fullmatch(digits):
         is_naa = bus == "wwn" and kind != "eui." and digits[0] in _NAA_DIGITS
-        return _of_digits(digits.lower(), "naa." if is_naa else kind)
+        return _interpret_digits(digits.lower(), "naa." if is_naa else kind)
     if _GROUPS.fullmatch(digits):
-        return Meaning(fault="its groups of digits are not all of the same length")
-    return _misread(digits, kind) if kind or not bus else None
+        return WwidInterpretation(error="its groups of digits are not all of the same length")
+    return _interpret_typo(digits, kind) if kind or not bus else None
 
 
-def _joined(word: str) -> str:
+def _join_groups(word: str) -> str:
     """Join digit groups of equal length, such as 60:01:40:50 or 6001-4050. Return any other text unchanged."""
     first, *groups = _SEPARATOR.split(word)
     size = len(groups[-1]) if groups else 0
@@ -108,42 +108,44 @@ def _joined(word: str) -> str:
     return first + "".join(groups) if regular and len({*_SEPARATOR.findall(word)}) == 1 else word
 
 
-def _of_digits(digits: str, kind: str) -> Meaning | None:
+def _interpret_digits(digits: str, kind: str) -> WwidInterpretation | None:
     """Interpret lower-case hexadecimal digits. Return None if they may be a name that only happens to look like a number."""
     count, first = len(digits), digits[0]
     scsi, nvme = f"2{digits}", f"eui.{digits}"
     if kind == "eui.":
         if count in _EUI_DIGITS:
-            return Meaning((nvme, scsi))
-        return Meaning(fault=f"an identifier behind eui. has 16 or 32 digits; this has {count}")
-    if _is_whole(digits):
-        return Meaning((digits,))
+            return WwidInterpretation((nvme, scsi))
+        return WwidInterpretation(error=f"an identifier behind eui. has 16 or 32 digits; this has {count}")
+    if _is_complete(digits):
+        return WwidInterpretation((digits,))
     if kind == "naa." and first not in _NAA_DIGITS:
-        return Meaning(fault=f"no NAA identifier begins with {first}")
+        return WwidInterpretation(error=f"no NAA identifier begins with {first}")
     if _NAA_DIGITS.get(first) == count and (kind == "naa." or first in "56"):
-        return Meaning((f"3{digits}",))
-    if (error := _wrong_length(digits, kind)) is not None:
-        return Meaning(fault=error)
+        return WwidInterpretation((f"3{digits}",))
+    if (error := _length_error(digits, kind)) is not None:
+        return WwidInterpretation(error=error)
     if count in _EUI_DIGITS:
         naa = (f"3{digits}",) if _NAA_DIGITS.get(first) == count else ()
         candidates = (scsi, nvme, *naa)
-        return Meaning(candidates, "the number alone does not say whether it is of a SCSI disk or of an NVMe namespace", candidates[:2])
-    return Meaning(fault=f"no identifier of a disk has {count} hexadecimal digits") if kind else None
+        return WwidInterpretation(
+            candidates, "the number alone does not say whether it is of a SCSI disk or of an NVMe namespace", candidates[:2]
+        )
+    return WwidInterpretation(error=f"no identifier of a disk has {count} hexadecimal digits") if kind else None
 
 
-def odd_length(wwid: str) -> str:
+def naa_length_error(wwid: str) -> str:
     """Describe the wrong length of a WWID that begins like an NAA-based one, or return "" if its length is right."""
-    return (_HEX.fullmatch(wwid) and wwid.startswith(("35", "36")) and _wrong_length(wwid, "naa.")) or ""
+    return (_HEX.fullmatch(wwid) and wwid.startswith(("35", "36")) and _length_error(wwid, "naa.")) or ""
 
 
-def _is_whole(digits: str) -> bool:
+def _is_complete(digits: str) -> bool:
     """Return whether the digits are a complete WWID, including the type digit."""
     if digits[0] == "2":
         return len(digits) - 1 in _EUI_DIGITS
     return digits[0] == "3" and _NAA_DIGITS.get(digits[1:2]) == len(digits) - 1
 
 
-def _wrong_length(digits: str, kind: str) -> str | None:
+def _length_error(digits: str, kind: str) -> str | None:
     """Describe the error if the number appears to have a few digits too many or too few."""
     count = len(digits)
     for prefix, expected, noun in (("36", 33, "a WWID"), ("35", 17, "a WWID"), ("6", 32, "an identifier"), ("5", 16, "an identifier")):
@@ -152,16 +154,16 @@ def _wrong_length(digits: str, kind: str) -> str | None:
     return None
 
 
-def _misread(word: str, kind: str) -> Meaning | None:
+def _interpret_typo(word: str, kind: str) -> WwidInterpretation | None:
     """Interpret a number that contains a mistyped letter, such as O for 0. Return None if `word` is not such a number."""
     bad_chars = [(position, char) for position, char in enumerate(word, start=1) if not _HEX.fullmatch(char)]
     likely = kind in ("naa.", "0x") or (len(word) in (32, 33) and word.startswith(("36", "6")))
     if not likely or len(bad_chars) > 2 or not word.isascii() or not word.isalnum():
         return None
     position, char = bad_chars[0]
-    digits = word.translate(_ALIKE)
-    corrected = _number(kind + digits) if _HEX.fullmatch(digits) else None
-    return Meaning(
-        fault=f"character {len(kind) + position} is the letter {char}, which no hexadecimal number has",
-        instead=corrected.wwids if corrected else (),
+    digits = word.translate(_LOOKALIKES)
+    corrected = _interpret_hex(kind + digits) if _HEX.fullmatch(digits) else None
+    return WwidInterpretation(
+        error=f"character {len(kind) + position} is the letter {char}, which no hexadecimal number has",
+        suggestions=corrected.wwids if corrected else (),
     )

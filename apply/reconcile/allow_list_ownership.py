@@ -12,58 +12,58 @@ from pathlib import Path
 import msgspec
 
 from apply.cells.apply_outcome import ApplyError
-from apply.files.allow_list_file import WwidsChanged, WwidsError, append, cut, disable, read
-from apply.files.dropins import Reach
-from apply.reconcile.backoff import LONGEST_SECONDS
-from apply.reconcile.journal import Appending, Journal, Owned, Remembered, settle, torn
-from apply.reconcile.journal_store import Ledger
-from apply.reconcile.plan import Plan
-from apply.volumes.in_use import InUse
+from apply.files.allow_list_file import WwidsChanged, WwidsError, append_to_allow_list, disable, read_allow_list, truncate_allow_list
+from apply.files.dropins import FailpointHook
+from apply.reconcile.backoff import MAX_BACKOFF_SECONDS
+from apply.reconcile.journal import AppendIntent, Journal, JournalState, OwnedLine, resolve_unconfirmed, size_before_torn_append
+from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.plan import ReconcilePlan
+from apply.volumes.in_use import UsageCheck
 from store.codes.host import PRUNE_DEFERRED, WRITE_FAILED
-from store.document import beyond
+from store.document import keys_not_in
 from store.errors import PathmeshError
 
-RETRY_SECONDS = 2 * LONGEST_SECONDS
+PRUNE_RETRY_SECONDS = 2 * MAX_BACKOFF_SECONDS
 """How long to wait before removing a line again that multipathd wrote back. Each attempt costs a `reconfigure`."""
 _TRIES = 5
 
 
 @dataclass(frozen=True)
-class Guarded:
+class PruneDecision:
     """The lines that may be removed now, and an error for each line that may not."""
 
     ready: tuple[str, ...]
     deferred: tuple[ApplyError, ...]
 
 
-class Ownership:
+class AllowListOwnership:
     """The allow-list file together with its ownership rows."""
 
-    def __init__(self, path: Path, store: Ledger, clock: Callable[[], float], in_use: InUse, reach: Reach) -> None:
+    def __init__(self, path: Path, store: JournalStore, clock: Callable[[], float], in_use: UsageCheck, failpoint: FailpointHook) -> None:
         self._path = path
-        self._ledger = store
+        self._store = store
         self._clock = clock
         self._in_use = in_use
-        self._reach = reach
+        self._failpoint = failpoint
 
-    async def settled(self) -> Remembered:
+    async def recover(self) -> JournalState:
         """Resolve the unconfirmed rows of an interrupted append, and return all records. Raises WwidsError.
 
         An append that stopped in the middle of a line is undone first. The missing lines are later added again in full.
         """
-        allowed = read(self._path)
-        await self._ledger.take_back(allowed.active, self._clock())
-        records = await self._ledger.load()
-        size = torn(records, allowed.content)
+        allowed = read_allow_list(self._path)
+        await self._store.sync_with_mirror(allowed.active, self._clock())
+        records = await self._store.load()
+        size = size_before_torn_append(records, allowed.content)
         if size is not None:
             with contextlib.suppress(WwidsChanged):
-                await cut(self._path, allowed, size)
-            allowed = read(self._path)
-        confirmed, forgotten = settle(records, allowed.content)
+                await truncate_allow_list(self._path, allowed, size)
+            allowed = read_allow_list(self._path)
+        confirmed, forgotten = resolve_unconfirmed(records, allowed.content)
         if not confirmed and not forgotten:
             return records
-        await self._ledger.own(confirmed, forgotten)
-        return await self._ledger.load()
+        await self._store.update_ownership(confirmed, forgotten)
+        return await self._store.load()
 
     async def allow(
         self, journal: Journal, wanted: Collection[str], names: Mapping[str, str], others: Collection[str] = ()
@@ -73,25 +73,25 @@ class Ownership:
         The ownership rows are durable before the lines are written. `others` also get a line but no row, so they stay unmanaged.
         """
         for _ in range(_TRIES):
-            before = read(self._path)
-            wwids = tuple(sorted(beyond(wanted, before.active)))
+            before = read_allow_list(self._path)
+            wwids = tuple(sorted(keys_not_in(wanted, before.active)))
             addition = before.addition({*wwids, *others})
             if not addition:
                 return ()
             new = tuple(wwid for wwid in wwids if wwid not in addition.enable)
-            intent = Appending(len(before.content), before.sha256, addition.payload, new, addition.enable)
-            await self._ledger.open(msgspec.structs.replace(journal, appending=intent))
-            rows = {wwid: Owned(self._clock(), journal.desired, name=names.get(wwid, "")) for wwid in wwids}
-            await self._ledger.own(rows)
-            self._reach("apply.files.allow_list_file.owned")
+            intent = AppendIntent(len(before.content), before.sha256, addition.payload, new, addition.enable)
+            await self._store.open(msgspec.structs.replace(journal, appending=intent))
+            rows = {wwid: OwnedLine(self._clock(), journal.desired, name=names.get(wwid, "")) for wwid in wwids}
+            await self._store.update_ownership(rows)
+            self._failpoint("apply.files.allow_list_file.owned")
             try:
-                await append(self._path, before, {*wwids, *others})
+                await append_to_allow_list(self._path, before, {*wwids, *others})
             except WwidsChanged:
-                await self._ledger.own({}, wwids)
+                await self._store.update_ownership({}, wwids)
                 continue
-            self._reach("apply.files.allow_list_file.appended")
+            self._failpoint("apply.files.allow_list_file.appended")
             try:
-                await self._ledger.own({wwid: msgspec.structs.replace(row, confirmed=True) for wwid, row in rows.items()})
+                await self._store.update_ownership({wwid: msgspec.structs.replace(row, confirmed=True) for wwid, row in rows.items()})
             except PathmeshError:
                 await self.withdraw(wwids)
                 raise
@@ -102,28 +102,28 @@ class Ownership:
         """Remove newly added lines whose LUNs will get no drop-in. This is best effort and needs no free disk space."""
         with contextlib.suppress(PathmeshError):
             await disable(self._path, wwids)
-            await self._ledger.own({}, wwids)
+            await self._store.update_ownership({}, wwids)
 
-    async def named(self, owned: Mapping[str, Owned], names: Mapping[str, str]) -> None:
+    async def record_names(self, owned: Mapping[str, OwnedLine], names: Mapping[str, str]) -> None:
         """Record the current map name of each managed line."""
         rows = {wwid: row for wwid, row in owned.items() if names.get(wwid, row.name) != row.name}
         if rows:
-            await self._ledger.own({wwid: msgspec.structs.replace(row, name=names[wwid]) for wwid, row in rows.items()})
+            await self._store.update_ownership({wwid: msgspec.structs.replace(row, name=names[wwid]) for wwid, row in rows.items()})
 
-    async def guarded(self, plan: Plan, owned: Mapping[str, Owned], *, force: bool) -> Guarded:
+    async def check_prunable(self, plan: ReconcilePlan, owned: Mapping[str, OwnedLine], *, force: bool) -> PruneDecision:
         """Determine which of the plan's unwanted lines may be removed. If a line is already gone, its row needs no check."""
-        active = read(self._path).active
+        active = read_allow_list(self._path).active
         ready = []
-        deferred = [_deferred(wwid, cause) for wwid, cause in plan.kept.items()]
+        deferred = [_deferred(wwid, cause) for wwid, cause in plan.retained.items()]
         for wwid in plan.prune:
-            reason = await self._guard(wwid, owned[wwid], force=force) if wwid in active else ""
+            reason = await self._prune_blocker(wwid, owned[wwid], force=force) if wwid in active else ""
             if reason:
                 deferred.append(_deferred(wwid, f"in use: {reason}"))
             else:
                 ready.append(wwid)
-        return Guarded(tuple(ready), tuple(deferred))
+        return PruneDecision(tuple(ready), tuple(deferred))
 
-    async def _guard(self, wwid: str, row: Owned, *, force: bool) -> str:
+    async def _prune_blocker(self, wwid: str, row: OwnedLine, *, force: bool) -> str:
         if row.deferred_until > self._clock() and not force:
             return "multipathd put it back"
         return await self._in_use.reason(wwid, row.name)
@@ -131,24 +131,24 @@ class Ownership:
     async def disable(self, wwids: Collection[str]) -> frozenset[str]:
         """Disable managed lines, and return the WWIDs that an unmanaged line still allows. Raises WwidsError."""
         await disable(self._path, wwids)
-        self._reach("apply.pruned")
-        return read(self._path).active.intersection(wwids)
+        self._failpoint("apply.pruned")
+        return read_allow_list(self._path).active.intersection(wwids)
 
     async def forget(
-        self, owned: Mapping[str, Owned], wwids: Collection[str], others: Collection[str]
+        self, owned: Mapping[str, OwnedLine], wwids: Collection[str], others: Collection[str]
     ) -> tuple[tuple[str, ...], tuple[ApplyError, ...]]:
         """Delete the rows of removed lines after a reconfigure. Return their WWIDs, and an error for each line that came back.
 
         multipathd rewrites the line of a map that is in use. Such a line stays managed, and its removal is retried later. `others`
         is the result of `disable`.
         """
-        restored = sorted(read(self._path).active.intersection(wwids) - set(others))
-        until = self._clock() + RETRY_SECONDS
+        restored = sorted(read_allow_list(self._path).active.intersection(wwids) - set(others))
+        until = self._clock() + PRUNE_RETRY_SECONDS
         rows = {wwid: msgspec.structs.replace(owned[wwid], deferred_until=until) for wwid in restored}
         gone = tuple(sorted(set(wwids) - rows.keys()))
-        await self._ledger.own(rows, gone)
+        await self._store.update_ownership(rows, gone)
         return gone, tuple(_deferred(wwid, "in use: multipathd put it back") for wwid in restored)
 
 
-def _deferred(wwid: str, why: str) -> ApplyError:
-    return ApplyError(PRUNE_DEFERRED, f"{wwid} stays in the allow-list: {why}", wwid=wwid)
+def _deferred(wwid: str, cause: str) -> ApplyError:
+    return ApplyError(PRUNE_DEFERRED, f"{wwid} stays in the allow-list: {cause}", wwid=wwid)

@@ -6,18 +6,18 @@ from functools import cached_property
 
 import msgspec
 
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, carry_on
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, merge_error_history
 from apply.files.allow_list import AllowList
 from apply.files.header import with_body
 from apply.files.main_file import MainFile, read_main_file
-from apply.files.render import MAIN, NAMES, OVERRIDES, RenderedFile, hashes_of, is_managed, sha256, text_of
-from apply.multipathd.topology import Live
-from apply.reconcile.journal import KNOWN_HASHES, Journal, Remembered
-from apply.reconcile.plan import Desired, Plan, names_to_free
-from apply.reconcile.verify import Findings, working_maps
-from apply.syntax.reader import Statement, read
+from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, hashes_of, is_managed, rendered_text, sha256
+from apply.multipathd.topology import DaemonSnapshot
+from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
+from apply.reconcile.plan import DesiredState, ReconcilePlan, names_to_free
+from apply.reconcile.verify import VerifyResult, working_maps
+from apply.syntax.reader import Statement, read_conf
 from store.codes.host import INTERNAL, PRUNE_DEFERRED, RESTART_REQUIRED
-from store.document import beyond
+from store.document import keys_not_in
 from store.errors import PathmeshError, UnavailableError
 
 
@@ -34,20 +34,20 @@ class Attempt:
     - `sacrificed`: the maps that a forced apply may damage.
     """
 
-    desired: Desired
-    remembered: Remembered
-    plan: Plan
+    desired: DesiredState
+    records: JournalState
+    plan: ReconcilePlan
     names: Mapping[str, str]
     saved: Mapping[str, RenderedFile]
     force: bool
-    kept_names: Mapping[str, tuple[str, str]] = field(default_factory=dict)
-    noted: Mapping[str, str] = field(default_factory=dict)
-    others: tuple[str, ...] = ()
+    retained_names: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    unmanaged_names: Mapping[str, str] = field(default_factory=dict)
+    unmanaged_wwids: tuple[str, ...] = ()
     journal: Journal | None = None
-    before: Live | None = None
+    before: DaemonSnapshot | None = None
     queueing: Mapping[str, str] = field(default_factory=dict)
     restart_pid: int = 0
-    ready: tuple[str, ...] = ()
+    prunable: tuple[str, ...] = ()
     added: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
     deferred: tuple[ApplyError, ...] = ()
@@ -57,7 +57,7 @@ class Attempt:
     sacrificed: frozenset[str] = frozenset()
 
     @property
-    def open(self) -> Journal:
+    def open_journal(self) -> Journal:
         """The open journal. Every step that needs it runs after it was written."""
         assert self.journal is not None
         return self.journal
@@ -65,30 +65,30 @@ class Attempt:
     @property
     def main(self) -> RenderedFile | None:
         """The wanted main file."""
-        return self.desired.rendered.files.get(MAIN)
+        return self.desired.rendered.files.get(MAIN_DROP_IN)
 
     @cached_property
     def saved_main(self) -> MainFile:
         """The settings of the verified main file."""
-        return read_main_file(text_of(self.saved.get(MAIN)))
+        return read_main_file(rendered_text(self.saved.get(MAIN_DROP_IN)))
 
     @cached_property
     def saved_overrides(self) -> Statement:
         """The verified overrides."""
-        return read(text_of(self.saved.get(OVERRIDES)))
+        return read_conf(rendered_text(self.saved.get(OVERRIDES_DROP_IN)))
 
     @property
     def managed(self) -> frozenset[str]:
         """The LUNs whose map names Pathmesh controls."""
-        return self.desired.allow_list.union(self.remembered.owned, self.kept_names)
+        return self.desired.allow_list.union(self.records.owned, self.retained_names)
 
     @property
-    def waiting(self) -> tuple[ApplyError, ...]:
+    def postponed(self) -> tuple[ApplyError, ...]:
         """The postponed removals: an error for each line, and for each retained name whose line is not already reported."""
         reported = {error.wwid for error in self.deferred}
         names = (
             ApplyError(PRUNE_DEFERRED, f"{wwid} keeps its name {name!r}: in use: {use}", wwid=wwid)
-            for wwid, (name, use) in self.kept_names.items()
+            for wwid, (name, use) in self.retained_names.items()
             if wwid not in reported
         )
         return (*self.deferred, *names)
@@ -99,11 +99,11 @@ class Attempt:
         if self.before is None:
             return frozenset()
         verified = self.saved_main.luns
-        arriving = {wwid for wwid in beyond(self.names, self.before.names) if wwid in self.before.seen or wwid not in verified}
+        arriving = {wwid for wwid in keys_not_in(self.names, self.before.names) if wwid in self.before.lun_paths or wwid not in verified}
         return names_to_free(self.names, self.before.names, arriving, {wwid for wwid, use in self.reassigned.items() if not use})
 
     @property
-    def frees(self) -> bool:
+    def must_free_names(self) -> bool:
         """Whether a LUN holds a name that another LUN needs. Such names are released first, even if all files are already correct.
 
         This happens when names were swapped while the daemon was busy: it refused them and does not retry. A name that a foreign
@@ -112,37 +112,37 @@ class Attempt:
         if self.main is None or self.before is None:
             return False
         names, blocks = self.before.names, self.before.luns
-        return any(self.plan.touches or blocks.get(wwid, {}).get("alias") != names[wwid] for wwid in self.to_free)
+        return any(self.plan.has_changes or blocks.get(wwid, {}).get("alias") != names[wwid] for wwid in self.to_free)
 
     @property
-    def must_tell(self) -> bool:
+    def must_reconfigure(self) -> bool:
         """Whether the daemon must reread its files, because of this attempt's writes or those of an interrupted attempt."""
-        return self.plan.touches or self.remembered.journal is not None or bool(self.remembered.pruning) or self.frees
+        return self.plan.has_changes or self.records.journal is not None or bool(self.records.pruning) or self.must_free_names
 
     @property
     def reconfigures(self) -> bool:
         """Whether this attempt runs `reconfigure`, for its files or for lines that it removes from the allow-list."""
-        return self.must_tell or bool(self.ready)
+        return self.must_reconfigure or bool(self.prunable)
 
 
-def neutral_main(attempt: Attempt, main: RenderedFile) -> RenderedFile:
+def main_with_freed_aliases(attempt: Attempt, main: RenderedFile) -> RenderedFile:
     """Return the main file without the aliases that other LUNs are about to take."""
     text = attempt.desired.rendered.main.without_aliases(attempt.to_free).text()
     return replace(main, content=with_body(main.content, text))
 
 
-def intent(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList) -> Journal:
+def build_journal(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList) -> Journal:
     """Build the journal to open, carrying over what still applies from an open one. `present` are the managed files on disk."""
-    old = attempt.remembered.journal
-    removes_lines = attempt.desired.empty and not allowed.active.isdisjoint(attempt.ready)
-    changes = attempt.plan.touches or removes_lines or attempt.frees
+    old = attempt.records.journal
+    removes_lines = attempt.desired.empty and not allowed.active.isdisjoint(attempt.prunable)
+    changes = attempt.plan.has_changes or removes_lines or attempt.must_free_names
     already_sent = old is not None and old.told and old.desired == attempt.desired.digest and not changes
-    leaving = attempt.sacrificed.union(attempt.ready)  # maps whose removal is deferred are still in use
+    leaving = attempt.sacrificed.union(attempt.prunable)  # maps whose removal is deferred are still in use
     worked = {**(working_maps(attempt.before) if attempt.before else {}), **(old.working if old else {})}
     return Journal(
         attempt.desired.digest,
-        {name: _known_hashes(attempt, name, present.get(name)) for name in NAMES},
-        told=already_sent or not (attempt.must_tell or removes_lines),
+        {name: _known_hashes(attempt, name, present.get(name)) for name in DROP_IN_NAMES},
+        told=already_sent or not (attempt.must_reconfigure or removes_lines),
         working={wwid: name for wwid, name in worked.items() if wwid not in leaving} if leaving else worked,
         saved=hashes_of(attempt.saved),
     )
@@ -150,44 +150,46 @@ def intent(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList) -
 
 def _known_hashes(attempt: Attempt, name: str, present: bytes | None) -> tuple[str, ...]:
     """Return the most recent hashes of one file. They include the managed file on disk, however long ago it was written."""
-    hashes = [*attempt.remembered.known_hashes(name)]
+    hashes = [*attempt.records.known_hashes(name)]
     if present is not None and is_managed(present, hashes):
         hashes.append(sha256(present))
     wanted = attempt.desired.rendered.files.get(name)
     if wanted is not None:
         hashes.append(sha256(wanted.content))
-        if name == MAIN and attempt.to_free:
-            hashes.append(sha256(neutral_main(attempt, wanted).content))
-    return tuple(reversed([*dict.fromkeys(reversed(hashes))][:KNOWN_HASHES]))
+        if name == MAIN_DROP_IN and attempt.to_free:
+            hashes.append(sha256(main_with_freed_aliases(attempt, wanted).content))
+    return tuple(reversed([*dict.fromkeys(reversed(hashes))][:MAX_KNOWN_HASHES]))
 
 
-def told(error: PathmeshError) -> ApplyError:
+def to_apply_error(error: PathmeshError) -> ApplyError:
     """Convert an exception to an outcome error. A request rejected as malformed came from Pathmesh, so it is an internal error."""
     return ApplyError(error.code if isinstance(error, UnavailableError) else INTERNAL, error.message, error.hint)
 
 
-def judged(attempt: Attempt, findings: Findings, now: float) -> ApplyOutcome:
+def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> ApplyOutcome:
     """Return the outcome after verification. A postponed removal is listed as an error but does not fail the apply."""
     notes = [*attempt.notes, *findings.notes]
     if attempt.restart_pid:
         notes.append(ApplyError(RESTART_REQUIRED, "marginal_pathgroups fpin changed"))
     attempt.notes = list(dict.fromkeys(notes))
     state = ApplyState.FAILED if findings.errors else ApplyState.IN_SYNC
-    if attempt.desired.empty and attempt.waiting and not findings.errors:
+    if attempt.desired.empty and attempt.postponed and not findings.errors:
         state = ApplyState.TEARDOWN
     applied = not findings.broken and not findings.overridden
-    return finished(attempt, state, [*findings.errors, *attempt.waiting], now, applied=applied)
+    return final_outcome(attempt, state, [*findings.errors, *attempt.postponed], now, applied=applied)
 
 
-def finished(attempt: Attempt, state: ApplyState, errors: Collection[ApplyError], now: float, *, applied: bool = False) -> ApplyOutcome:
+def final_outcome(
+    attempt: Attempt, state: ApplyState, errors: Collection[ApplyError], now: float, *, applied: bool = False
+) -> ApplyOutcome:
     """Return the outcome of an attempt that ends now. `applied` means that the desired configuration is in effect."""
-    outcome = outcome_of(attempt.desired, attempt.remembered, state, errors, attempt.notes, applied=applied, now=now)
+    outcome = next_outcome(attempt.desired, attempt.records, state, errors, attempt.notes, applied=applied, now=now)
     return msgspec.structs.replace(outcome, added=attempt.added, removed=attempt.removed, changed=attempt.changed)
 
 
-def outcome_of(
-    desired: Desired,
-    records: Remembered,
+def next_outcome(
+    desired: DesiredState,
+    records: JournalState,
     state: ApplyState,
     errors: Collection[ApplyError],
     notes: Collection[ApplyError] = (),
@@ -203,15 +205,15 @@ def outcome_of(
         desired.digest,
         digest,
         at,
-        carry_on(list(errors), last.errors, now, counted=state is ApplyState.FAILED),
-        carry_on(list(notes), last.notes, now, counted=False),
+        merge_error_history(list(errors), last.errors, now, counted=state is ApplyState.FAILED),
+        merge_error_history(list(notes), last.notes, now, counted=False),
         since=last.since if last.state is state and records.outcome else now,
         keeps_names=True,
     )
 
 
 @dataclass(frozen=True)
-class Preview:
+class ApplyPreview:
     """The changes that a reconcile would make.
 
     - `append`, `disable`: the allow-list lines to add and remove, by WWID.
@@ -241,19 +243,19 @@ class Preview:
     overrides: RenderedFile | None = None
 
 
-def preview(
+def build_preview(
     append: Sequence[str],
     disable: Sequence[str],
     names: Mapping[str, str],
-    live: Live | None,
+    live: DaemonSnapshot | None,
     *,
     deferred: Sequence[ApplyError] = (),
     refused: Sequence[ApplyError] = (),
-) -> Preview:
+) -> ApplyPreview:
     """Build a preview. `names` are the wanted map names of all allow-listed LUNs, by WWID."""
     present = live.names if live is not None else {}
-    visible = live.seen if live is not None else {}
-    return Preview(
+    visible = live.lun_paths if live is not None else {}
+    return ApplyPreview(
         tuple(append),
         tuple(disable),
         tuple(deferred),

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-FIRST_SECONDS = 10.0
-LONGEST_SECONDS = 300.0
+INITIAL_BACKOFF_SECONDS = 10.0
+MAX_BACKOFF_SECONDS = 300.0
 
 
 @dataclass(frozen=True)
@@ -16,13 +16,13 @@ class Backoff:
     @property
     def seconds(self) -> float:
         """The delay before the next attempt. It is 0 after a success or for a new digest."""
-        return 0.0 if not self.failures else min(LONGEST_SECONDS, FIRST_SECONDS * 2 ** min(self.failures - 1, 16))
+        return 0.0 if not self.failures else min(MAX_BACKOFF_SECONDS, INITIAL_BACKOFF_SECONDS * 2 ** min(self.failures - 1, 16))
 
     def failed(self, digest: str) -> "Backoff":
         """Return the backoff after a failure to apply `digest`."""
         return Backoff(digest, self.failures + 1 if digest == self.digest else 1)
 
-    def wanted(self, digest: str) -> "Backoff":
+    def for_digest(self, digest: str) -> "Backoff":
         """Return the backoff for the desired `digest`, which is reset if the digest has changed."""
         return self if digest == self.digest else Backoff(digest)
 

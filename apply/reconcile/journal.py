@@ -17,11 +17,11 @@ import msgspec
 from apply.cells.apply_outcome import ApplyOutcome
 from apply.files.allow_list import with_marks
 
-KNOWN_HASHES = 8
+MAX_KNOWN_HASHES = 8
 """The number of hashes retained per file across repeatedly interrupted attempts. Each attempt adds at most two."""
 
 
-class Appending(msgspec.Struct, frozen=True):
+class AppendIntent(msgspec.Struct, frozen=True):
     """An allow-list append that may or may not have happened: the file's previous size and hash, the exact bytes, and their WWIDs.
 
     `enabled` has the offset of each disabled line that was to be enabled in place, by WWID.
@@ -44,7 +44,7 @@ class Journal(msgspec.Struct, frozen=True):
 
     desired: str
     hashes: Mapping[str, tuple[str, ...]]
-    appending: Appending | None = None
+    appending: AppendIntent | None = None
     told: bool = False
     working: Mapping[str, str] = {}
     saved: Mapping[str, str] = {}
@@ -61,7 +61,7 @@ class CommittedFiles(msgspec.Struct, frozen=True):
     restart_pid: int = 0
 
 
-class Owned(msgspec.Struct, frozen=True):
+class OwnedLine(msgspec.Struct, frozen=True):
     """The ownership row of one managed allow-list line.
 
     If multipathd rewrote the line because its map is in use, removal is not retried before `deferred_until` (unix seconds). `name`
@@ -76,14 +76,14 @@ class Owned(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True)
-class Remembered:
+class JournalState:
     """A snapshot of all of the reconciler's stored records."""
 
     journal: Journal | None = None
     outcome: ApplyOutcome | None = None
     committed: CommittedFiles = field(default_factory=CommittedFiles)
     pruning: tuple[str, ...] = ()
-    owned: Mapping[str, Owned] = field(default_factory=dict)
+    owned: Mapping[str, OwnedLine] = field(default_factory=dict)
     newer: frozenset[str] = frozenset()
     """The files that were verified after these records were written, according to their own content or the data stored with them."""
     written: Mapping[str, str] = field(default_factory=dict)
@@ -100,16 +100,16 @@ class Remembered:
         return (*dict.fromkeys(last_good), *(self.journal.hashes.get(name, ()) if self.journal else ()))
 
 
-def settle(records: Remembered, content: bytes) -> tuple[dict[str, Owned], frozenset[str]]:
+def resolve_unconfirmed(records: JournalState, content: bytes) -> tuple[dict[str, OwnedLine], frozenset[str]]:
     """Resolve the unconfirmed rows from the allow-list's content. Return the rows to confirm and the WWIDs to forget."""
     open_rows = {wwid: row for wwid, row in records.owned.items() if not row.confirmed}
     appending = records.journal.appending if records.journal else None
-    written = _written(appending, content) if appending else frozenset()
+    written = _written_wwids(appending, content) if appending else frozenset()
     confirmed = {wwid: msgspec.structs.replace(row, confirmed=True) for wwid, row in open_rows.items() if wwid in written}
     return confirmed, frozenset(open_rows.keys() - confirmed.keys())
 
 
-def torn(records: Remembered, content: bytes) -> int | None:
+def size_before_torn_append(records: JournalState, content: bytes) -> int | None:
     """Return the allow-list's previous size if the journaled append stopped in the middle of a line, or else None.
 
     Complete lines prove nothing, because multipath-tools or an admin may have written the same lines while the agent was down.
@@ -117,23 +117,23 @@ def torn(records: Remembered, content: bytes) -> int | None:
     appending = records.journal.appending if records.journal else None
     if appending is None or any(wwid not in records.owned or records.owned[wwid].confirmed for wwid in appending.wwids):
         return None
-    added = _added(appending, content)
+    added = _appended_bytes(appending, content)
     if not added or added.endswith(b"\n") or not appending.payload.startswith(added):
         return None
     rest = appending.payload[len(added) :]
     return appending.size if rest and not rest.startswith(b"\n") else None
 
 
-def _written(appending: Appending, content: bytes) -> frozenset[str]:
+def _written_wwids(appending: AppendIntent, content: bytes) -> frozenset[str]:
     """Return the WWIDs that Pathmesh allowed: the lines enabled in place, and the appended ones if exactly they were added."""
-    added = _added(appending, content)
+    added = _appended_bytes(appending, content)
     if added is None:
         return frozenset()
     enabled = {wwid for wwid, offset in appending.enabled.items() if content[offset : offset + 1] == b"/"}
     return frozenset(enabled.union(appending.wwids if added == appending.payload else ()))
 
 
-def _added(appending: Appending, content: bytes) -> bytes | None:
+def _appended_bytes(appending: AppendIntent, content: bytes) -> bytes | None:
     """Return the bytes after the file's previous content, or None if that content has changed."""
     before, added = content[: appending.size], content[appending.size :]
     former = with_marks(before, appending.enabled.values(), b"#")

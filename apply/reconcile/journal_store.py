@@ -7,85 +7,85 @@ from typing import TypeVar
 import msgspec
 
 from apply.cells.apply_outcome import ApplyOutcome
-from apply.files.ownership_file import Written, WrittenRecord
-from apply.host.threads import uninterrupted
-from apply.memo import once_for_the_same
-from apply.reconcile.journal import CommittedFiles, Journal, Owned, Remembered
+from apply.files.ownership_file import OwnershipFile, OwnershipRecord
+from apply.host.threads import run_uninterrupted
+from apply.memo import cache_last_call
+from apply.reconcile.journal import CommittedFiles, Journal, JournalState, OwnedLine
 from store.kv import Records
 
-KIND = "apply"
-OWNED = "apply.owned"
+JOURNAL_KIND = "apply"
+OWNERSHIP_KIND = "apply.owned"
 _JOURNAL, _OUTCOME, _COMMITTED, _PRUNING = "journal", "outcome", "committed", "pruning"
-_NUMBER = ""
+_SEQUENCE_KEY = ""
 """A reserved key among the ownership rows. It stores the sequence number of the newest ownership file."""
 
-Stored = TypeVar("Stored")
+RecordT = TypeVar("RecordT")
 
 
-class Ledger:
+class JournalStore:
     """Typed access to the reconciler's records. Every write is durable before it returns.
 
     Ownership is also mirrored to `mirror`, a file on the host that outlives the database. It is written after the database, so a
     crash can leave it outdated. A failure to write it blocks nothing and is reported in `mirror_error`.
     """
 
-    def __init__(self, records: Records, beside: WrittenRecord | None = None) -> None:
+    def __init__(self, records: Records, mirror: OwnershipFile | None = None) -> None:
         self._records = records
-        self._beside = beside
-        self.unwritten = ""
+        self._mirror = mirror
+        self.mirror_error = ""
 
-    async def load(self) -> Remembered:
+    async def load(self) -> JournalState:
         """Load all records. An unreadable record counts as absent, so nothing on the host is managed, which is the safe default."""
-        apply = await self._records.load(KIND)
-        rows, _ = _rows(await self._records.load(OWNED))
-        return Remembered(
+        apply = await self._records.load(JOURNAL_KIND)
+        rows, _ = _rows(await self._records.load(OWNERSHIP_KIND))
+        return JournalState(
             _decode(apply.get(_JOURNAL), Journal),
             _decode(apply.get(_OUTCOME), ApplyOutcome),
             _decode(apply.get(_COMMITTED), CommittedFiles) or CommittedFiles(),
             _decode(apply.get(_PRUNING), tuple[str, ...]) or (),
             rows,
-            written=mirrored.files if self._beside and (mirrored := self._beside.read()) else {},
+            written=mirrored.files if self._mirror and (mirrored := self._mirror.read()) else {},
         )
 
-    async def take_back(self, allowed: Collection[str], now: float) -> None:
+    async def sync_with_mirror(self, allowed: Collection[str], now: float) -> None:
         """Restore the rows from the ownership file if it is newer than the database, which is then new or restored from a backup.
 
         Exactly the file's lines that are still `allowed` become managed. If the file is outdated instead, it is updated.
         """
-        mirrored = self._beside.read() if self._beside else None
-        stored = await self._records.load(OWNED)
-        if mirrored is not None and mirrored.number > (_decode(stored.get(_NUMBER), int) or 0):
-            rows = {wwid: Owned(now, "", confirmed=True, name=name) for wwid, name in mirrored.lines.items() if wwid in allowed}
-            confirmed = {wwid: row for wwid in rows if (row := _decode(stored.get(wwid), Owned)) is not None and row.confirmed}
+        mirrored = self._mirror.read() if self._mirror else None
+        stored = await self._records.load(OWNERSHIP_KIND)
+        if mirrored is not None and mirrored.number > (_decode(stored.get(_SEQUENCE_KEY), int) or 0):
+            rows = {wwid: OwnedLine(now, "", confirmed=True, name=name) for wwid, name in mirrored.lines.items() if wwid in allowed}
+            confirmed = {wwid: row for wwid in rows if (row := _decode(stored.get(wwid), OwnedLine)) is not None and row.confirmed}
             put = {wwid: _encode(confirmed.get(wwid, row)) for wwid, row in rows.items()}
-            gone = stored.keys() - rows.keys() - {_NUMBER}
-            await self._records.change(OWNED, {**put, _NUMBER: _encode(mirrored.number)}, sorted(gone))
+            gone = stored.keys() - rows.keys() - {_SEQUENCE_KEY}
+            await self._records.change(OWNERSHIP_KIND, {**put, _SEQUENCE_KEY: _encode(mirrored.number)}, sorted(gone))
         elif mirrored is not None and mirrored.lines == _rows(stored)[1]:
             return
-        await self._note()
+        await self._update_mirror()
 
-    async def _note(self, files: Mapping[str, str] | None = None) -> None:
+    async def _update_mirror(self, files: Mapping[str, str] | None = None) -> None:
         """Update the ownership file if its content has changed. `files` are the hashes of newly verified files."""
-        if self._beside is None:
+        if self._mirror is None:
             return
-        stored, before = await self._records.load(OWNED), self._beside.read()
+        stored, before = await self._records.load(OWNERSHIP_KIND), self._mirror.read()
         if files is None:
-            committed = _decode((await self._records.load(KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
+            committed = _decode((await self._records.load(JOURNAL_KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
             files = committed.hashes if before is None else before.files
         _, lines = _rows(stored)
         if (before.files, before.lines) == (files, lines) if before else not (files or lines):
             return
-        number = max(_decode(stored.get(_NUMBER), int) or 0, before.number if before else 0) + 1
-        await self._records.change(OWNED, {_NUMBER: _encode(number)})
+        number = max(_decode(stored.get(_SEQUENCE_KEY), int) or 0, before.number if before else 0) + 1
+        await self._records.change(OWNERSHIP_KIND, {_SEQUENCE_KEY: _encode(number)})
         try:
-            await uninterrupted(self._beside.write, Written(number, files, lines))
-            self.unwritten = ""
+            await run_uninterrupted(self._mirror.write, OwnershipRecord(number, files, lines))
+            self.mirror_error = ""
         except OSError as error:
-            self.unwritten = f"{self._beside.path}: {error.strerror}"
+            self.mirror_error = f"{self._mirror.path}: {error.strerror}"
 
     async def open(self, journal: Journal) -> None:
         """Write or rewrite the open journal."""
-        await self._records.change(KIND, {_JOURNAL: _encode(journal)})
+        await self._records.change(JOURNAL_KIND, {_JOURNAL: _encode(journal)})
 
     async def commit(self, outcome: ApplyOutcome, committed: CommittedFiles, pruning: Iterable[str] = ()) -> None:
         """Close the journal with its outcome and record the lines to prune, in one transaction."""
@@ -93,29 +93,29 @@ class Ledger:
         put = {_OUTCOME: _encode(outcome), _COMMITTED: _encode(committed)}
         if wwids:
             put[_PRUNING] = _encode(wwids)
-        await self._records.change(KIND, put, [_JOURNAL] if wwids else [_JOURNAL, _PRUNING])
-        await self._note(committed.hashes)
+        await self._records.change(JOURNAL_KIND, put, [_JOURNAL] if wwids else [_JOURNAL, _PRUNING])
+        await self._update_mirror(committed.hashes)
 
     async def record(self, outcome: ApplyOutcome, *, pruned: bool = False) -> None:
         """Store an outcome. If `pruned` is set, also clear the pending prune."""
-        await self._records.change(KIND, {_OUTCOME: _encode(outcome)}, [_PRUNING] if pruned else [])
+        await self._records.change(JOURNAL_KIND, {_OUTCOME: _encode(outcome)}, [_PRUNING] if pruned else [])
 
-    async def own(self, rows: Mapping[str, Owned], forget: Iterable[str] = ()) -> None:
+    async def update_ownership(self, rows: Mapping[str, OwnedLine], forget: Iterable[str] = ()) -> None:
         """Write `rows`, and delete the ownership rows in `forget`."""
-        await self._records.change(OWNED, {wwid: _encode(row) for wwid, row in rows.items()}, list(forget))
-        await self._note()
+        await self._records.change(OWNERSHIP_KIND, {wwid: _encode(row) for wwid, row in rows.items()}, list(forget))
+        await self._update_mirror()
 
 
-def _rows(stored: Mapping[str, bytes]) -> tuple[Mapping[str, Owned], Mapping[str, str]]:
+def _rows(stored: Mapping[str, bytes]) -> tuple[Mapping[str, OwnedLine], Mapping[str, str]]:
     """Return the readable ownership rows, and the map name of each confirmed row."""
     lines = dict(stored)
-    lines.pop(_NUMBER, None)
-    return _decoded(lines)
+    lines.pop(_SEQUENCE_KEY, None)
+    return _decode_rows(lines)
 
 
-@once_for_the_same
-def _decoded(lines: Mapping[str, bytes]) -> tuple[Mapping[str, Owned], Mapping[str, str]]:
-    rows = {intern(wwid): row for wwid, data in lines.items() if (row := _decode(data, Owned)) is not None}
+@cache_last_call
+def _decode_rows(lines: Mapping[str, bytes]) -> tuple[Mapping[str, OwnedLine], Mapping[str, str]]:
+    rows = {intern(wwid): row for wwid, data in lines.items() if (row := _decode(data, OwnedLine)) is not None}
     return rows, {wwid: intern(row.name) for wwid, row in rows.items() if row.confirmed}
 
 
@@ -123,7 +123,7 @@ def _encode(value: object) -> bytes:
     return msgspec.msgpack.encode(value, order="deterministic")
 
 
-def _decode(data: bytes | None, kind: type[Stored]) -> Stored | None:
+def _decode(data: bytes | None, kind: type[RecordT]) -> RecordT | None:
     if data is None:
         return None
     try:

@@ -12,18 +12,28 @@ from dataclasses import dataclass, field, replace
 import msgspec
 
 from apply.files.allow_list import AllowList
-from apply.files.friendly_names import names_in, names_kept
-from apply.files.header import body, is_intact, is_ours
+from apply.files.friendly_names import aliases_in, names_in_drop_in
+from apply.files.header import has_marker, is_intact, strip_header
 from apply.files.main_file import MainFile, read_main_file
-from apply.files.render import FRIENDLY, MAIN, NAMES, Rendered, RenderedFile, hashes_of, is_managed, sha256, text_of
-from apply.memo import ByKey, once_for_the_same
-from apply.reconcile.journal import Remembered
-from store.document import beyond, differing
-from store.errors import PathmeshError, listed
+from apply.files.render import (
+    DROP_IN_NAMES,
+    MAIN_DROP_IN,
+    NAMES_DROP_IN,
+    Rendered,
+    RenderedFile,
+    hashes_of,
+    is_managed,
+    rendered_text,
+    sha256,
+)
+from apply.memo import PerKeyCache, cache_last_call
+from apply.reconcile.journal import JournalState
+from store.document import changed_keys, keys_not_in
+from store.errors import PathmeshError, abbreviate_list
 
 
 @dataclass(frozen=True)
-class Desired:
+class DesiredState:
     """The configuration that this host should have.
 
     - `digest`: identifies the configuration.
@@ -40,15 +50,15 @@ class Desired:
     rendered: Rendered
     allow_list: frozenset[str]
     may_remove: bool = False
-    kept: Mapping[str, str] = field(default_factory=dict)
+    retained: Mapping[str, str] = field(default_factory=dict)
     empty: bool = False
     needed: bool = True
-    fault: PathmeshError | None = None
+    error: PathmeshError | None = None
     rendering: Callable[[Mapping[str, str]], Rendered] | None = None
     may_harm: bool = False
 
 
-class Hold(enum.StrEnum):
+class PlanHold(enum.StrEnum):
     """The reason why a plan must not run."""
 
     NOTHING = ""
@@ -57,7 +67,7 @@ class Hold(enum.StrEnum):
 
 
 @dataclass(frozen=True)
-class Plan:
+class ReconcilePlan:
     """The changes to files and allow-list lines. `install` and `remove` are in execution order.
 
     `prune` are the managed lines that are no longer wanted, before any check for use. `retained` are those that must stay, each
@@ -68,63 +78,65 @@ class Plan:
     remove: tuple[str, ...]
     append: tuple[str, ...]
     prune: tuple[str, ...]
-    kept: Mapping[str, str]
+    retained: Mapping[str, str]
     foreign: tuple[str, ...]
-    hold: Hold
+    hold: PlanHold
 
     @property
-    def touches(self) -> bool:
+    def has_changes(self) -> bool:
         """Whether the plan changes any file or line, apart from pruning. multipathd must then reread its files."""
         return bool(self.install or self.remove or self.append)
 
 
-def standing(desired: Desired, files: Mapping[str, bytes], records: Remembered) -> Desired:
+def ignore_header_changes(desired: DesiredState, files: Mapping[str, bytes], records: JournalState) -> DesiredState:
     """Return the desired state, but keep the current content of managed files in which only the header would change.
 
     An edit that does not affect multipathd then writes nothing, and a file's modification time shows when its content changed.
     """
     wanted = {
         name: replace(file, content=files[name])
-        if name in files and is_managed(files[name], records.known_hashes(name)) and body(files[name]) == body(file.content)
+        if name in files and is_managed(files[name], records.known_hashes(name)) and strip_header(files[name]) == strip_header(file.content)
         else file
         for name, file in desired.rendered.files.items()
     }
     return replace(desired, rendered=replace(desired.rendered, files=wanted))
 
 
-def make_plan(desired: Desired, files: Mapping[str, bytes], allowed: AllowList, records: Remembered) -> Plan:
+def make_plan(desired: DesiredState, files: Mapping[str, bytes], allowed: AllowList, records: JournalState) -> ReconcilePlan:
     """Compare the desired state (see `ignore_header_changes`) with the host, and return the changes to make."""
     wanted = desired.rendered.files
-    install = {name: wanted[name] for name in _in_order(wanted, files) if files.get(name) != wanted[name].content}
-    remove = tuple(name for name in reversed(NAMES) if name in files and name not in wanted)
-    unwanted = beyond(records.owned, desired.allow_list)
+    install = {name: wanted[name] for name in _install_order(wanted, files) if files.get(name) != wanted[name].content}
+    remove = tuple(name for name in reversed(DROP_IN_NAMES) if name in files and name not in wanted)
+    unwanted = keys_not_in(records.owned, desired.allow_list)
     foreign = tuple(name for name in (*install, *remove) if name in files and not is_managed(files[name], records.known_hashes(name)))
-    newer = any(body(files[name]) != body(install[name].content) for name in records.newer & install.keys())
-    loses = _takes_away(read_main_file(files.get(MAIN, b"").decode("utf-8", "replace")), desired.rendered.main, desired.allow_list)
-    removes = bool({*remove} - {FRIENDLY}) or newer or loses or bool(desired.empty and (remove or unwanted))
-    removal_hold = Hold.IGNORANT if removes and not desired.may_remove else Hold.NOTHING
-    return Plan(
+    newer = any(strip_header(files[name]) != strip_header(install[name].content) for name in records.newer & install.keys())
+    loses = _removes_settings(
+        read_main_file(files.get(MAIN_DROP_IN, b"").decode("utf-8", "replace")), desired.rendered.main, desired.allow_list
+    )
+    removes = bool({*remove} - {NAMES_DROP_IN}) or newer or loses or bool(desired.empty and (remove or unwanted))
+    removal_hold = PlanHold.IGNORANT if removes and not desired.may_remove else PlanHold.NOTHING
+    return ReconcilePlan(
         install,
         remove,
         tuple(sorted(desired.allow_list - allowed.active)),
-        tuple(sorted(unwanted - desired.kept.keys())) if desired.may_remove else (),
-        {wwid: desired.kept[wwid] for wwid in sorted(unwanted & desired.kept.keys())} if desired.may_remove else {},
+        tuple(sorted(unwanted - desired.retained.keys())) if desired.may_remove else (),
+        {wwid: desired.retained[wwid] for wwid in sorted(unwanted & desired.retained.keys())} if desired.may_remove else {},
         foreign,
-        Hold.FOREIGN if foreign else removal_hold,
+        PlanHold.FOREIGN if foreign else removal_hold,
     )
 
 
-def _in_order(wanted: Mapping[str, RenderedFile], files: Mapping[str, bytes]) -> list[str]:
+def _install_order(wanted: Mapping[str, RenderedFile], files: Mapping[str, bytes]) -> list[str]:
     """Return the install order.
 
     The friendly-names file comes first if it gains names, because the other files take those names away. It comes last if it loses
     names, because the other files assign the new ones.
     """
-    gains = names_kept(wanted).keys() - names_in(files.get(FRIENDLY, b"").decode("utf-8", "replace")).keys()
-    return sorted(wanted, key=lambda name: (name == FRIENDLY and not gains, name))
+    gains = names_in_drop_in(wanted).keys() - aliases_in(files.get(NAMES_DROP_IN, b"").decode("utf-8", "replace")).keys()
+    return sorted(wanted, key=lambda name: (name == NAMES_DROP_IN and not gains, name))
 
 
-def recognised(records: Remembered, kept: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]) -> Remembered:
+def with_unrecorded_files(records: JournalState, backups: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]) -> JournalState:
     """Return the records, extended by the managed files on the host that they do not know.
 
     Such a file is recognized by its own checksum, by the ownership file, or by a backup copy. A node that joined again has no
@@ -135,7 +147,7 @@ def recognised(records: Remembered, kept: Mapping[str, RenderedFile], present: M
     unrecorded = {
         name: file
         for name, file in present.items()
-        if name not in recorded and is_ours(file.content) and _was_written(name, file.content, kept, records)
+        if name not in recorded and has_marker(file.content) and _was_written(name, file.content, backups, records)
     }
     if not unrecorded:
         return records
@@ -146,12 +158,14 @@ def recognised(records: Remembered, kept: Mapping[str, RenderedFile], present: M
     return replace(records, committed=committed, journal=journal, newer=frozenset(hashes))
 
 
-def _was_written(name: str, content: bytes, kept: Mapping[str, RenderedFile], records: Remembered) -> bool:
-    copied = name in kept and kept[name].content == content
+def _was_written(name: str, content: bytes, backups: Mapping[str, RenderedFile], records: JournalState) -> bool:
+    copied = name in backups and backups[name].content == content
     return copied or is_intact(content) or records.written.get(name) == sha256(content)
 
 
-def going_back(records: Remembered, kept: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]) -> dict[str, RenderedFile]:
+def rollback_files(
+    records: JournalState, backups: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]
+) -> dict[str, RenderedFile]:
     """Return the files that a rollback restores, by name. A file that is not listed did not exist before.
 
     These are the last verified files, taken from the backup copies or from the host. If neither has the verified version, the
@@ -160,8 +174,8 @@ def going_back(records: Remembered, kept: Mapping[str, RenderedFile], present: M
     journal = records.journal
     hashes = records.committed.hashes if journal is None else journal.saved
     result = {}
-    for name in NAMES:
-        copies = [files[name] for files in (kept, present) if name in files and sha256(files[name].content) == hashes.get(name)]
+    for name in DROP_IN_NAMES:
+        copies = [files[name] for files in (backups, present) if name in files and sha256(files[name].content) == hashes.get(name)]
         if copies:
             result[name] = copies[0]
         elif name in present and (journal is None or name in hashes):
@@ -169,51 +183,51 @@ def going_back(records: Remembered, kept: Mapping[str, RenderedFile], present: M
     return result
 
 
-def _takes_away(present: MainFile, wanted: MainFile, configured: Collection[str]) -> bool:
+def _removes_settings(present: MainFile, wanted: MainFile, configured: Collection[str]) -> bool:
     """Return whether the new main file drops a LUN, an alias or a default. A changed value is not a removal.
 
     For a LUN that is no longer `configured` but retains its name, every dropped option counts.
     """
-    changed = {*filter(present.luns.__contains__, differing(present.luns, wanted.luns))}
+    changed = {*filter(present.luns.__contains__, changed_keys(present.luns, wanted.luns))}
     if present.defaults.keys() - wanted.defaults.keys() or changed.difference(wanted.luns):
         return True
     lost = ((wwid, present.luns[wwid].keys() - wanted.luns[wwid].keys()) for wwid in changed)
     return any("alias" in options or (options and wwid not in configured) for wwid, options in lost)
 
 
-def leaving_names(desired: Desired, verified: Mapping[str, RenderedFile], owned: Collection[str]) -> dict[str, str]:
+def leaving_names(desired: DesiredState, verified: Mapping[str, RenderedFile], owned: Collection[str]) -> dict[str, str]:
     """Return the names that the `verified` main file gives to LUNs that are no longer configured, by WWID.
 
     These names may be in use. A LUN without an alias is included only if its allow-list line is managed. That line stays while the
     map is in use, so the rest of the map's configuration must stay too. A name that another LUN is to get is excluded.
     """
-    luns = read_main_file(text_of(verified.get(MAIN))).luns
-    leaving = {wwid: luns[wwid].get("alias", wwid) for wwid in beyond(luns, desired.allow_list)}
+    luns = read_main_file(rendered_text(verified.get(MAIN_DROP_IN))).luns
+    leaving = {wwid: luns[wwid].get("alias", wwid) for wwid in keys_not_in(luns, desired.allow_list)}
     taken = set(wanted_names(desired).values()) if leaving else ()
     return {wwid: name for wwid, name in sorted(leaving.items()) if name not in taken and (name != wwid or wwid in owned)}
 
 
-def reassigned_names(desired: Desired, verified: MainFile) -> dict[str, str]:
+def reassigned_names(desired: DesiredState, verified: MainFile) -> dict[str, str]:
     """Return the aliases of LUNs that are no longer configured and whose alias another LUN is to get, by the former LUN's WWID."""
-    aliases = {wwid: verified.luns[wwid].get("alias") for wwid in beyond(verified.luns, desired.allow_list)}
+    aliases = {wwid: verified.luns[wwid].get("alias") for wwid in keys_not_in(verified.luns, desired.allow_list)}
     taken = set(wanted_names(desired).values()) if aliases else ()
     return {wwid: alias for wwid, alias in aliases.items() if alias is not None and alias in taken}
 
 
-def wanted_names(desired: Desired) -> Mapping[str, str]:
+def wanted_names(desired: DesiredState) -> Mapping[str, str]:
     """Return the wanted map name for each WWID: its alias, or else the WWID itself."""
-    return _names(desired.allow_list, _aliases(desired.rendered.main.luns))
+    return _map_names(desired.allow_list, _alias_cache(desired.rendered.main.luns))
 
 
-_aliases: ByKey[Mapping[str, str], str | None] = ByKey(lambda options: options.get("alias"))
+_alias_cache: PerKeyCache[Mapping[str, str], str | None] = PerKeyCache(lambda options: options.get("alias"))
 
 
-@once_for_the_same
-def _names(wwids: frozenset[str], aliases: Mapping[str, str | None]) -> Mapping[str, str]:
+@cache_last_call
+def _map_names(wwids: frozenset[str], aliases: Mapping[str, str | None]) -> Mapping[str, str]:
     return {wwid: aliases.get(wwid) or wwid for wwid in wwids}
 
 
-@once_for_the_same
+@cache_last_call
 def names_to_free(
     names: Mapping[str, str], live: Mapping[str, str], arriving: Collection[str] = (), leaving: Collection[str] = ()
 ) -> frozenset[str]:
@@ -229,6 +243,6 @@ def names_to_free(
     return frozenset(other for wwid, other in takers if other != wwid and (other in names or other in leaving) and live[other] != other)
 
 
-def sorted_names(names: Iterable[str], limit: int = 5) -> str:
+def abbreviate_names(names: Iterable[str], limit: int = 5) -> str:
     """Format the first few names for a message, followed by the number of remaining ones."""
-    return listed(sorted(names), limit)
+    return abbreviate_list(sorted(names), limit)

@@ -13,73 +13,75 @@ from types import MappingProxyType
 import msgspec
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome
-from apply.config.checks.blacklist import Loss, brought_about, hidden_maps, loss_message
-from apply.config.checks.lint import keeping_name
-from apply.config.host_facts import Sighting
+from apply.config.checks.blacklist import BlacklistMatch, blacklisted_unmanaged_maps, describe_blacklist_match, new_matches
+from apply.config.checks.lint import keep_name_hint
+from apply.config.host_facts import ReportedLun
 from apply.files import allow_list_file
-from apply.files.friendly_names import names_kept
+from apply.files.friendly_names import names_in_drop_in
 from apply.files.host_paths import HostPaths
-from apply.files.render import OVERRIDES, RenderedFile
-from apply.health.identify_paths import identity
+from apply.files.render import OVERRIDES_DROP_IN, RenderedFile
+from apply.health.identify_paths import identify_path
 from apply.host.path_facts import NoFacts
-from apply.memo import once_for_the_same
-from apply.multipathd.topology import Live, Map, Seen
+from apply.memo import cache_last_call
+from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map
 from apply.reconcile.attempt import Attempt
-from apply.reconcile.plan import Desired, leaving_names, sorted_names
-from apply.reconcile.unmanaged_maps import affected_maps, names_of_luns_away
-from apply.syntax.reader import Statement, read
-from apply.volumes.in_use import InUse, place_in_fstab
+from apply.reconcile.plan import DesiredState, abbreviate_names, leaving_names
+from apply.reconcile.unmanaged_maps import affected_maps, names_of_absent_luns
+from apply.syntax.reader import Statement, read_conf
+from apply.volumes.in_use import UsageCheck, fstab_mount_point
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 
 
-async def refusals(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse, *, accept_renames: bool) -> list[ApplyError]:
+async def preflight_errors(
+    attempt: Attempt, live: DaemonSnapshot, paths: HostPaths, in_use: UsageCheck, *, accept_renames: bool
+) -> list[ApplyError]:
     """Return the errors that forbid writing. `accept_renames` permits renaming a map, but not hiding its paths or breaking the boot."""
     errors = []
-    if _not_given(attempt.names, live.names):
-        errors = await asyncio.to_thread(taken_names, attempt.names, live, paths.mapper, paths.sysfs, attempt.reassigned)
-    if OVERRIDES in attempt.plan.install:
+    if _unassigned_names(attempt.names, live.names):
+        errors = await asyncio.to_thread(check_name_conflicts, attempt.names, live, paths.mapper, paths.sysfs, attempt.reassigned)
+    if OVERRIDES_DROP_IN in attempt.plan.install:
         before, after = attempt.saved_overrides, attempt.desired.rendered.overrides
-        errors.extend(hidden_by_overrides(live, attempt.managed, before, after, map(read, paths.files_of_others().values())))
+        errors.extend(hidden_by_overrides(live, attempt.managed, before, after, map(read_conf, paths.foreign_files().values())))
     if attempt.main is None or attempt.desired.empty:
         return errors
-    keep = names_kept(attempt.desired.rendered.files)
-    allowed = allow_list_file.read(paths.wwids).active.union(attempt.desired.allow_list, attempt.others)
+    keep = names_in_drop_in(attempt.desired.rendered.files)
+    allowed = allow_list_file.read_allow_list(paths.wwids).active.union(attempt.desired.allow_list, attempt.unmanaged_wwids)
     renamed, dropped = affected_maps(live, attempt.managed.union(keep), allowed)
-    taken_over = renamed_luns(attempt.names, attempt.saved_main.luns, live, attempt.noted)
+    taken_over = renamed_luns(attempt.names, attempt.saved_main.luns, live, attempt.unmanaged_names)
     if accept_renames:
-        given_up = {wwid: name for wwid, name in attempt.noted.items() if wwid not in attempt.names}
-        lost = {**names_of_luns_away(attempt, live, paths), **renamed, **given_up, **taken_over}
-        return [*errors, *needed_to_boot(lost, paths.read_fstab())]
-    errors.extend([*_affected(renamed, "renamed to their WWIDs"), *_affected(dropped, "dropped as soon as they are unused")])
+        given_up = {wwid: name for wwid, name in attempt.unmanaged_names.items() if wwid not in attempt.names}
+        lost = {**names_of_absent_luns(attempt, live, paths), **renamed, **given_up, **taken_over}
+        return [*errors, *check_fstab_names(lost, paths.read_fstab())]
+    errors.extend([*_affected_errors(renamed, "renamed to their WWIDs"), *_affected_errors(dropped, "dropped as soon as they are unused")])
     for wwid, name in taken_over.items():
         if use := await in_use.reason(wwid, name):
-            errors.append(renamed_in_use(wwid, name, attempt.names[wwid], use))
+            errors.append(renamed_in_use_error(wwid, name, attempt.names[wwid], use))
     return errors
 
 
-async def note_unverified_aliases(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse) -> None:
+async def add_unverified_aliases(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths, in_use: UsageCheck) -> None:
     """Add to `attempt.reassigned` the removed LUNs whose alias comes from an interrupted apply.
 
     The verified file does not contain such an alias, and a second interrupted apply may have replaced the file that did. Such an
     alias is therefore recognized by two facts: multipathd has loaded it, and no file of the host sets it.
     """
-    if attempt.remembered.journal is None:
+    if attempt.records.journal is None:
         return
-    local = {wwid for text in paths.files_of_others().values() for wwid, options in read(text).luns().items() if "alias" in options}
+    local = {wwid for text in paths.foreign_files().values() for wwid, options in read_conf(text).luns().items() if "alias" in options}
     unverified = {
         holder: await in_use.reason(holder, name)
-        for _, name, holder in _not_given(attempt.names, live.names)
-        if holder and holder not in {*attempt.names, *attempt.noted, *local} and live.luns.get(holder, {}).get("alias") == name
+        for _, name, holder in _unassigned_names(attempt.names, live.names)
+        if holder and holder not in {*attempt.names, *attempt.unmanaged_names, *local} and live.luns.get(holder, {}).get("alias") == name
     }
     attempt.reassigned = {**unverified, **attempt.reassigned}
 
 
-def refused_before(attempt: Attempt) -> ApplyOutcome | None:
+def legacy_refusal(attempt: Attempt) -> ApplyOutcome | None:
     """Return the outcome with which the first released version refused this same configuration because of map names, if any.
 
     Those names can now be preserved. The refusal still applies until an admin forces an apply, so that an upgrade alone changes no host.
     """
-    old = attempt.remembered.outcome
+    old = attempt.records.outcome
     if old is None or old.keeps_names or attempt.force or old.desired != attempt.desired.digest:
         return None
     if not any(error.code == FOREIGN_MAP_AFFECTED and not error.wwid for error in old.errors):
@@ -89,7 +91,7 @@ def refused_before(attempt: Attempt) -> ApplyOutcome | None:
     return msgspec.structs.replace(old, errors=tuple(errors))
 
 
-def needed_to_boot(renamed: Mapping[str, str], fstab: str) -> list[ApplyError]:
+def check_fstab_names(renamed: Mapping[str, str], fstab: str) -> list[ApplyError]:
     """Return an error for each map that would lose the name by which fstab mounts it. `renamed` maps WWIDs to current names."""
     return [
         ApplyError(
@@ -99,67 +101,69 @@ def needed_to_boot(renamed: Mapping[str, str], fstab: str) -> list[ApplyError]:
             wwid=wwid,
         )
         for wwid, name in sorted(renamed.items())
-        if (place := place_in_fstab(fstab, name))
+        if (place := fstab_mount_point(fstab, name))
     ]
 
 
 def hidden_by_overrides(
-    live: Live, managed: Collection[str], before: Statement, after: Statement, others: Iterable[Statement]
+    live: DaemonSnapshot, managed: Collection[str], before: Statement, after: Statement, others: Iterable[Statement]
 ) -> list[ApplyError]:
     """Return errors for the unmanaged maps that the new overrides would hide and the previous ones did not.
 
     `others` are all foreign files, whose blacklist exceptions also apply.
     """
-    maps = {wwid: (_sighting(mpath, live.seen.get(wwid)),) for wwid, mpath in live.maps.items() if wwid not in managed}
+    maps = {wwid: (_reported_lun(mpath, live.lun_paths.get(wwid)),) for wwid, mpath in live.maps.items() if wwid not in managed}
     elsewhere = [section for root in others for section in root.children]
-    hidden = hidden_maps(after.children, maps, elsewhere)
-    hidden_before = hidden_maps(before.children, maps, elsewhere) if hidden else {}
-    return list(map(_hidden, brought_about(hidden, hidden_before).values()))
+    hidden = blacklisted_unmanaged_maps(after.children, maps, elsewhere)
+    hidden_before = blacklisted_unmanaged_maps(before.children, maps, elsewhere) if hidden else {}
+    return list(map(_hidden_error, new_matches(hidden, hidden_before).values()))
 
 
-def _sighting(mpath: Map, seen: Seen | None) -> Sighting:
+def _reported_lun(mpath: Map, lun: LunPaths | None) -> ReportedLun:
     """Describe a map as this host's multipathd sees it. The transport names are not queried from udev."""
     paths = [path for _, path in mpath.paths()]
-    named = (identity(path, NoFacts()).protocol for path in paths)
-    vendor, product = (seen.vendor, seen.product) if seen else mpath.device
-    return Sighting(
+    named = (identify_path(path, NoFacts()).protocol for path in paths)
+    vendor, product = (lun.vendor, lun.product) if lun else mpath.device
+    return ReportedLun(
         "",
         vendor,
         product,
-        tuple(sorted({path.dev for path in paths if path.dev not in ("", "-")} | set(seen.hcil if seen else ()))),
+        tuple(sorted({path.dev for path in paths if path.dev not in ("", "-")} | set(lun.hcil if lun else ()))),
         tuple(sorted({protocol for protocol in named if protocol.startswith("scsi:")})),
     )
 
 
-def _hidden(loss: Loss) -> ApplyError:
-    message = f"the overrides would hide maps that are not configured here: {loss_message(loss)}"
+def _hidden_error(loss: BlacklistMatch) -> ApplyError:
+    message = f"the overrides would hide maps that are not configured here: {describe_blacklist_match(loss)}"
     return ApplyError(FOREIGN_MAP_AFFECTED, message, "narrow the rule, or add an exception for them to the overrides")
 
 
-def renamed_luns(names: Mapping[str, str], known: Collection[str], live: Live, noted: Mapping[str, str]) -> dict[str, str]:
+def renamed_luns(names: Mapping[str, str], verified: Collection[str], live: DaemonSnapshot, preserved: Mapping[str, str]) -> dict[str, str]:
     """Return the current name of each newly configured LUN whose map would be renamed, by WWID.
 
     `names` are the wanted names by WWID, and `verified` the LUNs in the verified files. A name from a foreign file stays unless
     Pathmesh configures another alias. Names that Pathmesh merely `preserved` do not count as foreign.
     """
-    mismatched = live.named_otherwise(names)
-    foreign = {wwid for wwid in mismatched if "alias" in live.luns.get(wwid, {}) and wwid not in noted}
+    mismatched = live.name_mismatches(names)
+    foreign = {wwid for wwid in mismatched if "alias" in live.luns.get(wwid, {}) and wwid not in preserved}
     return {
-        wwid: live.names[wwid] for wwid, name in sorted(mismatched.items()) if wwid not in known and not (name == wwid and wwid in foreign)
+        wwid: live.names[wwid]
+        for wwid, name in sorted(mismatched.items())
+        if wwid not in verified and not (name == wwid and wwid in foreign)
     }
 
 
-def renamed_in_use(wwid: str, present: str, wanted: str, use: str) -> ApplyError:
+def renamed_in_use_error(wwid: str, present: str, wanted: str, use: str) -> ApplyError:
     """Return the error for a map that would be renamed while it is in use."""
     message = f"the map {present!r} of {wwid} would be renamed to {wanted!r} while it is in use: {use}"
-    hint = f"{keeping_name(wwid, present)}, or set multipath.accept_renames = true on this node: then it is renamed while it is in use"
+    hint = f"{keep_name_hint(wwid, present)}, or set multipath.accept_renames = true on this node: then it is renamed while it is in use"
     return ApplyError(FOREIGN_MAP_AFFECTED, message, hint, wwid=wwid)
 
 
-def _affected(maps: Mapping[str, str], fate: str) -> list[ApplyError]:
+def _affected_errors(maps: Mapping[str, str], fate: str) -> list[ApplyError]:
     if not maps:
         return []
-    names = sorted_names(f"{name} ({wwid})" if name != wwid else name for wwid, name in maps.items())
+    names = abbreviate_names(f"{name} ({wwid})" if name != wwid else name for wwid, name in maps.items())
     return [
         ApplyError(
             FOREIGN_MAP_AFFECTED,
@@ -169,24 +173,24 @@ def _affected(maps: Mapping[str, str], fate: str) -> list[ApplyError]:
     ]
 
 
-def taken_names(
-    names: Mapping[str, str], live: Live, mapper: Path, sysfs: Path, reassigned: Mapping[str, str] = MappingProxyType({})
+def check_name_conflicts(
+    names: Mapping[str, str], live: DaemonSnapshot, mapper: Path, sysfs: Path, reassigned: Mapping[str, str] = MappingProxyType({})
 ) -> list[ApplyError]:
     """Return an error for each wanted name that another device on this host has and will keep. See `Attempt` for `reassigned`."""
     errors = []
-    for wwid, name, holder in _not_given(names, live.names):
+    for wwid, name, holder in _unassigned_names(names, live.names):
         if holder is not None and holder in reassigned:
             if use := reassigned[holder]:
-                errors.append(_still_in_use(wwid, name, holder, use))
+                errors.append(_still_in_use_error(wwid, name, holder, use))
         elif holder is not None and (holder not in names or names[holder] == name):
-            errors.append(_taken(wwid, name, f"the map of {holder}"))
+            errors.append(_conflict_error(wwid, name, f"the map of {holder}"))
         elif holder is None and name != wwid and (other := _other_device(mapper / name, wwid, sysfs)):
-            errors.append(_taken(wwid, name, other))
+            errors.append(_conflict_error(wwid, name, other))
     return errors
 
 
-@once_for_the_same
-def _not_given(names: Mapping[str, str], present: Mapping[str, str]) -> Sequence[tuple[str, str, str | None]]:
+@cache_last_call
+def _unassigned_names(names: Mapping[str, str], present: Mapping[str, str]) -> Sequence[tuple[str, str, str | None]]:
     """Return (WWID, wanted name, WWID of the name's current holder) for each LUN whose map lacks its wanted name."""
     holders = {name: wwid for wwid, name in present.items()}
     return sorted((wwid, name, holders.get(name)) for wwid, name in names.items() if holders.get(name) != wwid)
@@ -204,19 +208,19 @@ def _other_device(node: Path, wwid: str, sysfs: Path) -> str:
     return "" if uuid == f"mpath-{wwid}" else f"{node}{f' ({uuid})' if uuid else ''}"
 
 
-def _taken(wwid: str, name: str, other: str) -> ApplyError:
+def _conflict_error(wwid: str, name: str, other: str) -> ApplyError:
     return ApplyError(ALIAS_CONFLICT, f"alias {name!r} of {wwid} is taken on this host by {other}")
 
 
-def _still_in_use(wwid: str, name: str, holder: str, use: str) -> ApplyError:
+def _still_in_use_error(wwid: str, name: str, holder: str, use: str) -> ApplyError:
     message = f"alias {name!r} of {wwid} still belongs to the map of the removed LUN {holder}, which is in use: {use}"
     hint = "Stop using the old map, or choose another alias. The apply is retried automatically."
     return ApplyError(ALIAS_CONFLICT, message, hint, wwid=wwid)
 
 
 async def with_names_in_use(
-    desired: Desired, verified: Mapping[str, RenderedFile], owned: Collection[str], in_use: InUse
-) -> tuple[Desired, Mapping[str, tuple[str, str]]]:
+    desired: DesiredState, verified: Mapping[str, RenderedFile], owned: Collection[str], in_use: UsageCheck
+) -> tuple[DesiredState, Mapping[str, tuple[str, str]]]:
     """Return the desired state with the map names that must stay, and the name and user of each such map by WWID.
 
     `verified` are the files that were last in effect. `owned` are the LUNs whose allow-list lines are managed.

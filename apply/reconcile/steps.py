@@ -12,19 +12,19 @@ from typing import Protocol
 import msgspec
 
 from apply.cells.apply_outcome import ApplyError
-from apply.files.allow_list_file import read
-from apply.files.dropins import DropIns, Reach
-from apply.files.friendly_names import names_kept
+from apply.files.allow_list_file import read_allow_list
+from apply.files.dropins import DropIns, FailpointHook
+from apply.files.friendly_names import names_in_drop_in
 from apply.files.host_paths import HostPaths
-from apply.files.render import FRIENDLY, MAIN, RenderedFile
-from apply.host.threads import uninterrupted
-from apply.host.udev import Triggers
-from apply.multipathd.control import Daemon, ReconfigureFailed
-from apply.multipathd.topology import Live
-from apply.reconcile.allow_list_ownership import Ownership
-from apply.reconcile.attempt import Attempt, intent, neutral_main
-from apply.reconcile.journal_store import Ledger
-from apply.reconcile.verify import Findings, Wanted, verify
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, RenderedFile
+from apply.host.threads import run_uninterrupted
+from apply.host.udev import UdevNotifier
+from apply.multipathd.control import DaemonControl, ReconfigureFailed
+from apply.multipathd.topology import DaemonSnapshot
+from apply.reconcile.allow_list_ownership import AllowListOwnership
+from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_aliases
+from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.verify import VerifyResult, WantedState, verify_host
 from store.codes.host import UDEV_NOT_TOLD
 
 
@@ -36,57 +36,57 @@ class ReconfigureGuard(Protocol):
     async def after(self) -> None: ...
 
 
-class Steps:
+class ReconcileSteps:
     """Executes the steps on one host. `attached` returns the WWIDs that the kernel has."""
 
     def __init__(
         self,
         paths: HostPaths,
         dropins: DropIns,
-        store: Ledger,
-        ownership: Ownership,
-        daemon: Daemon,
+        store: JournalStore,
+        ownership: AllowListOwnership,
+        daemon: DaemonControl,
         map_guard: ReconfigureGuard,
         *,
         attached: Callable[[], Collection[str]],
-        udev: Triggers,
-        reach: Reach,
+        udev: UdevNotifier,
+        failpoint: FailpointHook,
     ) -> None:
         self._paths = paths
         self._dropins = dropins
-        self._ledger = store
+        self._store = store
         self._ownership = ownership
         self._daemon = daemon
         self._map_guard = map_guard
         self._attached = attached
         self._udev = udev
-        self._reach = reach
-        self._untold: frozenset[str] = frozenset()
+        self._failpoint = failpoint
+        self._failed_triggers: frozenset[str] = frozenset()
         """The LUNs for whose paths the udev trigger failed."""
 
     # -- managed files ------------------------------------------------------------------------------------------------
 
     @asynccontextmanager
-    async def room(self, attempt: Attempt) -> AsyncIterator[None]:
+    async def stage_files(self, attempt: Attempt) -> AsyncIterator[None]:
         """Stage every file that the attempt may install or restore. Raises WriteFailed, leaving the host unchanged."""
         files, wanted = [*attempt.plan.install.items()], attempt.desired.rendered.files
         if not attempt.desired.empty:
             files += [(name, file) for name, file in attempt.saved.items() if file != wanted.get(name)]
-        if attempt.main is not None and attempt.frees:
-            files += [(MAIN, neutral_main(attempt, attempt.main)), (MAIN, attempt.main)]
+        if attempt.main is not None and attempt.must_free_names:
+            files += [(MAIN_DROP_IN, main_with_freed_aliases(attempt, attempt.main)), (MAIN_DROP_IN, attempt.main)]
         try:
-            await uninterrupted(self._dropins.prepare, files)
+            await run_uninterrupted(self._dropins.prepare, files)
             yield
         finally:
             self._dropins.clear_temporaries()
 
     async def open_journal(self, attempt: Attempt) -> None:
         """Back up the files that a rollback would restore, and write the journal. This must precede any write to a managed file."""
-        if self._dropins.kept() != attempt.saved:
-            await self.keep(attempt.saved)
-        attempt.journal = intent(attempt, self._dropins.current(), read(self._paths.wwids))
-        await self._ledger.open(attempt.journal)
-        self._reach("apply.reconcile.journal.written")
+        if self._dropins.backups() != attempt.saved:
+            await self.back_up(attempt.saved)
+        attempt.journal = build_journal(attempt, self._dropins.installed_bytes(), read_allow_list(self._paths.wwids))
+        await self._store.open(attempt.journal)
+        self._failpoint("apply.reconcile.journal.written")
 
     async def install(self, attempt: Attempt) -> None:
         """Write the changed files and remove the unwanted ones. A name that moves to another LUN is released first.
@@ -94,70 +94,70 @@ class Steps:
         The names of unmanaged maps are written before any version of the main file that would take them away.
         """
         files, main = dict(attempt.plan.install), attempt.main
-        if next(iter(files), "") == FRIENDLY:
-            await uninterrupted(self._dropins.install, FRIENDLY, files.pop(FRIENDLY), self._reach)
-        if main is not None and attempt.frees:
-            files[MAIN] = main
-            await uninterrupted(self._dropins.install, MAIN, neutral_main(attempt, main), self._reach)
+        if next(iter(files), "") == NAMES_DROP_IN:
+            await run_uninterrupted(self._dropins.install, NAMES_DROP_IN, files.pop(NAMES_DROP_IN), self._failpoint)
+        if main is not None and attempt.must_free_names:
+            files[MAIN_DROP_IN] = main
+            await run_uninterrupted(self._dropins.install, MAIN_DROP_IN, main_with_freed_aliases(attempt, main), self._failpoint)
             await self.reload(attempt)
-            await self._names_freed(attempt)
+            await self._wait_for_freed_names(attempt)
         for name, file in files.items():
-            await uninterrupted(self._dropins.install, name, file, self._reach)
+            await run_uninterrupted(self._dropins.install, name, file, self._failpoint)
         for name in attempt.plan.remove:
-            await uninterrupted(self._dropins.remove, name)
-        self._reach("apply.installed")
+            await run_uninterrupted(self._dropins.remove, name)
+        self._failpoint("apply.installed")
 
-    async def _names_freed(self, attempt: Attempt) -> None:
+    async def _wait_for_freed_names(self, attempt: Attempt) -> None:
         before = attempt.before.names if attempt.before else {}
         waiting = attempt.to_free
 
-        def still_named(live: Live) -> list[str]:
+        def still_named(live: DaemonSnapshot) -> list[str]:
             return sorted(wwid for wwid in waiting if live.names.get(wwid) == before[wwid])
 
-        unreleased = await self._daemon.settled(still_named, lambda unreleased: not unreleased)
+        unreleased = await self._daemon.poll_until(still_named, lambda unreleased: not unreleased)
         if unreleased:
             raise ReconfigureFailed(f"multipathd did not give up the name of {', '.join(unreleased)}")
 
-    async def keep(self, files: Mapping[str, RenderedFile]) -> None:
+    async def back_up(self, files: Mapping[str, RenderedFile]) -> None:
         """Back up verified files for a rollback."""
-        await uninterrupted(self._dropins.keep, files)
+        await run_uninterrupted(self._dropins.save_backups, files)
 
-    async def put_back(self, attempt: Attempt) -> None:
+    async def restore(self, attempt: Attempt) -> None:
         """Restore the verified files, and have the daemon read them."""
-        await uninterrupted(self._dropins.restore, attempt.saved)
-        self._reach("apply.rollback.restored")
+        await run_uninterrupted(self._dropins.restore, attempt.saved)
+        self._failpoint("apply.rollback.restored")
         await self.reload(attempt)
 
     # -- the daemon ---------------------------------------------------------------------------------------------------
 
-    async def tell(self, attempt: Attempt) -> None:
+    async def reconfigure_once(self, attempt: Attempt) -> None:
         """Send `reconfigure` unless the journal shows that it was sent, record that immediately, and wait until the daemon is idle."""
-        if not attempt.open.told:
+        if not attempt.open_journal.told:
             await self._reconfigure(attempt)
-            attempt.journal = msgspec.structs.replace(attempt.open, told=True)
-            await self._ledger.open(attempt.journal)
-        await self._daemon.idle()
+            attempt.journal = msgspec.structs.replace(attempt.open_journal, told=True)
+            await self._store.open(attempt.journal)
+        await self._daemon.wait_idle()
         await self._map_guard.after()
-        self._reach("apply.reconfigured")
+        self._failpoint("apply.reconfigured")
 
     async def reload(self, attempt: Attempt) -> None:
         """Send `reconfigure` regardless of the journal, and wait until the daemon is idle."""
         await self._reconfigure(attempt)
-        await self._daemon.idle()
+        await self._daemon.wait_idle()
         await self._map_guard.after()
 
     async def _reconfigure(self, attempt: Attempt) -> None:
         """Send `reconfigure`, which no other code may do. Raises MapsAtRisk instead if it would damage a map."""
         await self._map_guard.before(attempt)
-        await self._daemon.tell()
+        await self._daemon.reconfigure()
 
-    async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: Live | None = None) -> Findings:
+    async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: DaemonSnapshot | None = None) -> VerifyResult:
         """Verify the daemon's state, polling until it is correct or the settle time (times `patience`) ends.
 
         `untouched` is a snapshot from this attempt after which nothing was changed. If it has no errors, the daemon is not queried again.
         """
         rendered = attempt.desired.rendered
-        wanted = Wanted(
+        wanted = WantedState(
             main=rendered.main,
             names=attempt.names,
             overrides=rendered.overrides,
@@ -165,17 +165,19 @@ class Steps:
             working=attempt.journal.working if attempt.journal else {},
             attached=await asyncio.to_thread(self._attached),
             local_files=self._paths.later_files(),
-            others=_kept_names(attempt),
+            others=_preserved_names(attempt),
         )
-        if untouched is not None and not (findings := verify(wanted, untouched)).errors:
+        if untouched is not None and not (findings := verify_host(wanted, untouched)).errors:
             return findings
-        return await self._daemon.settled(lambda live: verify(wanted, live), lambda result: not result.errors, patience=patience)
+        return await self._daemon.poll_until(lambda live: verify_host(wanted, live), lambda result: not result.errors, patience=patience)
 
     # -- the allow-list -----------------------------------------------------------------------------------------------
 
     async def allow(self, attempt: Attempt) -> None:
         """Add the missing allow-list lines."""
-        attempt.added = await self._ownership.allow(attempt.open, attempt.desired.allow_list, attempt.names, attempt.others)
+        attempt.added = await self._ownership.allow(
+            attempt.open_journal, attempt.desired.allow_list, attempt.names, attempt.unmanaged_wwids
+        )
         await self.trigger(attempt, attempt.added)
 
     async def withdraw(self, attempt: Attempt) -> None:
@@ -184,20 +186,20 @@ class Steps:
         await self._ownership.withdraw(added)
         await self.trigger(attempt, added)
 
-    async def guard_again(self, attempt: Attempt) -> None:
+    async def recheck_prunable(self, attempt: Attempt) -> None:
         """Repeat `check_prunable` after a `reconfigure`. udev briefly opens each renamed map, which must not count as a use."""
-        if attempt.ready:
+        if attempt.prunable:
             await self._udev.settle()
-        await self.guard(attempt)
+        await self.check_prunable(attempt)
 
-    async def guard(self, attempt: Attempt) -> None:
+    async def check_prunable(self, attempt: Attempt) -> None:
         """Determine which unwanted lines may be removed now."""
-        decision = await self._ownership.guarded(attempt.plan, attempt.remembered.owned, force=attempt.force)
-        attempt.ready, attempt.deferred = decision.ready, decision.deferred
+        decision = await self._ownership.check_prunable(attempt.plan, attempt.records.owned, force=attempt.force)
+        attempt.prunable, attempt.deferred = decision.ready, decision.deferred
 
     async def forget(self, attempt: Attempt, wwids: Collection[str], others: Collection[str]) -> None:
         """Delete the rows of lines that the daemon no longer has. `others` is the result of `AllowListOwnership.disable`."""
-        attempt.removed, restored = await self._ownership.forget(attempt.remembered.owned, wwids, others)
+        attempt.removed, restored = await self._ownership.forget(attempt.records.owned, wwids, others)
         attempt.deferred = (*attempt.deferred, *restored)
         await self.trigger(attempt, attempt.removed)
 
@@ -205,22 +207,22 @@ class Steps:
 
     async def trigger(self, attempt: Attempt, wwids: Collection[str]) -> None:
         """Trigger a udev change event for the paths of these LUNs. If that fails, the next attempt retries."""
-        luns = attempt.before.seen if attempt.before else {}
-        error = await self._udev.changed(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
-        self._untold = self._untold.union(wwids) if error else self._untold.difference(wwids)
+        luns = attempt.before.lun_paths if attempt.before else {}
+        error = await self._udev.trigger_change(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
+        self._failed_triggers = self._failed_triggers.union(wwids) if error else self._failed_triggers.difference(wwids)
         note = ApplyError(UDEV_NOT_TOLD, f"udev could not be told to look again at the paths of LUNs: {error}")
         if error and note not in attempt.notes:
             attempt.notes.append(note)
 
-    async def trigger_again(self, attempt: Attempt, live: Live) -> None:
+    async def retry_triggers(self, attempt: Attempt, live: DaemonSnapshot) -> None:
         """Retry the udev triggers that failed in an earlier attempt. After a restart those LUNs are unknown, so trigger all."""
-        before = attempt.remembered.outcome
-        if self._untold or (before is not None and any(note.code == UDEV_NOT_TOLD for note in before.notes)):
-            await self.trigger(attempt, self._untold or live.seen)
+        before = attempt.records.outcome
+        if self._failed_triggers or (before is not None and any(note.code == UDEV_NOT_TOLD for note in before.notes)):
+            await self.trigger(attempt, self._failed_triggers or live.lun_paths)
 
 
-def _kept_names(attempt: Attempt) -> dict[str, str]:
+def _preserved_names(attempt: Attempt) -> dict[str, str]:
     """Return the unmanaged maps (WWID to name) that had their preserved names when this attempt began to write."""
     before = attempt.before.names if attempt.before and attempt.journal else {}
-    names = names_kept(attempt.desired.rendered.files) if before else {}
+    names = names_in_drop_in(attempt.desired.rendered.files) if before else {}
     return {wwid: name for wwid, name in names.items() if before.get(wwid) == name}

@@ -9,24 +9,24 @@ from dataclasses import replace
 import msgspec
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
-from apply.files.dropins import Reach, WriteFailed
+from apply.files.dropins import FailpointHook, WriteFailed
 from apply.files.host_paths import HostPaths
 from apply.files.render import RenderedFile, hashes_of
 from apply.multipathd.client import DaemonTimeout, MultipathdError
 from apply.multipathd.control import ReconfigureFailed, ReconfigurePending
-from apply.reconcile.allow_list_ownership import Ownership
-from apply.reconcile.attempt import Attempt, finished, judged, told
+from apply.reconcile.allow_list_ownership import AllowListOwnership
+from apply.reconcile.attempt import Attempt, final_outcome, to_apply_error, verified_outcome
 from apply.reconcile.journal import CommittedFiles
-from apply.reconcile.journal_store import Ledger
+from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps.drift import wrong_queueing
 from apply.reconcile.maps.missing import MissingMaps
-from apply.reconcile.maps.queued_io import endangered, refused
+from apply.reconcile.maps.queued_io import queued_io_at_risk, queued_io_errors
 from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk
-from apply.reconcile.maps.repair import MapCare
-from apply.reconcile.steps import Steps
-from apply.reconcile.unmanaged_maps import allows_by_itself
-from apply.reconcile.verify import Findings
-from apply.volumes.in_use import InUse
+from apply.reconcile.maps.repair import MapRepairer
+from apply.reconcile.steps import ReconcileSteps
+from apply.reconcile.unmanaged_maps import allows_luns_automatically
+from apply.reconcile.verify import VerifyResult
+from apply.volumes.in_use import UsageCheck
 from store.codes.host import WWID_CREATE_FAILED
 
 UNCHANGED_PATIENCE = 0.2
@@ -35,32 +35,32 @@ ADD_MAP_PATIENCE = 0.3
 """The share of the time to settle for a map to appear after `add map`. It is short because a rollback may be waiting."""
 
 
-class Writing:
+class ApplyTransaction:
     """Writes and verifies the configuration of one host. `clock` returns unix seconds."""
 
     def __init__(
         self,
         paths: HostPaths,
-        store: Ledger,
-        ownership: Ownership,
-        steps: Steps,
-        maps: MapCare,
+        store: JournalStore,
+        ownership: AllowListOwnership,
+        steps: ReconcileSteps,
+        maps: MapRepairer,
         map_guard: MapGuard,
         missing: MissingMaps,
-        in_use: InUse,
+        in_use: UsageCheck,
         clock: Callable[[], float],
-        reach: Reach,
+        failpoint: FailpointHook,
     ) -> None:
         self._paths = paths
-        self._ledger = store
+        self._store = store
         self._ownership = ownership
         self._steps = steps
-        self._maps = maps
+        self._repairer = maps
         self._map_guard = map_guard
         self._missing = missing
         self._in_use = in_use
         self._clock = clock
-        self._reach = reach
+        self._failpoint = failpoint
 
     async def check(self, attempt: Attempt) -> ApplyOutcome:
         """Verify a host on which everything is already written. Reconfigure only if a foreign configuration file has changed.
@@ -68,21 +68,23 @@ class Writing:
         The daemon may have read that file already, but it cannot reuse a name in the same pass in which another map releases it.
         `reconfigure` also runs again if that is the only way to restore a map's configured queueing.
         """
-        await self._ownership.named(attempt.remembered.owned, attempt.names)
+        await self._ownership.record_names(attempt.records.owned, attempt.names)
         findings = await self._steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
         findings = await self._with_missing_maps(attempt, findings) if attempt.force else findings
         fingerprint = self._paths.fingerprint()
-        if (findings.errors and fingerprint != attempt.remembered.committed.fingerprint) or await self._must_restore_queueing(attempt):
-            if risks := [*await self._map_guard.check(attempt), *await self._waiting_io(attempt)]:
+        if (findings.errors and fingerprint != attempt.records.committed.fingerprint) or await self._must_restore_queueing(attempt):
+            if risks := [*await self._map_guard.check(attempt), *await self._queued_io_errors(attempt)]:
                 attempt.notes.extend(risks)
-                return judged(attempt, findings, self._clock())
-            await self._maps.note(attempt)
+                return verified_outcome(attempt, findings, self._clock())
+            await self._repairer.record_tables(attempt)
             await self._steps.reload(attempt)
             findings = await self._steps.read_back(attempt)
-            await self._ledger.commit(judged(attempt, findings, self._clock()), self._committed(attempt, attempt.desired.rendered.files))
-        return judged(attempt, findings, self._clock())
+            await self._store.commit(
+                verified_outcome(attempt, findings, self._clock()), self._committed_files(attempt, attempt.desired.rendered.files)
+            )
+        return verified_outcome(attempt, findings, self._clock())
 
-    async def _with_missing_maps(self, attempt: Attempt, findings: Findings) -> Findings:
+    async def _with_missing_maps(self, attempt: Attempt, findings: VerifyResult) -> VerifyResult:
         """Create the missing maps of configured LUNs, and return the findings after that."""
         requested, skipped = await self._missing.create(attempt.names)
         findings = await self._steps.read_back(attempt, patience=ADD_MAP_PATIENCE) if requested else findings
@@ -103,66 +105,66 @@ class Writing:
             return False
         return attempt.force or not await self._map_guard.check(attempt)
 
-    async def _waiting_io(self, attempt: Attempt) -> list[ApplyError]:
+    async def _queued_io_errors(self, attempt: Attempt) -> list[ApplyError]:
         """Return an error for each used map whose queued I/O a `reconfigure` would fail, although the managed files are unchanged."""
         if attempt.before is None:
             return []
         main, names = attempt.desired.rendered.main, attempt.before.names
-        at_risk = endangered(main, main, attempt.before, writes=True)
-        return refused({wwid: names[wwid] for wwid in at_risk if await self._in_use.reason(wwid, names[wwid])})
+        at_risk = queued_io_at_risk(main, main, attempt.before, writes=True)
+        return queued_io_errors({wwid: names[wwid] for wwid in at_risk if await self._in_use.reason(wwid, names[wwid])})
 
     async def write(self, attempt: Attempt) -> ApplyOutcome:
         """Write and activate the changes, or roll them back. Raises PathmeshError if the attempt must be retried."""
-        async with self._steps.room(attempt):
+        async with self._steps.stage_files(attempt):
             return await self._write(attempt)
 
     async def _write(self, attempt: Attempt) -> ApplyOutcome:
         attempt.changed = True
-        await self._maps.note(attempt)
+        await self._repairer.record_tables(attempt)
         await self._steps.open_journal(attempt)
         await self._steps.allow(attempt)
         if attempt.desired.empty:
             return await self._tear_down(attempt)
         try:
             await self._steps.install(attempt)
-            await self._steps.tell(attempt)
+            await self._steps.reconfigure_once(attempt)
             findings = await self._with_missing_maps(attempt, await self._steps.read_back(attempt))
         except DaemonTimeout as error:
             raise ReconfigurePending(error.message) from error
         except WriteFailed as error:
             await self._steps.withdraw(attempt)
-            return await self._roll_back(attempt, [told(error)])
+            return await self._roll_back(attempt, [to_apply_error(error)])
         except (ReconfigureFailed, MultipathdError) as error:
-            return await self._roll_back(attempt, [told(error)])
+            return await self._roll_back(attempt, [to_apply_error(error)])
         if findings.broken:
             return await self._roll_back(attempt, findings.errors)
-        self._reach("apply.verified")
+        self._failpoint("apply.verified")
         return await self._commit(attempt, findings)
 
     async def tear_down_without_daemon(self, attempt: Attempt) -> None:
         """Remove all managed files and lines from a host without multipath-tools. Nothing is reconfigured or verified."""
         attempt.changed = True
         await self._steps.open_journal(attempt)
-        others = await self._ownership.disable(attempt.ready)
+        others = await self._ownership.disable(attempt.prunable)
         await self._steps.install(attempt)
-        await self._steps.forget(attempt, attempt.ready, others)
-        await self._torn_down(attempt, finished(attempt, ApplyState.NOT_APPLICABLE, attempt.waiting, self._clock()))
+        await self._steps.forget(attempt, attempt.prunable, others)
+        await self._commit_teardown(attempt, final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self._clock()))
 
-    async def _commit(self, attempt: Attempt, findings: Findings) -> ApplyOutcome:
+    async def _commit(self, attempt: Attempt, findings: VerifyResult) -> ApplyOutcome:
         files = attempt.desired.rendered.files
-        await self._ownership.named(attempt.remembered.owned, attempt.names)
-        await self._steps.guard_again(attempt)
-        ready = () if findings.overridden else attempt.ready
-        outcome = judged(attempt, findings, self._clock())
-        await self._ledger.commit(outcome, self._committed(attempt, files), ready)
-        await self._steps.keep(files)
+        await self._ownership.record_names(attempt.records.owned, attempt.names)
+        await self._steps.recheck_prunable(attempt)
+        ready = () if findings.overridden else attempt.prunable
+        outcome = verified_outcome(attempt, findings, self._clock())
+        await self._store.commit(outcome, self._committed_files(attempt, files), ready)
+        await self._steps.back_up(files)
         if ready:
             others = await self._ownership.disable(ready)
             await self._steps.reload(attempt)
             await self._steps.forget(attempt, ready, others)
-            outcome = judged(attempt, findings, self._clock())
-            await self._ledger.record(outcome, pruned=True)
-        self._reach("apply.done")
+            outcome = verified_outcome(attempt, findings, self._clock())
+            await self._store.record(outcome, pruned=True)
+        self._failpoint("apply.done")
         return outcome
 
     async def _tear_down(self, attempt: Attempt) -> ApplyOutcome:
@@ -170,20 +172,20 @@ class Writing:
 
         A host that allows LUNs automatically writes the lines again. Those lines are unmanaged.
         """
-        others = await self._ownership.disable(attempt.ready)
-        others = others.union(attempt.ready) if allows_by_itself(self._paths) else others
+        others = await self._ownership.disable(attempt.prunable)
+        others = others.union(attempt.prunable) if allows_luns_automatically(self._paths) else others
         await self._steps.install(attempt)
-        await self._steps.tell(attempt)
-        await self._steps.forget(attempt, attempt.ready, others)
+        await self._steps.reconfigure_once(attempt)
+        await self._steps.forget(attempt, attempt.prunable, others)
         findings = await self._steps.read_back(attempt)
-        self._reach("apply.verified")
-        return await self._torn_down(attempt, judged(attempt, findings, self._clock()))
+        self._failpoint("apply.verified")
+        return await self._commit_teardown(attempt, verified_outcome(attempt, findings, self._clock()))
 
-    async def _torn_down(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
+    async def _commit_teardown(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
         files = attempt.desired.rendered.files
-        await self._ledger.commit(outcome, self._committed(attempt, files))
-        await self._steps.keep(files)
-        self._reach("apply.done")
+        await self._store.commit(outcome, self._committed_files(attempt, files))
+        await self._steps.back_up(files)
+        self._failpoint("apply.done")
         return outcome
 
     async def _roll_back(self, attempt: Attempt, errors: Collection[ApplyError]) -> ApplyOutcome:
@@ -193,14 +195,14 @@ class Writing:
         next attempt must reconfigure it in any case.
         """
         try:
-            await self._steps.put_back(attempt)
+            await self._steps.restore(attempt)
         except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending, MapsAtRisk) as error:
-            await self._ledger.open(msgspec.structs.replace(attempt.open, told=False))
-            causes = error.errors if isinstance(error, MapsAtRisk) else [told(error)]
-            return finished(attempt, ApplyState.FAILED, [*errors, *causes], self._clock())
-        outcome = finished(attempt, ApplyState.FAILED, errors, self._clock())
-        await self._ledger.commit(outcome, self._committed(attempt, attempt.saved))
+            await self._store.open(msgspec.structs.replace(attempt.open_journal, told=False))
+            causes = error.errors if isinstance(error, MapsAtRisk) else [to_apply_error(error)]
+            return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self._clock())
+        outcome = final_outcome(attempt, ApplyState.FAILED, errors, self._clock())
+        await self._store.commit(outcome, self._committed_files(attempt, attempt.saved))
         return outcome
 
-    def _committed(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:
+    def _committed_files(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:
         return CommittedFiles(hashes_of(files), self._paths.fingerprint(), attempt.restart_pid)

@@ -16,145 +16,155 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from apply.files import allow_list_file
-from apply.files.friendly_names import bound_names, can_be_kept, friendly, friendly_names_file, named_by, names_in, names_kept
+from apply.files.friendly_names import (
+    aliases_in,
+    aliases_in_texts,
+    can_preserve_name,
+    friendly_names_file,
+    names_in_drop_in,
+    parse_bindings,
+    uses_friendly_names,
+)
 from apply.files.host_paths import HostPaths
-from apply.files.render import FRIENDLY, RenderedFile, is_managed
-from apply.multipathd.topology import Live
+from apply.files.render import NAMES_DROP_IN, RenderedFile, is_managed
+from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
-from apply.reconcile.journal import Remembered
-from apply.reconcile.plan import Desired, wanted_names
-from apply.syntax.reader import read
-from apply.volumes.in_use import InUse
-from store.document import beyond
+from apply.reconcile.journal import JournalState
+from apply.reconcile.plan import DesiredState, wanted_names
+from apply.syntax.reader import read_conf
+from apply.volumes.in_use import UsageCheck
+from store.document import keys_not_in
 
 
-def noted_names(
-    records: Remembered, saved: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile], paths: HostPaths
+def preserved_names(
+    records: JournalState, saved: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile], paths: HostPaths
 ) -> dict[str, str]:
     """Return the preserved names by WWID, except where a foreign file names the map or assigns the name to another map.
 
     `saved` are the verified files and `present` those on disk. After an interrupted attempt, the file on disk may have names that
     were recorded only then and that multipathd no longer reports.
     """
-    file = present.get(FRIENDLY)
-    managed = file is not None and is_managed(file.content, records.known_hashes(FRIENDLY))
-    names = names_kept(saved) | (names_kept(present) if managed else {})
-    texts = paths.files_of_others().values() if names else ()
-    elsewhere = named_by(text for text in texts if any(wwid in text or name in text for wwid, name in names.items()))
+    file = present.get(NAMES_DROP_IN)
+    managed = file is not None and is_managed(file.content, records.known_hashes(NAMES_DROP_IN))
+    names = names_in_drop_in(saved) | (names_in_drop_in(present) if managed else {})
+    texts = paths.foreign_files().values() if names else ()
+    elsewhere = aliases_in_texts(text for text in texts if any(wwid in text or name in text for wwid, name in names.items()))
     return {wwid: name for wwid, name in names.items() if wwid not in elsewhere and name not in elsewhere.values()}
 
 
-async def with_noted_names(
-    desired: Desired, noted: Mapping[str, str], paths: HostPaths, in_use: InUse, *, accept_renames: bool
-) -> tuple[Desired, Mapping[str, tuple[str, str]]]:
+async def with_preserved_names(
+    desired: DesiredState, preserved: Mapping[str, str], paths: HostPaths, in_use: UsageCheck, *, accept_renames: bool
+) -> tuple[DesiredState, Mapping[str, tuple[str, str]]]:
     """Return the desired state with the file of the names that stay preserved, and the names that must outlast a teardown.
 
     The second value has the name and user of each such map, by WWID.
     """
     if not desired.empty:
-        taken = set(wanted_names(desired).values()) if noted else ()
+        taken = set(wanted_names(desired).values()) if preserved else ()
         preserves = not accept_renames
-        names = {wwid: name for wwid, name in noted.items() if preserves and wwid not in desired.allow_list and name not in taken}
+        names = {wwid: name for wwid, name in preserved.items() if preserves and wwid not in desired.allow_list and name not in taken}
         return _with_names(desired, names), {}
     retained = {}
-    for wwid, name in _that_would_not_come_back(noted, paths).items():
+    for wwid, name in _names_lost_on_teardown(preserved, paths).items():
         if use := await in_use.reason(wwid, name):
             retained[wwid] = (name, use)
     return _with_names(desired, {wwid: name for wwid, (name, _) in retained.items()}), retained
 
 
-async def note_maps(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse, *, accept_renames: bool) -> None:
+async def preserve_unmanaged_maps(
+    attempt: Attempt, live: DaemonSnapshot, paths: HostPaths, in_use: UsageCheck, *, accept_renames: bool
+) -> None:
     """Extend the attempt to preserve the names and lines that maps would otherwise lose. Call this before anything is written."""
     if attempt.desired.empty:
         new = {}
-        for wwid, name in _counted_up_anew(attempt, live, paths).items():
+        for wwid, name in _renamed_on_teardown(attempt, live, paths).items():
             if use := await in_use.reason(wwid, name):
                 new[wwid] = (name, use)
-        attempt.kept_names = {**attempt.kept_names, **new}
+        attempt.retained_names = {**attempt.retained_names, **new}
         _add_names(attempt, {wwid: name for wwid, (name, _) in new.items()})
         return
-    allowed = allow_list_file.read(paths.wwids).active
+    allowed = allow_list_file.read_allow_list(paths.wwids).active
     renamed, dropped = affected_maps(live, attempt.managed, allowed | attempt.desired.allow_list)
-    attempt.others = tuple(sorted(wwid for wwid, name in dropped.items() if can_be_kept(wwid, name)))
+    attempt.unmanaged_wwids = tuple(sorted(wwid for wwid, name in dropped.items() if can_preserve_name(wwid, name)))
     if accept_renames:
         return
-    at_risk = {**names_of_luns_away(attempt, live, paths), **renamed}
-    _add_names(attempt, {wwid: name for wwid, name in at_risk.items() if can_be_kept(wwid, name)})
+    at_risk = {**names_of_absent_luns(attempt, live, paths), **renamed}
+    _add_names(attempt, {wwid: name for wwid, name in at_risk.items() if can_preserve_name(wwid, name)})
 
 
 def _add_names(attempt: Attempt, names: Mapping[str, str]) -> None:
-    before = names_kept(attempt.desired.rendered.files)
+    before = names_in_drop_in(attempt.desired.rendered.files)
     if names.keys() - before.keys():
         attempt.desired = _with_names(attempt.desired, {**names, **before})
-        install = {FRIENDLY: attempt.desired.rendered.files[FRIENDLY], **attempt.plan.install}
-        remove = tuple(name for name in attempt.plan.remove if name != FRIENDLY)
+        install = {NAMES_DROP_IN: attempt.desired.rendered.files[NAMES_DROP_IN], **attempt.plan.install}
+        remove = tuple(name for name in attempt.plan.remove if name != NAMES_DROP_IN)
         attempt.plan = replace(attempt.plan, install=install, remove=remove)
 
 
-def affected_maps(live: Live, managed: Collection[str], allowed_after: Collection[str]) -> tuple[dict[str, str], dict[str, str]]:
+def affected_maps(live: DaemonSnapshot, managed: Collection[str], allowed_after: Collection[str]) -> tuple[dict[str, str], dict[str, str]]:
     """Return the unmanaged maps that the pinned defaults would rename, and those that they would drop, each as WWID to name.
 
     `allowed_after` are the allow-list lines after the managed ones have been added.
     """
     effective = live.config.merged("defaults")
-    unmanaged = {wwid: live.names[wwid] for wwid in sorted(beyond(live.names, managed))}
+    unmanaged = {wwid: live.names[wwid] for wwid in sorted(keys_not_in(live.names, managed))}
     named = _aliases(live) if unmanaged else {}
-    renamed = {wwid: name for wwid, name in unmanaged.items() if friendly(effective) and name != wwid and wwid not in named}
+    renamed = {wwid: name for wwid, name in unmanaged.items() if uses_friendly_names(effective) and name != wwid and wwid not in named}
     strict = effective.get("find_multipaths") == "strict"
     return renamed, {wwid: name for wwid, name in unmanaged.items() if not strict and wwid not in allowed_after}
 
 
-def _aliases(live: Live) -> dict[str, str]:
+def _aliases(live: DaemonSnapshot) -> dict[str, str]:
     """Return the aliases that configuration files set, by WWID."""
     return {wwid: values["alias"] for wwid, values in live.luns.items() if "alias" in values}
 
 
-def names_of_luns_away(attempt: Attempt, live: Live, paths: HostPaths) -> dict[str, str]:
+def names_of_absent_luns(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
     """Return the names of absent maps that would reappear if their paths came back. fstab may still depend on them."""
     effective = live.config.merged("defaults")
-    if not friendly(effective) or effective.get("bindings_file", _BINDINGS) not in (_BINDINGS, str(paths.bindings)):
+    if not uses_friendly_names(effective) or effective.get("bindings_file", _BINDINGS) not in (_BINDINGS, str(paths.bindings)):
         return {}
     covered = attempt.managed.union(live.names, _aliases(live))
     taken = {*live.names.values(), *_aliases(live).values(), *attempt.names.values()}
-    allowed = allow_list_file.read(paths.wwids).active - covered
-    return {wwid: name for wwid, name in bound_names(paths.read_bindings()).items() if wwid in allowed and name not in taken}
+    allowed = allow_list_file.read_allow_list(paths.wwids).active - covered
+    return {wwid: name for wwid, name in parse_bindings(paths.read_bindings()).items() if wwid in allowed and name not in taken}
 
 
 _BINDINGS = "/etc/multipath/bindings"
 """The file in which multipathd stores its generated names, unless an older release is configured with another one."""
 
 
-def _that_would_not_come_back(noted: Mapping[str, str], paths: HostPaths) -> dict[str, str]:
+def _names_lost_on_teardown(preserved: Mapping[str, str], paths: HostPaths) -> dict[str, str]:
     """Return the preserved names that multipathd would not assign itself after a teardown."""
-    options = _of_others(paths) if noted else {}
-    bound = bound_names(paths.read_bindings()) if friendly(options) and "bindings_file" not in options else {}
-    return {wwid: name for wwid, name in noted.items() if bound.get(wwid) != name}
+    options = _foreign_defaults(paths) if preserved else {}
+    bound = parse_bindings(paths.read_bindings()) if uses_friendly_names(options) and "bindings_file" not in options else {}
+    return {wwid: name for wwid, name in preserved.items() if bound.get(wwid) != name}
 
 
-def _counted_up_anew(attempt: Attempt, live: Live, paths: HostPaths) -> dict[str, str]:
+def _renamed_on_teardown(attempt: Attempt, live: DaemonSnapshot, paths: HostPaths) -> dict[str, str]:
     """Return the maps (WWID to name) that multipathd would rename once the pinned defaults are removed."""
-    if not friendly(_of_others(paths)):
+    if not uses_friendly_names(_foreign_defaults(paths)):
         return {}
-    bound, elsewhere = bound_names(paths.read_bindings()), named_by(paths.files_of_others().values())
-    pinned = names_in(attempt.desired.rendered.main.text()).keys() | names_kept(attempt.desired.rendered.files).keys()
+    bound, elsewhere = parse_bindings(paths.read_bindings()), aliases_in_texts(paths.foreign_files().values())
+    pinned = aliases_in(attempt.desired.rendered.main.text()).keys() | names_in_drop_in(attempt.desired.rendered.files).keys()
     return {
         wwid: name for wwid, name in sorted(live.names.items()) if bound.get(wwid) != name and wwid not in elsewhere and wwid not in pinned
     }
 
 
-def allows_by_itself(paths: HostPaths) -> bool:
+def allows_luns_automatically(paths: HostPaths) -> bool:
     """Return whether multipathd would create maps and allow-list lines for unlisted LUNs after a teardown."""
-    return _of_others(paths).get("find_multipaths", "strict") != "strict"
+    return _foreign_defaults(paths).get("find_multipaths", "strict") != "strict"
 
 
-def _of_others(paths: HostPaths) -> dict[str, str]:
+def _foreign_defaults(paths: HostPaths) -> dict[str, str]:
     """Return the options that foreign files set for all maps."""
-    roots = [read(text) for text in paths.files_of_others().values()]
+    roots = [read_conf(text) for text in paths.foreign_files().values()]
     return {key: value for name in ("defaults", "overrides") for root in roots for key, value in root.merged(name).items()}
 
 
-def _with_names(desired: Desired, names: Mapping[str, str]) -> Desired:
-    files = {name: file for name, file in desired.rendered.files.items() if name != FRIENDLY}
+def _with_names(desired: DesiredState, names: Mapping[str, str]) -> DesiredState:
+    files = {name: file for name, file in desired.rendered.files.items() if name != NAMES_DROP_IN}
     if names:
-        files[FRIENDLY] = friendly_names_file(names)
+        files[NAMES_DROP_IN] = friendly_names_file(names)
     return replace(desired, rendered=replace(desired.rendered, files=files))

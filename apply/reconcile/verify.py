@@ -11,28 +11,28 @@ from pathlib import PurePath
 
 from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
-from apply.files.render import OVERRIDES
+from apply.files.render import OVERRIDES_DROP_IN
 from apply.health.classify import PathClass, is_usable, path_classes
-from apply.memo import ByKey
-from apply.multipathd.topology import Live, Map
-from apply.reconcile.plan import sorted_names
+from apply.memo import PerKeyCache
+from apply.multipathd.topology import DaemonSnapshot, Map
+from apply.reconcile.plan import abbreviate_names
 from apply.syntax.keywords import SYNONYMS
-from apply.syntax.reader import NOTHING, Statement, read
+from apply.syntax.reader import EMPTY_CONF, Statement, read_conf
 from apply.syntax.same_value import same_value
 from store.codes.host import ALIAS_CONFLICT, OVERRIDDEN_LOCALLY, RECONFIGURE_FAILED, WWID_BLACKLISTED, WWID_CREATE_FAILED, WWID_NOT_VISIBLE
-from store.document import beyond, differing
+from store.document import changed_keys, keys_not_in
 
-ALLOW_LIST = "/etc/multipath/wwids"
+DEFAULT_ALLOW_LIST = "/etc/multipath/wwids"
 """multipathd's default location of the allow-list."""
-_TOLD_BY_KERNEL = re.compile(r"[23](?:[0-9a-f]{16}|[0-9a-f]{32})")
+_KERNEL_WWID = re.compile(r"[23](?:[0-9a-f]{16}|[0-9a-f]{32})")
 """Matches the WWIDs that the kernel itself reports: those of disks with an NAA or EUI-64 identifier."""
-MAX_ERRORS = 50
+MAX_APPLY_ERRORS = 50
 """The number of errors of one kind that are listed individually. A final error counts the rest."""
-_usable = ByKey(is_usable)
+_usable_cache = PerKeyCache(is_usable)
 
 
 @dataclass(frozen=True)
-class Findings:
+class VerifyResult:
     """The differences between the wanted and the effective state, by grade."""
 
     broken: tuple[ApplyError, ...] = ()
@@ -47,7 +47,7 @@ class Findings:
 
 
 @dataclass(frozen=True)
-class Wanted:
+class WantedState:
     """The state that must be in effect.
 
     - `main`: the settings of the managed main file.
@@ -62,25 +62,25 @@ class Wanted:
 
     main: MainFile
     names: Mapping[str, str]
-    overrides: Statement = NOTHING
+    overrides: Statement = EMPTY_CONF
     working: Mapping[str, str] = field(default_factory=dict)
     attached: Collection[str] = ()
-    allow_list: str = ALLOW_LIST
+    allow_list: str = DEFAULT_ALLOW_LIST
     local_files: Mapping[str, str] = field(default_factory=dict)
     others: Mapping[str, str] = field(default_factory=dict)
 
 
-def verify(wanted: Wanted, live: Live) -> Findings:
+def verify_host(wanted: WantedState, live: DaemonSnapshot) -> VerifyResult:
     """Compare the wanted state with the daemon's effective state."""
-    return Findings(
-        tuple(limited([*_lost_maps(wanted, live), *_lost_names(wanted, live)])),
-        tuple(limited([*_overridden(wanted, live), *_overrides_beaten(wanted, live)])),
-        tuple(limited([*_wrong_names(wanted, live), *_without_map(wanted, live)])),
+    return VerifyResult(
+        tuple(truncate_errors([*_lost_maps(wanted, live), *_lost_names(wanted, live)])),
+        tuple(truncate_errors([*_overridden(wanted, live), *_shadowed_overrides(wanted, live)])),
+        tuple(truncate_errors([*_wrong_names(wanted, live), *_without_map(wanted, live)])),
         tuple(_not_visible(wanted, live)),
     )
 
 
-def _lost_maps(wanted: Wanted, live: Live) -> list[ApplyError]:
+def _lost_maps(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
     """Return errors for the maps that worked, whose paths still exist, and that the new configuration removed or made unusable.
 
     multipathd does not list blacklisted paths, so the kernel's view counts too. If the kernel does not report a WWID, its paths may
@@ -88,17 +88,17 @@ def _lost_maps(wanted: Wanted, live: Live) -> list[ApplyError]:
     """
     hint = "journalctl -u multipathd and `multipathd show blacklist` say why; an unknown selector, checker or feature does this, or a rule"
     errors = []
-    for wwid in sorted(beyond(wanted.working, working_maps(live))):
+    for wwid in sorted(keys_not_in(wanted.working, working_maps(live))):
         name = wanted.working[wwid]
-        attached = wwid in live.seen or wwid in wanted.attached or not _TOLD_BY_KERNEL.fullmatch(wwid)
-        loss = _loss(live.maps.get(wwid)) if attached else ""
+        attached = wwid in live.lun_paths or wwid in wanted.attached or not _KERNEL_WWID.fullmatch(wwid)
+        loss = _describe_loss(live.maps.get(wwid)) if attached else ""
         if loss:
             message = f"map {name} ({wwid}) {loss} when the configuration was loaded"
             errors.append(ApplyError(RECONFIGURE_FAILED, message, hint, wwid=wwid))
     return errors
 
 
-def _lost_names(wanted: Wanted, live: Live) -> Iterator[ApplyError]:
+def _lost_names(wanted: WantedState, live: DaemonSnapshot) -> Iterator[ApplyError]:
     """Yield errors for unmanaged maps that were renamed although their names are preserved. Their users depend on those names."""
     for wwid, name in sorted(wanted.others.items()):
         if (actual := live.names.get(wwid, name)) != name:
@@ -106,13 +106,13 @@ def _lost_names(wanted: Wanted, live: Live) -> Iterator[ApplyError]:
             yield ApplyError(RECONFIGURE_FAILED, message, "journalctl -u multipathd says why it did not keep the name", wwid=wwid)
 
 
-def working_maps(live: Live) -> Mapping[str, str]:
+def working_maps(live: DaemonSnapshot) -> Mapping[str, str]:
     """Return the maps with at least one usable path, as WWID to name."""
-    usable = _usable(live.maps)
+    usable = _usable_cache(live.maps)
     return live.names if all(usable.values()) else {wwid: name for wwid, name in live.names.items() if usable[wwid]}
 
 
-def _loss(new: Map | None) -> str:
+def _describe_loss(new: Map | None) -> str:
     """Describe what the new configuration did to an unusable map. Failed paths have another cause, and yield an empty string."""
     if new is None:
         return "lost its device"
@@ -122,7 +122,7 @@ def _loss(new: Map | None) -> str:
     return "" if PathClass.FAILED in classes else "has no path any more that multipathd can check"
 
 
-def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
+def _overridden(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
     effective, free_form = live.config.merged("defaults"), wanted.overrides.merged("defaults")
     errors = [
         _not_effective(wanted, key, value, effective.get(key))
@@ -135,7 +135,7 @@ def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
         for key, value in sorted(wanted.main.overrides.items())
         if not same_value(key, value, overrides.get(key))
     ]
-    if wanted.names and effective.get("wwids_file", ALLOW_LIST) not in (ALLOW_LIST, wanted.allow_list):
+    if wanted.names and effective.get("wwids_file", DEFAULT_ALLOW_LIST) not in (DEFAULT_ALLOW_LIST, wanted.allow_list):
         errors.append(_not_effective(wanted, "wwids_file", wanted.allow_list, effective["wwids_file"]))
     if "user_friendly_names" in wanted.main.defaults:
         for section in live.config.sections("overrides", "devices"):
@@ -144,7 +144,7 @@ def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
                 errors.append(_not_effective(wanted, "user_friendly_names", "no", f"yes in {section.keyword} {{}}"))
     blocks = live.luns
     mismatched = {
-        wwid: wanted.main.luns[wwid] for wwid in differing(blocks, wanted.main.luns) if wwid in wanted.main.luns and wwid in live.maps
+        wwid: wanted.main.luns[wwid] for wwid in changed_keys(blocks, wanted.main.luns) if wwid in wanted.main.luns and wwid in live.maps
     }
     for wwid, values in sorted(mismatched.items()):
         for key, value in sorted(values.items()):
@@ -154,7 +154,7 @@ def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
     return errors
 
 
-def _not_effective(wanted: Wanted, key: str, value: str, effective: str | None, wwid: str = "") -> ApplyError:
+def _not_effective(wanted: WantedState, key: str, value: str, effective: str | None, wwid: str = "") -> ApplyError:
     where = [name for name, text in sorted(wanted.local_files.items()) if re.search(rf"^\s*{re.escape(key)}\s", text, re.MULTILINE)]
     of = f" of {wwid}" if wwid else ""
     actual = "not set" if effective is None else f"{effective!r}"
@@ -166,27 +166,29 @@ def _not_effective(wanted: Wanted, key: str, value: str, effective: str | None, 
     )
 
 
-def _overrides_beaten(wanted: Wanted, live: Live) -> Iterator[ApplyError]:
+def _shadowed_overrides(wanted: WantedState, live: DaemonSnapshot) -> Iterator[ApplyError]:
     """Yield errors for free-form overrides that a later foreign file overrides in turn.
 
     A difference is reported only if such a file exists, because multipathd omits options that its release does not know and prints
     only the devices that are present.
     """
-    later = {name: read(text) for name, text in sorted(wanted.local_files.items()) if PurePath(name).name > OVERRIDES}
+    later = {name: read_conf(text) for name, text in sorted(wanted.local_files.items()) if PurePath(name).name > OVERRIDES_DROP_IN}
     if not later:
         return
     for section in ("defaults", "overrides"):
-        files = {name: _spelled(root.merged(section)) for name, root in later.items()}
-        yield from _beaten(f"in {section} {{}}", _spelled(wanted.overrides.merged(section)), live.config.merged(section), files)
+        files = {name: _canonical_keywords(root.merged(section)) for name, root in later.items()}
+        yield from _shadowed_options(
+            f"in {section} {{}}", _canonical_keywords(wanted.overrides.merged(section)), live.config.merged(section), files
+        )
     effective = _devices(live.config)
     others = {name: _devices(root) for name, root in later.items()}
     for device, values in _devices(wanted.overrides).items():
         if device in effective:
             files = {name: devices[device] for name, devices in others.items() if device in devices}
-            yield from _beaten(f"of device {' '.join(filter(None, device))}", values, effective[device], files)
+            yield from _shadowed_options(f"of device {' '.join(filter(None, device))}", values, effective[device], files)
 
 
-def _beaten(
+def _shadowed_options(
     where: str, wanted: Mapping[str, str], actual: Mapping[str, str], files: Mapping[str, Mapping[str, str]]
 ) -> Iterator[ApplyError]:
     for key, value in sorted(wanted.items()):
@@ -203,16 +205,16 @@ def _devices(root: Statement) -> dict[tuple[str, str, str], dict[str, str]]:
         for device in section.sections("device"):
             values = device.values()
             names = (values.get("vendor", ""), values.get("product", ""), values.get("revision", ""))
-            result.setdefault(names, {}).update(_spelled(values))
+            result.setdefault(names, {}).update(_canonical_keywords(values))
     return result
 
 
-def _spelled(values: Mapping[str, str]) -> dict[str, str]:
+def _canonical_keywords(values: Mapping[str, str]) -> dict[str, str]:
     """Replace synonyms with the keywords that multipathd prints."""
     return {SYNONYMS.get(key, key): value for key, value in values.items()}
 
 
-def _wrong_names(wanted: Wanted, live: Live) -> list[ApplyError]:
+def _wrong_names(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
     """Return errors for the names that multipathd refused. A name that a foreign file sets is reported as an override instead."""
     blocks = live.luns
     return [
@@ -222,15 +224,15 @@ def _wrong_names(wanted: Wanted, live: Live) -> list[ApplyError]:
             "multipathd refused the name; journalctl -u multipathd says by what it is used",
             wwid=wwid,
         )
-        for wwid, name in sorted(live.named_otherwise(wanted.names).items())
+        for wwid, name in sorted(live.name_mismatches(wanted.names).items())
         if live.names[wwid] != blocks.get(wwid, {}).get("alias")
     ]
 
 
-def _without_map(wanted: Wanted, live: Live) -> list[ApplyError]:
+def _without_map(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
     errors = []
-    for wwid in sorted(beyond(wanted.names, live.maps)):
-        if wwid in live.seen:
+    for wwid in sorted(keys_not_in(wanted.names, live.maps)):
+        if wwid in live.lun_paths:
             message = f"the paths of {wwid} are visible, but multipathd made no map of them"
             errors.append(ApplyError(WWID_CREATE_FAILED, message, wwid=wwid))
         elif wwid in wanted.attached:
@@ -239,15 +241,15 @@ def _without_map(wanted: Wanted, live: Live) -> list[ApplyError]:
     return errors
 
 
-def _not_visible(wanted: Wanted, live: Live) -> list[ApplyError]:
-    hidden = beyond(beyond(beyond(wanted.names, live.maps), live.seen), wanted.attached)
+def _not_visible(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
+    hidden = keys_not_in(keys_not_in(keys_not_in(wanted.names, live.maps), live.lun_paths), wanted.attached)
     if not hidden:
         return []
-    return [ApplyError(WWID_NOT_VISIBLE, f"no path to {sorted_names(hidden)}")]
+    return [ApplyError(WWID_NOT_VISIBLE, f"no path to {abbreviate_names(hidden)}")]
 
 
-def limited(errors: list[ApplyError]) -> list[ApplyError]:
+def truncate_errors(errors: list[ApplyError]) -> list[ApplyError]:
     """Truncate a list of errors of one kind, appending an error that counts the omitted ones."""
-    if len(errors) <= MAX_ERRORS:
+    if len(errors) <= MAX_APPLY_ERRORS:
         return errors
-    return [*errors[:MAX_ERRORS], ApplyError(errors[MAX_ERRORS].code, f"and {len(errors) - MAX_ERRORS} more of the kind")]
+    return [*errors[:MAX_APPLY_ERRORS], ApplyError(errors[MAX_APPLY_ERRORS].code, f"and {len(errors) - MAX_APPLY_ERRORS} more of the kind")]

@@ -8,14 +8,14 @@ from os import getpid
 from apply.simulated import listings
 from apply.simulated.conf_text import LocalView, show_config
 from apply.simulated.listings import Listing
-from apply.simulated.maps import Map
-from apply.simulated.multipathd import Daemon
+from apply.simulated.maps import SimulatedMap
+from apply.simulated.multipathd import SimulatedDaemon
 
 OK = "ok\n"
 FAIL = "fail\n"
 DENIED = "permission deny: need to be root\n"
 
-REFERENCE = """\
+COMMAND_REFERENCE = """\
  list|show paths
  list|show paths format $format
  list|show paths raw format $format
@@ -80,7 +80,7 @@ NOT_SIMULATED = frozenset({"list blacklist", "list devices", "list wildcards"})
 """Listings of the real daemon that the simulator treats as unknown commands."""
 
 
-class Fault(Enum):
+class ParseFailure(Enum):
     """The reason why a command could not be parsed, in the real daemon's wording."""
 
     UNKNOWN = "not found"
@@ -89,19 +89,19 @@ class Fault(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class ParsedCommand:
     """A command in canonical words (`list maps raw format`), and its parameters keyed by the preceding word."""
 
     words: str
     parameters: Mapping[str, str]
 
 
-def _canonical() -> tuple[Mapping[str, str], frozenset[str], frozenset[str]]:
+def _build_vocabulary() -> tuple[Mapping[str, str], frozenset[str], frozenset[str]]:
     """Return the canonical form of each word, the words that take a parameter, and all valid commands."""
     words: dict[str, str] = {}
     parameter_words: set[str] = set()
     commands: set[str] = set()
-    for line in REFERENCE.splitlines():
+    for line in COMMAND_REFERENCE.splitlines():
         command: list[str] = []
         for part in line.split():
             if part.startswith("$"):
@@ -114,14 +114,14 @@ def _canonical() -> tuple[Mapping[str, str], frozenset[str], frozenset[str]]:
     return words, frozenset(parameter_words), frozenset(commands)
 
 
-_WORDS, _TAKERS, _COMMANDS = _canonical()
+_WORDS, _PARAMETER_WORDS, _COMMANDS = _build_vocabulary()
 
 
-def parse(command: str) -> Request | Fault | None:
+def parse_command(command: str) -> ParsedCommand | ParseFailure | None:
     """Parse a command. Return None for an unknown verb followed by more words, to which the daemon replies with a bare `fail`."""
     parts = _split(command)
     if not parts:
-        return Fault.EMPTY
+        return ParseFailure.EMPTY
     words: list[str] = []
     parameters: dict[str, str] = {}
     expecting = ""
@@ -132,22 +132,22 @@ def parse(command: str) -> Request | Fault | None:
             continue
         word = _lookup(part)
         if word is None:
-            return None if not words and len(parts) > 1 else Fault.UNKNOWN
+            return None if not words and len(parts) > 1 else ParseFailure.UNKNOWN
         words.append(word)
-        expecting = word if word in _TAKERS else ""
+        expecting = word if word in _PARAMETER_WORDS else ""
     if expecting:
-        return Fault.NO_PARAMETER
+        return ParseFailure.NO_PARAMETER
     joined = " ".join(words)
-    return Request(joined, parameters) if joined in _COMMANDS - NOT_SIMULATED else Fault.UNKNOWN
+    return ParsedCommand(joined, parameters) if joined in _COMMANDS - NOT_SIMULATED else ParseFailure.UNKNOWN
 
 
-def answer(daemon: Daemon, command: str, *, root: bool) -> str:
+def execute_command(daemon: SimulatedDaemon, command: str, *, root: bool) -> str:
     """Run one command and return the reply. All commands except listings require root."""
-    request = parse(command)
+    request = parse_command(command)
     if request is None:
         return FAIL
-    if isinstance(request, Fault):
-        return f"{command}: {request.value}\n{daemon.release.heading}\nCLI commands reference:\n{REFERENCE}"
+    if isinstance(request, ParseFailure):
+        return f"{command}: {request.value}\n{daemon.release.heading}\nCLI commands reference:\n{COMMAND_REFERENCE}"
     if not root and not request.words.startswith("list "):
         return DENIED
     daemon.refresh()
@@ -174,58 +174,58 @@ def _lookup(part: str) -> str | None:
     return _WORDS[matches[0]] if len(matches) == 1 else None
 
 
-Handler = Callable[[Daemon, Mapping[str, str]], str]
+CommandHandler = Callable[[SimulatedDaemon, Mapping[str, str]], str]
 
 
-def _listing(daemon: Daemon) -> Listing:
-    revision = daemon.release.tells_revision
-    return Listing(list(daemon.maps.values()), list(daemon.paths.values()), daemon.config, daemon.now, tells_revision=revision)
+def _listing(daemon: SimulatedDaemon) -> Listing:
+    revision = daemon.release.shows_revision
+    return Listing(list(daemon.maps.values()), list(daemon.paths.values()), daemon.config, daemon.now, shows_revision=revision)
 
 
-def _maps(template: str | None = None, *, raw: bool = False) -> Handler:
+def _list_maps(template: str | None = None, *, raw: bool = False) -> CommandHandler:
     """Return a handler that lists maps. The reply for an empty listing is a bare `ok`."""
     return lambda d, p: _listing(d).maps_text(template or p["format"], raw=raw) or OK
 
 
-def _paths(template: str | None = None, *, raw: bool = False) -> Handler:
+def _list_paths(template: str | None = None, *, raw: bool = False) -> CommandHandler:
     return lambda d, p: _listing(d).paths_text(template or p["format"], raw=raw) or OK
 
 
-def _one_map(show: Callable[[Listing, Map, Mapping[str, str]], str]) -> Handler:
-    def handle(daemon: Daemon, parameters: Mapping[str, str]) -> str:
+def _with_map(show: Callable[[Listing, SimulatedMap, Mapping[str, str]], str]) -> CommandHandler:
+    def handle(daemon: SimulatedDaemon, parameters: Mapping[str, str]) -> str:
         m = daemon.find_map(parameters["map"])
         return show(_listing(daemon), m, parameters) if m else FAIL
 
     return handle
 
 
-def _outcome(action: Callable[[Daemon, Mapping[str, str]], bool]) -> Handler:
+def _ok_or_fail(action: Callable[[SimulatedDaemon, Mapping[str, str]], bool]) -> CommandHandler:
     return lambda d, p: OK if action(d, p) else FAIL
 
 
-def _show_path(daemon: Daemon, parameters: Mapping[str, str]) -> str:
+def _show_path(daemon: SimulatedDaemon, parameters: Mapping[str, str]) -> str:
     path = daemon.find_path(parameters["path"])
     return Listing([], [path], daemon.config, daemon.now).paths_text(listings.PATH_COLUMNS, raw=True) if path else FAIL
 
 
-def _show_daemon(daemon: Daemon, parameters: Mapping[str, str]) -> str:
+def _show_daemon(daemon: SimulatedDaemon, parameters: Mapping[str, str]) -> str:
     return f"pid {getpid()} {'configure' if daemon.reconfiguring else 'idle'}\n"
 
 
-def _show_local(daemon: Daemon, parameters: Mapping[str, str]) -> str:
+def _show_local(daemon: SimulatedDaemon, parameters: Mapping[str, str]) -> str:
     return show_config(daemon.config, LocalView([(m.wwid, m.name) for m in daemon.maps.values()], daemon.luns))
 
 
-def _topology(daemon: Daemon, parameters: Mapping[str, str]) -> str:
+def _topology(daemon: SimulatedDaemon, parameters: Mapping[str, str]) -> str:
     return _listing(daemon).topology(daemon.maps.values()) or OK
 
 
-def _register(m: Map, *, registered: bool) -> str:
+def _register(m: SimulatedMap, *, registered: bool) -> str:
     m.registered = registered
     return OK
 
 
-def _switch_group(daemon: Daemon, parameters: Mapping[str, str]) -> bool:
+def _switch_group(daemon: SimulatedDaemon, parameters: Mapping[str, str]) -> bool:
     m, number = daemon.find_map(parameters["map"]), parameters["group"]
     if m is None or not number.isdecimal() or not 1 <= int(number) <= len(m.groups):
         return False
@@ -233,56 +233,56 @@ def _switch_group(daemon: Daemon, parameters: Mapping[str, str]) -> bool:
     return True
 
 
-def _reconfigure(daemon: Daemon, parameters: Mapping[str, str]) -> str:
+def _reconfigure(daemon: SimulatedDaemon, parameters: Mapping[str, str]) -> str:
     daemon.request_reconfigure()
     return OK
 
 
-def _remove_path(daemon: Daemon, parameters: Mapping[str, str]) -> str:
+def _remove_path(daemon: SimulatedDaemon, parameters: Mapping[str, str]) -> str:
     daemon.remove_path(parameters["path"])
     return OK
 
 
-_HANDLERS: Mapping[str, Handler] = {
-    "list paths": _paths(listings.PATH_COLUMNS),
-    "list paths format": _paths(),
-    "list paths raw format": _paths(raw=True),
+_HANDLERS: Mapping[str, CommandHandler] = {
+    "list paths": _list_paths(listings.PATH_COLUMNS),
+    "list paths format": _list_paths(),
+    "list paths raw format": _list_paths(raw=True),
     "list path": _show_path,
-    "list maps": _maps(listings.MAP_COLUMNS),
-    "list maps status": _maps(listings.MAP_STATUS),
-    "list maps stats": _maps(listings.MAP_STATISTICS),
-    "list maps format": _maps(),
-    "list maps raw format": _maps(raw=True),
+    "list maps": _list_maps(listings.MAP_COLUMNS),
+    "list maps status": _list_maps(listings.MAP_STATUS),
+    "list maps stats": _list_maps(listings.MAP_STATISTICS),
+    "list maps format": _list_maps(),
+    "list maps raw format": _list_maps(raw=True),
     "list maps topology": _topology,
     "list topology": _topology,
-    "list maps json": lambda d, p: FAIL if d.finds_removed() else _listing(d).maps_json(),
-    "list map topology": _one_map(lambda listing, m, p: listing.topology([m])),
-    "list map format": _one_map(lambda listing, m, p: listing.map_text(m, p["format"], raw=False)),
-    "list map raw format": _one_map(lambda listing, m, p: listing.map_text(m, p["format"], raw=True)),
-    "list map json": _one_map(lambda listing, m, p: listing.map_json(m)),
+    "list maps json": lambda d, p: FAIL if d.pop_external_removal() else _listing(d).maps_json(),
+    "list map topology": _with_map(lambda listing, m, p: listing.topology([m])),
+    "list map format": _with_map(lambda listing, m, p: listing.map_text(m, p["format"], raw=False)),
+    "list map raw format": _with_map(lambda listing, m, p: listing.map_text(m, p["format"], raw=True)),
+    "list map json": _with_map(lambda listing, m, p: listing.map_json(m)),
     "list config": lambda d, p: show_config(d.config),
     "list config local": _show_local,
     "list status": lambda d, p: _listing(d).status(),
     "list daemon": _show_daemon,
     "reconfigure": _reconfigure,
     "reconfigure all": _reconfigure,
-    "fail path": _outcome(lambda d, p: d.fail_path(p["path"])),
-    "reinstate path": _outcome(lambda d, p: d.reinstate_path(p["path"])),
+    "fail path": _ok_or_fail(lambda d, p: d.fail_path(p["path"])),
+    "reinstate path": _ok_or_fail(lambda d, p: d.reinstate_path(p["path"])),
     "remove path": _remove_path,
     "add path": lambda d, p: d.add_path(p["path"]) + "\n",
-    "add map": _outcome(lambda d, p: d.add_map(p["map"])),
-    "remove map": _outcome(lambda d, p: d.remove_map(p["map"])),
-    "switch map group": _outcome(_switch_group),
-    "reload map": _outcome(lambda d, p: d.reload_map(p["map"])),
-    "resize map": _outcome(lambda d, p: d.resize_map(p["map"])),
-    "disablequeueing map": _outcome(lambda d, p: d.set_queueing(p["map"], enabled=False)),
-    "disablequeueing maps": _outcome(lambda d, p: d.set_queueing(None, enabled=False)),
-    "restorequeueing map": _outcome(lambda d, p: d.set_queueing(p["map"], enabled=True)),
-    "restorequeueing maps": _outcome(lambda d, p: d.set_queueing(None, enabled=True)),
-    "getprstatus map": _one_map(lambda listing, m, p: "set\n" if m.registered else "unset\n"),
-    "setprstatus map": _one_map(lambda listing, m, p: _register(m, registered=True)),
-    "unsetprstatus map": _one_map(lambda listing, m, p: _register(m, registered=False)),
-    "getprkey map": _one_map(lambda listing, m, p: "none\n"),
+    "add map": _ok_or_fail(lambda d, p: d.add_map(p["map"])),
+    "remove map": _ok_or_fail(lambda d, p: d.remove_map(p["map"])),
+    "switch map group": _ok_or_fail(_switch_group),
+    "reload map": _ok_or_fail(lambda d, p: d.reload_map(p["map"])),
+    "resize map": _ok_or_fail(lambda d, p: d.resize_map(p["map"])),
+    "disablequeueing map": _ok_or_fail(lambda d, p: d.set_queueing(p["map"], enabled=False)),
+    "disablequeueing maps": _ok_or_fail(lambda d, p: d.set_queueing(None, enabled=False)),
+    "restorequeueing map": _ok_or_fail(lambda d, p: d.set_queueing(p["map"], enabled=True)),
+    "restorequeueing maps": _ok_or_fail(lambda d, p: d.set_queueing(None, enabled=True)),
+    "getprstatus map": _with_map(lambda listing, m, p: "set\n" if m.registered else "unset\n"),
+    "setprstatus map": _with_map(lambda listing, m, p: _register(m, registered=True)),
+    "unsetprstatus map": _with_map(lambda listing, m, p: _register(m, registered=False)),
+    "getprkey map": _with_map(lambda listing, m, p: "none\n"),
     "quit": lambda d, p: OK,
 }
 """The handler of each command. Commands in the help text that have no handler are refused with `fail`."""

@@ -8,16 +8,16 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from apply.options.posix_regex import compile_rule
+from apply.options.posix_regex import try_compile_regex
 
-INT_MAX = 2**31 - 1
-UINT_MAX = 2**32 - 1
-DEAD_INTERVAL = UINT_MAX - 1
+C_INT_MAX = 2**31 - 1
+C_UINT_MAX = 2**32 - 1
+INVALID_POLLING_INTERVAL = C_UINT_MAX - 1
 """The value in seconds that an invalid `polling_interval` gets. It effectively stops path checks."""
 
 
 @dataclass(frozen=True, slots=True)
-class Value:
+class ConfValue:
     """A value that the daemon accepted. Keywords and strings are printed in quotes, and numbers without."""
 
     text: str
@@ -28,128 +28,132 @@ class Value:
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ValueResult:
     """The result of parsing a raw value. A rejected value is None and has a `warning`. A capped value has a `warning` too."""
 
-    value: Value | None
+    value: ConfValue | None
     warning: str = ""
 
 
-Reader = Callable[[str, str], Reading]
+ValueParser = Callable[[str, str], ValueResult]
 """A function that parses a value, given the keyword and the raw value."""
 
 
-def _refused(keyword: str, raw: str) -> Reading:
-    return Reading(None, f'invalid value for {keyword}: "{raw}"')
+def _invalid_value(keyword: str, raw: str) -> ValueResult:
+    return ValueResult(None, f'invalid value for {keyword}: "{raw}"')
 
 
-def text(keyword: str, raw: str) -> Reading:
-    return Reading(Value(raw))
+def text(keyword: str, raw: str) -> ValueResult:
+    return ValueResult(ConfValue(raw))
 
 
-def text_without_slash(keyword: str, raw: str) -> Reading:
-    return Reading(None, f"{keyword} cannot contain a slash. Ignoring") if "/" in raw else Reading(Value(raw))
+def text_without_slash(keyword: str, raw: str) -> ValueResult:
+    return ValueResult(None, f"{keyword} cannot contain a slash. Ignoring") if "/" in raw else ValueResult(ConfValue(raw))
 
 
-def deprecated(keyword: str, raw: str) -> Reading:
-    return Reading(None, f'ignoring deprecated option "{keyword}"')
+def deprecated(keyword: str, raw: str) -> ValueResult:
+    return ValueResult(None, f'ignoring deprecated option "{keyword}"')
 
 
-def without_effect(keyword: str, raw: str) -> Reading:
-    return Reading(Value("ignored"))
+def ignored_value(keyword: str, raw: str) -> ValueResult:
+    return ValueResult(ConfValue("ignored"))
 
 
-def state_file(keyword: str, raw: str) -> Reading:
+def state_file(keyword: str, raw: str) -> ValueResult:
     if not raw.startswith("/"):
-        return Reading(None, f"{keyword}: {raw} is not an absolute path. Ignoring")
-    return Reading(Value(raw), f'"{keyword}" is deprecated and will be disabled in a future release')
+        return ValueResult(None, f"{keyword}: {raw} is not an absolute path. Ignoring")
+    return ValueResult(ConfValue(raw), f'"{keyword}" is deprecated and will be disabled in a future release')
 
 
-def regex(keyword: str, raw: str) -> Reading:
-    return Reading(Value(raw)) if compile_rule(raw) else Reading(None, "parsing failed")
+def regex(keyword: str, raw: str) -> ValueResult:
+    return ValueResult(ConfValue(raw)) if try_compile_regex(raw) else ValueResult(None, "parsing failed")
 
 
-def counted(position: int) -> Reader:
+def counted_words(position: int) -> ValueParser:
     """Return a parser for a string whose word at index `position` must be the number of words that follow it."""
 
-    def read(keyword: str, raw: str) -> Reading:
+    def read(keyword: str, raw: str) -> ValueResult:
         words = raw.split()
         if len(words) <= position or not re.fullmatch(r"\d{1,9}", words[position]):
-            return Reading(None, f"missing argument count for {keyword}")
+            return ValueResult(None, f"missing argument count for {keyword}")
         got, expected = int(words[position]), len(words) - position - 1
         if got != expected:
-            return Reading(None, f"invalid argument count for {keyword}:, got '{got}' expected '{expected}'")
-        return Reading(Value(raw))
+            return ValueResult(None, f"invalid argument count for {keyword}:, got '{got}' expected '{expected}'")
+        return ValueResult(ConfValue(raw))
 
     return read
 
 
-def one_of(words: Mapping[str, str]) -> Reader:
+def one_of(words: Mapping[str, str]) -> ValueParser:
     """Return a parser for an enumeration. `words` maps each accepted spelling to its canonical form."""
 
-    def read(keyword: str, raw: str) -> Reading:
-        return Reading(Value(words[raw])) if raw in words else _refused(keyword, raw)
+    def read(keyword: str, raw: str) -> ValueResult:
+        return ValueResult(ConfValue(words[raw])) if raw in words else _invalid_value(keyword, raw)
 
     return read
 
 
-def number(low: int, high: int = INT_MAX, words: Mapping[str, Value] | None = None) -> Reader:
+def number(low: int, high: int = C_INT_MAX, words: Mapping[str, ConfValue] | None = None) -> ValueParser:
     """Return a parser for an integer that is clamped to its range, or for one of the given `words`."""
 
-    def read(keyword: str, raw: str) -> Reading:
+    def read(keyword: str, raw: str) -> ValueResult:
         if words and raw in words:
-            return Reading(words[raw])
+            return ValueResult(words[raw])
         match = re.fullmatch(r"\s*([+-]?\d{1,40})", raw)
         if match is None:
-            return _refused(keyword, raw)
+            return _invalid_value(keyword, raw)
         value = int(match[1])
         capped = min(max(value, low), high)
         size = "small" if capped > value else "large"
-        return Reading(Value(str(capped), quoted=False), f"value for {keyword} too {size}, capping at {capped}" if capped != value else "")
+        return ValueResult(
+            ConfValue(str(capped), quoted=False), f"value for {keyword} too {size}, capping at {capped}" if capped != value else ""
+        )
 
     return read
 
 
-def unsigned(high: int) -> Reader:
+def unsigned(high: int) -> ValueParser:
     """Return a parser for an unsigned integer that is rejected, not clamped, if it is out of range."""
 
-    def read(keyword: str, raw: str) -> Reading:
+    def read(keyword: str, raw: str) -> ValueResult:
         if re.fullmatch(r"\d{1,40}", raw) is None or int(raw) > high:
-            return _refused(keyword, raw)
-        return Reading(Value(str(int(raw)), quoted=False))
+            return _invalid_value(keyword, raw)
+        return ValueResult(ConfValue(str(int(raw)), quoted=False))
 
     return read
 
 
-def loss_timeout(keyword: str, raw: str) -> Reading:
+def loss_timeout(keyword: str, raw: str) -> ValueResult:
     if raw == "infinity":
-        return Reading(Value(raw))
+        return ValueResult(ConfValue(raw))
     match = re.match(r"\s*(\d{1,40})", raw)
-    return Reading(Value(str(min(int(match[1]), UINT_MAX)), quoted=False)) if match else _refused(keyword, raw)
+    return ValueResult(ConfValue(str(min(int(match[1]), C_UINT_MAX)), quoted=False)) if match else _invalid_value(keyword, raw)
 
 
-def octal_mode(keyword: str, raw: str) -> Reading:
+def octal_mode(keyword: str, raw: str) -> ValueResult:
     if re.fullmatch(r"[0-7]{1,5}", raw) is None or int(raw, 8) > 0o777:
-        return _refused(keyword, raw)
-    return Reading(Value(f"0{int(raw, 8):o}", quoted=False))
+        return _invalid_value(keyword, raw)
+    return ValueResult(ConfValue(f"0{int(raw, 8):o}", quoted=False))
 
 
-def user(keyword: str, raw: str) -> Reading:
+def user(keyword: str, raw: str) -> ValueResult:
     """Parse a user name or number. Like the real daemon, this also looks up a `gid` name in the user database."""
     if re.fullmatch(r"\d{1,9}", raw):
-        return Reading(Value(f"0{int(raw):o}", quoted=False))
+        return ValueResult(ConfValue(f"0{int(raw):o}", quoted=False))
     try:
         entry = pwd.getpwnam(raw)
     except (KeyError, ValueError):
-        return _refused(keyword, raw)
-    return Reading(Value(f"0{entry.pw_uid if keyword == 'uid' else entry.pw_gid:o}", quoted=False))
+        return _invalid_value(keyword, raw)
+    return ValueResult(ConfValue(f"0{entry.pw_uid if keyword == 'uid' else entry.pw_gid:o}", quoted=False))
 
 
-def reservation_key(keyword: str, raw: str) -> Reading:
+def reservation_key(keyword: str, raw: str) -> ValueResult:
     if raw == "file":
-        return Reading(Value(raw))
+        return ValueResult(ConfValue(raw))
     match = re.fullmatch(r"(?:0[xX])?([0-9a-fA-F]{1,16})(:aptpl)?", raw)
-    return Reading(Value(f"0x{int(match[1], 16):x}{match[2] or ''}", quoted=False)) if match else Reading(None, "parsing failed")
+    return (
+        ValueResult(ConfValue(f"0x{int(match[1], 16):x}{match[2] or ''}", quoted=False)) if match else ValueResult(None, "parsing failed")
+    )
 
 
 def _words(*names: str, **also: str) -> Mapping[str, str]:
@@ -159,32 +163,32 @@ def _words(*names: str, **also: str) -> Mapping[str, str]:
 _YES_NO: Mapping[str, str] = {"yes": "yes", "1": "yes", "no": "no", "0": "no"}
 _ON_OFF: Mapping[str, str] = {"off": "off", "no": "off", "0": "off", "on": "on", "yes": "on", "1": "on"}
 yes_no = one_of(_YES_NO)
-no_or_number = number(1, words={"no": Value("no"), "0": Value("no")})
-off_or_number = number(0, words={"off": Value("off")})
+no_or_number = number(1, words={"no": ConfValue("no"), "0": ConfValue("no")})
+off_or_number = number(0, words={"off": ConfValue("off")})
 
-READERS: Mapping[str, Reader] = {
+DEFAULTS_KEYWORDS: Mapping[str, ValueParser] = {
     "verbosity": number(0, 4),
-    "polling_interval": unsigned(DEAD_INTERVAL),
-    "max_polling_interval": unsigned(UINT_MAX),
+    "polling_interval": unsigned(INVALID_POLLING_INTERVAL),
+    "max_polling_interval": unsigned(C_UINT_MAX),
     "reassign_maps": yes_no,
     "multipath_dir": deprecated,
-    "path_selector": counted(1),
+    "path_selector": counted_words(1),
     "path_grouping_policy": one_of(_words("failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name")),
     "uid_attrs": text,
     "uid_attribute": text,
     "getuid_callout": deprecated,
     "prio": text,
     "prio_args": text,
-    "features": counted(0),
+    "features": counted_words(0),
     "path_checker": text,
     "checker": text,
     "alias_prefix": text_without_slash,
-    "failback": number(0, words={w: Value(w) for w in ("manual", "immediate", "followover")}),
+    "failback": number(0, words={w: ConfValue(w) for w in ("manual", "immediate", "followover")}),
     "rr_min_io": number(0),
     "rr_min_io_rq": number(0),
-    "max_fds": number(0, words={"max": Value("max")}),
+    "max_fds": number(0, words={"max": ConfValue("max")}),
     "rr_weight": one_of(_words("priorities", "uniform")),
-    "no_path_retry": number(1, words={"fail": Value("fail"), "0": Value("fail"), "queue": Value("queue")}),
+    "no_path_retry": number(1, words={"fail": ConfValue("fail"), "0": ConfValue("fail"), "queue": ConfValue("queue")}),
     "queue_without_daemon": yes_no,
     "checker_timeout": number(0),
     "allow_usb_devices": yes_no,
@@ -226,11 +230,11 @@ READERS: Mapping[str, Reader] = {
     "retrigger_delay": number(0),
     "missing_uev_wait_timeout": number(0),
     "skip_kpartx": yes_no,
-    "disable_changed_wwids": without_effect,
+    "disable_changed_wwids": ignored_value,
     "remove_retries": number(0),
     "max_sectors_kb": number(0),
     "ghost_delay": no_or_number,
-    "find_multipaths_timeout": number(-INT_MAX - 1),
+    "find_multipaths_timeout": number(-C_INT_MAX - 1),
     "enable_foreign": text,
     "marginal_pathgroups": one_of({**_ON_OFF, "fpin": "fpin"}),
     "recheck_wwid": yes_no,
@@ -244,11 +248,11 @@ _SHARED_TAIL = (
 )
 
 
-def _readers(names: str, **special: Reader) -> Mapping[str, Reader]:
-    return {name: special.get(name) or READERS[name] for name in names.split()}
+def _parsers(names: str, **special: ValueParser) -> Mapping[str, ValueParser]:
+    return {name: special.get(name) or DEFAULTS_KEYWORDS[name] for name in names.split()}
 
 
-DEVICE = _readers(
+DEVICE_KEYWORDS = _parsers(
     "vendor product revision product_blacklist path_grouping_policy uid_attribute getuid_callout path_selector path_checker checker"
     " alias_prefix features hardware_handler prio prio_args failback rr_weight no_path_retry rr_min_io rr_min_io_rq pg_timeout"
     " flush_on_last_del fast_io_fail_tmo dev_loss_tmo eh_deadline user_friendly_names retain_attached_hw_handler detect_prio"
@@ -257,10 +261,10 @@ DEVICE = _readers(
     product=regex,
     revision=regex,
     product_blacklist=regex,
-    hardware_handler=counted(0),
+    hardware_handler=counted_words(0),
     vpd_vendor=one_of(_words("hp3par")),
 )
-OVERRIDES = _readers(
+OVERRIDES_KEYWORDS = _parsers(
     "path_grouping_policy uid_attribute getuid_callout path_selector path_checker checker alias_prefix features prio prio_args failback"
     " rr_weight no_path_retry rr_min_io rr_min_io_rq flush_on_last_del fast_io_fail_tmo dev_loss_tmo eh_deadline user_friendly_names"
     " retain_attached_hw_handler detect_prio detect_checker deferred_remove " + _SHARED_TAIL + " all_tg_pt recheck_wwid"
@@ -269,84 +273,86 @@ PROTOCOLS = (
     "undef", "ccw", "cciss", "scsi:fcp", "scsi:spi", "scsi:ssa", "scsi:sbp", "scsi:srp", "scsi:iscsi", "scsi:sas", "scsi:adt", "scsi:ata",
     "scsi:usb", "scsi:unspec", "nvme:pcie", "nvme:rdma", "nvme:fc", "nvme:tcp", "nvme:loop", "nvme:apple-nvme", "nvme:unspec",
 )  # fmt: skip
-PROTOCOL = _readers("type fast_io_fail_tmo dev_loss_tmo eh_deadline", type=one_of(_words(*PROTOCOLS)))
-MULTIPATH = _readers(
+PROTOCOL_KEYWORDS = _parsers("type fast_io_fail_tmo dev_loss_tmo eh_deadline", type=one_of(_words(*PROTOCOLS)))
+MULTIPATH_KEYWORDS = _parsers(
     "wwid alias path_grouping_policy path_selector prio prio_args failback rr_weight no_path_retry rr_min_io rr_min_io_rq pg_timeout"
     " flush_on_last_del features mode uid gid reservation_key user_friendly_names deferred_remove " + _SHARED_TAIL,
     wwid=text,
     alias=text_without_slash,
 )
-FILTER_DEVICE: Mapping[str, Reader] = {"vendor": regex, "product": regex}
-FILTER: Mapping[str, Reader] = {"devnode": regex, "wwid": regex, "property": regex, "protocol": regex}
+FILTER_DEVICE_KEYWORDS: Mapping[str, ValueParser] = {"vendor": regex, "product": regex}
+FILTER_KEYWORDS: Mapping[str, ValueParser] = {"devnode": regex, "wwid": regex, "property": regex, "protocol": regex}
 
-INITIAL: Mapping[str, Value] = {
-    "verbosity": Value("2", quoted=False),
-    "reassign_maps": Value("no"),
-    "path_selector": Value("service-time 0"),
-    "path_grouping_policy": Value("failover"),
-    "uid_attribute": Value("ID_SERIAL"),
-    "prio": Value("const"),
-    "prio_args": Value(""),
-    "features": Value("0"),
-    "path_checker": Value("tur"),
-    "alias_prefix": Value("mpath"),
-    "failback": Value("manual"),
-    "rr_min_io": Value("1000", quoted=False),
-    "rr_min_io_rq": Value("1", quoted=False),
-    "max_fds": Value("max"),
-    "rr_weight": Value("uniform"),
-    "queue_without_daemon": Value("no"),
-    "allow_usb_devices": Value("no"),
-    "flush_on_last_del": Value("no"),
-    "user_friendly_names": Value("no"),
-    "fast_io_fail_tmo": Value("5", quoted=False),
-    "bindings_file": Value("/etc/multipath/bindings"),
-    "wwids_file": Value("/etc/multipath/wwids"),
-    "prkeys_file": Value("/etc/multipath/prkeys"),
-    "log_checker_err": Value("always"),
-    "all_tg_pt": Value("no"),
-    "retain_attached_hw_handler": Value("yes"),
-    "detect_prio": Value("yes"),
-    "detect_checker": Value("yes"),
-    "force_sync": Value("no"),
-    "strict_timing": Value("no"),
-    "deferred_remove": Value("no"),
-    **{name: Value("no") for name in _SHARED_TAIL.split()[:9]},
-    "find_multipaths": Value("strict"),
-    "uxsock_timeout": Value("4000", quoted=False),
-    "retrigger_tries": Value("3", quoted=False),
-    "retrigger_delay": Value("10", quoted=False),
-    "missing_uev_wait_timeout": Value("30", quoted=False),
-    "skip_kpartx": Value("no"),
-    "disable_changed_wwids": Value("ignored"),
-    "remove_retries": Value("0", quoted=False),
-    "ghost_delay": Value("no"),
-    "find_multipaths_timeout": Value("-10", quoted=False),
-    "enable_foreign": Value("NONE"),
-    "marginal_pathgroups": Value("off"),
-    "recheck_wwid": Value("no"),
+INITIAL_DEFAULTS: Mapping[str, ConfValue] = {
+    "verbosity": ConfValue("2", quoted=False),
+    "reassign_maps": ConfValue("no"),
+    "path_selector": ConfValue("service-time 0"),
+    "path_grouping_policy": ConfValue("failover"),
+    "uid_attribute": ConfValue("ID_SERIAL"),
+    "prio": ConfValue("const"),
+    "prio_args": ConfValue(""),
+    "features": ConfValue("0"),
+    "path_checker": ConfValue("tur"),
+    "alias_prefix": ConfValue("mpath"),
+    "failback": ConfValue("manual"),
+    "rr_min_io": ConfValue("1000", quoted=False),
+    "rr_min_io_rq": ConfValue("1", quoted=False),
+    "max_fds": ConfValue("max"),
+    "rr_weight": ConfValue("uniform"),
+    "queue_without_daemon": ConfValue("no"),
+    "allow_usb_devices": ConfValue("no"),
+    "flush_on_last_del": ConfValue("no"),
+    "user_friendly_names": ConfValue("no"),
+    "fast_io_fail_tmo": ConfValue("5", quoted=False),
+    "bindings_file": ConfValue("/etc/multipath/bindings"),
+    "wwids_file": ConfValue("/etc/multipath/wwids"),
+    "prkeys_file": ConfValue("/etc/multipath/prkeys"),
+    "log_checker_err": ConfValue("always"),
+    "all_tg_pt": ConfValue("no"),
+    "retain_attached_hw_handler": ConfValue("yes"),
+    "detect_prio": ConfValue("yes"),
+    "detect_checker": ConfValue("yes"),
+    "force_sync": ConfValue("no"),
+    "strict_timing": ConfValue("no"),
+    "deferred_remove": ConfValue("no"),
+    **{name: ConfValue("no") for name in _SHARED_TAIL.split()[:9]},
+    "find_multipaths": ConfValue("strict"),
+    "uxsock_timeout": ConfValue("4000", quoted=False),
+    "retrigger_tries": ConfValue("3", quoted=False),
+    "retrigger_delay": ConfValue("10", quoted=False),
+    "missing_uev_wait_timeout": ConfValue("30", quoted=False),
+    "skip_kpartx": ConfValue("no"),
+    "disable_changed_wwids": ConfValue("ignored"),
+    "remove_retries": ConfValue("0", quoted=False),
+    "ghost_delay": ConfValue("no"),
+    "find_multipaths_timeout": ConfValue("-10", quoted=False),
+    "enable_foreign": ConfValue("NONE"),
+    "marginal_pathgroups": ConfValue("off"),
+    "recheck_wwid": ConfValue("no"),
 }
 """The built-in `defaults`. Keywords that are missing here have no value until a file sets one."""
 
 
 @dataclass(frozen=True, slots=True)
-class Section:
+class ConfSectionGrammar:
     """A section's grammar: its keywords, its subsections, and the names that may repeat without a warning."""
 
-    keywords: Mapping[str, Reader]
-    sections: Mapping[str, "Section"] = field(default_factory=dict)
+    keywords: Mapping[str, ValueParser]
+    sections: Mapping[str, "ConfSectionGrammar"] = field(default_factory=dict)
     repeatable: frozenset[str] = frozenset()
 
 
-_FILTER = Section(FILTER, {"device": Section(FILTER_DEVICE)}, frozenset({*FILTER, "device"}))
-GRAMMAR = Section(
+_FILTER = ConfSectionGrammar(
+    FILTER_KEYWORDS, {"device": ConfSectionGrammar(FILTER_DEVICE_KEYWORDS)}, frozenset({*FILTER_KEYWORDS, "device"})
+)
+GRAMMAR = ConfSectionGrammar(
     {},
     {
-        "defaults": Section(READERS),
+        "defaults": ConfSectionGrammar(DEFAULTS_KEYWORDS),
         "blacklist": _FILTER,
         "blacklist_exceptions": _FILTER,
-        "devices": Section({}, {"device": Section(DEVICE)}, frozenset({"device"})),
-        "overrides": Section(OVERRIDES, {"protocol": Section(PROTOCOL)}, frozenset({"protocol"})),
-        "multipaths": Section({}, {"multipath": Section(MULTIPATH)}, frozenset({"multipath"})),
+        "devices": ConfSectionGrammar({}, {"device": ConfSectionGrammar(DEVICE_KEYWORDS)}, frozenset({"device"})),
+        "overrides": ConfSectionGrammar(OVERRIDES_KEYWORDS, {"protocol": ConfSectionGrammar(PROTOCOL_KEYWORDS)}, frozenset({"protocol"})),
+        "multipaths": ConfSectionGrammar({}, {"multipath": ConfSectionGrammar(MULTIPATH_KEYWORDS)}, frozenset({"multipath"})),
     },
 )

@@ -5,27 +5,27 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import NamedTuple
 
-from apply.options.posix_regex import Rule, compile_rule
+from apply.options.posix_regex import Regex, try_compile_regex
 from apply.simulated.conf_keywords import (
-    DEAD_INTERVAL,
-    DEVICE,
-    FILTER,
-    INITIAL,
-    MULTIPATH,
-    OVERRIDES,
-    PROTOCOL,
-    READERS,
-    UINT_MAX,
-    Reader,
-    Value,
+    C_UINT_MAX,
+    DEFAULTS_KEYWORDS,
+    DEVICE_KEYWORDS,
+    FILTER_KEYWORDS,
+    INITIAL_DEFAULTS,
+    INVALID_POLLING_INTERVAL,
+    MULTIPATH_KEYWORDS,
+    OVERRIDES_KEYWORDS,
+    PROTOCOL_KEYWORDS,
+    ConfValue,
+    ValueParser,
 )
-from apply.simulated.conf_parser import Block, Complaint, ParsedFile, Setting
-from apply.simulated.lun_file import Lun, LunPath
+from apply.simulated.conf_parser import Block, ConfSetting, ConfWarning, ParsedFile
+from apply.simulated.lun_file import LunSpec, PathSpec
 
-Options = Mapping[str, Value]
+ConfOptions = Mapping[str, ConfValue]
 
 DEFAULT_INTERVAL = 5  # seconds between path checks; max_polling_interval defaults to four times this
-QUEUE = "queue_if_no_path"
+QUEUE_IF_NO_PATH = "queue_if_no_path"
 
 _BUILT_IN_DEVNODE = "!^(sd[a-z]|dasd[a-z]|nvme[0-9])"
 _BUILT_IN_PROPERTY = "(SCSI_IDENT_|ID_WWN)"
@@ -37,7 +37,7 @@ _BUILT_IN_DEVICES = tuple(
         "(Intel|INTEL):VTrak V-LUN", "Promise:VTrak V-LUN", "Promise:Vess V-LUN",
     )
 )  # fmt: skip
-FILTER_WORDS = ("devnode", "wwid", "property", "protocol")
+FILTER_ATTRIBUTES = ("devnode", "wwid", "property", "protocol")
 
 
 class Filter(NamedTuple):
@@ -46,10 +46,10 @@ class Filter(NamedTuple):
     rules: Mapping[str, tuple[str, ...]]
     devices: tuple[tuple[str, str], ...]
 
-    def hits(self, attribute: str, subject: str) -> bool:
+    def matches(self, attribute: str, subject: str) -> bool:
         return any(_rule(r).matches(subject) for r in self.rules[attribute])
 
-    def hits_device(self, vendor: str, product: str) -> bool:
+    def matches_device(self, vendor: str, product: str) -> bool:
         return any(_rule(v or ".*").matches(vendor) and _rule(p or ".*").matches(product) for v, p in self.devices)
 
 
@@ -75,16 +75,16 @@ class PathOptions:
 
 
 @dataclass(frozen=True)
-class Config:
+class SimulatedConfig:
     """The merged configuration files. `multipaths` is keyed by WWID."""
 
-    defaults: Options
+    defaults: ConfOptions
     blacklist: Filter
     exceptions: Filter
-    devices: tuple[Options, ...]
-    overrides: Options
-    protocols: tuple[Options, ...]
-    multipaths: Mapping[str, Options]
+    devices: tuple[ConfOptions, ...]
+    overrides: ConfOptions
+    protocols: tuple[ConfOptions, ...]
+    multipaths: Mapping[str, ConfOptions]
     warnings: tuple[str, ...]
 
     @property
@@ -98,13 +98,13 @@ class Config:
     @property
     def checks_paths(self) -> bool:
         """Whether the path checker runs. It never runs after an invalid polling interval."""
-        return self.polling_interval < DEAD_INTERVAL
+        return self.polling_interval < INVALID_POLLING_INTERVAL
 
     @property
     def find_multipaths(self) -> str:
         return self.defaults["find_multipaths"].text
 
-    def for_map(self, lun: Lun) -> MapOptions:
+    def for_map(self, lun: LunSpec) -> MapOptions:
         """Return the options for a LUN's map. The order of precedence is multipaths, overrides, devices, defaults."""
         own = self.multipaths.get(lun.wwid, {})
         layers = (own, self.overrides, *self._devices(lun), self.defaults)
@@ -113,139 +113,139 @@ class Config:
             return next((layer[keyword].text for layer in layers if keyword in layer), default)
 
         features = tuple(pick("features").split()[1:])
-        retry = pick("no_path_retry", "queue" if QUEUE in features else "undef")
+        retry = pick("no_path_retry", "queue" if QUEUE_IF_NO_PATH in features else "undef")
         alias = own.get("alias")
         return MapOptions(
             alias=alias.text if alias else None,
             friendly_prefix=pick("alias_prefix") if pick("user_friendly_names") == "yes" else None,
             selector=pick("path_selector"),
             policy=pick("path_grouping_policy"),
-            features=tuple(w for w in features if w not in (QUEUE, "retain_attached_hw_handler")),
+            features=tuple(w for w in features if w not in (QUEUE_IF_NO_PATH, "retain_attached_hw_handler")),
             no_path_retry=retry,
             failback=pick("failback"),
         )
 
-    def for_path(self, lun: Lun) -> PathOptions:
+    def for_path(self, lun: LunSpec) -> PathOptions:
         layers = (self.overrides, *self._devices(lun), self.defaults)
         checker, prio = (next(layer[k].text for layer in layers if k in layer) for k in ("path_checker", "prio"))
         return PathOptions(checker, prio)
 
-    def blacklisted(self, lun: Lun, path: LunPath) -> bool:
+    def is_blacklisted(self, lun: LunSpec, path: PathSpec) -> bool:
         """Return whether the daemon ignores the path. An exception overrides only blacklist rules on the same attribute."""
         subjects = {"devnode": path.dev, "wwid": lun.wwid, "protocol": path.protocol}
-        if any(self.blacklist.hits(w, s) and not self.exceptions.hits(w, s) for w, s in subjects.items()):
+        if any(self.blacklist.matches(w, s) and not self.exceptions.matches(w, s) for w, s in subjects.items()):
             return True
-        return self.blacklist.hits_device(lun.vendor, lun.product) and not self.exceptions.hits_device(lun.vendor, lun.product)
+        return self.blacklist.matches_device(lun.vendor, lun.product) and not self.exceptions.matches_device(lun.vendor, lun.product)
 
-    def _devices(self, lun: Lun) -> list[Options]:
+    def _devices(self, lun: LunSpec) -> list[ConfOptions]:
         return [d for d in reversed(self.devices) if device_matches(d, lun)]
 
 
-def device_matches(device: Options, lun: Lun) -> bool:
+def device_matches(device: ConfOptions, lun: LunSpec) -> bool:
     """Return whether a `device` section matches the LUN. Vendor, product and revision are regexes, and a missing one matches."""
     subjects = (("vendor", lun.vendor), ("product", lun.product), ("revision", lun.rev))
     return all(_rule(device[k].text).matches(s) for k, s in subjects if k in device)
 
 
 @lru_cache(maxsize=4096)
-def _rule(text: str) -> Rule:
-    rule = compile_rule(text)
+def _rule(text: str) -> Regex:
+    rule = try_compile_regex(text)
     if rule is None:
         raise ValueError(text)  # the value parsers accept only expressions that compile
     return rule
 
 
-def build(files: Iterable[ParsedFile]) -> Config:
+def merge_config_files(files: Iterable[ParsedFile]) -> SimulatedConfig:
     """Merge the files in the daemon's reading order. Later settings take precedence, and filter rules accumulate."""
-    builder = _Fold()
+    builder = _ConfigBuilder()
     for parsed in files:
         builder.add(parsed)
     return builder.config()
 
 
-class _Fold:
+class _ConfigBuilder:
     """Accumulates the settings and warnings of the configuration files, one file at a time."""
 
     def __init__(self) -> None:
         self.warnings: list[str] = []
-        self._defaults: dict[str, Value] = {}
+        self._defaults: dict[str, ConfValue] = {}
         self._filters: dict[str, tuple[dict[str, list[str]], list[tuple[str, str]]]] = {
-            name: ({w: [] for w in FILTER_WORDS}, []) for name in ("blacklist", "blacklist_exceptions")
+            name: ({w: [] for w in FILTER_ATTRIBUTES}, []) for name in ("blacklist", "blacklist_exceptions")
         }
-        self._devices: list[dict[str, Value]] = []
-        self._overrides: dict[str, Value] = {}
-        self._protocols: dict[str, dict[str, Value]] = {}
-        self._multipaths: list[dict[str, Value]] = []
+        self._devices: list[dict[str, ConfValue]] = []
+        self._overrides: dict[str, ConfValue] = {}
+        self._protocols: dict[str, dict[str, ConfValue]] = {}
+        self._multipaths: list[dict[str, ConfValue]] = []
 
     def add(self, parsed: ParsedFile) -> None:
         self._file = parsed.file
-        self._complaints = list(parsed.complaints)
+        self._file_warnings = list(parsed.warnings)
         self._end = parsed.lines + 1
         for block in parsed.blocks:
             if block.name == "defaults":
-                self._read(block, READERS, self._defaults)
+                self._read(block, DEFAULTS_KEYWORDS, self._defaults)
             elif block.name == "overrides":
-                self._read(block, OVERRIDES, self._overrides)
+                self._read(block, OVERRIDES_KEYWORDS, self._overrides)
                 for inner in _blocks(block):
-                    self._protocol(inner)
+                    self._add_protocol(inner)
             elif block.name == "devices":
                 for inner in _blocks(block):
-                    self._device(inner)
+                    self._add_device(inner)
             elif block.name == "multipaths":
                 for inner in _blocks(block):
-                    self._multipaths.append(self._read(inner, MULTIPATH, {}))
+                    self._multipaths.append(self._read(inner, MULTIPATH_KEYWORDS, {}))
             else:
-                self._filter(block)
+                self._add_filter(block)
         # The real daemon reads a file in one pass, so its syntax and value warnings are interleaved in line order.
-        self.warnings += [c.text for c in sorted(self._complaints, key=lambda c: c.line)]
+        self.warnings += [c.text for c in sorted(self._file_warnings, key=lambda c: c.line)]
 
-    def _complain(self, line: int, text: str) -> None:
-        self._complaints.append(Complaint(line, text))
+    def _warn(self, line: int, text: str) -> None:
+        self._file_warnings.append(ConfWarning(line, text))
 
-    def config(self) -> Config:
-        return Config(
-            defaults=self._settled_defaults(),
-            blacklist=self._settled_filter("blacklist", _BUILT_IN_DEVNODE, "", _BUILT_IN_DEVICES),
-            exceptions=self._settled_filter("blacklist_exceptions", "", _BUILT_IN_PROPERTY, ()),
+    def config(self) -> SimulatedConfig:
+        return SimulatedConfig(
+            defaults=self._final_defaults(),
+            blacklist=self._final_filter("blacklist", _BUILT_IN_DEVNODE, "", _BUILT_IN_DEVICES),
+            exceptions=self._final_filter("blacklist_exceptions", "", _BUILT_IN_PROPERTY, ()),
             devices=tuple(self._devices),
             overrides=self._overrides,
             protocols=tuple(self._protocols.values()),
-            multipaths=self._settled_multipaths(),
+            multipaths=self._final_multipaths(),
             warnings=tuple(self.warnings),
         )
 
-    def _read(self, block: Block, parsers: Mapping[str, Reader], into: dict[str, Value]) -> dict[str, Value]:
+    def _read(self, block: Block, parsers: Mapping[str, ValueParser], into: dict[str, ConfValue]) -> dict[str, ConfValue]:
         for item in block.items:
-            if isinstance(item, Setting):
+            if isinstance(item, ConfSetting):
                 value = self._value(item, parsers[item.keyword])
                 keyword = "path_checker" if item.keyword == "checker" else item.keyword
                 if value is not None:
                     into[keyword] = value
                 elif keyword == "polling_interval":
-                    into.setdefault(keyword, Value(str(DEAD_INTERVAL), quoted=False))
+                    into.setdefault(keyword, ConfValue(str(INVALID_POLLING_INTERVAL), quoted=False))
         return into
 
-    def _value(self, setting: Setting, parser: Reader) -> Value | None:
+    def _value(self, setting: ConfSetting, parser: ValueParser) -> ConfValue | None:
         result = parser(setting.keyword, setting.value)
         if result.warning == "parsing failed":
-            self._complain(setting.line, f"{self._file} line {setting.line}, parsing failed: {setting.source}")
+            self._warn(setting.line, f"{self._file} line {setting.line}, parsing failed: {setting.source}")
         elif result.warning.startswith("ignoring deprecated"):
-            self._complain(setting.line, f"{self._file} line {setting.line}: {result.warning}")
+            self._warn(setting.line, f"{self._file} line {setting.line}: {result.warning}")
         elif result.warning:
-            self._complain(setting.line, f"{self._file} line {setting.line}, {result.warning}")
+            self._warn(setting.line, f"{self._file} line {setting.line}, {result.warning}")
         return result.value
 
-    def _protocol(self, block: Block) -> None:
-        options = self._read(block, PROTOCOL, {})
+    def _add_protocol(self, block: Block) -> None:
+        options = self._read(block, PROTOCOL_KEYWORDS, {})
         if "type" not in options:
-            self._complain(self._end, "protocol section in overrides missing type")
+            self._warn(self._end, "protocol section in overrides missing type")
             return
         self._protocols.setdefault(options["type"].text, {}).update(options)
 
-    def _device(self, block: Block) -> None:
-        options = self._read(block, DEVICE, {})
+    def _add_device(self, block: Block) -> None:
+        options = self._read(block, DEVICE_KEYWORDS, {})
         if "vendor" not in options or "product" not in options:
-            self._complain(self._end, f"device config in {self._file.rpartition('/')[2]} missing vendor or product parameter")
+            self._warn(self._end, f"device config in {self._file.rpartition('/')[2]} missing vendor or product parameter")
             return
         identifying = ("vendor", "product", "revision")
         earlier = next((d for d in self._devices if all(d.get(k) == options.get(k) for k in identifying)), None)
@@ -254,40 +254,43 @@ class _Fold:
         else:
             earlier.update(options)
 
-    def _filter(self, block: Block) -> None:
+    def _add_filter(self, block: Block) -> None:
         rules, devices = self._filters[block.name]
         for item in block.items:
-            if isinstance(item, Setting):
-                value = self._value(item, FILTER[item.keyword])
+            if isinstance(item, ConfSetting):
+                value = self._value(item, FILTER_KEYWORDS[item.keyword])
                 if value is not None:
                     rules[item.keyword].append(value.text)
             else:
-                pair = self._read(item, {"vendor": FILTER["wwid"], "product": FILTER["wwid"]}, {})
+                pair = self._read(item, {"vendor": FILTER_KEYWORDS["wwid"], "product": FILTER_KEYWORDS["wwid"]}, {})
                 if pair:
                     devices.append((pair["vendor"].text if "vendor" in pair else "", pair["product"].text if "product" in pair else ""))
 
-    def _settled_defaults(self) -> Options:
+    def _final_defaults(self) -> ConfOptions:
         given = self._defaults
         interval = int(given["polling_interval"].text) if "polling_interval" in given else None
         longest = int(given["max_polling_interval"].text) if "max_polling_interval" in given else None
         if longest is None:
             interval = DEFAULT_INTERVAL if interval is None else interval
-            longest = min(4 * interval, UINT_MAX)
+            longest = min(4 * interval, C_UINT_MAX)
         elif interval is None:
             interval = longest // 4 if longest >= 4 else 1
         else:
             interval = min(interval, longest)
-        intervals = {"polling_interval": Value(str(interval), quoted=False), "max_polling_interval": Value(str(longest), quoted=False)}
-        return {**INITIAL, **given, **intervals}
+        intervals = {
+            "polling_interval": ConfValue(str(interval), quoted=False),
+            "max_polling_interval": ConfValue(str(longest), quoted=False),
+        }
+        return {**INITIAL_DEFAULTS, **given, **intervals}
 
-    def _settled_filter(self, name: str, devnode: str, prop: str, devices: Sequence[tuple[str, ...]]) -> Filter:
+    def _final_filter(self, name: str, devnode: str, prop: str, devices: Sequence[tuple[str, ...]]) -> Filter:
         rules, pairs = self._filters[name]
         built_in = {"devnode": devnode, "property": prop}
-        merged = {w: tuple(dict.fromkeys([*rules[w], *filter(None, [built_in.get(w)])])) for w in FILTER_WORDS}
+        merged = {w: tuple(dict.fromkeys([*rules[w], *filter(None, [built_in.get(w)])])) for w in FILTER_ATTRIBUTES}
         return Filter(merged, tuple(dict.fromkeys([*pairs, *((v, p) for v, p in devices)])))
 
-    def _settled_multipaths(self) -> dict[str, Options]:
-        merged: dict[str, dict[str, Value]] = {}
+    def _final_multipaths(self) -> dict[str, ConfOptions]:
+        merged: dict[str, dict[str, ConfValue]] = {}
         for entry in self._multipaths:
             if "wwid" not in entry:
                 self.warnings.append("multipaths config section missing wwid")
@@ -299,10 +302,10 @@ class _Fold:
         return {wwid: merged[wwid] for wwid in sorted(merged)}
 
 
-def without_duplicate_aliases(config: Config) -> tuple[Config, tuple[str, ...]]:
+def without_duplicate_aliases(config: SimulatedConfig) -> tuple[SimulatedConfig, tuple[str, ...]]:
     """Remove duplicate aliases, keeping each for its first WWID as the daemon does. Also return the messages that it logs."""
     owners: dict[str, str] = {}
-    multipaths: dict[str, Options] = {}
+    multipaths: dict[str, ConfOptions] = {}
     messages = []
     for wwid, options in config.multipaths.items():
         alias = options["alias"].text if "alias" in options else None

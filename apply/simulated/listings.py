@@ -6,11 +6,11 @@ As in the real daemon, nothing is escaped, so a quote in a name makes the JSON i
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TypeVar
 
-from apply.simulated.conf_model import Config
+from apply.simulated.conf_model import SimulatedConfig
 from apply.simulated.lun_file import UNDEFINED
-from apply.simulated.maps import Map, Path, remaining
+from apply.simulated.maps import SimulatedMap, SimulatedPath, seconds_until
 
-NO_VALUE = "##"
+MISSING_FIELD = "##"
 PATH_COLUMNS = "%i %d %D %p %t %T %o %C"
 MAP_COLUMNS = "%n %d %w"
 MAP_STATUS = "%n %F %Q %N %t %r"
@@ -25,22 +25,30 @@ _PROGRESS_WIDTH = 10
 class Listing:
     """Renders maps and paths as they are at one moment. `now` is in seconds of the daemon's clock."""
 
-    def __init__(self, maps: Sequence[Map], paths: Sequence[Path], config: Config, now: float, *, tells_revision: bool = False) -> None:
+    def __init__(
+        self,
+        maps: Sequence[SimulatedMap],
+        paths: Sequence[SimulatedPath],
+        config: SimulatedConfig,
+        now: float,
+        *,
+        shows_revision: bool = False,
+    ) -> None:
         self._maps = maps
         self._paths = paths
         self._config = config
         self._now = now
-        self._tells_revision = tells_revision
+        self._shows_revision = shows_revision
 
     # JSON
 
     def maps_json(self) -> str:
-        return _TOP + '   "maps": [' + ",".join(self._map_json(m) for m in self._maps) + "]\n}\n"
+        return _JSON_HEADER + '   "maps": [' + ",".join(self._map_json(m) for m in self._maps) + "]\n}\n"
 
-    def map_json(self, m: Map) -> str:
-        return _TOP + '   "map":' + self._map_json(m) + "\n}\n"
+    def map_json(self, m: SimulatedMap) -> str:
+        return _JSON_HEADER + '   "map":' + self._map_json(m) + "\n}\n"
 
-    def _map_json(self, m: Map) -> str:
+    def _map_json(self, m: SimulatedMap) -> str:
         vendor, product, rev = _identity(m)
         count = m.counters
         groups = ",".join(self._group_json(m, n) for n in range(len(m.groups)))
@@ -69,7 +77,7 @@ class Listing:
             "   }"
         )
 
-    def _group_json(self, m: Map, index: int) -> str:
+    def _group_json(self, m: SimulatedMap, index: int) -> str:
         group = m.groups[index]
         paths = ",".join(_path_json(p) for p in group.paths)
         return (
@@ -88,14 +96,14 @@ class Listing:
     def maps_text(self, template: str, *, raw: bool) -> str:
         return _table(template, self._maps, self._map_columns, raw=raw)
 
-    def map_text(self, m: Map, template: str, *, raw: bool) -> str:
+    def map_text(self, m: SimulatedMap, template: str, *, raw: bool) -> str:
         return _table(template, [m], self._map_columns, raw=raw)
 
     def paths_text(self, template: str, *, raw: bool) -> str:
         return _table(template, self._paths, self._path_columns, raw=raw)
 
     @property
-    def _map_columns(self) -> Mapping[str, tuple[str, Callable[[Map], str]]]:
+    def _map_columns(self) -> Mapping[str, tuple[str, Callable[[SimulatedMap], str]]]:
         return {
             "n": ("name", lambda m: m.name),
             "w": ("uuid", lambda m: m.wwid),
@@ -105,7 +113,7 @@ class Listing:
             "N": ("paths", lambda m: str(m.usable)),
             "r": ("write_prot", lambda m: "rw"),
             "t": ("dm-st", lambda m: "active"),
-            "S": ("size", lambda m: size_text(m.sectors)),
+            "S": ("size", lambda m: format_sectors(m.sectors)),
             "f": ("features", lambda m: m.features),
             "x": ("failures", lambda m: str(m.counters.failures)),
             "h": ("hwhandler", lambda m: m.hwhandler),
@@ -124,7 +132,7 @@ class Listing:
         }
 
     @property
-    def _path_columns(self) -> Mapping[str, tuple[str, Callable[[Path], str]]]:
+    def _path_columns(self) -> Mapping[str, tuple[str, Callable[[SimulatedPath], str]]]:
         return {
             "w": ("uuid", lambda p: p.lun.wwid),
             "i": ("hcil", _hcil),
@@ -133,11 +141,11 @@ class Listing:
             "t": ("dm_st", _kernel_state),
             "o": ("dev_st", lambda p: p.state.device if p.map else "unknown"),
             "T": ("chk_st", _checker_state),
-            "s": ("vend/prod/rev", lambda p: f"{p.lun.vendor},{p.lun.product}" + f",{p.lun.rev}" * self._tells_revision),
+            "s": ("vend/prod/rev", lambda p: f"{p.lun.vendor},{p.lun.product}" + f",{p.lun.rev}" * self._shows_revision),
             "c": ("checker", lambda p: (p.checker if p.map else None) or "(null)"),
             "C": ("next_check", self._next_check),
             "p": ("pri", lambda p: str(p.prio)),
-            "S": ("size", lambda p: size_text(p.sectors)),
+            "S": ("size", lambda p: format_sectors(p.sectors)),
             "z": ("serial", lambda p: p.lun.serial),
             "M": ("marginal_st", _marginal),
             "m": ("multipath", lambda p: p.map.name if p.map else "[orphan]"),
@@ -156,7 +164,7 @@ class Listing:
 
     # Topology and status
 
-    def topology(self, maps: Iterable[Map]) -> str:
+    def topology(self, maps: Iterable[SimulatedMap]) -> str:
         columns = [self._path_columns[c][1] for c in "idDtTo"]
         widths = [max((len(c(p)) for p in self._paths), default=0) for c in columns]
         lines = []
@@ -164,7 +172,7 @@ class Listing:
             action = f"{m.action}: " if m.action else ""
             wwid = f" ({m.wwid})" if m.name != m.wwid else ""
             lines.append(f"{action}{m.name}{wwid} dm-{m.minor} {','.join(_identity(m)[:2])}")
-            lines.append(f"size={size_text(m.sectors)} features='{m.features}' hwhandler='{m.hwhandler}' wp=rw")
+            lines.append(f"size={format_sectors(m.sectors)} features='{m.features}' hwhandler='{m.hwhandler}' wp=rw")
             for n, group in enumerate(m.groups):
                 last = n + 1 == len(m.groups)
                 state = "active" if n == m.active else "enabled"
@@ -182,21 +190,21 @@ class Listing:
 
     # Columns that depend on the clock
 
-    def _failback(self, m: Map) -> str:
+    def _failback(self, m: SimulatedMap) -> str:
         if m.options.failback in ("immediate", "followover"):
             return m.options.failback
         if m.failback_due is None:
             return "-"
-        return _progress(remaining(m.failback_due, self._now), int(m.options.failback))
+        return _progress(seconds_until(m.failback_due, self._now), int(m.options.failback))
 
-    def _queueing(self, m: Map) -> str:
+    def _queueing(self, m: SimulatedMap) -> str:
         if m.retry in ("fail", "queue", "undef"):
             return {"fail": "off", "queue": "on", "undef": "-"}[m.retry]
         if m.recovery and not m.recovery.expired:
             return f"{m.recovery.ticks - m.recovery.counted} sec"
         return f"{m.retry} chk" if m.usable else "off"
 
-    def _next_check(self, path: Path) -> str:
+    def _next_check(self, path: SimulatedPath) -> str:
         """Return the progress bar until the next check. A path that is not ready is checked more often."""
         if path.map is None:
             return "orphan"
@@ -204,10 +212,10 @@ class Listing:
         return _progress(interval - int(self._now) % interval, interval) if interval else "0/0"
 
 
-_TOP = '{\n   "major_version": 0,\n   "minor_version": 1,\n'
+_JSON_HEADER = '{\n   "major_version": 0,\n   "minor_version": 1,\n'
 
 
-def _path_json(path: Path) -> str:
+def _path_json(path: SimulatedPath) -> str:
     spec = path.spec
     return (
         "{\n"
@@ -229,28 +237,28 @@ def _path_json(path: Path) -> str:
     )
 
 
-def _kernel_state(path: Path) -> str:
+def _kernel_state(path: SimulatedPath) -> str:
     if path.map is None:
         return "undef"
     return "active" if path.state.alive else "failed"
 
 
-def _checker_state(path: Path) -> str:
+def _checker_state(path: SimulatedPath) -> str:
     return path.state.checker if path.map and path.checker else "undef"
 
 
-def _marginal(path: Path) -> str:
+def _marginal(path: SimulatedPath) -> str:
     return "marginal" if path.marginal else "normal"
 
 
-def _hcil(path: Path) -> str:
+def _hcil(path: SimulatedPath) -> str:
     return ":".join(str(n) for n in path.spec.hcil)
 
 
-def _identity(m: Map) -> tuple[str, str, str]:
+def _identity(m: SimulatedMap) -> tuple[str, str, str]:
     """Return the vendor, product and revision of the map's first path."""
     if not m.groups:
-        return (NO_VALUE, NO_VALUE, NO_VALUE)
+        return (MISSING_FIELD, MISSING_FIELD, MISSING_FIELD)
     lun = m.groups[0].paths[0].lun
     return (lun.vendor, lun.product, lun.rev)
 
@@ -260,9 +268,9 @@ def _progress(current: int, total: int) -> str:
     return "X" * done + "." * (_PROGRESS_WIDTH - done) + f" {current}/{total}"
 
 
-def size_text(count: int) -> str:
+def format_sectors(sectors: int) -> str:
     """Format a sector count in the smallest unit that gives a value below 1024. Values below ten get one decimal."""
-    value = count / 2
+    value = sectors / 2
     unit = 0
     while value >= 1024 and unit < 4:
         value /= 1024
@@ -272,7 +280,7 @@ def size_text(count: int) -> str:
 
 def _table(template: str, items: Sequence[Item], columns: Mapping[str, tuple[str, Callable[[Item], str]]], *, raw: bool) -> str:
     """Format one line per item. Unless `raw`, add a header and pad the columns. Unknown wildcards print nothing."""
-    pieces = _pieces(template, columns)
+    pieces = _parse_format(template, columns)
     rows = [[piece if column is None else column(item) for piece, column in pieces] for item in items]
     if not raw and items:
         rows.insert(0, [piece for piece, _ in pieces])
@@ -281,7 +289,9 @@ def _table(template: str, items: Sequence[Item], columns: Mapping[str, tuple[str
     return "".join("".join(row) + "\n" for row in rows)
 
 
-def _pieces(template: str, columns: Mapping[str, tuple[str, Callable[[Item], str]]]) -> list[tuple[str, Callable[[Item], str] | None]]:
+def _parse_format(
+    template: str, columns: Mapping[str, tuple[str, Callable[[Item], str]]]
+) -> list[tuple[str, Callable[[Item], str] | None]]:
     """Split a format string into literal characters and columns, as (text or header, value getter or None)."""
     pieces: list[tuple[str, Callable[[Item], str] | None]] = []
     offset = 0

@@ -10,7 +10,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from apply.simulated.releases import Release
+from apply.simulated.releases import ReleaseQuirks
 from store.errors import UsageError
 from store.limits import limit
 from store.text_bounds import check_length, check_toml_nesting
@@ -24,7 +24,7 @@ _RACY_NS = 100_000_000
 _SD_MAJORS = (8, 65, 66, 67, 68, 69, 70, 71, 128, 129, 130, 131, 132, 133, 134, 135)  # Linux: 16 disks each, then high minors
 
 
-class PathState(Enum):
+class PathCondition(Enum):
     """A path condition, as the checker, sysfs and the kernel report it.
 
     `checker` and `device` appear in the listings, and `status` appears in `show status`. A `usable` path counts in a map's `paths`.
@@ -49,11 +49,11 @@ class PathState(Enum):
         self.alive = alive
 
 
-STATE_WORDS: Mapping[str, PathState] = {s.name.lower(): s for s in PathState} | {"failed": PathState.FAULTY}
+STATE_WORDS: Mapping[str, PathCondition] = {s.name.lower(): s for s in PathCondition} | {"failed": PathCondition.FAULTY}
 
 
 @dataclass(frozen=True, slots=True)
-class LunPath:
+class PathSpec:
     """One path as the file describes it. Port names have the form that the listings print."""
 
     dev: str
@@ -66,7 +66,7 @@ class LunPath:
     host_adapter: str
     lun_hex: str
     protocol: str
-    state: PathState
+    state: PathCondition
     prio: int
     marginal: bool
     size_bytes: int | None = None
@@ -74,7 +74,7 @@ class LunPath:
 
 
 @dataclass(frozen=True, slots=True)
-class Lun:
+class LunSpec:
     """One LUN and its paths. `open` means that its map is in use. `removed` means that the map was removed outside the daemon."""
 
     wwid: str
@@ -85,7 +85,7 @@ class Lun:
     size_bytes: int
     hwhandler: str
     open: bool
-    paths: tuple[LunPath, ...]
+    paths: tuple[PathSpec, ...]
     removed: bool = False
 
 
@@ -99,8 +99,8 @@ class LunFile:
         self._file = file
         self._content: bytes | None = None
         self._signature: tuple[int, int, int] | None = None
-        self.luns: tuple[Lun, ...] = ()
-        self.release = Release()
+        self.luns: tuple[LunSpec, ...] = ()
+        self.release = ReleaseQuirks()
         self.reread()
 
     def reread(self) -> bool:
@@ -125,12 +125,12 @@ class LunFile:
         return True
 
 
-def parse_luns(content: bytes, file: Path) -> tuple[Lun, ...]:
+def parse_luns(content: bytes, file: Path) -> tuple[LunSpec, ...]:
     """Return the LUNs that the file's content describes. See `parse_host`."""
     return parse_host(content, file)[0]
 
 
-def parse_host(content: bytes, file: Path) -> tuple[tuple[Lun, ...], Release]:
+def parse_host(content: bytes, file: Path) -> tuple[tuple[LunSpec, ...], ReleaseQuirks]:
     """Parse and validate the file. A `UsageError` names the file and the field, such as `lun[0].path[1].state`."""
     try:
         check_length(content, limit("simulated_lun_file_bytes"))
@@ -142,8 +142,8 @@ def parse_host(content: bytes, file: Path) -> tuple[tuple[Lun, ...], Release]:
     except ValueError as error:
         raise UsageError(f"{file}: not TOML: {error}", code="luns-invalid") from None
     top = _Table(file, "", document, ("lun", "release"))
-    number = top.text("release", "", _shaped(r"(\d{1,4}\.\d{1,4}\.\d{1,4})?"), "a release such as 0.11.1")
-    luns = tuple(_lun(top.table("lun", n, raw), n) for n, raw in enumerate(top.tables("lun")))
+    number = top.text("release", "", _matches(r"(\d{1,4}\.\d{1,4}\.\d{1,4})?"), "a release such as 0.11.1")
+    luns = tuple(_parse_lun(top.table("lun", n, raw), n) for n, raw in enumerate(top.tables("lun")))
     device_fields: dict[str, str] = {}
     for n, lun in enumerate(luns):
         for m, path in enumerate(lun.paths):
@@ -152,7 +152,7 @@ def parse_host(content: bytes, file: Path) -> tuple[tuple[Lun, ...], Release]:
                 raise UsageError(f"{file}: {where}: {path.dev} is already {device_fields[path.dev]}", code="luns-invalid")
             device_fields[path.dev] = where
     major, minor, patch = map(int, number.split(".")) if number else (0, 0, 0)
-    return luns, Release((major, minor, patch) if number else None)
+    return luns, ReleaseQuirks((major, minor, patch) if number else None)
 
 
 _LUN_FIELDS = ("wwid", "vendor", "product", "rev", "serial", "size_bytes", "hwhandler", "open", "removed", "path")
@@ -165,19 +165,19 @@ _PATH_FIELDS = (
 class _Table:
     """A TOML table with its location in the file. Its getters reject invalid values and report that location."""
 
-    def __init__(self, file: Path, place: str, raw: Mapping[str, Any], known: Collection[str]) -> None:
+    def __init__(self, file: Path, location: str, raw: Mapping[str, Any], fields: Collection[str]) -> None:
         self._file = file
-        self._place = place
+        self._location = location
         self._raw = raw
         for name in raw:
-            if name not in known:
-                suggestions = difflib.get_close_matches(name, known, 1)
+            if name not in fields:
+                suggestions = difflib.get_close_matches(name, fields, 1)
                 raise self.error(
-                    name, "unknown field", hint=f"did you mean `{suggestions[0]}`?" if suggestions else f"known: {', '.join(known)}"
+                    name, "unknown field", hint=f"did you mean `{suggestions[0]}`?" if suggestions else f"known: {', '.join(fields)}"
                 )
 
     def error(self, name: str, problem: str, hint: str = "") -> UsageError:
-        location = f"{self._place}.{name}" if self._place else name
+        location = f"{self._location}.{name}" if self._location else name
         return UsageError(f"{self._file}: {location}: {problem}", code="luns-invalid", hint=hint)
 
     def has(self, name: str) -> bool:
@@ -190,17 +190,17 @@ class _Table:
         return raw
 
     def table(self, name: str, index: int, raw: Any) -> "_Table":
-        location = f"{self._place}.{name}[{index}]" if self._place else f"{name}[{index}]"
+        location = f"{self._location}.{name}[{index}]" if self._location else f"{name}[{index}]"
         if not isinstance(raw, dict):
             raise self.error(name, f"must be an array of tables, as in [[{location.split('[')[0]}]]")
         return _Table(self._file, location, raw, _LUN_FIELDS if name == "lun" else _PATH_FIELDS)
 
-    def text(self, name: str, default: str | None = None, check: Callable[[str], bool] | None = None, what: str = "text") -> str:
+    def text(self, name: str, default: str | None = None, check: Callable[[str], bool] | None = None, expected: str = "text") -> str:
         value = self._raw.get(name, default)
         if value is None:
             raise self.error(name, "is missing")
         if not isinstance(value, str) or any(c < " " for c in value) or (name in self._raw and check and not check(value)):
-            raise self.error(name, f"must be {what}, not {value!r}")
+            raise self.error(name, f"must be {expected}, not {value!r}")
         return value
 
     def integer(self, name: str, default: int | None, low: int, high: int, step: int = 1) -> int:
@@ -218,10 +218,10 @@ class _Table:
         return value
 
 
-def _lun(table: _Table, index: int) -> Lun:
-    wwid = table.text("wwid", check=lambda v: 1 <= len(v.encode()) <= 127 and "/" not in v, what="1 to 127 bytes without a slash")
+def _parse_lun(table: _Table, index: int) -> LunSpec:
+    wwid = table.text("wwid", check=lambda v: 1 <= len(v.encode()) <= 127 and "/" not in v, expected="1 to 127 bytes without a slash")
     hwhandler = table.text("hwhandler", "0")
-    return Lun(
+    return LunSpec(
         wwid=wwid,
         vendor=table.text("vendor"),
         product=table.text("product"),
@@ -231,22 +231,22 @@ def _lun(table: _Table, index: int) -> Lun:
         hwhandler=hwhandler,
         open=table.boolean("open"),
         removed=table.boolean("removed"),
-        paths=tuple(_path(table.table("path", n, raw), index, n, hwhandler) for n, raw in enumerate(table.tables("path"))),
+        paths=tuple(_parse_path(table.table("path", n, raw), index, n, hwhandler) for n, raw in enumerate(table.tables("path"))),
     )
 
 
-def _path(table: _Table, lun: int, index: int, hwhandler: str) -> LunPath:
-    dev = table.text("dev", check=_shaped(r"[a-z][a-z0-9]*"), what="a kernel device name such as sda")
-    hcil = table.text("hcil", f"{index}:0:0:{lun + 1}", _shaped(r"\d{1,9}(:\d{1,9}){3}"), "host:channel:id:lun")
+def _parse_path(table: _Table, lun: int, index: int, hwhandler: str) -> PathSpec:
+    dev = table.text("dev", check=_matches(r"[a-z][a-z0-9]*"), expected="a kernel device name such as sda")
+    hcil = table.text("hcil", f"{index}:0:0:{lun + 1}", _matches(r"\d{1,9}(:\d{1,9}){3}"), "host:channel:id:lun")
     host, channel, target, number = (int(part) for part in hcil.split(":"))
-    dev_t = table.text("dev_t", _device_number(dev), _shaped(r"\d+:\d+"), "major:minor")
-    lun_hex = table.text("lun_hex", _lun_hex(number), _shaped(r"0x[0-9a-f]{1,16}"), "0x and up to 16 hex digits")
+    dev_t = table.text("dev_t", _device_number(dev), _matches(r"\d+:\d+"), "major:minor")
+    lun_hex = table.text("lun_hex", _lun_hex(number), _matches(r"0x[0-9a-f]{1,16}"), "0x and up to 16 hex digits")
     word = table.text("state", "ready", lambda v: v in STATE_WORDS, f"one of {', '.join(STATE_WORDS)}")
     state = STATE_WORDS[word]
     host_wwpn = table.text("host_wwpn", UNDEFINED)
     target_wwnn = table.text("target_wwnn", UNDEFINED)
-    usual_prio = (1 if state is PathState.GHOST else 50) if "alua" in hwhandler else 1
-    return LunPath(
+    usual_prio = (1 if state is PathCondition.GHOST else 50) if "alua" in hwhandler else 1
+    return PathSpec(
         dev=dev,
         dev_t=dev_t,
         hcil=(host, channel, target, number),
@@ -256,7 +256,7 @@ def _path(table: _Table, lun: int, index: int, hwhandler: str) -> LunPath:
         target_wwpn=table.text("target_wwpn", UNDEFINED),
         host_adapter=table.text("host_adapter", UNDEFINED),
         lun_hex=lun_hex,
-        protocol=table.text("protocol", _protocol(host_wwpn, target_wwnn)),
+        protocol=table.text("protocol", _guess_protocol(host_wwpn, target_wwnn)),
         state=state,
         prio=table.integer("prio", usual_prio, -1, 2**31 - 1),
         marginal=table.boolean("marginal"),
@@ -264,7 +264,7 @@ def _path(table: _Table, lun: int, index: int, hwhandler: str) -> LunPath:
     )
 
 
-def _shaped(pattern: str) -> Callable[[str], bool]:
+def _matches(pattern: str) -> Callable[[str], bool]:
     return lambda value: re.fullmatch(pattern, value, re.ASCII) is not None
 
 
@@ -285,7 +285,7 @@ def _lun_hex(number: int) -> str:
     return f"0x{(number if number < 256 else 0x4000 | number & 0x3FFF) << 48:016x}"
 
 
-def _protocol(host_wwpn: str, target_wwnn: str) -> str:
+def _guess_protocol(host_wwpn: str, target_wwnn: str) -> str:
     if host_wwpn != UNDEFINED:
         return "scsi:fcp"
     return "scsi:iscsi" if target_wwnn.startswith(("iqn.", "eui.", "naa.")) else "scsi:unspec"

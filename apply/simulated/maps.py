@@ -4,10 +4,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from math import ceil
 
-from apply.simulated.conf_model import QUEUE, MapOptions
-from apply.simulated.lun_file import SECTOR_BYTES, Lun, LunPath, PathState
+from apply.simulated.conf_model import QUEUE_IF_NO_PATH, MapOptions
+from apply.simulated.lun_file import SECTOR_BYTES, LunSpec, PathCondition, PathSpec
 
-NAME_BYTES = 127
+MAX_DM_NAME_BYTES = 127
 """The longest name that device-mapper accepts, in bytes."""
 
 SELECTORS = frozenset({"round-robin", "queue-length", "service-time", "historical-service-time", "io-affinity"})
@@ -21,16 +21,16 @@ PRIORITIZERS = frozenset(
 _FEATURE_RANGES = {"pg_init_retries": (1, 50), "pg_init_delay_msecs": (0, 60000)}
 
 
-class Path:
+class SimulatedPath:
     """One path device. `failures` is the kernel's count since the map's table was loaded."""
 
     __slots__ = ("checker", "failures", "lun", "map", "marginal", "prio_known", "spec", "state")
 
-    def __init__(self, lun: Lun, spec: LunPath, state: PathState) -> None:
+    def __init__(self, lun: LunSpec, spec: PathSpec, state: PathCondition) -> None:
         self.lun = lun
         self.spec = spec
         self.state = state
-        self.map: Map | None = None
+        self.map: SimulatedMap | None = None
         self.failures = 0
         self.checker: str | None = None
         self.prio_known = True
@@ -51,10 +51,10 @@ class Path:
 
 
 @dataclass(slots=True)
-class Group:
+class SimulatedGroup:
     """A path group of a loaded table."""
 
-    paths: list[Path]
+    paths: list[SimulatedPath]
 
     @property
     def prio(self) -> int:
@@ -86,7 +86,7 @@ class Recovery:
 
 
 @dataclass(slots=True)
-class Counters:
+class MapStatistics:
     """The statistics that every `reconfigure` resets."""
 
     path_faults: int = 0
@@ -98,7 +98,7 @@ class Counters:
 
 
 @dataclass(eq=False, slots=True)
-class Map:
+class SimulatedMap:
     """One device-mapper device with a multipath table. `queueing` is the kernel's flag, and `active` is an index into `groups`."""
 
     wwid: str
@@ -107,23 +107,23 @@ class Map:
     options: MapOptions
     sectors: int
     hwhandler: str = "0"
-    groups: list[Group] = field(default_factory=list)
+    groups: list[SimulatedGroup] = field(default_factory=list)
     active: int = 0
     queueing: bool = False
     queueing_disabled: bool = False
     action: str = ""
-    counters: Counters = field(default_factory=Counters)
+    counters: MapStatistics = field(default_factory=MapStatistics)
     recovery: Recovery | None = None
     failback_due: float | None = None
     table: tuple[object, ...] = ()
-    sets_failed_apart: bool = False
+    isolates_failed_paths: bool = False
     registered: bool = False
     """Whether the daemon was told that the map's reservation key is registered. The keys themselves are not simulated."""
     rejected: bool = False
     """Whether the last `reconfigure` rejected the map but could not remove it. Its `multipath` section is then ignored."""
 
     @property
-    def paths(self) -> list[Path]:
+    def paths(self) -> list[SimulatedPath]:
         return [p for g in self.groups for p in g.paths]
 
     @property
@@ -139,40 +139,40 @@ class Map:
     def features(self) -> str:
         """The features as the kernel reports them: with a leading count, and in its own order."""
         words = list(self.options.features)
-        ordered = [QUEUE] if self.queueing else []
+        ordered = [QUEUE_IF_NO_PATH] if self.queueing else []
         for name in ("pg_init_retries", "pg_init_delay_msecs", "queue_mode"):
             if name in words:
                 index = words.index(name)
                 ordered += words[index : index + 2]
         return " ".join([str(len(ordered)), *ordered])
 
-    def best(self) -> int:
+    def best_group(self) -> int:
         """Return the index of the group to use: the highest priority, then the most usable paths, then the first."""
         ranks = [(g.prio, g.enabled, -n) for n, g in enumerate(self.groups) if g.enabled]
         return -max(ranks)[2] if ranks else 0
 
-    def shape(self) -> tuple[object, ...]:
+    def table_signature(self) -> tuple[object, ...]:
         """Return the values that define the kernel's table. A change requires a reload. Queueing is set by message and is excluded."""
         groups = tuple(tuple(p.spec.dev_t for p in g.paths) for g in self.groups)
         return (self.options.selector, self.options.features, self.hwhandler, self.sectors, groups)
 
 
-def group_paths(policy: str, paths: Sequence[Path], *, failed_apart: bool = False) -> list[Group]:
+def group_paths(policy: str, paths: Sequence[SimulatedPath], *, isolate_failed: bool = False) -> list[SimulatedGroup]:
     """Group paths in table order: by descending priority, then by descending number of usable paths.
 
     With `isolate_failed`, a failed path has an unknown priority, so `group_by_prio` puts it into a separate group.
     """
     if policy == "multibus":
-        return [Group(list(paths))] if paths else []
-    keys: dict[str, Callable[[Path], object]] = {
-        "group_by_prio": lambda p: p.prio if p.state.alive or not failed_apart else None,
+        return [SimulatedGroup(list(paths))] if paths else []
+    keys: dict[str, Callable[[SimulatedPath], object]] = {
+        "group_by_prio": lambda p: p.prio if p.state.alive or not isolate_failed else None,
         "group_by_serial": lambda p: p.lun.serial,
         "group_by_node_name": lambda p: p.spec.target_wwnn,
     }
     key = keys.get(policy)
-    groups: dict[object, Group] = {}
+    groups: dict[object, SimulatedGroup] = {}
     for n, path in enumerate(paths):
-        groups.setdefault(key(path) if key else n, Group([])).paths.append(path)
+        groups.setdefault(key(path) if key else n, SimulatedGroup([])).paths.append(path)
     return sorted(groups.values(), key=lambda g: (-g.prio, -g.enabled))
 
 
@@ -199,10 +199,10 @@ def table_accepted(options: MapOptions) -> bool:
 
 def name_accepted(name: str) -> bool:
     """Return whether device-mapper accepts the name. Names that it would mangle are accepted too."""
-    return 0 < len(name.encode("utf-8", "surrogateescape")) <= NAME_BYTES
+    return 0 < len(name.encode("utf-8", "surrogateescape")) <= MAX_DM_NAME_BYTES
 
 
-def common_sectors(paths: Sequence[Path]) -> int | None:
+def common_sectors(paths: Sequence[SimulatedPath]) -> int | None:
     """Return the size on which the paths agree, or None if they differ. Paths of size 0 are ignored, unless all have that size.
 
     Of several LUNs that share a WWID only the first is considered, so that tests can merge different disks into one map.
@@ -211,6 +211,6 @@ def common_sectors(paths: Sequence[Path]) -> int | None:
     return None if len(sizes) > 1 else max(sizes, default=0)
 
 
-def remaining(due: float, now: float) -> int:
+def seconds_until(due: float, now: float) -> int:
     """Return the seconds until `due`, rounded up and never negative."""
     return max(0, ceil(due - now))

@@ -12,30 +12,30 @@ from dataclasses import replace
 from pathlib import Path as FilePath
 
 from apply.simulated import allow_list, bindings, conf_parser, transitions
-from apply.simulated.conf_model import Config, MapOptions, build, without_duplicate_aliases
-from apply.simulated.lun_file import Lun, LunFile, LunPath, PathState
+from apply.simulated.conf_model import MapOptions, SimulatedConfig, merge_config_files, without_duplicate_aliases
+from apply.simulated.lun_file import LunFile, LunSpec, PathCondition, PathSpec
 from apply.simulated.maps import (
     CHECKERS,
     PRIORITIZERS,
-    Counters,
-    Group,
-    Map,
-    Path,
+    MapStatistics,
+    SimulatedGroup,
+    SimulatedMap,
+    SimulatedPath,
     common_sectors,
     group_paths,
     name_accepted,
     table_accepted,
 )
-from apply.simulated.releases import Release
+from apply.simulated.releases import ReleaseQuirks
 from store.codes.files import SIMULATED_ETC
 from store.errors import UnavailableError, UsageError
 
 log = logging.getLogger(__name__)
 
-Visible = Mapping[str, tuple[Lun, LunPath]]
+VisiblePaths = Mapping[str, tuple[LunSpec, PathSpec]]
 
 
-class Daemon:
+class SimulatedDaemon:
     """One simulated multipathd.
 
     `maps` is keyed by WWID, in listing order. `paths` is keyed by device name, in discovery order. `clock` returns monotonic seconds.
@@ -47,23 +47,23 @@ class Daemon:
         self._etc = etc_dir
         self._lun_file = LunFile(luns)
         self._clock = clock
-        self._faulted: set[str] = set()
-        self._deleted: set[str] = set()
-        self._left_out: set[str] = set()  # paths that appeared with a different size than their map
-        self._held: set[str] = set()
-        self._unwritten: dict[str, None] = {}
+        self._failed_by_command: set[str] = set()
+        self._deleted_by_command: set[str] = set()
+        self._size_mismatched: set[str] = set()  # paths that appeared with a different size than their map
+        self._open_wwids: set[str] = set()
+        self._pending_wwids: dict[str, None] = {}
         self._minors: set[int] = set()
         self._names: dict[str, str] = {}  # the kernel's map names, each with its WWID
         self._missing_checkers: set[str] = set()
         self._removed: set[str] = set()
-        self._finds_removed = False
-        self.config = build(())
-        self.paths: dict[str, Path] = {}
-        self.maps: dict[str, Map] = {}
+        self._removal_pending = False
+        self.config = merge_config_files(())
+        self.paths: dict[str, SimulatedPath] = {}
+        self.maps: dict[str, SimulatedMap] = {}
         self.reconfiguring = False
         try:
             next(etc_dir.iterdir(), None)
-            bindings.create(etc_dir / "bindings")
+            bindings.create_if_missing(etc_dir / "bindings")
         except OSError as error:
             raise UnavailableError(f"{error.filename or etc_dir}: {error.strerror}", code=SIMULATED_ETC) from None
         self.configure()
@@ -73,20 +73,20 @@ class Daemon:
         return self._clock()
 
     @property
-    def release(self) -> Release:
+    def release(self) -> ReleaseQuirks:
         """The multipath-tools release whose quirks are simulated."""
         return self._lun_file.release
 
     @property
-    def luns(self) -> tuple[Lun, ...]:
+    def luns(self) -> tuple[LunSpec, ...]:
         """The LUNs of the paths that the daemon monitors."""
         return tuple({id(p.lun): p.lun for p in self.paths.values()}.values())
 
-    def find_map(self, name: str) -> Map | None:
+    def find_map(self, name: str) -> SimulatedMap | None:
         """Find a map by its name or its dm device, but not by its WWID."""
         return next((m for m in self.maps.values() if name in (m.name, f"dm-{m.minor}")), None)
 
-    def find_path(self, name: str) -> Path | None:
+    def find_path(self, name: str) -> SimulatedPath | None:
         """Find a path by its device name or number."""
         return self.paths.get(name) or next((p for p in self.paths.values() if p.spec.dev_t == name), None)
 
@@ -95,9 +95,9 @@ class Daemon:
     def refresh(self) -> None:
         """Process changes to the LUN file and expired timers. This is called before every command."""
         for m in self.maps.values():
-            transitions.advance(m, self.now)
-        if self._unwritten:
-            self._remember(())
+            transitions.advance_timers(m, self.now)
+        if self._pending_wwids:
+            self._add_to_allow_list(())
         try:
             if self._lun_file.reread():
                 self._rescan()
@@ -108,11 +108,11 @@ class Daemon:
         """Simulate the hot-plug events and checker results that lead from the current paths to those in the file."""
         self._note_open_maps()
         self._note_removed_maps()
-        visible = self._visible()
+        visible = self._visible_paths()
         for dev, path in list(self.paths.items()):
             if dev not in visible or visible[dev][0].wwid != path.lun.wwid:
                 self._unplug(path)
-        regrouped: dict[str, Map] = {}
+        regrouped: dict[str, SimulatedMap] = {}
         for dev, path in self.paths.items():
             prio = path.prio
             if visible[dev][1].marginal != path.spec.marginal:
@@ -121,51 +121,51 @@ class Daemon:
             m = path.map
             if m and path.prio != prio and (m.options.policy, m.options.failback) == ("group_by_prio", "immediate"):
                 regrouped[m.wwid] = m
-        self._notice(self.paths.values())
+        self._check_paths(self.paths.values())
         for m in regrouped.values():
-            transitions.load(m, self._members(m))
-        self._left_out.intersection_update(visible)
-        self._plug({dev: pair for dev, pair in visible.items() if dev not in self.paths and dev not in self._left_out})
+            transitions.load_table(m, self._paths_of(m))
+        self._size_mismatched.intersection_update(visible)
+        self._plug({dev: pair for dev, pair in visible.items() if dev not in self.paths and dev not in self._size_mismatched})
 
-    def _visible(self) -> Visible:
+    def _visible_paths(self) -> VisiblePaths:
         """Return the paths that discovery would find, in its order: present, not deleted by command, and not blacklisted."""
         discovered = [
             (path.hcil, path.dev, lun, path)
             for lun in self._lun_file.luns
             for path in lun.paths
-            if path.dev not in self._deleted and not self.config.blacklisted(lun, path)
+            if path.dev not in self._deleted_by_command and not self.config.is_blacklisted(lun, path)
         ]
         return {dev: (lun, path) for _, dev, lun, path in sorted(discovered, key=lambda f: f[:2])}
 
-    def _members(self, m: Map) -> list[Path]:
+    def _paths_of(self, m: SimulatedMap) -> list[SimulatedPath]:
         return [p for p in self.paths.values() if p.map is m]
 
     def _note_open_maps(self) -> None:
         """Record which WWIDs are in use. A WWID that was removed from the file keeps its last state."""
-        self._held.difference_update(lun.wwid for lun in self._lun_file.luns)
-        self._held.update(lun.wwid for lun in self._lun_file.luns if lun.open)
+        self._open_wwids.difference_update(lun.wwid for lun in self._lun_file.luns)
+        self._open_wwids.update(lun.wwid for lun in self._lun_file.luns if lun.open)
 
     def _note_removed_maps(self) -> None:
         """Remove the maps that the file newly marks as removed. The daemon notices this when it next lists all maps."""
         removed = {lun.wwid for lun in self._lun_file.luns if lun.removed}
         for wwid in removed - self._removed:
             if wwid in self.maps:
-                self._remove(self.maps[wwid])
-                self._finds_removed = True
+                self._destroy_map(self.maps[wwid])
+                self._removal_pending = True
         self._removed = removed
 
-    def finds_removed(self) -> bool:
+    def pop_external_removal(self) -> bool:
         """Return whether a map was removed outside the daemon since the previous call."""
-        was_removed, self._finds_removed = self._finds_removed, False
+        was_removed, self._removal_pending = self._removal_pending, False
         return was_removed
 
     # Path changes and hot-plug events
 
-    def _notice(self, paths: Iterable[Path]) -> None:
+    def _check_paths(self, paths: Iterable[SimulatedPath]) -> None:
         """Run the checker on the given paths, then let the kernel and the daemon react for each affected map."""
         if not self.config.checks_paths:
             return
-        touched: dict[str, tuple[Map, list[Path]]] = {}
+        touched: dict[str, tuple[SimulatedMap, list[SimulatedPath]]] = {}
         for path in paths:
             before, was_usable = path.state, path.usable
             path.state = self._state(path.spec)
@@ -177,65 +177,65 @@ class Daemon:
                 path.failures += 1
                 m.counters.path_faults += 1
             if was_usable and not path.usable:
-                transitions.lost_path(m, self.now, self.config.polling_interval)
+                transitions.on_path_lost(m, self.now, self.config.polling_interval)
             elif path.usable and not was_usable:
                 recovered.append(path)
         for m, recovered in touched.values():
             if recovered:
-                transitions.regained_path(m, self.now)
-            transitions.settle(m, recovered, self.now)
+                transitions.on_path_restored(m, self.now)
+            transitions.fail_over_and_back(m, recovered, self.now)
 
-    def _state(self, spec: LunPath) -> PathState:
-        return PathState.FAULTY if spec.dev in self._faulted else spec.state
+    def _state(self, spec: PathSpec) -> PathCondition:
+        return PathCondition.FAULTY if spec.dev in self._failed_by_command else spec.state
 
-    def _unplug(self, path: Path) -> None:
+    def _unplug(self, path: SimulatedPath) -> None:
         """Remove a path device. An unused map is removed with its last path. A map in use remains without groups."""
         del self.paths[path.spec.dev]
         m = path.map
         if m is None:
             return
         path.map = None
-        remaining = self._members(m)
-        if not remaining and m.wwid not in self._held:
-            self._remove(m)
+        remaining = self._paths_of(m)
+        if not remaining and m.wwid not in self._open_wwids:
+            self._destroy_map(m)
             return
-        transitions.load(m, remaining)
+        transitions.load_table(m, remaining)
         if remaining and path.usable:
-            transitions.lost_path(m, self.now, self.config.polling_interval)
+            transitions.on_path_lost(m, self.now, self.config.polling_interval)
 
-    def _plug(self, new: Visible) -> None:
+    def _plug(self, new: VisiblePaths) -> None:
         """Add new path devices to their maps, and create maps for the LUNs that qualify."""
-        arrivals: dict[str, list[Path]] = {}
+        arrivals: dict[str, list[SimulatedPath]] = {}
         for dev, (lun, spec) in new.items():
-            path = Path(lun, spec, self._state(spec))
+            path = SimulatedPath(lun, spec, self._state(spec))
             m = self.maps.get(lun.wwid)
             if m is not None and path.sectors not in (0, m.sectors) and all(p.lun is lun for p in m.paths):
-                self._left_out.add(dev)
+                self._size_mismatched.add(dev)
                 continue
-            self._left_out.discard(dev)
+            self._size_mismatched.discard(dev)
             self.paths[dev] = path
             self._choose_path_options(path)
             arrivals.setdefault(lun.wwid, []).append(path)
-        allowed = self._allowed() if arrivals else frozenset()
+        allowed = self._allowed_wwids() if arrivals else frozenset()
         for wwid, paths in arrivals.items():
-            self._join(wwid, paths, allowed)
+            self._attach_paths(wwid, paths, allowed)
 
-    def _join(self, wwid: str, paths: list[Path], allowed: frozenset[str]) -> None:
+    def _attach_paths(self, wwid: str, paths: list[SimulatedPath], allowed: frozenset[str]) -> None:
         """Add paths to the WWID's map, or create the map if the LUN qualifies."""
         m = self.maps.get(wwid)
         if m is not None:
             for path in paths:
                 path.map = m
-            transitions.load(m, self._members(m))
+            transitions.load_table(m, self._paths_of(m))
             if m.usable:
-                transitions.regained_path(m, self.now)
+                transitions.on_path_restored(m, self.now)
             return
         members = [p for p in self.paths.values() if p.lun.wwid == wwid]
-        if self._wanted(wwid, members, allowed):
-            m = self._create(wwid, members, dict(self._names))
+        if self._qualifies_for_map(wwid, members, allowed):
+            m = self._create_map(wwid, members, dict(self._names))
             if m is not None:
                 self.maps[wwid] = m
-                self._remember([wwid])
+                self._add_to_allow_list([wwid])
 
     # Configuration
 
@@ -251,38 +251,38 @@ class Daemon:
         self._missing_checkers.clear()
         self._note_open_maps()
         self._rediscover()
-        allowed = self._allowed()
+        allowed = self._allowed_wwids()
         names = dict(self._names)
-        members: dict[str, list[Path]] = {}
+        members: dict[str, list[SimulatedPath]] = {}
         for path in self.paths.values():
             members.setdefault(path.lun.wwid, []).append(path)
         leftover, self.maps = self.maps, {}
         for wwid, paths in members.items():
-            if self._wanted(wwid, paths, allowed):
+            if self._qualifies_for_map(wwid, paths, allowed):
                 current = leftover.get(wwid)
-                m = self._change(current, paths, names) if current else self._create(wwid, paths, names)
+                m = self._update_map(current, paths, names) if current else self._create_map(wwid, paths, names)
                 if m is not None:
                     self.maps[wwid] = m
                     leftover.pop(wwid, None)
         for wwid, m in leftover.items():
-            if wwid in self._held:
+            if wwid in self._open_wwids:
                 log.warning("%s: map in use, unable to flush devmap", m.name)
                 self.maps[wwid] = m
                 if common_sectors(members.get(wwid, ())) is None:
                     m.options = replace(m.options, no_path_retry="undef")
                     m.rejected, m.queueing, m.recovery = True, False, None
             else:
-                self._remove(m)
-        self._remember(self.maps)
+                self._destroy_map(m)
+        self._add_to_allow_list(self.maps)
 
-    def _read_config(self) -> Config:
+    def _read_config(self) -> SimulatedConfig:
         files = []
         for file in config_files(self._etc):
             try:
-                files.append(conf_parser.parse(file.read_bytes(), str(file)))
+                files.append(conf_parser.parse_conf_file(file.read_bytes(), str(file)))
             except OSError as error:
                 log.warning("%s: %s", file, error.strerror)
-        config, alias_errors = without_duplicate_aliases(build(files))
+        config, alias_errors = without_duplicate_aliases(merge_config_files(files))
         for line in (*config.warnings, *alias_errors):
             log.warning("%s", line)
         return config
@@ -290,25 +290,25 @@ class Daemon:
     def _rediscover(self) -> None:
         """Rebuild the path list in discovery order. The kernel's tables keep the paths that still exist."""
         old, self.paths = self.paths, {}
-        self._left_out.clear()
-        for dev, (lun, spec) in self._visible().items():
-            path = old.get(dev) or Path(lun, spec, self._state(spec))
+        self._size_mismatched.clear()
+        for dev, (lun, spec) in self._visible_paths().items():
+            path = old.get(dev) or SimulatedPath(lun, spec, self._state(spec))
             self._choose_path_options(path)
-            if dev in old and self.release.forgets_marginal:
+            if dev in old and self.release.resets_marginal:
                 path.marginal = False
             if self.config.checks_paths:
                 path.state = self._state(spec)
             self.paths[dev] = path
         for m in self.maps.values():
-            m.groups = [Group(remaining) for g in m.groups if (remaining := [p for p in g.paths if p.spec.dev in self.paths])]
+            m.groups = [SimulatedGroup(remaining) for g in m.groups if (remaining := [p for p in g.paths if p.spec.dev in self.paths])]
             m.active = min(m.active, max(0, len(m.groups) - 1))
-            m.counters = Counters()
+            m.counters = MapStatistics()
             m.action = ""
             m.queueing_disabled = False
             m.failback_due = None
             m.recovery = None
 
-    def _choose_path_options(self, path: Path) -> None:
+    def _choose_path_options(self, path: SimulatedPath) -> None:
         options = self.config.for_path(path.lun)
         path.checker = options.checker if options.checker in CHECKERS else None
         path.prio_known = options.prio in PRIORITIZERS
@@ -316,11 +316,11 @@ class Daemon:
             self._missing_checkers.add(options.checker)
             log.warning("Checker '%s' not found", options.checker)
 
-    def _create(self, wwid: str, paths: list[Path], names: Mapping[str, str]) -> Map | None:
+    def _create_map(self, wwid: str, paths: list[SimulatedPath], names: Mapping[str, str]) -> SimulatedMap | None:
         """Create a map, or return None if device-mapper would refuse its name or table. `names` were in use before this pass."""
         lun = paths[0].lun
         options = self.config.for_map(lun)
-        name = self._wanted_name(lun)
+        name = self._configured_name(lun)
         if name in names:
             log.warning('%s: can\'t use alias "%s" used by %s, falling back to WWID', wwid, name, names[name])
             name = wwid
@@ -331,13 +331,13 @@ class Daemon:
         minor = next(n for n in range(len(self._minors) + 1) if n not in self._minors)
         self._minors.add(minor)
         self._names[name] = wwid
-        m = Map(wwid, name, minor, options, size, action="create", sets_failed_apart=self.release.sets_failed_apart)
+        m = SimulatedMap(wwid, name, minor, options, size, action="create", isolates_failed_paths=self.release.isolates_failed_paths)
         m.queueing = m.retry == "queue" or m.retry.isdigit()
-        transitions.load(m, paths)
+        transitions.load_table(m, paths)
         transitions.apply_retry(m, self.now, self.config.polling_interval)
         return m
 
-    def _change(self, m: Map, paths: list[Path], names: Mapping[str, str]) -> Map | None:
+    def _update_map(self, m: SimulatedMap, paths: list[SimulatedPath], names: Mapping[str, str]) -> SimulatedMap | None:
         """Rename and reload an existing map as needed. Return None if that is refused, in which case the map is to be removed."""
         size = common_sectors(paths)
         if size is None:
@@ -346,7 +346,7 @@ class Daemon:
         m.rejected = False
         lun = paths[0].lun
         options = self.config.for_map(lun)
-        name = self._wanted_name(lun)
+        name = self._configured_name(lun)
         renamed = name != m.name and name not in names
         if name != m.name and not renamed:
             log.warning("%s: unable to rename %s to %s (%s is used by %s)", m.wwid, m.name, name, name, names[name])
@@ -357,27 +357,27 @@ class Daemon:
             log.info("%s: rename %s to %s", m.wwid, m.name, name)
             self._names[name] = self._names.pop(m.name)
             m.name = name
-        if renamed and self.release.only_renames:
+        if renamed and self.release.rename_skips_reload:
             m.options = replace(m.options, no_path_retry=options.no_path_retry)
             transitions.apply_retry(m, self.now, self.config.polling_interval)
             return m
         m.options = options
         m.sectors = size or m.sectors
-        transitions.adopt(m, group_paths(options.policy, paths, failed_apart=m.sets_failed_apart))
+        transitions.set_groups(m, group_paths(options.policy, paths, isolate_failed=m.isolates_failed_paths))
         queue = m.queueing if m.retry == "undef" else m.retry == "queue" or m.retry.isdigit()
-        if self.release.loads_dead_maps and not m.usable:
+        if self.release.reloads_dead_maps and not m.usable:
             queue = queue and m.retry != "undef"
-        without_alua = self.release.forgets_alua and "alua" in m.hwhandler and not m.usable
-        if without_alua or m.shape() != m.table or queue != m.queueing:
+        without_alua = self.release.loses_alua and "alua" in m.hwhandler and not m.usable
+        if without_alua or m.table_signature() != m.table or queue != m.queueing:
             m.queueing = queue
-            transitions.load(m, paths, blind=without_alua)
+            transitions.load_table(m, paths, without_alua=without_alua)
         else:
             transitions.use_best_group(m)
             m.counters.map_loads += renamed
         transitions.apply_retry(m, self.now, self.config.polling_interval)
         return m
 
-    def _remove(self, m: Map) -> None:
+    def _destroy_map(self, m: SimulatedMap) -> None:
         for path in m.paths:
             path.map = None
         self._minors.discard(m.minor)
@@ -385,7 +385,7 @@ class Daemon:
         self.maps.pop(m.wwid, None)
         log.info("%s devmap removed", m.name)
 
-    def _wanted_name(self, lun: Lun) -> str:
+    def _configured_name(self, lun: LunSpec) -> str:
         options = self.config.for_map(lun)
         if options.alias is not None:
             return options.alias
@@ -396,19 +396,19 @@ class Daemon:
                 log.warning("%s: no user friendly name: %s", lun.wwid, error)
         return lun.wwid
 
-    def _wanted(self, wwid: str, paths: list[Path], allowed: frozenset[str]) -> bool:
+    def _qualifies_for_map(self, wwid: str, paths: list[SimulatedPath], allowed: frozenset[str]) -> bool:
         """Return whether a LUN qualifies for a map. With `find_multipaths strict`, only the allow-list decides."""
         mode = self.config.find_multipaths
         return mode in ("off", "greedy") or wwid in allowed or (mode in ("on", "smart") and len(paths) > 1)
 
-    def _allowed(self) -> frozenset[str]:
-        return allow_list.read(self._etc / "wwids") | self._unwritten.keys()
+    def _allowed_wwids(self) -> frozenset[str]:
+        return allow_list.read_allowed_wwids(self._etc / "wwids") | self._pending_wwids.keys()
 
-    def _remember(self, wwids: Iterable[str]) -> None:
+    def _add_to_allow_list(self, wwids: Iterable[str]) -> None:
         """Add WWIDs to the allow-list. If another process holds its lock, the write is retried at the next command."""
-        self._unwritten.update(dict.fromkeys(wwids))
-        if self._unwritten and allow_list.append(self._etc / "wwids", self._unwritten):
-            self._unwritten.clear()
+        self._pending_wwids.update(dict.fromkeys(wwids))
+        if self._pending_wwids and allow_list.append_wwids(self._etc / "wwids", self._pending_wwids):
+            self._pending_wwids.clear()
 
     # Commands. A result of False becomes the reply `fail`.
 
@@ -416,22 +416,22 @@ class Daemon:
         path = self.find_path(name)
         if path is None or path.map is None:
             return False
-        self._faulted.add(path.spec.dev)
-        self._notice([path])
+        self._failed_by_command.add(path.spec.dev)
+        self._check_paths([path])
         return True
 
     def reinstate_path(self, name: str) -> bool:
         path = self.find_path(name)
         if path is None or path.map is None:
             return False
-        self._faulted.discard(path.spec.dev)
-        self._notice([path])
+        self._failed_by_command.discard(path.spec.dev)
+        self._check_paths([path])
         return True
 
     def remove_path(self, name: str) -> None:
         path = self.find_path(name)
         if path is not None:
-            self._deleted.add(path.spec.dev)
+            self._deleted_by_command.add(path.spec.dev)
             self._unplug(path)
 
     def add_path(self, dev: str) -> str:
@@ -439,28 +439,28 @@ class Daemon:
         specs = next(((lun, p) for lun in self._lun_file.luns for p in lun.paths if p.dev == dev), None)
         if specs is None:
             return "fail"
-        if self.config.blacklisted(*specs):
+        if self.config.is_blacklisted(*specs):
             return "blacklisted"
-        self._deleted.discard(dev)
+        self._deleted_by_command.discard(dev)
         path = self.paths.get(dev)
         if path is None:
             self._plug({dev: specs})
         elif path.map is None:
-            self._join(path.lun.wwid, [path], self._allowed())
-        return "fail" if dev in self._left_out else "ok"
+            self._attach_paths(path.lun.wwid, [path], self._allowed_wwids())
+        return "fail" if dev in self._size_mismatched else "ok"
 
     def add_map(self, wwid: str) -> bool:
         """Create the map of a LUN from its paths, whether or not the allow-list contains it."""
         members = [p for p in self.paths.values() if p.lun.wwid == wwid]
         if members and wwid not in self.maps:
-            self._join(wwid, members, frozenset({wwid}))
-        return wwid in self.maps and (self.maps[wwid].name == wwid or not self.release.denies_added_alias)
+            self._attach_paths(wwid, members, frozenset({wwid}))
+        return wwid in self.maps and (self.maps[wwid].name == wwid or not self.release.misreports_added_alias)
 
     def remove_map(self, name: str) -> bool:
         m = self.find_map(name)
-        if m is None or m.wwid in self._held:
+        if m is None or m.wwid in self._open_wwids:
             return False
-        self._remove(m)
+        self._destroy_map(m)
         return True
 
     def reload_map(self, name: str) -> bool:
@@ -471,7 +471,7 @@ class Daemon:
         m.options = self._options_of(m)
         m.queueing_disabled = False
         m.queueing = m.retry == "queue" or m.retry.isdigit()
-        transitions.load(m, self._members(m))
+        transitions.load_table(m, self._paths_of(m))
         transitions.apply_retry(m, self.now, self.config.polling_interval)
         return True
 
@@ -486,10 +486,10 @@ class Daemon:
             m.sectors = size
             if m.rejected:
                 return self.reload_map(name)
-            transitions.load(m, self._members(m))
+            transitions.load_table(m, self._paths_of(m))
         return True
 
-    def _options_of(self, m: Map) -> MapOptions:
+    def _options_of(self, m: SimulatedMap) -> MapOptions:
         lun = m.paths[0].lun
         return self.config.for_map(replace(lun, wwid="") if m.rejected else lun)
 

@@ -6,7 +6,7 @@ _DATES = {(0, 9, 4): "12/19, 2022", (0, 11, 1): "01/24, 2025"}
 
 
 @dataclass(frozen=True, slots=True)
-class Release:
+class ReleaseQuirks:
     """One release. Without a number, it is 0.9.4 with none of the quirks below, because most tests are not about them."""
 
     number: tuple[int, int, int] | None = None
@@ -18,36 +18,36 @@ class Release:
         return f"multipath-tools v{'.'.join(map(str, number))} ({_DATES.get(number, '01/01, 2025')})"
 
     @property
-    def tells_revision(self) -> bool:
+    def shows_revision(self) -> bool:
         """Whether a path's vendor and product are followed by its revision."""
         return self.number is not None and self.number >= (0, 9, 9)
 
     @property
-    def only_renames(self) -> bool:
+    def rename_skips_reload(self) -> bool:
         """Whether a map that `reconfigure` renames keeps its table until the next `reconfigure`."""
         return self.number is not None and self.number <= (0, 9, 4)
 
     @property
-    def loads_dead_maps(self) -> bool:
+    def reloads_dead_maps(self) -> bool:
         """Whether `reconfigure` reloads a map that has no usable path, so that it queues only if that is configured."""
         return self.number is not None
 
     @property
-    def forgets_alua(self) -> bool:
+    def loses_alua(self) -> bool:
         """Whether such a reload loses ALUA detection. The table then has no hardware handler and one group per path."""
         return self.number is not None and self.number >= (0, 9, 6)
 
     @property
-    def denies_added_alias(self) -> bool:
+    def misreports_added_alias(self) -> bool:
         """Whether `add map WWID` replies `fail` for a map with an alias, although it creates the map."""
         return self.number is not None and self.number <= (0, 9, 4)
 
     @property
-    def forgets_marginal(self) -> bool:
+    def resets_marginal(self) -> bool:
         """Whether `reconfigure` puts marginal paths back into use."""
         return self.number is not None
 
     @property
-    def sets_failed_apart(self) -> bool:
+    def isolates_failed_paths(self) -> bool:
         """Whether a table that is built while a path is failed gives it a separate group, where it stays after it recovers."""
         return self.number is not None

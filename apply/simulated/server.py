@@ -15,18 +15,18 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
-from apply.simulated.commands import answer
-from apply.simulated.multipathd import Daemon
+from apply.simulated.commands import execute_command
+from apply.simulated.multipathd import SimulatedDaemon
 from store.codes.files import SIMULATED_PROGRAM, SIMULATED_SOCKET, SOCKET_IN_USE
 from store.errors import UnavailableError
 
-MAX_COMMAND_BYTES = 512
+MAX_REQUEST_BYTES = 512
 REQUEST_SECONDS = 4.0
 """The timeout for receiving a request after its first byte, and for the client to read a reply."""
 RECONFIGURE_SECONDS = 0.005
 """The delay before a reconfigure pass. It lets rapid requests share one pass, and lets clients observe that the pass is asynchronous."""
 
-PROGRAM = "#!/bin/sh\n# Stand-in for multipathd, made by `pathmesh simulate-host`; it is removed when that stops.\nexit 1\n"
+PLACEHOLDER_PROGRAM = "#!/bin/sh\n# Stand-in for multipathd, made by `pathmesh simulate-host`; it is removed when that stops.\nexit 1\n"
 
 _LENGTH = struct.Struct("@N")
 _CREDENTIALS = struct.Struct("@3i")
@@ -43,7 +43,7 @@ def peer_uid(connection: sockets.socket) -> int:
     return int(uid)
 
 
-async def serve(
+async def serve_simulated_host(
     socket: str,
     etc_dir: Path,
     luns: Path,
@@ -63,14 +63,14 @@ async def serve(
     program file is unusable.
     """
     loop = asyncio.get_running_loop()
-    daemon = Daemon(etc_dir, luns, clock or loop.time)
+    daemon = SimulatedDaemon(etc_dir, luns, clock or loop.time)
     listener = _listen(socket)
     try:
         _make_program(program)
     except UnavailableError:
         _close(listener, socket)
         raise
-    host = _Host(daemon, uid_of)
+    host = _Server(daemon, uid_of)
     try:
         async with host.accepting(listener):
             if ready:
@@ -82,41 +82,41 @@ async def serve(
             program.unlink(missing_ok=True)
 
 
-class _Host:
+class _Server:
     """The connections of one daemon and its pending reconfigure pass."""
 
-    def __init__(self, daemon: Daemon, uid_of: PeerUid) -> None:
+    def __init__(self, daemon: SimulatedDaemon, uid_of: PeerUid) -> None:
         self._daemon = daemon
         self._uid_of = uid_of
         self._tasks: set[asyncio.Task[None]] = set()
-        self._pass: asyncio.TimerHandle | None = None
+        self._reconfigure_timer: asyncio.TimerHandle | None = None
 
     @asynccontextmanager
     async def accepting(self, listener: sockets.socket) -> AsyncIterator[None]:
-        server = await asyncio.start_unix_server(self._connected, sock=listener, limit=MAX_COMMAND_BYTES * 2)
+        server = await asyncio.start_unix_server(self._on_connect, sock=listener, limit=MAX_REQUEST_BYTES * 2)
         try:
             yield
         finally:
             server.close()
-            if self._pass:
-                self._pass.cancel()
+            if self._reconfigure_timer:
+                self._reconfigure_timer.cancel()
             for task in self._tasks:
                 task.cancel()
             await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        task = asyncio.ensure_future(self._converse(reader, writer))
+    def _on_connect(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        task = asyncio.ensure_future(self._handle_connection(reader, writer))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _converse(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _handle_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             # The user that runs the simulator counts as root, so that demos and tests do not need real root privileges.
             root = self._uid_of(writer.get_extra_info("socket")) in (0, os.geteuid())
-            while (command := await self._request(reader, writer)) is not None:
-                reply = answer(self._daemon, command, root=root)
-                self._schedule()
-                await self._reply(writer, reply)
+            while (command := await self._read_request(reader, writer)) is not None:
+                reply = execute_command(self._daemon, command, root=root)
+                self._schedule_reconfigure()
+                await self._send_reply(writer, reply)
         except OSError:  # the peer has disconnected, or is not reading its reply
             writer.transport.abort()
         except asyncio.CancelledError:
@@ -127,7 +127,7 @@ class _Host:
             with suppress(OSError):
                 await writer.wait_closed()
 
-    async def _request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str | None:
+    async def _read_request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str | None:
         """Read the next command. Return None at the end of the connection or after an invalid request."""
         first = await reader.read(1)
         if not first:
@@ -135,28 +135,28 @@ class _Host:
         try:
             async with asyncio.timeout(REQUEST_SECONDS):
                 length = _LENGTH.unpack(first + await reader.readexactly(_LENGTH.size - 1))[0]
-                if not 0 < length <= MAX_COMMAND_BYTES:
+                if not 0 < length <= MAX_REQUEST_BYTES:
                     return None
                 body = await reader.readexactly(length)
         except asyncio.IncompleteReadError:
             return None
         except TimeoutError:
-            await self._reply(writer, "timeout\n")
+            await self._send_reply(writer, "timeout\n")
             return None
         return body.split(b"\0", 1)[0].decode("utf-8", "surrogateescape")
 
-    async def _reply(self, writer: asyncio.StreamWriter, text: str) -> None:
+    async def _send_reply(self, writer: asyncio.StreamWriter, text: str) -> None:
         body = text.encode("utf-8", "surrogateescape") + b"\0"
         writer.write(_LENGTH.pack(len(body)) + body)
         async with asyncio.timeout(REQUEST_SECONDS):
             await writer.drain()
 
-    def _schedule(self) -> None:
-        if self._daemon.reconfiguring and self._pass is None:
-            self._pass = asyncio.get_running_loop().call_later(RECONFIGURE_SECONDS, self._configure)
+    def _schedule_reconfigure(self) -> None:
+        if self._daemon.reconfiguring and self._reconfigure_timer is None:
+            self._reconfigure_timer = asyncio.get_running_loop().call_later(RECONFIGURE_SECONDS, self._configure)
 
     def _configure(self) -> None:
-        self._pass = None
+        self._reconfigure_timer = None
         try:
             self._daemon.configure()
         except OSError as error:
@@ -181,7 +181,7 @@ def _listen(address: str) -> sockets.socket:
     except OSError as error:
         listener.close()
         if error.errno == errno.EADDRINUSE:
-            raise _occupied(address) from None
+            raise _in_use_error(address) from None
         raise UnavailableError(f"{address}: {error.strerror or error}", code=SIMULATED_SOCKET) from None
     listener.setblocking(False)
     return listener
@@ -199,10 +199,10 @@ def _clear_stale(address: str) -> None:
         except ConnectionRefusedError:
             path.unlink()
             return
-    raise _occupied(address)
+    raise _in_use_error(address)
 
 
-def _occupied(address: str) -> UnavailableError:
+def _in_use_error(address: str) -> UnavailableError:
     return UnavailableError(f"{address}: another daemon listens there", code=SOCKET_IN_USE, hint="stop it or choose another --socket")
 
 
@@ -217,9 +217,9 @@ def _make_program(program: Path | None) -> None:
     if program is None:
         return
     try:
-        if program.exists() and program.read_text(errors="replace") != PROGRAM:
+        if program.exists() and program.read_text(errors="replace") != PLACEHOLDER_PROGRAM:
             raise UnavailableError(f"{program}: exists and is not a stand-in", code=SIMULATED_PROGRAM)
-        program.write_text(PROGRAM)
+        program.write_text(PLACEHOLDER_PROGRAM)
         program.chmod(0o755)
     except OSError as error:
         raise UnavailableError(f"{program}: {error.strerror}", code=SIMULATED_PROGRAM) from None

@@ -2,10 +2,10 @@
 
 from collections.abc import Collection
 
-from apply.simulated.maps import Group, Map, Path, Recovery, group_paths
+from apply.simulated.maps import Recovery, SimulatedGroup, SimulatedMap, SimulatedPath, group_paths
 
 
-def adopt(m: Map, groups: list[Group]) -> None:
+def set_groups(m: SimulatedMap, groups: list[SimulatedGroup]) -> None:
     """Replace the map's groups, and update each path's reference to its map."""
     for path in m.paths:
         path.map = None
@@ -16,28 +16,28 @@ def adopt(m: Map, groups: list[Group]) -> None:
         m.hwhandler = m.paths[0].lun.hwhandler
 
 
-def load(m: Map, paths: list[Path], *, blind: bool = False) -> None:
+def load_table(m: SimulatedMap, paths: list[SimulatedPath], *, without_alua: bool = False) -> None:
     """Load a table with these paths. The kernel resets its failure counts and uses the best group.
 
     With `without_alua`, the array type is unknown, so each path gets its own group and there is no hardware handler.
     """
-    adopt(m, group_paths("failover" if blind else m.options.policy, paths, failed_apart=m.sets_failed_apart))
-    if blind:
+    set_groups(m, group_paths("failover" if without_alua else m.options.policy, paths, isolate_failed=m.isolates_failed_paths))
+    if without_alua:
         m.hwhandler = "0"
     use_best_group(m)
     m.counters.map_loads += 1
-    m.table = m.shape()
+    m.table = m.table_signature()
     for path in paths:
         path.failures = 0
 
 
-def use_best_group(m: Map) -> None:
+def use_best_group(m: SimulatedMap) -> None:
     """Make the kernel use the group that the daemon ranks highest."""
-    m.active = m.best()
+    m.active = m.best_group()
     _leave_dead_group(m)
 
 
-def lost_path(m: Map, now: float, check_seconds: int) -> None:
+def on_path_lost(m: SimulatedMap, now: float, check_seconds: int) -> None:
     """Handle a path that became unusable. If no usable path is left, the map queues for a limited time if so configured."""
     if m.usable:
         return
@@ -46,7 +46,7 @@ def lost_path(m: Map, now: float, check_seconds: int) -> None:
         m.counters.failures += 1
 
 
-def regained_path(m: Map, now: float) -> None:
+def on_path_restored(m: SimulatedMap, now: float) -> None:
     """Handle a path that became usable again. This ends recovery mode and re-enables queueing."""
     if m.recovery:
         count_queueing(m, now)
@@ -54,12 +54,12 @@ def regained_path(m: Map, now: float) -> None:
         m.queueing = True
 
 
-def settle(m: Map, recovered: Collection[Path], now: float) -> None:
+def fail_over_and_back(m: SimulatedMap, recovered: Collection[SimulatedPath], now: float) -> None:
     """Fail over from a dead group to a live one, as the kernel does. Then fail back if so configured, as the daemon does."""
     if not m.groups:
         return
     _leave_dead_group(m)
-    best = m.best()
+    best = m.best_group()
     failback = m.options.failback
     if best == m.active or not m.groups[best].enabled:
         m.failback_due = None
@@ -69,15 +69,15 @@ def settle(m: Map, recovered: Collection[Path], now: float) -> None:
         m.failback_due = now + int(failback) + 1
 
 
-def switch_group(m: Map) -> None:
+def switch_group(m: SimulatedMap) -> None:
     """Switch to the best group and count the switch."""
-    best = m.best()
+    best = m.best_group()
     if best != m.active:
         m.active = best
         m.counters.switch_group += 1
 
 
-def apply_retry(m: Map, now: float, check_seconds: int) -> None:
+def apply_retry(m: SimulatedMap, now: float, check_seconds: int) -> None:
     """Set the kernel's queueing flag according to `no_path_retry`. If that option is unset, the flag is not changed."""
     if not m.retry.isdigit():
         m.recovery = None
@@ -90,7 +90,7 @@ def apply_retry(m: Map, now: float, check_seconds: int) -> None:
         _enter_recovery(m, now, check_seconds)
 
 
-def disable_queueing(m: Map, now: float) -> None:
+def disable_queueing(m: SimulatedMap, now: float) -> None:
     """Disable queueing by command, regardless of the configuration."""
     count_queueing(m, now)
     m.recovery = None
@@ -98,7 +98,7 @@ def disable_queueing(m: Map, now: float) -> None:
     m.queueing = False
 
 
-def advance(m: Map, now: float) -> None:
+def advance_timers(m: SimulatedMap, now: float) -> None:
     """Advance the map's queueing and failback timers to `now`."""
     count_queueing(m, now)
     if m.failback_due is not None and m.failback_due <= now:
@@ -106,7 +106,7 @@ def advance(m: Map, now: float) -> None:
         switch_group(m)
 
 
-def count_queueing(m: Map, now: float) -> None:
+def count_queueing(m: SimulatedMap, now: float) -> None:
     """Count the seconds that the map has queued since the previous call. The kernel stops queueing at the last tick."""
     recovery = m.recovery
     if recovery is None or recovery.expired:
@@ -120,12 +120,12 @@ def count_queueing(m: Map, now: float) -> None:
         m.counters.failures += 1
 
 
-def _leave_dead_group(m: Map) -> None:
+def _leave_dead_group(m: SimulatedMap) -> None:
     if m.groups and not m.groups[m.active].alive:
         m.active = next((n for n, g in enumerate(m.groups) if g.alive), m.active)
 
 
-def _enter_recovery(m: Map, now: float, check_seconds: int) -> None:
+def _enter_recovery(m: SimulatedMap, now: float, check_seconds: int) -> None:
     if m.recovery is None and m.retry.isdigit():
         # Add one tick, because the first tick may pass before the first retry.
         m.recovery = Recovery(now, int(m.retry) * check_seconds + 1)

@@ -13,24 +13,24 @@ from functools import lru_cache
 from typing import Protocol
 
 from apply.options.multipath import DEFAULTS_ONLY, PER_MAP
-from apply.options.option import Option, Scope, Version
-from apply.options.posix_regex import read_rule
+from apply.options.option import Option, Scope, ToolsVersion
+from apply.options.posix_regex import compile_regex
 from apply.options.posix_regex_parser import ExpressionError
-from apply.options.problems import cannot_be, shown
-from apply.options.tables import REFUSED, TABLES
+from apply.options.problems import describe_bad_value, quote_for_message
+from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS
 from apply.options.values import Choice, Features, Selector, ValueType
 
 INT_MAX = 2**31 - 1
 UINT_MAX = 2**32 - 1
 ULONG_MAX = 2**64 - 1
-MOST_FILES = 2**20
+MAX_OPEN_FILES = 2**20
 """The default Linux limit on open files per process (fs.nr_open)."""
 
 
-class Effect(enum.Enum):
+class ValueEffect(enum.Enum):
     """What multipathd does with a value."""
 
-    TAKEN = "taken"
+    ACCEPTED = "taken"
     CHANGED = "changed"
     """multipathd substitutes another value and logs a warning that is easy to miss."""
     IGNORED = "ignored"
@@ -41,20 +41,20 @@ class Effect(enum.Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ValueOutcome:
     """The effect of one value, with an explanation that follows the keyword in a message."""
 
-    effect: Effect
-    why: str = ""
+    effect: ValueEffect
+    reason: str = ""
 
 
-TAKEN = Reading(Effect.TAKEN)
+VALUE_ACCEPTED = ValueOutcome(ValueEffect.ACCEPTED)
 
 
-class Reader(Protocol):
+class ValueReader(Protocol):
     """A model of how multipathd parses the values of a keyword."""
 
-    def read(self, value: str) -> Reading:
+    def read(self, value: str) -> ValueOutcome:
         """Return what multipathd does with `value`."""
 
 
@@ -64,10 +64,10 @@ class Words:
 
     words: tuple[str, ...]
 
-    def read(self, value: str) -> Reading:
+    def read(self, value: str) -> ValueOutcome:
         if value in self.words:
-            return TAKEN
-        return Reading(Effect.IGNORED, f"{cannot_be(value, 'one of ' + ', '.join(self.words))}; multipathd ignores it")
+            return VALUE_ACCEPTED
+        return ValueOutcome(ValueEffect.IGNORED, f"{describe_bad_value(value, 'one of ' + ', '.join(self.words))}; multipathd ignores it")
 
 
 @dataclass(frozen=True)
@@ -79,58 +79,68 @@ class Number:
     words: tuple[str, ...] = ()
     unset: bool = False
 
-    def read(self, value: str) -> Reading:
+    def read(self, value: str) -> ValueOutcome:
         if value in self.words:
-            return TAKEN
+            return VALUE_ACCEPTED
         if re.fullmatch(r"\s*[+-]?[0-9]{1,40}\s*", value) is None:
             kinds = [*self.words, f"a whole number {max(self.low, int(self.unset))} to {self.high}"]
-            return Reading(Effect.IGNORED, f"{cannot_be(value, ' or '.join(kinds))}; multipathd ignores it")
+            return ValueOutcome(ValueEffect.IGNORED, f"{describe_bad_value(value, ' or '.join(kinds))}; multipathd ignores it")
         number = int(value)
         capped = min(max(number, self.low), self.high)
         if self.unset and capped == 0:
-            return Reading(Effect.UNSET, f"{number}: to multipathd that is no value at all")
-        return TAKEN if capped == number else Reading(Effect.CHANGED, f"is capped by multipathd: it takes {capped} for {number}")
+            return ValueOutcome(ValueEffect.UNSET, f"{number}: to multipathd that is no value at all")
+        return (
+            VALUE_ACCEPTED
+            if capped == number
+            else ValueOutcome(ValueEffect.CHANGED, f"is capped by multipathd: it takes {capped} for {number}")
+        )
 
 
 @dataclass(frozen=True)
 class LossTimeout:
     """`infinity` or a number. multipathd parses the longest numeric prefix and keeps the lower 32 bits. 0 means not set."""
 
-    def read(self, value: str) -> Reading:
+    def read(self, value: str) -> ValueOutcome:
         if value == "infinity":
-            return TAKEN
+            return VALUE_ACCEPTED
         match = re.match(r"\s*([+-]?[0-9]{1,40})", value)
         if match is None:
-            return Reading(Effect.IGNORED, f"{cannot_be(value, 'infinity or a number of seconds')}; multipathd ignores it")
+            return ValueOutcome(
+                ValueEffect.IGNORED, f"{describe_bad_value(value, 'infinity or a number of seconds')}; multipathd ignores it"
+            )
         number = int(match[1])
         effective = number & UINT_MAX if abs(number) <= ULONG_MAX else UINT_MAX
         if not effective:
-            return Reading(Effect.UNSET, f"{shown(value)}: to multipathd that is no value at all")
+            return ValueOutcome(ValueEffect.UNSET, f"{quote_for_message(value)}: to multipathd that is no value at all")
         if effective == number and not value[match.end() :].strip():
-            return TAKEN
+            return VALUE_ACCEPTED
         displayed = "infinity" if effective == UINT_MAX else effective
-        return Reading(Effect.CHANGED, f"is misread by multipathd: it takes {displayed} for {shown(value)}")
+        return ValueOutcome(ValueEffect.CHANGED, f"is misread by multipathd: it takes {displayed} for {quote_for_message(value)}")
 
 
 @dataclass(frozen=True)
 class Octal:
     """An octal file mode."""
 
-    def read(self, value: str) -> Reading:
+    def read(self, value: str) -> ValueOutcome:
         is_valid = re.fullmatch("[0-7]{1,5}", value) is not None and int(value, 8) <= 0o777
-        return TAKEN if is_valid else Reading(Effect.IGNORED, f"{cannot_be(value, 'an octal mode up to 0777')}; multipathd ignores it")
+        return (
+            VALUE_ACCEPTED
+            if is_valid
+            else ValueOutcome(ValueEffect.IGNORED, f"{describe_bad_value(value, 'an octal mode up to 0777')}; multipathd ignores it")
+        )
 
 
 @dataclass(frozen=True)
-class Text:
+class AnyText:
     """Any text. multipathd ignores a value that contains the `forbidden` character."""
 
     forbidden: str = ""
 
-    def read(self, value: str) -> Reading:
+    def read(self, value: str) -> ValueOutcome:
         if self.forbidden and self.forbidden in value:
-            return Reading(Effect.IGNORED, f"must not hold {self.forbidden!r}; multipathd ignores it")
-        return TAKEN
+            return ValueOutcome(ValueEffect.IGNORED, f"must not hold {self.forbidden!r}; multipathd ignores it")
+        return VALUE_ACCEPTED
 
 
 @dataclass(frozen=True)
@@ -139,28 +149,28 @@ class Expression:
 
     invertible: bool = False
 
-    def read(self, value: str) -> Reading:
+    def read(self, value: str) -> ValueOutcome:
         try:
-            read_rule(value, invertible=self.invertible)
+            compile_regex(value, invertible=self.invertible)
         except ExpressionError as error:
-            return Reading(Effect.BREAKS, f"is no regular expression: {error}")
-        return TAKEN
+            return ValueOutcome(ValueEffect.BREAKS, f"is no regular expression: {error}")
+        return VALUE_ACCEPTED
 
 
 @dataclass(frozen=True)
-class Exactly:
+class TypedValue:
     """A value that must be valid for `type`. With any other value, multipathd breaks or ignores it, as `otherwise` specifies."""
 
     type: ValueType
-    otherwise: Effect = Effect.BREAKS
+    otherwise: ValueEffect = ValueEffect.BREAKS
 
-    def read(self, value: str) -> Reading:
+    def read(self, value: str) -> ValueOutcome:
         try:
             self.type.parse(value)
         except ValueError as error:
-            consequence = "; multipathd ignores it" if self.otherwise is Effect.IGNORED else ""
-            return Reading(self.otherwise, f"{cannot_be(value, self.type.text, error)}{consequence}")
-        return TAKEN
+            consequence = "; multipathd ignores it" if self.otherwise is ValueEffect.IGNORED else ""
+            return ValueOutcome(self.otherwise, f"{describe_bad_value(value, self.type.text, error)}{consequence}")
+        return VALUE_ACCEPTED
 
 
 @dataclass(frozen=True)
@@ -180,24 +190,24 @@ class _NativeSelector:
 class Keyword:
     """One keyword. `since` is the first release that supports it. `obsolete` is the reason not to use it, or empty."""
 
-    reader: Reader
-    since: Version = (0, 0, 0)
+    reader: ValueReader
+    since: ToolsVersion = (0, 0, 0)
     obsolete: str = ""
 
 
 @dataclass(frozen=True)
-class KnownSection:
+class SectionGrammar:
     """The keywords and subsections that a section may contain. `repeats` names those that may occur more than once."""
 
     keywords: Mapping[str, Keyword]
-    sections: Mapping[str, "KnownSection"]
+    sections: Mapping[str, "SectionGrammar"]
     repeats: frozenset[str] = frozenset()
-    since: Version = (0, 0, 0)
+    since: ToolsVersion = (0, 0, 0)
 
 
 # -- the keywords -----------------------------------------------------------------------------------------------------
 
-_OPTIONS = {option.keyword: option for option in TABLES[Scope.DEFAULTS].values() if option.rendered}
+_OPTIONS = {option.keyword: option for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered}
 _YES_NO = Words(("yes", "no", "1", "0"))
 _NO_OR_NUMBER = Number(1, words=("no", "0"))
 _OFF_OR_NUMBER = Number(1, words=("off", "0"))
@@ -205,12 +215,12 @@ _ANY_NUMBER = Number(0)
 _POSITIVE = Number(0, unset=True)
 
 
-def _as_option(keyword: str) -> Exactly:
+def _as_option(keyword: str) -> TypedValue:
     """Return a reader that accepts the values of the option with that keyword. No other values work."""
-    return Exactly(_OPTIONS[keyword].type)
+    return TypedValue(_OPTIONS[keyword].type)
 
 
-def _as_options(table: Mapping[str, Option], excluded: Collection[str]) -> dict[str, Reader]:
+def _as_options(table: Mapping[str, Option], excluded: Collection[str]) -> dict[str, ValueReader]:
     """Apply `_as_option` to a whole table, for the keywords about which nothing is known beyond the option's type."""
     return {option.keyword: _as_option(option.keyword) for option in table.values() if option.keyword not in excluded}
 
@@ -218,23 +228,23 @@ def _as_options(table: Mapping[str, Option], excluded: Collection[str]) -> dict[
 _ON_OFF = ("off", "no", "0", "on", "yes", "1")
 _HANDLERS = Choice(("0", "1 alua", "1 emc", "1 rdac", "1 hp_sw"))
 
-_RESERVATION_KEY = Exactly(_OPTIONS["reservation_key"].type, Effect.IGNORED)
-_ACCESS: Mapping[str, Reader] = {"mode": Octal(), "uid": Text(), "gid": Text(), "reservation_key": _RESERVATION_KEY}
+_RESERVATION_KEY = TypedValue(_OPTIONS["reservation_key"].type, ValueEffect.IGNORED)
+_ACCESS: Mapping[str, ValueReader] = {"mode": Octal(), "uid": AnyText(), "gid": AnyText(), "reservation_key": _RESERVATION_KEY}
 
-_PER_MAP: Mapping[str, Reader] = _as_options(PER_MAP, _ACCESS) | {
+_PER_MAP: Mapping[str, ValueReader] = _as_options(PER_MAP, _ACCESS) | {
     "path_grouping_policy": Words(
         ("failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name", "group_by_tpg"),
     ),
-    "path_selector": Exactly(_NativeSelector()),
+    "path_selector": TypedValue(_NativeSelector()),
     "prio": _as_option("prio"),
-    "prio_args": Text(),
+    "prio_args": AnyText(),
     "failback": Number(0, words=("manual", "immediate", "followover"), unset=True),
     "rr_weight": Words(("priorities", "uniform")),
     "no_path_retry": Number(1, words=("fail", "queue", "0")),
     "rr_min_io": _POSITIVE,
     "rr_min_io_rq": _POSITIVE,
     "flush_on_last_del": Words(("yes", "no", "1", "0", "always", "unused", "never")),
-    "features": Exactly(Features(flags=("queue_if_no_path", "retain_attached_hw_handler"))),
+    "features": TypedValue(Features(flags=("queue_if_no_path", "retain_attached_hw_handler"))),
     "user_friendly_names": _YES_NO,
     "deferred_remove": _YES_NO,
     **dict.fromkeys(("delay_watch_checks", "delay_wait_checks", "ghost_delay"), _NO_OR_NUMBER),
@@ -250,12 +260,12 @@ _PER_MAP: Mapping[str, Reader] = _as_options(PER_MAP, _ACCESS) | {
 SYNONYMS: Mapping[str, str] = {"checker": "path_checker"}
 """Alternative keywords that multipathd accepts, mapped to the keyword that it prints."""
 
-_PER_PATH: Mapping[str, Reader] = {
-    "uid_attribute": Text(),
-    "getuid_callout": Text(),
+_PER_PATH: Mapping[str, ValueReader] = {
+    "uid_attribute": AnyText(),
+    "getuid_callout": AnyText(),
     "path_checker": _as_option("path_checker"),
     **{word: _as_option(keyword) for word, keyword in SYNONYMS.items()},
-    "alias_prefix": Text(forbidden="/"),
+    "alias_prefix": AnyText(forbidden="/"),
     "fast_io_fail_tmo": _OFF_OR_NUMBER,
     "dev_loss_tmo": LossTimeout(),
     "eh_deadline": _OFF_OR_NUMBER,
@@ -264,14 +274,14 @@ _PER_PATH: Mapping[str, Reader] = {
 }
 """Further keywords common to `defaults`, `device` and `overrides`."""
 
-_DEFAULTS: Mapping[str, Reader] = _as_options(DEFAULTS_ONLY, _PER_PATH) | {
+_DEFAULTS: Mapping[str, ValueReader] = _as_options(DEFAULTS_ONLY, _PER_PATH) | {
     "verbosity": Number(0, 4),
     "polling_interval": _as_option("polling_interval"),
     "max_polling_interval": _as_option("max_polling_interval"),
     **dict.fromkeys(("reassign_maps", "queue_without_daemon", "allow_usb_devices", "force_sync", "strict_timing"), _YES_NO),
-    **dict.fromkeys(("multipath_dir", "pg_timeout", "config_dir", "disable_changed_wwids", "uid_attrs"), Text()),
-    **dict.fromkeys(("bindings_file", "wwids_file", "prkeys_file"), Text()),
-    "max_fds": Number(0, MOST_FILES, ("max",), unset=True),
+    **dict.fromkeys(("multipath_dir", "pg_timeout", "config_dir", "disable_changed_wwids", "uid_attrs"), AnyText()),
+    **dict.fromkeys(("bindings_file", "wwids_file", "prkeys_file"), AnyText()),
+    "max_fds": Number(0, MAX_OPEN_FILES, ("max",), unset=True),
     "checker_timeout": _POSITIVE,
     **dict.fromkeys(("retrigger_tries", "retrigger_delay"), _ANY_NUMBER),
     **dict.fromkeys(("missing_uev_wait_timeout", "remove_retries"), _ANY_NUMBER),
@@ -286,8 +296,8 @@ _DEFAULTS: Mapping[str, Reader] = _as_options(DEFAULTS_ONLY, _PER_PATH) | {
     "max_retries": Number(0, 5, ("off",)),
 }
 
-_SINCE: Mapping[str, Version] = {option.keyword: option.since for option in _OPTIONS.values()} | {"vpd_vendor": (0, 8, 4)}
-_VALUES_SINCE: Mapping[str, Mapping[str, Version]] = {
+_SINCE: Mapping[str, ToolsVersion] = {option.keyword: option.since for option in _OPTIONS.values()} | {"vpd_vendor": (0, 8, 4)}
+_VALUES_SINCE: Mapping[str, Mapping[str, ToolsVersion]] = {
     **{option.keyword: option.values_since for option in _OPTIONS.values() if option.values_since},
     "flush_on_last_del": dict.fromkeys(("always", "unused", "never"), (0, 9, 9)),
 }
@@ -297,24 +307,24 @@ _OBSOLETE = (
 )
 
 
-def _keywords(*groups: Mapping[str, Reader]) -> dict[str, Keyword]:
+def _keywords(*groups: Mapping[str, ValueReader]) -> dict[str, Keyword]:
     readers = {name: reader for group in groups for name, reader in group.items()}
-    obsolete = {name.replace("-", "_"): REFUSED[name].why for name in _OBSOLETE}
+    obsolete = {name.replace("-", "_"): REFUSED_OPTIONS[name].reason for name in _OBSOLETE}
     return {name: Keyword(reader, _SINCE.get(name, (0, 0, 0)), obsolete.get(name, "")) for name, reader in readers.items()}
 
 
 _RULE, _PATTERN = Expression(invertible=True), Expression()
-_FILTER = KnownSection(
+_FILTER = SectionGrammar(
     _keywords(dict.fromkeys(("devnode", "wwid", "property", "protocol"), _RULE)),
-    {"device": KnownSection(_keywords({"vendor": _RULE, "product": _RULE}), {})},
+    {"device": SectionGrammar(_keywords({"vendor": _RULE, "product": _RULE}), {})},
     frozenset({"devnode", "wwid", "property", "protocol", "device"}),
 )
-_DEVICE = KnownSection(
+_DEVICE = SectionGrammar(
     _keywords(
         _PER_MAP,
         _PER_PATH,
         dict.fromkeys(("vendor", "product", "revision", "product_blacklist"), _PATTERN),
-        {"hardware_handler": Exactly(_HANDLERS), "vpd_vendor": Words(("undef", "hp3par")), "pg_timeout": Text()},
+        {"hardware_handler": TypedValue(_HANDLERS), "vpd_vendor": Words(("undef", "hp3par")), "pg_timeout": AnyText()},
     ),
     {},
 )
@@ -322,34 +332,34 @@ _PROTOCOLS = (
     "undef", "ccw", "cciss", "scsi:fcp", "scsi:spi", "scsi:ssa", "scsi:sbp", "scsi:srp", "scsi:iscsi", "scsi:sas", "scsi:adt", "scsi:ata",
     "scsi:usb", "scsi:unspec", "nvme:pcie", "nvme:rdma", "nvme:fc", "nvme:tcp", "nvme:loop", "nvme:apple-nvme", "nvme:unspec",
 )  # fmt: skip
-_PROTOCOL = KnownSection(
+_PROTOCOL = SectionGrammar(
     _keywords({"type": Words(_PROTOCOLS), **{name: _PER_PATH[name] for name in ("fast_io_fail_tmo", "dev_loss_tmo", "eh_deadline")}}),
     {},
     since=(0, 9, 0),
 )
-_MULTIPATH = KnownSection(_keywords(_PER_MAP, _ACCESS, {"wwid": Text(), "alias": Text(forbidden="/"), "pg_timeout": Text()}), {})
+_MULTIPATH = SectionGrammar(_keywords(_PER_MAP, _ACCESS, {"wwid": AnyText(), "alias": AnyText(forbidden="/"), "pg_timeout": AnyText()}), {})
 
-FILE = KnownSection(
+FILE_GRAMMAR = SectionGrammar(
     {},
     {
-        "defaults": KnownSection(_keywords(_PER_MAP, _PER_PATH, _ACCESS, _DEFAULTS), {}),
-        "devices": KnownSection({}, {"device": _DEVICE}, frozenset({"device"})),
-        "overrides": KnownSection(_keywords(_PER_MAP, _PER_PATH), {"protocol": _PROTOCOL}, frozenset({"protocol"})),
+        "defaults": SectionGrammar(_keywords(_PER_MAP, _PER_PATH, _ACCESS, _DEFAULTS), {}),
+        "devices": SectionGrammar({}, {"device": _DEVICE}, frozenset({"device"})),
+        "overrides": SectionGrammar(_keywords(_PER_MAP, _PER_PATH), {"protocol": _PROTOCOL}, frozenset({"protocol"})),
         "blacklist": _FILTER,
         "blacklist_exceptions": _FILTER,
-        "multipaths": KnownSection({}, {"multipath": _MULTIPATH}, frozenset({"multipath"})),
+        "multipaths": SectionGrammar({}, {"multipath": _MULTIPATH}, frozenset({"multipath"})),
     },
 )
 """The grammar of the whole file."""
 
 
-def since(keyword: str, value: str, known: Keyword) -> Version:
+def first_release(keyword: str, value: str, spec: Keyword) -> ToolsVersion:
     """Return the first release that supports a keyword with this value."""
-    return max(known.since, _VALUES_SINCE.get(keyword, {}).get(value, (0, 0, 0)))
+    return max(spec.since, _VALUES_SINCE.get(keyword, {}).get(value, (0, 0, 0)))
 
 
 @lru_cache(maxsize=256)
-def nearest(keyword: str, known: tuple[str, ...]) -> str | None:
+def closest_keyword(keyword: str, candidates: tuple[str, ...]) -> str | None:
     """Return the candidate that is most similar to the misspelled `keyword`, if any."""
-    matches = difflib.get_close_matches(keyword.lower()[:64].replace("-", "_"), known, n=1, cutoff=0.7)
+    matches = difflib.get_close_matches(keyword.lower()[:64].replace("-", "_"), candidates, n=1, cutoff=0.7)
     return matches[0] if matches else None

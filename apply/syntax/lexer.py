@@ -10,13 +10,13 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-LINE_BYTES = 1023
+CONF_LINE_BYTES = 1023
 """The maximum number of bytes that multipathd reads as one line."""
 
 _BLANKS = re.compile(r"[ \t\n\v\f\r\u0080-\U0010ffff]*")
 _WORD = re.compile(r'[^ \t\n\v\f\r\u0080-\U0010ffff!#{}"]+')
 _STRING = re.compile(r'(?:[^"]|"")*+')
-_SAID = re.compile(r'(?:[^"#!]++|"[^"]*+"?)*+')
+_BEFORE_COMMENT = re.compile(r'(?:[^"#!]++|"[^"]*+"?)*+')
 """The part of a line before its comment."""
 _LINE = re.compile(r"\r*[^\r\0]*")
 
@@ -38,7 +38,7 @@ class Token(NamedTuple):
     column: int
 
 
-class Line(NamedTuple):
+class ConfLine(NamedTuple):
     """One line as multipathd reads it. `number` and `column` give its 1-based start position in the text."""
 
     number: int
@@ -46,28 +46,28 @@ class Line(NamedTuple):
     column: int = 1
 
 
-def lines(text: str) -> Iterator[Line]:
+def split_conf_lines(text: str) -> Iterator[ConfLine]:
     """Split a text into lines as multipathd does."""
     for number, line in enumerate(text.split("\n"), start=1):
-        if len(line) * 3 <= LINE_BYTES or len(_encoded(line)) <= LINE_BYTES:
-            yield Line(number, _cut(line))
+        if len(line) * 3 <= CONF_LINE_BYTES or len(_encode(line)) <= CONF_LINE_BYTES:
+            yield ConfLine(number, _truncate(line))
             continue
-        raw, column = _encoded(line), 1
-        for start in range(0, len(raw), LINE_BYTES):
+        raw, column = _encode(line), 1
+        for start in range(0, len(raw), CONF_LINE_BYTES):
             # A character that is split here counts as whitespace on both sides, or as a replacement character inside a string.
-            piece = raw[start : start + LINE_BYTES].decode("utf-8", "replace")
-            yield Line(number, _cut(piece), column)
+            piece = raw[start : start + CONF_LINE_BYTES].decode("utf-8", "replace")
+            yield ConfLine(number, _truncate(piece), column)
             column += len(piece)
 
 
-def tokenise(line: Line) -> list[Token]:
+def tokenise(line: ConfLine) -> list[Token]:
     """Return the tokens of one line, excluding its comment."""
     text, offset = line.text, line.column
     tokens: list[Token] = []
     pos, in_string = 0, False
     while True:
         if not in_string:
-            pos = _end(_BLANKS, text, pos)
+            pos = _match_end(_BLANKS, text, pos)
         if pos >= len(text) or (not in_string and text[pos] in "#!"):
             return tokens
         char = text[pos]
@@ -79,15 +79,15 @@ def tokenise(line: Line) -> list[Token]:
             tokens.append(Token(TokenKind.BRACE, char, pos + offset))
             pos += 1
         else:
-            end = _end(_STRING if in_string else _WORD, text, pos)
+            end = _match_end(_STRING if in_string else _WORD, text, pos)
             word = text[pos:end].replace('""', '"') if in_string else text[pos:end]
             tokens.append(Token(TokenKind.WORD, word, pos + offset))
             pos = end
 
 
-def own_words(line: str) -> int:
+def conf_comment_start(line: str) -> int:
     """Return the index at which a line's comment begins. Comments are free text (see `store.text_decoding`)."""
-    return _end(_SAID, line, 0)
+    return _match_end(_BEFORE_COMMENT, line, 0)
 
 
 def is_brace(token: Token, text: str) -> bool:
@@ -109,16 +109,16 @@ def quote(value: str) -> str:
     return '"' + value.replace('"', '""') + '"'
 
 
-def _encoded(text: str) -> bytes:
+def _encode(text: str) -> bytes:
     return text.encode("utf-8", "surrogatepass")
 
 
-def _cut(text: str) -> str:
+def _truncate(text: str) -> str:
     """Truncate a line at a CR or NUL."""
-    return text[: _end(_LINE, text, 0)] if "\r" in text or "\0" in text else text
+    return text[: _match_end(_LINE, text, 0)] if "\r" in text or "\0" in text else text
 
 
-def _end(pattern: re.Pattern[str], text: str, at: int) -> int:
+def _match_end(pattern: re.Pattern[str], text: str, pos: int) -> int:
     """Return the end of the match at `pos`, for a pattern that always matches because it accepts the empty string."""
-    match = pattern.match(text, at)
-    return match.end() if match else at
+    match = pattern.match(text, pos)
+    return match.end() if match else pos

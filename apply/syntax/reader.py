@@ -18,20 +18,20 @@ from typing import NamedTuple
 
 import msgspec
 
-from apply.options.problems import shown
-from apply.syntax.keywords import FILE, KnownSection
-from apply.syntax.lexer import LINE_BYTES, Line, Token, TokenKind, is_brace, lines, tokenise, value_of
+from apply.options.problems import quote_for_message
+from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar
+from apply.syntax.lexer import CONF_LINE_BYTES, ConfLine, Token, TokenKind, is_brace, split_conf_lines, tokenise, value_of
 from store.limits import limit
 
 # multipathd treats these words as section headers wherever they occur.
-_HEADERS = frozenset({*FILE.sections, "device", "multipath"})
-_MAY_OPEN = _HEADERS.union(*(section.sections for section in FILE.sections.values()))
-_PLAIN = re.compile(r'([ \t]*)(?:([a-z_0-9]+) (?:"([ !#-~]*)"|([\w./:+-]+)|\{)|(\})|#.*|)', re.ASCII)
-_PLAIN_LENGTH = LINE_BYTES // 4
+_HEADERS = frozenset({*FILE_GRAMMAR.sections, "device", "multipath"})
+_MAY_OPEN = _HEADERS.union(*(section.sections for section in FILE_GRAMMAR.sections.values()))
+_GENERATED_LINE = re.compile(r'([ \t]*)(?:([a-z_0-9]+) (?:"([ !#-~]*)"|([\w./:+-]+)|\{)|(\})|#.*|)', re.ASCII)
+_MAX_GENERATED_LENGTH = CONF_LINE_BYTES // 4
 """A line of at most this many characters is never long enough to be read as two lines."""
 
 
-class SyntaxFault(NamedTuple):
+class ConfSyntaxError(NamedTuple):
     """A syntax error and its 1-based position."""
 
     line: int
@@ -73,33 +73,33 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
         return result
 
 
-NOTHING = Statement("", None)
+EMPTY_CONF = Statement("", None)
 """The root of an empty text."""
 
 
-def read(text: str) -> Statement:
+def read_conf(text: str) -> Statement:
     """Parse a text into a nameless root statement that contains its sections, ignoring syntax errors."""
-    return parse(text)[0]
+    return parse_conf(text)[0]
 
 
 @lru_cache(maxsize=16)
-def parse(text: str) -> tuple[Statement, tuple[SyntaxFault, ...]]:
+def parse_conf(text: str) -> tuple[Statement, tuple[ConfSyntaxError, ...]]:
     """Return the root statement of a text and all its syntax errors.
 
     Recent results are cached, because a host's configuration is read back repeatedly and rarely changes.
     """
-    root = plain(text)
-    return (root, ()) if root is not None else _tokenised(text)
+    root = parse_generated(text)
+    return (root, ()) if root is not None else _parse_tokens(text)
 
 
-def plain(text: str) -> Statement | None:
+def parse_generated(text: str) -> Statement | None:
     """Parse error-free, machine-generated text without tokenizing it. This fast path returns None for any other text."""
     rows = text.split("\n")
-    if max(map(len, rows)) > _PLAIN_LENGTH:
+    if max(map(len, rows)) > _MAX_GENERATED_LENGTH:
         return None
     children: list[Statement] = []
     parents: list[list[Statement]] = []
-    for number, line in enumerate(map(_plain_line, rows), start=1):
+    for number, line in enumerate(map(_parse_generated_line, rows), start=1):
         if line is None:
             return None
         keyword, value, column, value_column = line
@@ -117,9 +117,9 @@ def plain(text: str) -> Statement | None:
 
 
 @lru_cache(maxsize=8 * limit("luns_per_node"))
-def _plain_line(line: str) -> tuple[str, str | None, int, int] | None:
+def _parse_generated_line(line: str) -> tuple[str, str | None, int, int] | None:
     """Return a line's keyword, value and their columns. The keyword is `}` at the end of a section, and "" for a blank or comment line."""
-    match = _PLAIN.fullmatch(line)
+    match = _GENERATED_LINE.fullmatch(line)
     if match is None:
         return None
     indent, keyword, quoted, bare, closing = match.groups()
@@ -129,44 +129,46 @@ def _plain_line(line: str) -> tuple[str, str | None, int, int] | None:
     return keyword or closing or "", value, len(indent) + 1, len(indent) + len(keyword or "") + 2
 
 
-def _tokenised(text: str) -> tuple[Statement, tuple[SyntaxFault, ...]]:
+def _parse_tokens(text: str) -> tuple[Statement, tuple[ConfSyntaxError, ...]]:
     children: list[Statement] = []
     root = Statement("", None, children=children)
-    errors: list[SyntaxFault] = []
-    stack: list[tuple[Statement, list[Statement], KnownSection | None]] = [(root, children, FILE)]
-    for line in lines(text):
+    errors: list[ConfSyntaxError] = []
+    stack: list[tuple[Statement, list[Statement], SectionGrammar | None]] = [(root, children, FILE_GRAMMAR)]
+    for line in split_conf_lines(text):
         tokens = tokenise(line)
         if not tokens:
             continue
         if is_brace(tokens[0], "}"):
             if len(tokens) > 1:
-                errors.append(_fault(line, tokens[1], f"{shown(tokens[1].text)} stands behind '}}': put it on a line of its own"))
+                errors.append(
+                    _error_at(line, tokens[1], f"{quote_for_message(tokens[1].text)} stands behind '}}': put it on a line of its own")
+                )
             if len(stack) > 1:
                 stack.pop()
             else:
-                errors.append(_fault(line, tokens[0], "'}' closes nothing"))
+                errors.append(_error_at(line, tokens[0], "'}' closes nothing"))
             continue
         _, siblings, grammar = stack[-1]
-        if _opens(tokens, grammar):
+        if _is_header(tokens, grammar):
             children = []
             section = Statement(tokens[0].text, None, line.number, tokens[0].column, tokens[0].column, children)
             siblings.append(section)
             stack.append((section, children, grammar.sections.get(section.keyword) if grammar else None))
-            error = _header_fault(line, tokens)
+            error = _header_error(line, tokens)
         else:
-            error, statement = _setting(line, tokens)
+            error, statement = _parse_setting(line, tokens)
             if statement is not None:
                 siblings.append(statement)
         if error is not None:
             errors.append(error)
     errors += [
-        SyntaxFault(unclosed.line, unclosed.column, f"the section {shown(unclosed.keyword)} is never closed")
+        ConfSyntaxError(unclosed.line, unclosed.column, f"the section {quote_for_message(unclosed.keyword)} is never closed")
         for unclosed, _, _ in stack[1:]
     ]
     return root, tuple(errors)
 
 
-def _opens(tokens: Sequence[Token], grammar: KnownSection | None) -> bool:
+def _is_header(tokens: Sequence[Token], grammar: SectionGrammar | None) -> bool:
     """Return whether multipathd treats the line as a section header."""
     first = tokens[0]
     if first.kind is not TokenKind.WORD:
@@ -175,35 +177,46 @@ def _opens(tokens: Sequence[Token], grammar: KnownSection | None) -> bool:
     return is_subsection or first.text in _HEADERS or (len(tokens) > 1 and is_brace(tokens[1], "{"))
 
 
-def _header_fault(line: Line, tokens: Sequence[Token]) -> SyntaxFault | None:
+def _header_error(line: ConfLine, tokens: Sequence[Token]) -> ConfSyntaxError | None:
     if len(tokens) < 2 or not is_brace(tokens[1], "{"):
-        return _fault(line, tokens[0], f"there is no '{{' behind {shown(tokens[0].text)}: both must stand on one line")
-    return _fault(line, tokens[2], f"{shown(tokens[2].text)} stands behind '{{': put it on a line of its own") if tokens[2:] else None
+        return _error_at(line, tokens[0], f"there is no '{{' behind {quote_for_message(tokens[0].text)}: both must stand on one line")
+    return (
+        _error_at(line, tokens[2], f"{quote_for_message(tokens[2].text)} stands behind '{{': put it on a line of its own")
+        if tokens[2:]
+        else None
+    )
 
 
-def _setting(line: Line, tokens: list[Token]) -> tuple[SyntaxFault | None, Statement | None]:
+def _parse_setting(line: ConfLine, tokens: list[Token]) -> tuple[ConfSyntaxError | None, Statement | None]:
     """Parse a `keyword value` line. Return its syntax error and its statement, each of which may be None."""
     first, rest = tokens[0], tokens[1:]
     if first.kind is not TokenKind.WORD:
-        return _fault(line, first, f"a line cannot begin with {first.text}"), None
+        return _error_at(line, first, f"a line cannot begin with {first.text}"), None
     keyword, value = first.text, value_of(tokens)
     if value is None:
         if not rest:
-            return _fault(line, first, f"{shown(keyword)} has no value"), None
-        return _fault(line, rest[0], f"the value of {shown(keyword)} is a brace, which must be in double quotes"), None
+            return _error_at(line, first, f"{quote_for_message(keyword)} has no value"), None
+        return _error_at(line, rest[0], f"the value of {quote_for_message(keyword)} is a brace, which must be in double quotes"), None
     statement = Statement(keyword, value, line.number, first.column, rest[0].column)
     if rest[0].kind is TokenKind.WORD:
-        extra = f"the value of {shown(keyword)} has several words: put it in double quotes, or multipathd drops all after its first word"
-        return (_fault(line, rest[1], extra) if rest[1:] else None), statement
+        extra = (
+            f"the value of {quote_for_message(keyword)} has several words: "
+            f"put it in double quotes, or multipathd drops all after its first word"
+        )
+        return (_error_at(line, rest[1], extra) if rest[1:] else None), statement
     after_quotes = [n for n, token in enumerate(rest[1:], start=2) if token.kind is TokenKind.QUOTE]
     if not after_quotes:
-        return _fault(line, rest[0], "the closing quote is missing"), statement
+        return _error_at(line, rest[0], "the closing quote is missing"), statement
     return (
-        _fault(line, rest[after_quotes[0]], f"{shown(rest[after_quotes[0]].text)} stands behind the closing quote, where nothing may")
+        _error_at(
+            line,
+            rest[after_quotes[0]],
+            f"{quote_for_message(rest[after_quotes[0]].text)} stands behind the closing quote, where nothing may",
+        )
         if rest[after_quotes[0] :]
         else None
     ), statement
 
 
-def _fault(line: Line, token: Token, message: str) -> SyntaxFault:
-    return SyntaxFault(line.number, token.column, message)
+def _error_at(line: ConfLine, token: Token, message: str) -> ConfSyntaxError:
+    return ConfSyntaxError(line.number, token.column, message)

@@ -8,17 +8,17 @@ multipath-tools 0.9.4.
 from collections.abc import Mapping
 
 from apply.options.option import Scope
-from apply.options.tables import TABLES
+from apply.options.tables import OPTION_TABLES
 from apply.options.values import ValueType, YesNo
 
 _MISPRINTED = frozenset({"force_sync", "retrigger_tries"})
 """multipath-tools 0.9.4 always prints `yes` and `0` for these. It also prints `max` for a `max_fds` that equals the system limit."""
 
 _TYPES: Mapping[str, ValueType] = {
-    **{option.keyword: option.type for option in TABLES[Scope.DEFAULTS].values() if option.rendered},
+    **{option.keyword: option.type for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered},
     **dict.fromkeys(("user_friendly_names", "retain_attached_hw_handler"), YesNo()),
 }
-_TEXTS = frozenset({"alias", "wwid", "vendor", "product", "revision", "product_blacklist", "prio_args", "enable_foreign"})
+_VERBATIM = frozenset({"alias", "wwid", "vendor", "product", "revision", "product_blacklist", "prio_args", "enable_foreign"})
 """Keywords whose values are compared verbatim."""
 
 
@@ -29,11 +29,11 @@ def same_value(key: str, wanted: str, actual: str | None) -> bool:
     if key in _MISPRINTED or (key == "max_fds" and actual == "max"):
         return True
     if key == "reservation_key":
-        return _hexadecimal(wanted) == _hexadecimal(actual)
-    return wanted == actual or (key not in _TEXTS and _canonical(key, wanted) == _canonical(key, actual))
+        return _normalize_hex(wanted) == _normalize_hex(actual)
+    return wanted == actual or (key not in _VERBATIM and _canonical(key, wanted) == _canonical(key, actual))
 
 
-def _hexadecimal(value: str) -> str:
+def _normalize_hex(value: str) -> str:
     key, colon, flag = value.strip().lower().removeprefix("0x").partition(":")
     return key.lstrip("0") + colon + flag
 

@@ -9,15 +9,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from apply.options.values import NODE_NAME, STORAGE_ID, split_list
-from store.booleans import truth
+from apply.options.values import NODE_NAME_PATTERN, STORAGE_ID, split_list
+from store.booleans import parse_bool
 from store.limits import limit
 
 BLOCK_TYPES = frozenset({"lvm", "lvmthin", "iscsi", "iscsidirect", "zfspool"})
 """Storage types whose data may be on a LUN of this host."""
-TYPES = BLOCK_TYPES | frozenset({"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", "pbs", "rbd", "sheepdog", "zfs"})
+PROXMOX_TYPES = BLOCK_TYPES | frozenset(
+    {"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", "pbs", "rbd", "sheepdog", "zfs"}
+)
 """All storage types in current and past Proxmox VE documentation."""
-TAKEN = ("vgname", "pool", "base", "portal", "target", "nodes", "shared", "disable")
+READ_PROPERTIES = ("vgname", "pool", "base", "portal", "target", "nodes", "shared", "disable")
 """The properties that are read in addition to type and ID."""
 
 _HEADER = re.compile(r"(?=\S++(?:(?<=:)\s++\S++)?\s*+\Z)(\S+):\s*+(\S++)\s*", re.ASCII)
@@ -29,7 +31,7 @@ _PROPERTY = re.compile(r"\s+(\S+)(?:\s++(.*\S))?\s*", re.ASCII)
 _WORD = re.compile(r"[!-~]{1,255}")
 _LUN_VOLUME = re.compile(r"(?:\d+\.)*((?:scsi|dm-uuid-mpath)-.+)")
 _FLAGS = frozenset({"shared", "disable"})
-_FOR_ALL = frozenset({"iscsi", "iscsidirect"})
+_ALWAYS_SHARED = frozenset({"iscsi", "iscsidirect"})
 """Types that are always shared, regardless of their `shared` property."""
 
 
@@ -95,8 +97,8 @@ def read_storage_cfg(text: str | bytes) -> StorageCfg:
     reader = _Reader()
     for number, line in enumerate(decoded.split("\n"), start=1):
         reader.feed(number, line)
-    reader.end()
-    storages, max_storages, skipped = list(reader.found.values()), limit("storage_cfg_storages"), reader.skipped
+    reader.end_section()
+    storages, max_storages, skipped = list(reader.storages.values()), limit("storage_cfg_storages"), reader.skipped
     skipped += [
         Skipped(storage.line, f"storage {storage.id} is skipped: only {max_storages} storages are read")
         for storage in storages[max_storages:]
@@ -111,10 +113,10 @@ def read_storage_cfg(text: str | bytes) -> StorageCfg:
 class _Reader:
     """The state of one pass over a text."""
 
-    found: dict[str, ProxmoxStorage] = field(default_factory=dict)
+    storages: dict[str, ProxmoxStorage] = field(default_factory=dict)
     swallowed: list[int] = field(default_factory=list)
     skipped: list[Skipped] = field(default_factory=list)
-    inside: bool = False
+    in_section: bool = False
     header: tuple[str, str, int] | None = None
     """The type, ID and line of the current section, or None in a skipped section."""
     options: dict[str, str] = field(default_factory=dict)
@@ -123,36 +125,36 @@ class _Reader:
         if line.lstrip().startswith("#"):
             return
         if line in ("", "0"):  # the strings that are false in Perl
-            self.end()
-        elif self.inside:
-            self.property(number, line)
+            self.end_section()
+        elif self.in_section:
+            self.read_property(number, line)
         elif match := _HEADER.fullmatch(line):
             kind, name = match[1].lower(), match[2]
-            self.inside, self.options = True, {}
+            self.in_section, self.options = True, {}
             if not (STORAGE_ID.fullmatch(name) and _WORD.fullmatch(name)):
                 self.skipped.append(Skipped(number, "this storage is skipped: its ID is not valid"))
-            elif kind not in TYPES:
+            elif kind not in PROXMOX_TYPES:
                 self.skipped.append(Skipped(number, _unknown_type(kind, name)))
             else:
                 self.header = (kind, name, number)
         elif _MALFORMED_HEADER.match(line):
             self.skipped.append(Skipped(number, "this section is skipped: its first line must be `TYPE: ID`, without indentation"))
 
-    def property(self, number: int, line: str) -> None:
+    def read_property(self, number: int, line: str) -> None:
         match = _PROPERTY.fullmatch(line)
         if match is None:
             if _HEADER.fullmatch(line):
                 self.swallowed.append(number)
-        elif match[1] in TAKEN and match[1] not in self.options and (match[2] or match[1] in _FLAGS):
+        elif match[1] in READ_PROPERTIES and match[1] not in self.options and (match[2] or match[1] in _FLAGS):
             self.options[match[1]] = match[2] or "1"
 
-    def end(self) -> None:
-        if self.inside and self.header is not None:
-            storage = _storage(*self.header, self.options)
-            if earlier := self.found.pop(storage.id, None):
+    def end_section(self) -> None:
+        if self.in_section and self.header is not None:
+            storage = _build_storage(*self.header, self.options)
+            if earlier := self.storages.pop(storage.id, None):
                 self.skipped.append(Skipped(earlier.line, f"storage {storage.id} is skipped: line {storage.line} defines it again"))
-            self.found[storage.id] = storage
-        self.inside, self.header, self.options = False, None, {}
+            self.storages[storage.id] = storage
+        self.in_section, self.header, self.options = False, None, {}
 
 
 def _unknown_type(kind: str, name: str) -> str:
@@ -162,7 +164,7 @@ def _unknown_type(kind: str, name: str) -> str:
     return f"storage {name} is skipped: Pathmesh does not know the type {kind}, which may belong to a plugin"
 
 
-def _storage(kind: str, name: str, line: int, options: Mapping[str, str]) -> ProxmoxStorage:
+def _build_storage(kind: str, name: str, line: int, options: Mapping[str, str]) -> ProxmoxStorage:
     def word(option: str) -> str:
         value = options.get(option, "")
         return value if _WORD.fullmatch(value) else ""
@@ -176,7 +178,7 @@ def _storage(kind: str, name: str, line: int, options: Mapping[str, str]) -> Pro
         base=word("base"),
         portal=word("portal"),
         target=word("target"),
-        nodes=frozenset(filter(NODE_NAME.fullmatch, split_list(options["nodes"]))) if "nodes" in options else None,
-        shared=kind in _FOR_ALL or truth(options.get("shared", "")) is True,
-        disable=truth(options.get("disable", "")) is True,
+        nodes=frozenset(filter(NODE_NAME_PATTERN.fullmatch, split_list(options["nodes"]))) if "nodes" in options else None,
+        shared=kind in _ALWAYS_SHARED or parse_bool(options.get("shared", "")) is True,
+        disable=parse_bool(options.get("disable", "")) is True,
     )

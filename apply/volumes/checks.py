@@ -10,10 +10,10 @@ import stat
 from collections.abc import Callable, Collection
 from pathlib import Path
 
-from apply.config.expected_portals import is_on
+from apply.config.expected_portals import is_enabled_on
 from apply.config.model import Model, Storage
 from apply.options.wwid import device_path
-from apply.volumes.usage import kind_of
+from apply.volumes.usage import classify_device
 from store.codes.storages import DEVICE_MISSING, WRONG_DEVICE
 from store.errors import UnavailableError, UsageError
 
@@ -36,7 +36,7 @@ def usable_storage(model: Model, name: str, node: str) -> Storage:
         raise UsageError(f"there is no storage {name[:80]!r}", code="not-found", hint="see `pathmesh storage ls`")
     if not storage.enabled:
         raise UsageError(f"the storage {name} is disabled", code="storage-disabled", hint=f"pathmesh storage set {name} --delete disable")
-    if not is_on(storage, node):
+    if not is_enabled_on(storage, node):
         on = ", ".join(sorted(storage.nodes or ()))
         raise UsageError(f"the storage {name} is not for {node}", code="not-on-node", hint=f"it is on {on}")
     if storage.base is not None:
@@ -44,7 +44,7 @@ def usable_storage(model: Model, name: str, node: str) -> Storage:
     return storage
 
 
-def base_map(model: Model, storage: Storage) -> str:
+def base_wwid(model: Model, storage: Storage) -> str:
     """Return the WWID of the base LUN of an `lvm` storage. Raises UsageError `no-base` or `broken-base`."""
     if storage.base is None:
         hint = f"pathmesh storage set {storage.id} base=<storage>:<WWID>"
@@ -56,7 +56,7 @@ def base_map(model: Model, storage: Storage) -> str:
     return wwid
 
 
-def chosen_volumes(model: Model, storage: Storage, volume: str | None) -> tuple[str, ...]:
+def resolve_volumes(model: Model, storage: Storage, volume: str | None) -> tuple[str, ...]:
     """Resolve a WWID, an alias or `<storage>:<WWID>` to WWIDs. None selects all volumes. Raises UsageError `no-such-volume`."""
     offered = volumes_of(storage, model)
     if volume is None:
@@ -69,7 +69,7 @@ def chosen_volumes(model: Model, storage: Storage, volume: str | None) -> tuple[
     return (wwid,)
 
 
-def logical_volumes(storage: Storage, volumes: Collection[str]) -> tuple[str, ...]:
+def resolve_logical_volumes(storage: Storage, volumes: Collection[str]) -> tuple[str, ...]:
     """Resolve NAME, `<group>/NAME` or `<storage>:NAME` to logical volume names. Raises UsageError `no-such-volume`."""
     names = []
     for volume in volumes:
@@ -101,7 +101,7 @@ def check_device(wwid: str, root: Path = Path("/"), number_of: Callable[[Path], 
         message = f"{path}: there is no such device on this node"
         raise UnavailableError(message, code=DEVICE_MISSING)
     node = link.resolve()
-    actual = kind_of(number_of(node), root)
+    actual = classify_device(number_of(node), root)
     if actual != ("map", wwid):
         description = f"the {actual[0]} of {actual[1]}" if actual[1] else "something else"
         message = f"{path} leads to {node.name}, which is {description} and not the map of this LUN"

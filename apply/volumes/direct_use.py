@@ -4,8 +4,8 @@ import asyncio
 from collections.abc import Collection
 from pathlib import Path
 
-from apply.volumes.in_use import HostInUse
-from apply.volumes.usage import openers
+from apply.volumes.in_use import HostUsageCheck
+from apply.volumes.usage import find_openers
 
 _DAEMON = "multipathd"
 
@@ -16,7 +16,7 @@ async def direct_use(devices: Collection[str], root: Path = Path("/")) -> str:
 
 
 def _direct_use(devices: Collection[str], root: Path) -> str:
-    host, names = HostInUse(root), {}
+    host, names = HostUsageCheck(root), {}
     for name in sorted(devices):
         disk = root / "sys" / "block" / name
         for device in (disk, *sorted(marker.parent for marker in disk.glob("*/partition"))):
@@ -26,7 +26,7 @@ def _direct_use(devices: Collection[str], root: Path) -> str:
                 names[(device / "dev").read_text().strip()] = device.name
             except OSError:
                 continue
-    for number, programs in sorted(openers(names, root).items()):
+    for number, programs in sorted(find_openers(names, root).items()):
         # multipathd itself keeps the paths open in order to check them.
         if others := [program for program in programs if program.split()[0] != _DAEMON]:
             return f"{names[number]} is opened by {', '.join(others)}"

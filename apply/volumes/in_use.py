@@ -12,45 +12,45 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Protocol
 
-from apply.host.run_command import HostPrograms, Programs
+from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.host.sysfs import Sysfs
 from store.errors import UnavailableError
 
-PROBE_SECONDS = 5.0
-_COUNTS = 3
+OPEN_COUNT_PROBE_SECONDS = 5.0
+_MAX_COUNT_ATTEMPTS = 3
 """How often the open count is read while the agent's own programs may be contributing to it."""
 _ESCAPE = re.compile(r"\\([0-7]{3})")
 _PARTITION = re.compile(r"(?:-part|p)?[0-9]+")
-_BY = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
+_TAG_DIRECTORIES = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
-class InUse(Protocol):
+class UsageCheck(Protocol):
     """The usage check that runs before a LUN is pruned."""
 
     async def reason(self, wwid: str, name: str = "") -> str:
         """Return a short description of the LUN's user on this host, or an empty string. `name` is the map's current or last name."""
 
 
-class NothingInUse:
+class NullUsageCheck:
     """The usage check of a simulated host, whose maps are not block devices."""
 
     async def reason(self, wwid: str, name: str = "") -> str:
         return ""
 
 
-class HostInUse:
+class HostUsageCheck:
     """The usage check of a real host. `root` contains /sys, /proc, /dev and /etc."""
 
-    def __init__(self, root: Path = Path("/"), programs: Programs | None = None) -> None:
+    def __init__(self, root: Path = Path("/"), programs: ProgramRunner | None = None) -> None:
         self._sysfs = Sysfs(root / "sys")
         self._root = root
-        self._programs = programs or HostPrograms()
+        self._programs = programs or HostProgramRunner()
 
     async def reason(self, wwid: str, name: str = "") -> str:
-        usage = await asyncio.to_thread(self._seen, wwid, name)
+        usage = await asyncio.to_thread(self._use_from_files, wwid, name)
         return await self._open_count(wwid) if usage is None else usage
 
-    def _seen(self, wwid: str, name: str) -> str | None:
+    def _use_from_files(self, wwid: str, name: str) -> str | None:
         """Return the user that sysfs, /proc or fstab shows.
 
         If there is none, return an empty string if the map does not exist, and None if it does and its open count must be checked.
@@ -62,23 +62,27 @@ class HostInUse:
             return f"whether there is a map of it cannot be told: {block}: {error.strerror}"
         device = self._sysfs.find_map(wwid)
         if device is None:
-            return self._in_fstab(lambda spec: _means(spec, wwid, name))
-        return self.stacked_use(device) or self._in_fstab(lambda spec: self._node(spec) == device.name or _means(spec, wwid, name)) or None
+            return self._in_fstab(lambda spec: _refers_to_lun(spec, wwid, name))
+        return (
+            self.stacked_use(device)
+            or self._in_fstab(lambda spec: self._kernel_name(spec) == device.name or _refers_to_lun(spec, wwid, name))
+            or None
+        )
 
     def stacked_use(self, device: Path) -> str:
         """Return the holders, the mount or the swap area on the block device with this sysfs directory, or an empty string."""
         holders = sorted(path.name for path in _listing(device / "holders"))
         if holders:
-            return f"held by {', '.join(_title(self._sysfs.root / 'block' / name) for name in holders[:4])}"
+            return f"held by {', '.join(_display_name(self._sysfs.root / 'block' / name) for name in holders[:4])}"
         return self._mounted(_read(device / "dev"), device.name)
 
     def _mounted(self, number: str, name: str) -> str:
         for line in _read(self._root / "proc" / "self" / "mountinfo").splitlines():
             fields = line.split()
-            if len(fields) > 4 and (fields[2] == number or self._node(_source(fields)) == name):
+            if len(fields) > 4 and (fields[2] == number or self._kernel_name(_mount_source(fields)) == name):
                 return f"mounted on {_unescaped(fields[4])}"
         for line in _read(self._root / "proc" / "swaps").splitlines()[1:]:
-            if self._node(line.split()[0]) == name:
+            if self._kernel_name(line.split()[0]) == name:
                 return "used as swap"
         return ""
 
@@ -90,7 +94,7 @@ class HostInUse:
                 return f"named in fstab for {fields[1] if len(fields) > 1 else fields[0]}"
         return ""
 
-    def _node(self, device: str) -> str:
+    def _kernel_name(self, device: str) -> str:
         """Return the kernel name of a device node, following symbolic links."""
         if not device.startswith("/dev/"):
             return ""
@@ -107,10 +111,10 @@ class HostInUse:
         """
         argv = ("dmsetup", "info", "--columns", "--noheadings", "-o", "open", "--uuid", f"mpath-{wwid}")
         count = ""
-        for _ in range(_COUNTS):
-            await self._programs.readers(PROBE_SECONDS)
+        for _ in range(_MAX_COUNT_ATTEMPTS):
+            await self._programs.wait_for_readers(OPEN_COUNT_PROBE_SECONDS)
             try:
-                output = await self._programs.run(*argv, seconds=PROBE_SECONDS)
+                output = await self._programs.run(*argv, seconds=OPEN_COUNT_PROBE_SECONDS)
             except UnavailableError as error:
                 return f"whether it is open cannot be told: {error.message}"
             count = output.stdout.strip()
@@ -118,12 +122,12 @@ class HostInUse:
                 return "dmsetup does not say whether it is open"
             if not int(count):
                 return ""
-            if not await self._programs.readers(0.0):
+            if not await self._programs.wait_for_readers(0.0):
                 break
         return f"open {count} times"
 
 
-def _source(fields: list[str]) -> str:
+def _mount_source(fields: list[str]) -> str:
     """Return the mount source in a mountinfo line (proc_pid_mountinfo(5)).
 
     The source is needed because a file system that spans several devices has a device number of its own.
@@ -140,18 +144,18 @@ def _device_of(spec: str) -> str:
     """Return the device path of an fstab entry, resolving tags and octal escapes (fstab(5))."""
     text = _unescaped(spec)
     tag, equals, value = text.partition("=")
-    return f"/dev/disk/{_BY[tag]}/{value.strip(chr(34))}" if equals and tag in _BY else text
+    return f"/dev/disk/{_TAG_DIRECTORIES[tag]}/{value.strip(chr(34))}" if equals and tag in _TAG_DIRECTORIES else text
 
 
-def _means(device: str, wwid: str, name: str) -> bool:
+def _refers_to_lun(device: str, wwid: str, name: str) -> bool:
     """Return whether a path refers to a LUN's map or a partition of it, by WWID or by name. The device need not exist."""
     directory, _, last = device.rpartition("/")
     if directory == "/dev/disk/by-id" and (wwid in last or f"wwn-0x{wwid[1:]}" in last):
         return True
-    return _names(device, {wwid, name} - {""})
+    return _refers_to_name(device, {wwid, name} - {""})
 
 
-def _names(device: str, names: Collection[str]) -> bool:
+def _refers_to_name(device: str, names: Collection[str]) -> bool:
     """Return whether a path refers to a map with one of these names, or to a partition of it."""
     directory, _, last = device.rpartition("/")
     if directory not in ("/dev/mapper", "/dev/disk/by-id"):
@@ -161,16 +165,16 @@ def _names(device: str, names: Collection[str]) -> bool:
     return any(not suffix or _PARTITION.fullmatch(suffix) for suffix in suffixes)
 
 
-def place_in_fstab(fstab: str, name: str) -> str:
+def fstab_mount_point(fstab: str, name: str) -> str:
     """Return the mount point that this fstab text has for the named map or a partition of it, or an empty string."""
     for line in fstab.splitlines():
         fields = line.split()
-        if len(fields) > 1 and not fields[0].startswith("#") and _names(_device_of(fields[0]), {name}):
+        if len(fields) > 1 and not fields[0].startswith("#") and _refers_to_name(_device_of(fields[0]), {name}):
             return _unescaped(fields[1])
     return ""
 
 
-def _title(device: Path) -> str:
+def _display_name(device: Path) -> str:
     return _read(device / "dm" / "name") or device.name
 
 

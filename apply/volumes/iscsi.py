@@ -6,11 +6,11 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
-from apply.host.iscsi_sessions import sessions
-from apply.host.run_command import Output, Programs
+from apply.host.iscsi_sessions import count_iscsi_sessions
+from apply.host.run_command import ProgramOutput, ProgramRunner
 from apply.volumes import chap_file
-from apply.volumes.chap_file import Chap, ChapFile
-from apply.volumes.iscsi_records import discovery_records, put, replaced_settings, session_records
+from apply.volumes.chap_file import ChapCredentials, ChapFile
+from apply.volumes.iscsi_records import discovery_records, replaced_settings, session_records, update_iscsi_record
 from store.codes.entry import Code
 from store.codes.host import PERMISSION
 from store.codes.storages import ISCSID_DOWN, LOGIN_FAILED, LOGIN_REFUSED, PORTAL_UNREACHABLE
@@ -19,14 +19,14 @@ from store.errors import UnavailableError
 LOGIN_SECONDS = 150.0
 """Longer than open-iscsi's own login timeout, which is 8 attempts of 15 s by default. A login is never killed half-way."""
 RECORD_SECONDS = 60.0
-LOCK_SECONDS = 30.0
+ISCSI_LOCK_SECONDS = 30.0
 """How long to wait for the lock on open-iscsi's records. open-iscsi itself waits as long."""
 _SESSION_EXISTS = 15
 _LOGIN_FAILED = 19
 _NO_RECORDS = 21
 _NOT_AUTHORIZED = 24
 
-MEANINGS: Mapping[int, tuple[Code, str]] = {
+ISCSIADM_ERRORS: Mapping[int, tuple[Code, str]] = {
     4: (PORTAL_UNREACHABLE, "the portal cannot be reached"),
     5: (LOGIN_REFUSED, "the target refuses the login, or is not at this portal"),
     8: (PORTAL_UNREACHABLE, "the portal does not answer"),
@@ -38,7 +38,7 @@ MEANINGS: Mapping[int, tuple[Code, str]] = {
 """The code and message for each exit status of iscsiadm(8). Authorization failures get a more detailed message elsewhere."""
 
 
-async def login(programs: Programs, target: str, at: str, interface: str, credentials: Path, root: Path = Path("/")) -> None:
+async def login(programs: ProgramRunner, target: str, portal: str, interface: str, credentials: Path, root: Path = Path("/")) -> None:
     """Log in to a target at one portal through one interface. An existing session counts as success.
 
     A missing node record is created for this portal and interface only. A discovery would create records for all of the target's
@@ -50,49 +50,49 @@ async def login(programs: Programs, target: str, at: str, interface: str, creden
 
     Raises UnavailableError if the login fails.
     """
-    node = ("iscsiadm", "--mode", "node", "--targetname", target, "--portal", at, "--interface", interface)
-    label = f"{target} at {at}"
+    node = ("iscsiadm", "--mode", "node", "--targetname", target, "--portal", portal, "--interface", interface)
+    label = f"{target} at {portal}"
 
     def records() -> list[Path]:
-        return session_records(root, target, at, interface)
+        return session_records(root, target, portal, interface)
 
-    with _files_of(label):
+    with _translate_os_errors(label):
         record = await programs.run(*node, seconds=RECORD_SECONDS)
         if record.status == _NO_RECORDS:
-            replaced = await asyncio.to_thread(replaced_settings, root, target, at)
-            output = await programs.change(*node, "--op", "new", seconds=RECORD_SECONDS)
+            replaced = await asyncio.to_thread(replaced_settings, root, target, portal)
+            output = await programs.run_modifying(*node, "--op", "new", seconds=RECORD_SECONDS)
             if output.status:
-                raise _fault(output, target, at)
+                raise _iscsiadm_error(output, target, portal)
             if replaced:
-                await _put(root, records, replaced, label)
-        file = await asyncio.to_thread(chap_file.read, credentials)
-        chap = file.login(target, at)
-        if chap is not None and not (await asyncio.to_thread(sessions, root))[target.lower(), at, interface.lower()]:
-            await _put(root, records, _values("node.session.auth", chap), label)
-        output = await programs.change(*node, "--login", seconds=LOGIN_SECONDS)
+                await _update_records(root, records, replaced, label)
+        file = await asyncio.to_thread(chap_file.read_chap_file, credentials)
+        chap = file.login(target, portal)
+        if chap is not None and not (await asyncio.to_thread(count_iscsi_sessions, root))[target.lower(), portal, interface.lower()]:
+            await _update_records(root, records, _chap_settings("node.session.auth", chap), label)
+        output = await programs.run_modifying(*node, "--login", seconds=LOGIN_SECONDS)
         if output.status not in (0, _SESSION_EXISTS):
-            reason = _refusal(output.status, file, chap, by_hand="node.session.auth.authmethod = CHAP" in record.stdout)
-            raise UnavailableError(f"{label}: {reason}", code=LOGIN_REFUSED) if reason else _fault(output, target, at)
+            reason = _auth_failure_reason(output.status, file, chap, record_has_chap="node.session.auth.authmethod = CHAP" in record.stdout)
+            raise UnavailableError(f"{label}: {reason}", code=LOGIN_REFUSED) if reason else _iscsiadm_error(output, target, portal)
 
 
-async def prepare_discovery(programs: Programs, at: str, chap: Chap, root: Path = Path("/")) -> None:
+async def prepare_discovery(programs: ProgramRunner, portal: str, chap: ChapCredentials, root: Path = Path("/")) -> None:
     """Write a portal's discovery credentials into the record that `iscsiadm --mode discoverydb` uses. No discovery is run.
 
     A new record has `use_discoveryd` disabled. Otherwise iscsid would run discoveries and log in to every target that it finds.
     """
-    values, label = _values("discovery.sendtargets.auth", chap), f"discovery at {at}"
-    with _files_of(label):
-        if not await asyncio.to_thread(discovery_records, root, at):
-            new = ("iscsiadm", "--mode", "discoverydb", "--type", "sendtargets", "--portal", at, "--op", "new")
-            output = await programs.change(*new, seconds=RECORD_SECONDS)
+    values, label = _chap_settings("discovery.sendtargets.auth", chap), f"discovery at {portal}"
+    with _translate_os_errors(label):
+        if not await asyncio.to_thread(discovery_records, root, portal):
+            new = ("iscsiadm", "--mode", "discoverydb", "--type", "sendtargets", "--portal", portal, "--op", "new")
+            output = await programs.run_modifying(*new, seconds=RECORD_SECONDS)
             if output.status:
-                raise _fault(output, "discovery", at)
+                raise _iscsiadm_error(output, "discovery", portal)
             values |= {"discovery.sendtargets.use_discoveryd": "No"}
-        await _put(root, lambda: discovery_records(root, at), values, label)
+        await _update_records(root, lambda: discovery_records(root, portal), values, label)
 
 
 @contextmanager
-def _files_of(label: str) -> Iterator[None]:
+def _translate_os_errors(label: str) -> Iterator[None]:
     """Convert an OSError on open-iscsi's files into a login failure. Otherwise it would go unreported and be retried constantly."""
     try:
         yield
@@ -101,16 +101,16 @@ def _files_of(label: str) -> Iterator[None]:
         raise UnavailableError(message, code=LOGIN_FAILED, hint="may the agent write below /etc/iscsi and /var/lib/iscsi?") from None
 
 
-async def _put(root: Path, find: Callable[[], list[Path]], values: Mapping[str, str], label: str) -> None:
+async def _update_records(root: Path, find: Callable[[], list[Path]], values: Mapping[str, str], label: str) -> None:
     """Write the values into all records that `find` returns. At least one record must exist."""
 
     def put_all() -> bool:
         records = find()
         if not records:
             raise FileNotFoundError(2, "open-iscsi's record of it was not found")
-        return all(put(root, record, values) for record in records)
+        return all(update_iscsi_record(root, record, values) for record in records)
 
-    deadline = time.monotonic() + LOCK_SECONDS
+    deadline = time.monotonic() + ISCSI_LOCK_SECONDS
     while not await asyncio.to_thread(put_all):
         if time.monotonic() > deadline:
             hint = "if no iscsiadm runs, remove /run/lock/iscsi/lock.write"
@@ -118,17 +118,17 @@ async def _put(root: Path, find: Callable[[], list[Path]], values: Mapping[str, 
         await asyncio.sleep(0.05)
 
 
-def _values(part: str, chap: Chap) -> dict[str, str]:
+def _chap_settings(prefix: str, chap: ChapCredentials) -> dict[str, str]:
     return {
-        f"{part}.authmethod": "CHAP",
-        f"{part}.username": chap.username,
-        f"{part}.password": chap.password,
-        f"{part}.username_in": chap.username_in,
-        f"{part}.password_in": chap.password_in,
+        f"{prefix}.authmethod": "CHAP",
+        f"{prefix}.username": chap.username,
+        f"{prefix}.password": chap.password,
+        f"{prefix}.username_in": chap.username_in,
+        f"{prefix}.password_in": chap.password_in,
     }
 
 
-def _refusal(status: int, file: ChapFile, chap: Chap | None, *, by_hand: bool) -> str:
+def _auth_failure_reason(status: int, file: ChapFile, chap: ChapCredentials | None, *, record_has_chap: bool) -> str:
     """Return the reason for a failed login if credentials may be the cause, and otherwise an empty string.
 
     A target responds identically to wrong credentials, missing credentials and an unknown initiator. If a target fails mutual CHAP,
@@ -140,12 +140,12 @@ def _refusal(status: int, file: ChapFile, chap: Chap | None, *, by_hand: bool) -
         return ""
     if chap is not None:
         return f"the target refuses the credentials that {file.path} has for it, or this host's name"
-    detail = f"{file.path} is not used: {file.faults[0]}" if file.faults else f"{file.path} has none for this target at this portal"
-    if by_hand:
+    detail = f"{file.path} is not used: {file.errors[0]}" if file.errors else f"{file.path} has none for this target at this portal"
+    if record_has_chap:
         return f"the target refuses the credentials in open-iscsi's record, or this host's name; {detail}"
     return f"the target wants credentials, or does not know this host's name; {detail}"
 
 
-def _fault(output: Output, target: str, at: str) -> UnavailableError:
-    code, message = MEANINGS.get(output.status, (LOGIN_FAILED, output.complaint))
-    return UnavailableError(f"{target} at {at}: {message}", code=code)
+def _iscsiadm_error(output: ProgramOutput, target: str, portal: str) -> UnavailableError:
+    code, message = ISCSIADM_ERRORS.get(output.status, (LOGIN_FAILED, output.error_summary))
+    return UnavailableError(f"{target} at {portal}: {message}", code=code)

@@ -17,12 +17,12 @@ from pathlib import Path
 
 from store import atomic_file
 
-PLACES = ("etc/iscsi", "var/lib/iscsi")
+ISCSI_RECORD_DIRS = ("etc/iscsi", "var/lib/iscsi")
 """The record directories below the root: the first up to Debian 12, the second from Debian 13. An upgrade may leave both."""
-LOCKS = "run/lock/iscsi"
-_WAITING = "pathmesh-record"
+ISCSI_LOCK_DIR = "run/lock/iscsi"
+_STAGING_NAME = "pathmesh-record"
 _END = b"# END RECORD"
-_one = threading.Lock()
+_staging_lock = threading.Lock()
 """Serializes updates. The staging file has a fixed name, so that a crash leaves at most one behind."""
 
 
@@ -30,7 +30,7 @@ def session_records(root: Path, target: str, portal: str, interface: str) -> lis
     """Return the node records of a target, portal and interface: `ADDRESS,PORT`, or `ADDRESS,PORT,GROUP/INTERFACE` after a discovery."""
     name = _file_name(portal)
     records = []
-    for base in PLACES:
+    for base in ISCSI_RECORD_DIRS:
         directory = root / base / "nodes" / target
         ungrouped = directory / name
         if ungrouped.is_file() and _line("iface.iscsi_ifacename", interface) in ungrouped.read_bytes().splitlines():
@@ -46,7 +46,7 @@ def replaced_settings(root: Path, target: str, portal: str) -> dict[str, str]:
     Without a portal group, open-iscsi has room for only one record, regardless of the interface.
     """
     settings: dict[str, str] = {}
-    for base in PLACES:
+    for base in ISCSI_RECORD_DIRS:
         record = root / base / "nodes" / target / _file_name(portal)
         if record.is_file():
             lines = (line.partition(" = ") for line in record.read_text("utf-8", "surrogateescape").split("\n"))
@@ -56,11 +56,11 @@ def replaced_settings(root: Path, target: str, portal: str) -> dict[str, str]:
 
 def discovery_records(root: Path, portal: str) -> list[Path]:
     """Return the discovery records of a portal."""
-    records = [root / base / "send_targets" / _file_name(portal) / "st_config" for base in PLACES]
+    records = [root / base / "send_targets" / _file_name(portal) / "st_config" for base in ISCSI_RECORD_DIRS]
     return [path for path in records if path.is_file()]
 
 
-def put(root: Path, record: Path, values: Mapping[str, str]) -> bool:
+def update_iscsi_record(root: Path, record: Path, values: Mapping[str, str]) -> bool:
     """Set these values in a record and keep all others. An empty value removes its setting.
 
     Return False if another process is writing, in which case the caller retries. Raises OSError if the record cannot be written,
@@ -70,11 +70,11 @@ def put(root: Path, record: Path, values: Mapping[str, str]) -> bool:
     after = with_values(before, values)
     if after == before:
         return True
-    staged = next(root / base for base in PLACES if record.is_relative_to(root / base)) / _WAITING
-    with _one:
+    staged = next(root / base for base in ISCSI_RECORD_DIRS if record.is_relative_to(root / base)) / _STAGING_NAME
+    with _staging_lock:
         try:
             atomic_file.write(staged, after)
-            with _locked(root) as acquired:
+            with _try_lock(root) as acquired:
                 if not acquired or record.read_bytes() != before:
                     return False
                 staged.replace(record)
@@ -103,9 +103,9 @@ def _file_name(portal: str) -> str:
 
 
 @contextlib.contextmanager
-def _locked(root: Path) -> Iterator[bool]:
+def _try_lock(root: Path) -> Iterator[bool]:
     """Try to take open-iscsi's lock, and yield whether that succeeded."""
-    directory = root / LOCKS
+    directory = root / ISCSI_LOCK_DIR
     directory.mkdir(mode=0o770, parents=True, exist_ok=True)
     os.close(os.open(directory / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
     lock_link = directory / "lock.write"

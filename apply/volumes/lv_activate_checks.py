@@ -2,22 +2,22 @@
 
 from collections.abc import Mapping, Sequence
 
-from apply.cells.storage import GroupDetail
+from apply.cells.storage import VolumeGroupDetail
 from apply.config.model import Model, Storage
 from apply.options.wwid import device_path
-from apply.volumes.vg_health import Known, copies_of, group_cell, on_base, on_path
-from apply.volumes.vg_messages import in_words
-from apply.volumes.vg_report import Device, Report, VolumeGroup
+from apply.volumes.vg_health import LvmState, copies_of, group_cell, is_on_base, is_single_path
+from apply.volumes.vg_messages import describe_vg_problem
+from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.codes.storages import COPIED_LUN, DUPLICATE_PV, DUPLICATE_VG, PV_MISSING, PV_ON_PATH, VG_MISSING, VG_NOT_ON_BASE
-from store.codes.table import advice
-from store.errors import UnavailableError, listed
+from store.codes.table import hint_for
+from store.errors import UnavailableError, abbreviate_list
 
-_NAMED = 4
+_MAX_LISTED = 4
 
 
-def activatable(
-    storage: Storage, model: Model, report: Report, readable: frozenset[str], elsewhere: Mapping[str, Sequence[str]]
-) -> tuple[VolumeGroup, tuple[Device, ...]]:
+def check_activation(
+    storage: Storage, model: Model, report: LvmReport, readable: frozenset[str], remote_luns: Mapping[str, Sequence[str]]
+) -> tuple[VolumeGroup, tuple[LvmDevice, ...]]:
     """Return the volume group of an `lvm` storage and its devices. Raises UnavailableError unless it is unique, complete and on maps.
 
     `readable` and `remote_luns` explain why a group is missing. See `LvmState` and `group_cell`.
@@ -25,8 +25,8 @@ def activatable(
     name = storage.options["vgname"]
     groups = report.named(name)
     if not groups:
-        cell = group_cell(storage, model, Known(report, readable=readable), 0.0, elsewhere)
-        description, hint = in_words(cell.reasons[0], storage.id, cell.read(GroupDetail))
+        cell = group_cell(storage, model, LvmState(report, readable=readable), 0.0, remote_luns)
+        description, hint = describe_vg_problem(cell.reasons[0], storage.id, cell.read(VolumeGroupDetail))
         raise UnavailableError(f"LVM finds no volume group {name} on this node: {description}", code=VG_MISSING, hint=hint)
     if len(groups) > 1:
         raise UnavailableError(f"LVM finds {len(groups)} volume groups {name}", code=DUPLICATE_VG)
@@ -34,18 +34,18 @@ def activatable(
         message = f"the volume group {name} lacks {groups[0].missing} of its devices on this node"
         raise UnavailableError(message, code=PV_MISSING, hint="pathmesh storage status " + storage.id)
     members = report.members(groups[0])
-    path_devices = [device.name for device in members if on_path(device, model)]
+    path_devices = [device.name for device in members if is_single_path(device, model)]
     if path_devices:
-        message = f"LVM would use the volume group {name} by a single path: {', '.join(path_devices[:_NAMED])}"
+        message = f"LVM would use the volume group {name} by a single path: {', '.join(path_devices[:_MAX_LISTED])}"
         hint = "let multipathd make the map first, and LVM look at maps only (multipath_component_detection in lvm.conf); "
         hint += f"volumes that are active by the path keep it: pathmesh storage deactivate {storage.id}"
         raise UnavailableError(message, code=PV_ON_PATH, hint=hint)
     if copies := copies_of(report, model, members):
         _refuse_copies(name, copies, model)
     if duplicates := [device.name for device in members if device.duplicate]:
-        message = f"LVM sees devices of the volume group {name} more than once: {listed(duplicates, _NAMED)}"
+        message = f"LVM sees devices of the volume group {name} more than once: {abbreviate_list(duplicates, _MAX_LISTED)}"
         raise UnavailableError(message, code=DUPLICATE_PV)
-    if storage.base is not None and not on_base(storage, model, members):
+    if storage.base is not None and not is_on_base(storage, model, members):
         message = f"the volume group {name} that LVM finds is not on the LUN {storage.base[1]}: it may be a copy"
         hint = f"correct the base (pathmesh storage set {storage.id} base=…), or let this node see the right LUN"
         raise UnavailableError(message, code=VG_NOT_ON_BASE, hint=hint)
@@ -56,5 +56,5 @@ def _refuse_copies(name: str, copies: Mapping[str, str], model: Model) -> None:
     descriptions = [
         f"{model.name_of(copy)} carries a copy of what is on {model.name_of(original)}" for copy, original in sorted(copies.items())
     ]
-    message = f"the volume group {name} is there twice: {listed(descriptions, _NAMED)}"
-    raise UnavailableError(message, code=COPIED_LUN, hint=advice(COPIED_LUN, DEVICE=device_path(min(copies))))
+    message = f"the volume group {name} is there twice: {abbreviate_list(descriptions, _MAX_LISTED)}"
+    raise UnavailableError(message, code=COPIED_LUN, hint=hint_for(COPIED_LUN, DEVICE=device_path(min(copies))))

@@ -11,15 +11,15 @@ from pathlib import Path
 
 import msgspec
 
-from apply.host.run_command import Output, Programs
-from apply.volumes.usage import kind_of
-from apply.volumes.vg_report import AUTOACTIVATION, FIELDS, Report, parse_report
+from apply.host.run_command import ProgramOutput, ProgramRunner
+from apply.volumes.usage import classify_device
+from apply.volumes.vg_report import AUTOACTIVATION, PVS_FIELDS, LvmReport, parse_report
 from store.codes.storages import LVM_FAILED, LVM_GARBAGE, PROBE_FAILED
 from store.errors import UnavailableError
 
 REPORT_SECONDS = 30.0
 CHANGE_SECONDS = 120.0
-PROBE_SECONDS = 15.0
+SIGNATURE_PROBE_SECONDS = 15.0
 MIB = 2**20
 PROBED_MIB = 4
 """How much of each end of a device must be readable before the device is believed to be empty."""
@@ -27,16 +27,16 @@ PLAIN_REPORT = (
     'report { binary_values_as_numeric=0 compact_output=0 compact_output_cols="" prefixes=0 } log { command_names=0 report_command_log=0 }'
 )
 """Overrides for the lvm.conf settings that would alter a JSON report. All settings of LVM 2.03.16 were tested."""
-KNOWS_AUTOACTIVATION = (2, 3, 12)
+AUTOACTIVATION_FLAG_VERSION = (2, 3, 12)
 """The first LVM version in which autoactivation can be disabled per volume group."""
 
 _VERSION = re.compile(r"LVM version:\s*(\d+)\.(\d+)\.(\d+)")
 
 
 class Lvm:
-    """The LVM of the host whose /sys is below `root`. Every method may raise UnavailableError (see `Programs`, and `lvm-failed`)."""
+    """The LVM of the host whose /sys is below `root`. Every method may raise UnavailableError (see `ProgramRunner`, and `lvm-failed`)."""
 
-    def __init__(self, programs: Programs, root: Path = Path("/")) -> None:
+    def __init__(self, programs: ProgramRunner, root: Path = Path("/")) -> None:
         self._programs = programs
         self._root = root
         self._version: tuple[int, ...] = ()
@@ -46,26 +46,26 @@ class Lvm:
         """Whether LVM is installed on this host."""
         return self._programs.has("lvm")
 
-    async def report(self) -> Report:
+    async def report(self) -> LvmReport:
         """Return the devices and volume groups that LVM currently sees."""
-        fields = (*FIELDS, AUTOACTIVATION) if await self.knows_autoactivation() else FIELDS
+        fields = (*PVS_FIELDS, AUTOACTIVATION) if await self.supports_autoactivation_flag() else PVS_FIELDS
         try:
-            text = await self._ask("pvs", "--all", "--units", "b", "--nosuffix", "-o", ",".join(fields))
+            text = await self._query("pvs", "--all", "--units", "b", "--nosuffix", "-o", ",".join(fields))
         except UnavailableError:
             self._version = ()  # the installed version may have changed
             raise
-        return await asyncio.to_thread(parse_report, text, partial(kind_of, root=self._root))
+        return await asyncio.to_thread(parse_report, text, partial(classify_device, root=self._root))
 
-    async def knows_autoactivation(self) -> bool:
+    async def supports_autoactivation_flag(self) -> bool:
         """Return whether this LVM version can disable autoactivation per volume group."""
         if not self._version:
             match = _VERSION.search((await self._run("version", seconds=REPORT_SECONDS)).stdout)
             self._version = tuple(map(int, match.groups())) if match else (0,)
-        return self._version >= KNOWS_AUTOACTIVATION
+        return self._version >= AUTOACTIVATION_FLAG_VERSION
 
     async def activated_at_boot(self, group: str) -> bool:
         """Return whether LVM autoactivates any volume of a group, according to the group's metadata and this host's lvm.conf."""
-        if not any(await self._volumes(group, "lv_autoactivation" if await self.knows_autoactivation() else "lv_name")):
+        if not any(await self._volumes(group, "lv_autoactivation" if await self.supports_autoactivation_flag() else "lv_name")):
             return False
         volume_list = await self._programs.run("lvm", "lvmconfig", "activation/auto_activation_volume_list", seconds=REPORT_SECONDS)
         return volume_list.status != 0  # assume that an admin who configured this list has considered the group
@@ -76,13 +76,13 @@ class Lvm:
 
     async def _volumes(self, group: str, field: str) -> list[str]:
         """Return one field of each logical volume of a group."""
-        text = await self._ask("lvs", "-o", field, group)
+        text = await self._query("lvs", "-o", field, group)
         try:
             return [str(row[field]) for row in msgspec.json.decode(text.encode())["report"][0]["lv"]]
         except (msgspec.MsgspecError, RecursionError, LookupError, TypeError):
             raise UnavailableError("lvm's list of volumes cannot be read", code=LVM_GARBAGE) from None
 
-    async def _ask(self, command: str, *arguments: str) -> str:
+    async def _query(self, command: str, *arguments: str) -> str:
         """Run an LVM report command and return its JSON output."""
         return (await self._run(command, "--config", PLAIN_REPORT, "--reportformat", "json", *arguments, seconds=REPORT_SECONDS)).stdout
 
@@ -97,57 +97,57 @@ class Lvm:
         try:
             return tuple(sorted({str(entry["type"]) for entry in msgspec.json.decode(output.encode())["signatures"]}))
         except (msgspec.MsgspecError, RecursionError, LookupError, TypeError):
-            raise _unprobed(device, "wipefs gives no list of signatures") from None
+            raise _probe_error(device, "wipefs gives no list of signatures") from None
 
     async def _read_ends(self, device: str) -> None:
         size = (await self._probe(device, "blockdev", "--getsize64", device)).strip()
         if not size.isdecimal() or not int(size):
-            raise _unprobed(device, "its size is not known")
+            raise _probe_error(device, "its size is not known")
         dd = ("dd", f"if={device}", "of=/dev/null", f"bs={MIB}", "iflag=direct")
         await self._probe(device, *dd, f"count={PROBED_MIB}")
         await self._probe(device, *dd, f"skip={max(0, int(size) // MIB - PROBED_MIB)}")
 
     async def _probe(self, device: str, *argv: str) -> str:
-        output = await self._programs.run(*argv, seconds=PROBE_SECONDS)
+        output = await self._programs.run(*argv, seconds=SIGNATURE_PROBE_SECONDS)
         if output.status:
-            raise _unprobed(device, f"{argv[0]}: {output.complaint}")
+            raise _probe_error(device, f"{argv[0]}: {output.error_summary}")
         return output.stdout
 
-    async def create(self, name: str, device: str, *, by_itself: bool = True) -> None:
+    async def create(self, name: str, device: str, *, autoactivate: bool = True) -> None:
         """Create the volume group `name` on a device, which also becomes a physical volume.
 
         `autoactivate=False` requires `supports_autoactivation_flag`.
         """
-        await self._change("vgcreate", *(() if by_itself else ("--setautoactivation", "n")), name, device)
+        await self._change("vgcreate", *(() if autoactivate else ("--setautoactivation", "n")), name, device)
 
     async def activate(self, name: str, volumes: Sequence[str] = ()) -> None:
         """Activate the given logical volumes of a group, or all of them."""
-        await self._activate(name, volumes, "y")
+        await self._set_activation(name, volumes, "y")
 
     async def deactivate(self, name: str, volumes: Sequence[str] = ()) -> None:
         """Deactivate the given logical volumes of a group, or all of them. LVM refuses while one is open."""
-        await self._activate(name, volumes, "n")
+        await self._set_activation(name, volumes, "n")
 
-    async def _activate(self, name: str, volumes: Sequence[str], how: str) -> None:
+    async def _set_activation(self, name: str, volumes: Sequence[str], flag: str) -> None:
         if volumes:
-            await self._change("lvchange", "--activate", how, *(f"{name}/{volume}" for volume in volumes))
+            await self._change("lvchange", "--activate", flag, *(f"{name}/{volume}" for volume in volumes))
         else:
-            await self._change("vgchange", "--activate", how, name)
+            await self._change("vgchange", "--activate", flag, name)
 
     async def _change(self, command: str, *arguments: str) -> None:
         """Run a command that modifies state, and let it run to completion."""
-        _checked(command, await self._programs.change("lvm", command, *arguments, seconds=CHANGE_SECONDS))
+        _checked(command, await self._programs.run_modifying("lvm", command, *arguments, seconds=CHANGE_SECONDS))
 
-    async def _run(self, command: str, *arguments: str, seconds: float) -> Output:
+    async def _run(self, command: str, *arguments: str, seconds: float) -> ProgramOutput:
         return _checked(command, await self._programs.run("lvm", command, *arguments, seconds=seconds))
 
 
-def _unprobed(device: str, why: str) -> UnavailableError:
+def _probe_error(device: str, reason: str) -> UnavailableError:
     hint = "what cannot be read may hold anything: see the kernel's log, and pathmesh node maps"
-    return UnavailableError(f"{device}: whether it is empty cannot be told: {why}", code=PROBE_FAILED, hint=hint)
+    return UnavailableError(f"{device}: whether it is empty cannot be told: {reason}", code=PROBE_FAILED, hint=hint)
 
 
-def _checked(command: str, output: Output) -> Output:
+def _checked(command: str, output: ProgramOutput) -> ProgramOutput:
     if output.status:
-        raise UnavailableError(f"lvm {command}: {output.complaint}", code=LVM_FAILED, hint="lvm's own message says what is wrong")
+        raise UnavailableError(f"lvm {command}: {output.error_summary}", code=LVM_FAILED, hint="lvm's own message says what is wrong")
     return output

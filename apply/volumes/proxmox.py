@@ -9,26 +9,26 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from apply.cells.storage import PROXMOX_PREFIX, GroupDetail
+from apply.cells.storage import PROXMOX_PREFIX, VolumeGroupDetail
 from apply.config.model import Model, Storage
-from apply.host.path_identity import PathKind, parse
+from apply.host.path_identity import PathKind, parse_path_identity
 from apply.syntax.storage_cfg import ProxmoxStorage, lun_link
-from apply.volumes.vg_health import Known, group_cell
+from apply.volumes.vg_health import LvmState, group_cell
 from store.codes.entry import Code
 from store.codes.maps import NOT_REPORTED
 from store.codes.storages import LVM_IGNORES_MAP, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, PROXMOX_MISSING, PROXMOX_NO_SESSION
 from store.health.cells import STORAGE, Cell
 from store.health.matrix import SEVERITY, CellState, read_state
 
-_GROUPS = frozenset({"lvm", "lvmthin"})
+_LVM_TYPES = frozenset({"lvm", "lvmthin"})
 _NEVER_SHARED = frozenset({"lvmthin", "zfspool"})
 """Proxmox VE has no `shared` option for these types."""
-_TOLD = 16
+_MAX_LISTED = 16
 """The maximum number of LUNs that a cell lists."""
 
 
 @dataclass(frozen=True)
-class Sight:
+class LocalStorageView:
     """The storage resources that a node currently sees.
 
     `maps` contains the cells of its maps by WWID. The next three fields are None if the host is not polled. `groups` is the LVM
@@ -37,21 +37,21 @@ class Sight:
     """
 
     maps: Mapping[str, Cell]
-    groups: Known | None = None
+    groups: LvmState | None = None
     sessions: Collection[str] | None = None
     pools: Mapping[str, Collection[str]] | None = None
     imported: Collection[str] = frozenset()
 
 
 @dataclass(frozen=True)
-class Fares:
+class ProxmoxHealth:
     """The health cell of a storage, and the LUNs that back it."""
 
     cell: Cell
     luns: frozenset[str] = field(default_factory=frozenset)
 
 
-def is_wanted(storage: ProxmoxStorage, model: Model, names: Collection[str]) -> bool:
+def is_monitored(storage: ProxmoxStorage, model: Model, names: Collection[str]) -> bool:
     """Return whether a storage is monitored on the host with these names.
 
     A storage is skipped if it is for other nodes, disabled, or already covered by a Pathmesh storage. `iscsidirect` is skipped
@@ -62,14 +62,14 @@ def is_wanted(storage: ProxmoxStorage, model: Model, names: Collection[str]) -> 
     if storage.nodes is not None and {name.lower() for name in names}.isdisjoint(node.lower() for node in storage.nodes):
         return False
     managed = [configured.options for configured in model.storages.values() if configured.enabled]
-    if storage.type in _GROUPS:
+    if storage.type in _LVM_TYPES:
         return bool(storage.vgname) and all(options.get("vgname") != storage.vgname for options in managed)
     if storage.type == "iscsi":
         return bool(storage.target) and all(options.get("target", "").lower() != storage.target.lower() for options in managed)
     return bool(storage.pool)
 
 
-def is_one(storage: ProxmoxStorage) -> bool:
+def is_shared_storage(storage: ProxmoxStorage) -> bool:
     """Return whether its nodes have the same storage. Otherwise each node has its own storage of that name, as with `local-lvm`.
 
     Only `shared` determines this. `nodes` only lists where the storage exists.
@@ -83,58 +83,62 @@ def nodes_needing_luns(storage: ProxmoxStorage, names: Collection[str]) -> list[
     None means all nodes. The host that found the LUNs always needs them, whether it is listed or not.
     """
     if storage.nodes is None:
-        return None if is_one(storage) else []
+        return None if is_shared_storage(storage) else []
     nodes = {node.lower() for node in storage.nodes}
-    return sorted(nodes if is_one(storage) else nodes.intersection(name.lower() for name in names))
+    return sorted(nodes if is_shared_storage(storage) else nodes.intersection(name.lower() for name in names))
 
 
-def never_seen(wwid: str, local: Sight) -> bool:
+def never_seen(wwid: str, local: LocalStorageView) -> bool:
     """Return whether a LUN is absent on this node and has no learned paths here."""
     cell = local.maps.get(wwid)
-    return _state(cell) is CellState.MISSING and not (cell is not None and cell.detail.get("baseline"))
+    return _lun_state(cell) is CellState.MISSING and not (cell is not None and cell.detail.get("baseline"))
 
 
-def named_lun(storage: ProxmoxStorage, model: Model) -> str:
+def base_lun(storage: ProxmoxStorage, model: Model) -> str:
     """Return the configured LUN that the storage's `base` refers to, such as `san:0.0.1.dm-uuid-mpath-3600…`, or an empty string."""
     name = lun_link(storage.base)
     for prefix in ("dm-uuid-mpath-", "scsi-"):
-        if name.startswith(prefix) and _is_lun(name.removeprefix(prefix), model):
+        if name.startswith(prefix) and _is_managed(name.removeprefix(prefix), model):
             return name.removeprefix(prefix)
     return ""
 
 
-def fares(storage: ProxmoxStorage, model: Model, local: Sight, known: Iterable[str], elsewhere: Sequence[str], wall: float) -> Fares | None:
+def diagnose_proxmox_storage(
+    storage: ProxmoxStorage, model: Model, local: LocalStorageView, known_luns: Iterable[str], remote_nodes: Sequence[str], wall: float
+) -> ProxmoxHealth | None:
     """Return the health of a storage, or None if no LUN backs it. `known_luns` backed it before, here or on `remote_nodes`."""
-    previous_luns = frozenset(wwid for wwid in known if _is_lun(wwid, model))
-    detail = GroupDetail(type=storage.type, vg=storage.vgname if storage.type in _GROUPS else "", elsewhere=list(elsewhere[:_TOLD]))
+    previous_luns = frozenset(wwid for wwid in known_luns if _is_managed(wwid, model))
+    detail = VolumeGroupDetail(
+        type=storage.type, vg=storage.vgname if storage.type in _LVM_TYPES else "", elsewhere=list(remote_nodes[:_MAX_LISTED])
+    )
     match storage.type:
         case "lvm" | "lvmthin":
-            return _group(storage, model, local, previous_luns, detail, wall)
+            return _diagnose_group(storage, model, local, previous_luns, detail, wall)
         case "iscsi":
-            luns = _behind(storage.target, local.maps, model) | _out_of_sight(previous_luns, local)
+            luns = _luns_of_target(storage.target, local.maps, model) | _unobservable(previous_luns, local)
             if not luns:
                 return None
             if local.sessions is not None and storage.target.lower() not in local.sessions:
-                return Fares(_cell(storage, "missing", [PROXMOX_NO_SESSION], detail, wall), luns)
-            return _on_luns(_cell(storage, "healthy", [], detail, wall), luns, model, local)
+                return ProxmoxHealth(_cell(storage, "missing", [PROXMOX_NO_SESSION], detail, wall), luns)
+            return _with_lun_health(_cell(storage, "healthy", [], detail, wall), luns, model, local)
         case _:
             pool = storage.pool.partition("/")[0]
-            pool_luns = frozenset(wwid for wwid in (local.pools or {}).get(pool, ()) if _is_lun(wwid, model))
+            pool_luns = frozenset(wwid for wwid in (local.pools or {}).get(pool, ()) if _is_managed(wwid, model))
             if not pool_luns and (pool in local.imported or not previous_luns):
                 return None
             is_missing = local.pools is not None and not pool_luns
-            luns = pool_luns | _out_of_sight(previous_luns, local) if pool_luns else previous_luns
-            return _on_luns(_cell(storage, *_missing(is_missing), detail, wall), luns, model, local)
+            luns = pool_luns | _unobservable(previous_luns, local) if pool_luns else previous_luns
+            return _with_lun_health(_cell(storage, *_state_and_reasons(is_missing), detail, wall), luns, model, local)
 
 
-def _group(
-    storage: ProxmoxStorage, model: Model, local: Sight, previous_luns: frozenset[str], detail: GroupDetail, wall: float
-) -> Fares | None:
+def _diagnose_group(
+    storage: ProxmoxStorage, model: Model, local: LocalStorageView, previous_luns: frozenset[str], detail: VolumeGroupDetail, wall: float
+) -> ProxmoxHealth | None:
     """Return the health of a volume group, diagnosed like a Pathmesh `lvm` storage and combined with the health of its LUNs."""
     report = local.groups.report if local.groups is not None else None
     groups = report.named(storage.vgname) if report is not None else ()
     if report is not None and groups:
-        luns = frozenset(device.wwid for group in groups for device in report.members(group) if _is_lun(device.wwid, model))
+        luns = frozenset(device.wwid for group in groups for device in report.members(group) if _is_managed(device.wwid, model))
         if not luns:
             return None
         luns |= previous_luns if any(group.missing for group in groups) else frozenset()
@@ -143,30 +147,30 @@ def _group(
     else:
         return None
     if local.groups is None:  # without LVM, only the LUNs can be diagnosed
-        return _on_luns(_cell(storage, "healthy", [], detail, wall), luns, model, local)
+        return _with_lun_health(_cell(storage, "healthy", [], detail, wall), luns, model, local)
     if report is None or groups:
         as_managed = Storage(PROXMOX_PREFIX + storage.id, storage.type, options={"vgname": storage.vgname})
-        return _on_luns(group_cell(as_managed, model, local.groups, wall), luns, model, local)
+        return _with_lun_health(group_cell(as_managed, model, local.groups, wall), luns, model, local)
     ignored = luns.isdisjoint(device.wwid for device in report.devices)
-    return _on_luns(_cell(storage, "missing", [LVM_IGNORES_MAP if ignored else PROXMOX_MISSING], detail, wall), luns, model, local)
+    return _with_lun_health(_cell(storage, "missing", [LVM_IGNORES_MAP if ignored else PROXMOX_MISSING], detail, wall), luns, model, local)
 
 
-def _out_of_sight(luns: frozenset[str], local: Sight) -> frozenset[str]:
+def _unobservable(luns: frozenset[str], local: LocalStorageView) -> frozenset[str]:
     """Return the LUNs that cannot be inspected on this node. A storage that was on them is assumed to still be there."""
-    return frozenset(wwid for wwid in luns if _state(local.maps.get(wwid)) in (CellState.MISSING, CellState.UNKNOWN))
+    return frozenset(wwid for wwid in luns if _lun_state(local.maps.get(wwid)) in (CellState.MISSING, CellState.UNKNOWN))
 
 
-def _missing(is_missing: bool) -> tuple[str, list[Code]]:
+def _state_and_reasons(is_missing: bool) -> tuple[str, list[Code]]:
     return ("missing", [PROXMOX_MISSING]) if is_missing else ("healthy", [])
 
 
-def _cell(storage: ProxmoxStorage, state: str, reasons: Sequence[Code], detail: GroupDetail, wall: float) -> Cell:
-    return Cell(STORAGE, PROXMOX_PREFIX + storage.id, state, tuple(reasons), detail.told(), {}, wall)
+def _cell(storage: ProxmoxStorage, state: str, reasons: Sequence[Code], detail: VolumeGroupDetail, wall: float) -> Cell:
+    return Cell(STORAGE, PROXMOX_PREFIX + storage.id, state, tuple(reasons), detail.to_plain(), {}, wall)
 
 
-def _on_luns(cell: Cell, luns: frozenset[str], model: Model, local: Sight) -> Fares:
+def _with_lun_health(cell: Cell, luns: frozenset[str], model: Model, local: LocalStorageView) -> ProxmoxHealth:
     """Lower a storage's health to that of its worst LUN on this node. A lost LUN replaces the reasons that it explains."""
-    states = {wwid: _state(local.maps.get(wwid)) for wwid in sorted(luns)}
+    states = {wwid: _lun_state(local.maps.get(wwid)) for wwid in sorted(luns)}
     worst = max(states.values(), key=lambda state: SEVERITY[state], default=CellState.HEALTHY)
     affected = [wwid for wwid, state in states.items() if state is worst]
     reasons: tuple[Code, ...] = cell.reasons
@@ -181,14 +185,14 @@ def _on_luns(cell: Cell, luns: frozenset[str], model: Model, local: Sight) -> Fa
         case _:
             affected = sorted(luns) if reasons else []
     state = max(worst, read_state(cell.state), key=lambda state: SEVERITY[state])
-    detail = cell.read(GroupDetail)
-    named = [*detail.luns, *affected][:_TOLD] if worst is CellState.HEALTHY else affected[:_TOLD]
+    detail = cell.read(VolumeGroupDetail)
+    named = [*detail.luns, *affected][:_MAX_LISTED] if worst is CellState.HEALTHY else affected[:_MAX_LISTED]
     aliases = {wwid: lun.alias for wwid in (*named, *detail.on) if (lun := model.luns.get(wwid)) is not None and lun.alias}
-    new_detail = msgspec.structs.replace(detail, luns=named, aliases=aliases, on=detail.on or sorted(luns)[:_TOLD])
-    return Fares(msgspec.structs.replace(cell, state=state.value, reasons=reasons, detail=new_detail.told()), luns)
+    new_detail = msgspec.structs.replace(detail, luns=named, aliases=aliases, on=detail.on or sorted(luns)[:_MAX_LISTED])
+    return ProxmoxHealth(msgspec.structs.replace(cell, state=state.value, reasons=reasons, detail=new_detail.to_plain()), luns)
 
 
-def _state(cell: Cell | None) -> CellState:
+def _lun_state(cell: Cell | None) -> CellState:
     """Return the state of a LUN on this node, even if it is not expected here. An absent LUN counts as missing."""
     if cell is None:
         return CellState.MISSING
@@ -199,11 +203,11 @@ def _state(cell: Cell | None) -> CellState:
     return CellState.MISSING if state is CellState.ABSENT else state
 
 
-def _behind(target: str, maps: Mapping[str, Cell], model: Model) -> frozenset[str]:
+def _luns_of_target(target: str, maps: Mapping[str, Cell], model: Model) -> frozenset[str]:
     """Return the LUNs that have a current or baseline path to an iSCSI target."""
     luns = set()
     for wwid, cell in maps.items():
-        if _is_lun(wwid, model):
+        if _is_managed(wwid, model):
             paths = (path.get("id", "") for path in cell.detail.get("path_list", ()))
             if any(_leads_to(identity, target) for identity in (*paths, *cell.detail.get("baseline", ()))):
                 luns.add(wwid)
@@ -213,9 +217,9 @@ def _behind(target: str, maps: Mapping[str, Cell], model: Model) -> frozenset[st
 def _leads_to(identity: str, target: str) -> bool:
     if not identity.startswith("iscsi:"):  # avoids parsing the many other identities
         return False
-    path = parse(identity)
+    path = parse_path_identity(identity)
     return path.kind is PathKind.ISCSI and path.target.lower() == target.lower()
 
 
-def _is_lun(wwid: str, model: Model) -> bool:
+def _is_managed(wwid: str, model: Model) -> bool:
     return wwid in model.luns and model.luns[wwid].enabled

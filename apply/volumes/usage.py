@@ -20,13 +20,13 @@ from types import MappingProxyType
 
 _MAP_UUID = re.compile(r"(?:part[0-9]+-)?mpath-(.+)", re.DOTALL)
 _LV_UUID = re.compile(r"LVM-(?P<group>[A-Za-z0-9]{32})[A-Za-z0-9]{32}(?P<layer>-.*)?")
-_WHOLE = frozenset({None, "-pool"})
+_VOLUME_SUFFIXES = frozenset({None, "-pool"})
 """The UUID suffixes of devices that are logical volumes themselves, as opposed to internal layers of one."""
 _ESCAPE = re.compile(r"\\([0-7]{3})")
 _UNIT_ESCAPE = re.compile(r"\\x([0-9a-f]{2})")
-MOST_USES = 8
+MAX_USES = 8
 """The maximum number of uses that are listed for one map."""
-_LONGEST = 100
+_MAX_USE_LENGTH = 100
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,7 @@ class MapDevice:
 
 
 @dataclass(frozen=True)
-class HostUse:
+class HostUsage:
     """The result of one scan of the host.
 
     `devices` contains the maps and their partitions, and `uses` the sorted uses of each LUN by WWID. `active` and `direct` are
@@ -58,12 +58,12 @@ class HostUse:
     """The number of known openers (holders, a mount, a swap area), by device number."""
     fingerprint: int = 0
 
-    def numbers(self) -> dict[str, str]:
+    def wwids_by_device_number(self) -> dict[str, str]:
         """Return the WWID of each map and partition, by device number."""
         return {device.number: device.wwid for device in self.devices}
 
 
-def look(root: Path = Path("/")) -> HostUse:
+def scan_usage(root: Path = Path("/")) -> HostUsage:
     """Scan the host whose /sys and /proc are below `root`. Anything unreadable is treated as absent."""
     block = root / "sys" / "block"
     names: dict[str, tuple[str, str]] = {}
@@ -80,7 +80,7 @@ def look(root: Path = Path("/")) -> HostUse:
             number = _read(dm_device / "dev")
             devices.append(MapDevice(match[1], number, kernel, names[kernel][1], holders, uuid.startswith("part")))
         elif match := _LV_UUID.fullmatch(uuid):
-            name = (volume_of(names[kernel][1]),) if match["layer"] in _WHOLE else ()
+            name = (lv_in_dm_name(names[kernel][1]),) if match["layer"] in _VOLUME_SUFFIXES else ()
             active[match["group"]] = (*active.get(match["group"], ()), *name)
             direct[match["group"]] = direct.get(match["group"], frozenset()).union(_disks_below(dm_device, root))
         topology.append((kernel, uuid, holders))
@@ -93,8 +93,8 @@ def look(root: Path = Path("/")) -> HostUse:
         explained[device.number] = len(device.holders) + len(own_uses)
         uses[device.wwid] |= own_uses.union(*(_holder_uses(names.get(holder), holder) for holder in device.holders))
     partitions = {f"dm:{device.name}" for device in devices if device.partition and explained[device.number]}
-    listed = {wwid: _listed(lun_uses - partitions) for wwid, lun_uses in uses.items()}
-    return HostUse(tuple(devices), listed, active, direct, explained, hash((tuple(topology), tuple(sorted(explained.items())))))
+    listed = {wwid: _bounded_uses(lun_uses - partitions) for wwid, lun_uses in uses.items()}
+    return HostUsage(tuple(devices), listed, active, direct, explained, hash((tuple(topology), tuple(sorted(explained.items())))))
 
 
 def with_groups(
@@ -104,10 +104,10 @@ def with_groups(
     lvm_uses = {
         wwid: {*(f"pv:{group}" for group in groups.get(wwid, ())), *(f"copy:{group}" for group in copies.get(wwid, ()))} for wwid in uses
     }
-    return {wwid: _listed({*other_uses, *lvm_uses[wwid]}) for wwid, other_uses in uses.items()}
+    return {wwid: _bounded_uses({*other_uses, *lvm_uses[wwid]}) for wwid, other_uses in uses.items()}
 
 
-def kind_of(number: str, root: Path = Path("/")) -> tuple[str, str]:
+def classify_device(number: str, root: Path = Path("/")) -> tuple[str, str]:
     """Return a block device's kind and its LUN's WWID, if any. The kind is `map`, `partition` (of a map), `path` or `other`."""
     link = root / "sys" / "dev" / "block" / number
     if not re.fullmatch(r"[0-9]+:[0-9]+", number) or not link.exists():
@@ -119,11 +119,11 @@ def kind_of(number: str, root: Path = Path("/")) -> tuple[str, str]:
     if (device / "dm").exists():
         return "other", ""
     disk = device.parent if (device / "partition").exists() else device
-    wwid = next((match[1] for name in _names(disk / "holders") if (match := _held_by_map(disk, name))), _wwid_of_disk(disk))
+    wwid = next((match[1] for name in _names(disk / "holders") if (match := _match_map_holder(disk, name))), _wwid_of_disk(disk))
     return ("path", wwid) if wwid else ("other", "")
 
 
-def openers(numbers: Collection[str], root: Path = Path("/"), but: Collection[int] = ()) -> dict[str, tuple[str, ...]]:
+def find_openers(numbers: Collection[str], root: Path = Path("/"), excluded_pids: Collection[int] = ()) -> dict[str, tuple[str, ...]]:
     """Return the programs that have these block devices open, by device number. A guest's program includes its systemd scope.
 
     The processes in `excluded_pids` are skipped.
@@ -134,7 +134,7 @@ def openers(numbers: Collection[str], root: Path = Path("/"), but: Collection[in
     wanted = {os.makedev(*map(int, number.split(":"))): number for number in numbers}
     programs: dict[str, set[str]] = {}
     for process in _listing(root / "proc", "", digits=True) if wanted else ():
-        if int(process.name) in but:
+        if int(process.name) in excluded_pids:
             continue
         for number in {wanted[device] for device in _open_devices(process, root / "dev") if device in wanted}:
             programs.setdefault(number, set()).add(_program(process))
@@ -168,15 +168,15 @@ def _holder_uses(uuid_and_name: tuple[str, str] | None, kernel: str) -> set[str]
     if uuid_and_name is None:
         return {f"dm:{kernel}"}
     uuid, name = uuid_and_name
-    return {f"pv:{group_of(name)}"} if uuid.startswith("LVM-") else {f"dm:{name or kernel}"}
+    return {f"pv:{vg_in_dm_name(name)}"} if uuid.startswith("LVM-") else {f"dm:{name or kernel}"}
 
 
-def group_of(name: str) -> str:
+def vg_in_dm_name(name: str) -> str:
     """Return the volume group in a device name of the form `group-volume`. libdevmapper doubles each `-` within the two parts."""
     return name.replace("--", "\0").partition("-")[0].replace("\0", "-")
 
 
-def volume_of(name: str) -> str:
+def lv_in_dm_name(name: str) -> str:
     """Return the logical volume in a device name of the form `group-volume`."""
     return name.replace("--", "\0").partition("-")[2].replace("\0", "-")
 
@@ -184,7 +184,7 @@ def volume_of(name: str) -> str:
 def _disks_below(device: Path, root: Path) -> list[tuple[str, str]]:
     """Return the name and WWID of each disk directly below a logical volume. These are single paths if their LUN should have a map."""
     disks = [name for name in _names(device / "slaves") if not name.startswith("dm-")]
-    kinds = ((name, kind_of(_read(device / "slaves" / name / "dev"), root)) for name in disks)
+    kinds = ((name, classify_device(_read(device / "slaves" / name / "dev"), root)) for name in disks)
     return [(name, wwid) for name, (kind, wwid) in kinds if kind == "path"]
 
 
@@ -196,7 +196,7 @@ def _wwid_of_disk(disk: Path) -> str:
     return _read(disk / "wwid") if disk.name.startswith("nvme") else ""
 
 
-def _held_by_map(disk: Path, holder: str) -> re.Match[str] | None:
+def _match_map_holder(disk: Path, holder: str) -> re.Match[str] | None:
     return _MAP_UUID.fullmatch(_read(disk / "holders" / holder / "dm" / "uuid"))
 
 
@@ -217,10 +217,10 @@ def _swaps(root: Path) -> frozenset[str]:
     return frozenset((root / name.lstrip("/")).resolve().name for name in names)
 
 
-def _listed(uses: Collection[str]) -> tuple[str, ...]:
+def _bounded_uses(uses: Collection[str]) -> tuple[str, ...]:
     """Return the uses sorted, truncated to fit into a cell, and with unprintable characters replaced."""
-    clean = sorted({"".join(char if char.isprintable() else "?" for char in use)[:_LONGEST] for use in uses})
-    return tuple(clean[:MOST_USES])
+    clean = sorted({"".join(char if char.isprintable() else "?" for char in use)[:_MAX_USE_LENGTH] for use in uses})
+    return tuple(clean[:MAX_USES])
 
 
 def _read(path: Path) -> str:

@@ -3,13 +3,13 @@
 from collections.abc import Collection
 
 from apply.options.wwid import device_path
-from apply.volumes.vg_report import Report
+from apply.volumes.vg_report import LvmReport
 from store.codes.storages import LVM_IGNORES_MAP
-from store.codes.table import advice
+from store.codes.table import hint_for
 from store.errors import UsageError
 
 
-def check_creation(report: Report, wwid: str, name: str, signatures: Collection[str]) -> None:
+def check_creation(report: LvmReport, wwid: str, name: str, signatures: Collection[str]) -> None:
     """Raise UsageError unless the volume group `name` may be created on the LUN's map.
 
     `signatures` contains the signature types on the map (wipefs(8)). Pathmesh never wipes anything. An admin must remove existing
@@ -23,7 +23,9 @@ def check_creation(report: Report, wwid: str, name: str, signatures: Collection[
     map_device = next((device for device in lun_devices if device.kind == "map"), None)
     if map_device is None:
         raise UsageError(
-            f"LVM does not look at the map of the LUN {wwid}", code=LVM_IGNORES_MAP, hint=advice(LVM_IGNORES_MAP, DEVICE=device_path(wwid))
+            f"LVM does not look at the map of the LUN {wwid}",
+            code=LVM_IGNORES_MAP,
+            hint=hint_for(LVM_IGNORES_MAP, DEVICE=device_path(wwid)),
         )
     if map_device.group == name:
         raise UsageError(f"the volume group {name} is on the LUN {wwid} already", code="exists", hint="nothing has to be made")
@@ -35,7 +37,7 @@ def check_creation(report: Report, wwid: str, name: str, signatures: Collection[
     if report.named(name):
         hint = "choose another `vgname`, or name the LUN under it as `base`"
         raise UsageError(f"there is a volume group {name} already, on another device", code="vg-exists", hint=hint)
-    foreign = sorted(set(signatures) - ({"LVM2_member"} if map_device.member else set()))
+    foreign = sorted(set(signatures) - ({"LVM2_member"} if map_device.is_pv else set()))
     if foreign or any(device.kind == "partition" for device in lun_devices):
         contents = ", ".join(foreign[:4]) or "partitions"
         hint = "if nobody needs it any more, clear it by hand on one node: wipefs"

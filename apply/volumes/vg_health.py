@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import MappingProxyType
 
-from apply.cells.storage import GroupDetail, GroupMeasures, GroupName
+from apply.cells.storage import BaseVolumeGroupDetail, VolumeGroupDetail, VolumeGroupMeasures
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
-from apply.volumes.vg_report import Device, Report, VolumeGroup
+from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.codes.entry import Code, MaybeCode
 from store.codes.storages import (
     COPIED_LUN,
@@ -27,13 +27,13 @@ from store.codes.storages import (
 from store.health.cells import STORAGE, Cell
 from store.limits import limit
 
-NOWHERE: Mapping[str, Sequence[str]] = MappingProxyType({})
-_TOLD = 16
+NO_REMOTE_LUNS: Mapping[str, Sequence[str]] = MappingProxyType({})
+_MAX_LISTED = 16
 """The maximum number of LUNs or nodes that a cell lists."""
 
 
 @dataclass(frozen=True)
-class Known:
+class LvmState:
     """The state of a node's volume groups. `report` is None until LVM has been queried. `failure` is the last query's error code.
 
     `active` and `direct` are keyed by group UUID. They contain the active logical volumes, and the disks (name, WWID) that those
@@ -41,7 +41,7 @@ class Known:
     `at_boot` contains the UUIDs of the shared groups that LVM autoactivates when this host boots.
     """
 
-    report: Report | None = None
+    report: LvmReport | None = None
     failure: MaybeCode = ""
     active: Mapping[str, Sequence[str]] = field(default_factory=dict)
     direct: Mapping[str, frozenset[tuple[str, str]]] = field(default_factory=dict)
@@ -49,41 +49,55 @@ class Known:
     at_boot: frozenset[str] = frozenset()
 
 
-def group_cell(storage: Storage, model: Model, known: Known, wall: float, elsewhere: Mapping[str, Sequence[str]] = NOWHERE) -> Cell:
+def group_cell(
+    storage: Storage, model: Model, lvm_state: LvmState, wall: float, remote_luns: Mapping[str, Sequence[str]] = NO_REMOTE_LUNS
+) -> Cell:
     """Return the health cell of an `lvm` storage. `remote_luns` contains the group's LUNs on each other node that has it."""
     name = storage.options.get("vgname", "")
-    if known.report is None:
-        return Cell(STORAGE, storage.id, "unknown", (known.failure or LVM_NOT_ASKED,), GroupName(storage.type, name).told(), {}, wall)
-    groups = known.report.named(name)
+    if lvm_state.report is None:
+        return Cell(
+            STORAGE,
+            storage.id,
+            "unknown",
+            (lvm_state.failure or LVM_NOT_ASKED,),
+            BaseVolumeGroupDetail(storage.type, name).to_plain(),
+            {},
+            wall,
+        )
+    groups = lvm_state.report.named(name)
     if len(groups) > 1:
-        return Cell(STORAGE, storage.id, "failed", (DUPLICATE_VG,), GroupName(storage.type, name).told(), {}, wall)
+        return Cell(STORAGE, storage.id, "failed", (DUPLICATE_VG,), BaseVolumeGroupDetail(storage.type, name).to_plain(), {}, wall)
     if not groups:
-        reason, luns = _why_missing(_places(storage, model, elsewhere), known, known.report, elsewhere)
-        missing = GroupName(storage.type, name, luns[:_TOLD], sorted(elsewhere)[:_TOLD], _aliases(model, luns[:_TOLD]))
-        return Cell(STORAGE, storage.id, "missing", (reason,), missing.told(), {}, wall)
+        reason, luns = _missing_reason(_expected_luns(storage, model, remote_luns), lvm_state, lvm_state.report, remote_luns)
+        missing = BaseVolumeGroupDetail(
+            storage.type, name, luns[:_MAX_LISTED], sorted(remote_luns)[:_MAX_LISTED], _aliases(model, luns[:_MAX_LISTED])
+        )
+        return Cell(STORAGE, storage.id, "missing", (reason,), missing.to_plain(), {}, wall)
     [group] = groups
-    members = known.report.members(group)
-    copies = sorted(copies_of(known.report, model, members))
+    members = lvm_state.report.members(group)
+    copies = sorted(copies_of(lvm_state.report, model, members))
     genuine = [device for device in members if device.wwid not in copies]
-    codes = [*_faults(storage, model, known, group, genuine)]
-    reasons = [*([COPIED_LUN] if copies else []), *codes, *([known.failure] if known.failure else [])]
-    active = sorted(known.active.get(group.uuid, ()))
-    backing = sorted({device.wwid or device.name for device in genuine})[:_TOLD]
-    detail = GroupDetail(
+    codes = [*_problem_codes(storage, model, lvm_state, group, genuine)]
+    reasons = [*([COPIED_LUN] if copies else []), *codes, *([lvm_state.failure] if lvm_state.failure else [])]
+    active = sorted(lvm_state.active.get(group.uuid, ()))
+    backing = sorted({device.wwid or device.name for device in genuine})[:_MAX_LISTED]
+    detail = VolumeGroupDetail(
         type=storage.type,
         vg=name,
-        luns=copies[:_TOLD],
-        aliases=_aliases(model, [*copies[:_TOLD], *backing]) if copies else {},
+        luns=copies[:_MAX_LISTED],
+        aliases=_aliases(model, [*copies[:_MAX_LISTED], *backing]) if copies else {},
         size_bytes=group.size_bytes,
         free_bytes=group.free_bytes,
         active=bool(active),
         missing_pvs=group.missing,
         on=backing,
         names=active[: limit("active_volumes")],
-        flags=[SHARED_AUTOACTIVATION] if group.uuid in known.at_boot else [],
+        flags=[SHARED_AUTOACTIVATION] if group.uuid in lvm_state.at_boot else [],
     )
     state = "failed" if copies and not active else "degraded" if reasons else "healthy"
-    return Cell(STORAGE, storage.id, state, tuple(reasons), detail.told(), GroupMeasures(group.volumes, len(active)).told(), wall)
+    return Cell(
+        STORAGE, storage.id, state, tuple(reasons), detail.to_plain(), VolumeGroupMeasures(group.volumes, len(active)).to_plain(), wall
+    )
 
 
 def _aliases(model: Model, wwids: Iterable[str]) -> dict[str, str]:
@@ -91,36 +105,38 @@ def _aliases(model: Model, wwids: Iterable[str]) -> dict[str, str]:
     return {lun.wwid: lun.alias for lun in luns if lun.alias}
 
 
-def _places(storage: Storage, model: Model, elsewhere: Mapping[str, Sequence[str]]) -> list[str]:
+def _expected_luns(storage: Storage, model: Model, remote_luns: Mapping[str, Sequence[str]]) -> list[str]:
     """Return the LUNs on which the group is expected: the storage's base, or else the LUNs that other nodes report."""
     base = model.storages.get(storage.base[0]) if storage.base is not None else None
     if storage.base is not None and base is not None and base.offers_maps:
         return [storage.base[1]]
-    return sorted({wwid for luns in elsewhere.values() for wwid in luns if wwid in model.luns})
+    return sorted({wwid for luns in remote_luns.values() for wwid in luns if wwid in model.luns})
 
 
-def _why_missing(expected_luns: list[str], known: Known, report: Report, elsewhere: Collection[str]) -> tuple[Code, list[str]]:
+def _missing_reason(
+    expected_luns: list[str], lvm_state: LvmState, report: LvmReport, remote_nodes: Collection[str]
+) -> tuple[Code, list[str]]:
     """Return why LVM does not find the group, and the LUNs concerned. Only a group that exists nowhere may need to be created."""
-    lost = [wwid for wwid in expected_luns if known.readable is not None and wwid not in known.readable]
+    lost = [wwid for wwid in expected_luns if lvm_state.readable is not None and wwid not in lvm_state.readable]
     if lost:
         return VG_LUN_LOST, lost
     scanned = {device.wwid for device in report.devices if device.wwid}
     if ignored := [wwid for wwid in expected_luns if wwid not in scanned]:
         return LVM_IGNORES_MAP, ignored
-    return (VG_ELSEWHERE, expected_luns) if elsewhere else (VG_MISSING, [])
+    return (VG_ELSEWHERE, expected_luns) if remote_nodes else (VG_MISSING, [])
 
 
-def _faults(storage: Storage, model: Model, known: Known, group: VolumeGroup, members: Sequence[Device]) -> Iterable[Code]:
+def _problem_codes(storage: Storage, model: Model, lvm_state: LvmState, group: VolumeGroup, members: Sequence[LvmDevice]) -> Iterable[Code]:
     """Yield the problem codes of a group on these devices, apart from copies."""
     if group.missing:
         yield PV_MISSING
     if any(device.duplicate for device in members) and len({device.uuid for device in members}) < len(members):
         yield DUPLICATE_PV
-    if any(on_path(device, model) for device in members):
+    if any(is_single_path(device, model) for device in members):
         yield PV_ON_PATH
-    if single_paths(known.direct, group, model):
+    if single_paths(lvm_state.direct, group, model):
         yield LV_ON_PATH
-    if not on_base(storage, model, members):
+    if not is_on_base(storage, model, members):
         yield VG_NOT_ON_BASE
 
 
@@ -129,13 +145,13 @@ def _originals(model: Model) -> frozenset[str]:
     return frozenset(storage.base[1] for storage in model.storages.values() if storage.base is not None)
 
 
-def copies_of(report: Report, model: Model, members: Iterable[Device]) -> dict[str, str]:
+def copies_of(report: LvmReport, model: Model, members: Iterable[LvmDevice]) -> dict[str, str]:
     """Return the WWID of the original for each LUN among these devices that is a copy."""
     wwids = {device.wwid for device in members}
     return {copy: original for copy, original in report.copies(_originals(model)).items() if copy in wwids}
 
 
-def on_base(storage: Storage, model: Model, members: Iterable[Device]) -> bool:
+def is_on_base(storage: Storage, model: Model, members: Iterable[LvmDevice]) -> bool:
     """Return whether these physical volumes include the storage's base LUN. Return True if it has no base LUN."""
     base = model.storages.get(storage.base[0]) if storage.base is not None else None
     if storage.base is None or base is None or not base.offers_maps:
@@ -143,7 +159,7 @@ def on_base(storage: Storage, model: Model, members: Iterable[Device]) -> bool:
     return any(device.wwid == storage.base[1] for device in members)
 
 
-def on_path(device: Device, model: Model) -> bool:
+def is_single_path(device: LvmDevice, model: Model) -> bool:
     """Return whether LVM uses a single path of a LUN that should be accessed through its map."""
     return device.kind == "path" and _is_managed(device.wwid, model)
 
@@ -161,15 +177,15 @@ def _is_managed(wwid: str, model: Model) -> bool:
     return wwid in model.luns and model.luns[wwid].enabled
 
 
-def groups_on(known: Known, model: Model) -> tuple[dict[str, frozenset[str]], dict[str, frozenset[str]]]:
+def groups_by_lun(lvm_state: LvmState, model: Model) -> tuple[dict[str, frozenset[str]], dict[str, frozenset[str]]]:
     """Return two dicts by WWID: the volume groups on each original LUN's map, and those on each LUN that is a copy."""
-    if known.report is None:
+    if lvm_state.report is None:
         return {}, {}
-    copied, groups = known.report.copies(_originals(model)), known.report.by_wwid()
+    copied, groups = lvm_state.report.copies(_originals(model)), lvm_state.report.by_wwid()
     return ({w: names for w, names in groups.items() if w not in copied}, {w: names for w, names in groups.items() if w in copied})
 
 
-def wanted_groups(model: Model, groups: Mapping[str, Collection[str]]) -> dict[str, list[str]]:
+def groups_for_inference(model: Model, groups: Mapping[str, Collection[str]]) -> dict[str, list[str]]:
     """Return, for each LUN, the groups that an `lvm` storage without a base refers to. They determine which nodes need the LUN."""
     names = {s.options.get("vgname", "") for s in model.storages.values() if s.type == Scope.LVM and s.base is None and s.enabled}
     matching = {wwid: sorted(names.intersection(lun_groups)) for wwid, lun_groups in sorted(groups.items())}

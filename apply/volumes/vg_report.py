@@ -12,7 +12,7 @@ import msgspec
 from store.codes.storages import LVM_GARBAGE
 from store.errors import UnavailableError
 
-FIELDS = (
+PVS_FIELDS = (
     "pv_name", "pv_major", "pv_minor", "pv_uuid", "pv_missing", "pv_duplicate", "pv_in_use",
     "vg_name", "vg_uuid", "vg_size", "vg_free", "vg_missing_pv_count", "lv_count",
 )  # fmt: skip
@@ -22,7 +22,7 @@ AUTOACTIVATION = "vg_autoactivation"
 
 
 @dataclass(frozen=True)
-class Device:
+class LvmDevice:
     """A device that LVM scans. `number` is `major:minor`, or empty for a missing physical volume. `group` is empty if it has none.
 
     `kind` is `map`, `partition` (of a map), `path` or `other`, and `wwid` identifies its LUN. `is_pv` means that it is a physical
@@ -34,7 +34,7 @@ class Device:
     number: str
     kind: str = "other"
     wwid: str = ""
-    member: bool = False
+    is_pv: bool = False
     used: bool = False
     duplicate: bool = False
     group: str = ""
@@ -59,17 +59,17 @@ class VolumeGroup:
 
 
 @dataclass(frozen=True)
-class Report:
+class LvmReport:
     """The devices and volume groups that LVM sees."""
 
-    devices: tuple[Device, ...] = ()
+    devices: tuple[LvmDevice, ...] = ()
     groups: tuple[VolumeGroup, ...] = ()
 
     def named(self, name: str) -> tuple[VolumeGroup, ...]:
         """Return the groups with this name. More than one is a problem."""
         return tuple(group for group in self.groups if group.name == name)
 
-    def members(self, group: VolumeGroup) -> tuple[Device, ...]:
+    def members(self, group: VolumeGroup) -> tuple[LvmDevice, ...]:
         """Return the physical volumes of a group that are present."""
         return tuple(d for d in self.devices if d.group_uuid == group.uuid and d.number)
 
@@ -78,7 +78,7 @@ class Report:
 
         The original is the LUN in `originals`, or else the one that LVM would use.
         """
-        by_uuid: dict[str, list[Device]] = {}
+        by_uuid: dict[str, list[LvmDevice]] = {}
         for device in self.devices:
             if device.uuid and device.wwid:
                 by_uuid.setdefault(device.uuid, []).append(device)
@@ -94,7 +94,7 @@ class Report:
         return {wwid: frozenset(groups) for wwid, groups in names.items()}
 
 
-def parse_report(text: str, classify: Callable[[str], tuple[str, str]]) -> Report:
+def parse_report(text: str, classify: Callable[[str], tuple[str, str]]) -> LvmReport:
     """Parse the output of `lvm pvs --all --reportformat json --units b --nosuffix` with `PVS_FIELDS`.
 
     `classify` returns the kind and WWID for a device number. Raises UnavailableError `lvm-garbage` for malformed output.
@@ -107,32 +107,32 @@ def parse_report(text: str, classify: Callable[[str], tuple[str, str]]) -> Repor
     except (msgspec.MsgspecError, RecursionError, LookupError, TypeError, ValueError, AttributeError) as error:
         message = f"lvm's report cannot be read: {type(error).__name__}"
         raise UnavailableError(message, code=LVM_GARBAGE) from None
-    return Report(devices, tuple(groups[uuid] for uuid in sorted(groups)))
+    return LvmReport(devices, tuple(groups[uuid] for uuid in sorted(groups)))
 
 
-def _device(row: Mapping[str, str], classify: Callable[[str], tuple[str, str]]) -> Device:
+def _device(row: Mapping[str, str], classify: Callable[[str], tuple[str, str]]) -> LvmDevice:
     present = not row["pv_missing"] and int(row["pv_major"]) >= 0
     number = f"{int(row['pv_major'])}:{int(row['pv_minor'])}" if present else ""
     kind, wwid = classify(number) if number else ("other", "")
-    return Device(
+    return LvmDevice(
         name=str(row["pv_name"]),
         number=number,
         kind=kind,
         wwid=wwid,
-        member=bool(row["pv_uuid"]),
+        is_pv=bool(row["pv_uuid"]),
         used=bool(row["pv_in_use"]),
         duplicate=bool(row["pv_duplicate"]),
         group=str(row["vg_name"]),
-        group_uuid=_plain(row["vg_uuid"]),
-        uuid=_plain(row["pv_uuid"]),
+        group_uuid=_strip_dashes(row["vg_uuid"]),
+        uuid=_strip_dashes(row["pv_uuid"]),
     )
 
 
 def _group(row: Mapping[str, str]) -> VolumeGroup:
     size, free, missing, volumes = (int(row[name]) for name in ("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"))
     autoactivation = bool(row.get(AUTOACTIVATION, "enabled"))
-    return VolumeGroup(str(row["vg_name"]), _plain(row["vg_uuid"]), size, free, missing, volumes, autoactivation)
+    return VolumeGroup(str(row["vg_name"]), _strip_dashes(row["vg_uuid"]), size, free, missing, volumes, autoactivation)
 
 
-def _plain(uuid: str) -> str:
+def _strip_dashes(uuid: str) -> str:
     return uuid.replace("-", "")

@@ -6,17 +6,17 @@ from enum import Enum
 import msgspec
 import zmq
 
-from gossip.join.messages import HANDSHAKE_SECONDS, ZAP_DOMAIN, JoinCode, JoinReply, JoinRequest, decode_reply
+from gossip.join.messages import JOIN_HANDSHAKE_SECONDS, JOIN_ZAP_DOMAIN, JoinCode, JoinReply, JoinRequest, decode_reply
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken
-from gossip.wire.addresses import Endpoint, parse_endpoint
+from gossip.wire.addresses import TcpEndpoint, parse_endpoint
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from gossip.wire.keys import NodeKeys
-from gossip.wire.sockets import Monitor, make_context, resolve, set_dead_peer_options
+from gossip.wire.sockets import Monitor, make_context, resolve_endpoint, set_dead_peer_options
 from store.codes.files import JOIN_BUSY, JOIN_FAILED, JOIN_TIMEOUT, JOIN_UNREACHABLE
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.limits import limit
-from store.replica.feature_level import LEVEL
+from store.replica.feature_level import MAX_LEVEL
 
 BAD_KEY = "join-bad-key"
 
@@ -45,11 +45,11 @@ class _Stage(Enum):
     """The progress of an attempt. Each value is the error text for a failure at that stage."""
 
     CONNECTING = "no connection"
-    SHAKING = "connected, but its handshake was not answered"
-    ASKED = "asked, but there was no answer"
+    HANDSHAKING = "connected, but its handshake was not answered"
+    SENT = "asked, but there was no answer"
 
 
-class _NotAskedError(Exception):
+class _NotSentError(Exception):
     """The request could not be sent to this endpoint, so the next endpoint may be tried."""
 
     def __init__(self, code: str, why: str) -> None:
@@ -65,11 +65,11 @@ class _Attempt:
     if the connection is lost first.
     """
 
-    def __init__(self, context: zmq.Context[zmq.Socket[bytes]], target: Endpoint, join_key: str, payload: bytes) -> None:
+    def __init__(self, context: zmq.Context[zmq.Socket[bytes]], target: TcpEndpoint, join_key: str, payload: bytes) -> None:
         self._payload = payload
         self._loop = asyncio.get_running_loop()
         self.stage = _Stage.CONNECTING
-        self.asked: asyncio.Future[_NotAskedError | None] = self._loop.create_future()
+        self.sent: asyncio.Future[_NotSentError | None] = self._loop.create_future()
         self.answer: asyncio.Future[bytes | None] = self._loop.create_future()
         dealer = self._dealer = context.socket(zmq.DEALER)
         dealer.linger = 0
@@ -77,11 +77,11 @@ class _Attempt:
         set_dead_peer_options(dealer)
         dealer.set(zmq.IMMEDIATE, 1)
         dealer.set(zmq.RECONNECT_IVL, -1)
-        dealer.set(zmq.HANDSHAKE_IVL, int(HANDSHAKE_SECONDS * 1000))
+        dealer.set(zmq.HANDSHAKE_IVL, int(JOIN_HANDSHAKE_SECONDS * 1000))
         dealer.set(zmq.IPV6, 1 if target.is_ipv6 else 0)
         dealer.curve_serverkey = join_key.encode()
         dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
-        dealer.zap_domain = ZAP_DOMAIN.encode()
+        dealer.zap_domain = JOIN_ZAP_DOMAIN.encode()
         self._monitor = Monitor(dealer, _ATTEMPT_EVENTS, self._on_event)
         self._descriptor: int = dealer.FD
         self._loop.add_reader(self._descriptor, self._on_readable)
@@ -94,24 +94,24 @@ class _Attempt:
 
     def _on_event(self, event: int, _value: int) -> None:
         if event == zmq.EVENT_CONNECTED:
-            self.stage = _Stage.SHAKING
+            self.stage = _Stage.HANDSHAKING
         elif event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
-            self._ask()
+            self._send_request()
         elif event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
-            self._fail(_NotAskedError(JoinCode.BUSY, "too many strangers are knocking there"))
+            self._fail(_NotSentError(JoinCode.BUSY, "too many strangers are knocking there"))
         elif event in (zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL, zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL):
-            self._fail(_NotAskedError(BAD_KEY, "the handshake failed"))
+            self._fail(_NotSentError(BAD_KEY, "the handshake failed"))
         else:
             lost = "connection refused" if self.stage is _Stage.CONNECTING else "connection lost"
-            self._fail(_NotAskedError(JOIN_UNREACHABLE, lost))
+            self._fail(_NotSentError(JOIN_UNREACHABLE, lost))
 
-    def _ask(self) -> None:
+    def _send_request(self) -> None:
         # Reading EVENTS makes libzmq notice the connection that its monitor has just reported.
         if int(self._dealer.getsockopt(zmq.EVENTS)) & zmq.POLLOUT:
             self._dealer.send(self._payload, zmq.NOBLOCK)
-            self.stage = _Stage.ASKED
-            if not self.asked.done():
-                self.asked.set_result(None)
+            self.stage = _Stage.SENT
+            if not self.sent.done():
+                self.sent.set_result(None)
             # Sending may have consumed the descriptor's signal.
             self._on_readable()
 
@@ -123,14 +123,14 @@ class _Attempt:
         if not self.answer.done():
             self.answer.set_result(frames[0])
 
-    def _fail(self, failure: _NotAskedError) -> None:
-        if not self.asked.done():
-            self.asked.set_result(failure)
+    def _fail(self, failure: _NotSentError) -> None:
+        if not self.sent.done():
+            self.sent.set_result(failure)
         elif not self.answer.done():
             self.answer.set_result(None)
 
 
-def request_of(token: JoinToken, name: str, actor: bytes, keys: NodeKeys, endpoint: str) -> JoinRequest:
+def build_join_request(token: JoinToken, name: str, actor: bytes, keys: NodeKeys, endpoint: str) -> JoinRequest:
     """Build the request to join under this name, with `endpoint` as the address for peers to connect to."""
     return JoinRequest(
         version_min=VERSION_MIN,
@@ -142,7 +142,7 @@ def request_of(token: JoinToken, name: str, actor: bytes, keys: NodeKeys, endpoi
         curve_key=keys.mesh_public,
         signing_key=keys.signing_public,
         endpoint=endpoint,
-        level=LEVEL,
+        level=MAX_LEVEL,
     )
 
 
@@ -157,72 +157,72 @@ async def request_join(token: JoinToken, request: JoinRequest, timeout: float) -
     """
     payload = msgspec.msgpack.encode(request)
     deadline = asyncio.get_running_loop().time() + timeout
-    failures: dict[str, _NotAskedError] = {}
+    failures: dict[str, _NotSentError] = {}
     context = make_context()
     try:
         for position, endpoint in enumerate(token.endpoints):
             remaining = len(token.endpoints) - position
             try:
-                answer = await _ask(context, endpoint, token.join_key, payload, remaining, deadline)
-            except _NotAskedError as failure:
+                answer = await _try_endpoint(context, endpoint, token.join_key, payload, remaining, deadline)
+            except _NotSentError as failure:
                 failures[endpoint] = failure
             else:
-                return accepted(endpoint, answer)
+                return check_join_reply(endpoint, answer)
     finally:
         context.destroy(linger=0)
-    raise _none_asked(failures)
+    raise _all_failed_error(failures)
 
 
-async def _ask(
+async def _try_endpoint(
     context: zmq.Context[zmq.Socket[bytes]], endpoint: str, join_key: str, payload: bytes, remaining: int, deadline: float
 ) -> bytes:
     now = asyncio.get_running_loop().time()
     attempt_deadline = now + max(0.0, deadline - now) / remaining
     try:
         async with asyncio.timeout_at(attempt_deadline):
-            target = await resolve(parse_endpoint(endpoint))
+            target = await resolve_endpoint(parse_endpoint(endpoint))
     except OSError as error:  # includes TimeoutError
-        raise _NotAskedError(JOIN_UNREACHABLE, f"its name cannot be resolved ({error.strerror or 'no answer'})") from None
+        raise _NotSentError(JOIN_UNREACHABLE, f"its name cannot be resolved ({error.strerror or 'no answer'})") from None
     attempt = _Attempt(context, target, join_key, payload)
     answer: bytes | None = None
     try:
         async with asyncio.timeout_at(attempt_deadline):
-            failure = await attempt.asked
+            failure = await attempt.sent
         if failure is not None:
             raise failure
         async with asyncio.timeout_at(deadline):
             answer = await attempt.answer
     except TimeoutError:
-        if attempt.stage is not _Stage.ASKED:
-            raise _NotAskedError(JOIN_UNREACHABLE, f"{attempt.stage.value} in time") from None
+        if attempt.stage is not _Stage.SENT:
+            raise _NotSentError(JOIN_UNREACHABLE, f"{attempt.stage.value} in time") from None
     finally:
         attempt.close()
     if answer is None:
         raise UnavailableError(
-            f"sponsor {endpoint}: {_Stage.ASKED.value}",
+            f"sponsor {endpoint}: {_Stage.SENT.value}",
             code=JOIN_TIMEOUT,
         )
     return answer
 
 
-def accepted(endpoint: str, answer: bytes) -> JoinReply:
+def check_join_reply(endpoint: str, answer: bytes) -> JoinReply:
     """Decode the sponsor's reply and return it if this node was admitted. Otherwise raise the refusal as an error."""
     reply = decode_reply(answer)
     if reply.ok:
         return reply
-    message = f"sponsor {endpoint}: {_shown(reply.message or reply.code)}"
-    hint = _shown(reply.hint) or _HINTS.get(reply.code, "")
+    message = f"sponsor {endpoint}: {_printable(reply.message or reply.code)}"
+    hint = _printable(reply.hint) or _HINTS.get(reply.code, "")
     if reply.code in (JoinCode.BUSY, JoinCode.FAILED):
         raise UnavailableError(message, code=JOIN_BUSY if reply.code == JoinCode.BUSY else JOIN_FAILED, hint=hint)
     raise UsageError(message, code=reply.code, hint=hint)
 
 
-def _shown(text: str) -> str:
+def _printable(text: str) -> str:
     """Replace unprintable characters, so that untrusted text is safe to show in a terminal."""
     return "".join(character if character.isprintable() else " " for character in text)
 
 
-def _none_asked(failures: dict[str, _NotAskedError]) -> PathmeshError:
+def _all_failed_error(failures: dict[str, _NotSentError]) -> PathmeshError:
     details = "; ".join(f"{endpoint}: {failure.why}" for endpoint, failure in failures.items())
     codes = {failure.code for failure in failures.values()}
     if BAD_KEY in codes:

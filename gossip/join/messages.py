@@ -11,22 +11,22 @@ import msgspec
 from gossip.wire.addresses import ENDPOINT_MAX_CHARS, is_curve_key, parse_endpoint
 from store.errors import UsageError
 from store.limits import limit
-from store.replica.auth.members import NODE_NAME, Role
+from store.replica.auth.members import MEMBER_NAME_PATTERN, Role
 from store.replica.clocks import ACTOR_BYTES
-from store.replica.feature_level import FIRST
+from store.replica.feature_level import FIRST_LEVEL
 
-SECRET_BYTES = 32
-ZAP_DOMAIN = "pathmesh-join"
-HANDSHAKE_SECONDS = 5.0
+TOKEN_SECRET_BYTES = 32
+JOIN_ZAP_DOMAIN = "pathmesh-join"
+JOIN_HANDSHAKE_SECONDS = 5.0
 
 TokenId = Annotated[str, msgspec.Meta(pattern=r"^[0-9a-f]{10}\Z")]
-Secret = Annotated[bytes, msgspec.Meta(min_length=SECRET_BYTES, max_length=SECRET_BYTES)]
-Name = Annotated[str, msgspec.Meta(pattern=rf"^{NODE_NAME.pattern}\Z", max_length=63)]
-Actor = Annotated[bytes, msgspec.Meta(min_length=ACTOR_BYTES, max_length=ACTOR_BYTES)]
+Secret = Annotated[bytes, msgspec.Meta(min_length=TOKEN_SECRET_BYTES, max_length=TOKEN_SECRET_BYTES)]
+Name = Annotated[str, msgspec.Meta(pattern=rf"^{MEMBER_NAME_PATTERN.pattern}\Z", max_length=63)]
+ActorBytes = Annotated[bytes, msgspec.Meta(min_length=ACTOR_BYTES, max_length=ACTOR_BYTES)]
 CurveKey = Annotated[str, msgspec.Meta(min_length=40, max_length=40)]
 SigningKey = Annotated[bytes, msgspec.Meta(min_length=32, max_length=32)]
 EndpointText = Annotated[str, msgspec.Meta(max_length=ENDPOINT_MAX_CHARS)]
-Version = Annotated[int, msgspec.Meta(ge=0, le=65535)]
+VersionNumber = Annotated[int, msgspec.Meta(ge=0, le=65535)]
 
 
 class JoinCode(StrEnum):
@@ -50,16 +50,16 @@ class JoinRequest(msgspec.Struct, frozen=True, kw_only=True):
     `level` is its highest feature level.
     """
 
-    version_min: Version
-    version_max: Version
+    version_min: VersionNumber
+    version_max: VersionNumber
     token_id: TokenId
     secret: Secret
     name: Name
-    actor: Actor
+    actor: ActorBytes
     curve_key: CurveKey
     signing_key: SigningKey
     endpoint: EndpointText
-    level: Version = FIRST
+    level: VersionNumber = FIRST_LEVEL
 
     def __repr__(self) -> str:
         return f"JoinRequest(name={self.name!r}, token_id={self.token_id!r}, endpoint={self.endpoint!r})"
@@ -69,7 +69,7 @@ class JoinMember(msgspec.Struct, frozen=True, kw_only=True):
     """A member that the joiner may connect to."""
 
     name: Name
-    actor: Actor
+    actor: ActorBytes
     curve_key: CurveKey
     signing_key: SigningKey
     endpoint: EndpointText

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable
 import msgspec
 import zmq
 
-from gossip.join.messages import HANDSHAKE_SECONDS, ZAP_DOMAIN, JoinCode, JoinReply, JoinRequest, decode_request
+from gossip.join.messages import JOIN_HANDSHAKE_SECONDS, JOIN_ZAP_DOMAIN, JoinCode, JoinReply, JoinRequest, decode_request
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.keys import NodeKeys
 from gossip.wire.sockets import Authenticator, ConnectionGuard, bind_curve_server, make_context
@@ -28,25 +28,25 @@ CONNECTION_SECONDS = 30.0
 CONNECTIONS_MAX = 64
 PENDING_MAX = 16
 """Maximum number of requests processed concurrently. Each of them waits for a commit."""
-ANSWER_SECONDS = 20.0
+JOIN_HANDLER_SECONDS = 20.0
 RATE_PER_SECOND = 10.0
 RATE_BURST = 50.0
 """Burst size of the rate limits on handshakes and on requests. A client that exceeds them is refused and may retry."""
 
-Handler = Callable[[JoinRequest], Awaitable[JoinReply]]
+JoinHandler = Callable[[JoinRequest], Awaitable[JoinReply]]
 
 
-class _Bucket:
+class _TokenBucket:
     """A token bucket that holds `burst` tokens and refills at `rate` per second."""
 
     def __init__(self, rate: float, burst: float, clock: Callable[[], float]) -> None:
         self._rate, self._burst, self._clock = rate, burst, clock
-        self._level, self._at = burst, clock()
+        self._level, self._updated_at = burst, clock()
 
-    def take(self) -> bool:
+    def try_acquire(self) -> bool:
         now = self._clock()
-        self._level = min(self._burst, self._level + (now - self._at) * self._rate)
-        self._at = now
+        self._level = min(self._burst, self._level + (now - self._updated_at) * self._rate)
+        self._updated_at = now
         if self._level < 1:
             return False
         self._level -= 1
@@ -61,22 +61,24 @@ class JoinServer:
     (`bad-endpoint`).
     """
 
-    def __init__(self, listen: str, keys: NodeKeys, handler: Handler) -> None:
+    def __init__(self, listen: str, keys: NodeKeys, handler: JoinHandler) -> None:
         self._handler = handler
         self._loop = asyncio.get_running_loop()
-        self._handshakes = _Bucket(RATE_PER_SECOND, RATE_BURST, self._loop.time)
-        self._requests = _Bucket(RATE_PER_SECOND, RATE_BURST, self._loop.time)
+        self._handshakes = _TokenBucket(RATE_PER_SECOND, RATE_BURST, self._loop.time)
+        self._requests = _TokenBucket(RATE_PER_SECOND, RATE_BURST, self._loop.time)
         self._pending: set[asyncio.Task[None]] = set()
         self._closed = False
         self.answered = 0
         self.dropped = 0
         """The number of requests with more than one frame, plus replies whose client had disconnected."""
         self._context = make_context()
-        self._authenticator = Authenticator(self._context, ZAP_DOMAIN, lambda key, _address: key if self._handshakes.take() else None)
+        self._authenticator = Authenticator(
+            self._context, JOIN_ZAP_DOMAIN, lambda key, _address: key if self._handshakes.try_acquire() else None
+        )
         self._router = self._context.socket(zmq.ROUTER)
         try:
             self._router.set(zmq.MAXMSGSIZE, REQUEST_MAX_BYTES)
-            self._router.set(zmq.HANDSHAKE_IVL, int(HANDSHAKE_SECONDS * 1000))
+            self._router.set(zmq.HANDSHAKE_IVL, int(JOIN_HANDSHAKE_SECONDS * 1000))
             # Raise an error for a reply whose client has disconnected, instead of retaining it.
             self._router.set(zmq.ROUTER_MANDATORY, 1)
             self._router.sndhwm = 1
@@ -85,7 +87,7 @@ class JoinServer:
                 listen,
                 public=keys.join_public,
                 secret=keys.join_secret,
-                domain=ZAP_DOMAIN,
+                domain=JOIN_ZAP_DOMAIN,
                 setting="gossip.join_listen",
             )
         except BaseException:
@@ -95,9 +97,9 @@ class JoinServer:
         self._guard = ConnectionGuard(
             self._router,
             parse_endpoint(self.endpoint, listening=True).port,
-            most=lambda: CONNECTIONS_MAX,
+            max_connections=lambda: CONNECTIONS_MAX,
             seconds=CONNECTION_SECONDS,
-            bytes_each=CONNECTION_MAX_BYTES,
+            max_bytes=CONNECTION_MAX_BYTES,
         )
         self._descriptor: int = self._router.FD
         self._loop.add_reader(self._descriptor, self._on_readable)
@@ -128,14 +130,14 @@ class JoinServer:
                 return
             frame = self._router.recv(zmq.NOBLOCK, False, False)
             if not frame.more:
-                self._take(sender, frame.bytes)
+                self._on_request(sender, frame.bytes)
                 continue
             self.dropped += 1
             while frame.more:  # one at a time, because an untrusted message may have any number of frames
                 frame = self._router.recv(zmq.NOBLOCK, False, False)
 
-    def _take(self, sender: bytes, data: bytes) -> None:
-        if len(self._pending) >= PENDING_MAX or not self._requests.take():
+    def _on_request(self, sender: bytes, data: bytes) -> None:
+        if len(self._pending) >= PENDING_MAX or not self._requests.try_acquire():
             self._send(sender, _refusal(JoinCode.BUSY, "too many nodes are joining at this moment"))
             return
         try:
@@ -149,7 +151,7 @@ class JoinServer:
 
     async def _answer(self, sender: bytes, request: JoinRequest) -> None:
         try:
-            async with asyncio.timeout(ANSWER_SECONDS):
+            async with asyncio.timeout(JOIN_HANDLER_SECONDS):
                 reply = await self._handler(request)
         except PathmeshError as error:
             # Other hints are meant for this node's admin, and would be misleading on the joining node.

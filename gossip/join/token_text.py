@@ -22,11 +22,11 @@ _PREFIX = "pmj1."
 _START = re.compile(r"pmj[0-9]{1,6}\.")
 _ID = re.compile(r"[0-9a-f]{10}")
 _BASE64URL = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-_PUT_BETWEEN = re.compile(r"""[\s>|=\\"'`*]+""")
+_INSERTED = re.compile(r"""[\s>|=\\"'`*]+""")
 """Characters inserted at line breaks: whitespace, mail quote marks, and the line continuation marks of encodings and shells."""
 _HEADER_BYTES = 6
 
-NEW_TOKEN = "make a new one on a node of the cluster: pathmesh token create"
+NEW_TOKEN_HINT = "make a new one on a node of the cluster: pathmesh token create"
 
 
 class TokenCode(StrEnum):
@@ -43,13 +43,13 @@ class TokenCode(StrEnum):
     REVOKED = "token-revoked"
 
 
-def wrap(payload: bytes) -> str:
+def encode_token_text(payload: bytes) -> str:
     """Encode a payload as token text."""
     raw = len(payload).to_bytes(2, "big") + _checksum(payload) + payload
     return _PREFIX + base64.urlsafe_b64encode(raw).rstrip(b"=").decode()
 
 
-def unwrap(text: str) -> bytes:
+def decode_token_text(text: str) -> bytes:
     """Return the payload of the token in a text. Raises only UsageError with a `TokenCode`."""
     body = _body(text)
     if len(body) > 40 and body in (body.lower(), body.upper()):
@@ -69,31 +69,31 @@ def unwrap(text: str) -> bytes:
     return payload
 
 
-def is_cut_off(text: str) -> bool:
+def is_truncated_token(text: str) -> bool:
     """Return whether the text contains the start of a token but not its end."""
     try:
-        unwrap(text)
+        decode_token_text(text)
     except UsageError as error:
         return error.code == TokenCode.TRUNCATED
     return False
 
 
-def malformed(what: str) -> UsageError:
+def malformed_token(reason: str) -> UsageError:
     """Return the error for a text that is not a token."""
-    return UsageError(f"not a join token: {what}", code=TokenCode.MALFORMED, hint=NEW_TOKEN)
+    return UsageError(f"not a join token: {reason}", code=TokenCode.MALFORMED, hint=NEW_TOKEN_HINT)
 
 
-def _damaged(what: str) -> UsageError:
-    return UsageError(f"the join token is damaged: {what}", code=TokenCode.CHECKSUM, hint="copy it once more, do not type it")
+def _damaged(reason: str) -> UsageError:
+    return UsageError(f"the join token is damaged: {reason}", code=TokenCode.CHECKSUM, hint="copy it once more, do not type it")
 
 
 def _body(text: str) -> str:
     """Return the base64url text after the prefix, without surrounding or inserted characters."""
     clean = "".join(c for c in text[:READ_CHARS] if unicodedata.category(c) != "Cf")  # soft hyphens, zero-width blanks, byte order marks
-    text = _PUT_BETWEEN.sub("", clean)
+    text = _INSERTED.sub("", clean)
     start = _START.search(text)
     if start is None:
-        raise _not_begun(text)
+        raise _missing_prefix_error(text)
     if start[0] != _PREFIX:
         raise UsageError(
             f"the join token is of another version ({start[0][:-1]}); this program reads {_PREFIX[:-1]}",
@@ -104,22 +104,22 @@ def _body(text: str) -> str:
     while body and not body[-1].isalnum() and body[-1] not in _BASE64URL:
         body = body[:-1]  # trailing punctuation, such as a full stop, comma or bracket
     if len(body) > TOKEN_MAX_CHARS:
-        raise malformed(f"it is longer than {TOKEN_MAX_CHARS} characters")
+        raise malformed_token(f"it is longer than {TOKEN_MAX_CHARS} characters")
     invalid = body.strip(_BASE64URL)
     if invalid:
-        raise malformed(f"it has {invalid[0]!r} in it, which no token has")
+        raise malformed_token(f"it has {invalid[0]!r} in it, which no token has")
     return body
 
 
-def _not_begun(word: str) -> UsageError:
+def _missing_prefix_error(word: str) -> UsageError:
     if not word:
-        return malformed("it is empty")
+        return malformed_token("it is empty")
     if _ID.fullmatch(word):
-        return malformed("this is the id of one, which names it and lets nobody in")
+        return malformed_token("this is the id of one, which names it and lets nobody in")
     if len(word) > len(_PREFIX) + 40 and not word.strip(_BASE64URL + "."):
         hint = f"copy the whole text, from {_PREFIX!r} on"
         return UsageError("the join token is cut off: its beginning is missing", code=TokenCode.MALFORMED, hint=hint)
-    return malformed(f"it does not begin with {_PREFIX!r}")
+    return malformed_token(f"it does not begin with {_PREFIX!r}")
 
 
 def _checksum(payload: bytes) -> bytes:

@@ -14,22 +14,22 @@ from typing import Annotated
 
 import msgspec
 
-from gossip.join.messages import SECRET_BYTES, Secret, TokenId
-from gossip.join.token_text import NEW_TOKEN, TokenCode, malformed, unwrap, wrap
+from gossip.join.messages import TOKEN_SECRET_BYTES, Secret, TokenId
+from gossip.join.token_text import NEW_TOKEN_HINT, TokenCode, decode_token_text, encode_token_text, malformed_token
 from gossip.wire.addresses import ENDPOINT_MAX_CHARS, is_curve_key, parse_endpoint
-from store.booleans import masked
+from store.booleans import redact_tokens
 from store.errors import UsageError
 from store.kv import Records
 from store.limits import limit
 from store.replica.auth.members import Role
 
-RECORD_KIND = "token"
-ID_BYTES = 5
+TOKEN_RECORD_KIND = "token"
+TOKEN_ID_BYTES = 5
 ENDPOINTS_MAX = 8
 TOKENS_MAX = 256
 """Maximum number of stored tokens. An administrator issues them one at a time."""
 TTL_MAX_SECONDS = 30 * 24 * 3600
-KEPT_AFTER_EXPIRY_SECONDS = 24 * 3600
+EXPIRED_RETENTION_SECONDS = 24 * 3600
 """How long an expired token is retained, so that it is reported as expired instead of unknown."""
 
 UnixSeconds = Annotated[int, msgspec.Meta(ge=0, le=2**48)]
@@ -74,12 +74,12 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True):
         """Create a token with a random ID and secret. Raises UsageError for endpoints that cannot be connected to."""
         if not 1 <= len(endpoints) <= ENDPOINTS_MAX:
             raise UsageError(f"{len(endpoints)} endpoints: a join token carries 1 to {ENDPOINTS_MAX}", code="bad-endpoint")
-        token = cls(tuple(endpoints), join_key, random(ID_BYTES).hex(), random(SECRET_BYTES), expires, cluster)
+        token = cls(tuple(endpoints), join_key, random(TOKEN_ID_BYTES).hex(), random(TOKEN_SECRET_BYTES), expires, cluster)
         return cls.parse(token.text())
 
     def text(self) -> str:
         """Return the token as text. Anyone who has this text can join."""
-        return wrap(msgspec.msgpack.encode(self))
+        return encode_token_text(msgspec.msgpack.encode(self))
 
     @classmethod
     def parse(cls, text: str) -> "JoinToken":
@@ -87,15 +87,15 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True):
 
         Raises only UsageError with a `TokenCode`.
         """
-        payload = unwrap(text)
+        payload = decode_token_text(text)
         try:
             token = msgspec.msgpack.decode(payload, type=cls)
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
-            raise malformed("its content is not a token's") from None
+            raise malformed_token("its content is not a token's") from None
         for endpoint in token.endpoints:
             parse_endpoint(endpoint)
         if not is_curve_key(token.join_key):
-            raise malformed("its key is not a CURVE key")
+            raise malformed_token("its key is not a CURVE key")
         return token
 
 
@@ -140,7 +140,7 @@ class TokenRecord(msgspec.Struct, frozen=True):
         return TokenState.EXPIRED if now >= self.expires else TokenState.LIVE
 
 
-class TokenBook:
+class TokenStore:
     """The tokens that this node issued, stored durably in `records`. Only this node accepts them, so every use is counted exactly."""
 
     def __init__(self, records: Records, *, random: Callable[[int], bytes] = secrets.token_bytes) -> None:
@@ -183,7 +183,7 @@ class TokenBook:
             record = (await self._load_and_purge(now)).get(token_id)
             if record is None:
                 raise UsageError(
-                    f"this node gave out no join token {masked(token_id)[:40]!r}",
+                    f"this node gave out no join token {redact_tokens(token_id)[:40]!r}",
                     code=TokenCode.UNKNOWN,
                     hint="pathmesh token ls shows them; a token is known only to the node that made it",
                 )
@@ -192,7 +192,7 @@ class TokenBook:
     async def check(self, token_id: str, secret: bytes, actor: bytes, now: float) -> TokenRecord:
         """Validate a token as `redeem` does, without consuming a use. A node that has already used it may do so again."""
         async with self._lock:
-            return await self._valid(token_id, secret, actor, now)
+            return await self._validate(token_id, secret, actor, now)
 
     async def redeem(self, token_id: str, secret: bytes, actor: bytes, now: float) -> TokenRecord:
         """Consume one use of the token for the node `actor`. The count is durable before this returns.
@@ -201,13 +201,13 @@ class TokenBook:
         caller without the secret only ever gets `token-unknown`.
         """
         async with self._lock:
-            record = await self._valid(token_id, secret, actor, now)
+            record = await self._validate(token_id, secret, actor, now)
             if actor not in record.actors:
                 record = msgspec.structs.replace(record, uses_left=record.uses_left - 1, actors=(*record.actors, actor))
                 await self._write(record)
             return record
 
-    async def _valid(self, token_id: str, secret: bytes, actor: bytes, now: float) -> TokenRecord:
+    async def _validate(self, token_id: str, secret: bytes, actor: bytes, now: float) -> TokenRecord:
         record = (await self._load_and_purge(now)).get(token_id)
         if record is None or not hmac.compare_digest(record.hash, secret_hash(secret)):
             raise _refusal(TokenCode.UNKNOWN, token_id)
@@ -220,26 +220,26 @@ class TokenBook:
     async def _load_and_purge(self, now: float) -> dict[str, TokenRecord]:
         records: dict[str, TokenRecord] = {}
         purged: list[str] = []
-        for token_id, data in (await self._records.load(RECORD_KIND)).items():
+        for token_id, data in (await self._records.load(TOKEN_RECORD_KIND)).items():
             try:
                 record = msgspec.msgpack.decode(data, type=TokenRecord)
             except msgspec.MsgspecError:
                 # An unreadable record can never be redeemed.
                 purged.append(token_id)
                 continue
-            if now >= record.expires + KEPT_AFTER_EXPIRY_SECONDS:
+            if now >= record.expires + EXPIRED_RETENTION_SECONDS:
                 purged.append(token_id)
             else:
                 records[token_id] = record
         if purged:
-            await self._records.change(RECORD_KIND, {}, purged)
+            await self._records.change(TOKEN_RECORD_KIND, {}, purged)
         return records
 
     async def _write(self, record: TokenRecord) -> None:
-        await self._records.change(RECORD_KIND, {record.id: msgspec.msgpack.encode(record)})
+        await self._records.change(TOKEN_RECORD_KIND, {record.id: msgspec.msgpack.encode(record)})
 
 
 def _refusal(code: TokenCode, token_id: str, expires: float = 0, now: float = 0) -> UsageError:
     """Return the error for a token that its sponsor refuses. Both times are in Unix seconds."""
     until, now_text = (datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for at in (expires, now))
-    return UsageError(_REFUSALS[code].format(id=token_id, until=until, now=now_text), code=code, hint=NEW_TOKEN)
+    return UsageError(_REFUSALS[code].format(id=token_id, until=until, now=now_text), code=code, hint=NEW_TOKEN_HINT)

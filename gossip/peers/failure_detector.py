@@ -26,37 +26,37 @@ import msgspec
 
 PING_AFTER_MS = 2_000
 PING_EVERY_MS = 1_000
-QUIET_AFTER_MS = 12_000
-QUIET_EVERY_MS = 4_000
+DIRECT_PING_AFTER_MS = 12_000
+DIRECT_PING_EVERY_MS = 4_000
 """Ping interval for a member that is only known through relayed evidence, to find out whether it is directly reachable."""
 SUSPECT_AFTER_MS = 3_200
 OFFLINE_AFTER_MS = 7_000
-PRESSED_OFFLINE_AFTER_MS = 3_700
-PRESS_AFTER_MS = 450
+ESCALATED_OFFLINE_AFTER_MS = 3_700
+ESCALATE_AFTER_MS = 450
 """How long the first ping may remain unanswered before the member is escalated."""
-PRESS_EVERY_MS = 90
-PRESS_PINGS = 8
+ESCALATED_PING_EVERY_MS = 90
+ESCALATED_PINGS = 8
 """Unanswered pings required for an early verdict. A node whose ticks are delayed takes longer to send them."""
-PRESS_PROBE_AT = 3
+ESCALATED_PROBE_AT = 3
 """The ping that is accompanied by indirect probes, early enough to clear a member that only other nodes can reach."""
-PRESS_MOST = 3
+MAX_ESCALATED = 3
 LOST_SUSPECT_AFTER_MS = 400
 LOST_OFFLINE_AFTER_MS = 1_800
 LOST_MARGIN_MS = 200
 """How much newer than a connection loss evidence must be, because a relayed age excludes the time in transit."""
-PAUSE_MS = 1_500
+PROCESS_PAUSE_MS = 1_500
 """A longer gap between two ticks means that this process was paused or delayed."""
-ALONE = 3
+ISOLATION_MIN_MEMBERS = 3
 """If there are at least this many members and all are silent, this node is probably the one that is isolated."""
-FLAPS = 3
+FLAP_COUNT = 3
 FLAP_WINDOW_MS = 300_000
 """A member that was lost `FLAP_COUNT` times within this window is flapping."""
 
-assert PING_AFTER_MS < SUSPECT_AFTER_MS < PRESSED_OFFLINE_AFTER_MS < OFFLINE_AFTER_MS
+assert PING_AFTER_MS < SUSPECT_AFTER_MS < ESCALATED_OFFLINE_AFTER_MS < OFFLINE_AFTER_MS
 assert LOST_SUSPECT_AFTER_MS < LOST_OFFLINE_AFTER_MS
 
 
-class Opinion(StrEnum):
+class PeerStatus(StrEnum):
     """This node's estimate of a member's state."""
 
     ONLINE = "online"
@@ -65,21 +65,21 @@ class Opinion(StrEnum):
 
 
 @dataclass(slots=True)
-class _Watch:
-    heard_ms: int
+class _MemberRecord:
+    alive_ms: int
     direct_ms: int
-    opinion: Opinion
+    status: PeerStatus
     link_lost_ms: int | None = None
     pinged_ms: int = -(10**9)
-    vain: int = 0
+    unanswered: int = 0
     """The number of pings sent during the current silence."""
-    vain_since_ms: int = 0
-    doubted_ms: int = -(10**12)
+    first_ping_ms: int = 0
+    escalated_since_ms: int = -(10**12)
     """The time of the first unanswered ping in the last escalation. Older evidence delays the verdict but clears no suspicion."""
-    losses: deque[int] = field(default_factory=partial(deque, maxlen=FLAPS))
+    losses: deque[int] = field(default_factory=partial(deque, maxlen=FLAP_COUNT))
 
 
-class Questions(msgspec.Struct, frozen=True):
+class DetectorActions(msgspec.Struct, frozen=True):
     """The result of a tick: the members to ping, those to probe, and those whose status changed."""
 
     ping: tuple[str, ...] = ()
@@ -87,22 +87,22 @@ class Questions(msgspec.Struct, frozen=True):
     changed: tuple[str, ...] = ()
 
 
-class Liveness:
+class FailureDetector:
     """The status of all other members. Times are milliseconds of one clock that keeps running during suspend."""
 
     def __init__(self, now_ms: int) -> None:
         self.slack_ms = 0
         """How much longer the heartbeat interval is than in a small cluster."""
-        self.patient = False
+        self.early_verdicts_disabled = False
         """Disables early verdicts, because some peers do not report a member's last contact after a failed probe."""
         self.refuted = 0
         """The number of suspicions that turned out to be false."""
-        self._watched: dict[str, _Watch] = {}
+        self._watched: dict[str, _MemberRecord] = {}
         self._lost: set[str] = set()
         """The members whose connection was lost, that is, whose `link_lost_ms` is set."""
         self._ticked_ms = now_ms
-        self._alone = False
-        self._pressing = False
+        self._isolated = False
+        self._escalating = False
         self._direct_ms = now_ms
         """When a message last arrived directly from any member."""
 
@@ -113,39 +113,39 @@ class Liveness:
             del self._watched[name]
             self._lost.discard(name)
         for name in sorted(wanted - self._watched.keys()):
-            self._watched[name] = _Watch(heard_ms=now_ms - OFFLINE_AFTER_MS, direct_ms=-(10**12), opinion=Opinion.OFFLINE)
+            self._watched[name] = _MemberRecord(alive_ms=now_ms - OFFLINE_AFTER_MS, direct_ms=-(10**12), status=PeerStatus.OFFLINE)
 
-    def opinion(self, name: str) -> Opinion:
+    def status(self, name: str) -> PeerStatus:
         """Return the member's status. A member that is not monitored is offline."""
         watch = self._watched.get(name)
-        return watch.opinion if watch else Opinion.OFFLINE
+        return watch.status if watch else PeerStatus.OFFLINE
 
-    def heard(self, name: str, now_ms: int, age_ms: int = 0, *, direct: bool = False) -> bool:
+    def record_alive(self, name: str, now_ms: int, age_ms: int = 0, *, direct: bool = False) -> bool:
         """Record that the member was alive `age_ms` ago, and return whether that brought it online."""
         watch = self._watched.get(name)
         if watch is None:
             return False
-        if now_ms - age_ms > watch.heard_ms:
-            watch.heard_ms = now_ms - age_ms
+        if now_ms - age_ms > watch.alive_ms:
+            watch.alive_ms = now_ms - age_ms
         if direct:
             watch.direct_ms = self._direct_ms = now_ms
         if age_ms < PING_AFTER_MS:
-            watch.vain = 0
-        if watch.opinion is not Opinion.ONLINE and self._due(watch, now_ms) is Opinion.ONLINE:
-            self.refuted += watch.opinion is Opinion.SUSPECT
-            watch.opinion = Opinion.ONLINE
+            watch.unanswered = 0
+        if watch.status is not PeerStatus.ONLINE and self._implied_status(watch, now_ms) is PeerStatus.ONLINE:
+            self.refuted += watch.status is PeerStatus.SUSPECT
+            watch.status = PeerStatus.ONLINE
             return True
         return False
 
     @property
-    def uneasy(self) -> bool:
+    def verdict_pending(self) -> bool:
         """Whether a verdict is due soon, because a member is escalated, or has lost its connection and is not offline yet."""
-        return self._pressing or (bool(self._lost) and any(self._watched[name].opinion is not Opinion.OFFLINE for name in self._lost))
+        return self._escalating or (bool(self._lost) and any(self._watched[name].status is not PeerStatus.OFFLINE for name in self._lost))
 
     def flapping(self, name: str, now_ms: int) -> bool:
         """Return whether the member was lost repeatedly within `FLAP_WINDOW_MS`."""
         watch = self._watched.get(name)
-        return watch is not None and len(watch.losses) == FLAPS and now_ms - watch.losses[0] < FLAP_WINDOW_MS
+        return watch is not None and len(watch.losses) == FLAP_COUNT and now_ms - watch.losses[0] < FLAP_WINDOW_MS
 
     def direct_age_ms(self, name: str, now_ms: int) -> int | None:
         """Return the time since the member's last direct message, or None if there was none or it is not monitored."""
@@ -169,96 +169,101 @@ class Liveness:
             watch.link_lost_ms = now_ms
             self._lost.add(name)
 
-    def tick(self, now_ms: int) -> Questions:
+    def tick(self, now_ms: int) -> DetectorActions:
         """Re-evaluate every member's status, and return the pings and probes to send."""
         gap = now_ms - self._ticked_ms
         self._ticked_ms = now_ms
-        if gap > PAUSE_MS:
-            self._forgive(gap, now_ms)
+        if gap > PROCESS_PAUSE_MS:
+            self._discount_pause(gap, now_ms)
         ping, probe, changed = [], [], []
         present = silent_count = 0
-        escalated = self._pressed(now_ms)
-        self._pressing = bool(escalated)
-        online, recent_cutoff, direct_cutoff = Opinion.ONLINE, now_ms - PING_AFTER_MS, now_ms - QUIET_AFTER_MS
+        escalated = self._escalated(now_ms)
+        self._escalating = bool(escalated)
+        online, recent_cutoff, direct_cutoff = PeerStatus.ONLINE, now_ms - PING_AFTER_MS, now_ms - DIRECT_PING_AFTER_MS
         for name, watch in self._watched.items():
-            is_recent = watch.heard_ms > recent_cutoff and watch.direct_ms > direct_cutoff
-            if is_recent and watch.opinion is online and not watch.vain and watch.link_lost_ms is None:
+            is_recent = watch.alive_ms > recent_cutoff and watch.direct_ms > direct_cutoff
+            if is_recent and watch.status is online and not watch.unanswered and watch.link_lost_ms is None:
                 present += 1
                 continue
             if name in escalated:
-                watch.doubted_ms = watch.vain_since_ms
-            status = Opinion.OFFLINE if name in escalated and self._given_up(watch, now_ms) else self._due(watch, now_ms)
-            if status is not watch.opinion and not (watch.opinion is Opinion.OFFLINE and status is Opinion.SUSPECT):
-                if watch.opinion is Opinion.ONLINE:
+                watch.escalated_since_ms = watch.first_ping_ms
+            status = PeerStatus.OFFLINE if name in escalated and self._has_timed_out(watch, now_ms) else self._implied_status(watch, now_ms)
+            if status is not watch.status and not (watch.status is PeerStatus.OFFLINE and status is PeerStatus.SUSPECT):
+                if watch.status is PeerStatus.ONLINE:
                     watch.losses.append(now_ms)
-                watch.opinion = status
+                watch.status = status
                 changed.append(name)
-                if status is Opinion.SUSPECT:
+                if status is PeerStatus.SUSPECT:
                     probe.append(name)
-            silent_ms = now_ms - watch.heard_ms
-            if watch.opinion is not Opinion.OFFLINE:
+            silent_ms = now_ms - watch.alive_ms
+            if watch.status is not PeerStatus.OFFLINE:
                 present += 1
                 silent_count += silent_ms >= PING_AFTER_MS
-            since_ping, interval = now_ms - watch.pinged_ms, PRESS_EVERY_MS if name in escalated else PING_EVERY_MS
-            due_ping = silent_ms >= PING_AFTER_MS + self.slack_ms and (not watch.vain or since_ping >= interval)
-            needs_direct_ping = now_ms - watch.direct_ms >= QUIET_AFTER_MS and since_ping >= QUIET_EVERY_MS
+            since_ping, interval = now_ms - watch.pinged_ms, ESCALATED_PING_EVERY_MS if name in escalated else PING_EVERY_MS
+            due_ping = silent_ms >= PING_AFTER_MS + self.slack_ms and (not watch.unanswered or since_ping >= interval)
+            needs_direct_ping = now_ms - watch.direct_ms >= DIRECT_PING_AFTER_MS and since_ping >= DIRECT_PING_EVERY_MS
             if (due_ping or needs_direct_ping) and watch.link_lost_ms is None:
                 watch.pinged_ms = now_ms
                 ping.append(name)
-                if not watch.vain:
-                    watch.vain_since_ms = now_ms
-                watch.vain += due_ping
-                if name in escalated and watch.vain == PRESS_PROBE_AT and name not in probe:
+                if not watch.unanswered:
+                    watch.first_ping_ms = now_ms
+                watch.unanswered += due_ping
+                if name in escalated and watch.unanswered == ESCALATED_PROBE_AT and name not in probe:
                     probe.append(name)
-            elif due_ping and watch.opinion is Opinion.ONLINE and since_ping >= PING_EVERY_MS:
+            elif due_ping and watch.status is PeerStatus.ONLINE and since_ping >= PING_EVERY_MS:
                 watch.pinged_ms = now_ms
                 probe.append(name)  # there is no connection to ping through
-        self._alone = present >= ALONE and silent_count == present
-        return Questions(tuple(ping), tuple(probe), tuple(changed))
+        self._isolated = present >= ISOLATION_MIN_MEMBERS and silent_count == present
+        return DetectorActions(tuple(ping), tuple(probe), tuple(changed))
 
-    def _pressed(self, now_ms: int) -> list[str]:
+    def _escalated(self, now_ms: int) -> list[str]:
         """Return the members whose reply is overdue, or none if there are too many.
 
         Large clusters do not escalate, because most members have no direct connection to be pinged through.
         """
-        if self._alone or self.slack_ms or len(self._watched) == 1:
+        if self._isolated or self.slack_ms or len(self._watched) == 1:
             return []
         late = [
             name
             for name, watch in self._watched.items()
-            if watch.vain and now_ms - watch.vain_since_ms >= PRESS_AFTER_MS
-            if watch.opinion is not Opinion.OFFLINE and watch.link_lost_ms is None
+            if watch.unanswered and now_ms - watch.first_ping_ms >= ESCALATE_AFTER_MS
+            if watch.status is not PeerStatus.OFFLINE and watch.link_lost_ms is None
         ]
-        return late if len(late) <= PRESS_MOST else []
+        return late if len(late) <= MAX_ESCALATED else []
 
-    def _given_up(self, watch: _Watch, now_ms: int) -> bool:
+    def _has_timed_out(self, watch: _MemberRecord, now_ms: int) -> bool:
         """Return whether an escalated member has exhausted its time and pings while this node could receive from others."""
-        is_receiving = self._direct_ms >= watch.vain_since_ms + PRESS_AFTER_MS
-        return is_receiving and not self.patient and watch.vain >= PRESS_PINGS and now_ms - watch.heard_ms >= PRESSED_OFFLINE_AFTER_MS
+        is_receiving = self._direct_ms >= watch.first_ping_ms + ESCALATE_AFTER_MS
+        return (
+            is_receiving
+            and not self.early_verdicts_disabled
+            and watch.unanswered >= ESCALATED_PINGS
+            and now_ms - watch.alive_ms >= ESCALATED_OFFLINE_AFTER_MS
+        )
 
-    def _forgive(self, gap: int, now_ms: int) -> None:
+    def _discount_pause(self, gap: int, now_ms: int) -> None:
         """Discount a pause of this process, so that it does not count as the members' silence."""
         for watch in self._watched.values():
-            if watch.opinion is Opinion.OFFLINE:
+            if watch.status is PeerStatus.OFFLINE:
                 continue  # only new evidence brings it back
             # Evidence may have arrived between the wakeup and this tick, so timestamps must not move into the future.
-            watch.heard_ms = min(now_ms, watch.heard_ms + gap)
-            watch.vain = 0
+            watch.alive_ms = min(now_ms, watch.alive_ms + gap)
+            watch.unanswered = 0
             if watch.link_lost_ms is not None:
                 watch.link_lost_ms = min(now_ms, watch.link_lost_ms + gap)
 
-    def _due(self, watch: _Watch, now_ms: int) -> Opinion:
+    def _implied_status(self, watch: _MemberRecord, now_ms: int) -> PeerStatus:
         """Return the status that the current evidence implies."""
-        silent_ms = now_ms - watch.heard_ms
-        factor = 2 if self._alone and watch.opinion is not Opinion.OFFLINE else 1
+        silent_ms = now_ms - watch.alive_ms
+        factor = 2 if self._isolated and watch.status is not PeerStatus.OFFLINE else 1
         if silent_ms >= factor * (OFFLINE_AFTER_MS + 4 * self.slack_ms):
-            return Opinion.OFFLINE
-        if watch.link_lost_ms is not None and watch.heard_ms <= watch.link_lost_ms + LOST_MARGIN_MS:
+            return PeerStatus.OFFLINE
+        if watch.link_lost_ms is not None and watch.alive_ms <= watch.link_lost_ms + LOST_MARGIN_MS:
             lost_ms = now_ms - watch.link_lost_ms
             if lost_ms >= LOST_OFFLINE_AFTER_MS:
-                return Opinion.OFFLINE
+                return PeerStatus.OFFLINE
             if lost_ms >= LOST_SUSPECT_AFTER_MS:
-                return Opinion.SUSPECT
-        if watch.opinion is not Opinion.ONLINE and watch.heard_ms < watch.doubted_ms:
-            return watch.opinion
-        return Opinion.SUSPECT if silent_ms >= factor * (SUSPECT_AFTER_MS + 2 * self.slack_ms) else Opinion.ONLINE
+                return PeerStatus.SUSPECT
+        if watch.status is not PeerStatus.ONLINE and watch.alive_ms < watch.escalated_since_ms:
+            return watch.status
+        return PeerStatus.SUSPECT if silent_ms >= factor * (SUSPECT_AFTER_MS + 2 * self.slack_ms) else PeerStatus.ONLINE

@@ -20,15 +20,15 @@ from store.limits import limit
 if TYPE_CHECKING:
     from random import Random
 
-MORE_THAN_LOG = 5
+EXTRA_DEGREE = 5
 """Average connections per node beyond log2 N. With this many, the graph stays connected while a quarter of the nodes are down."""
-PULL_SUFFICES = 12
+PULL_ONLY_MAX_MEMBERS = 12
 """Up to this cluster size, heartbeats spread through push-pull anti-entropy alone. Larger clusters also forward them."""
-PULL_SUFFICES_ALL = 9
+PULL_ONLY_MAX_MEMBERS_LEGACY = 9
 """The same limit if any peer does not support early probes."""
 
 
-class View(NamedTuple):
+class OverlayView(NamedTuple):
     """The names of a node's peers, and of its ring neighbours among them. In a full mesh, both are all other members."""
 
     peers: frozenset[str]
@@ -36,41 +36,41 @@ class View(NamedTuple):
     full_mesh: bool
 
 
-class Neighbourhood:
+class Overlay:
     """Computes one node's view. Hashes are cached, so that only a new member's need to be computed."""
 
     def __init__(self, name: str, cluster: str) -> None:
         self._name = name
         self._cluster = cluster
-        self._affinities: dict[str, float] = {}
-        self._places: dict[str, bytes] = {}
+        self._affinity_cache: dict[str, float] = {}
+        self._position_cache: dict[str, bytes] = {}
 
-    def view(self, names: Collection[str]) -> View:
+    def view(self, names: Collection[str]) -> OverlayView:
         """Return the node's view in a cluster of these members. The node itself always counts as a member."""
         others = sorted(set(names) - {self._name})
         if len(others) < limit("full_mesh"):
-            return View(frozenset(others), tuple(others), True)
-        threshold = fanout(len(others) + 1) + MORE_THAN_LOG - 1
+            return OverlayView(frozenset(others), tuple(others), True)
+        threshold = fanout(len(others) + 1) + EXTRA_DEGREE - 1
         near = {name for name in others if self._affinity(name) * len(others) < threshold}
         if len(near) > limit("view_peers"):
             near = set(sorted(near, key=self._affinity)[: limit("view_peers")])
-        order = sorted((*others, self._name), key=self._place)
+        order = sorted((*others, self._name), key=self._ring_position)
         index = order.index(self._name)
         ring = tuple(dict.fromkeys((order[index - 1], order[(index + 1) % len(order)])))
-        return View(frozenset((*near, *ring)), ring, False)
+        return OverlayView(frozenset((*near, *ring)), ring, False)
 
     def _affinity(self, name: str) -> float:
         """Return a deterministic number between 0 and 1 for the pair of this node and another."""
-        affinity = self._affinities.get(name)
+        affinity = self._affinity_cache.get(name)
         if affinity is None:
             pair = "\0".join((self._cluster, *sorted((self._name, name))))
-            affinity = self._affinities[name] = int.from_bytes(hashlib.sha256(pair.encode()).digest()[:8], "big") / 2**64
+            affinity = self._affinity_cache[name] = int.from_bytes(hashlib.sha256(pair.encode()).digest()[:8], "big") / 2**64
         return affinity
 
-    def _place(self, name: str) -> bytes:
-        position = self._places.get(name)
+    def _ring_position(self, name: str) -> bytes:
+        position = self._position_cache.get(name)
         if position is None:
-            position = self._places[name] = hashlib.sha256(f"{self._cluster}\0{name}".encode()).digest()
+            position = self._position_cache[name] = hashlib.sha256(f"{self._cluster}\0{name}".encode()).digest()
         return position
 
 
@@ -79,7 +79,7 @@ def fanout(count: int) -> int:
     return (count - 1).bit_length() + 1
 
 
-def eager(view: View, open_names: Sequence[str], count: int, random: "Random") -> list[str]:
+def choose_push_targets(view: OverlayView, open_names: Sequence[str], count: int, random: "Random") -> list[str]:
     """Choose the connected peers to push to in a cluster of `count` members: the ring neighbours, then random others."""
     if view.full_mesh:
         return list(open_names)

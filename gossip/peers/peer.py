@@ -6,19 +6,19 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
-from gossip.health_streams import Cursor
-from gossip.wire.messages import Hello, Message
+from gossip.health_streams import ReplyCursor
+from gossip.wire.messages import Hello, WireMessage
 from store.limits import limit
 from store.replica.clocks import Vector
 
-LEFTOVER_MS = 2_000
+SESSION_DRAIN_MS = 2_000
 """How long messages of a replaced session may still be in transit."""
-LATELY_MS = 5_000
-SILENT_MS = 15_000
+SESSION_ACTIVE_MS = 5_000
+SESSION_TAKEOVER_MS = 15_000
 """After the older of two concurrent sessions has been silent for this long, the newer one is accepted."""
 
 
-class Heard(Enum):
+class SessionVerdict(Enum):
     """The outcome of checking a message's session."""
 
     TAKEN = "it is of the session that is listened to"
@@ -40,36 +40,36 @@ class PeerSessions:
     """
 
     current: bytes = b""
-    _heard_ms: int = 0
+    _received_ms: int = 0
     _replaced_ms: int = 0
     _former: bytes = b""
     _refused: OrderedDict[bytes, None] = field(default_factory=OrderedDict)
 
-    def hear(self, session: bytes, hello: bool, now_ms: int) -> Heard:
+    def classify(self, session: bytes, hello: bool, now_ms: int) -> SessionVerdict:
         """Classify a message from this session and update the state. `hello` is true if the message is a hello."""
         if session == self.current:
-            self._heard_ms = now_ms
-            return Heard.TAKEN
+            self._received_ms = now_ms
+            return SessionVerdict.TAKEN
         if session == self._former:
-            if now_ms - self._replaced_ms < LEFTOVER_MS:
-                return Heard.DROPPED
+            if now_ms - self._replaced_ms < SESSION_DRAIN_MS:
+                return SessionVerdict.DROPPED
             self._refused[self.current] = None
             while len(self._refused) > limit("refused_sessions"):
                 self._refused.popitem(last=False)
-            self.current, self._former, self._heard_ms = session, b"", now_ms
-            return Heard.CLONE
-        if session in self._refused and now_ms - self._heard_ms < SILENT_MS:
-            return Heard.DROPPED
+            self.current, self._former, self._received_ms = session, b"", now_ms
+            return SessionVerdict.CLONE
+        if session in self._refused and now_ms - self._received_ms < SESSION_TAKEOVER_MS:
+            return SessionVerdict.DROPPED
         if not hello:
-            return Heard.UNKNOWN
+            return SessionVerdict.UNKNOWN
         self._refused.pop(session, None)
         self._former, self._replaced_ms = self.current, now_ms
-        self.current, self._heard_ms = session, now_ms
-        return Heard.NEW
+        self.current, self._received_ms = session, now_ms
+        return SessionVerdict.NEW
 
-    def alive(self, now_ms: int) -> bytes:
+    def active_session(self, now_ms: int) -> bytes:
         """Return the accepted session if it was active recently. Otherwise return empty bytes, as a silent session proves nothing."""
-        return self.current if now_ms - self._heard_ms < LATELY_MS else b""
+        return self.current if now_ms - self._received_ms < SESSION_ACTIVE_MS else b""
 
     def refuses(self, session: bytes) -> bool:
         """Return whether this session was refused as the newer of two concurrent ones."""
@@ -91,7 +91,7 @@ class Peer:
     key: str
     name: str
     endpoint: str
-    registered: str
+    registered_name: str
     """The name in its hello."""
     actor: bytes
     contested: bool = False
@@ -99,43 +99,43 @@ class Peer:
     """Whether the peer is outside this node's view, and is connected only while it is active."""
     left_ms: int | None = None
     """When this node learned that the peer left the cluster. It stays connected briefly, to learn that its departure was received."""
-    heard_ms: int = -(10**9)
+    received_ms: int = -(10**9)
     up: bool = False
     up_ms: int = 0
     hello: Hello | None = None
     sessions: PeerSessions = field(default_factory=PeerSessions)
-    floor: Vector | None = None
+    stable_clock: Vector | None = None
     """The peer's stable clock, up to which its log may be compacted. None until reported in this session, and no edits are pushed
     before.
     """
     distrusted_until: int = -(10**9)
     """No snapshot is fetched from the peer before this time, because the last attempt achieved nothing."""
-    was: Vector | None = None
+    lost_clock: Vector | None = None
     """A clock that the peer once reported and has since fallen behind."""
     vouched: bool = False
     """Whether the peer accepts this session and knows of no edits by this node's actor that are missing here."""
-    misheard_ms: int | None = None
+    other_session_since_ms: int | None = None
     """Since when the peer has been reporting that it accepts a different session of this node."""
-    cloned: bool = False
+    reports_clone: bool = False
     """Whether that report persisted, which means that another process runs with this node's keys."""
-    behind: bool = False
+    has_more_edits: bool = False
     """Whether the peer has announced further edits that this node has yet to request."""
     asked_ms: int = -(10**9)
-    reminded_ms: int = -(10**9)
+    hello_resent_ms: int = -(10**9)
     """When the hello was last resent, to request the peer's hello or to report the accepted session."""
     answered_ms: int = -(10**9)
-    cut_at: bytes | None = None
+    truncated_at: bytes | None = None
     """The hash of the peer's clock at the last reply, if its missing edits did not all fit."""
-    bad: int = 0
+    bad_messages: int = 0
     expelled_ms: int = -(10**9)
-    complaint: str = ""
+    last_alarm: str = ""
     """The last alarm about this peer, to suppress duplicates."""
-    cursor: Cursor | None = None
+    cursor: ReplyCursor | None = None
     """The point at which the last health reply was truncated."""
     owes_hello: bool = False
     owes_digest: bool = False
     """Whether the socket refused messages. One digest replaces them all, as the peer requests what it missed, so no queue is needed."""
-    unasked: bool = False
+    ping_refused: bool = False
     """Whether a ping for the pull barrier was among them. The digest then bypasses the barrier."""
 
     @property
@@ -145,14 +145,14 @@ class Peer:
 
     def end_session(self) -> None:
         """Reset the state that belongs to one incarnation of the peer."""
-        self.hello, self.floor, self.vouched, self.behind, self.cursor = None, None, False, False, None
+        self.hello, self.stable_clock, self.vouched, self.has_more_edits, self.cursor = None, None, False, False, None
 
 
-Handlers = dict[type[Message], Callable[[Peer, Any, int], None]]
+MessageHandlers = dict[type[WireMessage], Callable[[Peer, Any, int], None]]
 """A component's handlers by message class. Each is called with the sender, the message and the time."""
 
 
-class Rotation:
+class RandomRoundRobin:
     """Randomized round-robin selection: each peer is chosen once per round, and each round has a new order."""
 
     def __init__(self, random: "Random") -> None:

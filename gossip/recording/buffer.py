@@ -8,7 +8,7 @@ import mmap
 
 import msgspec
 
-LOOSE_BYTES = 8 * 1024
+FLUSH_THRESHOLD_BYTES = 8 * 1024
 """Pending inputs are not worth encoding below this size."""
 GROWTH_BYTES = 256 * 1024
 """The step by which the mapping grows. Unwritten pages use no memory."""
@@ -16,7 +16,7 @@ _ARRAY = b"\xdd"
 """The msgpack marker of an array with a four-byte length."""
 
 
-class Input(msgspec.Struct, frozen=True, array_like=True):
+class RecordedInput(msgspec.Struct, frozen=True, array_like=True):
     """One recorded event: its time, the name of its type and its msgpack encoding."""
 
     at_ms: int
@@ -25,40 +25,40 @@ class Input(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encoder = msgspec.msgpack.Encoder()
-_decoder = msgspec.msgpack.Decoder(list[Input])
+_decoder = msgspec.msgpack.Decoder(list[RecordedInput])
 
 
-class Tape:
+class InputBuffer:
     """A sequence of inputs. The latest ones remain objects until `flush` encodes them."""
 
     def __init__(self) -> None:
         self._encoded = mmap.mmap(-1, GROWTH_BYTES, mmap.MAP_PRIVATE)
         self._count = 0
-        self._loose: list[tuple[int, str, object]] = []
-        self._loose_bytes = 0
+        self._pending: list[tuple[int, str, object]] = []
+        self._pending_bytes = 0
 
-    def append(self, at_ms: int, kept: object, size: int) -> None:
+    def append(self, at_ms: int, record: object, size: int) -> None:
         """Append an immutable, msgpack-serializable object that occupies about `size` bytes."""
-        self._loose.append((at_ms, type(kept).__name__, kept))
-        self._loose_bytes += size
+        self._pending.append((at_ms, type(record).__name__, record))
+        self._pending_bytes += size
 
-    def tidy(self) -> None:
+    def flush(self) -> None:
         """Encode the pending inputs if there are enough. They remain objects if encoding or allocation fails."""
-        if self._loose_bytes < LOOSE_BYTES:
+        if self._pending_bytes < FLUSH_THRESHOLD_BYTES:
             return
-        self._loose_bytes = 0
+        self._pending_bytes = 0
         try:
-            data = b"".join(map(_encoder.encode, self._loose))
+            data = b"".join(map(_encoder.encode, self._pending))
             if (end := self._encoded.tell() + len(data)) > len(self._encoded):
                 self._encoded.resize(end + GROWTH_BYTES)
         except (UnicodeEncodeError, OverflowError, MemoryError, OSError):
             return
         self._encoded.write(data)
-        self._count += len(self._loose)
-        self._loose.clear()
+        self._count += len(self._pending)
+        self._pending.clear()
 
-    def read(self) -> list[Input]:
+    def read(self) -> list[RecordedInput]:
         """Return all inputs in order."""
-        count = self._count + len(self._loose)
-        parts = (_ARRAY, count.to_bytes(4, "big"), self._encoded[: self._encoded.tell()], *map(_encoder.encode, self._loose))
+        count = self._count + len(self._pending)
+        parts = (_ARRAY, count.to_bytes(4, "big"), self._encoded[: self._encoded.tell()], *map(_encoder.encode, self._pending))
         return _decoder.decode(b"".join(parts))

@@ -15,8 +15,8 @@ import msgspec
 from gossip.events import (
     CommitFailed,
     Committed,
+    EngineEvent,
     EpochSet,
-    Event,
     LocalEdit,
     LocalSnapshot,
     Located,
@@ -28,12 +28,12 @@ from gossip.events import (
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello, Ping
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
-from store.health.cells import Cell, renewed
-from store.health.streams import Cut, cut_down
+from store.health.cells import Cell, changed_by_identity
+from store.health.streams import Truncation, truncate_cell
 from store.replica.clocks import Dot
 from store.replica.edits import decode_edit
 
-Health = dict[tuple[str, str], Cell]
+RecordedHealth = dict[tuple[str, str], Cell]
 """This node's health as of the latest recorded snapshot."""
 
 
@@ -70,13 +70,13 @@ class _Refused(msgspec.Struct, frozen=True):
     hello: tuple[bytes, bytes] | None
 
 
-_AS_THEY_ARE = (MessageReceived, Tick, PeerUp, PeerDown, Knocked, Rebased, RebaseFailed, EpochSet, Located)
-_KINDS: Mapping[str, type[Any]] = {kind.__name__: kind for kind in (*_AS_THEY_ARE, _Edit, _Batch, _Health, _Refused)}
-_cells = msgspec.msgpack.Decoder(tuple[Cell, ...])
+_STORED_UNCHANGED = (MessageReceived, Tick, PeerUp, PeerDown, Knocked, Rebased, RebaseFailed, EpochSet, Located)
+_KINDS: Mapping[str, type[Any]] = {kind.__name__: kind for kind in (*_STORED_UNCHANGED, _Edit, _Batch, _Health, _Refused)}
+_cells_decoder = msgspec.msgpack.Decoder(tuple[Cell, ...])
 _encoder = msgspec.msgpack.Encoder()
 
 
-def reduced(event: Event, health: Health, max_health_bytes: int) -> tuple[Any, int]:
+def event_to_record(event: EngineEvent, health: RecordedHealth, max_health_bytes: int) -> tuple[Any, int]:
     """Return the record to store for an event, and its size in bytes without the fixed overhead.
 
     `health` holds the previous snapshot and is updated in place. Health changes larger than `max_health_bytes` are stored without detail.
@@ -85,13 +85,13 @@ def reduced(event: Event, health: Health, max_health_bytes: int) -> tuple[Any, i
         case MessageReceived():
             return event, len(event.body)
         case LocalSnapshot():
-            return _reduced_health(event, health, max_health_bytes)
+            return _health_record(event, health, max_health_bytes)
         case Committed():
-            return _batch(tuple(signed.raw for signed in event.batch), None)
+            return _batch_record(tuple(signed.raw for signed in event.batch), None)
         case CommitFailed():
-            return _batch(tuple(signed.raw for signed in event.batch), event.why)
+            return _batch_record(tuple(signed.raw for signed in event.batch), event.why)
         case SendRefused():
-            return _Refused(event.key, codec.encode(event.message) if isinstance(event.message, Hello | Ping) else None), 0
+            return _Refused(event.key, codec.encode_message(event.message) if isinstance(event.message, Hello | Ping) else None), 0
         case LocalEdit():
             changes = {key: dict(value) if value is not None else None for key, value in event.changes.items()}
             covers = {key: tuple(dots) for key, dots in event.covers.items()}
@@ -111,7 +111,7 @@ def reduced(event: Event, health: Health, max_health_bytes: int) -> tuple[Any, i
             return event, 0
 
 
-def restored(kind: str, body: bytes | msgspec.Raw, health: Health) -> Event:
+def record_to_event(kind: str, body: bytes | msgspec.Raw, health: RecordedHealth) -> EngineEvent:
     """Rebuild an event from a record's type name and msgpack encoding, updating `health` in place.
 
     Raises MsgspecError, ValueError or KeyError if the record is damaged.
@@ -121,13 +121,13 @@ def restored(kind: str, body: bytes | msgspec.Raw, health: Health) -> Event:
         case _Health():
             for key in record.gone:
                 health.pop(key, None)
-            health.update({cell.key: cell for cell in _cells.decode(record.cells)})
+            health.update({cell.key: cell for cell in _cells_decoder.decode(record.cells)})
             return LocalSnapshot(tuple(health.values()))
         case _Batch():
             batch = tuple(decode_edit(raw) for raw in record.raws)
             return Committed(batch) if record.why is None else CommitFailed(batch, record.why)
         case _Refused():
-            return SendRefused(record.key, codec.decode(*record.hello) if record.hello is not None else Delta())
+            return SendRefused(record.key, codec.decode_message(*record.hello) if record.hello is not None else Delta())
         case _Edit():
             # The kind is interned because the encoder omits a default value by identity, not by equality.
             return LocalEdit(
@@ -141,18 +141,18 @@ def restored(kind: str, body: bytes | msgspec.Raw, health: Health) -> Event:
                 record.person or "",
                 record.reserved is True,
             )
-    event: Event = record
+    event: EngineEvent = record
     return event
 
 
-def _batch(raws: tuple[bytes, ...], why: str | None) -> tuple[_Batch, int]:
+def _batch_record(raws: tuple[bytes, ...], why: str | None) -> tuple[_Batch, int]:
     return _Batch(raws, why), sum(map(len, raws))
 
 
-def _reduced_health(event: LocalSnapshot, health: Health, max_bytes: int) -> tuple[_Health, int]:
-    fresh = renewed(tuple(health.values()), event.cells)
+def _health_record(event: LocalSnapshot, health: RecordedHealth, max_bytes: int) -> tuple[_Health, int]:
+    fresh = changed_by_identity(tuple(health.values()), event.cells)
     current = {(cell.kind, cell.id): cell for cell in (event.cells if fresh is None else fresh)}
-    changed = tuple(cell for key, cell in current.items() if not _same(health.get(key), cell))
+    changed = tuple(cell for key, cell in current.items() if not _is_unchanged(health.get(key), cell))
     removed: tuple[tuple[str, str], ...] = ()
     if fresh is None:
         removed = tuple(sorted(health.keys() - current.keys()))
@@ -160,11 +160,11 @@ def _reduced_health(event: LocalSnapshot, health: Health, max_bytes: int) -> tup
     health.update(current)
     cells = _encoder.encode(changed)
     if len(cells) > max_bytes:
-        cells = _encoder.encode(tuple(cut_down(cell, Cut.DETAIL) for cell in changed))
+        cells = _encoder.encode(tuple(truncate_cell(cell, Truncation.DETAIL) for cell in changed))
     return _Health(cells, removed), len(cells)
 
 
-def _same(old: Cell | None, new: Cell) -> bool:
+def _is_unchanged(old: Cell | None, new: Cell) -> bool:
     """Return whether a cell is unchanged. Volatile fields are ignored, as they are by the engine."""
     return (
         old is not None and old.state == new.state and old.reasons == new.reasons and (old.detail is new.detail or old.detail == new.detail)

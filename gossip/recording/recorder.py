@@ -21,10 +21,10 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from gossip.engine import Engine
-from gossip.events import Effect, Event, Tick
-from gossip.recording.buffer import Input, Tape
-from gossip.recording.encoding import Health, reduced, restored
-from gossip.state import Identity
+from gossip.events import EngineEffect, EngineEvent, Tick
+from gossip.recording.buffer import InputBuffer, RecordedInput
+from gossip.recording.encoding import RecordedHealth, event_to_record, record_to_event
+from gossip.state import EngineIdentity
 from gossip.wire import codec
 from gossip.wire.messages import SESSION_BYTES
 from gossip.wire.transport import MessageReceived, PeerUp
@@ -32,20 +32,20 @@ from store.health.storage_format import decode_stream, encode_stream
 from store.health.streams import HealthStream
 from store.limits import limit
 from store.replica.auth.members import Member
-from store.replica.checkpoint import Base, decode_base, encode_base
+from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_checkpoint
 from store.replica.edits import Verify, decode_edit
 from store.replica.replica import Replica
 
 if TYPE_CHECKING:
     from random import Random
 
-VERSION = 1
+RECORDING_VERSION = 1
 _MAGIC = "pathmesh-recording"
 _INPUT_BYTES = 200
 """Upper bound on the memory overhead of one input, in bytes."""
-_HEALTH_PART = 8
+_HEALTH_DIVISOR = 8
 """Health may use one n-th of the size limit, both in an image and in a single input."""
-_GAP_MS = 10_000
+_MIN_IMAGE_INTERVAL_MS = 10_000
 """Minimum interval between two images. During a flood of events, the segment ends early instead."""
 _TAG_BYTES = 12
 
@@ -54,7 +54,7 @@ class RecordingError(ValueError):
     """The bytes are not a recording that this version can read."""
 
 
-class Options(msgspec.Struct, frozen=True):
+class EngineOptions(msgspec.Struct, frozen=True):
     """The keyword arguments of `Engine`. Recordings store these field names."""
 
     pull_ms: int = 1_000
@@ -62,7 +62,7 @@ class Options(msgspec.Struct, frozen=True):
     collect_edits: int = limit("collect_edits")
 
 
-class Image(msgspec.Struct, frozen=True):
+class EngineImage(msgspec.Struct, frozen=True):
     """Everything needed to start an engine, except its signing key."""
 
     cluster_id: str
@@ -72,7 +72,7 @@ class Image(msgspec.Struct, frozen=True):
     boot_nonce: bytes
     restored: bool
     bootstrap: tuple[Member, ...]
-    options: Options
+    options: EngineOptions
     now_ms: int
     random: tuple[int, tuple[int, ...], float | None]
     log: tuple[bytes, ...]
@@ -88,133 +88,133 @@ class Image(msgspec.Struct, frozen=True):
         return self.signatures.get(_tag(body)) or hashlib.sha512(body).digest()
 
 
-def start(image: Image, random: "Random", verify: Verify) -> tuple[Engine, list[Effect]]:
+def start_from_image(image: EngineImage, random: "Random", verify: Verify) -> tuple[Engine, list[EngineEffect]]:
     """Start an engine from an image, and return it with its initial effects. `random` is reset to the recorded state.
 
     Raises RecordingError if the image is damaged.
     """
     random.setstate(image.random)
     try:
-        base = decode_base(image.base) if image.base is not None else None
+        base = decode_checkpoint(image.base) if image.base is not None else None
         replica = Replica(image.cluster_id, verify, [decode_edit(raw) for raw in image.log], base)
         streams = {name: decode_stream(row, image.now_ms) for name, row in image.streams.items()}
     except ValueError as error:
         raise RecordingError(f"a damaged image: {error}") from None
-    identity = Identity(image.name, image.actor, image.epoch, image.boot_nonce, image.sign, verify, image.bootstrap, image.restored)
+    identity = EngineIdentity(image.name, image.actor, image.epoch, image.boot_nonce, image.sign, verify, image.bootstrap, image.restored)
     options = image.options
     engine = Engine(
         identity, replica, streams, random, image.now_ms,
-        pull_ms=options.pull_ms, snapshot_within_ms=options.snapshot_within_ms, collect_edits=options.collect_edits,
+        pull_ms=options.pull_ms, snapshot_within_ms=options.snapshot_within_ms, compact_after_edits=options.collect_edits,
     )  # fmt: skip
     return engine, engine.start(image.now_ms if image.start_ms is None else image.start_ms)
 
 
-def take_image(
-    identity: Identity,
+def initial_image(
+    identity: EngineIdentity,
     replica: Replica,
     streams: Mapping[str, HealthStream],
     random: "Random",
     now_ms: int,
-    options: Options,
-) -> Image:
+    options: EngineOptions,
+) -> EngineImage:
     """Return the image of an engine that is about to be created from these arguments."""
-    remaining = limit("recording_bytes") // _HEALTH_PART
+    remaining = limit("recording_bytes") // _HEALTH_DIVISOR
     rows: dict[str, bytes] = {}
     for name, stream in streams.items():
         remaining -= stream.size
         if remaining < 0:
             break
         rows[name] = encode_stream(stream)
-    return Image(
+    return EngineImage(
         replica.cluster_id, identity.name, identity.actor, identity.epoch, identity.boot_nonce, identity.restored, identity.bootstrap,
-        options, now_ms, random.getstate(), tuple(replica.raws()), _encoded(replica.base), rows,
+        options, now_ms, random.getstate(), tuple(replica.raw_edits()), _encode_optional_checkpoint(replica.checkpoint), rows,
     )  # fmt: skip
 
 
-def image_of(engine: Engine, random: "Random", now_ms: int, options: Options) -> tuple[Image, tuple[Event, ...]]:
+def running_image(engine: Engine, random: "Random", now_ms: int, options: EngineOptions) -> tuple[EngineImage, tuple[EngineEvent, ...]]:
     """Return the image of a running engine as if it restarted now, and the events that restore its connections."""
     me = engine.identity
-    others = {name: stream for name, stream in engine.exchange.streams.items() if name != me.name}
-    image = take_image(me, engine.replica, others, random, now_ms, options)
-    opening: list[Event] = []
+    others = {name: stream for name, stream in engine.health.streams.items() if name != me.name}
+    image = initial_image(me, engine.replica, others, random, now_ms, options)
+    opening: list[EngineEvent] = []
     for key, peer in engine.peers.items():
         if peer.up:
             opening.append(PeerUp(key))
         if peer.hello is not None:
-            opening.append(MessageReceived(key, *codec.encode(peer.hello, peer.hello.boot_nonce[:SESSION_BYTES])))
+            opening.append(MessageReceived(key, *codec.encode_message(peer.hello, peer.hello.boot_nonce[:SESSION_BYTES])))
     return msgspec.structs.replace(image, epoch=me.epoch + 1), tuple(opening)
 
 
-def _encoded(base: Base | None) -> bytes | None:
-    return encode_base(base) if base is not None else None
+def _encode_optional_checkpoint(base: Checkpoint | None) -> bytes | None:
+    return encode_checkpoint(base) if base is not None else None
 
 
 def _tag(body: bytes) -> bytes:
     return hashlib.sha256(body).digest()[:_TAG_BYTES]
 
 
-class _Written(msgspec.Struct, frozen=True, array_like=True):
-    image: Image
-    inputs: list[Input]
+class _StoredSegment(msgspec.Struct, frozen=True, array_like=True):
+    image: EngineImage
+    inputs: list[RecordedInput]
 
 
 class _File(msgspec.Struct, frozen=True, array_like=True):
     magic: str
     version: int
-    segments: list[_Written]
+    segments: list[_StoredSegment]
 
 
 @dataclass(slots=True)
 class _Segment:
-    image: Image
-    inputs: Tape = field(default_factory=Tape)
+    image: EngineImage
+    inputs: InputBuffer = field(default_factory=InputBuffer)
     signatures: dict[bytes, bytes] = field(default_factory=dict)
     start_ms: int | None = None
     bytes: int = 0
     ended: bool = False
     """Whether an event was dropped, after which this segment stores nothing more."""
-    health: Health = field(default_factory=dict)
+    health: RecordedHealth = field(default_factory=dict)
     """The last snapshot in this segment."""
 
 
 class Recording:
     """A ring of at most two segments, which together stay within the size limit, not counting their images."""
 
-    def __init__(self, limit_bytes: int, capture: Callable[[int], tuple[Image, tuple[Event, ...]] | None]) -> None:
+    def __init__(self, limit_bytes: int, capture: Callable[[int], tuple[EngineImage, tuple[EngineEvent, ...]] | None]) -> None:
         """`capture(now_ms)` returns an image of the running engine and its opening events, or None if that is not possible now."""
-        self._half = limit_bytes // 2
-        self._largest_health = limit_bytes // _HEALTH_PART
-        self._renew = capture
+        self._segment_bytes = limit_bytes // 2
+        self._max_health_bytes = limit_bytes // _HEALTH_DIVISOR
+        self._capture = capture
         self._segments: list[_Segment] = []
 
-    def begin(self, image: Image, opening: Iterable[Event] = ()) -> None:
+    def start_segment(self, image: EngineImage, opening: Iterable[EngineEvent] = ()) -> None:
         """Start a new segment."""
         self._segments = [*self._segments[-1:], _Segment(image)]
         for event in opening:
-            self._keep(self._segments[-1], event, image.now_ms)
+            self._append(self._segments[-1], event, image.now_ms)
 
-    def started(self, now_ms: int) -> None:
+    def record_start(self, now_ms: int) -> None:
         """Record when the engine of the first image was started."""
         if self._segments:
             self._segments[-1].start_ms = now_ms
 
-    def note(self, event: Event, now_ms: int) -> None:
+    def record(self, event: EngineEvent, now_ms: int) -> None:
         """Record an event that the engine is about to process."""
         if not self._segments:
             return
         segment = self._segments[-1]
-        if segment.bytes >= self._half:
-            captured = self._renew(now_ms) if now_ms - segment.image.now_ms >= _GAP_MS else None
+        if segment.bytes >= self._segment_bytes:
+            captured = self._capture(now_ms) if now_ms - segment.image.now_ms >= _MIN_IMAGE_INTERVAL_MS else None
             if captured is None:
                 segment.ended = True
                 return
-            self.begin(*captured)
+            self.start_segment(*captured)
             segment = self._segments[-1]
-        self._keep(segment, event, now_ms)
+        self._append(segment, event, now_ms)
         if isinstance(event, Tick):
-            segment.inputs.tidy()
+            segment.inputs.flush()
 
-    def signing(self, sign: Callable[[bytes], bytes]) -> Callable[[bytes], bytes]:
+    def wrap_signer(self, sign: Callable[[bytes], bytes]) -> Callable[[bytes], bytes]:
         """Wrap a signing function so that its signatures are recorded."""
 
         def noted(body: bytes) -> bytes:
@@ -231,33 +231,33 @@ class Recording:
     def dump(self) -> bytes:
         """Serialize the recording in the format that `load_recording` reads."""
         segments = [
-            _Written(
+            _StoredSegment(
                 msgspec.structs.replace(segment.image, signatures=segment.signatures, start_ms=segment.start_ms),
                 segment.inputs.read(),
             )
             for segment in self._segments
         ]
-        return msgspec.msgpack.encode(_File(_MAGIC, VERSION, segments))
+        return msgspec.msgpack.encode(_File(_MAGIC, RECORDING_VERSION, segments))
 
-    def _keep(self, segment: _Segment, event: Event, now_ms: int) -> None:
-        record, size = reduced(event, segment.health, self._largest_health)
+    def _append(self, segment: _Segment, event: EngineEvent, now_ms: int) -> None:
+        record, size = event_to_record(event, segment.health, self._max_health_bytes)
         segment.inputs.append(now_ms, record, size + _INPUT_BYTES)
         segment.bytes += size + _INPUT_BYTES
 
 
-def load(data: bytes) -> list[tuple[Image, list[tuple[int, Event]]]]:
+def load_recording(data: bytes) -> list[tuple[EngineImage, list[tuple[int, EngineEvent]]]]:
     """Return each segment's image and timestamped events, oldest first. Raises RecordingError if the data is not a valid recording."""
     try:
         file = msgspec.msgpack.decode(data, type=_File)
-        if (file.magic, file.version) != (_MAGIC, VERSION):
-            raise RecordingError(f"no recording of version {VERSION}")
-        return [(segment.image, _events(segment.inputs)) for segment in file.segments]
+        if (file.magic, file.version) != (_MAGIC, RECORDING_VERSION):
+            raise RecordingError(f"no recording of version {RECORDING_VERSION}")
+        return [(segment.image, _decode_events(segment.inputs)) for segment in file.segments]
     except RecordingError:
         raise
     except (msgspec.MsgspecError, ValueError, KeyError, TypeError, RecursionError) as error:
         raise RecordingError(f"not a recording: {error}") from None
 
 
-def _events(inputs: Iterable[Input]) -> list[tuple[int, Event]]:
-    health: Health = {}
-    return [(recorded.at_ms, restored(recorded.kind, recorded.body, health)) for recorded in inputs]
+def _decode_events(inputs: Iterable[RecordedInput]) -> list[tuple[int, EngineEvent]]:
+    health: RecordedHealth = {}
+    return [(recorded.at_ms, record_to_event(recorded.kind, recorded.body, health)) for recorded in inputs]

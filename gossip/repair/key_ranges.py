@@ -23,7 +23,7 @@ def value_hash(value: object) -> bytes:
     return hashlib.sha256(_canonical.encode(value)).digest()
 
 
-DELETED = value_hash(None)
+DELETION_HASH = value_hash(None)
 """The hash of a deletion's value."""
 
 
@@ -42,7 +42,7 @@ class KeyIndex:
 
     def __init__(self, replica: Replica, old: "KeyIndex | None" = None) -> None:
         """Build the index, reusing the hashes in `old` for keys whose siblings are unchanged."""
-        fold = replica.fold
+        fold = replica.registers
         self.clock = dict(fold.clock)
         self.clock_hash = clock_hash(fold.clock)
         self.state_hash = fold.state_hash
@@ -53,40 +53,40 @@ class KeyIndex:
                 cached = old._entries.get(key) if old is not None else None
                 self._entries[key] = cached if cached is not None and cached.siblings is siblings else _entry(key, siblings)
         self.keys = list(self._entries)
-        self._sums = [0]
+        self._prefix_sums = [0]
         for entry in self._entries.values():
-            self._sums.append(self._sums[-1] + int.from_bytes(entry.hash, "big"))
+            self._prefix_sums.append(self._prefix_sums[-1] + int.from_bytes(entry.hash, "big"))
 
-    def fits(self, replica: Replica) -> bool:
+    def is_current(self, replica: Replica) -> bool:
         """Return whether the index is still valid for the replica."""
-        return replica.fold.state_hash == self.state_hash and replica.fold.clock == self.clock
+        return replica.registers.state_hash == self.state_hash and replica.registers.clock == self.clock
 
     def hash_of(self, key: str) -> bytes | None:
         """Return the hash of the key and its siblings, or None if the key is not live."""
         entry = self._entries.get(key)
         return entry.hash if entry is not None else None
 
-    def within(self, low: str, high: str) -> list[str]:
+    def keys_in(self, low: str, high: str) -> list[str]:
         """Return the keys in the half-open range from `low` to `high`. An empty `high` means no upper bound."""
-        first, last = self._places(low, high)
+        first, last = self._bounds(low, high)
         return self.keys[first:last]
 
-    def between(self, low: str, high: str) -> KeyRange:
+    def summarize(self, low: str, high: str) -> KeyRange:
         """Return the count and hash of the range."""
-        first, last = self._places(low, high)
-        return KeyRange(low, high, last - first, ((self._sums[last] - self._sums[first]) % _MODULUS).to_bytes(32, "big"))
+        first, last = self._bounds(low, high)
+        return KeyRange(low, high, last - first, ((self._prefix_sums[last] - self._prefix_sums[first]) % _MODULUS).to_bytes(32, "big"))
 
-    def part(self, index: int, asked: KeyRange) -> RangePart:
+    def reply_for(self, index: int, asked: KeyRange) -> RangePart:
         """Return the reply for one requested range: equal, a list of keys, or subranges."""
-        if self.between(asked.low, asked.high) == asked:
+        if self.summarize(asked.low, asked.high) == asked:
             return RangePart(index, True)
-        first, last = self._places(asked.low, asked.high)
+        first, last = self._bounds(asked.low, asked.high)
         if last - first <= REPAIR_FAN:
             return RangePart(index, False, keys=tuple(map(self._listed, self.keys[first:last])))
-        inner = [self.keys[first + offset] for offset in islice(shares(last - first), 1, REPAIR_FAN)]
-        return RangePart(index, False, tuple(self.between(*ends) for ends in pairwise((asked.low, *inner, asked.high))))
+        inner = [self.keys[first + offset] for offset in islice(split_offsets(last - first), 1, REPAIR_FAN)]
+        return RangePart(index, False, tuple(self.summarize(*ends) for ends in pairwise((asked.low, *inner, asked.high))))
 
-    def _places(self, low: str, high: str) -> tuple[int, int]:
+    def _bounds(self, low: str, high: str) -> tuple[int, int]:
         first = bisect_left(self.keys, low)
         return first, max(first, bisect_left(self.keys, high) if high else len(self.keys))
 
@@ -101,6 +101,6 @@ def _entry(key: str, siblings: Siblings) -> _Entry:
     return _Entry(siblings, listed, value_hash((key, listed)))
 
 
-def shares(count: int) -> Iterator[int]:
+def split_offsets(count: int) -> Iterator[int]:
     """Return the boundary offsets that split `count` keys into `REPAIR_FAN` parts, including both ends."""
     return (count * part // REPAIR_FAN for part in range(REPAIR_FAN + 1))

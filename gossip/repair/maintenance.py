@@ -14,40 +14,48 @@ from itertools import islice
 from gossip.causal_stability import Stability
 from gossip.events import Rebase
 from gossip.peers.connections import Mesh
-from gossip.peers.peer import Handlers, Peer
-from gossip.repair.divergence import Repair
-from gossip.repair.snapshot_transfer import BulkClient, BulkServer
-from gossip.state import State
-from gossip.sync.actor_choice import Authoring
+from gossip.peers.peer import MessageHandlers, Peer
+from gossip.repair.divergence import DivergenceRepair
+from gossip.repair.snapshot_transfer import SnapshotClient, SnapshotServer
+from gossip.state import EngineState
+from gossip.sync.actor_choice import EditAuthor
 from gossip.sync.anti_entropy import AntiEntropy
-from gossip.sync.holdback_queue import Intake
-from gossip.wire.codec import portions
+from gossip.sync.holdback_queue import HoldbackQueue
+from gossip.wire.codec import batch_by_size
 from gossip.wire.messages import Chunk, Delta, Fetch, Ranges
 from store.codes.cluster import DIVERGED, FROZEN, LATE_EDIT_LOST, LATE_EDITS, SNAPSHOT_REFUSED
 from store.codes.revocation import EDITS_MENDED
-from store.errors import listed
+from store.errors import abbreviate_list
 from store.limits import limit
-from store.replica.checkpoint import encode_base
+from store.replica.checkpoint import encode_checkpoint
 from store.replica.clocks import Vector, covers, dominates
 from store.replica.edits import CHANGE, LATE, EditError, SignedEdit
 from store.replica.replica import Replica
-from store.replica.snapshot import Snapshot, SnapshotError, make_snapshot, read_snapshot
-from store.replica.snapshot_merge import LateChange, absorb
+from store.replica.snapshot import ReplicaSnapshot, SnapshotError, make_snapshot, read_snapshot
+from store.replica.snapshot_merge import LateChange, merge_snapshot
 
-LOOK_EVERY_MS = 10_000
+COMPACTION_CHECK_MS = 10_000
 REPAIR_EVERY_MS = 10_000
-DISTRUST_MS = 30_000
+SNAPSHOT_BACKOFF_MS = 30_000
 """How long to wait before requesting another snapshot from a peer whose last transfer achieved nothing."""
-CHECK_PAUSE_MS = 30_000
-CHECK_PAUSE_MAX_MS = 3_600_000
+DAMAGE_CHECK_MS = 30_000
+DAMAGE_CHECK_MAX_MS = 3_600_000
 """Maximum interval between checks of all stored signatures for one peer. It doubles with each check that finds no damage."""
 
 
-class Upkeep:
+class LogMaintenance:
     """Schedules checkpoint changes. Only one runs at a time, and never concurrently with a commit."""
 
     def __init__(
-        self, state: State, mesh: Mesh, intake: Intake, pull: AntiEntropy, authoring: Authoring, now_ms: int, *, collect_edits: int
+        self,
+        state: EngineState,
+        mesh: Mesh,
+        intake: HoldbackQueue,
+        pull: AntiEntropy,
+        authoring: EditAuthor,
+        now_ms: int,
+        *,
+        compact_after_edits: int,
     ) -> None:
         self.frozen: frozenset[str] = frozenset()
         """The keys whose divergence from a peer cannot be repaired automatically."""
@@ -55,49 +63,49 @@ class Upkeep:
         """The names of the peers that have the same edits but a different state."""
         self.busy = False
         """Whether a checkpoint is being written."""
-        self.replaced: set[str] = set()
+        self.changed_keys: set[str] = set()
         """The keys that the last operation may have changed. The engine consumes them."""
-        self.late: list[SignedEdit] = []
+        self.late_edits: list[SignedEdit] = []
         """The late edits that the last operation created. The engine consumes them."""
         self._state = state
         self._mesh = mesh
-        self._intake = intake
-        self._pull = pull
-        self._authoring = authoring
+        self._holdback = intake
+        self._anti_entropy = pull
+        self._author = authoring
         self._finish: Callable[[], None] | None = None
-        self._client = BulkClient(state.counters)
-        self._server = BulkServer(lambda: make_snapshot(state.replica), state.counters)
-        self._repair = Repair(lambda: state.replica, state.counters)
+        self._client = SnapshotClient(state.counters)
+        self._server = SnapshotServer(lambda: make_snapshot(state.replica), state.counters)
+        self._repair = DivergenceRepair(lambda: state.replica, state.counters)
         self._repair_due = self._check_due = now_ms
         self._unchecked: set[str] = set()
         """The peers that have diverged since the stored signatures were last checked."""
-        self._vain_checks: dict[str, tuple[int, int]] = {}
+        self._clean_checks: dict[str, tuple[int, int]] = {}
         """For each peer, when it last triggered a check that found no damage, and the backoff since then."""
         self._agreed: set[str] = set()
         """The peers that confirmed this node's state at its current clock. While there are any, a differing peer is presumed wrong."""
         self._agreed_clock = b""
-        self._arrived: bytes | None = None
+        self._received_snapshot: bytes | None = None
         self._readmit: Mapping[str, SignedEdit] = {}
-        self._collect_edits = collect_edits
-        self._look_due = now_ms + LOOK_EVERY_MS
-        self._kept = (0, 0)
+        self._compact_after_edits = compact_after_edits
+        self._compaction_due = now_ms + COMPACTION_CHECK_MS
+        self._size_after_compaction = (0, 0)
         """The number and total size of the edits that remained after the last compaction."""
-        self.handlers: Handlers = {Fetch: self.fetch, Chunk: self.chunk, Ranges: self.ranges}
+        self.handlers: MessageHandlers = {Fetch: self.on_fetch, Chunk: self.on_chunk, Ranges: self.on_ranges}
         self._find_damage()
 
     # -- the pipeline -------------------------------------------------------------------------------------------------
 
-    def advance(self) -> None:
+    def start_pending(self) -> None:
         """Start a pending snapshot installation or repair, if no transaction is in flight."""
-        if self.busy or self._intake.in_flight:
+        if self.busy or self._holdback.in_flight:
             return
-        if self._arrived is not None:
-            data, self._arrived = self._arrived, None
+        if self._received_snapshot is not None:
+            data, self._received_snapshot = self._received_snapshot, None
             self._install(data)
         elif self._readmit:
             deletions, self._readmit = self._readmit, {}
             try:
-                replica = self._state.replica.readmitted(deletions)
+                replica = self._state.replica.with_restored_deletions(deletions)
             except ValueError:
                 return  # a newer edit has resolved it, or else the next comparison will find it again
             self._replace(replica, "divergences_repaired")
@@ -106,34 +114,34 @@ class Upkeep:
         self.busy, self._finish = True, finish
         self._state.effects.append(effect)
 
-    def rebased(self) -> None:
+    def on_installed(self) -> None:
         """Complete the operation whose checkpoint is now durable."""
         assert self._finish is not None
         finish, self._finish, self.busy = self._finish, None, False
         finish()
 
-    def failed(self) -> None:
+    def on_failed(self) -> None:
         """Abandon the operation whose checkpoint could not be written."""
         self._finish, self.busy = None, False
-        self._pull.silent = self._client.peer is not None
+        self._anti_entropy.suspended = self._client.peer is not None
 
     def _replace(self, replica: Replica, counter: str) -> None:
         """Write another replica to disk, and switch to it once it is durable."""
-        checkpoint = replica.base
+        checkpoint = replica.checkpoint
         assert checkpoint is not None
         before = self._state.replica
 
         def finish() -> None:
             self._state.counters[counter] += 1
-            self.replaced = {*before.fold, *replica.fold}
+            self.changed_keys = {*before.registers, *replica.registers}
             self._state.replica = replica
-            self._intake.rebase(replica)
-            self._state.clocks.advance(replica.fold.clock)
-            self._kept = (0, 0)
+            self._holdback.switch_replica(replica)
+            self._state.clocks.advance(replica.registers.clock)
+            self._size_after_compaction = (0, 0)
             if counter == "snapshots_taken" and self._state.damaged:
-                self._mended()
+                self._report_recovery()
 
-        self._begin(Rebase(encode_base(checkpoint), (), tuple(signed.raw for signed in replica.edits())), finish)
+        self._begin(Rebase(encode_checkpoint(checkpoint), (), tuple(signed.raw for signed in replica.edits())), finish)
 
     # -- compaction ---------------------------------------------------------------------------------------------------
 
@@ -141,34 +149,34 @@ class Upkeep:
         """Return the stable clock and the members that lag behind this node."""
         state = self._state
         replica, own = state.replica, state.identity.name
-        departed = {actor: removal.by for actor, removal in replica.endings.items()}
+        departed = {actor: removal.by for actor, removal in replica.removals.items()}
         active = {member.name: member.actor for member in replica.registry.active if member.name != own}
-        return state.clocks.stability(active, departed, replica.floor)
+        return state.clocks.stability(active, departed, replica.stable_clock)
 
-    def look(self, now_ms: int) -> None:
+    def maybe_compact(self, now_ms: int) -> None:
         """Compact the stable edits, if there are enough to justify a transaction."""
-        if now_ms < self._look_due or self.busy or self._intake.in_flight or self._pull.silent or self._state.damaged:
+        if now_ms < self._compaction_due or self.busy or self._holdback.in_flight or self._anti_entropy.suspended or self._state.damaged:
             return
-        self._look_due = now_ms + LOOK_EVERY_MS
+        self._compaction_due = now_ms + COMPACTION_CHECK_MS
         replica = self._state.replica
-        edits, size = self._kept
-        little_growth = len(replica) - edits < self._collect_edits and replica.log_bytes - size < limit("collect_bytes")
+        edits, size = self._size_after_compaction
+        little_growth = len(replica) - edits < self._compact_after_edits and replica.log_bytes - size < limit("collect_bytes")
         if little_growth and len(replica) < limit("unstable_edits") // 10 and replica.log_bytes < limit("unstable_bytes") // 10:
             return
-        stable = self.stability().floor
-        if dict(stable) == dict(replica.floor):
+        stable = self.stability().stable_clock
+        if dict(stable) == dict(replica.stable_clock):
             return
-        compaction = replica.collect(stable)
+        compaction = replica.plan_compaction(stable)
         if compaction is None:
             return
 
         def finish() -> None:
-            replica.collected(compaction)
-            self._kept = (len(replica), replica.log_bytes)
+            replica.apply_compaction(compaction)
+            self._size_after_compaction = (len(replica), replica.log_bytes)
             self._state.counters["collections"] += 1
-            self._state.counters["edits_collected"] += len(compaction.gone)
+            self._state.counters["edits_collected"] += len(compaction.removed)
 
-        self._begin(Rebase(encode_base(compaction.base), compaction.gone), finish)
+        self._begin(Rebase(encode_checkpoint(compaction.checkpoint), compaction.removed), finish)
 
     # -- catching up by a snapshot ------------------------------------------------------------------------------------
 
@@ -184,9 +192,13 @@ class Upkeep:
         """The received and total size of the snapshot, in bytes."""
         return self._client.progress
 
-    def check_floor(self, peer: Peer, now_ms: int) -> bool:
+    def fetch_if_behind(self, peer: Peer, now_ms: int) -> bool:
         """Return whether the peer may have compacted edits that are missing here. If so, fetch a snapshot from it."""
-        if peer.floor is None or dominates(self._state.replica.fold.clock, peer.floor) or not self._believed(peer.floor, peer):
+        if (
+            peer.stable_clock is None
+            or dominates(self._state.replica.registers.clock, peer.stable_clock)
+            or not self._is_confirmed(peer.stable_clock, peer)
+        ):
             return False
         if now_ms < peer.distrusted_until:
             return True
@@ -194,34 +206,34 @@ class Upkeep:
         return True
 
     def _begin_fetching(self, peer: Peer, now_ms: int) -> None:
-        self._pull.silent = True
-        if self._client.peer is None and self._arrived is None and not self.busy:
+        self._anti_entropy.suspended = True
+        if self._client.peer is None and self._received_snapshot is None and not self.busy:
             self._state.counters["snapshots_begun"] += 1
             self._state.send((peer.key,), self._client.start(peer.key, now_ms))
 
-    def _believed(self, floor: Vector, source: Peer | None) -> bool:
+    def _is_confirmed(self, stable_clock: Vector, source: Peer | None) -> bool:
         """Return whether another member confirms this stable clock. All members have the stable edits, so its clock must cover it.
 
         No confirmation is needed if this node has no other peer or is not a member yet, as it has no one to ask and little to lose.
         Nor is it needed if the watermark file shows a restore, because all other members may have been restored too, or be gone.
         """
-        others = [p for p in self._mesh.open if p is not source and not p.contested]
+        others = [p for p in self._mesh.open_peers if p is not source and not p.contested]
         if not others or self._state.member is None or self._state.identity.restored:
             return True
-        return any((clock := self._state.clocks.of(p.actor)) is not None and dominates(clock, floor) for p in others)
+        return any((clock := self._state.clocks.clock_of(p.actor)) is not None and dominates(clock, stable_clock) for p in others)
 
-    def fetch(self, peer: Peer, fetch: Fetch, now_ms: int) -> None:
+    def on_fetch(self, peer: Peer, fetch: Fetch, now_ms: int) -> None:
         """Serve a chunk of this node's snapshot."""
-        if not self._pull.silent and not peer.contested and not self._state.damaged:
+        if not self._anti_entropy.suspended and not peer.contested and not self._state.damaged:
             self._state.send((peer.key,), self._server.answer(peer.key, fetch, now_ms))
 
-    def chunk(self, peer: Peer, chunk: Chunk, now_ms: int) -> None:
+    def on_chunk(self, peer: Peer, chunk: Chunk, now_ms: int) -> None:
         """Process a chunk of a peer's snapshot."""
-        result = self._client.take(peer.key, chunk, now_ms)
+        result = self._client.on_chunk(peer.key, chunk, now_ms)
         if isinstance(result, bytes):
-            self._arrived = result
-            peer.distrusted_until = now_ms + DISTRUST_MS  # delays the next request if this snapshot is rejected
-            self.advance()
+            self._received_snapshot = result
+            peer.distrusted_until = now_ms + SNAPSHOT_BACKOFF_MS  # delays the next request if this snapshot is rejected
+            self.start_pending()
         else:
             for fetch in result:
                 self._state.send((peer.key,), fetch)
@@ -233,12 +245,12 @@ class Upkeep:
         for key, fetch in self._client.tick(now_ms):
             self._state.send((key,), fetch)
         if fetching is not None and self._client.peer is None and (peer := self._mesh.peers.get(fetching)) is not None:
-            peer.distrusted_until = now_ms + DISTRUST_MS
-        if self._pull.silent and self._client.peer is None and self._arrived is None and not self.busy:
-            self._pull.silent = False
+            peer.distrusted_until = now_ms + SNAPSHOT_BACKOFF_MS
+        if self._anti_entropy.suspended and self._client.peer is None and self._received_snapshot is None and not self.busy:
+            self._anti_entropy.suspended = False
         if self._state.damaged:
-            self._mend(now_ms)
-        self.look(now_ms)
+            self._recover_damaged(now_ms)
+        self.maybe_compact(now_ms)
 
     def _install(self, data: bytes) -> None:
         """Verify a received snapshot, merge it with the local replica, and start writing the result."""
@@ -252,47 +264,50 @@ class Upkeep:
             }
         )
         try:
-            snapshot: Snapshot = read_snapshot(data, state.replica.cluster_id, state.identity.verify, trusted)
+            snapshot: ReplicaSnapshot = read_snapshot(data, state.replica.cluster_id, state.identity.verify, trusted)
         except SnapshotError as error:
             state.counters["snapshots_refused"] += 1
             state.alarm(SNAPSHOT_REFUSED, f"a snapshot that a peer sent is not taken: {error}")
             return
-        if not self._believed(snapshot.base.floor, None) or snapshot.base.lamport > sum(snapshot.base.clock.values()) + 1:
+        if (
+            not self._is_confirmed(snapshot.checkpoint.floor, None)
+            or snapshot.checkpoint.lamport > sum(snapshot.checkpoint.clock.values()) + 1
+        ):
             state.counters["snapshots_refused"] += 1
             state.alarm(SNAPSHOT_REFUSED, "a snapshot that a peer sent leaves out more than any other member confirms")
             return
-        if state.damaged and state.replica.behind(snapshot.base.clock):
+        if state.damaged and state.replica.needs_snapshot(snapshot.checkpoint.clock):
             return  # the sender has been rolled back in the meantime
-        missing = [dot for dot in state.damaged if not covers(snapshot.base.clock, dot)]
-        if any(covers(state.clocks.of(peer.actor) or {}, dot) for peer in self._mesh.peers.values() for dot in missing):
+        missing = [dot for dot in state.damaged if not covers(snapshot.checkpoint.clock, dot)]
+        if any(covers(state.clocks.clock_of(peer.actor) or {}, dot) for peer in self._mesh.peers.values() for dot in missing):
             return  # the snapshot was made for an earlier request, and a peer has the edits that it lacks
-        if dominates(state.replica.fold.clock, snapshot.base.clock) and not state.damaged:
+        if dominates(state.replica.registers.clock, snapshot.checkpoint.clock) and not state.damaged:
             return  # its edits have already arrived by other means
-        merged = absorb(state.replica, snapshot, state.damaged)
+        merged = merge_snapshot(state.replica, snapshot, state.damaged)
         if merged.dropped:
             state.counters["edits_dropped"] += merged.dropped
-        if merged.late or self._goes_back(merged.replica):
-            self._authoring.renew()
-        self.late = self._again(merged.replica, merged.late)
+        if merged.late or self._reuses_counters(merged.replica):
+            self._author.new_session_actor()
+        self.late_edits = self._rewrite_late(merged.replica, merged.late)
         self._replace(merged.replica, "snapshots_taken")
 
-    def _goes_back(self, replica: Replica) -> bool:
+    def _reuses_counters(self, replica: Replica) -> bool:
         """Return whether switching to this replica would make the current actor reuse counters."""
-        actor = self._authoring.actor
-        return replica.fold.clock.get(actor, 0) < self._state.replica.fold.clock.get(actor, 0)
+        actor = self._author.actor
+        return replica.registers.clock.get(actor, 0) < self._state.replica.registers.clock.get(actor, 0)
 
-    def _again(self, replica: Replica, changes: Iterable[LateChange]) -> list[SignedEdit]:
+    def _rewrite_late(self, replica: Replica, changes: Iterable[LateChange]) -> list[SignedEdit]:
         """Rewrite the late changes on top of the merged snapshot. The caller must have switched to an unused actor."""
         written: list[SignedEdit] = []
         for late in changes:
             covers = {key: [(d.actor, d.counter) for d in dots] for key, dots in late.covers.items()}
-            reason, person = late.told_by(self._state.identity.name)
+            reason, person = late.reason_and_user(self._state.identity.name)
             steps = [(late.changes, LATE, late.lamport)]
             if late.removed:
                 steps.insert(0, (dict.fromkeys(late.removed), CHANGE, 0))
             for values, kind, lamport in steps:
                 try:
-                    signed = self._authoring.seal(replica, values, late.wall, reason[:4096], kind, covers, lamport=lamport, person=person)
+                    signed = self._author.seal(replica, values, late.wall, reason[:4096], kind, covers, lamport=lamport, person=person)
                 except EditError as error:
                     self._state.alarm(LATE_EDIT_LOST, f"an edit of this node could not be written anew: {error}")
                     break
@@ -310,42 +325,46 @@ class Upkeep:
 
     def _find_damage(self) -> bool:
         """Verify the stored edits, and return whether any is damaged. If so, this node's copy is the wrong one."""
-        self._state.damaged = damaged = frozenset(self._state.replica.damaged())
+        self._state.damaged = damaged = frozenset(self._state.replica.find_damaged_edits())
         self._state.counters.update(["edits_damaged"] * len(damaged))
         return bool(damaged)
 
-    def _check_for(self, name: str, now_ms: int) -> bool:
+    def _check_damage_for(self, name: str, now_ms: int) -> bool:
         """Check for damage because this peer has diverged, subject to backoff. Return whether any was found."""
-        last, pause = self._vain_checks.get(name, (now_ms, 0))
+        last, pause = self._clean_checks.get(name, (now_ms, 0))
         if self.busy or now_ms < max(self._check_due, last + pause):
             return False
-        self._check_due = now_ms + CHECK_PAUSE_MS
+        self._check_due = now_ms + DAMAGE_CHECK_MS
         self._unchecked.clear()
         if self._find_damage():
-            self._vain_checks.clear()
+            self._clean_checks.clear()
             return True
-        self._vain_checks[name] = (now_ms, min(2 * pause or CHECK_PAUSE_MS, CHECK_PAUSE_MAX_MS))
-        self._vain_checks = {peer: check for peer, check in self._vain_checks.items() if now_ms - check[0] < 2 * CHECK_PAUSE_MAX_MS}
+        self._clean_checks[name] = (now_ms, min(2 * pause or DAMAGE_CHECK_MS, DAMAGE_CHECK_MAX_MS))
+        self._clean_checks = {peer: check for peer, check in self._clean_checks.items() if now_ms - check[0] < 2 * DAMAGE_CHECK_MAX_MS}
         return False
 
-    def _mend(self, now_ms: int) -> None:
+    def _recover_damaged(self, now_ms: int) -> None:
         """Fetch a snapshot from a peer that has all damaged edits, or, once all peers have reported, from one that has the most."""
         state = self._state
-        clocks = [(p, clock) for p in self._mesh.open if (clock := state.clocks.of(p.actor)) and not state.replica.behind(clock)]
+        clocks = [
+            (p, clock)
+            for p in self._mesh.open_peers
+            if (clock := state.clocks.clock_of(p.actor)) and not state.replica.needs_snapshot(clock)
+        ]
         coverage = [(sum(covers(clock, dot) for dot in state.damaged), peer) for peer, clock in clocks]
         best = max((count for count, _ in coverage), default=0) if self._mesh.all_met else len(state.damaged)
         source = next((peer for count, peer in coverage if count == best and now_ms >= peer.distrusted_until), None)
         if source is not None:
             self._begin_fetching(source, now_ms)
 
-    def _mended(self) -> None:
+    def _report_recovery(self) -> None:
         state = self._state
         damaged, state.damaged = sorted(state.damaged), frozenset()
         lost = [str(dot) for dot in damaged if not state.replica.has(dot)]
         if fetched := [str(dot) for dot in damaged if state.replica.has(dot)]:
-            state.alarm(EDITS_MENDED, f"damaged on this node's disk, and fetched again: the edit {listed(fetched, 3)}")
+            state.alarm(EDITS_MENDED, f"damaged on this node's disk, and fetched again: the edit {abbreviate_list(fetched, 3)}")
         if lost:
-            state.alarm(LATE_EDIT_LOST, f"damaged on this node's disk, and no peer has a copy: the edit {listed(lost, 3)} is lost")
+            state.alarm(LATE_EDIT_LOST, f"damaged on this node's disk, and no peer has a copy: the edit {abbreviate_list(lost, 3)} is lost")
 
     # -- divergence ---------------------------------------------------------------------------------------------------
 
@@ -354,14 +373,14 @@ class Upkeep:
         if self._agreed_clock != self._state.clocks.hash:
             self._agreed_clock = self._state.clocks.hash
             self._agreed.clear()
-        if state_hash == self._state.replica.fold.state_hash:
+        if state_hash == self._state.replica.registers.state_hash:
             self._agreed.add(peer.name)
-            self.agree(peer.name)
+            self.clear_divergence(peer.name)
             return
         self._agreed.discard(peer.name)
         if peer.name not in self.diverged:
             self._unchecked.add(peer.name)
-        if peer.name in self._unchecked and self._check_for(peer.name, now_ms):
+        if peer.name in self._unchecked and self._check_damage_for(peer.name, now_ms):
             return
         if peer.name not in self.diverged:
             self.diverged.add(peer.name)
@@ -369,7 +388,7 @@ class Upkeep:
             self._state.alarm(DIVERGED, f"this node and {peer.name} have the same edits and different states")
         if now_ms >= self._repair_due and not self.busy:
             self._repair_due = now_ms + REPAIR_EVERY_MS
-            if not self._refold():
+            if not self._rebuild_state():
                 self._state.send((peer.key,), self._repair.start(peer.key))
 
     @property
@@ -377,41 +396,41 @@ class Upkeep:
         """Whether a peer has diverged and no other confirms this node's state, which may therefore be the wrong one."""
         return bool(self.diverged) and not self._agreed - self.diverged
 
-    def _refold(self) -> bool:
+    def _rebuild_state(self) -> bool:
         """Rebuild the state from the checkpoint and the log, and return whether the state in memory was wrong."""
         replica = self._state.replica
-        fresh = replica.anew(replica.edits(), replica.base)
-        if fresh.fold.state_hash == replica.fold.state_hash:
+        fresh = replica.rebuild(replica.edits(), replica.checkpoint)
+        if fresh.registers.state_hash == replica.registers.state_hash:
             return False
         self._state.counters["states_refolded"] += 1
-        self.replaced = {*replica.fold, *fresh.fold}
+        self.changed_keys = {*replica.registers, *fresh.registers}
         self._state.replica = fresh
-        self._intake.rebase(fresh)
+        self._holdback.switch_replica(fresh)
         return True
 
-    def ranges(self, peer: Peer, ranges: Ranges, now_ms: int) -> None:
+    def on_ranges(self, peer: Peer, ranges: Ranges, now_ms: int) -> None:
         """Process a repair message, and act on the result."""
-        step = self._repair.take(peer.key, ranges)
+        step = self._repair.on_message(peer.key, ranges)
         for answer in step.send:
             self._state.send((peer.key,), answer)
         if step.frozen and step.frozen != self.frozen and self.in_doubt:
             self.frozen = step.frozen
             self._state.alarm(FROZEN, f"{len(step.frozen)} keys differ from {peer.name}'s beyond repair: nothing is applied here")
         if step.frozen:
-            self._show_own_edits(peer, step.frozen)
+            self._send_peer_its_edits(peer, step.frozen)
         if step.readmit:
             self._readmit = step.readmit
-            self.advance()
+            self.start_pending()
 
-    def _show_own_edits(self, peer: Peer, keys: Iterable[str]) -> None:
+    def _send_peer_its_edits(self, peer: Peer, keys: Iterable[str]) -> None:
         """Send a peer its own edits of these keys. If it has different edits with the same dots, that proves to it that it was cloned."""
         replica = self._state.replica
-        dots = sorted({s.dot for key in keys for s in replica.fold.siblings(key)})[: limit("repair_ranges")]
+        dots = sorted({s.dot for key in keys for s in replica.registers.siblings(key)})[: limit("repair_ranges")]
         raws = [signed.raw for signed in map(replica.signed, dots) if signed is not None and signed.edit.owner == peer.actor]
-        for portion in islice(portions(raws, limit("delta_bytes")), 1):
+        for portion in islice(batch_by_size(raws, limit("delta_bytes")), 1):
             self._state.send((peer.key,), Delta(edits=portion))
 
-    def agree(self, name: str) -> None:
+    def clear_divergence(self, name: str) -> None:
         """Clear the divergence of a peer that now has the same state or is no longer a member."""
         self.diverged.discard(name)
         self._unchecked.discard(name)

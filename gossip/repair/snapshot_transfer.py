@@ -18,22 +18,22 @@ from dataclasses import dataclass, field
 from gossip.wire.messages import Chunk, Fetch
 from store.limits import limit
 
-IDLE_MS = 15_000
+TRANSFER_IDLE_MS = 15_000
 """The server drops an image after this long without a request, and the client abandons a peer after this long without progress."""
-SERVE_MS = 120_000
+TRANSFER_EVICT_MS = 120_000
 """A transfer that takes longer than this can be evicted in favour of a waiting peer."""
-BUSY_MS = 1_000
-TOO_LARGE_MS = 60_000
-AGAIN_MS = 1_000
+BUSY_RETRY_MS = 1_000
+TOO_LARGE_RETRY_MS = 60_000
+CHUNK_RETRY_MS = 1_000
 """Timeout after which a chunk is requested again."""
-WINDOW = 4
+CHUNK_WINDOW = 4
 """Maximum number of outstanding chunk requests."""
-RESTARTS = 8
+MAX_TRANSFER_RESTARTS = 8
 """How often the image may change during one transfer."""
-PATIENCE_MS = 30_000
+TRANSFER_TIMEOUT_MS = 30_000
 """The base timeout of a transfer. One second is added for each chunk."""
-ID_BYTES = 16
-_BURST_PART = 4
+SNAPSHOT_ID_BYTES = 16
+_BURST_DIVISOR = 4
 """A burst is limited to one n-th of the bytes allowed per second."""
 
 
@@ -49,14 +49,14 @@ class _Image:
 
     @property
     def id(self) -> bytes:
-        return self.checksum[:ID_BYTES]
+        return self.checksum[:SNAPSHOT_ID_BYTES]
 
-    def yields(self, now_ms: int) -> bool:
+    def is_evictable(self, now_ms: int) -> bool:
         """Return whether the image may be evicted, because it was sent completely or its time is up."""
-        return self.sent >= len(self.data) or now_ms - self.begun_ms > SERVE_MS
+        return self.sent >= len(self.data) or now_ms - self.begun_ms > TRANSFER_EVICT_MS
 
 
-class BulkServer:
+class SnapshotServer:
     """Serves snapshot chunks. Invariant: at most `snapshots_served` images are in memory, and at most one per peer."""
 
     def __init__(self, make: Callable[[], bytes], counters: Counter[str]) -> None:
@@ -65,7 +65,7 @@ class BulkServer:
         self._counters = counters
         self._images: dict[str, _Image] = {}
         self._rate = limit("snapshot_bytes_per_second")
-        self._budget = float(self._rate // _BURST_PART)
+        self._budget = float(self._rate // _BURST_DIVISOR)
         self._budget_ms: int | None = None
         self._too_large_until_ms: int | None = None
 
@@ -77,7 +77,7 @@ class BulkServer:
         self._refill(now_ms)
         image = self._images.get(peer_key) or self._begin(peer_key, now_ms)
         if image is None:
-            busy_ms = BUSY_MS if self._too_large_until_ms is None else max(BUSY_MS, self._too_large_until_ms - now_ms)
+            busy_ms = BUSY_RETRY_MS if self._too_large_until_ms is None else max(BUSY_RETRY_MS, self._too_large_until_ms - now_ms)
             return Chunk(fetch.id, fetch.offset, 0, b"", b"", busy_ms)
         image.used_ms = now_ms
         if self._budget < 0:
@@ -90,7 +90,7 @@ class BulkServer:
 
     def tick(self, now_ms: int) -> None:
         """Drop idle images."""
-        for peer in [peer for peer, image in self._images.items() if now_ms - image.used_ms >= IDLE_MS]:
+        for peer in [peer for peer, image in self._images.items() if now_ms - image.used_ms >= TRANSFER_IDLE_MS]:
             del self._images[peer]
 
     def _begin(self, peer_key: str, now_ms: int) -> _Image | None:
@@ -98,7 +98,9 @@ class BulkServer:
         if self._too_large_until_ms is not None and now_ms < self._too_large_until_ms:
             return None
         if len(self._images) >= limit("snapshots_served"):
-            oldest = min((p for p, i in self._images.items() if i.yields(now_ms)), key=lambda p: self._images[p].used_ms, default=None)
+            oldest = min(
+                (p for p, i in self._images.items() if i.is_evictable(now_ms)), key=lambda p: self._images[p].used_ms, default=None
+            )
             if oldest is None:
                 return None
             del self._images[oldest]
@@ -106,7 +108,7 @@ class BulkServer:
         self._budget -= len(data)
         if not 0 < len(data) <= limit("snapshot_bytes"):
             self._counters["snapshots_oversized"] += 1
-            self._too_large_until_ms = now_ms + TOO_LARGE_MS
+            self._too_large_until_ms = now_ms + TOO_LARGE_RETRY_MS
             return None
         self._too_large_until_ms = None
         self._counters["snapshots_served"] += 1
@@ -116,7 +118,7 @@ class BulkServer:
     def _refill(self, now_ms: int) -> None:
         if self._budget_ms is not None:
             earned = max(0, now_ms - self._budget_ms) * self._rate / 1_000
-            self._budget = min(self._rate / _BURST_PART, self._budget + earned)
+            self._budget = min(self._rate / _BURST_DIVISOR, self._budget + earned)
         self._budget_ms = now_ms
 
 
@@ -129,41 +131,41 @@ class _Transfer:
 
     peer: str
     deadline_ms: int
-    moved_ms: int
+    progress_ms: int
     id: bytes = b""
     total: int = 0
     checksum: bytes = b""
-    have: int = 0
+    received_bytes: int = 0
     next: int = 0
     chunks: dict[int, bytes] = field(default_factory=dict)
     due: dict[int, int] = field(default_factory=dict)
-    former: set[bytes] = field(default_factory=set)
+    former_ids: set[bytes] = field(default_factory=set)
 
-    def ask(self, now_ms: int) -> tuple[Fetch, ...]:
+    def fill_window(self, now_ms: int) -> tuple[Fetch, ...]:
         """Request further chunks until the window is full."""
         offsets: list[int] = []
-        while len(self.due) + len(offsets) < WINDOW and (self.next < self.total or not self.next):
+        while len(self.due) + len(offsets) < CHUNK_WINDOW and (self.next < self.total or not self.next):
             offsets.append(self.next)
             self.next += limit("chunk_bytes")
-        return self.again(offsets, now_ms)
+        return self.request(offsets, now_ms)
 
-    def again(self, offsets: list[int], now_ms: int) -> tuple[Fetch, ...]:
+    def request(self, offsets: list[int], now_ms: int) -> tuple[Fetch, ...]:
         """Request these chunks and schedule their retries."""
-        self.due.update(dict.fromkeys(offsets, now_ms + AGAIN_MS))
+        self.due.update(dict.fromkeys(offsets, now_ms + CHUNK_RETRY_MS))
         return tuple(Fetch(self.id, offset) for offset in offsets)
 
-    def change(self, chunk: Chunk, now_ms: int) -> None:
+    def switch_image(self, chunk: Chunk, now_ms: int) -> None:
         """Restart the download with the image that this chunk belongs to."""
         if self.id:
-            self.former.add(self.id)
+            self.former_ids.add(self.id)
         else:
             self.deadline_ms += -(-chunk.total // limit("chunk_bytes")) * 1_000
-        self.id, self.total, self.checksum, self.have, self.next = chunk.id, chunk.total, chunk.checksum, 0, limit("chunk_bytes")
+        self.id, self.total, self.checksum, self.received_bytes, self.next = chunk.id, chunk.total, chunk.checksum, 0, limit("chunk_bytes")
         self.chunks.clear()
         self.due = {0: now_ms}
 
 
-class BulkClient:
+class SnapshotClient:
     """Fetches one snapshot at a time. If the peer is too slow or replies incorrectly, the transfer is abandoned and `peer` becomes None."""
 
     def __init__(self, counters: Counter[str]) -> None:
@@ -178,17 +180,17 @@ class BulkClient:
     @property
     def progress(self) -> tuple[int, int]:
         """The received and total size in bytes. Both are zero until the size is known."""
-        return (self._transfer.have, self._transfer.total) if self._transfer is not None else (0, 0)
+        return (self._transfer.received_bytes, self._transfer.total) if self._transfer is not None else (0, 0)
 
     def start(self, peer_key: str, now_ms: int) -> Fetch:
         """Start or resume fetching from this peer. A transfer from another peer is discarded."""
         transfer = self._transfer
         if transfer is None or transfer.peer != peer_key:
-            transfer = self._transfer = _Transfer(peer_key, now_ms + PATIENCE_MS, now_ms)
-            return transfer.ask(now_ms)[0]
-        return transfer.again([min(transfer.due)], now_ms)[0]
+            transfer = self._transfer = _Transfer(peer_key, now_ms + TRANSFER_TIMEOUT_MS, now_ms)
+            return transfer.fill_window(now_ms)[0]
+        return transfer.request([min(transfer.due)], now_ms)[0]
 
-    def take(self, peer_key: str, chunk: Chunk, now_ms: int) -> tuple[Fetch, ...] | bytes:
+    def on_chunk(self, peer_key: str, chunk: Chunk, now_ms: int) -> tuple[Fetch, ...] | bytes:
         """Process a chunk, and return the next requests or, once, the complete snapshot. Only its checksum has been verified."""
         transfer = self._transfer
         if transfer is None or transfer.peer != peer_key:
@@ -197,21 +199,21 @@ class BulkClient:
             if chunk.id == transfer.id and chunk.offset in transfer.due:
                 transfer.due[chunk.offset] = now_ms + chunk.wait_ms
             return ()
-        if chunk.id in transfer.former or (chunk.id != transfer.id and chunk.offset):
+        if chunk.id in transfer.former_ids or (chunk.id != transfer.id and chunk.offset):
             return ()
-        if not _sound(chunk) or len(transfer.former) >= RESTARTS:
+        if not _is_valid_chunk(chunk) or len(transfer.former_ids) >= MAX_TRANSFER_RESTARTS:
             return self._give_up("transfers_given_up")
         if chunk.id != transfer.id:
-            transfer.change(chunk, now_ms)
+            transfer.switch_image(chunk, now_ms)
         elif (chunk.total, chunk.checksum) != (transfer.total, transfer.checksum):
             return self._give_up("transfers_given_up")
         if transfer.due.pop(chunk.offset, None) is None:
             return ()
         transfer.chunks[chunk.offset] = chunk.data
-        transfer.have += len(chunk.data)
-        transfer.moved_ms = now_ms
-        if transfer.have < transfer.total:
-            return transfer.ask(now_ms)
+        transfer.received_bytes += len(chunk.data)
+        transfer.progress_ms = now_ms
+        if transfer.received_bytes < transfer.total:
+            return transfer.fill_window(now_ms)
         whole = b"".join(data for _, data in sorted(transfer.chunks.items()))
         if hashlib.sha256(whole).digest() != transfer.checksum:
             return self._give_up("transfers_damaged")
@@ -223,11 +225,11 @@ class BulkClient:
         transfer = self._transfer
         if transfer is None:
             return ()
-        if now_ms - transfer.moved_ms >= IDLE_MS or now_ms >= transfer.deadline_ms:
+        if now_ms - transfer.progress_ms >= TRANSFER_IDLE_MS or now_ms >= transfer.deadline_ms:
             self._give_up("transfers_given_up")
             return ()
         late = [offset for offset, due_ms in transfer.due.items() if due_ms <= now_ms]
-        return tuple((transfer.peer, fetch) for fetch in transfer.again(late, now_ms))
+        return tuple((transfer.peer, fetch) for fetch in transfer.request(late, now_ms))
 
     def _give_up(self, counter: str) -> tuple[Fetch, ...]:
         self._counters[counter] += 1
@@ -235,11 +237,11 @@ class BulkClient:
         return ()
 
 
-def _sound(chunk: Chunk) -> bool:
+def _is_valid_chunk(chunk: Chunk) -> bool:
     """Return whether the chunk's ID, checksum, offset and sizes are well-formed and within the limits."""
     step = limit("chunk_bytes")
     return (
-        len(chunk.id) == ID_BYTES
+        len(chunk.id) == SNAPSHOT_ID_BYTES
         and len(chunk.checksum) == 32
         and 0 < chunk.total <= limit("snapshot_bytes")
         and chunk.offset % step == 0

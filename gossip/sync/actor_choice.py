@@ -14,20 +14,20 @@ from enum import StrEnum
 
 from gossip.events import LocalEdit
 from gossip.peers.connections import Mesh
-from gossip.state import State
-from gossip.sync.holdback_queue import Intake
-from gossip.sync.quotas import crowded, fill, of_members, share
+from gossip.state import EngineState
+from gossip.sync.holdback_queue import HoldbackQueue
+from gossip.sync.quotas import are_membership_keys, clock_is_full, log_quota, log_usage
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEFT, NAME_TAKEN, RETIRED
 from store.codes.files import CLONED, RESTORED
 from store.codes.host import STOPPING
 from store.codes.revocation import EDITS_DAMAGED
 from store.document import Options, in_document
 from store.limits import limit
-from store.replica.audit_user import body_with
+from store.replica.audit_user import encode_body_with_user
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MemberState, Role
 from store.replica.clocks import ACTOR_BYTES, Actor, Dot, Vector
-from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit, frozen_changes, seal, session_actor
+from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit, seal, session_actor, sorted_changes
 from store.replica.replica import Replica
 
 
@@ -44,22 +44,22 @@ class Continuity(StrEnum):
     """Another process runs with the same keys, and the peers accept that one. This process is read-only."""
 
 
-class Authoring:
+class EditAuthor:
     """Creates and signs this node's edits."""
 
-    def __init__(self, state: State, mesh: Mesh, intake: Intake) -> None:
+    def __init__(self, state: EngineState, mesh: Mesh, intake: HoldbackQueue) -> None:
         self.restored = state.identity.restored
         self._state = state
         self._mesh = mesh
-        self._intake = intake
-        self._doubted = False
+        self._holdback = intake
+        self._needs_proof = False
         self._nonce = b""
         """The nonce that the session actor is derived from. Empty while this node writes as its identity actor."""
         identity = state.identity.actor
         former = {identity, *(s.edit.actor for s in state.replica.edits() if s.edit.owner == identity)}
-        self._former = {actor: state.replica.fold.clock.get(actor, 0) + 1 for actor in former}
+        self._former_actors = {actor: state.replica.registers.clock.get(actor, 0) + 1 for actor in former}
         """The actors that this node is known to have used, each with the counter of an edit that may have been sent before its commit."""
-        self._unheard = {member.actor for member in state.replica.registry.active} - {identity}
+        self._not_vouched = {member.actor for member in state.replica.registry.active} - {identity}
         """The members that may have accepted such an edit and have not vouched since."""
 
     def continuity(self, *, caught_up: bool) -> Continuity:
@@ -68,29 +68,31 @@ class Authoring:
             return Continuity.CLONED
         if self.restored:
             return Continuity.RESTORED
-        others = self._mesh.watched
+        others = self._mesh.other_members
         by_name = self._mesh.by_name
         vouched = bool(others) and caught_up and all((peer := by_name.get(n)) is not None and peer.vouched for n in others)
         return Continuity.SURE if vouched else Continuity.UNPROVEN
 
-    def note(self, key: str, hears: bytes, clock: Vector, now_ms: int) -> bool:
+    def update_vouching(self, key: str, accepted_session: bytes, clock: Vector, now_ms: int) -> bool:
         """Update whether a peer vouches, from its clock and the session it accepts. Return whether it has edits that this node lost."""
         peer, state = self._mesh.peers[key], self._state
-        self._mesh.heard_as(peer, hears, now_ms)
+        self._mesh.record_accepted_session(peer, accepted_session, now_ms)
         ahead = []
         if clock:
-            own_clock, pending = state.replica.fold.clock, self._intake.own_pending
-            ahead = [actor for actor in (self.actor, *self._former) if clock.get(actor, 0) > own_clock.get(actor, 0) + pending[actor]]
-        if hears or ahead:
-            peer.vouched = hears == state.identity.session and not ahead
+            own_clock, pending = state.replica.registers.clock, self._holdback.own_pending
+            ahead = [
+                actor for actor in (self.actor, *self._former_actors) if clock.get(actor, 0) > own_clock.get(actor, 0) + pending[actor]
+            ]
+        if accepted_session or ahead:
+            peer.vouched = accepted_session == state.identity.session and not ahead
         if peer.vouched:
-            self._unheard.discard(peer.actor)
-        return any(clock[actor] > self._former.get(actor, 0) for actor in ahead)
+            self._not_vouched.discard(peer.actor)
+        return any(clock[actor] > self._former_actors.get(actor, 0) for actor in ahead)
 
-    def gave_away(self, dot: Dot) -> None:
+    def abandon_dot(self, dot: Dot) -> None:
         """Abandon the actor of an edit that was sent early but not committed. A peer that has this edit is no evidence of a restore."""
-        self._former[dot.actor] = dot.counter
-        self.renew()
+        self._former_actors[dot.actor] = dot.counter
+        self.new_session_actor()
 
     @property
     def actor(self) -> Actor:
@@ -100,35 +102,35 @@ class Authoring:
     def _actor(self, nonce: bytes) -> Actor:
         return session_actor(self._state.identity.actor, nonce) if nonce else self._state.identity.actor
 
-    def doubt(self) -> None:
+    def require_proof(self) -> None:
         """Require new proof of continuity, because the machine may have been rolled back while this process was running."""
-        self._doubted = True
+        self._needs_proof = True
 
-    def was_restored(self, why: str) -> None:
+    def mark_restored(self, why: str) -> None:
         """Record that this node was restored from an older copy. `why` describes the evidence."""
-        self.doubt()
+        self.require_proof()
         if self.restored:
             return
         self.restored = True
         self._state.counters["restored"] += 1
         self._state.alarm(RESTORED, f"{why}: its database is an older copy; it goes on under a new actor and fetches what it lacks")
 
-    def renew(self) -> None:
+    def new_session_actor(self) -> None:
         """Switch to a new session actor. The current actor is never used again."""
         self._nonce = self._state.random.randbytes(16)
         self._state.counters["session_actors"] += 1
 
-    def refusal(self, event: LocalEdit, continuity: Continuity, behind: int = 0) -> tuple[str, str] | None:
+    def refusal(self, event: LocalEdit, continuity: Continuity, preceding: int = 0) -> tuple[str, str] | None:
         """Return the error code and message that reject this edit if `preceding` other edits come first, or None."""
         state = self._state
         registry, name = state.replica.registry, state.identity.name
         member = registry.by_name.get(name)
         if state.damaged:
             return EDITS_DAMAGED, "edits are damaged on this node's disk: it is read-only until it has fetched them again"
-        if member is None and not founds(event.changes, state.replica):
+        if member is None and not creates_cluster(event.changes, state.replica):
             return JOINING, "this node has not received its own membership yet: try again shortly"
         if member is not None and member.actor != state.identity.actor:
-            if any(revocation.deed.succession for revocation in state.replica.authors_copy().ended(state.identity.actor)):
+            if any(revocation.edit.is_rotation for revocation in state.replica.authors_copy().revocations_of(state.identity.actor)):
                 return STOPPING, "this node's keys were changed, and it does not use the new ones yet: try again"
             return NAME_TAKEN, f"another node holds the name {name!r}: this one is read-only"
         if member is not None and member.state is MemberState.RETIRED:
@@ -137,43 +139,43 @@ class Authoring:
             return LEFT, "this node has left the cluster: it is read-only"
         if continuity is Continuity.CLONED:
             return CLONED, "another process runs with this node's keys, and the cluster listens to that one: this one is read-only"
-        if self._intake.own_count + behind >= limit("pending_local_edits"):
+        if self._holdback.own_count + preceding >= limit("pending_local_edits"):
             return "busy", "too many edits wait for the disk: try again"
         if state.replica.unknown_kinds and event.kind != RESOLVE and any(in_document(key) for key in event.changes):
             # The edit's context would cover the unknown edits, so it would overwrite them without reporting a conflict.
             return CONFIG_BEHIND, "a newer version wrote edits that this one does not know: upgrade it, or write on a node that does"
-        allowed = share(member.role if member is not None else Role.ADMIN, event.kind, members_only=of_members(event.changes))
-        if crowded(state.replica, allowed) and self.actor not in state.replica.fold.clock:
-            return "too-many-actors", f"{len(state.replica.fold.clock):,} actors have written to this cluster: no other can begin"
-        if fill(state.replica) >= allowed:
+        allowed = log_quota(member.role if member is not None else Role.ADMIN, event.kind, members_only=are_membership_keys(event.changes))
+        if clock_is_full(state.replica, allowed) and self.actor not in state.replica.registers.clock:
+            return "too-many-actors", f"{len(state.replica.registers.clock):,} actors have written to this cluster: no other can begin"
+        if log_usage(state.replica) >= allowed:
             return "log-full", "the log of edits is full: some member has not received them; see `pathmesh doctor`"
         return None
 
-    def make(self, event: LocalEdit, continuity: Continuity) -> SignedEdit:
+    def create(self, event: LocalEdit, continuity: Continuity) -> SignedEdit:
         """Create the edit on top of all committed and pending edits. Raises EditError if it exceeds the limits."""
-        needs_new_actor = self._begins(event, continuity)
-        self._doubted = False
+        needs_new_actor = self._needs_new_actor(event, continuity)
+        self._needs_proof = False
         if needs_new_actor:
-            self.renew()
-        return self._made(event, self._intake.own_pending, self._nonce)
+            self.new_session_actor()
+        return self._build(event, self._holdback.own_pending, self._nonce)
 
-    def tried(self, event: LocalEdit, continuity: Continuity, behind: int) -> SignedEdit:
+    def preview(self, event: LocalEdit, continuity: Continuity, preceding: int) -> SignedEdit:
         """Return what `create` would return after `preceding` other edits, without side effects. Raises EditError as `create` does.
 
         If a new actor is needed, a placeholder of the same size is used. The result must never be sent or stored.
         """
-        nonce = bytes(ACTOR_BYTES) if self._begins(event, continuity) else self._nonce
-        pending = self._intake.own_pending
-        pending[self._actor(nonce)] += behind
-        return self._made(event, +pending, nonce)
+        nonce = bytes(ACTOR_BYTES) if self._needs_new_actor(event, continuity) else self._nonce
+        pending = self._holdback.own_pending
+        pending[self._actor(nonce)] += preceding
+        return self._build(event, +pending, nonce)
 
-    def _begins(self, event: LocalEdit, continuity: Continuity) -> bool:
+    def _needs_new_actor(self, event: LocalEdit, continuity: Continuity) -> bool:
         """Return whether this edit needs a new session actor."""
-        unproven = (self._doubted or not self._nonce) and continuity is not Continuity.SURE
-        unproven |= not self._nonce and bool(self._unheard)
-        return unproven and not founds(event.changes, self._state.replica)
+        unproven = (self._needs_proof or not self._nonce) and continuity is not Continuity.SURE
+        unproven |= not self._nonce and bool(self._not_vouched)
+        return unproven and not creates_cluster(event.changes, self._state.replica)
 
-    def _made(self, event: LocalEdit, pending: Counter[Actor], nonce: bytes) -> SignedEdit:
+    def _build(self, event: LocalEdit, pending: Counter[Actor], nonce: bytes) -> SignedEdit:
         covers = {key: [(d.actor, d.counter) for d in dots] for key, dots in event.covers.items()} if event.kind == RESOLVE else {}
         return self.seal(
             self._state.replica, event.changes, event.wall, event.reason, event.kind, covers, pending, nonce=nonce, person=event.person
@@ -198,11 +200,11 @@ class Authoring:
         the current one. Raises EditError if the edit exceeds the limits.
         """
         nonce = self._nonce if nonce is None else nonce
-        fold, actor, waiting = replica.fold, self._actor(nonce), pending or {}
+        fold, actor, waiting = replica.registers, self._actor(nonce), pending or {}
         context = dict(fold.clock)
         for pending_actor, count in waiting.items():
             context[pending_actor] = context.get(pending_actor, 0) + count
-        next_lamport = max(fold.lamport, self._intake.own_lamport if waiting else 0) + 1
+        next_lamport = max(fold.lamport, self._holdback.own_lamport if waiting else 0) + 1
         edit = Edit(
             actor=actor,
             counter=context.get(actor, 0) + 1,
@@ -210,17 +212,17 @@ class Authoring:
             lamport=min(lamport, sum(context.values()) + 1) or next_lamport,
             author=self._state.identity.name,
             wall=wall,
-            changes=frozen_changes(changes),
+            changes=sorted_changes(changes),
             reason=reason,
             kind=kind,
             covers={key: list(dots) for key, dots in (covers or {}).items()} if kind in (RESOLVE, LATE) else {},
             identity=self._state.identity.actor if nonce else b"",
             nonce=nonce,
         )
-        body = body_with(edit, person)
+        body = encode_body_with_user(edit, person)
         return seal(edit, body, self._state.identity.sign(body))
 
 
-def founds(changes: Mapping[str, Options | None], replica: Replica) -> bool:
+def creates_cluster(changes: Mapping[str, Options | None], replica: Replica) -> bool:
     """Return whether these changes create a new cluster."""
-    return CLUSTER_KEY in changes and not replica.fold.clock
+    return CLUSTER_KEY in changes and not replica.registers.clock

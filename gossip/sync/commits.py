@@ -9,31 +9,31 @@ from functools import partial
 
 from gossip.events import Accepted, Commit, CommitFailed, LocalEdit, Rejected
 from gossip.peers.connections import Mesh
-from gossip.state import State
-from gossip.sync.actor_choice import Authoring, Continuity
+from gossip.state import EngineState
+from gossip.sync.actor_choice import Continuity, EditAuthor
 from gossip.sync.anti_entropy import AntiEntropy
-from gossip.sync.holdback_queue import Intake
+from gossip.sync.holdback_queue import HoldbackQueue
 from gossip.sync.pipelined_push import EarlyEdits
 from store.codes.cluster import EDITS_IMPOSSIBLE, EDITS_REFUSED, EDITS_VOID, OUTCOME_UNKNOWN, STORAGE_FAILED
 from store.codes.revocation import ENDED_WRITES
-from store.errors import listed
+from store.errors import abbreviate_list
 from store.limits import limit
 from store.replica.edits import EditError, SignedEdit
-from store.replica.feature_level import KindIs
+from store.replica.feature_level import KindSupport
 
-SPARE_BYTES = 1024
+EDIT_RESERVE_BYTES = 1024
 """Bytes reserved in an edit for larger counters in its context, and for a part number in its reason."""
 
 
-class Commits:
+class CommitPipeline:
     """Tracks the pending write requests, and whether the disk is failing."""
 
-    def __init__(self, state: State, mesh: Mesh, intake: Intake, pull: AntiEntropy, authoring: Authoring) -> None:
+    def __init__(self, state: EngineState, mesh: Mesh, intake: HoldbackQueue, pull: AntiEntropy, authoring: EditAuthor) -> None:
         self._state = state
         self._mesh = mesh
-        self._intake = intake
-        self._pull = pull
-        self._authoring = authoring
+        self._holdback = intake
+        self._anti_entropy = pull
+        self._author = authoring
         self.early = EarlyEdits(state, mesh, intake, pull)
         self.outcome_unknown = False
         """Whether an edit was sent early and then failed to commit. The engine clears this once it has caught up."""
@@ -44,47 +44,47 @@ class Commits:
     def refusal(self, edits: Sequence[LocalEdit], continuity: Continuity) -> tuple[str, str] | None:
         """Return the error code and message that would reject one of these consecutive edits, or None. Has no side effects."""
         for preceding, event in enumerate(edits):
-            reason = self._authoring.refusal(event, continuity, preceding)
-            result = reason or self._made(partial(self._authoring.tried, event, continuity, preceding))
+            reason = self._author.refusal(event, continuity, preceding)
+            result = reason or self._create_checked(partial(self._author.preview, event, continuity, preceding))
             if not isinstance(result, SignedEdit):
                 return result
         return None
 
-    def room(self, event: LocalEdit, continuity: Continuity) -> int:
+    def available_bytes(self, event: LocalEdit, continuity: Continuity) -> int:
         """Return how many bytes of changes can be added to an empty edit, less `EDIT_RESERVE_BYTES`."""
         try:
-            return limit("edit_bytes") - len(self._authoring.tried(event, continuity, 0).raw) - SPARE_BYTES
+            return limit("edit_bytes") - len(self._author.preview(event, continuity, 0).raw) - EDIT_RESERVE_BYTES
         except EditError:  # the write itself will report this error
             return limit("edit_bytes")
 
     def write(self, event: LocalEdit, continuity: Continuity) -> bool:
         """Create and queue the edit, or reject the request. Return whether the edit was queued."""
-        result = self._authoring.refusal(event, continuity) or self._made(partial(self._authoring.make, event, continuity))
+        result = self._author.refusal(event, continuity) or self._create_checked(partial(self._author.create, event, continuity))
         if isinstance(result, SignedEdit):
-            self._requests[_request(result)] = event.request
-            self._intake.add_own(result)
+            self._requests[_request_key(result)] = event.request
+            self._holdback.add_own(result)
             return True
         self._state.counters["writes_refused"] += 1
         self._state.effects.append(Rejected(event.request, *result))
         return False
 
-    def _made(self, make: Callable[[], SignedEdit]) -> SignedEdit | tuple[str, str]:
+    def _create_checked(self, make: Callable[[], SignedEdit]) -> SignedEdit | tuple[str, str]:
         """Return the edit that `make` creates, or an error code and message if no node would accept it."""
         replica = self._state.replica
         try:
             signed = make()
         except EditError as error:
             return "edit-too-large", str(error)
-        if replica.fold.clock and replica.is_void(signed):
+        if replica.registers.clock and replica.is_void(signed):
             author = replica.author(signed)
             return "forbidden", f"this node's role{f', {author.role},' if author else ''} does not allow this change"
-        if not replica.proves(signed):  # the membership changed since the votes were counted
+        if not replica.has_valid_proofs(signed):  # the membership changed since the votes were counted
             return "forbidden", "the votes in this edit are no majority of the present members"
         return signed
 
-    def begin(self) -> bool:
+    def start_batch(self) -> bool:
         """Start committing the next batch. Return False if there is none, or if a batch is still in flight."""
-        batch, refused = self._intake.next_batch()
+        batch, refused = self._holdback.next_batch()
         if refused:
             self._state.counters["edits_refused"] += refused
             self._state.alarm(EDITS_REFUSED, f"{refused} edits were dropped: unknown author, no right to write, or wrong signature")
@@ -92,71 +92,73 @@ class Commits:
             self._state.effects.append(Commit(batch))
         return bool(batch)
 
-    def hurry(self, event: LocalEdit, continuity: Continuity, now_ms: int) -> None:
+    def send_early(self, event: LocalEdit, continuity: Continuity, now_ms: int) -> None:
         """Send the new edit before its commit finishes, if it is the whole batch in flight and doing so is safe."""
-        batch = self._intake.in_flight
-        alone = len(batch) == 1 and self._requests.get(_request(batch[0])) == event.request
+        batch = self._holdback.in_flight
+        alone = len(batch) == 1 and self._requests.get(_request_key(batch[0])) == event.request
         if alone and event.reserved and continuity is Continuity.SURE and not self._disk_failed:
             self.early.send(batch[0], now_ms)
 
-    def done(self, batch: tuple[SignedEdit, ...], now_ms: int) -> set[str]:
+    def on_committed(self, batch: tuple[SignedEdit, ...], now_ms: int) -> set[str]:
         """Apply a durable batch, push its local edits and acknowledge their requests. Return the changed keys."""
         state = self._state
-        voided, joined = state.replica.voided, state.member is not None
+        voided, joined = state.replica.void_count, state.member is not None
         keys = state.replica.commit(*batch)
-        self.disk_works()
-        state.clocks.advance(state.replica.fold.clock)
-        self._pull.committed()
-        if state.replica.voided > voided:
-            self._note_void(batch)
-        revoked_authors = sorted({state.replica.signed_by(signed.edit) for signed in batch if signed.dot in state.replica.fallen})
+        self.record_disk_success()
+        state.clocks.advance(state.replica.registers.clock)
+        self._anti_entropy.on_committed()
+        if state.replica.void_count > voided:
+            self._report_void(batch)
+        revoked_authors = sorted({state.replica.signed_by(signed.edit) for signed in batch if signed.dot in state.replica.revoked})
         if revoked_authors and joined:
-            state.alarm(ENDED_WRITES, f"edits came that {listed(revoked_authors, 5)} wrote without being a member: they change nothing")
-        self._intake.landed()
-        own = [signed for signed in batch if signed.edit.owner == state.identity.actor and _request(signed) in self._requests]
-        already_sent = self.early.committed(batch, now_ms)
+            state.alarm(
+                ENDED_WRITES, f"edits came that {abbreviate_list(revoked_authors, 5)} wrote without being a member: they change nothing"
+            )
+        self._holdback.on_committed()
+        own = [signed for signed in batch if signed.edit.owner == state.identity.actor and _request_key(signed) in self._requests]
+        already_sent = self.early.on_committed(batch, now_ms)
         if own:
             if not already_sent.issuperset(self._mesh.peers):
-                self._pull.push((signed.raw for signed in own), [key for key in self._mesh.eager_keys() if key not in already_sent])
-            self._pull.announce(own[-1].raw, now_ms)
+                self._anti_entropy.push((signed.raw for signed in own), [key for key in self._mesh.eager_keys() if key not in already_sent])
+            self._anti_entropy.announce(own[-1].raw, now_ms)
         for signed in own:
-            state.effects.append(Accepted(self._requests.pop(_request(signed)), signed.dot))
+            state.effects.append(Accepted(self._requests.pop(_request_key(signed)), signed.dot))
         return keys
 
-    def failed(self, event: CommitFailed) -> None:
+    def on_failed(self, event: CommitFailed) -> None:
         """Reject the requests of a failed batch, and those of the local edits that depend on it."""
         self._state.counters["commits_failed"] += 1
-        if (sent := self.early.sent) is not None and event.batch[0] == sent and _request(sent) in self._requests:
-            self.early.failed()
+        if (sent := self.early.sent) is not None and event.batch[0] == sent and _request_key(sent) in self._requests:
+            self.early.on_failed()
             self.outcome_unknown = True
-            self._authoring.gave_away(sent.dot)
-            self._pull.lost()
+            self._author.abandon_dot(sent.dot)
+            self._anti_entropy.assume_peers_ahead()
             message = f"{event.why}; the outcome is unknown: other nodes were sent the edit, and if one has it, it counts"
-            self._state.effects.append(Rejected(self._requests.pop(_request(sent)), OUTCOME_UNKNOWN, message))
-        if self._intake.lacks:
-            self._pull.lost()
-        for signed in (*event.batch, *self._intake.failed()):
-            request = self._requests.pop(_request(signed), None)
+            self._state.effects.append(Rejected(self._requests.pop(_request_key(sent)), OUTCOME_UNKNOWN, message))
+        if self._holdback.has_remote_edits:
+            self._anti_entropy.assume_peers_ahead()
+        for signed in (*event.batch, *self._holdback.on_failed()):
+            request = self._requests.pop(_request_key(signed), None)
             if request is not None:
                 self._state.effects.append(Rejected(request, STORAGE_FAILED, event.why))
-        self.disk_fails(event.why)
+        self.record_disk_failure(event.why)
 
-    def disk_fails(self, why: str) -> None:
+    def record_disk_failure(self, why: str) -> None:
         """Record a failed commit or checkpoint. Only the first of consecutive failures raises an alarm."""
         if not self._disk_failed:
             self._disk_failed = True
             self._state.alarm(STORAGE_FAILED, why)
 
-    def disk_works(self) -> None:
+    def record_disk_success(self) -> None:
         """Record a successful transaction."""
         self._disk_failed = False
 
-    def _note_void(self, batch: tuple[SignedEdit, ...]) -> None:
+    def _report_void(self, batch: tuple[SignedEdit, ...]) -> None:
         """Raise alarms for edits that are void in every version, because a correct node never writes them."""
         state = self._state
-        void = [signed for signed in batch if state.replica.is_void(signed) and signed.dot not in state.replica.fallen]
-        impossible = [signed for signed in void if state.replica.kind(signed) is KindIs.IMPOSSIBLE]
-        unauthorized = sum(state.replica.kind(signed) is KindIs.KNOWN for signed in void)
+        void = [signed for signed in batch if state.replica.is_void(signed) and signed.dot not in state.replica.revoked]
+        impossible = [signed for signed in void if state.replica.kind_support(signed) is KindSupport.IMPOSSIBLE]
+        unauthorized = sum(state.replica.kind_support(signed) is KindSupport.KNOWN for signed in void)
         if unauthorized:
             state.counters["edits_void"] += unauthorized
             state.alarm(EDITS_VOID, "edits beyond their author's rights change nothing here")
@@ -168,6 +170,6 @@ class Commits:
             state.alarm(EDITS_IMPOSSIBLE, message)
 
 
-def _request(signed: SignedEdit) -> bytes:
+def _request_key(signed: SignedEdit) -> bytes:
     """Return the key that identifies a local edit until it is committed."""
     return b"%s:%d" % (signed.edit.actor, signed.edit.counter)

@@ -9,18 +9,18 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from gossip.peers.connections import EARLY_EDITS, Mesh
-from gossip.peers.peer import Handlers, Peer
-from gossip.state import State
+from gossip.peers.peer import MessageHandlers, Peer
+from gossip.state import EngineState
 from gossip.sync.anti_entropy import AntiEntropy
-from gossip.sync.holdback_queue import Intake
+from gossip.sync.holdback_queue import HoldbackQueue
 from gossip.wire.messages import Declined, Early
 from store.document import DEFAULTS, WWID_PREFIX
 from store.limits import limit
 from store.replica.edits import EditError, SignedEdit, decode_edit
 
-CALM_MS = 250
+EARLY_COOLDOWN_MS = 250
 """No edit is sent early for this long after a commit, because peers may still be committing that batch and would decline."""
-LIVES = 16
+MAX_INCARNATIONS = 16
 """How many past sessions are remembered per peer."""
 
 
@@ -34,18 +34,18 @@ def may_be_early(keys: Iterable[str]) -> bool:
 class EarlyEdits:
     """Sends and receives early edits."""
 
-    def __init__(self, state: State, mesh: Mesh, intake: Intake, pull: AntiEntropy) -> None:
+    def __init__(self, state: EngineState, mesh: Mesh, intake: HoldbackQueue, pull: AntiEntropy) -> None:
         self.sent: SignedEdit | None = None
         """The last edit that was sent early."""
-        self.handlers: Handlers = {Declined: self._declined}
+        self.handlers: MessageHandlers = {Declined: self._on_declined}
         self._state = state
         self._mesh = mesh
-        self._intake = intake
-        self._pull = pull
-        self._takers: set[str] = set()
+        self._holdback = intake
+        self._anti_entropy = pull
+        self._recipients: set[str] = set()
         """The peers that were sent that edit and have not declined it."""
-        self._calm_from = 0
-        self._lives: dict[bytes, deque[bytes]] = {}
+        self._cooldown_until = 0
+        self._sessions: dict[bytes, deque[bytes]] = {}
         """The sessions of each peer, in the order of their first hellos."""
 
     # -- sending ------------------------------------------------------------------------------------------------------
@@ -53,39 +53,45 @@ class EarlyEdits:
     def send(self, signed: SignedEdit, now_ms: int) -> None:
         """Send an edit early if it qualifies. The caller ensures that it is the whole batch in flight and that all members vouch."""
         large = len(signed.raw) > limit("message_bytes") // 2
-        if now_ms < self._calm_from or large or self._pull.silent or not self._mesh.view.full_mesh or not may_be_early(signed.edit.changes):
+        if (
+            now_ms < self._cooldown_until
+            or large
+            or self._anti_entropy.suspended
+            or not self._mesh.view.full_mesh
+            or not may_be_early(signed.edit.changes)
+        ):
             return
-        peers = {peer.key: peer.sessions.current for peer in self._mesh.open if peer.hello and EARLY_EDITS in peer.hello.features}
+        peers = {peer.key: peer.sessions.current for peer in self._mesh.open_peers if peer.hello and EARLY_EDITS in peer.hello.features}
         if peers:
-            self.sent, self._takers = signed, set(peers)
+            self.sent, self._recipients = signed, set(peers)
             self._state.counters["edits_early"] += 1
             self._state.send(peers, Early(signed.raw, tuple(peers.values())))
 
-    def committed(self, batch: tuple[SignedEdit, ...], now_ms: int) -> set[str]:
+    def on_committed(self, batch: tuple[SignedEdit, ...], now_ms: int) -> set[str]:
         """Record that a batch is durable, and return the peers that need no push of it."""
-        self._calm_from = now_ms + CALM_MS
-        return self._takers if batch[0] == self.sent else set()
+        self._cooldown_until = now_ms + EARLY_COOLDOWN_MS
+        return self._recipients if batch[0] == self.sent else set()
 
-    def failed(self) -> None:
+    def on_failed(self) -> None:
         """Forget the early edit after its commit failed. Any peer that accepted it will spread it."""
-        self.sent, self._takers = None, set()
+        self.sent, self._recipients = None, set()
 
-    def _declined(self, peer: Peer, declined: Declined, _: int) -> None:
-        if self.sent is not None and self.sent.signature == declined.signature and peer.key in self._takers:
-            self._takers.remove(peer.key)
+    def _on_declined(self, peer: Peer, declined: Declined, _: int) -> None:
+        if self.sent is not None and self.sent.signature == declined.signature and peer.key in self._recipients:
+            self._recipients.remove(peer.key)
             if self._state.replica.has(self.sent.dot):
-                self._pull.push((self.sent.raw,), (peer.key,))
+                self._anti_entropy.push((self.sent.raw,), (peer.key,))
 
     # -- receiving ----------------------------------------------------------------------------------------------------
 
-    def greeted(self, peer: Peer) -> None:
+    def on_hello(self, peer: Peer) -> None:
         """Record the session of a peer whose hello was accepted."""
         if self._mesh.view.full_mesh:
-            sessions = self._lives.setdefault(peer.actor, deque(maxlen=LIVES))
+            sessions = self._sessions.setdefault(peer.actor, deque(maxlen=MAX_INCARNATIONS))
             if peer.sessions.current not in sessions:
                 sessions.append(peer.sessions.current)
 
-    def take(self, peer: Peer, early: Early, within_quota: Callable[[SignedEdit], bool], now_ms: int) -> bool:
+    def accept(self, peer: Peer, early: Early, within_quota: Callable[[SignedEdit], bool], now_ms: int) -> bool:
         """Put an early edit in flight if it qualifies and is within quota, and return whether it did. It is never held back."""
         try:
             signed = decode_edit(early.edit)
@@ -93,19 +99,19 @@ class EarlyEdits:
             signed = None
         signer = self._state.replica.signer(signed) if signed is not None and signed.edit.owner == peer.actor else None
         if signed is None or signer is None:
-            self._mesh.misbehaved(peer, "messages_bad", "a damaged or forged early edit", now_ms)
+            self._mesh.penalize(peer, "messages_bad", "a damaged or forged early edit", now_ms)
             return False
-        qualifies = may_be_early(signed.edit.changes) and self._is_present(peer, early) and self._has_seen_all(signed)
-        return qualifies and self._intake.take_early(signed, signer, within_quota)
+        qualifies = may_be_early(signed.edit.changes) and self._sessions_are_current(peer, early) and self._context_matches(signed)
+        return qualifies and self._holdback.accept_early(signed, signer, within_quota)
 
-    def _is_present(self, peer: Peer, early: Early) -> bool:
+    def _sessions_are_current(self, peer: Peer, early: Early) -> bool:
         """Return whether neither side has restarted since the edit was sent.
 
         Otherwise this node may have vouched for an incarnation that uses the same dot for another edit.
         """
-        sessions = self._lives.get(peer.actor)
+        sessions = self._sessions.get(peer.actor)
         return sessions is not None and sessions[-1] == peer.sessions.current and self._state.identity.session in early.sessions
 
-    def _has_seen_all(self, signed: SignedEdit) -> bool:
+    def _context_matches(self, signed: SignedEdit) -> bool:
         """Return whether the edit follows every edit that this node has advertised, and thus all that any node may have compacted."""
         return signed.edit.context == self._state.clocks.own

@@ -4,27 +4,27 @@ A node requests missing edits as soon as it learns of them. The request or its r
 intervals. In the end it relies on the periodic pull alone, because it may be that no peer can supply the edits.
 """
 
-AGAIN_MS = (100, 100, 100, 200, 200, 300, 500)
+EDIT_RETRY_DELAYS_MS = (100, 100, 100, 200, 200, 300, 500)
 """The delay before each retry, measured from the previous request."""
 
 
-class Missed:
+class RetrySchedule:
     """Counts the retries since edits were found to be missing."""
 
     def __init__(self) -> None:
-        self._again = 0
+        self._retries = 0
 
     @property
-    def goes_on(self) -> bool:
+    def has_retries(self) -> bool:
         """Whether any retries remain."""
-        return self._again < len(AGAIN_MS)
+        return self._retries < len(EDIT_RETRY_DELAYS_MS)
 
     def due(self, since_ms: int) -> bool:
         """Return whether a retry is due `since_ms` after the last request. If so, count it."""
-        due = self.goes_on and since_ms >= AGAIN_MS[self._again]
-        self._again += due
+        due = self.has_retries and since_ms >= EDIT_RETRY_DELAYS_MS[self._retries]
+        self._retries += due
         return due
 
-    def end(self) -> None:
+    def reset(self) -> None:
         """Reset the schedule once no edits are missing."""
-        self._again = 0
+        self._retries = 0

@@ -18,7 +18,7 @@ _Z85 = {
 
 
 @dataclass(frozen=True, slots=True)
-class Endpoint:
+class TcpEndpoint:
     """A validated TCP endpoint. `host` has no brackets, and `*` means all local addresses."""
 
     host: str
@@ -41,7 +41,7 @@ class Endpoint:
         return f"tcp://[{self.host}]:{self.port}" if self.is_ipv6 else f"tcp://{self.host}:{self.port}"
 
 
-def parse_endpoint(text: str, *, listening: bool = False) -> Endpoint:
+def parse_endpoint(text: str, *, listening: bool = False) -> TcpEndpoint:
     """Parse `tcp://HOST:PORT`, where HOST is a name, an IPv4 address or a bracketed IPv6 address.
 
     A listening endpoint may also have the host `*` and the port 0 (any free port). Raises UsageError (`bad-endpoint`).
@@ -50,7 +50,7 @@ def parse_endpoint(text: str, *, listening: bool = False) -> Endpoint:
     if match is None:
         raise _bad_endpoint(text)
     ipv6, name, port_text = match.groups()
-    endpoint = Endpoint(ipv6 or name, int(port_text))
+    endpoint = TcpEndpoint(ipv6 or name, int(port_text))
     if endpoint.port > 65535 or not _host_is_valid(endpoint):
         raise _bad_endpoint(text)
     if not listening and (endpoint.port == 0 or endpoint.host == "*"):
@@ -62,7 +62,7 @@ def parse_endpoint(text: str, *, listening: bool = False) -> Endpoint:
     return endpoint
 
 
-def _host_is_valid(endpoint: Endpoint) -> bool:
+def _host_is_valid(endpoint: TcpEndpoint) -> bool:
     if endpoint.is_numeric:
         return True
     # A host of only digits and dots is a mistyped IPv4 address, not a name.

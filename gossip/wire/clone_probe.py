@@ -16,14 +16,14 @@ from gossip.wire.addresses import parse_endpoint
 from gossip.wire.keys import NodeKeys
 from store.errors import UsageError
 
-WAIT_SECONDS = 2.0
+CLONE_PROBE_SECONDS = 2.0
 _GREETING = b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"CURVE".ljust(20, b"\0") + bytes(32)
 _HELLO = b"\x04\xc8\x05HELLO\x01\x00" + bytes(72)
 _WELCOME = b"\x04\xa8\x07WELCOME"
 _NONCE_BYTES, _BOX_BYTES = 16, 144
 
 
-def answers(endpoint: str, keys: NodeKeys) -> bool:
+def holds_mesh_key(endpoint: str, keys: NodeKeys) -> bool:
     """Return whether the process at this endpoint proves that it holds the secret mesh key. Blocks.
 
     Call this before the node listens, or it may find itself. The client key is new for each call, so an answer cannot be replayed.
@@ -32,7 +32,7 @@ def answers(endpoint: str, keys: NodeKeys) -> bool:
     hello = _HELLO + public + counter + crypto_box(bytes(64), b"CurveZMQHELLO---" + counter, server_key, secret)
     try:
         target = parse_endpoint(endpoint)
-        with socket.create_connection((target.host, target.port), WAIT_SECONDS) as connection:
+        with socket.create_connection((target.host, target.port), CLONE_PROBE_SECONDS) as connection:
             connection.sendall(_GREETING + hello)
             reply = _receive(connection, len(_GREETING) + len(_WELCOME) + _NONCE_BYTES + _BOX_BYTES)
         welcome = reply[len(_GREETING) + len(_WELCOME) :]
@@ -44,7 +44,7 @@ def answers(endpoint: str, keys: NodeKeys) -> bool:
 
 def _receive(connection: socket.socket, size: int) -> bytes:
     """Read exactly `size` bytes within the time limit, or raise OSError."""
-    received, deadline = b"", time.monotonic() + WAIT_SECONDS
+    received, deadline = b"", time.monotonic() + CLONE_PROBE_SECONDS
     while len(received) < size:
         connection.settimeout(max(deadline - time.monotonic(), 0.001))
         if not (part := connection.recv(size - len(received))):

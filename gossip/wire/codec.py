@@ -13,10 +13,10 @@ from typing import Any
 
 import msgspec
 
-from gossip.wire.messages import SESSION_BYTES, TYPES, Delta, Hello, Message, class_name
+from gossip.wire.messages import MESSAGE_TYPES, SESSION_BYTES, Delta, Hello, WireMessage, class_name
 from gossip.wire.transport import Frames
-from store.errors import one_line
-from store.health.streams import SHALLOW, is_plain
+from store.errors import escape_unprintable
+from store.health.streams import SHALLOW_JSON, is_plain_json
 from store.limits import limit
 
 MAJOR = 1
@@ -29,8 +29,8 @@ _HEADER = struct.Struct(f">4sBBBI{SESSION_BYTES}s")
 HEADER_BYTES = _HEADER.size
 
 _encoder = msgspec.msgpack.Encoder()
-_decoders: dict[int, msgspec.msgpack.Decoder[Any]] = {number: msgspec.msgpack.Decoder(kind) for number, kind in TYPES.items()}
-_shallow_delta = msgspec.msgpack.Decoder(Delta[SHALLOW])
+_decoders: dict[int, msgspec.msgpack.Decoder[Any]] = {number: msgspec.msgpack.Decoder(kind) for number, kind in MESSAGE_TYPES.items()}
+_shallow_delta = msgspec.msgpack.Decoder(Delta[SHALLOW_JSON])
 
 
 class BadMessage(ValueError):
@@ -45,7 +45,7 @@ class UnknownClass(ValueError):
     """The header is well-formed, but this version does not know its message class. Such messages are counted and ignored."""
 
 
-def encode(message: Message, session: bytes = bytes(SESSION_BYTES)) -> Frames:
+def encode_message(message: WireMessage, session: bytes = bytes(SESSION_BYTES)) -> Frames:
     """Encode a message sent in this session. Raises BadMessage if it exceeds the size limit."""
     body = _encoder.encode(message)
     kind = type(message)
@@ -54,7 +54,7 @@ def encode(message: Message, session: bytes = bytes(SESSION_BYTES)) -> Frames:
     return _HEADER.pack(_MAGIC, MAJOR, MINOR, kind.CLASS, len(body), session), body
 
 
-def decode(header: bytes, body: bytes) -> Message:
+def decode_message(header: bytes, body: bytes) -> WireMessage:
     """Decode a message. Raises only BadMessage or UnknownClass, whatever the input."""
     if len(header) != HEADER_BYTES:
         raise BadMessage(f"a header of {len(header)} bytes")
@@ -63,7 +63,7 @@ def decode(header: bytes, body: bytes) -> Message:
         raise BadMessage("no magic")
     if length != len(body):
         raise BadMessage(f"{len(body):,} bytes where the header says {length:,}")
-    kind = TYPES.get(number)
+    kind = MESSAGE_TYPES.get(number)
     if kind is not Hello and major != MAJOR:
         raise BadMessage(f"protocol version {major}")
     if kind is None:
@@ -71,13 +71,13 @@ def decode(header: bytes, body: bytes) -> Message:
     if length > size_limit(kind):
         raise BadMessage(f"a {class_name(kind)} of {length:,} bytes", oversized=True)
     try:
-        message: Message = _delta(body) if kind is Delta else _decoders[number].decode(body)
+        message: WireMessage = _decode_delta(body) if kind is Delta else _decoders[number].decode(body)
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as error:
-        raise BadMessage(f"a damaged {class_name(kind)}: {one_line(error)}") from None
+        raise BadMessage(f"a damaged {class_name(kind)}: {escape_unprintable(error)}") from None
     return message
 
 
-def _delta(body: bytes) -> Delta:
+def _decode_delta(body: bytes) -> Delta:
     """Decode a delta, and check that its cells are plain data.
 
     The shallow decoder validates cells of the usual depth while decoding, so only deeper ones need a separate traversal.
@@ -87,7 +87,7 @@ def _delta(body: bytes) -> Delta:
         plain = all([isfinite(entry.cell.observed_at) for part in delta.health for entry in part.cells])  # noqa: C419
     except msgspec.ValidationError:
         delta = _decoders[Delta.CLASS].decode(body)
-        plain = all(is_plain(entry.cell) for part in delta.health for entry in part.cells)
+        plain = all(is_plain_json(entry.cell) for part in delta.health for entry in part.cells)
     if not plain:
         raise BadMessage("a DELTA with health that is no plain data")
     return delta
@@ -98,17 +98,17 @@ def session_of(header: bytes) -> bytes:
     return header[-SESSION_BYTES:]
 
 
-def size_limit(kind: type[Message]) -> int:
+def size_limit(kind: type[WireMessage]) -> int:
     """Return the maximum body size of a message class, in bytes."""
     return limit("bulk_message_bytes") if kind.BULK else limit("message_bytes")
 
 
-def portions(raws: Iterable[bytes], most: int) -> Iterator[tuple[bytes, ...]]:
+def batch_by_size(raws: Iterable[bytes], max_bytes: int) -> Iterator[tuple[bytes, ...]]:
     """Group edits, in order, into as few batches of at most `max_bytes` as possible. A larger edit gets its own batch."""
     batch: list[bytes] = []
     used = 0
     for raw in raws:
-        if batch and used + len(raw) > most:
+        if batch and used + len(raw) > max_bytes:
             yield tuple(batch)
             batch, used = [], 0
         batch.append(raw)

@@ -41,20 +41,20 @@ class Signer:
         return crypto_sign(data, self._pair)[:SIGNATURE_BYTES]
 
 
-def verify(public: bytes, data: bytes, signature: bytes) -> bool:
+def verify_signature(public: bytes, data: bytes, signature: bytes) -> bool:
     """Return whether `signature` is a valid signature of `data` by `public`. Malformed arguments give False."""
     if len(public) != KEY_BYTES or len(signature) != SIGNATURE_BYTES:
         return False
-    return (_sodium_is_strict() and _sodium_takes(public, data, signature)) or _openssl_takes(public, data, signature)
+    return (_sodium_is_strict() and _sodium_accepts(public, data, signature)) or _openssl_accepts(public, data, signature)
 
 
 @cache
 def _sodium_is_strict() -> bool:
     """Return whether this libsodium rejects what OpenSSL rejects. The RFC allows a laxer equation, which another build may use."""
-    return not any(_sodium_takes(bytes.fromhex(_PROBE_KEY), b"", bytes.fromhex(probe)) for probe in _PROBES)
+    return not any(_sodium_accepts(bytes.fromhex(_PROBE_KEY), b"", bytes.fromhex(probe)) for probe in _PROBES)
 
 
-def _sodium_takes(public: bytes, data: bytes, signature: bytes) -> bool:
+def _sodium_accepts(public: bytes, data: bytes, signature: bytes) -> bool:
     try:
         crypto_sign_open(signature + data, public)
     except BadSignatureError:
@@ -62,7 +62,7 @@ def _sodium_takes(public: bytes, data: bytes, signature: bytes) -> bool:
     return True
 
 
-def _openssl_takes(public: bytes, data: bytes, signature: bytes) -> bool:
+def _openssl_accepts(public: bytes, data: bytes, signature: bytes) -> bool:
     from cryptography.exceptions import InvalidSignature
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 

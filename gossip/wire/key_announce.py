@@ -8,13 +8,13 @@ import asyncio
 from collections.abc import Iterable, Sequence
 
 from gossip.wire.keys import NodeKeys
-from gossip.wire.link import Link
+from gossip.wire.link import PeerLink
 from gossip.wire.sockets import make_context
 from gossip.wire.transport import Frames, PeerUp, TransportEvent
 from store.replica.auth.members import Member
 
 
-async def deliver(old: NodeKeys, members: Iterable[Member], messages: Sequence[Frames], seconds: float) -> None:
+async def send_with_old_key(old: NodeKeys, members: Iterable[Member], messages: Sequence[Frames], seconds: float) -> None:
     """Connect to the members for `seconds`, and send the messages to each that accepts the connection. Nothing is received."""
 
     def on_event(event: TransportEvent) -> None:
@@ -22,7 +22,7 @@ async def deliver(old: NodeKeys, members: Iterable[Member], messages: Sequence[F
             links[event.key].send(frames)
 
     context = make_context()
-    links = {member.curve_key: Link(context, old, member.curve_key, member.endpoint, on_event) for member in members}
+    links = {member.curve_key: PeerLink(context, old, member.curve_key, member.endpoint, on_event) for member in members}
     try:
         for link in links.values():
             link.open()

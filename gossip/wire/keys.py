@@ -17,11 +17,10 @@ from zmq.utils import z85
 
 from gossip.wire.addresses import is_curve_key
 from gossip.wire.ed25519 import Signer
-from gossip.wire.ed25519 import verify as verify
 from store import atomic_file
 from store.codes.files import KEY_MALFORMED, KEY_MISMATCH, KEY_MISSING, KEY_MODE, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
-from store.replica.auth.key_rotation import possession, successor_actor
+from store.replica.auth.key_rotation import possession_message, successor_actor
 
 MESH_FILE = "mesh.key"
 JOIN_FILE = "join.key"
@@ -66,7 +65,7 @@ class NodeKeys:
         )
 
     @classmethod
-    def succeeding(cls, name: str, former: bytes) -> tuple["NodeKeys", bytes]:
+    def generate_for_rotation(cls, name: str, former: bytes) -> tuple["NodeKeys", bytes]:
         """Generate the keys for a member's key rotation, and a proof of possession of the new mesh key.
 
         `former` is the member's current actor. See `store.replica.auth.key_rotation`.
@@ -74,7 +73,7 @@ class NodeKeys:
         prover = Signer.generate()
         secret = z85.encode(hashlib.sha512(prover.secret).digest()[:32])  # RFC 8032, 5.1.5
         keys = replace(cls.generate(), mesh_public=zmq.curve_public(secret).decode(), mesh_secret=secret.decode())
-        claim = possession(former, successor_actor(name, keys.signing_public, keys.mesh_public))
+        claim = possession_message(former, successor_actor(name, keys.signing_public, keys.mesh_public))
         return keys, prover.public + prover.sign(claim)
 
     def files(self) -> dict[str, bytes]:
@@ -220,9 +219,9 @@ def _unreadable(path: Path, error: OSError) -> UsageError:
     return UsageError(f"{path}: cannot be read: {error.strerror}", code=KEY_UNREADABLE)
 
 
-def _malformed(path: Path, what: str) -> UsageError:
+def _malformed(path: Path, reason: str) -> UsageError:
     return UsageError(
-        f"{path}: malformed key file: {what}",
+        f"{path}: malformed key file: {reason}",
         code=KEY_MALFORMED,
     )
 

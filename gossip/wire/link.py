@@ -16,27 +16,27 @@ from collections.abc import Callable
 
 import zmq
 
-from gossip.wire.addresses import Endpoint, is_curve_key, parse_endpoint
+from gossip.wire.addresses import TcpEndpoint, is_curve_key, parse_endpoint
 from gossip.wire.keys import NodeKeys
-from gossip.wire.sockets import CURVE_OVERHEAD_BYTES, Monitor, resolve, set_dead_peer_options
+from gossip.wire.sockets import CURVE_OVERHEAD_BYTES, Monitor, resolve_endpoint, set_dead_peer_options
 from gossip.wire.transport import Frames, PeerDown, PeerUp, Sink
 from store.errors import UsageError
 from store.limits import limit
 
 logger = logging.getLogger(__name__)
 
-ZAP_DOMAIN = "pathmesh"
-SEND_BUFFER_MESSAGES = 16
+MESH_ZAP_DOMAIN = "pathmesh"
+DEALER_QUEUE_MESSAGES = 16
 """The length of a DEALER's queue. It is short because the engine can replace any backlog with one digest, and this queue cannot."""
-FAREWELL_MS = 500
-HANDSHAKE_SECONDS = 5.0
+CLOSE_LINGER_MS = 500
+MESH_HANDSHAKE_SECONDS = 5.0
 CONNECT_TIMEOUT_MS = 5000
 """Without this timeout, TCP retries up to a minute apart, and a healed partition would persist for that long."""
 RECONNECT_MS = 100
 RECONNECT_MAX_MS = 5000
-REMAKE_SECONDS = 0.2
-REMAKE_MAX_SECONDS = 5.0
-HURRY_SECONDS = 0.2
+REOPEN_SECONDS = 0.2
+REOPEN_MAX_SECONDS = 5.0
+MIN_ATTEMPT_SECONDS = 0.2
 """Minimum age of an attempt before `retry_now` may replace it. Doubles each time, up to `REOPEN_MAX_SECONDS`."""
 
 _LINK_EVENTS = (
@@ -56,11 +56,11 @@ def set_mesh_options(socket: zmq.Socket[bytes]) -> None:
     """Set the options common to all mesh sockets, including the listener."""
     socket.linger = 0
     socket.set(zmq.MAXMSGSIZE, _FRAME_BYTES + CURVE_OVERHEAD_BYTES)
-    socket.set(zmq.HANDSHAKE_IVL, int(HANDSHAKE_SECONDS * 1000))
+    socket.set(zmq.HANDSHAKE_IVL, int(MESH_HANDSHAKE_SECONDS * 1000))
     set_dead_peer_options(socket)
 
 
-class Link:
+class PeerLink:
     """The outgoing connection to one peer."""
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], keys: NodeKeys, key: str, endpoint: str, sink: Sink) -> None:
@@ -75,12 +75,12 @@ class Link:
         self._monitor: Monitor | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._resolving: asyncio.Task[None] | None = None
-        self._backoff = REMAKE_SECONDS
+        self._backoff = REOPEN_SECONDS
         self._attempts = 0
-        self._told_down = False
-        self._shaking_hands = False
+        self._down_reported = False
+        self._handshaking = False
         self._opened = self._loop.time()
-        self._patience = HURRY_SECONDS
+        self._min_attempt_seconds = MIN_ATTEMPT_SECONDS
 
     def open(self) -> None:
         """Create the DEALER and connect it."""
@@ -119,31 +119,31 @@ class Link:
                 return False
         return True
 
-    def remake(self) -> None:
+    def reconnect(self) -> None:
         """Reconnect immediately. `PeerDown` is reported after the caller has returned, so the sink is never re-entered."""
         self._drop()
-        self._loop.call_soon(self._tell_down)  # must precede the new handshake, or the peer would stay down permanently
+        self._loop.call_soon(self._report_down)  # must precede the new handshake, or the peer would stay down permanently
         self.open()
 
-    def hurry(self) -> None:
+    def retry_now(self) -> None:
         """Skip the backoff if there is no connection, because a message from the peer shows that it is reachable."""
-        if self.up or self._shaking_hands or self._resolving is not None or self._loop.time() - self._opened < self._patience:
+        if self.up or self._handshaking or self._resolving is not None or self._loop.time() - self._opened < self._min_attempt_seconds:
             return
-        self._patience = min(self._patience * 2, REMAKE_MAX_SECONDS)
+        self._min_attempt_seconds = min(self._min_attempt_seconds * 2, REOPEN_MAX_SECONDS)
         self._drop()
         self.open()
 
-    def close(self, *, last_words: bool = False) -> None:
+    def close(self, *, flush: bool = False) -> None:
         """Close the connection without reporting `PeerDown`.
 
         With `flush`, queued messages get a moment to be sent. That is how a member learns of its removal from the cluster.
         """
-        self._drop(linger_ms=FAREWELL_MS if last_words else 0)
-        self._told_down = True
+        self._drop(linger_ms=CLOSE_LINGER_MS if flush else 0)
+        self._down_reported = True
 
-    async def _resolve_and_connect(self, endpoint: Endpoint) -> None:
+    async def _resolve_and_connect(self, endpoint: TcpEndpoint) -> None:
         try:
-            target = await resolve(endpoint, self._attempts)
+            target = await resolve_endpoint(endpoint, self._attempts)
         except OSError as error:
             logger.info("peer address %s cannot be resolved: %s", self.endpoint, error)
             self._retry()
@@ -152,19 +152,19 @@ class Link:
         # The name may resolve differently next time, so a failed connection resolves it again instead of retrying the old address.
         self._connect(target, _LINK_EVENTS | zmq.EVENT_CLOSED)
 
-    def _connect(self, target: Endpoint, events: int) -> None:
+    def _connect(self, target: TcpEndpoint, events: int) -> None:
         dealer = self._context.socket(zmq.DEALER)
         set_mesh_options(dealer)
         dealer.curve_serverkey = self._key.encode()
         dealer.curve_publickey = self._keys.mesh_public.encode()
         dealer.curve_secretkey = self._keys.mesh_secret.encode()
-        dealer.zap_domain = ZAP_DOMAIN.encode()
+        dealer.zap_domain = MESH_ZAP_DOMAIN.encode()
         dealer.set(zmq.IMMEDIATE, 1)
         dealer.set(zmq.IPV6, 1 if target.is_ipv6 else 0)
         dealer.set(zmq.CONNECT_TIMEOUT, CONNECT_TIMEOUT_MS)
         dealer.set(zmq.RECONNECT_IVL, RECONNECT_MS)
         dealer.set(zmq.RECONNECT_IVL_MAX, RECONNECT_MAX_MS)
-        dealer.sndhwm = SEND_BUFFER_MESSAGES
+        dealer.sndhwm = DEALER_QUEUE_MESSAGES
         # This socket is never read, so a peer that sends to it fills one slot and then only its own buffers. The input then stays
         # stopped permanently, and a stopped input answers no ZMTP PING (see `set_dead_peer_options`).
         dealer.rcvhwm = 1
@@ -174,38 +174,38 @@ class Link:
 
     def _on_event(self, event: int, _value: int) -> None:
         if event == zmq.EVENT_CONNECTED:
-            self._shaking_hands = True
-            self._set_timer(HANDSHAKE_SECONDS, self._retry)
+            self._handshaking = True
+            self._set_timer(MESH_HANDSHAKE_SECONDS, self._retry)
         elif event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
             self._cancel_timer()
-            self._backoff = REMAKE_SECONDS
-            self._patience = HURRY_SECONDS
-            self._shaking_hands = False
+            self._backoff = REOPEN_SECONDS
+            self._min_attempt_seconds = MIN_ATTEMPT_SECONDS
+            self._handshaking = False
             self.up = True
-            self._told_down = False
+            self._down_reported = False
             self._sink(PeerUp(self._key))
         elif event == zmq.EVENT_DISCONNECTED:
             self._cancel_timer()
-            self._shaking_hands = False
+            self._handshaking = False
             self.up = False
-            self._tell_down()
+            self._report_down()
         else:  # a failed handshake, or for a named peer a failed connection
             self._retry()
 
     def _retry(self) -> None:
         self._drop()
         self._set_timer(self._backoff, self.open)
-        self._backoff = min(self._backoff * 2, REMAKE_MAX_SECONDS)
-        self._tell_down()
+        self._backoff = min(self._backoff * 2, REOPEN_MAX_SECONDS)
+        self._report_down()
 
-    def _tell_down(self) -> None:
-        if not self._told_down and not self.up:
-            self._told_down = True
+    def _report_down(self) -> None:
+        if not self._down_reported and not self.up:
+            self._down_reported = True
             self._sink(PeerDown(self._key))
 
     def _drop(self, *, linger_ms: int = 0) -> None:
         self.up = False
-        self._shaking_hands = False
+        self._handshaking = False
         self._cancel_timer()
         if self._resolving is not None:
             if self._resolving is not asyncio.current_task(self._loop):

@@ -29,7 +29,7 @@ REPAIR_FAN = 16
 """The number of parts that a key range is split into. A range with at most this many keys is listed instead."""
 
 
-class Message(msgspec.Struct, frozen=True):
+class WireMessage(msgspec.Struct, frozen=True):
     """The base class of all messages.
 
     The first sentence of a subclass's docstring, its fields and its `ANSWER` form its row in the table in docs/protocol.md.
@@ -43,7 +43,7 @@ class Message(msgspec.Struct, frozen=True):
     """A description of the reply, and of when it is sent."""
 
 
-class Hello(Message, frozen=True):
+class Hello(WireMessage, frozen=True):
     """The first message on every connection, with the sender's identity, protocol versions and features.
 
     `ask` requests the receiver's hello. `hears` is the receiver's session that the sender accepts, or empty if there is none.
@@ -63,7 +63,7 @@ class Hello(Message, frozen=True):
     hears: Annotated[bytes, Meta(max_length=SESSION_BYTES)] = b""
 
 
-class Place(msgspec.Struct, frozen=True, array_like=True):
+class StreamVersion(msgspec.Struct, frozen=True, array_like=True):
     """The version of a health stream that the sender has. It only determines what to send, so it needs no signature.
 
     `actor_tag` is a prefix of the stream's actor, because another actor under the same name has a different stream. `map_tag` is a
@@ -92,7 +92,7 @@ class Beat(msgspec.Struct, frozen=True, array_like=True):
     signature: Annotated[bytes, Meta(max_length=64)]
 
 
-class Digest(Message, frozen=True, omit_defaults=True):
+class Digest(WireMessage, frozen=True, omit_defaults=True):
     """A summary of the sender's state, so that the receiver can send the missing data.
 
     - `clock_hash` identifies the vector clock. `clock` and `floor` (the stable clock) are only present if `full` is set.
@@ -114,7 +114,7 @@ class Digest(Message, frozen=True, omit_defaults=True):
     full: bool = False
     clock: _Clock = {}
     floor: _Clock = {}
-    health: Annotated[dict[_Name, Place], Meta(max_length=2048)] = {}
+    health: Annotated[dict[_Name, StreamVersion], Meta(max_length=2048)] = {}
     span: tuple[_Name, _Name] = ("", "")
     held: Annotated[tuple[tuple[_Actor, _Count], ...], Meta(max_length=1024)] = ()
     answer: bool = False
@@ -125,7 +125,7 @@ class Digest(Message, frozen=True, omit_defaults=True):
     yours: _Clock = {}
 
 
-class Delta(Message, Generic[Value], frozen=True, omit_defaults=True):
+class Delta(WireMessage, Generic[Value], frozen=True, omit_defaults=True):
     """Encoded edits in causal order, health content, and newer heartbeats for content that the receiver already has.
 
     If the sender has further edits, `ahead` is its clock, and the receiver requests them after committing these. `push` marks
@@ -143,7 +143,7 @@ class Delta(Message, Generic[Value], frozen=True, omit_defaults=True):
     push: bool = False
 
 
-class Ping(Message, frozen=True, array_like=True):
+class Ping(WireMessage, frozen=True, array_like=True):
     """Requests a pong with the same nonce, or any message if the nonce is 0."""
 
     CLASS = 4
@@ -152,7 +152,7 @@ class Ping(Message, frozen=True, array_like=True):
     nonce: _Count
 
 
-class Pong(Message, frozen=True, array_like=True):
+class Pong(WireMessage, frozen=True, array_like=True):
     """The reply to a ping."""
 
     CLASS = 5
@@ -160,7 +160,7 @@ class Pong(Message, frozen=True, array_like=True):
     nonce: _Count
 
 
-class Probe(Message, frozen=True, array_like=True):
+class Probe(WireMessage, frozen=True, array_like=True):
     """Asks the receiver to check whether the member `target` is alive."""
 
     CLASS = 6
@@ -169,7 +169,7 @@ class Probe(Message, frozen=True, array_like=True):
     target: _Name
 
 
-class Alive(Message, frozen=True, array_like=True):
+class Alive(WireMessage, frozen=True, array_like=True):
     """The reply to a probe: the sender last received a message directly from `target` `age_ms` ago."""
 
     CLASS = 7
@@ -178,7 +178,7 @@ class Alive(Message, frozen=True, array_like=True):
     age_ms: _Count
 
 
-class Fetch(Message, frozen=True, array_like=True):
+class Fetch(WireMessage, frozen=True, array_like=True):
     """Requests a chunk of the snapshot `id`, or the start of a new snapshot if `id` is empty."""
 
     CLASS = 8
@@ -188,7 +188,7 @@ class Fetch(Message, frozen=True, array_like=True):
     offset: _Count
 
 
-class Chunk(Message, frozen=True, array_like=True):
+class Chunk(WireMessage, frozen=True, array_like=True):
     """The data at `offset` in the snapshot `id`, which has `total` bytes and the SHA-256 `checksum`.
 
     A chunk with `wait_ms` and no data tells the receiver to request this offset again after that many milliseconds.
@@ -248,7 +248,7 @@ class KeyDot(msgspec.Struct, frozen=True, array_like=True):
     counter: _Count
 
 
-class Ranges(Message, frozen=True, omit_defaults=True):
+class Ranges(WireMessage, frozen=True, omit_defaults=True):
     """A request or an `answer` in a divergence repair, which finds where two states with the same edits differ.
 
     `number` identifies the request, and `clock` is the hash of the sender's clock. A request contains one of:
@@ -274,7 +274,7 @@ class Ranges(Message, frozen=True, omit_defaults=True):
     edits: Annotated[tuple[bytes, ...], Meta(max_length=limit("repair_ranges"))] = ()
 
 
-class Moved(Message, frozen=True, array_like=True):
+class Moved(WireMessage, frozen=True, array_like=True):
     """Announces that the sender has a new `endpoint`, or, as an `answer`, confirms that the receiver is reachable there.
 
     The member that moved signs the cluster ID, its boot nonce and the endpoint.
@@ -288,7 +288,7 @@ class Moved(Message, frozen=True, array_like=True):
     answer: bool = False
 
 
-class Early(Message, frozen=True, array_like=True):
+class Early(WireMessage, frozen=True, array_like=True):
     """An `edit` that the sender is still committing, addressed to the receivers with these `sessions`."""
 
     CLASS = 12
@@ -298,7 +298,7 @@ class Early(Message, frozen=True, array_like=True):
     sessions: Annotated[tuple[Annotated[bytes, Meta(max_length=SESSION_BYTES)], ...], Meta(max_length=256)]
 
 
-class Declined(Message, frozen=True, array_like=True):
+class Declined(WireMessage, frozen=True, array_like=True):
     """Reports that the receiver's early edit with this `signature` was not accepted."""
 
     CLASS = 13
@@ -307,13 +307,13 @@ class Declined(Message, frozen=True, array_like=True):
     signature: Annotated[bytes, Meta(max_length=64)]
 
 
-TYPES: dict[int, type[Message]] = {kind.CLASS: kind for kind in Message.__subclasses__()}
+MESSAGE_TYPES: dict[int, type[WireMessage]] = {kind.CLASS: kind for kind in WireMessage.__subclasses__()}
 """All message classes, by class number."""
 
 
-def class_name(kind: type[Message]) -> str:
+def class_name(kind: type[WireMessage]) -> str:
     """Return the name of a message class as it appears in logs and documentation."""
     return kind.__name__.upper()
 
 
-assert len(TYPES) == len(Message.__subclasses__()), "two classes with one number"
+assert len(MESSAGE_TYPES) == len(WireMessage.__subclasses__()), "two classes with one number"

@@ -18,25 +18,33 @@ from dataclasses import dataclass, field
 
 import zmq
 
-from gossip.wire.sockets import CONNECTION_EVENTS, GUARD_INTERVAL_SECONDS, Monitor, borrowed, shut_connection, traffic, traffic_of
+from gossip.wire.sockets import (
+    CONNECTION_EVENTS,
+    GUARD_INTERVAL_SECONDS,
+    Monitor,
+    borrow_socket,
+    descriptor_byte_counts,
+    shut_connection,
+    tcp_byte_counts,
+)
 from store.limits import limit
 
-QUIET_BYTES = 16 * 1024
+POLL_ABOVE_BYTES = 16 * 1024
 """A connection with more unread bytes than this is polled. Others are only checked when the kernel reports incoming data."""
-PROMPT_LOOKS = 16
+IMMEDIATE_CHECKS = 16
 """This many arrivals per interval are checked immediately, which is cheaper than a later wakeup."""
 SWEEP_SECONDS = 5.0
 """Interval for checking all connections. The kernel may not report one whose send buffer is full of replies to ZMTP PINGs."""
 SPARE_TURNS = 256
 """Allowance in messages for libzmq's fair queueing, which notices new data on a connection only every 100 frames."""
 
-_KEY_LETTERS = 40
+_KEY_CHARS = 40
 _UNTIL_HELLO_BYTES = 64 + 202  # a client's greeting and HELLO (ZeroMQ RFC 23, 26)
 _UNTIL_READY_BYTES = 64 + 170 + 32  # a server's greeting, WELCOME and the shortest READY; ERROR is shorter
 
 
 @dataclass(slots=True, eq=False)
-class Connection:
+class InboundConnection:
     """An accepted connection, tracked until it is closed and none of its messages are queued."""
 
     descriptor: int
@@ -45,22 +53,22 @@ class Connection:
     """The peer's key, or empty until it is known for certain."""
     tickets: set[str] = field(default_factory=set)
     """The tickets of the handshakes that may belong to this connection."""
-    kept: socket.socket | None = None
+    duplicate: socket.socket | None = None
     """A duplicate descriptor, held from the handshake on, because libzmq closes its own before the byte count can be read."""
-    received: int = 0
+    received_bytes: int = 0
     """Bytes received as of the last check."""
-    taken: int = 0
+    read_bytes: int = 0
     """Bytes of the messages that were read from this connection."""
     turn: int = 0
     """The listener's total message count when this connection was last read or was closed."""
-    passed: bool = False
+    authenticated: bool = False
     shut: bool = False
     forfeited: bool = False
     """Whether its queued messages must be discarded. Shutting down the connection does not free them."""
 
     @property
     def unread(self) -> int:
-        return max(0, self.received - self.taken)
+        return max(0, self.received_bytes - self.read_bytes)
 
 
 class MeshGuard:
@@ -75,23 +83,29 @@ class MeshGuard:
     """
 
     def __init__(
-        self, listener: zmq.Socket[bytes], port: int, *, most: Callable[[], int], on_shut: Callable[[], None], on_left: Callable[[], None]
+        self,
+        listener: zmq.Socket[bytes],
+        port: int,
+        *,
+        max_connections: Callable[[], int],
+        on_shut: Callable[[], None],
+        on_closed: Callable[[], None],
     ) -> None:
         self._port = port
-        self._most = most
+        self._max_connections = max_connections
         self._on_shut = on_shut
-        self._on_left = on_left
+        self._on_closed = on_closed
         self._loop = asyncio.get_running_loop()
-        self._open: dict[int, Connection] = {}
+        self._open: dict[int, InboundConnection] = {}
         """Open connections by libzmq's descriptor, oldest first."""
-        self._left: list[Connection] = []
+        self._closed: list[InboundConnection] = []
         """Closed connections that may still have queued messages."""
-        self._by_ticket: dict[str, Connection] = {}
-        self._numbers = itertools.count()
+        self._by_ticket: dict[str, InboundConnection] = {}
+        self._ticket_numbers = itertools.count()
         self._turn = 0
         self._due: set[int] = set()
         self._interval_end = 0.0
-        self._looks = 0
+        self._checks = 0
         self._timer: asyncio.TimerHandle | None = None
         self._sweeper = self._loop.call_later(SWEEP_SECONDS, self._sweep)
         self._arrivals = select.epoll()
@@ -105,34 +119,36 @@ class MeshGuard:
     def admit(self, key: str, address: str) -> str | None:
         """Return a ticket for a member's handshake, or None while its earlier connections have too much queued."""
         self._monitor.read_all()
-        earlier = [conn for conn in self._left if conn.key == key]
+        earlier = [conn for conn in self._closed if conn.key == key]
         if len(earlier) > limit("key_connections") or any(conn.forfeited for conn in earlier):
             self._on_shut()
             return None
-        ticket, address = f"{key}{next(self._numbers)}", address.partition("%")[0]
-        for conn in [conn for conn in self._open.values() if conn.address == address and not conn.passed]:
+        ticket, address = f"{key}{next(self._ticket_numbers)}", address.partition("%")[0]
+        for conn in [conn for conn in self._open.values() if conn.address == address and not conn.authenticated]:
             self._measure(conn)
-            if not conn.passed and not 0 < conn.received <= _UNTIL_HELLO_BYTES:
-                self._note(conn, ticket)
-        self._look_later()
+            if not conn.authenticated and not 0 < conn.received_bytes <= _UNTIL_HELLO_BYTES:
+                self._add_ticket(conn, ticket)
+        self._schedule_check()
         return ticket
 
-    def source(self, frame: zmq.Frame) -> Connection:
+    def source(self, frame: zmq.Frame) -> InboundConnection:
         """Return the connection that a message arrived on. Call this once per message, and add its size to `read_bytes`."""
         ticket = str(frame.get("User-Id"))
-        connection = self._by_ticket.get(ticket) or self._first_heard(ticket, int(frame.get(zmq.SRCFD)))
+        connection = self._by_ticket.get(ticket) or self._resolve_ticket(ticket, int(frame.get(zmq.SRCFD)))
         connection.turn = self._turn = self._turn + 1
         return connection
 
     def drained(self) -> None:
         """Forget all closed connections, because the socket has no more queued messages."""
-        while self._left:
-            self._forget(self._left.pop())
+        while self._closed:
+            self._forget(self._closed.pop())
 
-    def shut(self, connection: Connection) -> bool:
+    def shut(self, connection: InboundConnection) -> bool:
         """Shut down the connection, and return whether it was open. It stays in the table until libzmq reports that it is closed."""
         was_shut, connection.shut = connection.shut, True
-        return not was_shut and shut_connection(connection.kept.fileno() if connection.kept else connection.descriptor, self._port)
+        return not was_shut and shut_connection(
+            connection.duplicate.fileno() if connection.duplicate else connection.descriptor, self._port
+        )
 
     def close(self) -> None:
         if self._timer is not None:
@@ -142,8 +158,8 @@ class MeshGuard:
         self._arrivals.close()
         self._monitor.close()
         for connection in self._open.values():
-            if connection.kept is not None:
-                connection.kept.close()
+            if connection.duplicate is not None:
+                connection.duplicate.close()
 
     # -- tracking connections and their keys --------------------------------------------------------------------------
 
@@ -152,64 +168,64 @@ class MeshGuard:
             self._end(ended)
         if event != zmq.EVENT_ACCEPTED:
             return
-        connection = self._open[descriptor] = Connection(descriptor)
+        connection = self._open[descriptor] = InboundConnection(descriptor)
         try:
-            with borrowed(descriptor, self._port) as accepted, suppress(FileExistsError):
+            with borrow_socket(descriptor, self._port) as accepted, suppress(FileExistsError):
                 connection.address = accepted.getpeername()[0].partition("%")[0]
                 # epoll drops an arrival that libzmq has already read, unless the socket is otherwise ready. EPOLLOUT ensures that.
                 self._arrivals.register(descriptor, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
         except OSError:
-            self._cut(connection)
-        if len(self._open) > self._most() and sum(not conn.shut for conn in self._open.values()) > self._most():
-            for oldest in self._of("")[:1]:
-                self._cut(oldest)
+            self._evict(connection)
+        if len(self._open) > self._max_connections() and sum(not conn.shut for conn in self._open.values()) > self._max_connections():
+            for oldest in self._connections_of("")[:1]:
+                self._evict(oldest)
 
-    def _end(self, connection: Connection) -> None:
+    def _end(self, connection: InboundConnection) -> None:
         connection.shut = True
-        if connection.kept is not None:
+        if connection.duplicate is not None:
             self._measure(connection)
-            connection.kept.close()
-            connection.kept = None
+            connection.duplicate.close()
+            connection.duplicate = None
         if connection.tickets:
             connection.turn = self._turn
-            self._left.append(connection)
-            self._look_later()
-            self._on_left()
+            self._closed.append(connection)
+            self._schedule_check()
+            self._on_closed()
 
-    def _forget(self, connection: Connection) -> None:
+    def _forget(self, connection: InboundConnection) -> None:
         for ticket in connection.tickets:
             if self._by_ticket.get(ticket) is connection:
                 del self._by_ticket[ticket]
 
-    def _note(self, connection: Connection, ticket: str) -> None:
+    def _add_ticket(self, connection: InboundConnection, ticket: str) -> None:
         connection.tickets.add(ticket)
         self._due.add(connection.descriptor)
-        if connection.kept is None:
+        if connection.duplicate is None:
             try:
-                with borrowed(connection.descriptor, self._port) as accepted:
-                    connection.kept = socket.socket(fileno=os.dup(accepted.fileno()))  # socket.dup() would make both blocking
+                with borrow_socket(connection.descriptor, self._port) as accepted:
+                    connection.duplicate = socket.socket(fileno=os.dup(accepted.fileno()))  # socket.dup() would make both blocking
             except OSError:
-                self._cut(connection)
+                self._evict(connection)
 
-    def _first_heard(self, ticket: str, descriptor: int) -> Connection:
-        for connection in (self._open.get(descriptor), *self._left):
+    def _resolve_ticket(self, ticket: str, descriptor: int) -> InboundConnection:
+        for connection in (self._open.get(descriptor), *self._closed):
             if connection is not None and connection.descriptor == descriptor and ticket in connection.tickets:
-                connection.tickets, connection.passed = {ticket}, True
+                connection.tickets, connection.authenticated = {ticket}, True
                 self._by_ticket[ticket] = connection
-                self._assign(connection, ticket[:_KEY_LETTERS])
+                self._assign(connection, ticket[:_KEY_CHARS])
                 return connection
-        return Connection(descriptor, key=ticket[:_KEY_LETTERS])  # accepted before the monitor was there, or just forgotten
+        return InboundConnection(descriptor, key=ticket[:_KEY_CHARS])  # accepted before the monitor was there, or just forgotten
 
-    def _assign(self, connection: Connection, key: str) -> None:
+    def _assign(self, connection: InboundConnection, key: str) -> None:
         connection.key = key
-        for old in self._of(key)[: -limit("key_connections")]:
-            self._cut(old)
+        for old in self._connections_of(key)[: -limit("key_connections")]:
+            self._evict(old)
 
-    def _of(self, key: str) -> list[Connection]:
+    def _connections_of(self, key: str) -> list[InboundConnection]:
         """Return the key's open connections, oldest first."""
         return [connection for connection in self._open.values() if connection.key == key and not connection.shut]
 
-    def _cut(self, connection: Connection) -> None:
+    def _evict(self, connection: InboundConnection) -> None:
         if self.shut(connection):
             self._on_shut()
 
@@ -217,62 +233,64 @@ class MeshGuard:
 
     def _on_arrival(self) -> None:
         if (now := self._loop.time()) >= self._interval_end:
-            self._interval_end, self._looks = now + GUARD_INTERVAL_SECONDS, 0
-        self._looks += 1
-        if self._looks > PROMPT_LOOKS:
-            self._look_later()
+            self._interval_end, self._checks = now + GUARD_INTERVAL_SECONDS, 0
+        self._checks += 1
+        if self._checks > IMMEDIATE_CHECKS:
+            self._schedule_check()
         else:
-            self._look()
+            self._check()
 
-    def _look_later(self) -> None:
+    def _schedule_check(self) -> None:
         if self._timer is None:
             self._loop.remove_reader(self._arrivals.fileno())
-            self._timer = self._loop.call_later(GUARD_INTERVAL_SECONDS, self._on_time)
+            self._timer = self._loop.call_later(GUARD_INTERVAL_SECONDS, self._on_timer)
 
-    def _on_time(self) -> None:
+    def _on_timer(self) -> None:
         self._timer = None
         self._loop.add_reader(self._arrivals.fileno(), self._on_arrival)
-        self._look()
+        self._check()
 
     def _sweep(self) -> None:
         self._sweeper = self._loop.call_later(SWEEP_SECONDS, self._sweep)
         self._due.update(self._open)
-        self._look()
+        self._check()
 
-    def _look(self) -> None:
+    def _check(self) -> None:
         due, self._due = self._due, set()
         for descriptor, _ in self._arrivals.poll(0, len(self._open) + 1):
             due.add(descriptor)
         for descriptor in due:
             if (connection := self._open.get(descriptor)) is not None:
                 self._measure(connection)
-                if connection.unread > QUIET_BYTES or (connection.tickets and not connection.passed):
+                if connection.unread > POLL_ABOVE_BYTES or (connection.tickets and not connection.authenticated):
                     self._due.add(descriptor)
                     if connection.unread > limit("unread_bytes"):
-                        self._cut(connection)
-        if self._due or self._left:
-            self._forget_the_empty()
-            self._bound_all()
-            self._look_later()
+                        self._evict(connection)
+        if self._due or self._closed:
+            self._forget_drained()
+            self._enforce_total_limit()
+            self._schedule_check()
 
-    def _measure(self, connection: Connection) -> None:
-        connection.received, sent = traffic(connection.kept) if connection.kept else traffic_of(connection.descriptor, self._port)
-        if not connection.passed and connection.tickets and sent >= _UNTIL_READY_BYTES:
-            connection.passed = True
-            keys = {ticket[:_KEY_LETTERS] for ticket in connection.tickets}
+    def _measure(self, connection: InboundConnection) -> None:
+        connection.received_bytes, sent = (
+            tcp_byte_counts(connection.duplicate) if connection.duplicate else descriptor_byte_counts(connection.descriptor, self._port)
+        )
+        if not connection.authenticated and connection.tickets and sent >= _UNTIL_READY_BYTES:
+            connection.authenticated = True
+            keys = {ticket[:_KEY_CHARS] for ticket in connection.tickets}
             if len(keys) == 1:
                 self._assign(connection, keys.pop())
 
-    def _forget_the_empty(self) -> None:
+    def _forget_drained(self) -> None:
         """Forget closed connections that have missed their fair-queueing turns, and so are empty. Needed if the socket is never drained."""
-        since = self._turn - 2 * (len(self._open) + len(self._left)) - SPARE_TURNS
-        for connection in self._left:
+        since = self._turn - 2 * (len(self._open) + len(self._closed)) - SPARE_TURNS
+        for connection in self._closed:
             if connection.turn < since:
                 self._forget(connection)
-        self._left = [connection for connection in self._left if connection.turn >= since]
+        self._closed = [connection for connection in self._closed if connection.turn >= since]
 
-    def _bound_all(self) -> None:
-        counted = [conn for conn in (*self._open.values(), *self._left) if not conn.forfeited]
+    def _enforce_total_limit(self) -> None:
+        counted = [conn for conn in (*self._open.values(), *self._closed) if not conn.forfeited]
         unread: Counter[str] = Counter()
         for conn in counted:
             unread[conn.key] += conn.unread

@@ -17,19 +17,19 @@ from contextlib import contextmanager
 import zmq
 from zmq.utils import z85
 
-from gossip.wire.addresses import Endpoint, parse_endpoint
+from gossip.wire.addresses import TcpEndpoint, parse_endpoint
 from store.codes.files import ADDRESS_IN_USE, ADDRESS_NOT_ALLOWED, ADDRESS_NOT_AVAILABLE, FILE_LIMIT
 from store.errors import UnavailableError, UsageError
-from store.limits import limit, web_connections
+from store.limits import limit, max_web_connections
 
 SOCKETS_PER_PEER = 3  # the DEALER and both ends of its monitor
 DESCRIPTORS_PER_PEER = 6  # one per socket, one TCP connection in each direction, and the guard's duplicate of the inbound one
-DESCRIPTORS_ELSEWHERE = 192 + 3 * limit("api_clients") + limit("api_refused") + web_connections()
+OTHER_DESCRIPTORS = 192 + 3 * limit("api_clients") + limit("api_refused") + max_web_connections()
 """Descriptors for the database, sysfs reads, libzmq itself, the local socket's three classes of users and the web page."""
 
 CURVE_OVERHEAD_BYTES = 33
 """libzmq limits a frame's encrypted size, which adds the command name, nonce, authenticator and flags (ZeroMQ RFC 26)."""
-DEAD_AFTER_MS = 6000
+TCP_USER_TIMEOUT_MS = 6000
 """How long data may be unacknowledged, or blocked by a full peer, before the kernel drops the connection (TCP_USER_TIMEOUT, tcp(7))."""
 KEEPALIVE_IDLE_SECONDS = 5
 KEEPALIVE_INTERVAL_SECONDS = 2
@@ -54,7 +54,7 @@ def check_file_limit(members: int) -> None:
 
     Raises UnavailableError (`file-limit`) if even the hard limit is too low.
     """
-    wanted = members * DESCRIPTORS_PER_PEER + DESCRIPTORS_ELSEWHERE
+    wanted = members * DESCRIPTORS_PER_PEER + OTHER_DESCRIPTORS
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY or soft >= wanted:
         return
@@ -73,14 +73,14 @@ def set_dead_peer_options(socket: zmq.Socket[bytes]) -> None:
     libzmq 4.3.5 has ZMTP heartbeats, but it aborts the process if it must send or answer one on a connection that was lost while
     its queue was full. They are therefore never enabled, and no listening socket has a queue that can fill up.
     """
-    socket.set(zmq.TCP_MAXRT, DEAD_AFTER_MS)
+    socket.set(zmq.TCP_MAXRT, TCP_USER_TIMEOUT_MS)
     socket.set(zmq.TCP_KEEPALIVE, 1)
     socket.set(zmq.TCP_KEEPALIVE_IDLE, KEEPALIVE_IDLE_SECONDS)
     socket.set(zmq.TCP_KEEPALIVE_INTVL, KEEPALIVE_INTERVAL_SECONDS)
     socket.set(zmq.TCP_KEEPALIVE_CNT, KEEPALIVE_COUNT)
 
 
-async def resolve(endpoint: Endpoint, attempt: int = 0) -> Endpoint:
+async def resolve_endpoint(endpoint: TcpEndpoint, attempt: int = 0) -> TcpEndpoint:
     """Resolve the endpoint's host name. `attempt` cycles through the addresses if there are several. Raises OSError.
 
     libzmq is never given a name, because it resolves names in its I/O thread, where a slow resolver would stall all traffic.
@@ -89,7 +89,7 @@ async def resolve(endpoint: Endpoint, attempt: int = 0) -> Endpoint:
         return endpoint
     loop = asyncio.get_running_loop()
     addresses = await loop.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
-    return Endpoint(str(addresses[attempt % len(addresses)][4][0]), endpoint.port)
+    return TcpEndpoint(str(addresses[attempt % len(addresses)][4][0]), endpoint.port)
 
 
 def bind_curve_server(router: zmq.Socket[bytes], listen: str, *, public: str, secret: str, domain: str, setting: str) -> str:
@@ -225,11 +225,11 @@ class ConnectionGuard:
     A connection is shut down if it exceeds `max_connections()`, is older than `seconds`, or has received more than `max_bytes`.
     """
 
-    def __init__(self, router: zmq.Socket[bytes], port: int, *, most: Callable[[], int], seconds: float, bytes_each: int) -> None:
+    def __init__(self, router: zmq.Socket[bytes], port: int, *, max_connections: Callable[[], int], seconds: float, max_bytes: int) -> None:
         self._port = port
-        self._most = most
+        self._max_connections = max_connections
         self._seconds = seconds
-        self._bytes_each = bytes_each
+        self._max_bytes = max_bytes
         self._loop = asyncio.get_running_loop()
         self._accepted: dict[int, float] = {}
         """The accept time of each connection, by libzmq's descriptor. An entry remains until libzmq reports the close."""
@@ -250,7 +250,7 @@ class ConnectionGuard:
         if event != zmq.EVENT_ACCEPTED:
             self._accepted.pop(descriptor, None)
             return
-        if len(self._accepted) >= self._most():
+        if len(self._accepted) >= self._max_connections():
             shut_connection(descriptor, self._port)
         self._accepted[descriptor] = self._loop.time()
         if self._timer is None:
@@ -259,7 +259,7 @@ class ConnectionGuard:
     def _inspect(self) -> None:
         now = self._loop.time()
         for descriptor, since in self._accepted.items():
-            if now - since > self._seconds or traffic_of(descriptor, self._port)[0] > self._bytes_each:
+            if now - since > self._seconds or descriptor_byte_counts(descriptor, self._port)[0] > self._max_bytes:
                 shut_connection(descriptor, self._port)
         self._timer = self._loop.call_later(GUARD_INTERVAL_SECONDS, self._inspect) if self._accepted else None
 
@@ -271,7 +271,7 @@ def wire_bytes(frame: int) -> int:
 
 
 @contextmanager
-def borrowed(descriptor: int, port: int) -> Iterator[socket.socket]:
+def borrow_socket(descriptor: int, port: int) -> Iterator[socket.socket]:
     """Yield a socket object for libzmq's descriptor without taking ownership. Raises OSError if the connection is gone.
 
     The descriptor may have been reused, so only a TCP socket with the local port `port` is accepted. At worst, that is another
@@ -290,10 +290,10 @@ def shut_connection(descriptor: int, port: int) -> bool:
     """Shut down the connection behind the descriptor, which libzmq sees as a disconnect. Return False if it was already gone."""
     try:
         # Use a duplicate and check it again, because libzmq's thread may reuse the descriptor at any moment.
-        with borrowed(descriptor, port):
+        with borrow_socket(descriptor, port):
             copy = os.dup(descriptor)
         try:
-            with borrowed(copy, port) as connection:
+            with borrow_socket(copy, port) as connection:
                 connection.shutdown(socket.SHUT_RDWR)
         finally:
             os.close(copy)
@@ -302,7 +302,7 @@ def shut_connection(descriptor: int, port: int) -> bool:
     return True
 
 
-def traffic(connection: socket.socket) -> tuple[int, int]:
+def tcp_byte_counts(connection: socket.socket) -> tuple[int, int]:
     """Return the bytes received and sent on a TCP connection. A value that the kernel does not report is 0."""
     try:
         info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
@@ -312,10 +312,10 @@ def traffic(connection: socket.socket) -> tuple[int, int]:
     return received, sent - retransmitted
 
 
-def traffic_of(descriptor: int, port: int) -> tuple[int, int]:
+def descriptor_byte_counts(descriptor: int, port: int) -> tuple[int, int]:
     """Return `tcp_byte_counts` for libzmq's descriptor, or zeros if the connection is gone."""
     try:
-        with borrowed(descriptor, port) as connection:
-            return traffic(connection)
+        with borrow_socket(descriptor, port) as connection:
+            return tcp_byte_counts(connection)
     except OSError:
         return 0, 0

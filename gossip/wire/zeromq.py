@@ -14,7 +14,7 @@ import zmq
 
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.keys import NodeKeys
-from gossip.wire.link import ZAP_DOMAIN, Link, set_mesh_options
+from gossip.wire.link import MESH_ZAP_DOMAIN, PeerLink, set_mesh_options
 from gossip.wire.rate_limiter import MeshGuard
 from gossip.wire.sockets import Authenticator, bind_curve_server, make_context, wire_bytes
 from gossip.wire.transport import Frames, MessageReceived, Sink
@@ -29,7 +29,7 @@ Each peer adds two more, because its old connection may linger while the new one
 
 
 @dataclass(slots=True)
-class Counters:
+class TransportCounters:
     """Cumulative transport statistics. The field names are published as counter names."""
 
     received: int = 0
@@ -54,20 +54,20 @@ class ZeroMQTransport:
     """
 
     def __init__(
-        self, keys: NodeKeys, listen: str, allowed: Callable[[str], bool], sink: Sink, *, knocked: Callable[[str], None] | None = None
+        self, keys: NodeKeys, listen: str, allowed: Callable[[str], bool], sink: Sink, *, on_refused: Callable[[str], None] | None = None
     ) -> None:
-        self.counters = Counters()
+        self.counters = TransportCounters()
         self._keys = keys
         self._allowed = allowed
         self._sink = sink
-        self._knocked = knocked
+        self._on_refused = on_refused
         self._loop = asyncio.get_running_loop()
-        self._links: dict[str, Link] = {}
+        self._links: dict[str, PeerLink] = {}
         self._removed: set[str] = set()
-        self._reading_soon = False
+        self._read_scheduled = False
         self._closed = False
         self._context = make_context()
-        self._authenticator = Authenticator(self._context, ZAP_DOMAIN, self._may_connect)
+        self._authenticator = Authenticator(self._context, MESH_ZAP_DOMAIN, self._may_connect)
         # Not a ROUTER, which would neither read nor free the messages of a connection with a duplicate routing ID.
         self._listener = self._context.socket(zmq.DEALER)
         try:
@@ -77,7 +77,7 @@ class ZeroMQTransport:
                 listen,
                 public=keys.mesh_public,
                 secret=keys.mesh_secret,
-                domain=ZAP_DOMAIN,
+                domain=MESH_ZAP_DOMAIN,
                 setting="gossip.listen",
             )
         except BaseException:
@@ -87,8 +87,8 @@ class ZeroMQTransport:
         self._guard = MeshGuard(
             self._listener,
             parse_endpoint(self.endpoint, listening=True).port,
-            most=lambda: 2 * len(self._links) + SPARE_CONNECTIONS,
-            on_left=self._read_soon,
+            max_connections=lambda: 2 * len(self._links) + SPARE_CONNECTIONS,
+            on_closed=self._schedule_read,
             on_shut=self._count_shut,
         )
         self._descriptor: int = self._listener.FD
@@ -99,24 +99,24 @@ class ZeroMQTransport:
         self._removed.discard(key)
         link = self._links.get(key)
         if link is None:
-            self._links[key] = link = Link(self._context, self._keys, key, endpoint, self._sink)
+            self._links[key] = link = PeerLink(self._context, self._keys, key, endpoint, self._sink)
             link.open()
         elif link.endpoint != endpoint:
             link.endpoint = endpoint
-            link.remake()
+            link.reconnect()
 
     def remove_peer(self, key: str) -> None:
         """See `Transport`. Further messages from the peer are dropped, and the next one shuts down its inbound connection."""
         self._removed.add(key)
         link = self._links.pop(key, None)
         if link is not None:
-            link.close(last_words=True)
+            link.close(flush=True)
 
     def remake(self, key: str) -> None:
         """Reconnect to a peer that is connected but unresponsive. Unknown keys are ignored."""
         link = self._links.get(key)
         if link is not None:
-            link.remake()
+            link.reconnect()
 
     def send(self, key: str, frames: Frames) -> bool:
         """See `Transport`. A frame larger than the limit `frame_bytes` is a bug and raises ValueError."""
@@ -152,8 +152,8 @@ class ZeroMQTransport:
         if key not in self._removed and self._allowed(key):
             return True
         self.counters.refused += 1
-        if self._knocked is not None:
-            self._knocked(key)
+        if self._on_refused is not None:
+            self._on_refused(key)
         return False
 
     def _count_shut(self) -> None:
@@ -166,15 +166,15 @@ class ZeroMQTransport:
             unfinished = self._receive_batch()
         finally:
             if unfinished:
-                self._read_soon()
+                self._schedule_read()
 
-    def _read_soon(self) -> None:
-        if not self._reading_soon:
-            self._reading_soon = True
-            self._loop.call_soon(self._read_on)
+    def _schedule_read(self) -> None:
+        if not self._read_scheduled:
+            self._read_scheduled = True
+            self._loop.call_soon(self._resume_reading)
 
-    def _read_on(self) -> None:
-        self._reading_soon = False
+    def _resume_reading(self) -> None:
+        self._read_scheduled = False
         self._on_readable()
 
     def _receive_batch(self) -> bool:
@@ -207,12 +207,12 @@ class ZeroMQTransport:
                 self._guard.shut(connection)
                 continue
             message = MessageReceived(key, header.bytes, body.bytes)
-            connection.taken += wire_bytes(len(message.header)) + wire_bytes(len(message.body))
+            connection.read_bytes += wire_bytes(len(message.header)) + wire_bytes(len(message.body))
             counters.received += 1
             counters.bytes_received += len(message.header) + len(message.body)
             link = self._links.get(key)
             if link is not None and not link.up:
-                link.hurry()
+                link.retry_now()
             self._sink(message)
         return True
 

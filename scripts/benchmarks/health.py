@@ -11,17 +11,17 @@ from statistics import median
 import msgspec
 
 from scripts.benchmarks.limit import Limit
-from scripts.benchmarks.support.harness import PATIENCE_SECONDS, CpuMeter, Entry, Traces, say, scratch
-from scripts.benchmarks.support.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import WAIT_SECONDS, BenchTraceEntry, CpuMeter, TraceReader, log_progress, scratch_directory
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
-from store.database.sqlite import FILE_NAME
+from store.database.sqlite import DATABASE_FILE_NAME
 from store.health.storage_format import decode_stream
 from store.health.streams import HealthStream
 
 NODES = 10
-LUNS = tuple(f"3600140500000000c00000000000000{number:02x}" for number in range(3))
+CHANGING_WWIDS = tuple(f"3600140500000000c00000000000000{number:02x}" for number in range(3))
 PATHS = 5
-BYTES = 5_000
+UPDATE_BYTES = 5_000
 POLL_MS = 1_000
 SETTLE_MS = 3_000
 TICK_SECONDS = 0.9
@@ -31,46 +31,48 @@ Position = tuple[int, int]
 """The epoch and sequence number of a health stream."""
 
 
-def measure(quick: bool) -> list[Row]:
+def measure(quick: bool) -> list[ResultRow]:
     """Measure the time from a local change to its arrival on the last peer. A superseded update arrives with its successor."""
     ticks = 20 if quick else 60
-    with scratch() as directory, Limit(n=NODES, size=BYTES, durable="none") as limit:
+    with scratch_directory() as directory, Limit(n=NODES, size=UPDATE_BYTES, durable="none") as limit:
         cluster = Cluster(directory, NODES, settings={"multipath": {"poll_interval_ms": POLL_MS}})
         for node in cluster.nodes:
             _write_luns(node, 0)
         with running(cluster):
-            for wwid in LUNS:
+            for wwid in CHANGING_WWIDS:
                 cluster.nodes[0].run("lun", "add", wwid)
-            wait_for("all nodes are in sync", lambda: _in_sync(cluster), PATIENCE_SECONDS)
-            traces = Traces(cluster.nodes)
+            wait_for("all nodes are in sync", lambda: _in_sync(cluster), WAIT_SECONDS)
+            traces = TraceReader(cluster.nodes)
             traces.wait_quiet(SETTLE_MS)
             steady = CpuMeter(cluster.nodes)
             time.sleep(ticks * TICK_SECONDS / 2)
             polling = steady.per_minute()
-            say(f"health: polling alone takes {median(polling.values()):.2f} CPU s/min of an agent")
-            traces.grown()
+            log_progress(f"health: polling alone takes {median(polling.values()):.2f} CPU s/min of an agent")
+            traces.read_new()
             agents, hosts = CpuMeter(cluster.nodes), CpuMeter(cluster.nodes, "host")
             limit_ms = _change(cluster, limit, ticks)
             cpu, simulated = agents.per_minute(), hosts.per_minute()
             new_entries = traces.wait_quiet(SETTLE_MS)
             size = _changed_bytes(cluster, _positions(new_entries["n2"])["n1"][-1][0])
-    times, superseded, delivered = _spreading(new_entries)
-    say(f"health: {len(times)} changes, {size} bytes each, the hosts took {median(simulated.values()):.2f} CPU s/min")
+    times, superseded, delivered = _delivery_stats(new_entries)
+    log_progress(f"health: {len(times)} changes, {size} bytes each, the hosts took {median(simulated.values()):.2f} CPU s/min")
     arrivals = len(times) * (NODES - 1)
     note = f"{len(times)} changes of {size} bytes in {ticks * TICK_SECONDS:.0f} s; {superseded} of {arrivals} arrivals as a newer one"
     extra = tuple(cpu[name] - polling[name] for name in cpu)
     return [
-        Row("health: 5 kB/s -> the last of 9 others", "ms", tuple(times), Target(Judged.RATIO, 8), tuple(limit_ms)),
-        Row("health: delivered", "%", (delivered,), Target(Judged.SHARE, 100), note=note),
-        Row(
+        ResultRow("health: 5 kB/s -> the last of 9 others", "ms", tuple(times), Target(Statistic.RATIO, 8), tuple(limit_ms)),
+        ResultRow("health: delivered", "%", (delivered,), Target(Statistic.SHARE, 100), note=note),
+        ResultRow(
             "health: CPU of an agent",
             "s/min",
             tuple(cpu.values()),
-            Target(Judged.MEDIAN, 0.8),
+            Target(Statistic.MEDIAN, 0.8),
             note="the simulated hosts' own CPU is left out",
         ),
-        Row("health:   of it polling an unchanged host each second", "s/min", tuple(polling.values()), Target(Judged.MEDIAN, 0.35)),
-        Row("health:   of it the changes", "s/min", extra),
+        ResultRow(
+            "health:   of it polling an unchanged host each second", "s/min", tuple(polling.values()), Target(Statistic.MEDIAN, 0.35)
+        ),
+        ResultRow("health:   of it the changes", "s/min", extra),
     ]
 
 
@@ -89,7 +91,7 @@ def _change(cluster: Cluster, limit: Limit, ticks: int) -> list[float]:
     return limit_ms
 
 
-def _spreading(new_entries: dict[str, list[Entry]]) -> tuple[list[float], int, float]:
+def _delivery_stats(new_entries: dict[str, list[BenchTraceEntry]]) -> tuple[list[float], int, float]:
     """Return each change's latency to the last peer in milliseconds, the count of superseded arrivals, and the percentage delivered."""
     arrivals = {node: _positions(entries) for node, entries in new_entries.items()}
     times, superseded, arrived, expected = [], 0, 0, 0
@@ -113,7 +115,7 @@ def _spreading(new_entries: dict[str, list[Entry]]) -> tuple[list[float], int, f
     return times, superseded, 100 * arrived / expected
 
 
-def _positions(entries: list[Entry]) -> dict[str, list[tuple[Position, int]]]:
+def _positions(entries: list[BenchTraceEntry]) -> dict[str, list[tuple[Position, int]]]:
     """Return the received stream positions and their arrival times, in order, for each reporting node."""
     positions: dict[str, list[tuple[Position, int]]] = {}
     for kind, name, at in entries:
@@ -126,12 +128,12 @@ def _positions(entries: list[Entry]) -> dict[str, list[tuple[Position, int]]]:
 
 def _changed_bytes(cluster: Cluster, position: Position) -> int:
     """Return the size of the first node's most recently changed cells, once the second node has stored `position`."""
-    stream = wait_for("the second node has kept the first one's health", lambda: _kept(cluster, position), PATIENCE_SECONDS)
+    stream = wait_for("the second node has kept the first one's health", lambda: _stored_stream(cluster, position), WAIT_SECONDS)
     return sum(len(msgspec.msgpack.encode(entry.entry())) for entry in stream.entries.values() if entry.seq == stream.head.seq)
 
 
-def _kept(cluster: Cluster, position: Position) -> HealthStream | None:
-    path = cluster.nodes[1].directory / "state" / FILE_NAME
+def _stored_stream(cluster: Cluster, position: Position) -> HealthStream | None:
+    path = cluster.nodes[1].directory / "state" / DATABASE_FILE_NAME
     with sqlite3.connect(f"file:{path}?mode=ro", uri=True) as database:
         (blob,) = database.execute("SELECT stream FROM health WHERE node = ?", (cluster.nodes[0].name,)).fetchone()
     database.close()
@@ -147,7 +149,7 @@ def _write_luns(node: Node, tick: int) -> None:
     """Write the simulated host's LUN file, with one failed path per LUN that rotates with `tick`."""
     number = int(node.name.removeprefix("n"))
     lines = []
-    for index, wwid in enumerate(LUNS):
+    for index, wwid in enumerate(CHANGING_WWIDS):
         lines += ["[[lun]]", f'wwid = "{wwid}"', 'vendor = "PURE"', 'product = "FlashArray"', f"size_bytes = {(index + 1) * 2**36}"]
         for path in range(PATHS):
             lines += [

@@ -8,9 +8,9 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from scripts.benchmarks.support.harness import say
-from scripts.benchmarks.support.table import Judged, Row, Target
-from scripts.hostlab.checks.fault_latency import Spread, Stopwatch
+from scripts.benchmarks.support.harness import log_progress
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.hostlab.checks.fault_latency import FaultTiming, Stopwatch
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import running
 from scripts.hostlab.node import Node, begin, each, wait_cells
@@ -22,7 +22,7 @@ NEVER_MS = 3_000_000
 READER = "while :; do dd if=/dev/mapper/measured of=/dev/null bs=4k count=1 iflag=direct 2>/dev/null; sleep 0.02; done"
 
 
-def measure(quick: bool) -> list[Row]:
+def measure(quick: bool) -> list[ResultRow]:
     """Inject faults on each node in turn. Raise `OSError`, naming the missing part, if the lab is not built."""
     rounds = 6 if quick else 15
     names = [f"n{number}" for number in range(1, NODES + 1)]
@@ -33,7 +33,7 @@ def measure(quick: bool) -> list[Row]:
         raise OSError(str(error)) from error
 
 
-def _measure(nodes: list[Node], rounds: int) -> list[Row]:
+def _measure(nodes: list[Node], rounds: int) -> list[ResultRow]:
     each(nodes, lambda node: node.san.up(1))
     both_paths = ("--set", "path-selector=round-robin 0")  # Both paths are optimized and share a group, so I/O alternates between them.
     begin(nodes, ("lun", "add", LUN, "--alias", "measured", *both_paths), poll_interval_ms=NEVER_MS, flap_failures=100)
@@ -48,13 +48,13 @@ def _measure(nodes: list[Node], rounds: int) -> list[Row]:
         device = node.san.paths(LUN)[1].device
         return lambda: node.san.delete(device), node.san.rescan
 
-    def turns(label: str, faults: Callable[[Node], tuple[Callable[[], None], Callable[[], None]]]) -> list[Spread]:
+    def turns(label: str, faults: Callable[[Node], tuple[Callable[[], None], Callable[[], None]]]) -> list[FaultTiming]:
         samples = []
         for number in range(rounds):
             node = nodes[number % len(nodes)]
             inject, repair = faults(node)
             samples.append(watches[node.name].measure(inject))
-            say(f"lab: {label} on {node.name}: {samples[-1].detected_ms:.0f} + {samples[-1].spread_ms:.0f} ms")
+            log_progress(f"lab: {label} on {node.name}: {samples[-1].detected_ms:.0f} + {samples[-1].spread_ms:.0f} ms")
             repair()
             wait_cells(nodes, LUN, "healthy")
         return samples
@@ -71,15 +71,17 @@ def _measure(nodes: list[Node], rounds: int) -> list[Row]:
     ]
 
 
-def _rows(what: str, samples: list[Spread], announced: str = "") -> list[Row]:
+def _rows(label: str, samples: list[FaultTiming], announced: str = "") -> list[ResultRow]:
     uncertain = max(sample.uncertain for sample in samples) / 1e6
     note = f"clocks of the guests agree to {uncertain:.2f} ms"
     shown = tuple(sample.shown_ms for sample in samples)
     rows = [
-        Row(f"lab: {what}: kernel's event -> own cell", "ms", tuple(sample.detected_ms for sample in samples)),
-        Row(f"lab: {what}: own cell -> the last of {NODES}", "ms", tuple(sample.spread_ms for sample in samples)),
-        Row(f"lab: {what}: kernel's event -> all matrices", "ms", shown, Target(Judged.WORST, 1000), note=note),
+        ResultRow(f"lab: {label}: kernel's event -> own cell", "ms", tuple(sample.detected_ms for sample in samples)),
+        ResultRow(f"lab: {label}: own cell -> the last of {NODES}", "ms", tuple(sample.spread_ms for sample in samples)),
+        ResultRow(f"lab: {label}: kernel's event -> all matrices", "ms", shown, Target(Statistic.WORST, 1000), note=note),
     ]
     if announced:
-        rows.insert(0, Row(f"lab: {what}: fault -> kernel's event", "ms", tuple(sample.announced_ms for sample in samples), note=announced))
+        rows.insert(
+            0, ResultRow(f"lab: {label}: fault -> kernel's event", "ms", tuple(sample.announced_ms for sample in samples), note=announced)
+        )
     return rows

@@ -11,43 +11,45 @@ from collections.abc import Callable
 from pathlib import Path
 
 from apply.config.expected_nodes import ExpectedNodes
-from apply.config.model import Lun, Model, OwnDefaults
+from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.files.main_file import MainFile
-from apply.health.collect import Context, HealthCollector
-from apply.health.maps.derive import Memory, derive
-from apply.health.maps.inputs import HostView
+from apply.health.collect import HealthCollector, PollContext
+from apply.health.maps.derive import PollState, derive_map_cells
+from apply.health.maps.inputs import PollInputs
 from apply.host.sysfs import Sysfs
-from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, Live, parse, parse_paths, parse_sizes
-from apply.reconcile.maps.drift import differences
-from apply.syntax.reader import read
-from scripts.benchmarks.support.harness import say, scratch
-from scripts.benchmarks.support.table import Judged, Row, Target
+from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, DaemonSnapshot, parse_paths, parse_sizes, parse_topology
+from apply.reconcile.maps.drift import find_drift
+from apply.syntax.reader import read_conf
+from scripts.benchmarks.support.harness import log_progress, scratch_directory
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from store.health.streams import OwnStream
 from store.kv import MemoryRecords
 
 MANY, LARGEST, USUAL = (500, 8), (1024, 16), (100, 4)
-EVERYBODY = frozenset({"n1", "n2", "n3"})
+NODE_NAMES = frozenset({"n1", "n2", "n3"})
 
 
-def measure(quick: bool) -> list[Row]:
+def measure(quick: bool) -> list[ResultRow]:
     """Measure a large host, the largest host, and an unchanged poll of a typical host."""
     rounds = 5 if quick else 20
-    large = [_judged(*MANY) for _ in range(rounds)]
-    most = [_judged(*LARGEST) for _ in range(max(2, rounds // 4))]
+    large = [_classify_ms(*MANY) for _ in range(rounds)]
+    most = [_classify_ms(*LARGEST) for _ in range(max(2, rounds // 4))]
     megabytes, size = _peak(*LARGEST)
-    say(f"parse: the answer of {LARGEST[0]} x {LARGEST[1]} has {size / 1e6:.1f} MB")
-    with scratch() as directory:
+    log_progress(f"parse: the answer of {LARGEST[0]} x {LARGEST[1]} has {size / 1e6:.1f} MB")
+    with scratch_directory() as directory:
         polls, sent = asyncio.run(_polls(directory, *USUAL, rounds=rounds * 5))
     assert not sent, "an unchanged poll has news"
     return [
-        Row(f"parse and classify {MANY[0]} x {MANY[1]}", "ms CPU", tuple(large), Target(Judged.MEDIAN, 250)),
-        Row(f"parse and classify {LARGEST[0]:,} x {LARGEST[1]}", "ms CPU", tuple(most), note=f"{size / 1e6:.0f} MB of JSON"),
-        Row(f"memory for that of {LARGEST[0]:,} x {LARGEST[1]}, at its peak", "MB", (megabytes,), Target(Judged.MEDIAN, 256)),
-        Row(f"an unchanged poll of {USUAL[0]} x {USUAL[1]}", "ms CPU", tuple(polls), Target(Judged.MEDIAN, 15), note="nothing is sent"),
+        ResultRow(f"parse and classify {MANY[0]} x {MANY[1]}", "ms CPU", tuple(large), Target(Statistic.MEDIAN, 250)),
+        ResultRow(f"parse and classify {LARGEST[0]:,} x {LARGEST[1]}", "ms CPU", tuple(most), note=f"{size / 1e6:.0f} MB of JSON"),
+        ResultRow(f"memory for that of {LARGEST[0]:,} x {LARGEST[1]}, at its peak", "MB", (megabytes,), Target(Statistic.MEDIAN, 256)),
+        ResultRow(
+            f"an unchanged poll of {USUAL[0]} x {USUAL[1]}", "ms CPU", tuple(polls), Target(Statistic.MEDIAN, 15), note="nothing is sent"
+        ),
     ]
 
 
-class Answers:
+class CannedReplies:
     """Canned multipathd replies for a host with the given number of LUNs and paths per LUN."""
 
     def __init__(self, luns: int, paths: int) -> None:
@@ -58,11 +60,11 @@ class Answers:
         self.maps = f'{{\n   "major_version": 0,\n   "minor_version": 1,\n   "maps": [{maps}]\n}}\n'
         self.paths = "".join(f"{wwid}|{p}:0:0:{n}|{dev}|2.0T|{wwid}|SN{n:08}|PURE,FlashArray,8888\n" for wwid, dev, n, p in rows)
         self.sizes = "".join(f"{wwid}|2.0T\n" for wwid in self.wwids)
-        self.model = Model(settings=OwnDefaults(learn_window_seconds=0), luns={wwid: Lun(wwid) for wwid in self.wwids}, empty=False)
+        self.model = Model(settings=PathmeshDefaults(learn_window_seconds=0), luns={wwid: Lun(wwid) for wwid in self.wwids}, empty=False)
         options = {"no_path_retry": "fail", "path_selector": "service-time 0"}
         self.main = MainFile(luns={wwid: {"wwid": wwid, **options} for wwid in self.wwids})
-        self.config = read(self.main.text())
-        self.expected = {wwid: ExpectedNodes(EVERYBODY, "explicit") for wwid in self.wwids}
+        self.config = read_conf(self.main.text())
+        self.expected = {wwid: ExpectedNodes(NODE_NAMES, "explicit") for wwid in self.wwids}
 
     async def ask(self, command: str) -> str:
         replies = {"show daemon": "pid 801 idle\n", "show maps json": self.maps, PATHS_COMMAND: self.paths, SIZES_COMMAND: self.sizes}
@@ -99,18 +101,18 @@ def _letters(number: int) -> str:
     return text
 
 
-def _judge(answers: Answers) -> int:
-    topology, lun_paths, sizes = parse(answers.maps), parse_paths(answers.paths), parse_sizes(answers.sizes)
-    view = HostView("n1", 0.0, 1e9, answers.model, answers.expected, topology, seen=lun_paths, sizes=sizes)
-    derived = derive(view, Memory(), {})
+def _classify(answers: CannedReplies) -> int:
+    topology, lun_paths, sizes = parse_topology(answers.maps), parse_paths(answers.paths), parse_sizes(answers.sizes)
+    view = PollInputs("n1", 0.0, 1e9, answers.model, answers.expected, topology, lun_paths=lun_paths, sizes=sizes)
+    derived = derive_map_cells(view, PollState(), {})
     assert len(derived.cells) == len(answers.wwids) and {cell.state for cell in derived.cells} == {"healthy"}
-    assert not differences(answers.main, Live(801, answers.config, topology, lun_paths))
+    assert not find_drift(answers.main, DaemonSnapshot(801, answers.config, topology, lun_paths))
     return len(derived.cells)
 
 
-def _judged(luns: int, paths: int) -> float:
-    answers = Answers(luns, paths)
-    return _milliseconds(lambda: _judge(answers))
+def _classify_ms(luns: int, paths: int) -> float:
+    answers = CannedReplies(luns, paths)
+    return _milliseconds(lambda: _classify(answers))
 
 
 def _milliseconds(work: Callable[[], object]) -> float:
@@ -121,10 +123,10 @@ def _milliseconds(work: Callable[[], object]) -> float:
 
 def _peak(luns: int, paths: int) -> tuple[float, int]:
     """Return the peak memory of classification in MB, excluding the reply, and the size of the reply in bytes."""
-    answers = Answers(luns, paths)
+    answers = CannedReplies(luns, paths)
     tracemalloc.start()
     try:
-        _judge(answers)
+        _classify(answers)
         return tracemalloc.get_traced_memory()[1] / 1e6, len(answers.maps)
     finally:
         tracemalloc.stop()
@@ -132,10 +134,10 @@ def _peak(luns: int, paths: int) -> tuple[float, int]:
 
 async def _polls(directory: Path, luns: int, paths: int, *, rounds: int) -> tuple[list[float], int]:
     """Return the CPU milliseconds of each poll after the warm-up, and the number of polls that found a change."""
-    answers = Answers(luns, paths)
-    _grow(directory / "sys", answers)
+    answers = CannedReplies(luns, paths)
+    _create_sysfs(directory / "sys", answers)
     collector = HealthCollector(
-        answers, MemoryRecords(), lambda: Context("n1", answers.model, answers.expected), devices=Sysfs(directory / "sys"), notes=tuple
+        answers, MemoryRecords(), lambda: PollContext("n1", answers.model, answers.expected), devices=Sysfs(directory / "sys"), notes=tuple
     )
     own = OwnStream("n1", b"n" * 16, 1, lambda body: b"s" * 64, 0)
     for _ in range(3):
@@ -148,7 +150,7 @@ async def _polls(directory: Path, luns: int, paths: int, *, rounds: int) -> tupl
     return spent, changes
 
 
-def _grow(root: Path, answers: Answers) -> None:
+def _create_sysfs(root: Path, answers: CannedReplies) -> None:
     """Create a fake sysfs tree that contains the maps and disks."""
     (root / "block").mkdir(parents=True)
     for number, wwid in enumerate(answers.wwids):

@@ -11,13 +11,13 @@ import sys
 import time
 from pathlib import Path
 
-from scripts.benchmarks.support.harness import say
-from scripts.benchmarks.support.table import Row, rows_json, table
+from scripts.benchmarks.support.harness import log_progress
+from scripts.benchmarks.support.table import ResultRow, rows_json, table
 
 NAMES = ("edit", "follow", "health", "idle", "offline", "catchup", "matrix", "cli", "fault", "spread", "memory", "parse", "web", "churn")
-ONLY_NAMED = ("lab",)
+OPT_IN = ("lab",)
 """Benchmarks that need extra setup and run only on request."""
-TRIED = ("edit", "matrix")
+SMOKE_TESTED = ("edit", "matrix")
 """Benchmarks that `--try` runs."""
 MODULES = {"follow": "follower_cpu", "churn": "interfaces.web_churn", **{name: f"interfaces.{name}" for name in ("matrix", "cli", "web")}}
 """The module of each benchmark whose name differs from its module's."""
@@ -31,39 +31,37 @@ def main() -> int:
         "--try",
         dest="tried",
         action="store_true",
-        help=f"{' and '.join(TRIED)} at their smallest, in seconds: whether they run, not how fast",
+        help=f"{' and '.join(SMOKE_TESTED)} at their smallest, in seconds: whether they run, not how fast",
     )
     parser.add_argument("--json", type=Path, metavar="FILE", help="write the figures there too")
-    parser.add_argument(
-        "names", nargs="*", metavar="NAME", help=f"which: {', '.join(NAMES)} (default: all); {', '.join(ONLY_NAMED)} if named"
-    )
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"which: {', '.join(NAMES)} (default: all); {', '.join(OPT_IN)} if named")
     arguments = parser.parse_args()
-    unknown = [name for name in arguments.names if name not in (*NAMES, *ONLY_NAMED)]
+    unknown = [name for name in arguments.names if name not in (*NAMES, *OPT_IN)]
     if unknown:
-        parser.error(f"no benchmark named {unknown[0]!r}: choose from {', '.join((*NAMES, *ONLY_NAMED))}")
+        parser.error(f"no benchmark named {unknown[0]!r}: choose from {', '.join((*NAMES, *OPT_IN))}")
     if arguments.tried and (arguments.quick or arguments.names):
         parser.error("--try goes with neither names nor --quick")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # Unwind the stack, so that child processes are stopped too.
-    rows: list[Row] = []
+    rows: list[ResultRow] = []
     failed = []
-    for name in TRIED if arguments.tried else [n for n in (*NAMES, *ONLY_NAMED) if n in (arguments.names or NAMES)]:
+    for name in SMOKE_TESTED if arguments.tried else [n for n in (*NAMES, *OPT_IN) if n in (arguments.names or NAMES)]:
         began = time.monotonic()
-        say(f"{name} …")
+        log_progress(f"{name} …")
         try:
             benchmark = importlib.import_module(f"scripts.benchmarks.{MODULES.get(name, name)}")
             rows += benchmark.attempt() if arguments.tried else benchmark.measure(arguments.quick)
         except (AssertionError, OSError, subprocess.SubprocessError) as error:
             failed.append(name)
-            say(f"{name} could not be measured: {error}")
+            log_progress(f"{name} could not be measured: {error}")
         else:
-            say(f"{name}: {time.monotonic() - began:.0f} s")
+            log_progress(f"{name}: {time.monotonic() - began:.0f} s")
     if rows:
         print(table(rows), end="")
     if arguments.json:
         machine = {"cpus": os.cpu_count(), "python": platform.python_version(), "kernel": platform.release()}
         document = {"quick": arguments.quick, "machine": machine, "failed": failed, "rows": rows_json(rows)}
         arguments.json.write_text(json.dumps(document, indent=2) + "\n")
-    return 1 if failed or (not arguments.tried and any(row.holds is False for row in rows)) else 0
+    return 1 if failed or (not arguments.tried and any(row.meets_target is False for row in rows)) else 0
 
 
 if __name__ == "__main__":

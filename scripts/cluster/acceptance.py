@@ -12,10 +12,10 @@ from typing import Any, Generic, Protocol, TypeVar
 from scripts.cluster.client import Answer
 from scripts.cluster.nodes import wait_for
 
-DROP_INS = ("90-pathmesh.conf", "95-pathmesh-overrides.conf")
+CONFIG_DROP_INS = ("90-pathmesh.conf", "95-pathmesh-overrides.conf")
 
 
-class Member(Protocol):
+class ScenarioNode(Protocol):
     """The node interface that the scenario requires."""
 
     @property
@@ -26,10 +26,10 @@ class Member(Protocol):
     def get(self, path: str) -> Any: ...
 
 
-N = TypeVar("N", bound=Member)
+N = TypeVar("N", bound=ScenarioNode)
 
 
-class Acceptance(ABC, Generic[N]):
+class AcceptanceScenario(ABC, Generic[N]):
     """The ten steps, run in order on a started cluster. A failing step raises AssertionError, KeyError or OSError."""
 
     lun_a: str
@@ -159,7 +159,7 @@ class Acceptance(ABC, Generic[N]):
         digests = {node.get("/v1/status")["config"]["digest"] for node in self.nodes}
         assert len(digests) == 1, f"different digests: {digests}"
         for line in ('alias "vmpool-a"', 'no_path_retry "12"'):
-            assert line in self._one_text(), f"{line} is not in {self._one_text()}"
+            assert line in self._common_drop_in(), f"{line} is not in {self._common_drop_in()}"
         for node in self.nodes:
             assert {self.lun_a, self.lun_b} <= self.allowed(node), f"{node.name}: {self.allowed(node)}"
             self.look_at_host(node)
@@ -280,7 +280,7 @@ class Acceptance(ABC, Generic[N]):
             self.run(node, "conflicts", status=4)
             self.run(node, "lun", "set", self.lun_a, "comment=x", status=4)
         self.in_sync()
-        self._one_text()
+        self._common_drop_in()
         assert "comment" in self.n2.get(f"/v1/config/wwids/{self.lun_b}")["options"], "an edit of another LUN is lost"
         assert self.n1.get("/v1/config/defaults")["options"]["max-polling-interval"] == "3"
         self.run(self.n3, "resolve", key, "--take", "1")
@@ -317,7 +317,7 @@ class Acceptance(ABC, Generic[N]):
         for node in self.nodes:
             self.let_go(node)
             self.wait(f"{node.name} has pruned LUN A", lambda node=node: self.lun_a not in self.allowed(node))
-            self.wait(f"{node.name} has no drop-ins", lambda node=node: not any(self.drop_in(node, name) for name in DROP_INS))
+            self.wait(f"{node.name} has no drop-ins", lambda node=node: not any(self.drop_in(node, name) for name in CONFIG_DROP_INS))
             left = {self.hand_made} if node is self.n1 else set()
             assert self.allowed(node) == left, f"{node.name}: {self.allowed(node)}"
         self.in_sync()
@@ -367,29 +367,29 @@ class Acceptance(ABC, Generic[N]):
 
     def lun(self, viewer: N, wwid: str) -> Any:
         """Return a LUN's row from the viewer's status document. Raises KeyError if it is missing."""
-        return _row(viewer.get("/v1/status")["luns"], "wwid", wwid)
+        return _find_row(viewer.get("/v1/status")["luns"], "wwid", wwid)
 
     def node(self, viewer: N, name: str) -> Any:
         """Return a node's row from the viewer's status document. Raises KeyError if it is missing."""
-        return _row(viewer.get("/v1/status")["nodes"], "node", name)
+        return _find_row(viewer.get("/v1/status")["nodes"], "node", name)
 
     def path_ids(self, node: N, wwid: str) -> set[str]:
         """Return the path identities that a node reports for a LUN. Raises KeyError if the node has no map for it."""
-        lun_map = _row(node.get(f"/v1/nodes/{node.name}/maps")["maps"], "wwid", wwid)
+        lun_map = _find_row(node.get(f"/v1/nodes/{node.name}/maps")["maps"], "wwid", wwid)
         return {path["id"] for group in lun_map["path_groups"] for path in group["paths"]}
 
     def conflicts(self, node: N) -> list[str]:
         """Return the keys that have an unresolved conflict."""
         return [conflict["key"] for conflict in node.get("/v1/conflicts")["conflicts"]]
 
-    def _one_text(self) -> str:
+    def _common_drop_in(self) -> str:
         """Return the main drop-in file without its header, and assert that it is identical on all nodes."""
-        texts = {(self.drop_in(node, DROP_INS[0]) or "").partition("\n\n")[2] for node in self.nodes}
+        texts = {(self.drop_in(node, CONFIG_DROP_INS[0]) or "").partition("\n\n")[2] for node in self.nodes}
         assert len(texts) == 1, f"the nodes have different files: {texts}"
         return texts.pop()
 
 
-def _row(rows: list[Any], key: str, value: str) -> Any:
+def _find_row(rows: list[Any], key: str, value: str) -> Any:
     for row in rows:
         if row[key] == value:
             return row

@@ -37,16 +37,16 @@ def prefix(*writable: Path) -> tuple[str, ...]:
     return (sys.executable, __file__, *map(str, writable), "--") if can_unshare else ()
 
 
-def _calls(group: str) -> Iterator[str]:
+def _syscalls_in(group: str) -> Iterator[str]:
     listing = subprocess.run(["systemd-analyze", "syscall-filter", group], capture_output=True, text=True, check=True).stdout
     for name in re.findall(r"^ +([@\w-]+)$", listing, re.MULTILINE):
-        yield from _calls(name) if name.startswith("@") else [name]
+        yield from _syscalls_in(name) if name.startswith("@") else [name]
 
 
-def _filter(library: ctypes.CDLL, unit: Mapping[str, str]) -> None:
+def _load_seccomp_filter(library: ctypes.CDLL, unit: Mapping[str, str]) -> None:
     library.seccomp_init.restype = ctypes.c_void_p
     rules, number = ctypes.c_void_p(library.seccomp_init(_ERRNO | errno.EPERM)), library.seccomp_syscall_resolve_name
-    for name in set(_calls(unit["SystemCallFilter"])) - {"socket"}:
+    for name in set(_syscalls_in(unit["SystemCallFilter"])) - {"socket"}:
         library.seccomp_rule_add_array(rules, _ALLOW, number(name.encode()), 0, None)
     for family in unit["RestrictAddressFamilies"].split():
         library.seccomp_rule_add_array(rules, _ALLOW, number(b"socket"), 1, ctypes.byref(_Comparison(0, _EQUAL, getattr(socket, family))))
@@ -63,7 +63,7 @@ def main(arguments: list[str]) -> None:
         subprocess.run(["mount", "--no-mtab", *args], check=True)
     os.umask(int(unit["UMask"], 8))
     if (seccomp := ctypes.util.find_library("seccomp")) and shutil.which("systemd-analyze"):
-        _filter(ctypes.CDLL(seccomp), unit)
+        _load_seccomp_filter(ctypes.CDLL(seccomp), unit)
     libc.prctl(_PR_SET_MDWE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
     granted = ",".join(f"+{name.removeprefix('CAP_').lower()}" for name in unit["CapabilityBoundingSet"].split())
     os.execvp("setpriv", ["setpriv", "--no-new-privs", f"--bounding-set=-all,{granted}", *arguments[split + 1 :]])

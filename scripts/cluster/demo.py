@@ -34,7 +34,7 @@ def main() -> int:
     try:
         cluster = Cluster(directory, args.nodes, relayed=args.check, web=not args.check)
         write_sample_luns(cluster)
-        passed = check(cluster) if args.check else show(cluster)
+        passed = run_acceptance(cluster) if args.check else run_demo(cluster)
     except (AssertionError, OSError) as error:
         print(f"demo: {error}", file=sys.stderr)
         passed = False
@@ -45,7 +45,7 @@ def main() -> int:
     return 0 if passed else 1
 
 
-def check(cluster: Cluster) -> bool:
+def run_acceptance(cluster: Cluster) -> bool:
     """Run the acceptance scenario and return whether it passed."""
     began = time.monotonic()
     with running(cluster):
@@ -53,7 +53,7 @@ def check(cluster: Cluster) -> bool:
         return Scenario(cluster).play(lambda line: print(line, flush=True))
 
 
-def show(cluster: Cluster) -> bool:
+def run_demo(cluster: Cluster) -> bool:
     """Start the cluster, load the sample configuration, print usage hints, and run until Ctrl-C."""
     stop = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):

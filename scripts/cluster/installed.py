@@ -14,7 +14,7 @@ from scripts.cluster import nodes
 from scripts.cluster.sample import LUN_A, write_luns
 
 
-def check(directory: Path) -> None:
+def check_installation(directory: Path) -> None:
     """Run a one-node cluster in `directory`. Raises AssertionError if a check fails."""
     cluster = nodes.Cluster(directory, 1, web=True)
     (node,) = cluster.nodes
@@ -32,4 +32,4 @@ def check(directory: Path) -> None:
 if __name__ == "__main__":
     nodes.PATHMESH = Path(sys.argv[1])
     with tempfile.TemporaryDirectory() as temporary:
-        check(Path(temporary))
+        check_installation(Path(temporary))

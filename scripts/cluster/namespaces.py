@@ -29,14 +29,14 @@ class Namespaces:
     def __init__(self, nodes: Sequence[Node]) -> None:
         self._prefix = f"pm{os.getpid()}"
         self._switch = f"{self._prefix}-sw"
-        self._made: list[str] = []
+        self._created: list[str] = []
         self._nodes = list(nodes)
         try:
-            self._make(self._switch)
+            self._create(self._switch)
             _run("ip", "-n", self._switch, "link", "add", "br0", "type", "bridge")
             _run("ip", "-n", self._switch, "link", "set", "br0", "up")
             for number, node in enumerate(nodes, 1):
-                self._host(node, number)
+                self._add_host(node, number)
         except BaseException:
             self.close()
             raise
@@ -65,28 +65,28 @@ class Namespaces:
 
     def close(self) -> None:
         """Delete the namespaces and everything in them."""
-        for name in reversed(self._made):
+        for name in reversed(self._created):
             subprocess.run(["ip", "netns", "del", name], check=False, capture_output=True)
-        self._made.clear()
+        self._created.clear()
 
     def _name(self, node: Node) -> str:
         return f"{self._prefix}-{node.name}"
 
-    def _make(self, name: str) -> None:
+    def _create(self, name: str) -> None:
         _run("ip", "netns", "add", name)
-        self._made.append(name)
+        self._created.append(name)
         _run("ip", "-n", name, "link", "set", "lo", "up")
 
-    def _host(self, node: Node, number: int) -> None:
+    def _add_host(self, node: Node, number: int) -> None:
         name = self._name(node)
-        self._make(name)
+        self._create(name)
         _run("ip", "-n", self._switch, "link", "add", f"v{number}", "type", "veth", "peer", "name", "eth0", "netns", name)
         _run("ip", "-n", self._switch, "link", "set", f"v{number}", "master", "br0", "up")
         _run("ip", "-n", name, "address", "add", f"{NETWORK}.{number}/24", "dev", "eth0")
         _run("ip", "-n", name, "link", "set", "eth0", "up")
 
 
-def settle(node: Node, address: str) -> None:
+def configure_address(node: Node, address: str) -> None:
     """Configure the node to listen on `address` with the default ports."""
     gossip = {
         "listen": f"tcp://{address}:7946",
@@ -98,7 +98,7 @@ def settle(node: Node, address: str) -> None:
     node.prepare()
 
 
-def join(node: Node, inside: tuple[str, ...], token: str, program: Path) -> None:
+def join_in_namespace(node: Node, inside: tuple[str, ...], token: str, program: Path) -> None:
     """Run `pathmesh join` in the node's namespace."""
     _run(*inside, str(program), "--config", str(node.directory / "pathmesh.toml"), "join", token)
 

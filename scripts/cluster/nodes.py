@@ -156,7 +156,7 @@ class Node:
         try:
             return self.client.ask(method, path, body, request_headers)
         except OSError:
-            self._hang_up()
+            self._disconnect()
             raise
 
     def get(self, path: str) -> Any:
@@ -174,7 +174,7 @@ class Node:
 
     def start_agent(self, env: Mapping[str, str] | None = None, *, wait: bool = True, prefix: tuple[str, ...] = ()) -> None:
         """Start the agent and, with `wait`, wait until it has the cluster's state. `prefix` is a wrapper command."""
-        self._hang_up()
+        self._disconnect()
         self.agent = self._start("agent", ["--config", self.directory / "pathmesh.toml", "agent"], env, prefix)
         if wait:
             self.wait_ready()
@@ -198,7 +198,7 @@ class Node:
         process = getattr(self, what)
         setattr(self, what, None)
         if what == "agent":
-            self._hang_up()
+            self._disconnect()
         if process is None:
             return None
         if process.poll() is None:
@@ -220,16 +220,16 @@ class Node:
             reader = connection.makefile("rb")
             return reader.read(int.from_bytes(reader.read(8), sys.byteorder)).rstrip(b"\0").decode()
 
-    def _hang_up(self) -> None:
+    def _disconnect(self) -> None:
         if self._client is not None:
             self._client.close()
         self._client = None
 
     def _start(
-        self, what: str, arguments: "list[Any]", env: Mapping[str, str] | None = None, prefix: tuple[str, ...] = ()
+        self, process_name: str, arguments: "list[Any]", env: Mapping[str, str] | None = None, prefix: tuple[str, ...] = ()
     ) -> "subprocess.Popen[bytes]":
         command = [*prefix, str(PATHMESH), *map(str, arguments)]
-        with (self.directory / f"{what}.log").open("ab") as log:
+        with (self.directory / f"{process_name}.log").open("ab") as log:
             return subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, env={**os.environ, **(env or {})})
 
 
@@ -300,12 +300,12 @@ class Cluster:
             pid = process_of_port(source, pids)
             return pid is not None and side_of_pid[pid] == side_of_port[listen]
 
-        self.relays.judge(admits)
+        self.relays.set_filter(admits)
 
     def heal(self) -> None:
         """Remove the network partition."""
         assert self.relays is not None
-        self.relays.judge(lambda _source, _listen: True)
+        self.relays.set_filter(lambda _source, _listen: True)
 
     def stop(self) -> None:
         """Stop all processes, agents first."""

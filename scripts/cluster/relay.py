@@ -38,7 +38,7 @@ class Relays:
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
         self._thread.start()
         self._servers: list[asyncio.Server] = []
-        self._open: dict[tuple[int, asyncio.Task[None]], int] = {}
+        self._connections: dict[tuple[int, asyncio.Task[None]], int] = {}
         self._admits: Callable[[int, int], bool] = lambda _source, _target: True
         self.carried = 0
         """The number of bytes forwarded by all relays, in both directions."""
@@ -47,26 +47,26 @@ class Relays:
         """Relay from one loopback port to another."""
         asyncio.run_coroutine_threadsafe(self._listen(listen, target), self._loop).result(5)
 
-    def judge(self, admits: Callable[[int, int], bool]) -> None:
+    def set_filter(self, admits: Callable[[int, int], bool]) -> None:
         """Allow only connections for which `admits(source port, listening port)` is true, and close the others immediately."""
-        asyncio.run_coroutine_threadsafe(self._judge(admits), self._loop).result(5)
+        asyncio.run_coroutine_threadsafe(self._set_filter(admits), self._loop).result(5)
 
     def stop(self) -> None:
         """Close all connections and stop the relay thread."""
-        asyncio.run_coroutine_threadsafe(self._end(), self._loop).result(5)
+        asyncio.run_coroutine_threadsafe(self._shutdown(), self._loop).result(5)
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join(5)
         self._loop.close()
 
-    async def _end(self) -> None:
+    async def _shutdown(self) -> None:
         for server in self._servers:
             server.close()
-        await self._judge(lambda _source, _target: False)
-        await asyncio.gather(*(task for _, task in self._open), return_exceptions=True)
+        await self._set_filter(lambda _source, _target: False)
+        await asyncio.gather(*(task for _, task in self._connections), return_exceptions=True)
 
-    async def _judge(self, admits: Callable[[int, int], bool]) -> None:
+    async def _set_filter(self, admits: Callable[[int, int], bool]) -> None:
         self._admits = admits
-        for (listen, task), source in list(self._open.items()):
+        for (listen, task), source in list(self._connections.items()):
             if not admits(source, listen):
                 task.cancel()
 
@@ -75,7 +75,7 @@ class Relays:
             source = writer.get_extra_info("peername")[1]
             task = asyncio.current_task()
             assert task is not None
-            self._open[(listen, task)] = source
+            self._connections[(listen, task)] = source
             try:
                 if self._admits(source, listen):
                     upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", target)
@@ -88,7 +88,7 @@ class Relays:
             except (OSError, asyncio.CancelledError, ExceptionGroup):
                 pass
             finally:
-                del self._open[(listen, task)]
+                del self._connections[(listen, task)]
                 writer.close()
 
         self._servers.append(await asyncio.start_server(relay, "127.0.0.1", listen))

@@ -4,12 +4,12 @@ import contextlib
 import signal
 from typing import Any
 
-from scripts.cluster.acceptance import Acceptance
+from scripts.cluster.acceptance import AcceptanceScenario
 from scripts.cluster.nodes import Cluster, Node, NotReached, wait_for
 from scripts.cluster.sample import HAND_MADE, LUN_A, LUN_B, device, write_luns
 
 
-class Scenario(Acceptance[Node]):
+class Scenario(AcceptanceScenario[Node]):
     """The ten steps, with faults injected through the simulated hosts and partitions through the relays."""
 
     lun_a, lun_b, hand_made = LUN_A, LUN_B, HAND_MADE
@@ -82,10 +82,10 @@ def load_sample(cluster: Cluster) -> None:
     first.run("storage", "add", "lvm", "san-lvm", f"base=san:{LUN_A}", "vgname=vg_san", f"nodes={names}")
     first.run("config", "rollout", "--wait", "30", check=False)
     with contextlib.suppress(NotReached):
-        wait_for("a healthy cluster whose hosts are in sync", lambda: _settled(first.get("/v1/status")), 30)
+        wait_for("a healthy cluster whose hosts are in sync", lambda: _is_settled(first.get("/v1/status")), 30)
 
 
-def _settled(status: dict[str, Any]) -> bool:
+def _is_settled(status: dict[str, Any]) -> bool:
     return status["cluster_state"] == "healthy" and all(node["apply"]["state"] == "in-sync" for node in status["nodes"])
 
 

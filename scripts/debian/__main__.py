@@ -11,7 +11,7 @@ from pathlib import Path
 from scripts.cluster.nodes import NotReached
 from scripts.debian import build, check
 from scripts.debian.libraries import LOCK
-from scripts.hostlab.cache import TREE, need
+from scripts.hostlab.cache import TREE, require_tools
 from scripts.hostlab.errors import LabError
 
 
@@ -22,21 +22,21 @@ def main() -> None:
     arguments = parser.parse_args()
     if arguments.check and os.geteuid() != 0:
         raise LabError("--check needs root", "it makes root file systems and starts them; building alone needs none")
-    need(["dpkg-deb"], "building the packages")
+    require_tools(["dpkg-deb"], "building the packages")
     os.umask(0o022)
     out = TREE / "dist"
     out.mkdir(exist_ok=True)
     for old_build in (*out.glob("pathmesh_*.deb"), *out.glob("pathmesh-*.whl")):
         old_build.unlink()
     with tempfile.TemporaryDirectory(prefix="pathmesh-package-") as work:
-        wheel = build.wheel(out)
+        wheel = build.build_wheel(out)
         print(wheel, shutil.copy(LOCK, out), sep="\n", flush=True)
         packages = {}
         for release in build.RELEASES:
-            packages[release] = build.package(wheel, release, Path(work) / release.name, out)
+            packages[release] = build.build_package(wheel, release, Path(work) / release.name, out)
             print(packages[release], flush=True)
         if arguments.check:
-            check.check(packages, Path(work) / "check")
+            check.check_packages(packages, Path(work) / "check")
 
 
 if __name__ == "__main__":

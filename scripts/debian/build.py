@@ -22,11 +22,11 @@ from scripts.reference import settings
 FILES = TREE / "packaging/debian"
 CONFFILE = "etc/pathmesh/pathmesh.toml"
 DOCS = "usr/share/doc/pathmesh"
-OVERRIDES = "usr/share/lintian/overrides/pathmesh"
+LINTIAN_OVERRIDES = "usr/share/lintian/overrides/pathmesh"
 
 
 @dataclass(frozen=True)
-class Release:
+class DebianRelease:
     """A Debian release. `bundled` is true if its package includes the Python libraries."""
 
     name: str
@@ -34,16 +34,16 @@ class Release:
     bundled: bool
 
 
-BOOKWORM, TRIXIE = RELEASES = (Release("bookworm", 12, bundled=True), Release("trixie", 13, bundled=False))
+BOOKWORM, TRIXIE = RELEASES = (DebianRelease("bookworm", 12, bundled=True), DebianRelease("trixie", 13, bundled=False))
 
 
-def wheel(out: Path) -> Path:
+def build_wheel(out: Path) -> Path:
     """Build the wheel of this tree into `out`."""
     program = "import sys, hatchling.build; print(hatchling.build.build_wheel(sys.argv[1]))"
     return out / run(sys.executable, "-c", program, out, cwd=TREE).splitlines()[-1]
 
 
-def debian_version(version: str, release: Release) -> str:
+def debian_version(version: str, release: DebianRelease) -> str:
     """Return a version that dpkg orders as pip orders wheel versions (PEP 440).
 
     For the same wheel, the package for the later Debian release has the higher version.
@@ -53,33 +53,33 @@ def debian_version(version: str, release: Release) -> str:
     return f"{public}{plus}{local}-1~deb{release.number}"
 
 
-def unit() -> str:
+def service_unit() -> str:
     """Return the systemd unit for pip installations, adapted to the package's program path."""
     text = (TREE / "packaging/pathmesh.service").read_text()
     return text.replace("=/opt/pathmesh/bin/", "=/usr/bin/").replace("\nDocumentation=", "\nDocumentation=man:pathmesh(1) ")
 
 
-def package(wheel: Path, release: Release, work: Path, out: Path) -> Path:
+def build_package(wheel: Path, release: DebianRelease, work: Path, out: Path) -> Path:
     """Build the package for one release into `out`, staging it in the new directory `work`."""
     tree = work / "tree"
     private = tree / "usr/lib/pathmesh"
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(private)
     (project,) = distributions(path=[str(private)])
-    version, timestamp = debian_version(project.version, release), _moment()
+    version, timestamp = debian_version(project.version, release), _source_date()
     files = _program_files() | _documents(version, release, timestamp)
     if release.bundled:
         bundled = libraries.bundle(project, private, work / "libraries")
         files[f"{DOCS}/copyright"] += "\nThese libraries are brought along. The authors and the licence of each are in\n"
         files[f"{DOCS}/copyright"] += "/usr/lib/pathmesh/*.dist-info.\n\n" + "".join(f"  {library}\n" for library in bundled)
-        files[OVERRIDES] += (FILES / "bundled.lintian-overrides").read_text()
+        files[LINTIAN_OVERRIDES] += (FILES / "bundled.lintian-overrides").read_text()
         architecture, depends = run("dpkg", "--print-architecture").strip(), list(libraries.BUNDLED_DEPENDS)
     else:
-        architecture, depends = "all", libraries.of_debian(project)
+        architecture, depends = "all", libraries.debian_depends(project)
     for name, text in files.items():
         _write(tree / name, text)
     _copy_manual(tree / DOCS)
-    _control(tree, version=version, architecture=architecture, depends=", ".join(depends), release=str(release.number))
+    _write_control_files(tree, version=version, architecture=architecture, depends=", ".join(depends), release=str(release.number))
     deb = out / f"pathmesh_{version}_{architecture}.deb"
     run("dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", tree, deb, env={"SOURCE_DATE_EPOCH": str(timestamp)})
     return deb
@@ -88,7 +88,7 @@ def package(wheel: Path, release: Release, work: Path, out: Path) -> Path:
 def _program_files() -> dict[str, str]:
     return {
         "usr/bin/pathmesh": (FILES / "pathmesh").read_text(),
-        "usr/lib/systemd/system/pathmesh.service": unit(),
+        "usr/lib/systemd/system/pathmesh.service": service_unit(),
         CONFFILE: settings.example(),
         "usr/share/bash-completion/completions/pathmesh": run(PATHMESH, env={"_PATHMESH_COMPLETE": "bash_source"}),
         "usr/share/zsh/vendor-completions/_pathmesh": run(PATHMESH, env={"_PATHMESH_COMPLETE": "zsh_source"}),
@@ -97,11 +97,11 @@ def _program_files() -> dict[str, str]:
     }
 
 
-def _documents(version: str, release: Release, timestamp: int) -> dict[str, str]:
-    pages = manual.pages(version.partition("+")[0], time.strftime("%Y-%m-%d", time.gmtime(timestamp)))
+def _documents(version: str, release: DebianRelease, timestamp: int) -> dict[str, str]:
+    pages = manual.man_pages(version.partition("+")[0], time.strftime("%Y-%m-%d", time.gmtime(timestamp)))
     return {f"usr/share/man/man{name[-1]}/{name}.gz": text for name, text in pages.items()} | {
         f"{DOCS}/copyright": (FILES / "copyright").read_text(),
-        OVERRIDES: (FILES / "lintian-overrides").read_text(),
+        LINTIAN_OVERRIDES: (FILES / "lintian-overrides").read_text(),
         f"{DOCS}/changelog.Debian.gz": f"pathmesh ({version}) {release.name}; urgency=medium\n\n"
         f"  * Built for Debian {release.number}. The changes are in the history of the repository.\n\n"
         f" -- {_maintainer()}  {email.utils.formatdate(timestamp)}\n",
@@ -117,7 +117,7 @@ def _copy_manual(target: Path) -> None:
             shutil.copyfile(path, copy)
 
 
-def _control(tree: Path, **fields: str) -> None:
+def _write_control_files(tree: Path, **fields: str) -> None:
     files = sorted(filter(Path.is_file, (tree / "usr").rglob("*")))
     size = sum(path.stat().st_size // 1024 + 1 for path in files)
     sums = (f"{hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()}  {path.relative_to(tree)}\n" for path in files)
@@ -143,7 +143,7 @@ def _maintainer() -> str:
     return f"{os.environ.get('DEBFULLNAME') or name or 'Pathmesh project'} <{address or 'noreply@pathmesh.invalid'}>"
 
 
-def _moment() -> int:
+def _source_date() -> int:
     """Return the timestamp for all files. It defaults to the commit time, which makes the build reproducible."""
     if given := os.environ.get("SOURCE_DATE_EPOCH"):
         return int(given)

@@ -9,31 +9,31 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
 from scripts.cluster.nodes import NotReached
-from scripts.debian.build import BOOKWORM, CONFFILE, DOCS, RELEASES, TRIXIE, Release
-from scripts.debian.cluster import PEERS, Cluster
-from scripts.debian.root import Root, booted, bootstrap
-from scripts.hostlab.cache import TREE, need, run
+from scripts.debian.build import BOOKWORM, CONFFILE, DOCS, RELEASES, TRIXIE, DebianRelease
+from scripts.debian.cluster import PEERS, PackagedCluster
+from scripts.debian.root import DebianRoot, booted, bootstrap_root
+from scripts.hostlab.cache import TREE, require_tools, run
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.packages import Archive
 
 
-def check(packages: Mapping[Release, Path], work: Path) -> None:
+def check_packages(packages: Mapping[DebianRelease, Path], work: Path) -> None:
     """Test both packages in parallel under the new directory `work`. Raises LabError or NotReached at the first failure."""
-    need(["perl", "unshare", "nsenter", "mount"], "checking the packages")
+    require_tools(["perl", "unshare", "nsenter", "mount"], "checking the packages")
     Archive(work / "archive").unpack(["mmdebstrap"], work / "tools")
     with ThreadPoolExecutor() as pool, contextlib.ExitStack() as running:  # The roots stop first, which ends the threads.
-        list(pool.map(lambda dist: bootstrap(dist.name, work / "tools/usr/bin/mmdebstrap", work / dist.name), RELEASES))
+        list(pool.map(lambda dist: bootstrap_root(dist.name, work / "tools/usr/bin/mmdebstrap", work / dist.name), RELEASES))
         trials = []
         for release in RELEASES:
             for target, package in packages.items():
                 shutil.copy(package, work / release.name / f"srv/{target.name}.deb")
-            _older(packages[release], work / f"older-{release.name}", work / release.name / "srv/older.deb")
-            trials.append(Trial(running.enter_context(booted(work / release.name)), release))
+            _build_older_package(packages[release], work / f"older-{release.name}", work / release.name / "srv/older.deb")
+            trials.append(LifecycleTest(running.enter_context(booted(work / release.name)), release))
         for future in as_completed(pool.submit(trial.run) for trial in trials):
             future.result()
 
 
-def _older(package: Path, tree: Path, made: Path) -> None:
+def _build_older_package(package: Path, tree: Path, output: Path) -> None:
     """Repack a package with a lower version, a different conffile, and a module that the current version lacks."""
     run("dpkg-deb", "--raw-extract", package, tree)
     control = tree / "DEBIAN/control"
@@ -41,16 +41,16 @@ def _older(package: Path, tree: Path, made: Path) -> None:
     (tree / CONFFILE).write_text((tree / CONFFILE).read_text() + "# older\n")
     (tree / "usr/lib/pathmesh/gone").mkdir()
     (tree / "usr/lib/pathmesh/gone/__init__.py").touch()
-    run("dpkg-deb", "-Znone", "--build", tree, made)
+    run("dpkg-deb", "-Znone", "--build", tree, output)
 
 
-class Trial:
+class LifecycleTest:
     """The test steps for one root. Each step starts from the state that the previous one left."""
 
-    def __init__(self, root: Root, release: Release) -> None:
+    def __init__(self, root: DebianRoot, release: DebianRelease) -> None:
         self._root, self._sh, self._release = root, root.sh, release
-        self._cluster = Cluster(root)
-        self._installing = f"dpkg --force-confold --install /srv/{release.name}.deb"
+        self._cluster = PackagedCluster(root)
+        self._install_command = f"dpkg --force-confold --install /srv/{release.name}.deb"
 
     def run(self) -> None:
         """Run all steps and print the result of each."""
@@ -75,7 +75,7 @@ class Trial:
         _expect("the unit", self._property("UnitFileState"), "disabled")
 
     def _cluster_of_three(self) -> None:
-        self._cluster.found()
+        self._cluster.create()
         _expect("the maps", self._cluster.map_names(), {"vm-a", "vm-b"})
         self._sh("pathmesh status; pathmesh dump; pathmesh metrics; pathmesh backup /srv/backup")
 
@@ -89,27 +89,27 @@ class Trial:
                 '_pathmesh_completion pathmesh; echo "${COMPREPLY[@]}"'
             )
             _expect(f"the completion of '{words}'", offered, wanted)
-        self._cluster.settle()
+        self._cluster.wait_in_sync()
 
     def _upgrade(self) -> None:
-        with self._restarts_with_all_kept():
-            self._sh(self._installing)
+        with self._expect_lossless_restart():
+            self._sh(self._install_command)
         self._sh("test ! -e /usr/lib/pathmesh/gone")
 
     def _remove_and_install_again(self) -> None:
-        with self._restarts_with_all_kept():
+        with self._expect_lossless_restart():
             self._sh("dpkg --remove pathmesh")
             _expect("the agent", self._property("ActiveState"), "inactive")
             self._sh("test ! -e /usr/lib/pathmesh")
-            self._sh(self._installing)
+            self._sh(self._install_command)
 
     def _stopped_stays_stopped(self) -> None:
-        self._sh(f"systemctl stop pathmesh; {self._installing}")
+        self._sh(f"systemctl stop pathmesh; {self._install_command}")
         _expect("the agent", self._property("ActiveState"), "inactive")
         self._sh("systemctl start pathmesh")
 
     def _upgrade_to_debian_13(self) -> None:
-        with self._restarts_with_all_kept():
+        with self._expect_lossless_restart():
             self._root.use_sources(TRIXIE.name)
             self._root.apt(f"full-upgrade /srv/{TRIXIE.name}.deb")
             self._sh(f"systemctl restart {PEERS}")
@@ -124,10 +124,10 @@ class Trial:
             sed -i s,/usr/lib/pathmesh,/opt/pathmesh/lib, /opt/pathmesh/bin/pathmesh; ln -s /opt/pathmesh/bin/pathmesh /usr/local/bin
             cp /{DOCS}/packaging/pathmesh.service /etc/systemd/system; systemctl reenable pathmesh; systemctl restart pathmesh
         """)
-        with self._restarts_with_all_kept():
+        with self._expect_lossless_restart():
             pid = self._property("MainPID")
             self._sh(f"cp /{CONFFILE} /srv; dpkg --purge pathmesh; cp /srv/pathmesh.toml /{CONFFILE}")
-            instructions = self._sh(self._installing).partition("To go over to the package")[2]
+            instructions = self._sh(self._install_command).partition("To go over to the package")[2]
             _expect("the agent from /opt", self._property("MainPID"), pid)
             commands = "\n".join(re.findall(r"(?m)^    (\S.*)", instructions))
             _expect("the manual has the same commands", commands in (TREE / "packaging/README.md").read_text(), True)
@@ -148,12 +148,12 @@ class Trial:
             print(output)
 
     @contextlib.contextmanager
-    def _restarts_with_all_kept(self) -> Iterator[None]:
+    def _expect_lossless_restart(self) -> Iterator[None]:
         state, files, invocation = self._cluster.state(), self._multipath_files(), self._property("InvocationID")
         yield
         _expect("the agent", self._property("ActiveState"), "active")
         _expect("the agent was started anew", self._property("InvocationID") != invocation, True)
-        self._cluster.settle()
+        self._cluster.wait_in_sync()
         _expect("the state", self._cluster.state(), state)
         _expect("/etc/multipath", self._multipath_files(), files)
         self._cluster.change()
@@ -165,6 +165,6 @@ class Trial:
         return self._sh(f"systemctl show --value --property={name} pathmesh")
 
 
-def _expect(what: str, actual: object, wanted: object) -> None:
-    if actual != wanted:
-        raise LabError(f"{what}: {actual!r}, but should be {wanted!r}")
+def _expect(subject: str, actual: object, expected: object) -> None:
+    if actual != expected:
+        raise LabError(f"{subject}: {actual!r}, but should be {expected!r}")

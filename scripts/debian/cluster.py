@@ -6,16 +6,16 @@ from typing import Any
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, write_luns
 from scripts.debian.build import CONFFILE
-from scripts.debian.root import Root
+from scripts.debian.root import DebianRoot
 
 PEERS = "peer@n2 peer@n3"
-_PEER = "[Service]\nType=notify\nExecStart=/usr/bin/pathmesh --config /srv/%i/pathmesh.toml agent\n"
-_HOST = """\
+_PEER_UNIT = "[Service]\nType=notify\nExecStart=/usr/bin/pathmesh --config /srv/%i/pathmesh.toml agent\n"
+_HOST_UNIT = """\
 [Service]
 ExecStart=/usr/bin/pathmesh simulate-host --socket /srv/%i/multipathd.sock --etc-dir /srv/%i/etc --luns /srv/%i/luns.toml \
 --program /srv/%i/multipathd
 """
-_FIRST = """\
+_N1_SETTINGS = """\
 [gossip]
 listen = "tcp://127.0.0.1:7946"
 join_listen = "tcp://127.0.0.1:7947"
@@ -28,15 +28,15 @@ debounce_ms = 200
 """
 
 
-class Cluster:
+class PackagedCluster:
     """The three nodes, run by the installed program."""
 
-    def __init__(self, root: Root) -> None:
+    def __init__(self, root: DebianRoot) -> None:
         self._root = root
         self._nodes = [Node(f"n{n}", root.path / f"srv/n{n}", (8000 + n, 8000 + n, 9000 + n)) for n in (1, 2, 3)]
         self._retries = 10
 
-    def found(self) -> None:
+    def create(self) -> None:
         """Set up the cluster as the manual describes, with the LUNs `vm-a` and `vm-b`."""
         self._prepare()
         sh = self._root.sh
@@ -60,9 +60,9 @@ class Cluster:
                 60,
                 0.3,
             )
-        self.settle()
+        self.wait_in_sync()
 
-    def settle(self) -> None:
+    def wait_in_sync(self) -> None:
         """Wait until all three nodes have applied the configuration."""
         self._root.sh("timeout 90 pathmesh config rollout --wait")
 
@@ -86,9 +86,9 @@ class Cluster:
             node.prepare()
             settings = node.directory / "pathmesh.toml"
             settings.write_text(settings.read_text().replace(str(path), ""))
-        (path / CONFFILE).write_text(_FIRST)
+        (path / CONFFILE).write_text(_N1_SETTINGS)
         units = path / "etc/systemd/system"
-        (units / "peer@.service").write_text(_PEER)
-        (units / "simulated-host@.service").write_text(_HOST)
-        (units / "simulated-host@n1.service").write_text(_HOST.replace("/srv/%i/etc", "/etc/multipath"))
+        (units / "peer@.service").write_text(_PEER_UNIT)
+        (units / "simulated-host@.service").write_text(_HOST_UNIT)
+        (units / "simulated-host@n1.service").write_text(_HOST_UNIT.replace("/srv/%i/etc", "/etc/multipath"))
         (path / "etc/multipath").mkdir(exist_ok=True)

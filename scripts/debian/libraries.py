@@ -18,15 +18,15 @@ _DEBIAN_NAMES = {"pynacl": "nacl", "pyzmq": "zmq"}
 _RELATIONS = {">=": ">=", "<": "<<"}
 
 
-def _needs(project: Distribution, python: str) -> list[Requirement]:
+def _requirements(project: Distribution, python: str) -> list[Requirement]:
     environment = {"extra": "", "python_version": python, "python_full_version": f"{python}.2"}
     return [req for req in map(Requirement, project.requires or ()) if req.marker is None or req.marker.evaluate(environment)]
 
 
-def of_debian(project: Distribution) -> list[str]:
+def debian_depends(project: Distribution) -> list[str]:
     """Return the Debian 13 package relations that correspond to the project's requirements."""
     depends = ["python3 (>= 3.13)"]
-    for requirement in _needs(project, "3.13"):
+    for requirement in _requirements(project, "3.13"):
         name = canonicalize_name(requirement.name)
         package = f"python3-{_DEBIAN_NAMES.get(name, name)}"
         if any(bound.operator not in _RELATIONS for bound in requirement.specifier):
@@ -48,14 +48,14 @@ def bundle(project: Distribution, target: Path, work: Path) -> list[str]:
     )  # fmt: skip
     locked = {canonicalize_name(library.name): library for library in distributions(path=[str(work)])}
     bundled: dict[str, Distribution] = {}
-    pending = _needs(project, "3.11")
+    pending = _requirements(project, "3.11")
     while pending:
         name = canonicalize_name(pending.pop().name)
         if name not in locked:
             raise LabError(f"{LOCK} lacks {name}", "run ./scripts/lock")
         if name not in bundled:
             bundled[name] = locked[name]
-            pending += _needs(locked[name], "3.11")
+            pending += _requirements(locked[name], "3.11")
     for library in bundled.values():
         for file in library.files or ():
             if not {"..", "tests", "__pycache__"} & set(file.parts):

@@ -8,14 +8,20 @@ from dataclasses import fields
 import click
 
 from agent.cli.root import root
-from agent.settings.file import DEFAULT_PATH, TABLES, kind_of
+from agent.settings.file import DEFAULT_PATH, SETTINGS_TABLES, value_type_of
 
 
-def pages(version: str, date: str) -> dict[str, str]:
+def man_pages(version: str, date: str) -> dict[str, str]:
     """Return the pages by file name: `pathmesh.1`, one for each command with its subcommands, and `pathmesh.toml.5`."""
 
     def page(name: str, section: int, summary: str, body: Iterable[str]) -> tuple[str, str]:
-        head = [f'.TH {name.upper()} {section} {date} "Pathmesh {version}"', ".nh", ".ad l", ".SH NAME", f"{name} \\- {escaped(summary)}"]
+        head = [
+            f'.TH {name.upper()} {section} {date} "Pathmesh {version}"',
+            ".nh",
+            ".ad l",
+            ".SH NAME",
+            f"{name} \\- {escape_roff(summary)}",
+        ]
         others = "pathmesh.toml(5), multipath.conf(5), multipathd(8)" if name == "pathmesh" else "pathmesh(1)"
         return f"{name}.{section}", "\n".join([*head, *body, ".SH SEE ALSO", f"{others}, /usr/share/doc/pathmesh", ""])
 
@@ -29,7 +35,7 @@ def pages(version: str, date: str) -> dict[str, str]:
     )
 
 
-def escaped(line: str) -> str:
+def escape_roff(line: str) -> str:
     """Escape a line so that roff prints it literally. Text between backticks becomes bold."""
     line = line.translate({ord("\\"): r"\e", ord("-"): r"\-", ord("'"): r"\(aq", ord("~"): r"\(ti", ord("^"): r"\(ha"})
     line = re.sub(r"`([^`]+)`", r"\\fB\1\\fR", line)
@@ -48,7 +54,7 @@ def _summary(context: click.Context) -> str:
 
 
 def _usage(context: click.Context) -> str:
-    return escaped(" ".join([context.command_path, *context.command.collect_usage_pieces(context)]))
+    return escape_roff(" ".join([context.command_path, *context.command.collect_usage_pieces(context)]))
 
 
 def _command(context: click.Context) -> Iterator[str]:
@@ -67,31 +73,37 @@ def _subcommands(context: click.Context, heading: tuple[str, ...] = (".SH COMMAN
 def _overview(context: click.Context) -> Iterator[str]:
     yield ".SH COMMANDS"
     for child in _children(context):
-        yield from (".TP", escaped(f"`pathmesh-{child.info_name}`(1)"), escaped(_summary(child)))
+        yield from (".TP", escape_roff(f"`pathmesh-{child.info_name}`(1)"), escape_roff(_summary(child)))
 
 
 def _prose(context: click.Context) -> Iterator[str]:
     for block in inspect.cleandoc(context.command.help or "").split("\n\n"):
         yield ".PP"
         if block.startswith("\b"):
-            yield from (".EX", *map(escaped, block.splitlines()[1:]), ".EE")
+            yield from (".EX", *map(escape_roff, block.splitlines()[1:]), ".EE")
         else:
-            yield escaped(" ".join(block.split()))
+            yield escape_roff(" ".join(block.split()))
 
 
 def _options(context: click.Context) -> Iterator[str]:
     for option in context.command.params:
         if isinstance(option, click.Option) and (record := option.get_help_record(context)):
             environment = f" Environment: `{option.envvar}`." if option.envvar else ""
-            yield from (".TP", escaped(f"`{record[0]}`"), escaped(" ".join(record[1].split()) + environment))
+            yield from (".TP", escape_roff(f"`{record[0]}`"), escape_roff(" ".join(record[1].split()) + environment))
 
 
 def _settings() -> Iterator[str]:
     yield ".SH DESCRIPTION"
-    yield escaped(f"`{DEFAULT_PATH}` is TOML, and is read when the agent starts. `pathmesh settings check` shows all that is wrong in it.")
-    for name, table in TABLES.items():
-        yield from (f".SS [{name}]", escaped(" ".join((table.__doc__ or "").split())))
+    yield escape_roff(
+        f"`{DEFAULT_PATH}` is TOML, and is read when the agent starts. `pathmesh settings check` shows all that is wrong in it."
+    )
+    for name, table in SETTINGS_TABLES.items():
+        yield from (f".SS [{name}]", escape_roff(" ".join((table.__doc__ or "").split())))
         for row in fields(table):
-            kind = kind_of(row)
+            kind = value_type_of(row)
             default = row.metadata["shown"] or kind.show(row.default)
-            yield from (".TP", escaped(f"`{row.name}`"), escaped(f"{row.metadata['doc']} Accepts {kind.expected}. Default: {default}."))
+            yield from (
+                ".TP",
+                escape_roff(f"`{row.name}`"),
+                escape_roff(f"{row.metadata['doc']} Accepts {kind.expected}. Default: {default}."),
+            )

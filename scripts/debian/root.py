@@ -15,12 +15,12 @@ from scripts.hostlab.errors import LabError
 from scripts.hostlab.packages import network_options, sources_of
 
 _ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
-_MAY_RUN = ("systemd-journald", "pathmesh", "peer", "simulated-host")
+_ALLOWED_UNITS = ("systemd-journald", "pathmesh", "peer", "simulated-host")
 """The only units that may start. The real multipathd and udev are installed but must not touch this machine's kernel."""
 
 
 @dataclass(frozen=True)
-class Root:
+class DebianRoot:
     """A running root: its directory on this machine and the PID of its systemd."""
 
     path: Path
@@ -56,7 +56,7 @@ class Root:
         self.sh("apt-get -q --error-on=any update", online=True)
 
 
-def bootstrap(release: str, mmdebstrap: Path, path: Path) -> None:
+def bootstrap_root(release: str, mmdebstrap: Path, path: Path) -> None:
     """Create a root at `path` with the essential packages, apt and systemd."""
     with tempfile.TemporaryDirectory() as directory:
         run(
@@ -68,12 +68,12 @@ def bootstrap(release: str, mmdebstrap: Path, path: Path) -> None:
     for kind in ("service", "socket", "mount", "automount", "swap", "timer", "path"):
         (path / f"etc/systemd/system/{kind}.d").mkdir()
         (path / f"etc/systemd/system/{kind}.d/may-run.conf").write_text("[Unit]\nConditionPathExists=/etc/may-run/%p\n")
-    for name in _MAY_RUN:
+    for name in _ALLOWED_UNITS:
         (path / "etc/may-run" / name).mkdir(parents=True)
 
 
 @contextlib.contextmanager
-def booted(path: Path) -> Iterator[Root]:
+def booted(path: Path) -> Iterator[DebianRoot]:
     """Boot the root and yield it. On exit, only its directory remains."""
     unshare = ["unshare", "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--kill-child", Path(__file__).with_name("boot"), path]
     with _control_group() as group:
@@ -87,7 +87,7 @@ def booted(path: Path) -> Iterator[Root]:
                 return next((pid for pid in pids if Path(f"/proc/{pid}/comm").read_text() == "systemd\n"), None)
 
             try:
-                root = Root(path, wait_for(f"{path.name} has its systemd", systemd, 60))
+                root = DebianRoot(path, wait_for(f"{path.name} has its systemd", systemd, 60))
                 wait_for(f"{path.name} is up", lambda: root.sh("systemctl is-active basic.target || true") == "active", 60, 0.2)
                 yield root
             finally:

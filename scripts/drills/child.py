@@ -6,12 +6,12 @@ import sys
 from pathlib import Path
 
 from scripts.drills.catalogue import DRILLS
-from scripts.drills.harness import Rig
+from scripts.drills.harness import DrillHarness
 
 if __name__ == "__main__":
     name, directory, seed = sys.argv[1:]
-    rig = Rig(Path(directory), int(seed))
+    rig = DrillHarness(Path(directory), int(seed))
     try:
-        print(json.dumps(dataclasses.asdict(DRILLS[name].play(rig))), flush=True)
+        print(json.dumps(dataclasses.asdict(DRILLS[name].run(rig))), flush=True)
     finally:
         rig.cluster.stop()

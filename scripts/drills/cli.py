@@ -13,7 +13,7 @@ from pathlib import Path
 
 from scripts.drills.catalogue import DRILLS, sample
 from scripts.drills.drill import Drill
-from scripts.drills.runner import run
+from scripts.drills.runner import run_drill
 
 
 def main() -> int:
@@ -35,7 +35,7 @@ def main() -> int:
         signal.signal(number, signal.default_int_handler)
     root, status = Path(tempfile.mkdtemp(prefix="pathmesh-faults-")), 130
     try:
-        status = report(drills, root, options.seed, options.jobs)
+        status = run_drills(drills, root, options.seed, options.jobs)
     except KeyboardInterrupt:
         print("faults: interrupted", file=sys.stderr)
     if status == 1:
@@ -45,13 +45,13 @@ def main() -> int:
     return status
 
 
-def report(drills: list[Drill], top: Path, seed: int, jobs: int) -> int:
+def run_drills(drills: list[Drill], root: Path, seed: int, jobs: int) -> int:
     """Run the drills, printing a line as each one ends and then a summary. Return 1 if any drill failed."""
     started, stop, pool = time.monotonic(), threading.Event(), ThreadPoolExecutor(jobs)
     try:
-        running = {pool.submit(run, drill, top, seed, stop): drill for drill in sorted(drills, key=lambda drill: not drill.long)}
+        running = {pool.submit(run_drill, drill, root, seed, stop): drill for drill in sorted(drills, key=lambda drill: not drill.long)}
         for future in as_completed(running):
-            print(running[future].line(future.result()), flush=True)
+            print(running[future].format_result(future.result()), flush=True)
     finally:
         stop.set()
         pool.shutdown(cancel_futures=True)

@@ -6,21 +6,21 @@ from dataclasses import dataclass
 from http.client import HTTPException
 from typing import Literal
 
-from scripts.drills.harness import EditsMissing, Rig
-from scripts.drills.machine import Need, Unavailable
+from scripts.drills.harness import DrillHarness, EditsMissing
+from scripts.drills.machine import Requirement, Unavailable
 
-Act = Callable[[Rig], str]
+DrillFunction = Callable[[DrillHarness], str]
 
 
 @dataclass(frozen=True)
-class Outcome:
+class DrillResult:
     """The result of a drill. `lost` is None if the drill aborted with the fault still active, or if a node could not be queried."""
 
     verdict: Literal["ok", "BROKEN", "LOST", "skipped"]
-    seen: str
+    observed: str
     acknowledged: int = 0
     lost: int | None = None
-    healed: float | None = None
+    recovery_seconds: float | None = None
 
     @property
     def failed(self) -> bool:
@@ -33,43 +33,47 @@ class Drill:
 
     number: int
     promised: str
-    act: Act
+    act: DrillFunction
     how: str = ""
-    need: Need | None = None
+    need: Requirement | None = None
     long: bool = False
 
     @property
     def name(self) -> str:
         return self.act.__name__.replace("_", "-")
 
-    def play(self, rig: Rig) -> Outcome:
+    def run(self, rig: DrillHarness) -> DrillResult:
         """Inject the fault, wait for the cluster to converge, and count the lost edits."""
         try:
             observed, passed, settled = self.act(rig), True, True
-            rig.settle()
+            rig.wait_converged()
         except Unavailable as reason:
-            return Outcome("skipped", str(reason))
+            return DrillResult("skipped", str(reason))
         except Exception as error:
             traceback.print_exc()
             observed, passed, settled = f"{type(error).__name__}: {error}"[:600], False, isinstance(error, EditsMissing)
         try:
-            lost = len(rig.ledger.missing(rig.holders)) if settled else None
+            lost = len(rig.edits.missing(rig.replicas)) if settled else None
         except (OSError, KeyError, HTTPException):
             lost, passed = None, False
-        return Outcome("LOST" if lost else "ok" if passed else "BROKEN", observed, len(rig.ledger.acknowledged), lost, rig.healed)
+        return DrillResult(
+            "LOST" if lost else "ok" if passed else "BROKEN", observed, len(rig.edits.acknowledged), lost, rig.recovery_seconds
+        )
 
-    def line(self, outcome: Outcome) -> str:
+    def format_result(self, outcome: DrillResult) -> str:
         """Format the result as one line."""
         head = f"{self.number:2} {self.name:20} {outcome.verdict:7}"
-        observed = " ".join(outcome.seen.split())
+        observed = " ".join(outcome.observed.split())
         if outcome.verdict == "skipped":
             return f"{head} {observed}"
         lost = f"{'?' if outcome.lost is None else outcome.lost} of {outcome.acknowledged}"
-        healed = "-" if outcome.healed is None or outcome.failed else f"{outcome.healed:.1f} s"
+        healed = "-" if outcome.recovery_seconds is None or outcome.failed else f"{outcome.recovery_seconds:.1f} s"
         how = f" | how: {self.how}" if self.how else ""
         return f"{head} lost {lost:9} healed {healed:>6} | promised: {self.promised} | seen: {observed}{how}"
 
 
-def drill(number: int, promised: str, *, how: str = "", need: Need | None = None, long: bool = False) -> Callable[[Act], Drill]:
+def drill(
+    number: int, promised: str, *, how: str = "", need: Requirement | None = None, long: bool = False
+) -> Callable[[DrillFunction], Drill]:
     """Return a decorator that turns a function into a `Drill`."""
     return lambda act: Drill(number, promised, act, how, need, long)

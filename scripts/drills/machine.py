@@ -7,10 +7,10 @@ from pathlib import Path
 
 RELEASED = "048aaa6"
 CHECKOUT = Path(__file__).parents[2]
-OWN_MOUNTS = ("unshare", "--mount") if os.geteuid() == 0 else ("unshare", "--map-root-user", "--mount")
+UNSHARE_MOUNTS = ("unshare", "--mount") if os.geteuid() == 0 else ("unshare", "--map-root-user", "--mount")
 
 
-class Need(enum.Enum):
+class Requirement(enum.Enum):
     """A capability that is not available to every user on every machine."""
 
     ROOT = "root and setpriv, to be other users"
@@ -22,12 +22,12 @@ class Unavailable(Exception):
     """The machine lacks something that the drill requires, so the drill is skipped."""
 
 
-def why_not(need: Need, directory: Path) -> str:
+def skip_reason(need: Requirement, directory: Path) -> str:
     """Test a requirement. Return the reason why it is not met, or an empty string if it is."""
     probe = {
-        Need.ROOT: ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "true"),
-        Need.MOUNTS: (*OWN_MOUNTS, "mount", "-t", "tmpfs", "none", str(directory)),
-        Need.HISTORY: ("git", "-C", str(CHECKOUT), "cat-file", "-e", f"{RELEASED}^{{tree}}"),
+        Requirement.ROOT: ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "true"),
+        Requirement.MOUNTS: (*UNSHARE_MOUNTS, "mount", "-t", "tmpfs", "none", str(directory)),
+        Requirement.HISTORY: ("git", "-C", str(CHECKOUT), "cat-file", "-e", f"{RELEASED}^{{tree}}"),
     }[need]
     try:
         result = subprocess.run(probe, capture_output=True, text=True, timeout=60, check=False)

@@ -11,19 +11,19 @@ import threading
 import time
 from pathlib import Path
 
-from scripts.drills.drill import Drill, Outcome
-from scripts.drills.machine import CHECKOUT, OWN_MOUNTS, Need, why_not
+from scripts.drills.drill import Drill, DrillResult
+from scripts.drills.machine import CHECKOUT, UNSHARE_MOUNTS, Requirement, skip_reason
 
 DRILL_SECONDS = 1200
 
 
-def run(drill: Drill, top: Path, seed: int, stop: threading.Event) -> Outcome:
+def run_drill(drill: Drill, root: Path, seed: int, stop: threading.Event) -> DrillResult:
     """Run one drill in a directory below `root`, which is kept if the drill fails. Setting `stop` aborts the drill."""
-    if drill.need and (reason := why_not(drill.need, top)):
-        return Outcome("skipped", reason)
-    directory = top / str(drill.number)
+    if drill.need and (reason := skip_reason(drill.need, root)):
+        return DrillResult("skipped", reason)
+    directory = root / str(drill.number)
     directory.mkdir()
-    prefix = OWN_MOUNTS if drill.need is Need.MOUNTS else ()
+    prefix = UNSHARE_MOUNTS if drill.need is Requirement.MOUNTS else ()
     command = [*prefix, sys.executable, "-m", "scripts.drills.child", drill.name, str(directory), str(seed)]
     # A drill starts hundreds of processes, so bytecode caching is enabled. Its checks are assertions, so optimisation is disabled.
     env = os.environ | {"PYTHONDONTWRITEBYTECODE": "", "PYTHONOPTIMIZE": ""}
@@ -40,8 +40,8 @@ def run(drill: Drill, top: Path, seed: int, stop: threading.Event) -> Outcome:
             os.killpg(child.pid, signal.SIGKILL)
         output, _ = child.communicate()
     if not output:
-        return Outcome("BROKEN", f"no outcome after {time.monotonic() - started:.0f} s; exit {child.returncode}")
-    outcome = Outcome(**json.loads(output))
+        return DrillResult("BROKEN", f"no outcome after {time.monotonic() - started:.0f} s; exit {child.returncode}")
+    outcome = DrillResult(**json.loads(output))
     if not outcome.failed:
         shutil.rmtree(directory)
     return outcome

@@ -15,21 +15,21 @@ import click
 from scripts.fuzzing.mutators import INPUT_BYTES
 from scripts.fuzzing.targets import TARGETS
 
-AT_A_TIME = 2
+PARALLEL_TARGETS = 2
 HANG_SECONDS = 60
 """The wall-clock limit for one input. The slowest inputs take less than a second, but a busy machine must not look like a hang."""
-START_SECONDS = 300
+STARTUP_SECONDS = 300
 """The time allowed for a fuzzing process to start and to exit."""
-MEMORY_MIB = 1024
-FOUND = Path("build/fuzz")
+RSS_LIMIT_MIB = 1024
+ARTIFACT_DIR = Path("build/fuzz")
 _LINES_SHOWN = 40
 
 
-class Outcome(NamedTuple):
+class FuzzResult(NamedTuple):
     """Whether a target passed, and the text to print."""
 
-    held: bool
-    words: str
+    passed: bool
+    summary: str
 
 
 @click.command(epilog=f"Targets: {', '.join(TARGETS)}.")
@@ -50,42 +50,42 @@ def main(names: tuple[str, ...], seconds: int, runs: int | None, seed: int, repl
         raise click.ClickException("atheris is not installed: it is locked for x86_64 only")
     options = [f"-seed={seed}", f"-max_total_time={seconds}", f"-runs={runs or -1}"]
     passed = True
-    with ThreadPoolExecutor(AT_A_TIME) as pool:
+    with ThreadPoolExecutor(PARALLEL_TARGETS) as pool:
         for outcome in pool.map(lambda name: fuzz(name, options, seconds), names):
-            click.echo(outcome.words)
-            passed &= outcome.held
+            click.echo(outcome.summary)
+            passed &= outcome.passed
     sys.exit(0 if passed else 1)
 
 
-def fuzz(name: str, options: list[str], seconds: int) -> Outcome:
+def fuzz(name: str, options: list[str], seconds: int) -> FuzzResult:
     """Fuzz one target, starting from its samples. `options` are passed to libFuzzer."""
-    FOUND.mkdir(parents=True, exist_ok=True)
-    limits = [f"-max_len={INPUT_BYTES}", f"-timeout={HANG_SECONDS}", f"-rss_limit_mb={MEMORY_MIB}"]
+    ARTIFACT_DIR.mkdir(parents=True, exist_ok=True)
+    limits = [f"-max_len={INPUT_BYTES}", f"-timeout={HANG_SECONDS}", f"-rss_limit_mb={RSS_LIMIT_MIB}"]
     with TemporaryDirectory() as corpus:
         files = [Path(corpus, str(number)) for number in range(len(TARGETS[name].samples))]
         for file, sample in zip(files, TARGETS[name].samples, strict=True):
             file.write_bytes(sample)
         # List the files instead of passing the directory, whose order depends on the file system.
-        inputs = [f"-seed_inputs={','.join(map(str, files))}", "-len_control=0", f"-artifact_prefix={FOUND}/{name}-"]
+        inputs = [f"-seed_inputs={','.join(map(str, files))}", "-len_control=0", f"-artifact_prefix={ARTIFACT_DIR}/{name}-"]
         try:
             result = subprocess.run(
                 [sys.executable, "-m", "scripts.fuzzing.guided", name, *options, *limits, *inputs],
                 env={**os.environ, "PYTHONHASHSEED": "0"},
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
-                timeout=seconds + HANG_SECONDS + START_SECONDS,
+                timeout=seconds + HANG_SECONDS + STARTUP_SECONDS,
                 check=False,
             )
         except subprocess.TimeoutExpired as timeout:
-            return Outcome(False, f"{name}: FAILED: it did not end within {timeout.timeout:.0f} s")
-    return outcome_of(name, result.returncode, result.stdout.decode(errors="replace"))
+            return FuzzResult(False, f"{name}: FAILED: it did not end within {timeout.timeout:.0f} s")
+    return parse_fuzzer_output(name, result.returncode, result.stdout.decode(errors="replace"))
 
 
-def outcome_of(name: str, status: int, log: str) -> Outcome:
+def parse_fuzzer_output(name: str, status: int, log: str) -> FuzzResult:
     """Interpret libFuzzer's exit status and output. A run that did not finish counts as a failure."""
     end = re.search(r"^#(\d+)\s+DONE\s+cov: (\d+)", log, re.MULTILINE)
     if status == 0 and end:
-        return Outcome(True, f"{name}: holds: {int(end[1]):,} inputs, {int(end[2]):,} branches")
+        return FuzzResult(True, f"{name}: holds: {int(end[1]):,} inputs, {int(end[2]):,} branches")
     lines = [line[:200] for line in log.splitlines() if line and not line.startswith(("#", "INFO:"))][-_LINES_SHOWN:]
     lines += [f"again: ./scripts/fuzz {name} --replay {file}" for file in re.findall(r"Test unit written to (\S+)", log)]
-    return Outcome(False, "\n  ".join([f"{name}: FAILED", *lines]))
+    return FuzzResult(False, "\n  ".join([f"{name}: FAILED", *lines]))

@@ -7,18 +7,20 @@ from random import Random
 
 import atheris
 
-from scripts.fuzzing.mutators import COUNTS, WORDS, Change, changed
+from scripts.fuzzing.mutators import HOSTILE_TOKENS, REPEAT_COUNTS, Mutation, apply_mutation
 
 ADDRESS_SPACE_BYTES = 2 << 30
 """The address space limit. libFuzzer checks memory only once a second, which is too late for a single large allocation."""
 
 
-def mutate(data: bytes, most: int, seed: int) -> bytes:
+def mutate(data: bytes, max_size: int, seed: int) -> bytes:
     """Mutate an input, usually with libFuzzer's own mutators. The rest add deep nesting and huge numbers, which those find too slowly."""
     if seed % 4:
-        return bytes(atheris.Mutate(data, min(most, len(data) + 256)))
+        return bytes(atheris.Mutate(data, min(max_size, len(data) + 256)))
     random = Random(seed)
-    return changed(data, Change(random.randint(0, len(data)), random.randrange(4), random.choice(WORDS), random.choice(COUNTS)))[:most]
+    return apply_mutation(
+        data, Mutation(random.randint(0, len(data)), random.randrange(4), random.choice(HOSTILE_TOKENS), random.choice(REPEAT_COUNTS))
+    )[:max_size]
 
 
 def main() -> None:

@@ -12,7 +12,7 @@ from agent.web.connections import PageProtocol
 from agent.web.headers import check_origin, cookie_of
 from scripts.fuzzing.peers import MayRefuse
 
-REQUESTS = (
+REQUEST_SAMPLES = (
     b"GET /v1/luns/a%20b?x=1&y=%ff HTTP/1.1\r\nHost: 127.0.0.1:7948\r\nCookie: a=b; session=c\r\nSec-Fetch-Site: none\r\n\r\n",
     b"PUT /v1/config HTTP/1.1\r\nHost: [::1]\r\nOrigin: http://[::1]\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n{}",
     b"POST / HTTP/1.1\r\nHost: localhost\r\nOrigin: http://localhost\r\nTransfer-Encoding: chunked\r\n\r\n1;a\r\nx\r\n0\r\nT: 1\r\n\r\n",
@@ -45,27 +45,27 @@ class _Connection(asyncio.Transport):
     resume_reading = pause_reading
 
 
-def request(data: bytes) -> bool:
+def fuzz_request(data: bytes) -> bool:
     """Check that no input, whole or in pieces, raises an exception or leaves a connection behind."""
-    asyncio.run(_served([data[: len(data) // 2], data[len(data) // 2 : -1], data[-1:]]))
-    return b"HTTP/1.1 204" in asyncio.run(_served([data]))
+    asyncio.run(_serve([data[: len(data) // 2], data[len(data) // 2 : -1], data[-1:]]))
+    return b"HTTP/1.1 204" in asyncio.run(_serve([data]))
 
 
-def _judged(asked: Request) -> int:
+def _check_request(incoming: Request) -> int:
     with MayRefuse():
-        check_origin(asked.method, asked.headers)
-        asked.state.assign_session(cookie_of(asked.headers.get("cookie", ""), "session"))
-        asked.query_params.multi_items()
+        check_origin(incoming.method, incoming.headers)
+        incoming.state.assign_session(cookie_of(incoming.headers.get("cookie", ""), "session"))
+        incoming.query_params.multi_items()
         return 204
     return 403
 
 
-async def _served(pieces: list[bytes]) -> bytes:
+async def _serve(pieces: list[bytes]) -> bytes:
     errors: list[Exception] = []
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         try:
-            await Response(status_code=_judged(Request(scope)))(scope, receive, send)
+            await Response(status_code=_check_request(Request(scope)))(scope, receive, send)
         except Exception as error:  # the server would only log it
             errors.append(error)
 

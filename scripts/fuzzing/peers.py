@@ -5,11 +5,11 @@ from pathlib import Path
 
 import msgspec
 
-from gossip.join.client import accepted
+from gossip.join.client import check_join_reply
 from gossip.join.messages import JoinMember, JoinReply, JoinRequest, decode_request
-from gossip.join.token_text import wrap
+from gossip.join.token_text import encode_token_text
 from gossip.join.tokens import JoinToken
-from gossip.wire.codec import HEADER_BYTES, BadMessage, UnknownClass, decode, encode
+from gossip.wire.codec import HEADER_BYTES, BadMessage, UnknownClass, decode_message, encode_message
 from gossip.wire.messages import SESSION_BYTES, Delta
 from store.errors import PathmeshError
 from store.replica.edits import EditError, decode_edit
@@ -20,9 +20,9 @@ _MEMBER = JoinMember(name="n1", actor=bytes(16), curve_key="a" * 40, signing_key
 _REQUEST = JoinRequest(version_min=1, version_max=1, token_id=_TOKEN.id, secret=_TOKEN.secret, **msgspec.structs.asdict(_MEMBER))
 _REPLY = JoinReply(ok=True, code="ok", message="welcome", hint="none", cluster="c" * 32, sponsor="n1", members=(_MEMBER,))
 
-MESSAGES = tuple(path.read_bytes() for path in sorted(Path(__file__).parents[2].glob("tests/data/golden/frames-*/*.frames")))
-JOINS = (msgspec.msgpack.encode(_REQUEST), msgspec.msgpack.encode(_REPLY))
-TOKENS = (_TOKEN.text().encode(), msgspec.msgpack.encode(_TOKEN))
+MESSAGE_SAMPLES = tuple(path.read_bytes() for path in sorted(Path(__file__).parents[2].glob("tests/data/golden/frames-*/*.frames")))
+JOIN_SAMPLES = (msgspec.msgpack.encode(_REQUEST), msgspec.msgpack.encode(_REPLY))
+TOKEN_SAMPLES = (_TOKEN.text().encode(), msgspec.msgpack.encode(_TOKEN))
 
 
 class MayRefuse:
@@ -38,13 +38,13 @@ class MayRefuse:
         return True
 
 
-def codec(data: bytes) -> bool:
+def fuzz_codec(data: bytes) -> bool:
     """Check that a header and body are either rejected or can be re-encoded. Also try them with a corrected length field."""
     header, body = data[:HEADER_BYTES], data[HEADER_BYTES:]
     with suppress(BadMessage, UnknownClass):
-        decode(header, body)
+        decode_message(header, body)
     try:
-        message = decode(header[: -SESSION_BYTES - 4] + len(body).to_bytes(4) + header[-SESSION_BYTES:], body)
+        message = decode_message(header[: -SESSION_BYTES - 4] + len(body).to_bytes(4) + header[-SESSION_BYTES:], body)
     except (BadMessage, UnknownClass) as refusal:
         assert str(refusal).isprintable(), ascii(refusal)
         return False
@@ -52,29 +52,29 @@ def codec(data: bytes) -> bool:
         with suppress(EditError):
             decode_edit(raw)
     try:
-        frames = encode(message)
+        frames = encode_message(message)
     except BadMessage:  # with its omitted fields filled in, the message exceeds the size limit
         return True
-    assert encode(decode(*frames)) == frames
+    assert encode_message(decode_message(*frames)) == frames
     return True
 
 
-def join(data: bytes) -> bool:
+def fuzz_join(data: bytes) -> bool:
     """Check that a join request or reply is either rejected or survives a round trip."""
     with MayRefuse():
         request = decode_request(data)
         assert decode_request(msgspec.msgpack.encode(request)) == request
         return True
     with MayRefuse():
-        reply = accepted(_ENDPOINT, data)
-        assert reply.ok and accepted(_ENDPOINT, msgspec.msgpack.encode(reply)) == reply
+        reply = check_join_reply(_ENDPOINT, data)
+        assert reply.ok and check_join_reply(_ENDPOINT, msgspec.msgpack.encode(reply)) == reply
         return True
     return False
 
 
-def token(data: bytes) -> bool:
+def fuzz_token(data: bytes) -> bool:
     """Check that a token is either rejected or survives a round trip. Try the bytes as its text, and as a payload with a valid checksum."""
-    for text in (data.decode(errors="surrogateescape"), wrap(data)):
+    for text in (data.decode(errors="surrogateescape"), encode_token_text(data)):
         with MayRefuse():
             parsed = JoinToken.parse(text)
             assert JoinToken.parse(parsed.text()) == parsed

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from scripts.fuzzing import http, peers, texts
 
 
-class Target(NamedTuple):
+class FuzzTarget(NamedTuple):
     """A fuzz target. `check` raises if the parser violates its contract, and otherwise returns whether the input was accepted.
 
     All `samples` are accepted inputs.
@@ -17,11 +17,11 @@ class Target(NamedTuple):
 
 
 TARGETS = {
-    "codec": Target(peers.codec, peers.MESSAGES),
-    "join": Target(peers.join, peers.JOINS),
-    "tokens": Target(peers.token, peers.TOKENS),
-    "http": Target(http.request, http.REQUESTS),
-    "section-config": Target(texts.sections, texts.SECTIONS),
-    "multipath-conf": Target(texts.multipath_conf, texts.CONFS),
-    "multipathd": Target(texts.answer, texts.ANSWERS),
+    "codec": FuzzTarget(peers.fuzz_codec, peers.MESSAGE_SAMPLES),
+    "join": FuzzTarget(peers.fuzz_join, peers.JOIN_SAMPLES),
+    "tokens": FuzzTarget(peers.fuzz_token, peers.TOKEN_SAMPLES),
+    "http": FuzzTarget(http.fuzz_request, http.REQUEST_SAMPLES),
+    "section-config": FuzzTarget(texts.fuzz_sections, texts.SECTION_SAMPLES),
+    "multipath-conf": FuzzTarget(texts.fuzz_multipath_conf, texts.CONF_SAMPLES),
+    "multipathd": FuzzTarget(texts.fuzz_daemon_reply, texts.REPLY_SAMPLES),
 }

@@ -15,18 +15,18 @@ from store.text_decoding import InvalidText, read_text
 
 _CAPTURE = Path(__file__).parents[2] / "tests/data/captures/09_healthy_queue"
 
-SECTIONS = (
+SECTION_SAMPLES = (
     b"defaults: global\n\tno-path-retry 12\n\nwwid: 35000c500a0b00001\n\tcomment caf%C3%A9%0Atwo\n\tdisable\n\talias data\n\n",
     b"# remark\r\nlvm: san\r\n\tvgname=vg\r\n\tcomment = caf\xe9\r\n\tshared 1\r\n\tnodes n1,n2\r\n",
     "iscsi: array\n\tportal 127.0.0.1\n\ttarget iqn.2001-01.example:a\n".encode("utf-16"),
 )
-CONFS = (
+CONF_SAMPLES = (
     (_CAPTURE / "config_local.out").read_bytes(),
     b'blacklist {\n\tdevnode "!^(sd[a-z]{1,3}|[[:digit:]]+)$" # remark\n\tdevice {\n\t\tvendor "A""B"\n\t\tproduct .*\n\t}\n}\n',
     b'overrides {\n\tno_path_retry 12\n\tdev_loss_tmo "30"\n\tfeatures "1 queue_if_no_path"\n\tpath_selector "round-robin 0"\n}\n',
     b"multipaths {\n\tmultipath {\n\t\twwid 35000c500a0b00001\n\t\talias data\n\t\tmode 0600\n\t\treservation_key 0x1\n\t}\n}\n",
 )
-ANSWERS = (
+REPLY_SAMPLES = (
     (_CAPTURE / "maps.json.out").read_bytes(),
     b'a log line\n{"new": [1], "maps": [{\n"name" : "a"b",\n"uuid" : "36001",\n"path_groups": [{"pri": 1, "paths": [{"dev": 1}]}]}]}',
     b"35000c500a0b00001|1.5T\n",
@@ -35,11 +35,11 @@ ANSWERS = (
 )
 
 
-def sections(data: bytes) -> bool:
+def fuzz_sections(data: bytes) -> bool:
     """Check that input which parses without issues can be written, and that both output styles parse back to the same document."""
     read_storage_cfg(data)
     try:
-        text = read_text(data, section_config.own_words)
+        text = read_text(data, section_config.free_text_start)
     except InvalidText:
         return False
     strict, lenient = section_config.parse(text), section_config.parse(text, lenient=True)
@@ -48,21 +48,21 @@ def sections(data: bytes) -> bool:
         if not parsed.issues:
             document = section_config.to_document(parsed)
             written = section_config.write(document)
-            for spelling in (written, section_config.for_people(written)):
-                reparsed = section_config.parse(read_text(spelling.encode(), section_config.own_words))
+            for spelling in (written, section_config.to_display_text(written)):
+                reparsed = section_config.parse(read_text(spelling.encode(), section_config.free_text_start))
                 assert section_config.write(section_config.to_document(reparsed)) == written
     return not strict.issues
 
 
-def multipath_conf(data: bytes) -> bool:
+def fuzz_multipath_conf(data: bytes) -> bool:
     """Check that any multipath.conf can be read, and that the problems found in an overrides text can be encoded as JSON."""
-    root, errors = reader.parse(data.decode(errors="replace"))
+    root, errors = reader.parse_conf(data.decode(errors="replace"))
     root.luns()
     try:
-        text = read_text(data, lexer.own_words)
+        text = read_text(data, lexer.conf_comment_start)
     except InvalidText:
         return False
-    msgspec.json.encode([(problem.message, problem.hint) for problem in overrides.check(text)])
+    msgspec.json.encode([(problem.message, problem.hint) for problem in overrides.check_overrides_text(text)])
     return not errors
 
 
@@ -75,10 +75,10 @@ class _Daemon(NamedTuple):
         return self.text
 
 
-def answer(data: bytes) -> bool:
+def fuzz_daemon_reply(data: bytes) -> bool:
     """Check that any bytes can be parsed as the reply to any command, and that the result can be encoded in a message to peers."""
     text = data.decode(errors="replace")
-    maps, sizes, luns = topology.parse(data), topology.parse_sizes(text), topology.parse_paths(text)
+    maps, sizes, luns = topology.parse_topology(data), topology.parse_sizes(text), topology.parse_paths(text)
     facts = asyncio.run(read_facts(_Daemon(text)))
     ranges = [topology.size_range(size) for lun in luns.values() for size in lun.sizes]
     assert len({entry.uuid for entry in maps.maps}) == len(maps.maps)

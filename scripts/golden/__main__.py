@@ -42,32 +42,32 @@ from scripts.golden.disks import disk_files
 from scripts.golden.frames import frame_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.namespaces import namespace_files
-from scripts.golden.ownership_file import note_files
+from scripts.golden.ownership_file import ownership_files
 from scripts.golden.reconfigure import reconfigure_files
-from scripts.golden.revocation import trust_files
+from scripts.golden.revocation import revocation_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
 from store.database.schema import REVISION
-from store.replica.snapshot import VERSION
+from store.replica.snapshot import SNAPSHOT_VERSION
 
 DIRECTORY = Path(__file__).parents[2] / "tests" / "data" / "golden"
 SUMS = "SHA256SUMS"
 CELLS = "cells-1.0"
 NOTES = "notes-1"
-EDITS = f"edits-{codec.MAJOR}.{codec.MINOR}"
+EDITS_DIRECTORY = f"edits-{codec.MAJOR}.{codec.MINOR}"
 FRAMES = f"frames-{codec.MAJOR}.{codec.MINOR}"
 HEADS = f"heads-{codec.MAJOR}.{codec.MINOR}"
-SNAPSHOTS = f"snapshots-{VERSION}"
+SNAPSHOTS = f"snapshots-{SNAPSHOT_VERSION}"
 
 DIRECTORIES: dict[str, Callable[[], Iterator[tuple[str, bytes]]]] = {
     FRAMES: frame_files,
-    EDITS: edit_files,
+    EDITS_DIRECTORY: edit_files,
     HEADS: head_files,
     SNAPSHOTS: snapshot_files,
 }
 """The generator of each directory's files."""
 
 
-def database(directory: Path) -> None:
+def create_database(directory: Path) -> None:
     """Create the golden database of the current schema, unless it exists."""
     target = directory / f"database-{REVISION}"
     if target.exists():
@@ -78,7 +78,7 @@ def database(directory: Path) -> None:
     print(f"{target}: made")
 
 
-def files(directory: Path, directories: Mapping[str, Callable[[], Iterator[tuple[str, bytes]]]]) -> None:
+def create_files(directory: Path, directories: Mapping[str, Callable[[], Iterator[tuple[str, bytes]]]]) -> None:
     """Create the files that are missing from the golden directories."""
     for name, contents in directories.items():
         target = directory / name
@@ -89,7 +89,7 @@ def files(directory: Path, directories: Mapping[str, Callable[[], Iterator[tuple
         print(f"{target}: {f'{len(new)} files made' if new else 'there already, left as it is'}")
 
 
-def sum_up(directory: Path) -> None:
+def record_checksums(directory: Path) -> None:
     """Record the checksum of each new file in sha256sum(1) format, so that later modifications are detected."""
     sums = directory / SUMS
     lines = sums.read_text().splitlines() if sums.exists() else []
@@ -105,33 +105,33 @@ def main(arguments: Sequence[str]) -> None:
     directory = Path(arguments[1]) if len(arguments) == 2 else DIRECTORY
     match arguments:
         case ["database"] | ["database", _]:
-            database(directory)
+            create_database(directory)
         case ["frames"] | ["frames", _]:
-            files(directory, DIRECTORIES)
+            create_files(directory, DIRECTORIES)
         case ["cells"] | ["cells", _]:
-            files(directory, {CELLS: cell_files})
+            create_files(directory, {CELLS: cell_files})
         case ["alerts"] | ["alerts", _]:
-            files(directory, {"alerts-1": alert_files})
+            create_files(directory, {"alerts-1": alert_files})
         case ["disks"] | ["disks", _]:
-            files(directory, {"disks-1": disk_files})
+            create_files(directory, {"disks-1": disk_files})
         case ["health"] | ["health", _]:
-            files(directory, {"health-1": health_row_files})
+            create_files(directory, {"health-1": health_row_files})
         case ["namespaces"] | ["namespaces", _]:
-            files(directory, {"namespaces-1": namespace_files})
+            create_files(directory, {"namespaces-1": namespace_files})
         case ["notes"] | ["notes", _]:
-            files(directory, {NOTES: note_files})
+            create_files(directory, {NOTES: ownership_files})
         case ["reconfigure"] | ["reconfigure", _]:
-            files(directory, {"reconfigure-1": reconfigure_files})
+            create_files(directory, {"reconfigure-1": reconfigure_files})
         case ["trust"] | ["trust", _]:
-            files(directory, {"trust-1": trust_files})
+            create_files(directory, {"trust-1": revocation_files})
         case ["backups"] | ["backups", _]:
-            files(directory, {"backups-1": backup_files, "restores-1": restore_files})
+            create_files(directory, {"backups-1": backup_files, "restores-1": restore_files})
         case _:
             sys.exit(
                 "usage: python -m scripts.golden "
                 "database|frames|cells|notes|trust|backups|alerts|health|namespaces|reconfigure|disks [DIRECTORY]"
             )
-    sum_up(directory)
+    record_checksums(directory)
 
 
 if __name__ == "__main__":

@@ -4,15 +4,15 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.alerts.delivery_state import Report, Sent
-from agent.alerts.problem_tracker import Paths, Trouble, Watch
-from store.codes.finding import About, finding
+from agent.alerts.delivery_state import DeliveryReport, SentAlert
+from agent.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from store.codes.finding import Subject, finding
 from store.codes.maps import PATH_FAILED
 
 
 def alert_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each file."""
-    trouble = Trouble(finding(PATH_FAILED, about=About.LUN, ids=["3600a"], nodes=["n2"]), Paths(1, 2))
-    sent = Sent(7, "n1", 1_700_000_000, Watch(0).look([trouble], {}, 0, healthy=False).hashes)
+    trouble = AlertProblem(finding(PATH_FAILED, about=Subject.LUN, ids=["3600a"], nodes=["n2"]), PathSummary(1, 2))
+    sent = SentAlert(7, "n1", 1_700_000_000, ProblemTracker(0).update([trouble], {}, 0, healthy=False).hashes)
     yield "record.json", msgspec.json.encode(sent)
-    yield "report.json", msgspec.json.encode(Report(sent, 2))
+    yield "report.json", msgspec.json.encode(DeliveryReport(sent, 2))

@@ -7,9 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from agent.settings.file import Settings
-from agent.statedir.backup import back_up
-from agent.statedir.backup_format import packed, unpacked
-from agent.statedir.bootstrap import init
+from agent.statedir.backup import create_backup
+from agent.statedir.backup_format import pack_backup, unpack_backup
+from agent.statedir.bootstrap import init_cluster
 from agent.statedir.recovery import COPY_MARKER, open_state
 from agent.statedir.restore_swap import STAGED_KEYS
 from store.replica.edits import Edit, encode_body, seal
@@ -23,9 +23,9 @@ def backup_files() -> Iterator[tuple[str, bytes]]:
         directory, plain = Path(name), Settings()
         node = replace(plain.node, state_dir=directory / "state", keys_dir=directory / "keys")
         settings = replace(plain, node=node, gossip=replace(plain.gossip, listen="tcp://127.0.0.1:7946"))
-        init(settings, "n1", "golden")
+        init_cluster(settings, "n1", "golden")
         asyncio.run(_write(settings))
-        label = back_up(settings, directory / "backup")
+        label = create_backup(settings, directory / "backup")
         yield f"{label.revision}.backup", (directory / "backup").read_bytes()
 
 
@@ -33,13 +33,13 @@ def restore_files() -> Iterator[tuple[str, bytes]]:
     """Yield the marker of a restored copy and the keys of a committed restore, which are those of the golden backup."""
     yield COPY_MARKER, b""
     with _GOLDEN_BACKUP.open("rb") as file:
-        label, keys, _ = unpacked(file)
-    yield STAGED_KEYS, b"".join(packed(label, keys, ()))
+        label, keys, _ = unpack_backup(file)
+    yield STAGED_KEYS, b"".join(pack_backup(label, keys, ()))
 
 
 async def _write(settings: Settings) -> None:
     state = await open_state(settings)
-    edit = Edit(state.birth.actor, 2, {state.birth.actor: 1}, 2, "n1", 1_700_000_000.0, {"wwid/3600a": {"alias": "vmpool"}}, "golden")
+    edit = Edit(state.identity.actor, 2, {state.identity.actor: 1}, 2, "n1", 1_700_000_000.0, {"wwid/3600a": {"alias": "vmpool"}}, "golden")
     body = encode_body(edit)
     await state.database.commit_edits([seal(edit, body, state.keys.sign(body))])
     await state.database.append_events([(1, 1_700_000_000.5, b"{}")])

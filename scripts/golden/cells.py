@@ -13,96 +13,97 @@ from msgspec.structs import replace
 
 from agent.loops.storage.iscsi_logins import IscsiLogins
 from agent.reports.status import apply_json
-from agent.view.connectivity import Reach, reach_cell
+from agent.view.connectivity import Connectivity, connectivity_cell
 from agent.view.matrix.brief_json import brief_cell
 from agent.view.matrix.cell_json import cell_json, map_json
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.cells.node_facts import VisibleLun
 from apply.config.expected_nodes import ExpectedNodes
-from apply.config.expected_portals import Target
-from apply.config.model import Lun, Model, OwnDefaults, Storage
-from apply.health.baseline import Acceptance, Baseline, accept
-from apply.health.maps.derive import Memory, derive
-from apply.health.maps.inputs import HostView
+from apply.config.expected_portals import IscsiTarget
+from apply.config.model import Lun, Model, PathmeshDefaults, Storage
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance
+from apply.health.maps.derive import PollState, derive_map_cells
+from apply.health.maps.inputs import PollInputs
 from apply.health.nvme.cells import Controller, Namespace, Subsystem, observe_nvme
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.facts import DaemonFacts, facts_cell
-from apply.multipathd.topology import Map, Path, PathGroup, Seen, Topology
-from apply.volumes.vg_health import Known, group_cell
-from apply.volumes.vg_report import Device, Report, VolumeGroup
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, not_seen, pack
-from store.health.matrix import Reporter, show_cell
+from apply.multipathd.topology import DaemonPath, LunPaths, Map, PathGroup, Topology
+from apply.volumes.vg_health import LvmState, group_cell
+from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, mark_unknown, pack
+from store.health.matrix import Freshness, effective_cell
 
 LUN, OTHER = "3624a9370e92ace0b12e941bf000cb4d5", "360014050000000100004000800000000"
 IQN, NQN = "iqn.2001-05.com.example:a", "nqn.2014-08.org.example:array"
 WALL = 1_700_000_000.5
-PORTS = ("fc:0x2100000e1e000101>0x50014380242b0101", "fc:0x2100000e1e000102>0x50014380242b0201")
+FC_PATHS = ("fc:0x2100000e1e000101>0x50014380242b0101", "fc:0x2100000e1e000102>0x50014380242b0201")
 
 
-class Facts(NoFacts):
+class IscsiFacts(NoFacts):
     """Host facts that report an iSCSI session for every disk of no other transport."""
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         return IscsiPortal("10.0.2.10", 3260, 1)
 
 
-def fibre(fabric: int, **words: str) -> Path:
+def fc_path(fabric: int, **overrides: str) -> DaemonPath:
     """Return a Fibre Channel path through one of the two fabrics."""
     names = {"host_wwpn": f"0x2100000E1E0001{fabric:02x}", "target_wwpn": f"0x50014380242b{fabric:02x}01", "lun_hex": "0x0001"}
     defaults = {"dev": f"sd{'-ab'[fabric]}", "dev_t": "8:0", "dm_st": "active", "dev_st": "running", "chk_st": "ready", **names}
-    return msgspec.convert({"pri": 50, **defaults, **words}, Path)
+    return msgspec.convert({"pri": 50, **defaults, **overrides}, DaemonPath)
 
 
 FAILED = {"dm_st": "failed", "chk_st": "faulty"}
 
 
-def a_map(*paths: Path, wwid: str = LUN, **words: Any) -> Map:
+def sample_map(*paths: DaemonPath, wwid: str = LUN, **overrides: Any) -> Map:
     """Return a map with each path in its own group."""
     groups = tuple(PathGroup(group=number, paths=(path,)) for number, path in enumerate(paths, 1))
     defaults = {"name": wwid, "sysfs": "dm-3", "queueing": "-", "dm_st": "active", "vend": "PURE", "prod": "FlashArray", "path_faults": 2}
-    return Map(uuid=wwid, path_groups=groups, **{**defaults, **words})
+    return Map(uuid=wwid, path_groups=groups, **{**defaults, **overrides})
 
 
-def a_view(*maps: Map, now: float = 0.0, **more: Any) -> HostView:
+def sample_view(*maps: Map, now: float = 0.0, **overrides: Any) -> PollInputs:
     """Return the input of one poll on a node that is expected to have the LUN."""
-    model = Model(settings=OwnDefaults(learn_window_seconds=0), luns={LUN: Lun(LUN, alias="db-main")}, empty=False)
+    model = Model(settings=PathmeshDefaults(learn_window_seconds=0), luns={LUN: Lun(LUN, alias="db-main")}, empty=False)
     expected = {LUN: ExpectedNodes(frozenset({"n1", "n2"}), "explicit")}
-    return replace(HostView("n1", now, WALL + now, model, expected, Topology(maps), sizes={LUN: 2**36}), **more)
+    return replace(PollInputs("n1", now, WALL + now, model, expected, Topology(maps), sizes={LUN: 2**36}), **overrides)
 
 
-def polled(*views: HostView, baseline: Baseline | None = None) -> Cell:
+def cell_after_polls(*views: PollInputs, baseline: Baseline | None = None) -> Cell:
     """Run the polls in order, and return the first cell of the last poll."""
-    memory, baselines = Memory(), {LUN: baseline} if baseline else {}
-    derived = derive(views[0], memory, baselines)
+    memory, baselines = PollState(), {LUN: baseline} if baseline else {}
+    derived = derive_map_cells(views[0], memory, baselines)
     for view in views[1:]:
-        derived = derive(view, derived.memory, derived.baselines)
+        derived = derive_map_cells(view, derived.memory, derived.baselines)
     return derived.cells[0]
 
 
-def maps() -> Iterator[tuple[str, Cell]]:
+def map_samples() -> Iterator[tuple[str, Cell]]:
     """Yield map cells that cover every state and every reported field."""
-    both = a_map(fibre(1), fibre(2), name="db-main")
-    learned = Baseline(PORTS)
-    yield "map-healthy", polled(a_view(both))
-    yield "map-path-failed", polled(a_view(a_map(fibre(1), fibre(2, **FAILED))))
-    yield "map-path-lost", polled(a_view(a_map(fibre(1))), baseline=learned)
-    yield "map-hangs", polled(a_view(a_map(fibre(1, **FAILED), queueing="on"), now=5.0), baseline=learned)
-    yield "map-unexpected", polled(a_view(a_map(fibre(1), Path(), wwid=OTHER, vend="##", prod="a\tb")))
-    yield "map-missing", polled(a_view(now=900.0))
-    yield "map-pending", polled(a_view(allowed_since={LUN: WALL}), baseline=learned)
-    yield "map-daemon-down", polled(a_view(both), replace(a_view(now=5.0), topology=None, failure="daemon-down"))
-    yield "map-never-known", polled(replace(a_view(), topology=None, failure="daemon-timeout"))
-    yield "map-not-collected", not_seen(polled(a_view(both)), "not-collected")
-    accepted = accept(learned, Acceptance("n1/7", PORTS[:1], WALL + 3600, "one port is enough\nfor now", "n2"), WALL)
-    yield "map-accepted", polled(a_view(a_map(fibre(1))), baseline=accepted)
+    both = sample_map(fc_path(1), fc_path(2), name="db-main")
+    learned = Baseline(FC_PATHS)
+    yield "map-healthy", cell_after_polls(sample_view(both))
+    yield "map-path-failed", cell_after_polls(sample_view(sample_map(fc_path(1), fc_path(2, **FAILED))))
+    yield "map-path-lost", cell_after_polls(sample_view(sample_map(fc_path(1))), baseline=learned)
+    yield "map-hangs", cell_after_polls(sample_view(sample_map(fc_path(1, **FAILED), queueing="on"), now=5.0), baseline=learned)
+    yield "map-unexpected", cell_after_polls(sample_view(sample_map(fc_path(1), DaemonPath(), wwid=OTHER, vend="##", prod="a\tb")))
+    yield "map-missing", cell_after_polls(sample_view(now=900.0))
+    yield "map-pending", cell_after_polls(sample_view(allowed_since={LUN: WALL}), baseline=learned)
+    yield "map-daemon-down", cell_after_polls(sample_view(both), replace(sample_view(now=5.0), topology=None, failure="daemon-down"))
+    yield "map-never-known", cell_after_polls(replace(sample_view(), topology=None, failure="daemon-timeout"))
+    yield "map-not-collected", mark_unknown(cell_after_polls(sample_view(both)), "not-collected")
+    accepted = apply_acceptance(learned, Acceptance("n1/7", FC_PATHS[:1], WALL + 3600, "one port is enough\nfor now", "n2"), WALL)
+    yield "map-accepted", cell_after_polls(sample_view(sample_map(fc_path(1))), baseline=accepted)
     sessions = [
-        Path(dev=dev, host_adapter="10.0.2.5", target_wwnn=IQN, dm_st="active", dev_st="running", chk_st="ghost") for dev in ("sda", "sdb")
+        DaemonPath(dev=dev, host_adapter="10.0.2.5", target_wwnn=IQN, dm_st="active", dev_st="running", chk_st="ghost")
+        for dev in ("sda", "sdb")
     ]
-    lun_paths = {LUN: Seen(LUN, {"sda": "1:0:0:1"}, True, "PURE", "FlashArray", 2**36, frozenset({"1G", "2G"}), frozenset({"x"}))}
-    yield "map-iscsi", polled(a_view(a_map(*sessions), facts=Facts(), seen=lun_paths, sizes={}))
+    lun_paths = {LUN: LunPaths(LUN, {"sda": "1:0:0:1"}, True, "PURE", "FlashArray", 2**36, frozenset({"1G", "2G"}), frozenset({"x"}))}
+    yield "map-iscsi", cell_after_polls(sample_view(sample_map(*sessions), facts=IscsiFacts(), seen=lun_paths, sizes={}))
 
 
-def subsystems() -> Iterator[tuple[str, Cell]]:
+def subsystem_samples() -> Iterator[tuple[str, Cell]]:
     """Yield native NVMe cells: a subsystem with both controllers, one that lost a controller, and a missing one."""
     ports = ("nvme:tcp:10.0.1.5>10.0.1.10:4420", "nvme:tcp:10.0.2.5>10.0.2.10:4420")
 
@@ -119,7 +120,7 @@ def subsystems() -> Iterator[tuple[str, Cell]]:
         yield f"nvme-{name}", cell
 
 
-def applies() -> Iterator[tuple[str, Cell]]:
+def apply_samples() -> Iterator[tuple[str, Cell]]:
     """Yield cells for apply outcomes."""
     failed = ApplyError("wwid-create-failed", "no map of it", "multipath -v3", WALL, 3, LUN)
     note = ApplyError("prune-deferred", "in use", since=WALL)
@@ -128,46 +129,46 @@ def applies() -> Iterator[tuple[str, Cell]]:
     yield "apply-failed", apply_cell(ApplyOutcome(ApplyState.FAILED, "d2", errors=(failed, note)), WALL)
 
 
-def storages() -> Iterator[tuple[str, Cell]]:
+def storage_samples() -> Iterator[tuple[str, Cell]]:
     """Yield cells for volume groups and iSCSI sessions."""
     storage, model = Storage("vms", "lvm", options={"vgname": "vg0"}), Model(luns={LUN: Lun(LUN)})
     group = VolumeGroup("vg0", "u1", 2**36, 2**30, 1, 4)
-    devices = (Device("/dev/dm-3", "253:3", "map", LUN, True, True, False, "vg0", "u1"),)
-    whole = Known(Report(devices, (group,)), "lvm-failed", {"u1": ("a", "b")})
-    for name, context in (("whole", whole), ("missing", Known(Report())), ("never-asked", Known())):
+    devices = (LvmDevice("/dev/dm-3", "253:3", "map", LUN, True, True, False, "vg0", "u1"),)
+    whole = LvmState(LvmReport(devices, (group,)), "lvm-failed", {"u1": ("a", "b")})
+    for name, context in (("whole", whole), ("missing", LvmState(LvmReport())), ("never-asked", LvmState())):
         yield f"group-{name}", group_cell(storage, model, context, WALL)
-    target = Target(IQN, ("10.0.1.10:3260", "10.0.2.10:3260"), ("default", "eth1"))
+    target = IscsiTarget(IQN, ("10.0.1.10:3260", "10.0.2.10:3260"), ("default", "eth1"))
     sessions = {(IQN, "10.0.1.10:3260", "default"): 1}
     yield "sessions", IscsiLogins(asyncio.Event(), float).cell(Storage("san", "iscsi"), target, sessions, WALL)
-    yield "group-not-looked-at", not_seen(group_cell(storage, model, whole, WALL), "storages-not-looked-at")
+    yield "group-not-looked-at", mark_unknown(group_cell(storage, model, whole, WALL), "storages-not-looked-at")
 
 
-def nodes() -> Iterator[tuple[str, Cell]]:
+def node_samples() -> Iterator[tuple[str, Cell]]:
     """Yield the cells in which nodes report their own state."""
     visible = [VisibleLun(wwid=OTHER, vendor="LAB", product="SANDISK1", size_bytes=2**26, paths=2)]
     yield "facts-running", facts_cell(DaemonFacts("running", 77, "idle", (0, 9, 4)), (), visible, WALL)
     yield "facts-down", facts_cell(DaemonFacts("down"), ("module-missing",), [], WALL)
-    yield "reach", reach_cell(Reach(frozenset({"n3", "n2"}), frozenset()), WALL)
+    yield "reach", connectivity_cell(Connectivity(frozenset({"n3", "n2"}), frozenset()), WALL)
 
 
-def shown(cell: Cell) -> Iterator[object]:
+def derived_documents(cell: Cell) -> Iterator[object]:
     """Yield the documents derived from a cell."""
     for variant in (cell, pack(cell)):
-        effective = show_cell(variant, Reporter.FRESH, expected=True, settled=True)
+        effective = effective_cell(variant, Freshness.FRESH, expected=True, settled=True)
         assert effective is not None
-        yield cell_json(effective.whole(), 7)
+        yield cell_json(effective.decoded(), 7)
         if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM):
-            yield map_json(variant.whole())
+            yield map_json(variant.decoded())
             yield brief_cell(effective)
         if cell.kind == MULTIPATH_APPLY:
             yield apply_json(variant)
 
 
-GROUPS: Sequence[Callable[[], Iterator[tuple[str, Cell]]]] = (maps, subsystems, applies, storages, nodes)
+GROUPS: Sequence[Callable[[], Iterator[tuple[str, Cell]]]] = (map_samples, subsystem_samples, apply_samples, storage_samples, node_samples)
 
 
 def cell_files() -> Iterator[tuple[str, bytes]]:
     """Yield one file per cell, with the cell and its derived documents."""
     for group in GROUPS:
         for name, cell in group():
-            yield f"{name}.jsonl", b"".join(msgspec.json.encode(document) + b"\n" for document in (cell, *shown(cell)))
+            yield f"{name}.jsonl", b"".join(msgspec.json.encode(document) + b"\n" for document in (cell, *derived_documents(cell)))

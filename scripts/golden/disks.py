@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import msgspec
 
-from apply.health.baseline import Baseline, DiskRecord, encode
+from apply.health.baseline import Baseline, DiskRecord, encode_baseline
 from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX, confirmation_options, size_options
-from apply.health.disk_identity import Confirmation
+from apply.health.disk_identity import DiskConfirmation
 from store.codes.maps import LUN_SHRUNK
 
 WWID = "3600140500000000a0000000000000001"
@@ -14,7 +14,7 @@ WWID = "3600140500000000a0000000000000001"
 
 def disk_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and the content of each file."""
-    yield "baseline.record", encode(Baseline(("fc:0xa>0x5a",), disk=DiskRecord(64 * 2**30, "a:1", ("A", "B"), (LUN_SHRUNK,))))
-    confirmation = Confirmation(frozenset({"A", "B"}), frozenset({"DISK"}))
+    yield "baseline.record", encode_baseline(Baseline(("fc:0xa>0x5a",), disk=DiskRecord(64 * 2**30, "a:1", ("A", "B"), (LUN_SHRUNK,))))
+    confirmation = DiskConfirmation(frozenset({"A", "B"}), frozenset({"DISK"}))
     acks = {DISK_PREFIX + WWID: ("a:2", confirmation_options(confirmation)), SIZE_PREFIX + WWID: ("a:3", size_options(40 * 2**30))}
     yield "acceptances.json", msgspec.json.encode(acks) + b"\n"

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.storage_format import encode_stream, encode_stream_in_turns
+from store.health.storage_format import encode_stream, encode_stream_incrementally
 from store.health.streams import OwnStream
 
 
@@ -13,4 +13,4 @@ def health_row_files() -> Iterator[tuple[str, bytes]]:
     own.report([healthy, Cell(MULTIPATH_MAP, "3600b", "healthy")], 0)
     yield "whole.row", encode_stream(own.stream)
     own.report([healthy, Cell(MULTIPATH_MAP, "3600b", "failed", detail={"alias": "b"})], 0)
-    yield "since.row", b"".join(encode_stream_in_turns(own.stream, [own.stream.entries[MULTIPATH_MAP, "3600b"]]))
+    yield "since.row", b"".join(encode_stream_incrementally(own.stream, [own.stream.entries[MULTIPATH_MAP, "3600b"]]))

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator
 
-from apply.files.header import headed
-from apply.files.ownership_file import Written, encode_written
+from apply.files.header import with_header
+from apply.files.ownership_file import OwnershipRecord, encode_ownership
 
 HOST = "0123456789abcdef0123456789abcdef"
-WRITTEN = Written(7, {"90-pathmesh.conf": "ab" * 32}, {"3600a": "vmpool-a", "3600b": "3600b"})
+WRITTEN = OwnershipRecord(7, {"90-pathmesh.conf": "ab" * 32}, {"3600a": "vmpool-a", "3600b": "3600b"})
 
 
-def note_files() -> Iterator[tuple[str, bytes]]:
+def ownership_files() -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each file."""
-    yield "written.json", encode_written(WRITTEN, HOST)
-    yield "90-pathmesh.conf", headed('multipaths {\n\tmultipath {\n\t\talias "vmpool-a"\n\t\twwid "3600a"\n\t}\n}\n', "d" * 64)
+    yield "written.json", encode_ownership(WRITTEN, HOST)
+    yield "90-pathmesh.conf", with_header('multipaths {\n\tmultipath {\n\t\talias "vmpool-a"\n\t\twwid "3600a"\n\t}\n}\n', "d" * 64)

@@ -6,7 +6,7 @@ import shlex
 import sys
 
 from scripts.hostlab import image, qemu
-from scripts.hostlab.checks.acceptance import play
+from scripts.hostlab.checks.acceptance import run_lab_scenario
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import MAX_GUESTS, Lab, common_directory, found
 from scripts.hostlab.node import Node, each, make_cluster
@@ -73,7 +73,7 @@ def _up(args: argparse.Namespace) -> int:
 def _run(args: argparse.Namespace) -> int:
     if not args.words:
         raise LabError("no command", "./scripts/lab run 1 multipath -ll")
-    guest = _lab().guest(args.guest)
+    guest = _running_lab().guest(args.guest)
     try:
         result = guest.run(args.words if len(args.words) > 1 else args.words[0], check=False, seconds=args.timeout)
     except OSError as error:
@@ -84,8 +84,8 @@ def _run(args: argparse.Namespace) -> int:
 
 
 def _cluster(_args: argparse.Namespace) -> int:
-    make_cluster([Node(guest) for guest in _lab().guests])
-    print(_lab().guests[0].run(["pathmesh", "status"]).out, end="")
+    make_cluster([Node(guest) for guest in _running_lab().guests])
+    print(_running_lab().guests[0].run(["pathmesh", "status"]).out, end="")
     return 0
 
 
@@ -109,10 +109,10 @@ def _down(_args: argparse.Namespace) -> int:
 
 
 def _scenario(_args: argparse.Namespace) -> int:
-    return 0 if play(lambda line: print(line, flush=True)) else 1
+    return 0 if run_lab_scenario(lambda line: print(line, flush=True)) else 1
 
 
-def _lab() -> Lab:
+def _running_lab() -> Lab:
     lab = found(common_directory())
     if lab is None:
         raise LabError("the lab is down", "./scripts/lab up 3")

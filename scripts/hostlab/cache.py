@@ -23,13 +23,13 @@ def cache_dir() -> Path:
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache").absolute() / "pathmesh-lab"
 
 
-def entry(kind: str, *inputs: object) -> Path:
+def entry_path(kind: str, *inputs: object) -> Path:
     """Return the path of the cache entry for this kind and these inputs. The entry may not exist yet."""
     digest = hashlib.sha256("\0".join(map(str, inputs)).encode()).hexdigest()[:16]
     return cache_dir() / f"{kind}-{digest}"
 
 
-def build(target: Path, make: Callable[[Path], None]) -> Path:
+def build_entry(target: Path, make: Callable[[Path], None]) -> Path:
     """Build a cache entry unless it exists, and delete older entries of the same kind.
 
     `make` runs under a lock in a temporary sibling directory, which is renamed to `target` when it is complete.
@@ -57,7 +57,7 @@ def build(target: Path, make: Callable[[Path], None]) -> Path:
     return target
 
 
-def need(tools: Sequence[str], purpose: str) -> None:
+def require_tools(tools: Sequence[str], purpose: str) -> None:
     """Raise a LabError that lists the missing programs, if there are any."""
     path = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
     missing = [tool for tool in tools if shutil.which(tool, path=path) is None]

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from scripts.hostlab import cache, initramfs, processor
-from scripts.hostlab.cache import TREE, need, run
+from scripts.hostlab.cache import TREE, require_tools, run
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.packages import Archive, network_options, release, sources, sources_of
 
@@ -83,7 +83,7 @@ def image(of: str = "") -> Image:
     of = of or usual()
     texts = [path.read_text() for path in (*initramfs.SCRIPTS.values(), *sources())]
     parts = (RECIPE, PACKAGES, SIZE_MIB, BOOT, dependencies(), release(), texts)
-    return Image(cache.entry(f"guest-{of}", *parts))
+    return Image(cache.entry_path(f"guest-{of}", *parts))
 
 
 def why_not(of: str = "") -> str:
@@ -91,7 +91,7 @@ def why_not(of: str = "") -> str:
     if os.geteuid() != 0:
         return "the lab's networks need root"
     try:
-        need(["ip"], "the lab's networks")
+        require_tools(["ip"], "the lab's networks")
         target = image(of)
     except LabError as error:
         return error.message
@@ -106,36 +106,36 @@ def build(releases: Sequence[str] = RELEASES, say: Say = lambda _line: None) -> 
             future.result()
 
 
-def _build(of: str, say: Say) -> None:
-    target = image(of)
+def _build(suite: str, say: Say) -> None:
+    target = image(suite)
     if target.directory.is_dir():
-        say(f"{of}: {target.directory} is up to date")
+        say(f"{suite}: {target.directory} is up to date")
         return
     if os.geteuid() != 0:
         raise LabError("building the lab needs root", "it makes a root file system; the result is used as root, too")
-    need(["apt-get", "apt-config", "dpkg-deb", "perl", "mke2fs", "chroot", "unshare", "mount"], "building the lab")
+    require_tools(["apt-get", "apt-config", "dpkg-deb", "perl", "mke2fs", "chroot", "unshare", "mount"], "building the lab")
     began = time.monotonic()
-    cache.build(target.directory, lambda directory: _make(of, directory, say))
-    say(f"{of}: built {target.directory} in {time.monotonic() - began:.0f} s")
+    cache.build_entry(target.directory, lambda directory: _make(suite, directory, say))
+    say(f"{suite}: built {target.directory} in {time.monotonic() - began:.0f} s")
 
 
-def _make(of: str, directory: Path, say: Say) -> None:
+def _make(suite: str, directory: Path, say: Say) -> None:
     work, root = directory / "work", directory / "work" / "root"
     tools = work / "tools"
     tools.mkdir(parents=True)
-    say(f"{of}: fetching the kernel and the bootstrap tool …")
+    say(f"{suite}: fetching the kernel and the bootstrap tool …")
     Archive(work / "archive").unpack(["mmdebstrap", "user-mode-linux"], tools)
     shutil.copy2(tools / "usr/bin/linux.uml", directory / "linux.uml")
-    say(f"{of}: making a root file system of {len(PACKAGES)} packages …")
-    bootstrap(of, tools, root, PACKAGES)
+    say(f"{suite}: making a root file system of {len(PACKAGES)} packages …")
+    bootstrap(suite, tools, root, PACKAGES)
     modules = next((tools / "usr/lib/uml/modules").iterdir())
     shutil.copytree(modules, root / "lib/modules" / modules.name, symlinks=True)
     run("chroot", root, "depmod", modules.name)
-    say(f"{of}: adding the agent's dependencies …")
+    say(f"{suite}: adding the agent's dependencies …")
     install_dependencies(root)
     finish(root, BOOT)
-    initramfs.make(root, directory / "linux.uml", modules.name, directory / "initramfs")
-    say(f"{of}: writing the image …")
+    initramfs.build_initramfs(root, directory / "linux.uml", modules.name, directory / "initramfs")
+    say(f"{suite}: writing the image …")
     run("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal,^metadata_csum", "-d", root, "-L", "lab", directory / "base.ext4", f"{SIZE_MIB}M")
     shutil.rmtree(work)
 
@@ -162,7 +162,7 @@ def install_dependencies(root: Path) -> None:
     interpreters = sorted(root.glob("usr/bin/python3.[0-9]*[0-9]"))
     if not loaders or not interpreters or pip.__file__ is None:
         raise LabError("the root file system has no Python of a known shape")
-    loader = loaders[0].resolve() if not loaders[0].is_symlink() else _inside(root, loaders[0])
+    loader = loaders[0].resolve() if not loaders[0].is_symlink() else _resolve_in_root(root, loaders[0])
     libraries = ":".join(str(path) for path in sorted(root.glob("usr/lib/*-linux-gnu")))
     run(
         loader, "--library-path", libraries, interpreters[-1], "-B", Path(pip.__file__).parent, "install",
@@ -171,7 +171,7 @@ def install_dependencies(root: Path) -> None:
     )  # fmt: skip
 
 
-def _inside(root: Path, link: Path) -> Path:
+def _resolve_in_root(root: Path, link: Path) -> Path:
     """Return the target of a symlink, treating `root` as the root directory."""
     target = link.readlink()
     return root / target.relative_to("/") if target.is_absolute() else link.parent / target

@@ -14,12 +14,12 @@ SCRIPTS = {
     "scripts/init-premount/lab-array": TREE / "scripts/hostlab/guest/initramfs-array",
 }
 """The lab's scripts, keyed by their paths in /etc/initramfs-tools."""
-COPIED = ("etc/multipath.conf", "etc/multipath/bindings", "etc/multipath/wwids")
+COPIED_FILES = ("etc/multipath.conf", "etc/multipath/bindings", "etc/multipath/wwids")
 """The host files that the hook copies in all releases."""
 _DIRECTORY, _FILE = 0o040755, 0o100644
 
 
-def make(root: Path, kernel: Path, release: str, target: Path) -> None:
+def build_initramfs(root: Path, kernel: Path, release: str, target: Path) -> None:
     """Build the initramfs of `root` and write it to `target`. `root` must contain the modules of the kernel `release`."""
     (root / "boot" / f"config-{release}").write_text(run(kernel, "--showconfig"))  # mkinitramfs reads it to choose a compression.
     config_dir = root / "etc/initramfs-tools"
@@ -34,10 +34,10 @@ def make(root: Path, kernel: Path, release: str, target: Path) -> None:
 def with_files(initramfs: Path, files: Mapping[str, str], target: Path) -> None:
     """Write a copy of the initramfs with `files` added to `target`. The file names are relative to its root."""
     original = initramfs.read_bytes()
-    target.write_bytes(original + bytes(-len(original) % 512) + archive(files))
+    target.write_bytes(original + bytes(-len(original) % 512) + cpio_archive(files))
 
 
-def archive(files: Mapping[str, str]) -> bytes:
+def cpio_archive(files: Mapping[str, str]) -> bytes:
     """Return a cpio `newc` archive of the files and their directories. See the kernel's Documentation/driver-api/early-userspace."""
     directories = {str(parent) for name in files for parent in PurePosixPath(name).parents} - {"."}
     entries = [(name, _DIRECTORY, b"") for name in sorted(directories)]

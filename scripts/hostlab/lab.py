@@ -17,8 +17,8 @@ from scripts.hostlab.machine import Guest
 from scripts.hostlab.network import Network
 
 MAX_GUESTS = 16
-_CODE = ("agent", "apply", "gossip", "store")
-_STATE = "lab.json"
+_PACKAGES = ("agent", "apply", "gossip", "store")
+_STATE_FILE = "lab.json"
 
 
 def common_directory() -> Path:
@@ -43,14 +43,14 @@ class Lab:
         if self.guests:
             raise LabError("the lab is up already", "./scripts/lab down")
         self.directory.mkdir(parents=True, exist_ok=True)
-        self._share()
+        self._populate_share()
         self.network.open()
         try:
             for number, name in enumerate(names, 1):
                 guest = Guest(number, name, self.network, self.directory / name, self.share)
                 self.guests.append(guest)
                 self._boot(guest, multipathd=multipathd)
-            self._remember()
+            self._save_state()
             for guest in self.guests:
                 guest.wait()
         except BaseException:
@@ -84,25 +84,25 @@ class Lab:
     def _boot(self, guest: Guest, *, multipathd: bool) -> None:
         guest.boot(image(self._release), multipathd=multipathd)
 
-    def _share(self) -> None:
+    def _populate_share(self) -> None:
         """Copy the code into the share, so that running guests never see a partly edited source tree."""
         shutil.rmtree(self.share, ignore_errors=True)
         shutil.copytree(TREE / "scripts" / "hostlab" / "guest", self.share / "guest", ignore=shutil.ignore_patterns("__pycache__"))
-        for package in _CODE:
+        for package in _PACKAGES:
             shutil.copytree(TREE / package, self.share / "code" / package, ignore=shutil.ignore_patterns("__pycache__"))
         compileall.compile_dir(
             self.share / "code", quiet=2, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH, stripdir=str(self.share)
         )
 
-    def _remember(self) -> None:
+    def _save_state(self) -> None:
         guests = [{"number": g.number, "name": g.name, "pid": g.pid, "started": g.started} for g in self.guests]
-        (self.directory / _STATE).write_text(json.dumps({"namespace": self.network.name, "guests": guests}, indent=1))
+        (self.directory / _STATE_FILE).write_text(json.dumps({"namespace": self.network.name, "guests": guests}, indent=1))
 
 
 def found(directory: Path) -> Lab | None:
     """Return the lab that another process started in `directory`, or None."""
     try:
-        state = json.loads((directory / _STATE).read_text())
+        state = json.loads((directory / _STATE_FILE).read_text())
     except FileNotFoundError:
         return None
     lab = Lab(directory, state["namespace"])

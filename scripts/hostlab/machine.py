@@ -89,7 +89,7 @@ class Guest:
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, env={**os.environ, **env}
             )
-        self.pid, self.started = self.process.pid, _start_of(self.process.pid)
+        self.pid, self.started = self.process.pid, _start_time(self.process.pid)
 
     def boot_from_lun(self, image: Image, root: str) -> None:
         """Reboot the guest with its disk as a two-path LUN and `root` as the kernel's root device.
@@ -97,7 +97,7 @@ class Guest:
         The initramfs contains the current versions of the files that Debian's hook copies, as after `update-initramfs -u`.
         """
         files = {}
-        for name in initramfs.COPIED:
+        for name in initramfs.COPIED_FILES:
             with contextlib.suppress(FileNotFoundError):
                 files[name] = self.read(f"/{name}")
         self.shutdown()
@@ -114,7 +114,7 @@ class Guest:
             except OSError:
                 if not self.alive() or time.monotonic() > deadline:
                     state = "does not answer" if self.alive() else "has ended"
-                    console_tail = self._last_words()
+                    console_tail = self._console_tail()
                     hint = "guests need ptrace(2): in a container, the capability SYS_PTRACE" if "ptrace" in console_tail else ""
                     raise LabError(f"guest {self.name} {state}: {console_tail}", hint) from None
                 time.sleep(0.2)
@@ -123,13 +123,13 @@ class Guest:
         """Return whether the guest's process is running."""
         if self.process is not None:
             self.process.poll()  # Reap the process if it has exited.
-        return self.pid > 0 and _start_of(self.pid) == self.started != 0
+        return self.pid > 0 and _start_time(self.pid) == self.started != 0
 
     def console(self) -> str:
         """Return the output of the guest's kernel and init process."""
         return (self.directory / "console.log").read_text(errors="replace")
 
-    def _last_words(self) -> str:
+    def _console_tail(self) -> str:
         lines = self.console().partition("Call Trace")[0].splitlines()
         return " | ".join([line for line in lines if line.strip()][-8:])[-800:]
 
@@ -172,7 +172,7 @@ class Guest:
         """
         argv = ["/bin/sh", "-c", command] if isinstance(command, str) else list(command)
         request = {"do": "run", "command": argv, "seconds": seconds, "stdin": _encoded(stdin), "env": dict(env or {})}
-        answer = self._ask(request, seconds + 15)
+        answer = self._request(request, seconds + 15)
         result = Done(answer["code"], _decoded(answer["out"]), _decoded(answer["err"]), answer["late"])
         if result.late or (check and result.code):
             outcome = f"not done after {seconds:g} s" if result.late else f"exit {result.code}"
@@ -183,7 +183,7 @@ class Guest:
 
     def start(self, command: Sequence[str], log: str, env: Mapping[str, str] | None = None) -> int:
         """Start a background program and return its PID in the guest. Its output goes to the guest's file `log`."""
-        return int(self._ask({"do": "start", "command": list(command), "log": log, "env": dict(env or {})}, 20)["pid"])
+        return int(self._request({"do": "start", "command": list(command), "log": log, "env": dict(env or {})}, 20)["pid"])
 
     def read(self, path: str) -> str:
         """Return the text of a file in the guest. Raises FileNotFoundError if it does not exist."""
@@ -226,10 +226,10 @@ class Guest:
             raise
         return connection
 
-    def _ask(self, asked: dict[str, Any], seconds: float) -> Any:
+    def _request(self, request: dict[str, Any], seconds: float) -> Any:
         with self.network.connect(Net.MANAGEMENT.address(self.number), PORT) as connection:
             connection.settimeout(seconds)
-            answer = _exchange(connection, asked)
+            answer = _exchange(connection, request)
         if "fault" in answer:
             raise CommandFailed(f"{self.name}: {answer['fault']}")
         return answer
@@ -258,13 +258,13 @@ def memory_directory(fallback: Path, mebibytes: int) -> Path:
     return shared if usable else fallback
 
 
-def _exchange(connection: socket.socket, asked: dict[str, Any]) -> Any:
-    data = json.dumps(asked).encode()
+def _exchange(connection: socket.socket, request: dict[str, Any]) -> Any:
+    data = json.dumps(request).encode()
     connection.sendall(_LENGTH.pack(len(data)) + data)
-    return json.loads(_exactly(connection, _LENGTH.unpack(_exactly(connection, _LENGTH.size))[0]))
+    return json.loads(_recv_exactly(connection, _LENGTH.unpack(_recv_exactly(connection, _LENGTH.size))[0]))
 
 
-def _exactly(connection: socket.socket, size: int) -> bytes:
+def _recv_exactly(connection: socket.socket, size: int) -> bytes:
     parts = []
     while size:
         part = connection.recv(min(size, 65536))
@@ -275,7 +275,7 @@ def _exactly(connection: socket.socket, size: int) -> bytes:
     return b"".join(parts)
 
 
-def _start_of(pid: int) -> int:
+def _start_time(pid: int) -> int:
     """Return the start time of a process, or 0 if it does not exist or is a zombie."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()

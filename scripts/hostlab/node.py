@@ -12,7 +12,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.hostlab.machine import Done, Guest, GuestHttp
 from scripts.hostlab.network import Net
 from scripts.hostlab.san import San
-from store.replica.feature_level import LEVEL
+from store.replica.feature_level import MAX_LEVEL
 from store.section_config import apply_digest
 
 SOCKET = "/run/pathmesh/pathmesh.sock"
@@ -218,7 +218,7 @@ def wait_online(viewer: Node, count: int, seconds: float = 60.0) -> None:
 def wanted(node: Node) -> set[str]:
     """Return the digests that an apply cell may report for the current configuration, one for each rendering version."""
     config = node.get("/v1/status")["config"]
-    return {apply_digest(config["digest"], config["overrides_digest"], rendering) for rendering in range(1, LEVEL + 1)}
+    return {apply_digest(config["digest"], config["overrides_digest"], rendering) for rendering in range(1, MAX_LEVEL + 1)}
 
 
 def wait_in_sync(nodes: "list[Node]", seconds: float = 90.0) -> None:

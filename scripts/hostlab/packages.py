@@ -5,14 +5,14 @@ import re
 from collections.abc import Collection
 from pathlib import Path
 
-from scripts.hostlab.cache import need, run
+from scripts.hostlab.cache import require_tools, run
 from scripts.hostlab.errors import LabError
 
 _NAME = re.compile(r"\s*([a-z0-9][a-z0-9+.-]+)")
 RETRIES = 5
 RETRY = f'Acquire::Retries "{RETRIES}";'
 """The apt option for download retries, used unless the machine's own configuration sets it."""
-_ALWAYS_THERE = frozenset({"libc6", "libgcc-s1"})
+_BASE_LIBRARIES = frozenset({"libc6", "libgcc-s1"})
 
 
 def sources() -> list[Path]:
@@ -57,13 +57,13 @@ class Archive:
     """The package archive, accessed through private package lists in `directory`."""
 
     def __init__(self, directory: Path) -> None:
-        need(["apt-get", "apt-config", "dpkg-deb"], "fetching packages")
+        require_tools(["apt-get", "apt-config", "dpkg-deb"], "fetching packages")
         self._directory = directory
         for name in ("lists/partial", "cache/archives/partial", "debs"):
             (directory / name).mkdir(parents=True, exist_ok=True)
-        self._own = [f"-oDir::State::Lists={directory}/lists", f"-oDir::Cache={directory}/cache", "-oAPT::Sandbox::User=root"]
+        self._apt_options = [f"-oDir::State::Lists={directory}/lists", f"-oDir::Cache={directory}/cache", "-oAPT::Sandbox::User=root"]
         if RETRY in network_options():
-            self._own.append(f"-oAcquire::Retries={RETRIES}")
+            self._apt_options.append(f"-oAcquire::Retries={RETRIES}")
         self._apt("update", "-qq")
 
     def unpack(self, names: Collection[str], target: Path, *, with_libraries: bool = False) -> None:
@@ -80,13 +80,13 @@ class Archive:
                 deb.unlink()
 
     def _apt(self, *arguments: str) -> None:
-        run("apt-get", *self._own, *arguments, cwd=self._directory / "debs")
+        run("apt-get", *self._apt_options, *arguments, cwd=self._directory / "debs")
 
 
 def _libraries(deb: Path) -> list[str]:
     depends = ",".join(run("dpkg-deb", "-f", deb, field) for field in ("Pre-Depends", "Depends"))
     names = [match[1] for part in depends.split(",") if (match := _NAME.match(part))]
-    return [name for name in names if name.startswith("lib") and name not in _ALWAYS_THERE]
+    return [name for name in names if name.startswith("lib") and name not in _BASE_LIBRARIES]
 
 
 def network_options() -> list[str]:

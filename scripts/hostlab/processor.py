@@ -4,27 +4,27 @@ import re
 from pathlib import Path
 
 from scripts.hostlab import cache
-from scripts.hostlab.cache import need, run
+from scripts.hostlab.cache import require_tools, run
 
 SOURCE = Path(__file__).with_name("whole_state.c")
-LARGE = frozenset({"amx_tile"})
+LARGE_STATE_FLAGS = frozenset({"amx_tile"})
 """The CPU flags of features that extend the register state beyond 2,696 bytes."""
 
 
-def _large() -> bool:
+def _has_large_state() -> bool:
     match = re.search(r"^flags\s*:(.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
-    return match is not None and not LARGE.isdisjoint(match[1].split())
+    return match is not None and not LARGE_STATE_FLAGS.isdisjoint(match[1].split())
 
 
 def _directory() -> Path:
-    return cache.entry("state", SOURCE.read_text())
+    return cache.entry_path("state", SOURCE.read_text())
 
 
 def build() -> None:
     """Compile the preload library if this processor needs it and it is not cached. Raises LabError."""
-    if _large():
-        need(["cc"], "a guest on a processor with AMX")
-        cache.build(_directory(), _compile)
+    if _has_large_state():
+        require_tools(["cc"], "a guest on a processor with AMX")
+        cache.build_entry(_directory(), _compile)
 
 
 def _compile(directory: Path) -> None:
@@ -33,9 +33,9 @@ def _compile(directory: Path) -> None:
 
 def is_built() -> bool:
     """Return whether the preload library is built or is not needed on this processor."""
-    return not _large() or _directory().is_dir()
+    return not _has_large_state() or _directory().is_dir()
 
 
 def environment() -> dict[str, str]:
     """Return the environment variables for starting a guest kernel."""
-    return {"LD_PRELOAD": str(_directory() / "whole_state.so")} if _large() else {}
+    return {"LD_PRELOAD": str(_directory() / "whole_state.so")} if _has_large_state() else {}

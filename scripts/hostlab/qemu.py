@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 
 from scripts.hostlab import cache, image
-from scripts.hostlab.cache import need, run
+from scripts.hostlab.cache import require_tools, run
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import Lab
 from scripts.hostlab.machine import Guest
@@ -44,7 +44,7 @@ exec sh /lab/guest/init
 def image_directory() -> Path:
     """Return the directory of the image, which may not be built yet. Raises LabError if the machine has no package sources."""
     texts = [path.read_text() for path in sources()]
-    return cache.entry("qemu", RECIPE, RELEASE, PACKAGES, KERNEL_PACKAGE, BOOT_MODULES, DISK_MIB, BOOT, image.dependencies(), texts)
+    return cache.entry_path("qemu", RECIPE, RELEASE, PACKAGES, KERNEL_PACKAGE, BOOT_MODULES, DISK_MIB, BOOT, image.dependencies(), texts)
 
 
 def why_not() -> str:
@@ -52,7 +52,7 @@ def why_not() -> str:
     if os.geteuid() != 0:
         return "the lab's networks need root"
     try:
-        need(["ip", "mke2fs", QEMU], "the NVMe guest")
+        require_tools(["ip", "mke2fs", QEMU], "the NVMe guest")
         built = image_directory().is_dir()
     except LabError as error:
         return str(error)
@@ -67,9 +67,9 @@ def build(say: image.Say) -> None:
         return
     if os.geteuid() != 0:
         raise LabError("building the NVMe guest needs root", "run the command again as root")
-    need(["apt-get", "apt-config", "dpkg-deb", "perl", "mke2fs", "chroot", "unshare", "mount"], "building the NVMe guest")
+    require_tools(["apt-get", "apt-config", "dpkg-deb", "perl", "mke2fs", "chroot", "unshare", "mount"], "building the NVMe guest")
     began = time.monotonic()
-    cache.build(target, lambda directory: _make(directory, say))
+    cache.build_entry(target, lambda directory: _make(directory, say))
     say(f"nvme: built {target} in {time.monotonic() - began:.0f} s")
 
 

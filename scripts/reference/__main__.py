@@ -14,7 +14,7 @@ DOCUMENTS: Mapping[str, Callable[[], str]] = {
     "docs/dump.schema.json": dump.reference,
     "docs/limits.md": limits.reference,
     "docs/options.md": options.reference,
-    "docs/protocol.md": lambda: messages.put_into((ROOT / "docs/protocol.md").read_text(encoding="utf-8")),
+    "docs/protocol.md": lambda: messages.replace_message_table((ROOT / "docs/protocol.md").read_text(encoding="utf-8")),
     "docs/settings.md": settings.reference,
     "docs/situations.md": diagnosis.reference,
     "packaging/pathmesh.toml.example": settings.example,

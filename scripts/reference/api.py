@@ -6,9 +6,9 @@ from typing import Any
 import msgspec
 
 from agent.api.app import OPERATIONS
-from agent.api.errors import CODES
+from agent.api.errors import API_ERROR_CODES
 from agent.api.routes import Access
-from agent.events.kinds import KINDS
+from agent.events.kinds import EVENT_KINDS
 
 _HEAD = """\
 # HTTP API
@@ -159,10 +159,10 @@ def _type(schema: dict[str, Any]) -> str:
 
 
 def _events() -> Iterator[str]:
-    for name, kind in KINDS.items():
+    for name, kind in EVENT_KINDS.items():
         yield f"| `{name}` | {kind.about} |\n"
 
 
 def _errors() -> Iterator[str]:
-    for code, (status, meaning) in sorted(CODES.items(), key=lambda item: (item[1][0].value, item[0])):
+    for code, (status, meaning) in sorted(API_ERROR_CODES.items(), key=lambda item: (item[1][0].value, item[0])):
         yield f"| `{code}` | {status.value} | {meaning} |\n"

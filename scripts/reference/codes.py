@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from scripts.reference.markdown import cell
+from scripts.reference.markdown import escape_cell
 from store.codes.table import CHAPTERS
 
 _HEAD = """\
@@ -50,5 +50,5 @@ def _chapters() -> Iterator[str]:
             yield f"{chapter.about}\n"
         yield "| code | severity | meaning | what to do |\n|--|--|--|--|"
         for code, entry in chapter.entries.items():
-            yield f"| `{code}` | {entry.severity} | {cell(entry.words)} | {cell(entry.hint) or 'nothing'} |"
+            yield f"| `{code}` | {entry.severity} | {escape_cell(entry.description)} | {escape_cell(entry.hint) or 'nothing'} |"
         yield ""

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import click
 
-from agent.cli.base import Group, global_options
+from agent.cli.base import CommandGroup, global_options
 from agent.cli.root import root
 
 _HEAD = """\
@@ -53,7 +53,7 @@ def _commands() -> Iterator[str]:
 
 def _command(context: click.Context, command: click.Command) -> Iterator[str]:
     yield ""
-    if isinstance(command, Group):
+    if isinstance(command, CommandGroup):
         yield f"### `{context.command_path}`\n"
         yield from _prose(command)
         for name in command.list_commands(context):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from scripts.reference.markdown import cell
+from scripts.reference.markdown import escape_cell
 from scripts.reference.situations import SITUATIONS, Situation
 
 _HEAD = """\
@@ -25,10 +25,13 @@ def reference() -> str:
 
 
 def _lines(situation: Situation) -> Iterator[str]:
-    diagnosis, state = situation.judged(), situation.row().state.value
+    diagnosis, state = situation.diagnosis(), situation.row().state.value
     head = f"| {situation.title} | `{state}` | `{diagnosis.state.value}` "
     if not diagnosis.findings:
         yield f"{head}| nothing | nothing |"
     for finding in diagnosis.findings:
-        yield f"{head}| {finding.severity}: `{finding.code}`: {cell(finding.message)} | {cell(finding.instructions()) or 'nothing'} |"
+        yield (
+            f"{head}| {finding.severity}: `{finding.code}`: {escape_cell(finding.message)} "
+            f"| {escape_cell(finding.instructions()) or 'nothing'} |"
+        )
         head = "| | | "

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from itertools import groupby
 
-from apply.options.lookup import STORAGE_TYPES, describe
-from apply.options.tables import STORAGES
-from scripts.reference.markdown import cell
+from apply.options.lookup import STORAGE_TYPES, describe_options
+from apply.options.tables import STORAGE_TYPE_INFO
+from scripts.reference.markdown import escape_cell
 from store.section_config import write
 
 _HEAD = """\
@@ -43,7 +43,7 @@ _SCOPES = {
         "[the order of precedence](operations.md#which-setting-holds)."
     ),
     "wwid": "An entry for each allow-listed LUN: `pathmesh lun set WWID OPTION=VALUE`. Its options take precedence over `defaults`.",
-    **{scope.value: kind.about for scope, kind in STORAGES.items()},
+    **{scope.value: kind.description for scope, kind in STORAGE_TYPE_INFO.items()},
 }
 
 
@@ -53,7 +53,7 @@ def reference() -> str:
 
 
 def _tables() -> Iterator[str]:
-    rows = describe()
+    rows = describe_options()
     yield f"{_HEAD}{write(_EXAMPLE).rstrip()}\n```\n"
     for scope, about in _SCOPES.items():
         title = f"{scope} storage" if scope in STORAGE_TYPES else scope
@@ -64,13 +64,13 @@ def _tables() -> Iterator[str]:
             yield "| option | values | default | since | note |"
             yield "|--|--|--|--|--|"
             for row in options:
-                default = f"`{cell(row.default)}`" if row.default else ""
+                default = f"`{escape_cell(row.default)}`" if row.default else ""
                 remarks = ("required" if row.required else "", "" if row.rendered or scope in STORAGE_TYPES else "own", row.note)
                 note = "; ".join(filter(None, remarks))
-                yield f"| `{row.name}` | {cell(row.type)} | {default} | {row.since} | {cell(note)} |"
+                yield f"| `{row.name}` | {escape_cell(row.type)} | {default} | {row.since} | {escape_cell(note)} |"
             yield ""
         refused = [row for row in rows if row.scope == scope and row.refused]
         if refused:
             yield "### Not taken here\n\n| option | why |\n|--|--|"
-            yield from (f"| `{row.name}` | {cell(row.refused)} |" for row in refused)
+            yield from (f"| `{row.name}` | {escape_cell(row.refused)} |" for row in refused)
             yield ""

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import Field, fields
 from typing import Any
 
-from agent.settings.file import TABLES, kind_of
+from agent.settings.file import SETTINGS_TABLES, value_type_of
 
 _HEAD = """\
 # Settings
@@ -22,10 +22,10 @@ Durations end in `_ms` or `_seconds`.
 def reference() -> str:
     """Return the text of `docs/settings.md`."""
     parts = [_HEAD]
-    for name, table in TABLES.items():
+    for name, table in SETTINGS_TABLES.items():
         parts.append(f"\n## [{name}]\n\n{table.__doc__}\n\n| setting | default | accepts | meaning |\n|--|--|--|--|\n")
         for row in fields(table):
-            kind = kind_of(row)
+            kind = value_type_of(row)
             shown = row.metadata["shown"] or f"`{kind.show(row.default)}`"
             parts.append(f"| `{name}.{row.name}` | {shown} | {kind.expected} | {row.metadata['doc']} |\n")
     return "".join(parts)
@@ -44,14 +44,14 @@ def example() -> str:
 
 
 def _tables() -> Iterator[str]:
-    for name, table in TABLES.items():
+    for name, table in SETTINGS_TABLES.items():
         yield f"\n[{name}]\n"
         yield "\n".join(_entry(row) for row in fields(table))
 
 
 def _entry(row: "Field[Any]") -> str:
     """Format one setting as a description followed by a commented-out assignment."""
-    metadata, kind = row.metadata, kind_of(row)
+    metadata, kind = row.metadata, value_type_of(row)
     shown = f" Default: {metadata['shown']}. For example:" if metadata["example"] else ""
     description = textwrap.fill(metadata["doc"] + shown, 120, initial_indent="# ", subsequent_indent="# ")
     return f"{description}\n#{row.name} = {kind.show(metadata['example'] or row.default)}\n"

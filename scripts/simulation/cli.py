@@ -10,18 +10,18 @@ from multiprocessing import get_context
 from pathlib import Path
 from typing import NoReturn
 
-from scripts.simulation.checks.sometimes import missing, table
+from scripts.simulation.checks.sometimes import coverage_table, uncovered_events
 from scripts.simulation.faults import FAULTS
-from scripts.simulation.run import Outcome, Plan, simulate
-from scripts.simulation.users import MEMBERSHIP, USERS
+from scripts.simulation.run import RunPlan, RunResult, simulate
+from scripts.simulation.users import MEMBERSHIP_ACTIONS, USER_ACTIONS
 from scripts.simulation.world.trace import LEGEND
 from store.limits import limit
 
 JOBS = 2
-ACTIONS = tuple(sorted({**USERS, **FAULTS, **MEMBERSHIP}))
+ACTIONS = tuple(sorted({**USER_ACTIONS, **FAULTS, **MEMBERSHIP_ACTIONS}))
 """The names of all user actions and faults."""
-_MOST_SEEDS = 100_000
-_MOST_SECONDS = 86_400
+_MAX_SEEDS = 100_000
+_MAX_SECONDS = 86_400
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -39,7 +39,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(LEGEND)
         log = print
     plans = [
-        Plan(
+        RunPlan(
             seed,
             options.nodes,
             options.steps,
@@ -55,15 +55,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
     combined_hash = hashlib.sha256()
     failed_seeds = 0
     for outcome in run_all(plans, 1 if options.log else options.jobs):
-        coverage += outcome.happened
+        coverage += outcome.coverage
         combined_hash.update(bytes.fromhex(outcome.trace))
         if outcome.violation:
             failed_seeds += 1
-            print(f"seed {outcome.seed}: {outcome.violation}\n  again: {_again(options, outcome.seed)}", flush=True)
+            print(f"seed {outcome.seed}: {outcome.violation}\n  again: {_repro_command(options, outcome.seed)}", flush=True)
         elif options.seeds == 1 or options.verbose:
             print(_summary(outcome), flush=True)
-    print(table(coverage))
-    uncovered = missing(coverage) if options.profile == "nightly" else []
+    print(coverage_table(coverage))
+    uncovered = uncovered_events(coverage) if options.profile == "nightly" else []
     if uncovered:
         print(f"never happened: {', '.join(uncovered)}")
     print(_verdict(len(plans), failed_seeds))
@@ -71,7 +71,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 1 if failed_seeds or uncovered else 0
 
 
-def run_all(plans: Sequence[Plan], jobs: int = JOBS) -> Iterator[Outcome]:
+def run_all(plans: Sequence[RunPlan], jobs: int = JOBS) -> Iterator[RunResult]:
     """Yield the result of each plan in order, using at most `jobs` processes."""
     jobs = min(jobs, len(plans), os.cpu_count() or 1)
     if jobs <= 1:
@@ -81,10 +81,10 @@ def run_all(plans: Sequence[Plan], jobs: int = JOBS) -> Iterator[Outcome]:
         yield from pool.imap(simulate, plans)
 
 
-def _summary(outcome: Outcome) -> str:
+def _summary(outcome: RunResult) -> str:
     return (
         f"seed {outcome.seed}: {outcome.edits} edits, {outcome.events} events in {outcome.simulated_ms / 1000:.0f} simulated s"
-        f" ({outcome.seconds:.1f} s); agreed {outcome.agreed_ms / 1000:.1f} s after the last fault"
+        f" ({outcome.seconds:.1f} s); agreed {outcome.convergence_ms / 1000:.1f} s after the last fault"
     )
 
 
@@ -95,7 +95,7 @@ def _verdict(seeds: int, broken: int) -> str:
     return f"{seeds} seeds: invariants were broken in {broken} of them" if broken else f"{seeds} seeds: all invariants held"
 
 
-def _again(options: argparse.Namespace, seed: int) -> str:
+def _repro_command(options: argparse.Namespace, seed: int) -> str:
     """Return the command that reproduces a seed with logging enabled."""
     words = ["./scripts/simulate", f"--seed {seed}", f"--nodes {options.nodes}", f"--steps {options.steps}"]
     if options.seconds:
@@ -116,7 +116,7 @@ class _Parser(argparse.ArgumentParser):
         self.exit(2, f"{self.prog}: {message} (see --help)\n")
 
 
-def _whole(least: int, most: int) -> Callable[[str], int]:
+def _int_range(least: int, most: int) -> Callable[[str], int]:
     """Return an argparse type for integers from `least` to `most`."""
 
     def read(text: str) -> int:
@@ -136,8 +136,8 @@ def _seconds(text: str) -> float:
         seconds = float(text)
     except ValueError:
         seconds = math.nan
-    if not 0 <= seconds <= _MOST_SECONDS:
-        raise argparse.ArgumentTypeError(f"{text!r} is no number of seconds from 0 to {_MOST_SECONDS:,}")
+    if not 0 <= seconds <= _MAX_SECONDS:
+        raise argparse.ArgumentTypeError(f"{text!r} is no number of seconds from 0 to {_MAX_SECONDS:,}")
     return seconds
 
 
@@ -151,10 +151,10 @@ def _actions(text: str) -> tuple[str, ...]:
 
 def _parser() -> argparse.ArgumentParser:
     parser = _Parser(prog="scripts/simulate", description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
-    parser.add_argument("--seed", type=_whole(0, 10**9), default=1, help="the first seed, which determines the whole run")
-    parser.add_argument("--seeds", type=_whole(1, _MOST_SEEDS), default=1, help="how many seeds")
-    parser.add_argument("--nodes", type=_whole(2, limit("members")), default=5, help="nodes at the start")
-    parser.add_argument("--steps", type=_whole(0, 1_000_000), default=60, help="the number of user actions and faults")
+    parser.add_argument("--seed", type=_int_range(0, 10**9), default=1, help="the first seed, which determines the whole run")
+    parser.add_argument("--seeds", type=_int_range(1, _MAX_SEEDS), default=1, help="how many seeds")
+    parser.add_argument("--nodes", type=_int_range(2, limit("members")), default=5, help="nodes at the start")
+    parser.add_argument("--steps", type=_int_range(0, 1_000_000), default=60, help="the number of user actions and faults")
     parser.add_argument(
         "--seconds", type=_seconds, default=0.0, help="simulated time of these steps (0: half a second each, less in a large cluster)"
     )
@@ -163,7 +163,7 @@ def _parser() -> argparse.ArgumentParser:
         "--without", type=_actions, default=(), metavar="A,B", help=f"omit these user actions and faults: {', '.join(ACTIONS)}"
     )
     parser.add_argument("--profile", choices=("default", "nightly"), default="default", help="nightly: fail if a rare event never occurs")
-    parser.add_argument("--jobs", type=_whole(1, 1_024), default=JOBS, help="processes")
+    parser.add_argument("--jobs", type=_int_range(1, 1_024), default=JOBS, help="processes")
     parser.add_argument("--replay", type=Path, metavar="FILE", help="replay an agent's recording instead of simulating")
     parser.add_argument("--log", action="store_true", help="a line for each event")
     parser.add_argument("-v", "--verbose", action="store_true", help="a line for each seed")

@@ -1,29 +1,29 @@
 """The final phase of every run: end all faults, then check that all remaining members converge."""
 
-from apply.config.model import build
-from apply.files.render import render
+from apply.config.model import build_model
+from apply.files.render import render_drop_ins
 from scripts.simulation.checks.checker import Checker
-from scripts.simulation.faults.byzantine import ending
-from scripts.simulation.world.hosts import apply_config, document, in_effect
+from scripts.simulation.faults.byzantine import removal_changes
+from scripts.simulation.world.hosts import apply_config, config_document, desired_host_config
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.observer import Violation
-from scripts.simulation.world.world import SMALL, World
-from store.health.matrix import Reporter
+from scripts.simulation.world.world import SMALL_CLUSTER_NODES, World
+from store.health.matrix import Freshness
 
-AGREE_WITHIN_MS = 90_000
+CONVERGENCE_TIMEOUT_MS = 90_000
 """The time limit for convergence after the last fault. Connections are retried every 5 s, and anti-entropy asks one peer per second."""
-LOOK_AGAIN_MS = 5_000
+ADMIN_CHECK_INTERVAL_MS = 5_000
 
 
-def calm(check: Checker) -> None:
+def end_faults(check: Checker) -> None:
     """End all faults: heal the network and the disks, resume or restart all processes, and destroy clones."""
     world = check.world
-    world.calm = True
-    world.net.calm()
-    for cut in list(world.net.cuts):
-        world.wires.mend(cut)
+    world.faults_ended = True
+    world.net.clear_faults()
+    for cut in list(world.net.partitions):
+        world.connections.heal(cut)
     world.commit_failure = 0.0
-    cut_off = _cut_off(check)
+    cut_off = _stranded_machines(check)
     for machine in list(world.machines.values()):
         machine.full_until = machine.slow_until = machine.crash_at = -1
         if machine.gone:
@@ -41,7 +41,7 @@ def calm(check: Checker) -> None:
             world.start(machine)
 
 
-def _cut_off(check: Checker) -> list[Machine]:
+def _stranded_machines(check: Checker) -> list[Machine]:
     """Return the machines that have left the cluster or can never reach it again. The manual requires an admin to act in these cases.
 
     For example, a sponsor may be lost before it announced a node that it admitted, or all peers that a node knows may have been
@@ -56,7 +56,7 @@ def _cut_off(check: Checker) -> list[Machine]:
     def weight(labels: set[str]) -> tuple[int, int]:
         edits = 0
         for label in labels:
-            edits |= world.machines[label].disk.known
+            edits |= world.machines[label].disk.edit_set
         return len(labels), edits.bit_count()
 
     best: set[str] = set()
@@ -73,53 +73,55 @@ def _cut_off(check: Checker) -> list[Machine]:
     return [m for m in world.members if m.label not in best]
 
 
-def _retire_the_dead(world: World) -> None:
+def _retire_destroyed_members(world: World) -> None:
     """Retire destroyed members, as an admin must: a damaged edit is only abandoned once every member has shown that it has no copy."""
     admin = next((m for m in world.admins if not m.disk.damaged), None)
     if admin is not None and any(m.disk.damaged for m in world.participants):
         for member in admin.running.replica.registry.active:
             if world.machines[member.name].gone:
-                world.edit(admin, ending(member, evicted=False))
+                world.edit(admin, removal_changes(member, evicted=False))
 
 
-def settle(check: Checker, within_ms: int = AGREE_WITHIN_MS) -> int:
+def converge(check: Checker, within_ms: int = CONVERGENCE_TIMEOUT_MS) -> int:
     """End all faults, wait for convergence, and check that no edit was lost. Return the simulated milliseconds that it took."""
-    calm(check)
+    end_faults(check)
     world = check.world
     started = world.now
-    while (reason := agreed(world)) is not None:
+    while (reason := find_divergence(world)) is not None:
         if world.now - started >= within_ms:
             raise Violation(2, "", f"{within_ms / 1000:.0f} s after the last fault {reason}", world.now)
         world.run(250)
-        if (world.now - started) % LOOK_AGAIN_MS == 0:
-            for machine in _cut_off(check):
+        if (world.now - started) % ADMIN_CHECK_INTERVAL_MS == 0:
+            for machine in _stranded_machines(check):
                 world.destroy(machine)  # the last actions ended its membership, or lost it
-            _retire_the_dead(world)
+            _retire_destroyed_members(world)
             for machine in world.participants:
-                if machine.running.mesh.out:  # its removal was revoked or lost, so it needs a restart
+                if machine.running.mesh.shut_out:  # its removal was revoked or lost, so it needs a restart
                     world.crash(machine)
                     world.start(machine)
-                if any(other.gone and not machine.running.replica.knows(other.member.actor) for other in world.machines.values()):
-                    apply_config(machine, check, told=True)  # it may be waiting for a member that no node knows, so an admin must confirm
+                if any(other.gone and not machine.running.replica.was_admitted(other.member.actor) for other in world.machines.values()):
+                    apply_config(
+                        machine, check, accept_loss=True
+                    )  # it may be waiting for a member that no node knows, so an admin must confirm
     elapsed = world.now - started
     check.health.steady_since = world.now
     check_equal(world)
-    check.final()
+    check.check_final()
     return elapsed
 
 
-def agreed(world: World) -> str | None:
+def find_divergence(world: World) -> str | None:
     """Describe the first difference between the members, or return None if they have converged."""
     members = world.participants
     if len(members) < 2:
         return None  # there is no other member to compare with
-    first = members[0].running.replica.fold
+    first = members[0].running.replica.registers
     gone = [m.member.actor for m in world.machines.values() if m.gone and not m.clone]
     for machine in members:
         engine = machine.running
-        if engine.replica.fold.clock != first.clock:
+        if engine.replica.registers.clock != first.clock:
             return f"{machine.label} has a different clock"
-        if engine.replica.fold.state_hash != first.state_hash:
+        if engine.replica.registers.state_hash != first.state_hash:
             return f"{machine.label} has a different state"
         if machine.disk.damaged:
             return f"{machine.label} has a damaged edit"
@@ -129,13 +131,13 @@ def agreed(world: World) -> str | None:
             continue  # it may know of edits that only a destroyed member has, and then correctly removes nothing from its host
         if not engine.caught_up:
             return f"{machine.label} is not caught up"
-        if machine.host != in_effect(machine):
+        if machine.host != desired_host_config(machine):
             return f"{machine.label} has not applied the configuration"
     now = world.now
-    pairs = [(a, b) for a in (members if len(members) <= SMALL else members[:8]) for b in members if a is not b]
+    pairs = [(a, b) for a in (members if len(members) <= SMALL_CLUSTER_NODES else members[:8]) for b in members if a is not b]
     for a, b in pairs:
-        if a.running.reporter(b.name, a.now(now)) is not Reporter.FRESH:
-            return f"{a.label} sees {b.label} {a.running.reporter(b.name, a.now(now)).value}"
+        if a.running.freshness(b.name, a.now(now)) is not Freshness.FRESH:
+            return f"{a.label} sees {b.label} {a.running.freshness(b.name, a.now(now)).value}"
     return None
 
 
@@ -146,11 +148,11 @@ def check_equal(world: World) -> None:
         return
     expected = None
     for machine in members:
-        registers = machine.running.replica.fold
-        values = document(machine)
+        registers = machine.running.replica.registers
+        values = config_document(machine)
         order = {key: winner.rank for key in values if (winner := registers.winner(key)) is not None}
-        model = build(values, order, registers.level)
-        files = {name: file.content for name, file in render(model, digest="0" * 64, tools_version=(0, 9, 4)).files.items()}
+        model = build_model(values, order, registers.level)
+        files = {name: file.content for name, file in render_drop_ins(model, digest="0" * 64, tools_version=(0, 9, 4)).files.items()}
         actual = (files, values, registers.conflicts)
         if expected is None:
             expected = actual

@@ -9,12 +9,12 @@ from dataclasses import dataclass
 
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.world import World
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.replica.clocks import Dot
 
 
 @dataclass(frozen=True, slots=True)
-class Spread:
+class PropagationLatency:
     """Statistics of the time from a user's write until the last node has committed it."""
 
     nodes: int
@@ -33,7 +33,7 @@ class Traffic:
     bytes_per_second: float
 
 
-def settled(nodes: int, *, seed: int = 1, within_ms: int = 120_000) -> World:
+def connected_world(nodes: int, *, seed: int = 1, within_ms: int = 120_000) -> World:
     """Start a world and run it until every node sees every other node as fresh."""
     world = World(seed, nodes)
     world.commit_ms = (1, 3)
@@ -46,16 +46,18 @@ def settled(nodes: int, *, seed: int = 1, within_ms: int = 120_000) -> World:
 def _all_fresh(world: World) -> bool:
     machines = list(world.machines.values())
     return all(
-        a.running.reporter(b.name, a.now(world.now)) is Reporter.FRESH
+        a.running.freshness(b.name, a.now(world.now)) is Freshness.FRESH
         for a in (machines if len(machines) <= 64 else machines[:: len(machines) // 16])
         for b in machines
         if a is not b
     )
 
 
-def spread(nodes: int, *, edits: int = 100, loss: float = 0.0, seed: int = 1, world: World | None = None) -> Spread:
+def measure_propagation(
+    nodes: int, *, edits: int = 100, loss: float = 0.0, seed: int = 1, world: World | None = None
+) -> PropagationLatency:
     """Write edits on random nodes, one at a time, and measure how long each takes to reach the last node."""
-    world = world or settled(nodes, seed=seed)
+    world = world or connected_world(nodes, seed=seed)
     world.net.loss = loss
     machines = list(world.machines.values())
     missing: dict[Dot, int] = {}
@@ -63,7 +65,7 @@ def spread(nodes: int, *, edits: int = 100, loss: float = 0.0, seed: int = 1, wo
     def on_durable(_: Machine, dot: Dot) -> None:
         missing[dot] = missing.get(dot, len(machines)) - 1
 
-    world.heard_edit = on_durable
+    world.on_durable = on_durable
     times = []
     for number in range(edits):
         machine = world.random.choice(machines)
@@ -75,20 +77,20 @@ def spread(nodes: int, *, edits: int = 100, loss: float = 0.0, seed: int = 1, wo
             world.run(1)
         times.append(world.now - started)
         world.run(world.random.randint(20, 200))
-    world.heard_edit = None
+    world.on_durable = None
     world.net.loss = 0.0
-    return Spread(nodes, edits, _quantile(times, 0.5), _quantile(times, 0.99), max(times))
+    return PropagationLatency(nodes, edits, _quantile(times, 0.5), _quantile(times, 0.99), max(times))
 
 
-def _quantile(values: Sequence[int], part: float) -> int:
+def _quantile(values: Sequence[int], fraction: float) -> int:
     """Return the smallest value that at least this fraction of the values do not exceed."""
     ordered = sorted(values)
-    return ordered[min(len(ordered) - 1, max(0, -int(-part * len(ordered) // 1) - 1))]
+    return ordered[min(len(ordered) - 1, max(0, -int(-fraction * len(ordered) // 1) - 1))]
 
 
 def idle_traffic(nodes: int, *, seconds: int = 30, seed: int = 1, world: World | None = None) -> Traffic:
     """Run an idle cluster and measure the bytes that each node sends, including headers."""
-    world = world or settled(nodes, seed=seed)
+    world = world or connected_world(nodes, seed=seed)
     world.run(10_000)
     before = world.bytes_sent
     world.run(seconds * 1_000)

@@ -17,9 +17,9 @@ from store.codes.files import ADDRESS_IN_USE
 from store.errors import UnavailableError
 from store.limits import limit
 
-SEND_BUFFER_MESSAGES = 32
+LANE_CAPACITY = 32
 """The maximum number of messages in flight in one direction. It matches the combined buffers of the real sockets on both sides."""
-RETRY_SECONDS = 0.05
+RECONNECT_DELAY_SECONDS = 0.05
 
 Later = Callable[[float, Callable[[], object]], object]
 Lane = tuple[str, str]
@@ -34,7 +34,7 @@ class _Link:
 
 
 @dataclass(slots=True)
-class Network:
+class MemoryNetwork:
     """The network between `MemoryTransport` instances. An endpoint is any unique string.
 
     If `seed` is None, events are delivered first in, first out. Otherwise the next lane (an ordered pair of transports) is chosen
@@ -45,7 +45,7 @@ class Network:
 
     seed: int | None = None
     later: Later | None = None
-    _ends: dict[str, "MemoryTransport"] = field(default_factory=dict, init=False)
+    _transports: dict[str, "MemoryTransport"] = field(default_factory=dict, init=False)
     _lanes: dict[Lane, deque[TransportEvent]] = field(default_factory=dict, init=False)
     _order: deque[Lane] = field(default_factory=deque, init=False)
     _cut: set[Lane] = field(default_factory=set, init=False)
@@ -77,7 +77,7 @@ class Network:
 
     def retry(self) -> None:
         """Retry every connection that is down, as real sockets do over time."""
-        for key, transport in list(self._ends.items()):
+        for key, transport in list(self._transports.items()):
             for peer in list(transport.links):
                 self.connect(key, peer)
 
@@ -89,41 +89,41 @@ class Network:
                 return True
         return False
 
-    def run(self, most: int = 100_000) -> int:
+    def run(self, max_events: int = 100_000) -> int:
         """Deliver events until none is in flight, and return their number. Raise `RuntimeError` after `max_events` (a livelock)."""
-        for count in range(most):
+        for count in range(max_events):
             if not self.step():
                 return count
-        raise RuntimeError(f"the network is not quiet after {most} events")
+        raise RuntimeError(f"the network is not quiet after {max_events} events")
 
     @property
-    def under_way(self) -> int:
+    def in_flight(self) -> int:
         """The number of events that have not been delivered yet."""
         return len(self._order)
 
     # The interface for `MemoryTransport`.
 
-    def attach(self, end: "MemoryTransport") -> None:
-        if any(other.endpoint == end.endpoint or other.key == end.key for other in self._ends.values()):
-            raise UnavailableError(f"{end.endpoint}: in use by another transport", code=ADDRESS_IN_USE)
-        self._ends[end.key] = end
+    def attach(self, transport: "MemoryTransport") -> None:
+        if any(other.endpoint == transport.endpoint or other.key == transport.key for other in self._transports.values()):
+            raise UnavailableError(f"{transport.endpoint}: in use by another transport", code=ADDRESS_IN_USE)
+        self._transports[transport.key] = transport
         self.retry()
 
-    def detach(self, end: "MemoryTransport") -> None:
-        if self._ends.get(end.key) is not end:
+    def detach(self, transport: "MemoryTransport") -> None:
+        if self._transports.get(transport.key) is not transport:
             return
-        del self._ends[end.key]
-        for peer in end.links:
-            self.disconnect(end.key, peer)
-        for key in self._ends:
-            self._break((key, end.key))
+        del self._transports[transport.key]
+        for peer in transport.links:
+            self.disconnect(transport.key, peer)
+        for key in self._transports:
+            self._break((key, transport.key))
 
     def connect(self, source: str, target: str) -> None:
         """Bring the link up if the network allows it and the target exists and admits the source. Otherwise retry later."""
-        link = self._ends[source].links[target]
+        link = self._transports[source].links[target]
         if link.up:
             return
-        remote = self._ends.get(target)
+        remote = self._transports.get(target)
         if remote is None or remote.endpoint != link.endpoint or (source, target) in self._cut or not remote.admits(source):
             self._retry_later()
             return
@@ -135,13 +135,13 @@ class Network:
         if self._lanes.pop((source, target), None):
             self._order = deque(lane for lane in self._order if lane != (source, target))
 
-    def tell_down(self, source: str, target: str) -> None:
+    def notify_down(self, source: str, target: str) -> None:
         """Notify `source` that its connection to `target` is lost."""
         self._put((source, target), PeerDown(target))
 
     def send(self, source: str, target: str, frames: Frames) -> bool:
         """Queue one message. Return False if its lane is full."""
-        if len(self._lanes.get((source, target), ())) >= SEND_BUFFER_MESSAGES:
+        if len(self._lanes.get((source, target), ())) >= LANE_CAPACITY:
             return False
         self._put((source, target), MessageReceived(source, *frames))
         return True
@@ -162,22 +162,22 @@ class Network:
         # A lane is dropped as soon as its source transport or link is removed, so every event that is still queued is valid.
         source, target = lane
         if not isinstance(event, MessageReceived):
-            self._ends[source].sink(event)
+            self._transports[source].sink(event)
             return True
-        remote = self._ends.get(target)
+        remote = self._transports.get(target)
         if remote is None or not remote.admits(source):
             return False
         remote.sink(event)
         return True
 
     def _break(self, lane: Lane) -> None:
-        local = self._ends.get(lane[0])
+        local = self._transports.get(lane[0])
         link = local.links.get(lane[1]) if local is not None else None
         if link is None or not link.up:
             return
         self.disconnect(*lane)
         link.up = False
-        self.tell_down(*lane)
+        self.notify_down(*lane)
         self._retry_later()
 
     def _scheduled_step(self) -> None:
@@ -190,9 +190,9 @@ class Network:
                 self.later(0, self._scheduled_step)
 
     def _retry_later(self) -> None:
-        if self.later is not None and not self._retry_scheduled and self._ends:
+        if self.later is not None and not self._retry_scheduled and self._transports:
             self._retry_scheduled = True
-            self.later(RETRY_SECONDS, self._scheduled_retry)
+            self.later(RECONNECT_DELAY_SECONDS, self._scheduled_retry)
 
     def _scheduled_retry(self) -> None:
         self._retry_scheduled = False
@@ -202,7 +202,7 @@ class Network:
 class MemoryTransport:
     """A `Transport` on a `MemoryNetwork`. `allowed(key)` is called for every connection and every message."""
 
-    def __init__(self, network: Network, key: str, endpoint: str, allowed: Callable[[str], bool], sink: Sink) -> None:
+    def __init__(self, network: MemoryNetwork, key: str, endpoint: str, allowed: Callable[[str], bool], sink: Sink) -> None:
         self.key = key
         self.endpoint = endpoint
         self.sink = sink
@@ -223,7 +223,7 @@ class MemoryTransport:
         link = self.links.get(key)
         if link is not None and link.endpoint == endpoint:
             return
-        self._link_anew(key, endpoint)
+        self._relink(key, endpoint)
 
     def remove_peer(self, key: str) -> None:
         """See `Transport`."""
@@ -235,7 +235,7 @@ class MemoryTransport:
         """Reconnect to the peer. Unknown keys are ignored."""
         link = self.links.get(key)
         if link is not None:
-            self._link_anew(key, link.endpoint)
+            self._relink(key, link.endpoint)
 
     def send(self, key: str, frames: Frames) -> bool:
         """See `Transport`. A frame that exceeds the `frame_bytes` limit is a bug, and raises `ValueError`."""
@@ -251,10 +251,10 @@ class MemoryTransport:
             self._network.detach(self)
             self.links.clear()
 
-    def _link_anew(self, key: str, endpoint: str) -> None:
+    def _relink(self, key: str, endpoint: str) -> None:
         before = self.links.get(key)
         self._network.disconnect(self.key, key)
         self.links[key] = _Link(endpoint)
         if before is not None and before.up:
-            self._network.tell_down(self.key, key)
+            self._network.notify_down(self.key, key)
         self._network.connect(self.key, key)

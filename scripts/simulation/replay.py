@@ -10,26 +10,42 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from random import Random
 
-from gossip.events import Accepted, Alarm, Commit, Connect, Disconnect, Effect, Event, Publish, Rebase, Rejected, Remake, Send, SetEpoch
-from gossip.recording.recorder import Image, RecordingError, load, start
-from gossip.wire.keys import verify
-from scripts.simulation.world.trace import LEGEND, Trace, describe
+from gossip.events import (
+    Accepted,
+    Alarm,
+    Commit,
+    Connect,
+    Disconnect,
+    EngineEffect,
+    EngineEvent,
+    Publish,
+    Rebase,
+    Rejected,
+    Remake,
+    Send,
+    SetEpoch,
+)
+from gossip.recording.recorder import EngineImage, RecordingError, load_recording, start_from_image
+from gossip.wire.ed25519 import verify_signature
+from scripts.simulation.world.trace import LEGEND, RunTrace, describe_traced_event
 from store.replica.edits import Verify
 
-EFFECTS = "> messages   w commit   W checkpoint   n new epoch   p publish   c connect   d disconnect   a accepted   r refused   ! alarm"
+EFFECTS_LEGEND = (
+    "> messages   w commit   W checkpoint   n new epoch   p publish   c connect   d disconnect   a accepted   r refused   ! alarm"
+)
 
 
-def replay(path: Path, *, verify_with: Verify = verify, line: Callable[[str], None] = print) -> int:
+def replay(path: Path, *, verify_with: Verify = verify_signature, line: Callable[[str], None] = print) -> int:
     """Replay the recording at `path` and print it, ending with the trace hash. Return the exit status: 2 if the file is not a recording."""
     try:
-        segments = load(path.read_bytes())
-        line(f"{LEGEND}\n{EFFECTS}")
-        trace = Trace()
+        segments = load_recording(path.read_bytes())
+        line(f"{LEGEND}\n{EFFECTS_LEGEND}")
+        trace = RunTrace()
         for number, (image, inputs) in enumerate(segments):
             line(
                 f"segment {number + 1} of {len(segments)}: {image.name}, epoch {image.epoch}, {len(image.log)} edits, {len(inputs)} inputs"
             )
-            _run(number, image, inputs, trace, verify_with, line)
+            _replay_segment(number, image, inputs, trace, verify_with, line)
     except OSError as error:
         print(f"scripts/simulate: {path}: {error.strerror}", file=sys.stderr)
         return 2
@@ -40,20 +56,25 @@ def replay(path: Path, *, verify_with: Verify = verify, line: Callable[[str], No
     return 0
 
 
-def _run(
-    number: int, image: Image, inputs: Iterable[tuple[int, Event]], trace: Trace, verify_with: Verify, line: Callable[[str], None]
+def _replay_segment(
+    number: int,
+    image: EngineImage,
+    inputs: Iterable[tuple[int, EngineEvent]],
+    trace: RunTrace,
+    verify_with: Verify,
+    line: Callable[[str], None],
 ) -> None:
-    engine, effects = start(image, Random(), verify_with)
-    line(f"{image.now_ms:>12} started{_short(effects)}")
+    engine, effects = start_from_image(image, Random(), verify_with)
+    line(f"{image.now_ms:>12} started{_summarize_effects(effects)}")
     for now_ms, event in inputs:
         trace.event(now_ms, number, image.name, event)
         effects = engine.handle(event, now_ms)
-        line(f"{now_ms:>12} {describe(event)}{_short(effects)}")
-    registers = engine.replica.fold
+        line(f"{now_ms:>12} {describe_traced_event(event)}{_summarize_effects(effects)}")
+    registers = engine.replica.registers
     line(f"             {len(engine.replica)} edits, {len(registers.conflicts)} conflicts, state {registers.state_hash.hex()[:16]}")
 
 
-def _short(effects: Iterable[Effect]) -> str:
+def _summarize_effects(effects: Iterable[EngineEffect]) -> str:
     """Return a compact summary of an engine's effects."""
     words: list[str] = []
     sent: Counter[str] = Counter()

@@ -9,24 +9,24 @@ from random import Random
 
 from scripts.simulation.checks.checker import Checker
 from scripts.simulation.checks.health import STEADY_MS
-from scripts.simulation.checks.sometimes import observed
-from scripts.simulation.convergence import settle
+from scripts.simulation.checks.sometimes import collect_coverage
+from scripts.simulation.convergence import converge
 from scripts.simulation.faults import FAULTS
-from scripts.simulation.users import MEMBERSHIP, USERS, raise_level
+from scripts.simulation.users import MEMBERSHIP_ACTIONS, USER_ACTIONS, raise_level
 from scripts.simulation.world import product_hooks
 from scripts.simulation.world.machine import PROTOCOL_LEVEL, Machine
 from scripts.simulation.world.observer import Violation
-from scripts.simulation.world.trace import Trace
-from scripts.simulation.world.world import SMALL, Action, World
+from scripts.simulation.world.trace import RunTrace
+from scripts.simulation.world.world import SMALL_CLUSTER_NODES, Action, World
 from store.replica.auth.members import Role
-from store.replica.feature_level import FIRST
+from store.replica.feature_level import FIRST_LEVEL
 
-HUGE = 256
+HUGE_CLUSTER_NODES = 256
 """Above this number of nodes, a simulated second takes several real seconds, so actions are scheduled closer together."""
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class RunPlan:
     """The parameters of a run.
 
     `seconds` is the simulated time over which the steps are spread. 0 means half a second per step, or less in a large cluster.
@@ -43,7 +43,7 @@ class Plan:
 
 
 @dataclass(slots=True)
-class Outcome:
+class RunResult:
     """The result of a run. `violation` is empty if all invariants held."""
 
     seed: int
@@ -52,13 +52,13 @@ class Outcome:
     events: int = 0
     simulated_ms: int = 0
     seconds: float = 0.0
-    agreed_ms: int = 0
+    convergence_ms: int = 0
     edits: int = 0
-    happened: Counter[str] = field(default_factory=Counter)
+    coverage: Counter[str] = field(default_factory=Counter)
 
 
 @dataclass(frozen=True, slots=True)
-class Mix:
+class SwarmConfig:
     """The random configuration of a run: its actions, their weights, and the limits.
 
     Each seed omits some kinds of faults, so that the effects of the others are also tested in isolation (swarm testing).
@@ -66,22 +66,22 @@ class Mix:
 
     actions: tuple[Action, ...]
     weights: tuple[int, ...]
-    bounds: dict[str, int]
-    collect_edits: int
-    look_ms: int | None
+    limits: dict[str, int]
+    compact_edits: int
+    compaction_check_ms: int | None
     roles: dict[str, Role]
-    old: int
+    old_nodes: int
     """The number of nodes that start with an older version of Pathmesh."""
 
     @classmethod
-    def of(cls, plan: Plan, random: Random) -> "Mix":
+    def choose(cls, plan: RunPlan, random: Random) -> "SwarmConfig":
         share = random.choice((0.2, 0.5, 0.8))
-        chosen = dict(USERS)
+        chosen = dict(USER_ACTIONS)
         chosen.update({name: entry for name, entry in FAULTS.items() if random.random() < share})
         if plan.churn:
-            chosen.update({name: (action, weight * 2) for name, (action, weight) in MEMBERSHIP.items()})
+            chosen.update({name: (action, weight * 2) for name, (action, weight) in MEMBERSHIP_ACTIONS.items()})
         elif random.random() < 0.3:
-            chosen.update(MEMBERSHIP)
+            chosen.update(MEMBERSHIP_ACTIONS)
         for name in plan.without:
             chosen.pop(name, None)
         bounds = {}
@@ -91,7 +91,7 @@ class Mix:
             bounds["chunk_bytes"] = random.choice((500, 4_000))
         if random.random() < 0.3:
             bounds |= {"snapshots_served": 1, "snapshot_bytes_per_second": 20_000}
-        if plan.nodes > SMALL:
+        if plan.nodes > SMALL_CLUSTER_NODES:
             bounds = {}  # the member registry of a large cluster alone would exceed these limits
         collect_edits, look_ms = random.choice(((1, 500), (4, 1_000), (16, 2_000), (256, None)))
         roles = {}
@@ -101,27 +101,27 @@ class Mix:
         return cls(tuple(a for a, _ in chosen.values()), tuple(w for _, w in chosen.values()), bounds, collect_edits, look_ms, roles, old)
 
 
-def simulate(plan: Plan) -> Outcome:
+def simulate(plan: RunPlan) -> RunResult:
     """Execute a run. A failure of the product is returned in the result instead of being raised."""
     started = time.perf_counter()
     random = Random(f"{plan.seed}/plan")
-    mix = Mix.of(plan, random)
-    trace = Trace(plan.log)
-    outcome = Outcome(plan.seed, "")
-    with product_hooks.tightened(mix.bounds, look_ms=mix.look_ms):
+    mix = SwarmConfig.choose(plan, random)
+    trace = RunTrace(plan.log)
+    outcome = RunResult(plan.seed, "")
+    with product_hooks.override_limits(mix.limits, compaction_check_ms=mix.compaction_check_ms):
         world = World(plan.seed, plan.nodes, trace=trace, roles=mix.roles)
-        world.collect_edits = mix.collect_edits
-        for machine in list(world.machines.values())[: mix.old]:
-            machine.speaks = random.randrange(FIRST, PROTOCOL_LEVEL)
+        world.compact_edits = mix.compact_edits
+        for machine in list(world.machines.values())[: mix.old_nodes]:
+            machine.max_level = random.randrange(FIRST_LEVEL, PROTOCOL_LEVEL)
         check = Checker(world)
         gc.collect()
         gc.disable()  # a run creates almost no cyclic garbage, and scanning for it takes a fifth of the time
         try:
-            _faulty(world, plan, mix, random)
-            outcome.agreed_ms = settle(check)
+            _run_fault_phase(world, plan, mix, random)
+            outcome.convergence_ms = converge(check)
             if plan.thorough:
                 world.run(STEADY_MS + 5_000)
-                check.final()
+                check.check_final()
         except Violation as error:
             outcome.violation = str(error)
         except Exception as error:
@@ -134,25 +134,27 @@ def simulate(plan: Plan) -> Outcome:
     outcome.events = trace.events
     outcome.simulated_ms = world.now
     outcome.edits = len(check.oracle.edits)
-    outcome.happened = observed(world, check.oracle)
+    outcome.coverage = collect_coverage(world, check.oracle)
     outcome.seconds = time.perf_counter() - started
     return outcome
 
 
-def _faulty(world: World, plan: Plan, mix: Mix, random: Random) -> None:
-    spread = 500 if plan.nodes <= SMALL else 3_000
+def _run_fault_phase(world: World, plan: RunPlan, mix: SwarmConfig, random: Random) -> None:
+    spread = 500 if plan.nodes <= SMALL_CLUSTER_NODES else 3_000
     for machine in list(world.machines.values()):
-        world.at(random.randrange(spread), _begin, world, machine)
+        world.at(random.randrange(spread), _start_if_down, world, machine)
     world.run(spread + random.choice((0, 500, 3_000)))
     if raise_level in mix.actions and random.random() < 0.7:
         raise_level(world, random)
-    gap = plan.seconds * 1_000 / max(1, plan.steps) or (500 if plan.nodes <= SMALL else 200 if plan.nodes <= HUGE else 100)
+    gap = plan.seconds * 1_000 / max(1, plan.steps) or (
+        500 if plan.nodes <= SMALL_CLUSTER_NODES else 200 if plan.nodes <= HUGE_CLUSTER_NODES else 100
+    )
     for _ in range(plan.steps):
         world.run(int(random.expovariate(1 / gap)))
         if mix.actions:
             random.choices(mix.actions, mix.weights)[0](world, random)
 
 
-def _begin(world: World, machine: Machine) -> None:
+def _start_if_down(world: World, machine: Machine) -> None:
     if machine.engine is None and not machine.gone:
         world.start(machine)

@@ -23,7 +23,7 @@ class Severity(StrEnum):
 ERROR, WARNING, INFO = Severity
 
 
-class Entry(NamedTuple):
+class CodeEntry(NamedTuple):
     """The table entry for one code.
 
     `description` is a generic message without case-specific details, and `german` is its translation for the web page. `hint` says
@@ -31,7 +31,7 @@ class Entry(NamedTuple):
     """
 
     severity: Severity
-    words: str
+    description: str
     hint: str
     german: str
 
@@ -42,11 +42,11 @@ class Chapter:
     def __init__(self, title: str, about: str = "") -> None:
         self.title = title
         self.about = about
-        self.entries: dict[Code, Entry] = {}
+        self.entries: dict[Code, CodeEntry] = {}
 
-    def code(self, name: str, severity: Severity, words: str, german: str, hint: str = "") -> Code:
+    def code(self, name: str, severity: Severity, description: str, german: str, hint: str = "") -> Code:
         """Add a code to the chapter and return its constant."""
         code = Code(name)
         assert code not in self.entries, f"{name} is there twice"
-        self.entries[code] = Entry(severity, words, hint, german)
+        self.entries[code] = CodeEntry(severity, description, hint, german)
         return code

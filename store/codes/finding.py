@@ -5,13 +5,13 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 
 from store.codes.entry import Code, Severity
-from store.codes.hints import NODE, fill, name_host, placeholders
-from store.codes.table import TABLE
+from store.codes.hints import NODE, fill_placeholders, name_host, placeholders
+from store.codes.table import CODE_TABLE
 
-_NAMED_HOSTS = 3
+_MAX_NAMED_HOSTS = 3
 
 
-class About(StrEnum):
+class Subject(StrEnum):
     """The kind of object that a finding concerns."""
 
     CLUSTER = "cluster"
@@ -28,7 +28,7 @@ class Finding(NamedTuple):
     severity: Severity
     message: str
     hint: str = ""
-    about: About = About.NODE
+    about: Subject = Subject.NODE
     ids: tuple[str, ...] = ()
     """The affected LUNs (by WWID), storages or subsystems (by NQN), if any."""
     nodes: tuple[str, ...] = ()
@@ -45,17 +45,17 @@ class Finding(NamedTuple):
             return self.hint
         node = self.nodes[0]
         values = {placeholder: value for owner, placeholder, value in self.arguments if owner == node}
-        if self.ids and self.about in (About.LUN, About.SUBSYSTEM):
+        if self.ids and self.about in (Subject.LUN, Subject.SUBSYSTEM):
             # A map's name may mean another LUN on the node that runs the command, so `pathmesh` gets the WWID.
             # In other findings NODE can stand for a node that the admin must choose, such as the one to retire.
             values |= {"LUN": self.ids[0], NODE: node}
         used = placeholders(self.hint) & values.keys()
         if not used:
-            return name_host(self.hint, ", ".join(self.nodes) if len(self.nodes) <= _NAMED_HOSTS else "each affected node")
+            return name_host(self.hint, ", ".join(self.nodes) if len(self.nodes) <= _MAX_NAMED_HOSTS else "each affected node")
         template = name_host(self.hint, node)
         per_lun, per_node = used != {NODE}, used != {"LUN"} or template != self.hint
         others = [kind for kind, many in (("LUNs", per_lun and len(self.ids) > 1), ("nodes", per_node and len(self.nodes) > 1)) if many]
-        hint = fill(template, values)
+        hint = fill_placeholders(template, values)
         return f"{hint}. Do the same for the other {' and '.join(others)}" if others else hint
 
     def json(self) -> dict[str, Any]:
@@ -82,7 +82,7 @@ def finding(
     hint: str = "",
     severity: Severity | None = None,
     *,
-    about: About = About.NODE,
+    about: Subject = Subject.NODE,
     ids: Iterable[str] = (),
     nodes: Iterable[str] = (),
 ) -> Finding:
@@ -90,5 +90,5 @@ def finding(
 
     Pass `message` and `hint` to give case-specific details, and `severity` if the case is more or less severe than usual.
     """
-    entry = TABLE[code]
-    return Finding(code, severity or entry.severity, message or entry.words, hint or entry.hint, about, tuple(ids), tuple(nodes))
+    entry = CODE_TABLE[code]
+    return Finding(code, severity or entry.severity, message or entry.description, hint or entry.hint, about, tuple(ids), tuple(nodes))

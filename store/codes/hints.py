@@ -24,7 +24,7 @@ def placeholders(hint: str) -> set[str]:
     return {name for part in _COMMAND_OR_NODE.findall(hint) for name in _PLACEHOLDER.findall(part)}
 
 
-def fill(hint: str, values: Mapping[str, str]) -> str:
+def fill_placeholders(hint: str, values: Mapping[str, str]) -> str:
     """Return the hint with these values in place of their placeholders. Values inside commands are quoted for the shell."""
 
     def replace_part(part: re.Match[str]) -> str:

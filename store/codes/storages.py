@@ -2,123 +2,123 @@
 
 from store.codes.entry import ERROR, INFO, WARNING, Chapter
 
-STORAGES = Chapter(
+STORAGE_CODES = Chapter(
     "Storages",
     "`pathmesh storage status ID` shows them for each node. While LVM cannot be asked, what it said last is shown.",
 )
 
-VG_MISSING = STORAGES.code(
+VG_MISSING = STORAGE_CODES.code(
     "vg-missing",
     WARNING,
     "there is no such volume group",
     "es gibt keine solche Volume-Gruppe",
     "make it, if it was never made: `pathmesh storage create-vg ID`",
 )
-LVM_IGNORES_MAP = STORAGES.code(
+LVM_IGNORES_MAP = STORAGE_CODES.code(
     "lvm-ignores-map",
     WARNING,
     "LVM does not look at the LUN's map here",
     "LVM sieht sich die Map der LUN hier nicht an",
     "its filter in lvm.conf must let the map in, or its devices file, if there is one: `lvmdevices --adddev DEVICE`",
 )
-VG_LUN_LOST = STORAGES.code(
+VG_LUN_LOST = STORAGE_CODES.code(
     "vg-lun-lost",
     WARNING,
     "the LUN of the volume group has no map here that can be read",
     "die LUN der Volume-Gruppe hat hier keine lesbare Map",
     "bring its paths back: `pathmesh lun show LUN`",
 )
-VG_ELSEWHERE = STORAGES.code(
+VG_ELSEWHERE = STORAGE_CODES.code(
     "vg-elsewhere",
     WARNING,
     "another node has the volume group, and LVM does not find it here",
     "ein anderer Knoten hat die Volume-Gruppe, und LVM findet sie hier nicht",
     "does this node see the same disk? `pvs -a` tells what LVM finds on it, `vgs --foreign` whether the group is kept for one host",
 )
-COPIED_LUN = STORAGES.code(
+COPIED_LUN = STORAGE_CODES.code(
     "copied-lun",
     ERROR,
     "a LUN carries a copy of another one's volume group: LVM activates no volume of it while both are there",
     "eine LUN trägt eine Kopie der Volume-Gruppe einer anderen: LVM aktiviert kein Volume davon, solange beide da sind",
     "unmap the copy from this host; or make a group of its own of it: `vgimportclone DEVICE`",
 )
-SHARED_AUTOACTIVATION = STORAGES.code(
+SHARED_AUTOACTIVATION = STORAGE_CODES.code(
     "shared-autoactivation",
     WARNING,
     "several nodes have the volume group, and each activates its volumes when it boots, also those that are in use elsewhere",
     "mehrere Knoten haben die Volume-Gruppe, und jeder aktiviert beim Start ihre Volumes, auch die, die anderswo benutzt werden",
     "`vgchange --setautoactivation n VG`; before LVM 2.03.12: `auto_activation_volume_list` in lvm.conf of each node",
 )
-PV_MISSING = STORAGES.code(
+PV_MISSING = STORAGE_CODES.code(
     "pv-missing",
     ERROR,
     "the volume group lacks some of its devices",
     "der Volume-Gruppe fehlen Geräte",
     "bring their LUNs back: `pathmesh matrix`",
 )
-PV_ON_PATH = STORAGES.code(
+PV_ON_PATH = STORAGE_CODES.code(
     "pv-on-path",
     ERROR,
     "LVM uses a single path instead of the map",
     "LVM nutzt einen einzelnen Pfad statt der Map",
     "let LVM look at maps only: `multipath_component_detection = 1` in lvm.conf; is the LUN allow-listed?",
 )
-DUPLICATE_PV = STORAGES.code(
+DUPLICATE_PV = STORAGE_CODES.code(
     "duplicate-pv",
     WARNING,
     "LVM sees a device more than once",
     "LVM sieht ein Gerät mehrfach",
     "let LVM look at maps only: `multipath_component_detection = 1` in lvm.conf; is the LUN allow-listed?",
 )
-LV_ON_PATH = STORAGES.code(
+LV_ON_PATH = STORAGE_CODES.code(
     "lv-on-path",
     ERROR,
     "volumes use a single path: they were activated before there was a map",
     "Volumes nutzen einen einzelnen Pfad: sie wurden aktiviert, bevor es eine Map gab",
     "stop their users, then `pathmesh storage deactivate ID`, and activate them anew",
 )
-VG_NOT_ON_BASE = STORAGES.code(
+VG_NOT_ON_BASE = STORAGE_CODES.code(
     "vg-not-on-base",
     WARNING,
     "the volume group is on another device than the storage's base",
     "die Volume-Gruppe liegt auf einem anderen Gerät als der Basis der Storage",
     "is that a snapshot, and the right LUN gone? then bring the LUN back; if the group moved, set the storage's `base` to the new LUN",
 )
-DUPLICATE_VG = STORAGES.code(
+DUPLICATE_VG = STORAGE_CODES.code(
     "duplicate-vg",
     ERROR,
     "several volume groups have this name",
     "mehrere Volume-Gruppen haben diesen Namen",
     "List them with `vgs -o vg_name,vg_uuid,pv_name`, then give one of them a new name with vgrename",
 )
-LVM_FAILED = STORAGES.code(
+LVM_FAILED = STORAGE_CODES.code(
     "lvm-failed",
     ERROR,
     "LVM failed",
     "LVM ist fehlgeschlagen",
     "Run `pvs` to see the error",
 )
-LVM_GARBAGE = STORAGES.code(
+LVM_GARBAGE = STORAGE_CODES.code(
     "lvm-garbage",
     ERROR,
     "LVM's answer cannot be read",
     "LVMs Antwort ist nicht lesbar",
     "Run `pvs --reportformat json` and check its output",
 )
-LVM_NOT_ASKED = STORAGES.code(
+LVM_NOT_ASKED = STORAGE_CODES.code(
     "lvm-not-asked",
     INFO,
     "LVM was not asked yet",
     "LVM wurde noch nicht gefragt",
 )
-MAP_UNKNOWN = STORAGES.code(
+MAP_UNKNOWN = STORAGE_CODES.code(
     "map-unknown",
     WARNING,
     "whether a map lets I/O hang is not known, so LVM is not asked",
     "ob eine Map I/O hängen lässt, ist nicht bekannt, also wird LVM nicht gefragt",
     "does multipathd run? `pathmesh matrix --state unknown`",
 )
-STORAGES_NOT_LOOKED_AT = STORAGES.code(
+STORAGES_NOT_LOOKED_AT = STORAGE_CODES.code(
     "storages-not-looked-at",
     ERROR,
     "the node could not look at what its storages stand on lately",
@@ -126,37 +126,37 @@ STORAGES_NOT_LOOKED_AT = STORAGES.code(
     "the agent's log says why: `journalctl -u pathmesh`; does a process hang in /sys or /proc?",
 )
 
-SESSIONS = Chapter("iSCSI sessions", "They stand at storages of type iscsi. If no session is there at all, they are errors.")
+ISCSI_SESSION_CODES = Chapter("iSCSI sessions", "They stand at storages of type iscsi. If no session is there at all, they are errors.")
 
-SESSION_MISSING = SESSIONS.code(
+SESSION_MISSING = ISCSI_SESSION_CODES.code(
     "session-missing",
     WARNING,
     "an iSCSI session is missing",
     "eine iSCSI-Sitzung fehlt",
     "log in, or let the nodes do it: `pathmesh storage set ID login=yes`",
 )
-PORTAL_NOT_ALLOWED = SESSIONS.code(
+PORTAL_NOT_ALLOWED = ISCSI_SESSION_CODES.code(
     "portal-not-allowed",
     WARNING,
     "the node does not log in at a portal that no admin allows",
     "der Knoten meldet sich nicht an einem Portal an, das kein Admin erlaubt",
     "if that is your array, on an admin node: `pathmesh storage allow PORTAL`",
 )
-SESSIONS_STAY = SESSIONS.code(
+SESSIONS_STAY = ISCSI_SESSION_CODES.code(
     "sessions-stay",
     INFO,
     "an edit takes a target or a portal out of the configuration: its sessions and records stay on the hosts",
     "eine Änderung nimmt ein Target oder Portal aus der Konfiguration: seine Sitzungen und Einträge bleiben auf den Hosts",
     "once nothing uses their paths: `iscsiadm -m node -T TARGET -p PORTAL --logout`, then the same with `-o delete`",
 )
-PORTAL_UNREACHABLE = SESSIONS.code(
+PORTAL_UNREACHABLE = ISCSI_SESSION_CODES.code(
     "portal-unreachable",
     WARNING,
     "a portal does not answer",
     "ein Portal antwortet nicht",
     "look at the network between the two, and at the target itself",
 )
-LOGIN_REFUSED = SESSIONS.code(
+LOGIN_REFUSED = ISCSI_SESSION_CODES.code(
     "login-refused",
     WARNING,
     "the target refuses the login, or is not at this portal",
@@ -164,21 +164,21 @@ LOGIN_REFUSED = SESSIONS.code(
     "look at the target's name and its access list: does it have this host's name from /etc/iscsi/initiatorname.iscsi? "
     "a target that wants a password: write it into /etc/pathmesh/chap.toml on the node, for this target and portal",
 )
-CHAP_FILE_REFUSED = SESSIONS.code(
+CHAP_FILE_REFUSED = ISCSI_SESSION_CODES.code(
     "chap-file-refused",
     WARNING,
     "the file with CHAP credentials is not used: others may read it, or it has faults",
     "die Datei mit CHAP-Zugangsdaten wird nicht benutzt: andere können sie lesen, oder sie hat Fehler",
     "`pathmesh settings check`, as root on the node, names every fault",
 )
-ISCSID_DOWN = SESSIONS.code(
+ISCSID_DOWN = ISCSI_SESSION_CODES.code(
     "iscsid-down",
     WARNING,
     "iscsid does not run",
     "iscsid läuft nicht",
     "`systemctl start iscsid`",
 )
-LOGIN_FAILED = SESSIONS.code(
+LOGIN_FAILED = ISCSI_SESSION_CODES.code(
     "login-failed",
     WARNING,
     "the login failed",
@@ -186,34 +186,34 @@ LOGIN_FAILED = SESSIONS.code(
     "iscsiadm's own message says what is wrong",
 )
 
-PROXMOX = Chapter(
+PROXMOX_CODES = Chapter(
     "Storages of Proxmox VE",
     "They stand at storages `proxmox:ID`, which a node found in Proxmox VE's own storage.cfg. What is wrong with a volume group is told "
     "by the codes above.",
 )
 
-PROXMOX_LUN_DEGRADED = PROXMOX.code(
+PROXMOX_LUN_DEGRADED = PROXMOX_CODES.code(
     "proxmox-lun-degraded",
     WARNING,
     "a LUN under Proxmox VE's storage is degraded here",
     "eine LUN unter der Storage von Proxmox VE ist hier eingeschränkt",
     "`pathmesh lun show LUN`",
 )
-PROXMOX_LUN_LOST = PROXMOX.code(
+PROXMOX_LUN_LOST = PROXMOX_CODES.code(
     "proxmox-lun-lost",
     ERROR,
     "a LUN under Proxmox VE's storage cannot be used here",
     "eine LUN unter der Storage von Proxmox VE ist hier nicht nutzbar",
     "bring its paths back: `pathmesh lun show LUN`",
 )
-PROXMOX_MISSING = PROXMOX.code(
+PROXMOX_MISSING = PROXMOX_CODES.code(
     "proxmox-missing",
     WARNING,
     "Proxmox VE wants this storage here, and this host does not find it on its LUN",
     "Proxmox VE will diese Storage hier, und dieser Host findet sie nicht auf ihrer LUN",
     "Check `pvesm status --storage STORAGE`. If the storage is not meant for this node, restrict its nodes in Proxmox VE",
 )
-PROXMOX_NO_SESSION = PROXMOX.code(
+PROXMOX_NO_SESSION = PROXMOX_CODES.code(
     "proxmox-no-session",
     WARNING,
     "Proxmox VE wants this iSCSI target here, and there is no session",
@@ -221,53 +221,53 @@ PROXMOX_NO_SESSION = PROXMOX.code(
     "Proxmox VE logs in by itself: `journalctl -u pvestatd` says why it does not",
 )
 
-REFUSED = Chapter(
+STORAGE_REFUSAL_CODES = Chapter(
     "Storages: why a command is refused", "`storage activate`, `storage create-vg` and `storage path` also end with the codes above."
 )
 
-DEVICE_MISSING = REFUSED.code(
+DEVICE_MISSING = STORAGE_REFUSAL_CODES.code(
     "device-missing",
     ERROR,
     "there is no map of the LUN on this node, or no link to it",
     "es gibt auf diesem Knoten keine Map der LUN, oder keinen Link darauf",
     "see `pathmesh node maps`; the link comes from udev",
 )
-WRONG_DEVICE = REFUSED.code(
+WRONG_DEVICE = STORAGE_REFUSAL_CODES.code(
     "wrong-device",
     ERROR,
     "the link of a LUN leads to something else",
     "der Link einer LUN führt zu etwas anderem",
     "`udevadm trigger --action=change`; do not use it before that is cleared up",
 )
-NO_USABLE_PATH = REFUSED.code(
+NO_USABLE_PATH = STORAGE_REFUSAL_CODES.code(
     "no-usable-path",
     ERROR,
     "the map of the LUN has no usable path",
     "die Map der LUN hat keinen nutzbaren Pfad",
     "bring a path back: `pathmesh lun show LUN`",
 )
-NOT_CAUGHT_UP = REFUSED.code(
+NOT_CAUGHT_UP = STORAGE_REFUSAL_CODES.code(
     "not-caught-up",
     ERROR,
     "this node may not know all that the cluster knows, so it writes on no LUN",
     "dieser Knoten weiß vielleicht nicht alles, was der Cluster weiß, und schreibt darum auf keine LUN",
     "`pathmesh doctor` says what it lacks",
 )
-USERS_UNKNOWN = REFUSED.code(
+USERS_UNKNOWN = STORAGE_REFUSAL_CODES.code(
     "users-unknown",
     ERROR,
     "whether other nodes use the LUN is not known",
     "ob andere Knoten die LUN benutzen, ist nicht bekannt",
     "bring them back; or make sure that they do not use it, and say so: `--ignore-node NODE`",
 )
-STORAGE_TOOLS_OFF = REFUSED.code(
+STORAGE_TOOLS_OFF = STORAGE_REFUSAL_CODES.code(
     "storage-tools-off",
     ERROR,
     "this node does not use the host's storage tools",
     "dieser Knoten benutzt die Storage-Werkzeuge des Hosts nicht",
     "set `multipath.storage_tools` in its settings",
 )
-PROBE_FAILED = REFUSED.code(
+PROBE_FAILED = STORAGE_REFUSAL_CODES.code(
     "probe-failed",
     ERROR,
     "whether a device is empty cannot be told",

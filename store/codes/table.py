@@ -2,70 +2,70 @@
 
 from collections.abc import Mapping
 
-from store.codes.cluster import ALARMS, MEMBERSHIP
-from store.codes.entry import Code, Entry, Severity
-from store.codes.files import IDENTITY, JOIN, SIMULATED, START
-from store.codes.hints import fill
-from store.codes.host import APPLY, DAEMON, NOTES
-from store.codes.maps import ABSENT, FLAGS, MAPS, UNKNOWN
-from store.codes.revocation import TRUST
-from store.codes.settings import SETTINGS
-from store.codes.storages import PROXMOX, REFUSED, SESSIONS, STORAGES
+from store.codes.cluster import ALARM_CODES, MEMBERSHIP_CODES
+from store.codes.entry import Code, CodeEntry, Severity
+from store.codes.files import IDENTITY_CODES, JOIN_CODES, SIMULATOR_CODES, STARTUP_CODES
+from store.codes.hints import fill_placeholders
+from store.codes.host import APPLY_CODES, DAEMON_CODES, NODE_NOTE_CODES
+from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
+from store.codes.revocation import TRUST_CODES
+from store.codes.settings import SETTINGS_CODES
+from store.codes.storages import ISCSI_SESSION_CODES, PROXMOX_CODES, STORAGE_CODES, STORAGE_REFUSAL_CODES
 
 CHAPTERS = (
-    MAPS,
-    ABSENT,
-    UNKNOWN,
-    FLAGS,
-    DAEMON,
-    APPLY,
-    NOTES,
-    STORAGES,
-    SESSIONS,
-    PROXMOX,
-    REFUSED,
-    SETTINGS,
-    MEMBERSHIP,
-    ALARMS,
-    TRUST,
-    IDENTITY,
-    START,
-    JOIN,
-    SIMULATED,
+    MAP_CODES,
+    NO_MAP_CODES,
+    UNKNOWN_STATE_CODES,
+    FLAG_CODES,
+    DAEMON_CODES,
+    APPLY_CODES,
+    NODE_NOTE_CODES,
+    STORAGE_CODES,
+    ISCSI_SESSION_CODES,
+    PROXMOX_CODES,
+    STORAGE_REFUSAL_CODES,
+    SETTINGS_CODES,
+    MEMBERSHIP_CODES,
+    ALARM_CODES,
+    TRUST_CODES,
+    IDENTITY_CODES,
+    STARTUP_CODES,
+    JOIN_CODES,
+    SIMULATOR_CODES,
 )
 """All chapters, in the order of the reference page."""
 
-TABLE: Mapping[Code, Entry] = {code: entry for chapter in CHAPTERS for code, entry in chapter.entries.items()}
-assert len(TABLE) == sum(len(chapter.entries) for chapter in CHAPTERS), "a code is in two chapters"
+CODE_TABLE: Mapping[Code, CodeEntry] = {code: entry for chapter in CHAPTERS for code, entry in chapter.entries.items()}
+assert len(CODE_TABLE) == sum(len(chapter.entries) for chapter in CHAPTERS), "a code is in two chapters"
 
-_GRAVITY = {severity: rank for rank, severity in enumerate(Severity)}
-_PLACES = {code: place for place, code in enumerate(TABLE)}
+_SEVERITY_RANKS = {severity: rank for rank, severity in enumerate(Severity)}
+_TABLE_POSITIONS = {code: place for place, code in enumerate(CODE_TABLE)}
 
 
-def explain(code: str) -> Entry | None:
+def lookup_code(code: str) -> CodeEntry | None:
     """Return the table entry for a code, or None for a code that only another version knows."""
-    return TABLE.get(Code(code))
+    return CODE_TABLE.get(Code(code))
 
 
-def matters(code: str) -> bool:
+def needs_action(code: str) -> bool:
     """Return whether the code needs an admin's attention. Codes from other versions are assumed to need it."""
-    entry = explain(code)
+    entry = lookup_code(code)
     return entry is None or entry.severity is not Severity.INFO
 
 
-def told(code: str) -> str:
+def describe_code(code: str) -> str:
     """Return the code followed by its description, or the code alone if it is from another version."""
-    entry = explain(code)
-    return f"{code}: {entry.words}" if entry is not None else code
+    entry = lookup_code(code)
+    return f"{code}: {entry.description}" if entry is not None else code
 
 
-def advice(code: str, **facts: str) -> str:
+def hint_for(code: str, **values: str) -> str:
     """Return the code's hint with placeholders filled, as in `hint_for(VG_MISSING, ID="guests")`. Empty if no action is needed."""
-    entry = explain(code)
-    return fill(entry.hint, facts) if entry is not None else ""
+    entry = lookup_code(code)
+    return fill_placeholders(entry.hint, values) if entry is not None else ""
 
 
 def worst_first(code: str) -> tuple[int, int, str]:
     """Return a sort key that orders codes by severity and then by table order. Codes from other versions come last."""
-    entry = explain(code)
-    return (_GRAVITY[entry.severity], _PLACES[Code(code)], code) if entry is not None else (len(_GRAVITY), 0, code)
+    entry = lookup_code(code)
+    return (_SEVERITY_RANKS[entry.severity], _TABLE_POSITIONS[Code(code)], code) if entry is not None else (len(_SEVERITY_RANKS), 0, code)

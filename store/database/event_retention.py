@@ -13,7 +13,7 @@ FREQUENT_KINDS = ("lun", "cell", "cells", "path-lost", "path-back", "paths-expec
 """The event kinds that a single failure can produce many times."""
 _KIND = b'{"kind":"'
 _FREQUENT = tuple(_KIND + kind.encode() + b'"' for kind in FREQUENT_KINDS)
-BEGINNING = max(map(len, _FREQUENT))
+KIND_PREFIX_BYTES = max(map(len, _FREQUENT))
 """How many leading bytes of a body are needed to classify the event."""
 
 
@@ -22,25 +22,25 @@ def is_rare(body: bytes) -> bool:
     return body.startswith(_KIND) and not body.startswith(_FREQUENT)
 
 
-class EventBounds:
+class EventRetention:
     """The cursors of the retained events, divided into frequent and rare ones."""
 
-    def __init__(self, kept: Iterable[tuple[int, bytes]]) -> None:
+    def __init__(self, stored: Iterable[tuple[int, bytes]]) -> None:
         """Initialise from the `(cursor, body)` of each stored event, oldest first."""
         self._frequent: deque[int] = deque()
         self._rare: deque[int] = deque()
-        self._take(kept)
+        self._classify(stored)
 
     def add(self, rows: Iterable[tuple[int, bytes]]) -> list[int]:
         """Record new events and return the cursors of the events to delete."""
-        self._take(rows)
-        return [*_beyond(self._frequent, limit("events")), *_beyond(self._rare, limit("rare_events"))]
+        self._classify(rows)
+        return [*_pop_excess(self._frequent, limit("events")), *_pop_excess(self._rare, limit("rare_events"))]
 
-    def _take(self, rows: Iterable[tuple[int, bytes]]) -> None:
+    def _classify(self, rows: Iterable[tuple[int, bytes]]) -> None:
         for cursor, body in rows:
             (self._rare if is_rare(body) else self._frequent).append(cursor)
 
 
-def _beyond(cursors: deque[int], most: int) -> Iterable[int]:
-    while len(cursors) > most:
+def _pop_excess(cursors: deque[int], max_count: int) -> Iterable[int]:
+    while len(cursors) > max_count:
         yield cursors.popleft()

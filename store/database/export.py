@@ -8,13 +8,13 @@ from typing import Any
 
 from sqlalchemy import URL, MetaData, NullPool, create_engine, insert
 
-from store.database.upgrade import make_schema
+from store.database.upgrade import migrate_to
 
-Row = tuple[str, dict[str, Any]]
+TableRow = tuple[str, dict[str, Any]]
 """A table name and the row's values by column."""
 
 
-class Snapshot:
+class DatabaseSnapshot:
     """A consistent view of the committed data, unaffected by concurrent writes. Raises sqlite3.Error."""
 
     def __init__(self, connection: sqlite3.Connection) -> None:
@@ -24,7 +24,7 @@ class Snapshot:
         self.revision: str = connection.execute("SELECT max(version_num) FROM alembic_version").fetchone()[0]
         self.meta: dict[str, bytes] = dict(connection.execute("SELECT name, value FROM meta").fetchall())
 
-    def rows(self) -> Iterator[Row]:
+    def rows(self) -> Iterator[TableRow]:
         """Check the database's integrity, then yield every row."""
         execute = self._connection.execute
         if (verdict := execute("PRAGMA quick_check(1)").fetchone()[0]) != "ok":
@@ -35,19 +35,19 @@ class Snapshot:
 
 
 @contextmanager
-def snapshot(path: Path) -> Iterator[Snapshot]:
+def open_snapshot(path: Path) -> Iterator[DatabaseSnapshot]:
     """Open a read-only snapshot of the database. In WAL mode, this does not block the writer."""
     with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True, isolation_level=None)) as connection:
-        yield Snapshot(connection)
+        yield DatabaseSnapshot(connection)
 
 
-def fill(path: Path, revision: str, rows: Iterable[Row]) -> None:
+def import_rows(path: Path, revision: str, rows: Iterable[TableRow]) -> None:
     """Create a database with the given schema revision and rows. It is upgraded when it is next opened.
 
     Raises SQLAlchemyError or ValueError.
     """
     with create_engine(URL.create("sqlite", database=str(path)), poolclass=NullPool, hide_parameters=True).begin() as connection:
-        make_schema(connection, revision)
+        migrate_to(connection, revision)
         schema = MetaData()
         schema.reflect(connection)
         inserts = {name: insert(table) for name, table in schema.tables.items()}

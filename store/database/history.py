@@ -13,7 +13,9 @@ from store.limits import limit
 from store.replica.clocks import Dot
 from store.replica.edits import decode_edit
 
-_CHOOSE = text("CREATE TEMP TABLE IF NOT EXISTS chosen (actor BLOB NOT NULL, counter INTEGER NOT NULL, PRIMARY KEY (actor, counter))")
+_CREATE_SELECTION = text(
+    "CREATE TEMP TABLE IF NOT EXISTS chosen (actor BLOB NOT NULL, counter INTEGER NOT NULL, PRIMARY KEY (actor, counter))"
+)
 _MOVE = text(
     "INSERT OR REPLACE INTO history (position, actor, counter, raw)"
     " SELECT position, actor, counter, raw FROM edits WHERE (actor, counter) IN (SELECT actor, counter FROM chosen)"
@@ -26,18 +28,18 @@ def next_position(connection: Connection) -> int:
     return 1 + max(connection.execute(select(func.max(table.c.position))).scalar() or 0 for table in (edits, history))
 
 
-def write_base(connection: Connection, body: bytes) -> None:
+def write_checkpoint(connection: Connection, body: bytes) -> None:
     """Replace the stored checkpoint."""
     row = upsert(base).values(id=1, body=body)
     connection.execute(row.on_conflict_do_update(index_elements=[base.c.id], set_={"body": row.excluded.body}))
 
 
-def retire(connection: Connection, dots: Iterable[Dot]) -> None:
+def move_to_history(connection: Connection, dots: Iterable[Dot]) -> None:
     """Move edits from the log to the history. Dots that are not in the log are ignored."""
     rows = [{"actor": dot.actor, "counter": dot.counter} for dot in dots]
     if not rows:
         return
-    connection.execute(_CHOOSE)
+    connection.execute(_CREATE_SELECTION)
     connection.execute(text("DELETE FROM chosen"))
     connection.execute(text("INSERT OR IGNORE INTO chosen (actor, counter) VALUES (:actor, :counter)"), rows)
     connection.execute(_MOVE)
@@ -49,7 +51,7 @@ def replace_log(connection: Connection, log: Iterable[bytes]) -> int:
     """Replace the whole log and return the next free position. Edits that are not in the new log move to the history."""
     new_log = {signed.dot: signed.raw for signed in map(decode_edit, log)}
     rows = connection.execute(select(edits.c.actor, edits.c.counter, edits.c.raw))
-    retire(connection, [Dot(row.actor, row.counter) for row in rows if new_log.get(Dot(row.actor, row.counter)) != row.raw])
+    move_to_history(connection, [Dot(row.actor, row.counter) for row in rows if new_log.get(Dot(row.actor, row.counter)) != row.raw])
     position = next_position(connection)
     connection.execute(delete(edits))
     if new_log:
@@ -62,9 +64,9 @@ def replace_log(connection: Connection, log: Iterable[bytes]) -> int:
     return position + len(new_log)
 
 
-def past(before: int | None, most: int) -> Executable:
+def history_query(before: int | None, max_rows: int) -> Executable:
     """Return the query for `(position, raw)` of the compacted edits before a position, newest first."""
-    query = select(history.c.position, history.c.raw).order_by(history.c.position.desc()).limit(most)
+    query = select(history.c.position, history.c.raw).order_by(history.c.position.desc()).limit(max_rows)
     if before is not None:
         query = query.where(history.c.position < before)
     return query

@@ -17,15 +17,15 @@ if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine
 
 
-class Reader:
+class ReadConnection:
     """A read-only connection that runs one query at a time."""
 
     def __init__(self, path: Path, busy_ms: int) -> None:
         self._path = path
         self._busy_ms = busy_ms
         self._engine: AsyncEngine | None = None
-        self._turn = asyncio.Lock()
-        self._asking: asyncio.Task[Sequence[Any]] | None = None
+        self._lock = asyncio.Lock()
+        self._query_task: asyncio.Task[Sequence[Any]] | None = None
         self._closed = False
 
     async def rows(self, query: Executable) -> Sequence[Any]:
@@ -34,31 +34,31 @@ class Reader:
         A query that has started runs to completion even if the caller is cancelled, because an open statement would keep SQLite
         from emptying the WAL.
         """
-        await self._turn.acquire()
-        self._asking = asyncio.create_task(self._ask(query))
-        self._asking.add_done_callback(self._answered)
-        return await asyncio.shield(self._asking)
+        await self._lock.acquire()
+        self._query_task = asyncio.create_task(self._execute(query))
+        self._query_task.add_done_callback(self._on_query_done)
+        return await asyncio.shield(self._query_task)
 
     async def close(self) -> None:
         """Close the connection after the pending queries have finished."""
-        async with self._turn:
+        async with self._lock:
             self._closed = True
             if self._engine is not None:
                 await self._engine.dispose()
 
-    async def _ask(self, query: Executable) -> Sequence[Any]:
+    async def _execute(self, query: Executable) -> Sequence[Any]:
         if self._closed:
             raise RuntimeError(f"{self._path} is closed")
         if self._engine is None:
-            self._engine = await asyncio.to_thread(self._load)  # the imports would block the event loop for 0.1 s
+            self._engine = await asyncio.to_thread(self._create_engine)  # the imports would block the event loop for 0.1 s
         async with self._engine.connect() as connection:
             return (await connection.execute(query)).all()
 
-    def _answered(self, _: object) -> None:
-        self._asking = None
-        self._turn.release()
+    def _on_query_done(self, _: object) -> None:
+        self._query_task = None
+        self._lock.release()
 
-    def _load(self) -> "AsyncEngine":
+    def _create_engine(self) -> "AsyncEngine":
         from sqlalchemy.ext.asyncio import create_async_engine
 
         file = "file://" + quote(os.fsencode(self._path.absolute()))

@@ -36,59 +36,59 @@ from store.codes.files import (
     DISK_FULL,
     STATE_DIR,
 )
-from store.database.event_retention import BEGINNING, EventBounds
-from store.database.history import next_position, past, replace_log, retire, write_base
-from store.database.quarantine import set_aside
-from store.database.reader import Reader
+from store.database.event_retention import KIND_PREFIX_BYTES, EventRetention
+from store.database.history import history_query, move_to_history, next_position, replace_log, write_checkpoint
+from store.database.quarantine import quarantine_database
+from store.database.reader import ReadConnection
 from store.database.schema import base, edits, events, health, history, meta, records
-from store.database.upgrade import bring_up_to_date
-from store.database.wal_preallocate import lengthen
+from store.database.upgrade import upgrade_schema
+from store.database.wal_preallocate import preallocate
 from store.errors import UnavailableError
-from store.failpoints import reach
+from store.failpoints import failpoint
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
-from store.worker_thread import Worker
+from store.worker_thread import WorkerThread
 
 logger = logging.getLogger(__name__)
 
-BUSY_MS = 5_000
-FILE_NAME = "pathmesh.db"
-CHECKED_BYTES = 16 * 1024 * 1024
+BUSY_TIMEOUT_MS = 5_000
+DATABASE_FILE_NAME = "pathmesh.db"
+INTEGRITY_CHECK_MAX_BYTES = 16 * 1024 * 1024
 """A database up to this size gets a full integrity check when it is opened, which takes about 10 ms."""
 CACHED_PAGES = 64
 """The page cache size, enough for the last pages of all tables. Little else is read again, and a growing cache allocates memory at
 every commit.
 """
-_WRITE_VERSION = 18
+_WRITE_VERSION_OFFSET = 18
 """The offset of the write version in the SQLite file header."""
 _Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True)
-class Loaded:
+class StoredState:
     """The data that a node reads from its database at startup."""
 
     meta: dict[str, bytes]
     log: tuple[bytes, ...]
     streams: dict[str, bytes]
-    base: bytes | None = None
+    checkpoint: bytes | None = None
 
 
 class Database:
     """An open database. Every method may raise UnavailableError with a `database-…` code, in which case the call stored nothing."""
 
-    def __init__(self, path: Path, engine: Engine, lock: IO[bytes], worker: Worker, reader: Reader) -> None:
+    def __init__(self, path: Path, engine: Engine, lock: IO[bytes], worker: WorkerThread, reader: ReadConnection) -> None:
         self.path = path
         self._reader = reader
         self._engine = engine
         self._connection = engine.connect()
-        self._syncs = True
+        self._is_full_sync = True
         """Whether the connection is known to be at `synchronous=FULL`."""
         self._lock = lock
         self._worker = worker
         self._insert_edits = str(insert(edits).compile(self._connection))
         self._driver = cast(sqlite3.Connection, self._connection.connection.driver_connection)
-        self._event_bounds: EventBounds | None = None
+        self._event_retention: EventRetention | None = None
         with self._connection.begin():
             self._position = next_position(self._connection)
         row = upsert(health)
@@ -106,41 +106,41 @@ class Database:
         self._put_meta = row.on_conflict_do_update(index_elements=[meta.c.name], set_={"value": row.excluded.value})
 
     @classmethod
-    async def open(cls, state_dir: Path, *, busy_ms: int = BUSY_MS) -> "Database":
+    async def open(cls, state_dir: Path, *, busy_ms: int = BUSY_TIMEOUT_MS) -> "Database":
         """Open or create the database in `state_dir`, upgrade its schema and lock it against a second agent.
 
         The directory gets mode 0700. If another program has locked the file, this and every later call wait for up to `busy_ms`.
         """
-        worker = Worker()
+        worker = WorkerThread()
         try:
             return await worker.run(_open, cls, state_dir, worker, busy_ms)
         except BaseException:
-            worker.end()
+            worker.shutdown()
             raise
 
-    async def load(self) -> Loaded:
+    async def load(self) -> StoredState:
         """Return the committed state that is needed at startup."""
         return await self._run(self._load)
 
-    async def make_room(self) -> None:
+    async def preallocate_wal(self) -> None:
         """Preallocate the WAL to speed up later commits. See `store.database.wal_preallocate`."""
-        await self._run(self._make_room)
+        await self._run(self._preallocate_wal)
 
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
         """Durably append edits to the log in one transaction. The result is the commit time (CLOCK_MONOTONIC, ns)."""
         return self._run(self._commit_edits, tuple(batch))
 
-    async def rebase(self, base: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
+    async def install_checkpoint(self, checkpoint: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         """Durably install a checkpoint in one transaction.
 
         Without `log`, the edits in `compacted` move to the history. Otherwise the log is replaced by `log`, which must contain
         valid edits in log order, and all other edits move to the history.
         """
-        await self._run(self._rebase, base, tuple(compacted), None if log is None else tuple(log))
+        await self._run(self._install_checkpoint, checkpoint, tuple(compacted), None if log is None else tuple(log))
 
     async def history(self, before: int | None, limit: int) -> list[tuple[int, bytes]]:
         """Return up to `limit` compacted edits as `(position, raw)`, newest first. `before` is an exclusive upper position."""
-        return await self._read(past(before, limit))
+        return await self._read(history_query(before, limit))
 
     async def append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
         """Append `(cursor, wall time, body)` events and delete those beyond the retention limits. A host crash may lose the newest."""
@@ -155,9 +155,9 @@ class Database:
         return await self._run(self._newest_events, span)
 
     @staticmethod
-    def quarantine(state_dir: Path, why: str) -> Path:
+    def quarantine(state_dir: Path, reason: str) -> Path:
         """Quarantine a damaged, closed database and return its new path. See `store.database.quarantine`."""
-        return set_aside(state_dir / FILE_NAME, why)
+        return quarantine_database(state_dir / DATABASE_FILE_NAME, reason)
 
     async def save_streams(self, streams: Mapping[str, bytes], removed: Iterable[str], saved_at: float) -> None:
         """Write health rows and delete those in `removed`. This survives a process crash, but may not survive a host crash."""
@@ -168,20 +168,20 @@ class Database:
         """Durably write this node's metadata."""
         await self._run(self._write, self._put_meta, [{"name": n, "value": v} for n, v in values.items()])
 
-    async def begin_anew(self, facts: Mapping[str, bytes], log: Iterable[SignedEdit], drop_kinds: Iterable[str]) -> None:
+    async def reset_for_new_cluster(self, metadata: Mapping[str, bytes], log: Iterable[SignedEdit], drop_kinds: Iterable[str]) -> None:
         """Reset the database for another cluster, in one durable transaction.
 
         `metadata` and `log` replace the existing ones. The checkpoint, the history, health and the records of the kinds in
         `drop_kinds` are deleted.
         """
-        await self._run(self._begin_anew, facts, tuple(signed.raw for signed in log), tuple(drop_kinds))
+        await self._run(self._reset_for_new_cluster, metadata, tuple(signed.raw for signed in log), tuple(drop_kinds))
 
-    def _begin_anew(self, facts: Mapping[str, bytes], log: tuple[bytes, ...], drop_kinds: tuple[str, ...]) -> None:
+    def _reset_for_new_cluster(self, metadata: Mapping[str, bytes], log: tuple[bytes, ...], drop_kinds: tuple[str, ...]) -> None:
         with self._connection.begin():
             for table in (meta, edits, base, history, health):
                 self._connection.execute(delete(table))
             self._connection.execute(delete(records).where(records.c.kind.in_(drop_kinds)))
-            self._connection.execute(self._put_meta, [{"name": name, "value": value} for name, value in facts.items()])
+            self._connection.execute(self._put_meta, [{"name": name, "value": value} for name, value in metadata.items()])
             position = replace_log(self._connection, log)
         self._position = position
 
@@ -197,93 +197,93 @@ class Database:
         """Close the database."""
         await self._reader.close()  # the last connection to close empties the WAL into the file, so it must be the writer
         await self._worker.run(self._close)
-        self._worker.end()
+        self._worker.shutdown()
 
     async def _read(self, query: Executable) -> list[Any]:
         try:
             return [tuple(row) for row in await self._reader.rows(query)]
         except DatabaseError as error:
-            raise _unavailable(self.path, error) from None
+            raise _map_error(self.path, error) from None
 
     # -- code that runs in the worker thread --------------------------------------------------------------------------
 
     def _run(self, function: Callable[..., _Result], *arguments: Any) -> Awaitable[_Result]:
-        return self._worker.run(self._mapped, function, arguments)
+        return self._worker.run(self._call_mapping_errors, function, arguments)
 
-    def _mapped(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
+    def _call_mapping_errors(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
         """Call `function` at `synchronous=FULL` and map driver errors to UnavailableError."""
         try:
-            if not self._syncs:
-                self._sync_again()
+            if not self._is_full_sync:
+                self._restore_full_sync()
             return function(*arguments)
         except DatabaseError as error:
-            raise _unavailable(self.path, error) from None
+            raise _map_error(self.path, error) from None
         except sqlite3.Error as error:
-            raise _unavailable(self.path, DatabaseError.instance(None, None, error, sqlite3.Error)) from None
+            raise _map_error(self.path, DatabaseError.instance(None, None, error, sqlite3.Error)) from None
 
     @contextmanager
-    def _relaxed(self) -> Iterator[None]:
+    def _unsynced_transaction(self) -> Iterator[None]:
         """Run a transaction at `synchronous=NORMAL`. No other call runs until `FULL` is restored."""
-        self._syncs = False
+        self._is_full_sync = False
         self._driver.execute("PRAGMA synchronous = NORMAL")
         with self._connection.begin():
             yield
         with suppress(sqlite3.Error):  # the next call retries and reports the error
-            self._sync_again()
+            self._restore_full_sync()
 
-    def _sync_again(self) -> None:
+    def _restore_full_sync(self) -> None:
         self._driver.execute("PRAGMA synchronous = FULL")
-        self._syncs = True
+        self._is_full_sync = True
 
-    def _load(self) -> Loaded:
+    def _load(self) -> StoredState:
         with self._connection.begin():
-            return Loaded(
+            return StoredState(
                 {row.name: row.value for row in self._connection.execute(select(meta))},
                 tuple(self._connection.execute(select(edits.c.raw).order_by(edits.c.position)).scalars()),
                 {row.node: row.stream for row in self._connection.execute(select(health))},
                 self._connection.execute(select(base.c.body)).scalar(),
             )
 
-    def _make_room(self) -> None:
+    def _preallocate_wal(self) -> None:
         with self._connection.begin():
-            lengthen(self.path)
+            preallocate(self.path)
 
     def _commit_edits(self, batch: tuple[SignedEdit, ...]) -> int:
         """Insert edits with the driver directly. Every node does this for every edit, and SQLAlchemy would triple the CPU time."""
         rows = [(position, s.edit.actor, s.edit.counter, s.raw) for position, s in enumerate(batch, self._position)]
         if len(rows) == 1 and not self._driver.in_transaction:  # a single statement is its own transaction
-            reach("store.commit.before")
+            failpoint("store.commit.before")
             self._driver.execute(self._insert_edits, rows[0])
         else:
             with self._driver:
                 self._driver.execute("BEGIN IMMEDIATE")
                 self._driver.executemany(self._insert_edits, rows)
-                reach("store.commit.before")
+                failpoint("store.commit.before")
         self._position += len(rows)
         durable_at = time.monotonic_ns()
-        reach("store.commit.after")
+        failpoint("store.commit.after")
         return durable_at
 
-    def _rebase(self, body: bytes, compacted: tuple[Dot, ...], log: tuple[bytes, ...] | None) -> None:
+    def _install_checkpoint(self, body: bytes, compacted: tuple[Dot, ...], log: tuple[bytes, ...] | None) -> None:
         position = self._position
         with self._connection.begin():
-            write_base(self._connection, body)
+            write_checkpoint(self._connection, body)
             if log is None:
-                retire(self._connection, compacted)
+                move_to_history(self._connection, compacted)
             else:
                 position = replace_log(self._connection, log)
-            reach("store.rebase.before")
+            failpoint("store.rebase.before")
         self._position = position
-        reach("store.rebase.after")
+        failpoint("store.rebase.after")
 
     def _append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
         if not rows:
             return
-        retention, self._event_bounds = self._event_bounds, None  # reloaded by the next call if this one fails
-        with self._relaxed():
+        retention, self._event_retention = self._event_retention, None  # reloaded by the next call if this one fails
+        with self._unsynced_transaction():
             if retention is None:
-                prefix = func.substr(events.c.body, 1, BEGINNING)
-                retention = EventBounds(
+                prefix = func.substr(events.c.body, 1, KIND_PREFIX_BYTES)
+                retention = EventRetention(
                     (row[0], row[1]) for row in self._connection.execute(select(events.c.cursor, prefix).order_by(events.c.cursor))
                 )
             self._driver.executemany(self._insert_events, rows)
@@ -291,7 +291,7 @@ class Database:
                 self._connection.execute(
                     delete(events).where(events.c.cursor == bindparam("gone")), [{"gone": cursor} for cursor in expired]
                 )
-        self._event_bounds = retention
+        self._event_retention = retention
 
     def _newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
         last = select(func.max(events.c.cursor)).scalar_subquery()
@@ -300,7 +300,7 @@ class Database:
             return [(row.cursor, row.at, row.body) for row in self._connection.execute(query)]
 
     def _save_streams(self, rows: list[tuple[str, bytes, float]], removed: tuple[str, ...]) -> None:
-        with self._relaxed():
+        with self._unsynced_transaction():
             self._driver.executemany(self._save_stream, rows)
             self._driver.executemany(self._drop_stream, [(node,) for node in removed])
 
@@ -358,25 +358,25 @@ def lock_directory(state_dir: Path) -> IO[bytes]:
     return lock
 
 
-def _open(cls: type[Database], state_dir: Path, worker: Worker, busy_ms: int) -> Database:
-    path, lock = state_dir / FILE_NAME, lock_directory(state_dir)
+def _open(cls: type[Database], state_dir: Path, worker: WorkerThread, busy_ms: int) -> Database:
+    path, lock = state_dir / DATABASE_FILE_NAME, lock_directory(state_dir)
     engine = _engine(path, busy_ms)
     try:
-        _close_to_others(state_dir)
+        _restrict_to_owner(state_dir)
         _check_header(path)
-        bring_up_to_date(engine, path)
+        upgrade_schema(engine, path)
         path.chmod(0o600)
-        _check(engine, path)
-        return cls(path, engine, lock, worker, Reader(path, busy_ms))
+        _check_integrity(engine, path)
+        return cls(path, engine, lock, worker, ReadConnection(path, busy_ms))
     except BaseException as error:
         engine.dispose()
         lock.close()
         if isinstance(error, DatabaseError):
-            raise _unavailable(path, error) from None
+            raise _map_error(path, error) from None
         raise
 
 
-def _close_to_others(state_dir: Path) -> None:
+def _restrict_to_owner(state_dir: Path) -> None:
     """Restrict the directory to its owner. A sticky directory such as /tmp is skipped, because restricting it would break the host."""
     try:
         mode = state_dir.stat().st_mode
@@ -393,21 +393,21 @@ def _check_header(path: Path) -> None:
     """
     try:
         with path.open("rb") as file:
-            header = file.read(_WRITE_VERSION + 1)
+            header = file.read(_WRITE_VERSION_OFFSET + 1)
     except OSError:
         return  # SQLite creates the file or reports the error
-    if header.startswith(b"SQLite format 3") and header[_WRITE_VERSION:] > b"\x02":
-        raise _corrupt(path, f"the header is damaged: its write version is {header[_WRITE_VERSION]}")
+    if header.startswith(b"SQLite format 3") and header[_WRITE_VERSION_OFFSET:] > b"\x02":
+        raise _corrupt_error(path, f"the header is damaged: its write version is {header[_WRITE_VERSION_OFFSET]}")
 
 
-def _check(engine: Engine, path: Path) -> None:
+def _check_integrity(engine: Engine, path: Path) -> None:
     """Check the integrity of the whole file, if it is small enough for that to be fast."""
-    if path.stat().st_size > CHECKED_BYTES:
+    if path.stat().st_size > INTEGRITY_CHECK_MAX_BYTES:
         return
     with engine.connect() as connection:
         verdict = connection.exec_driver_sql("PRAGMA quick_check(1)").scalar()
     if verdict != "ok":
-        raise _corrupt(path, str(verdict))
+        raise _corrupt_error(path, str(verdict))
 
 
 def _engine(path: Path, busy_ms: int) -> Engine:
@@ -430,30 +430,30 @@ def _engine(path: Path, busy_ms: int) -> Engine:
     return engine
 
 
-def _unavailable(path: Path, fault: StatementError) -> UnavailableError:
+def _map_error(path: Path, error: StatementError) -> UnavailableError:
     """Map a driver error to an UnavailableError. This is the only place that does so."""
-    text = str(fault.orig)
-    if isinstance(fault, IntegrityError):
+    text = str(error.orig)
+    if isinstance(error, IntegrityError):
         return UnavailableError(f"{path}: {text}", code=DATABASE_REFUSED)
-    if isinstance(fault, OperationalError):
+    if isinstance(error, OperationalError):
         if "unsupported file format" in text:
-            return _corrupt(path, f"the header is damaged: {text}")
+            return _corrupt_error(path, f"the header is damaged: {text}")
         if "locked" in text:
             return UnavailableError(f"{path}: locked by another process", code=DATABASE_LOCKED, hint=f"find it with: fuser {path}")
         if "readonly" in text or "read-only" in text or not os.access(path.parent, os.W_OK):
             return UnavailableError(f"{path}: {text}", code=DATABASE_READ_ONLY)
-        if "full" in text or _no_room(path.parent):  # lack of space for the -shm file is reported as "disk I/O error"
+        if "full" in text or _is_disk_full(path.parent):  # lack of space for the -shm file is reported as "disk I/O error"
             return UnavailableError(f"{path}: the disk is full", code=DISK_FULL)
         return UnavailableError(f"{path}: {text}", code=DATABASE_FAILED)
-    return _corrupt(path, text)
+    return _corrupt_error(path, text)
 
 
-def _corrupt(path: Path, what: str) -> UnavailableError:
-    what = " ".join(what.split())
-    return UnavailableError(f"{path}: {what}", code=DATABASE_CORRUPT)
+def _corrupt_error(path: Path, problem: str) -> UnavailableError:
+    problem = " ".join(problem.split())
+    return UnavailableError(f"{path}: {problem}", code=DATABASE_CORRUPT)
 
 
-def _no_room(directory: Path) -> bool:
+def _is_disk_full(directory: Path) -> bool:
     try:
         return os.statvfs(directory).f_bavail == 0
     except OSError:

@@ -14,7 +14,7 @@ from store.errors import UnavailableError
 MIGRATIONS = Path(__file__).parents[1] / "migrations"
 
 
-def present_revision(connection: Connection) -> str | None:
+def current_revision(connection: Connection) -> str | None:
     """Return the database's schema revision, or None for a new database."""
     has_version_table = connection.execute(
         text("SELECT name FROM sqlite_master WHERE type = 'table' AND name = 'alembic_version'")
@@ -22,14 +22,14 @@ def present_revision(connection: Connection) -> str | None:
     return connection.execute(text("SELECT version_num FROM alembic_version")).scalar() if has_version_table else None
 
 
-def bring_up_to_date(engine: Engine, path: Path) -> None:
+def upgrade_schema(engine: Engine, path: Path) -> None:
     """Upgrade an older database to the current schema, after writing a backup next to it.
 
     Raises UnavailableError with the code `database-newer` if a later version wrote the file, or `database-older` if it predates the
     first release. In both cases nothing is changed.
     """
     with engine.connect() as connection:
-        current = present_revision(connection)
+        current = current_revision(connection)
     if current == REVISION:
         return
     revisions = _revisions()
@@ -47,10 +47,10 @@ def bring_up_to_date(engine: Engine, path: Path) -> None:
     if current is not None:
         backup_file(path, path.with_name(f"{path.name}.before-{REVISION}"))
     with engine.begin() as connection:
-        make_schema(connection, max(revisions))
+        migrate_to(connection, max(revisions))
 
 
-def make_schema(connection: Connection, revision: str) -> None:
+def migrate_to(connection: Connection, revision: str) -> None:
     """Run the migrations up to `revision`. Raises ValueError if that revision does not exist."""
     from alembic import command
     from alembic.config import Config

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 import msgspec
 
 from store.codes.entry import Code
-from store.health.detail import Detail, Form, read, read_packed
+from store.health.detail import Detail, DetailT, read_detail, read_packed_detail
 
 MULTIPATH_MAP = "multipath.map"
 MULTIPATH_APPLY = "multipath.apply"
@@ -56,11 +56,11 @@ class CellView(Protocol):
     @property
     def key(self) -> tuple[str, str]: ...
 
-    def read(self, detail_type: type[Form]) -> Form:
+    def read(self, detail_type: type[DetailT]) -> DetailT:
         """Return the detail as the given type, without decoding anything else. Malformed parts are omitted."""
         ...
 
-    def whole(self) -> "Cell":
+    def decoded(self) -> "Cell":
         """Return the fully decoded cell."""
         ...
 
@@ -85,11 +85,11 @@ class Cell(msgspec.Struct, Generic[Value], frozen=True, forbid_unknown_fields=Fa
         """The `(kind, id)` of the resource."""
         return (self.kind, self.id)
 
-    def read(self, detail_type: type[Form]) -> Form:
+    def read(self, detail_type: type[DetailT]) -> DetailT:
         """Return the detail as the given type."""
-        return read(self.detail, detail_type)
+        return read_detail(self.detail, detail_type)
 
-    def whole(self) -> "Cell":
+    def decoded(self) -> "Cell":
         """Return this cell, which is already decoded."""
         return self
 
@@ -110,7 +110,7 @@ def last_known(cell: CellView) -> LastKnown | None:
     return cell.read(_WithLast).last
 
 
-def not_seen(cell: Cell, reason: str) -> Cell:
+def mark_unknown(cell: Cell, reason: str) -> Cell:
     """Mark a cell as `unknown` because its node cannot check the resource. The last known state is kept in the detail."""
     if cell.state == "unknown":
         return cell if cell.reasons == (reason,) else msgspec.structs.replace(cell, reasons=(reason,))
@@ -119,10 +119,10 @@ def not_seen(cell: Cell, reason: str) -> Cell:
 
 
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
-_body = msgspec.msgpack.Decoder(tuple[dict[str, Any], dict[str, Any]])
+_body_decoder = msgspec.msgpack.Decoder(tuple[dict[str, Any], dict[str, Any]])
 _ZLIB_FRAME_BYTES = 6
-_raw_body = msgspec.msgpack.Decoder(tuple[msgspec.Raw, msgspec.Raw])
-_PLAIN = b"\x92"
+_raw_body_decoder = msgspec.msgpack.Decoder(tuple[msgspec.Raw, msgspec.Raw])
+_UNCOMPRESSED_PREFIX = b"\x92"
 """The first byte of an uncompressed body: a msgpack array of two. No zlib stream starts with it (RFC 1950, section 2.2: CM is 8)."""
 
 
@@ -150,37 +150,37 @@ class PackedCell(msgspec.Struct, frozen=True, gc=False):
     @property
     def detail(self) -> dict[str, Any]:
         """The detail, decoded on every access."""
-        return self._decoded()[0]
+        return self._decode_body()[0]
 
     @property
     def measures(self) -> dict[str, Any]:
         """The measures, decoded on every access."""
-        return self._decoded()[1]
+        return self._decode_body()[1]
 
-    def read(self, detail_type: type[Form]) -> Form:
+    def read(self, detail_type: type[DetailT]) -> DetailT:
         """Decode the detail as the given type. The result is not cached."""
-        return read_packed(self._unpacked(), detail_type) if self.body else detail_type()
+        return read_packed_detail(self._decompressed(), detail_type) if self.body else detail_type()
 
-    def whole(self) -> Cell:
+    def decoded(self) -> Cell:
         """Return the fully decoded cell."""
-        detail, measures = self._decoded()
+        detail, measures = self._decode_body()
         return Cell(self.kind, self.id, self.state, self.reasons, detail, measures, self.observed_at)
 
     def encodable(self) -> Cell:
         """Return a `Cell` whose detail and measures are raw msgpack. It is only suitable for passing to a msgpack encoder."""
-        parts: Any = _raw_body.decode(self._unpacked()) if self.body else ({}, {})
+        parts: Any = _raw_body_decoder.decode(self._decompressed()) if self.body else ({}, {})
         return Cell(self.kind, self.id, self.state, self.reasons, parts[0], parts[1], self.observed_at)
 
-    def _decoded(self) -> tuple[dict[str, Any], dict[str, Any]]:
-        return _body.decode(self._unpacked()) if self.body else ({}, {})
+    def _decode_body(self) -> tuple[dict[str, Any], dict[str, Any]]:
+        return _body_decoder.decode(self._decompressed()) if self.body else ({}, {})
 
-    def _unpacked(self) -> bytes:
-        return self.body if self.body.startswith(_PLAIN) else zlib.decompress(self.body)
+    def _decompressed(self) -> bytes:
+        return self.body if self.body.startswith(_UNCOMPRESSED_PREFIX) else zlib.decompress(self.body)
 
 
 def pack(cell: Cell) -> PackedCell:
     """Pack a cell from a message or from disk. The order of dict items is not preserved."""
-    return packed_as(cell, squeezed(canonical_body(cell)))
+    return pack_with_body(cell, compress_body(canonical_body(cell)))
 
 
 def canonical_body(cell: Cell) -> bytes:
@@ -188,12 +188,12 @@ def canonical_body(cell: Cell) -> bytes:
     return _canonical.encode((cell.detail, cell.measures))
 
 
-def squeezed(body: bytes) -> bytes:
+def compress_body(body: bytes) -> bytes:
     """Compress a `canonical_body` if that makes it shorter."""
     return min(body, zlib.compress(body, 1), key=len) if len(body) > _ZLIB_FRAME_BYTES else body
 
 
-def packed_as(cell: Cell, body: bytes) -> PackedCell:
+def pack_with_body(cell: Cell, body: bytes) -> PackedCell:
     """Pack a cell, given its `canonical_body` in compressed or uncompressed form."""
     if not cell.detail and not cell.measures:
         body = b""
@@ -206,7 +206,7 @@ def content_hash(cell: Cell) -> bytes:
     return hashlib.sha256(_canonical.encode([cell.kind, cell.id, cell.state, cell.reasons, cell.detail])).digest()
 
 
-def renewed(before: Sequence[Cell], after: Sequence[Cell]) -> list[Cell] | None:
+def changed_by_identity(before: Sequence[Cell], after: Sequence[Cell]) -> list[Cell] | None:
     """Return the cells in `after` that are not the same object as the cell at the same index in `before`.
 
     Return None unless both list the same resources in the same order. Comparing identities is enough because a poll of a thousand

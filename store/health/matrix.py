@@ -49,7 +49,7 @@ ROLL_UP_SEVERITY: dict[str, int] = {state: rank for rank, state in enumerate(Rol
 _STATES = {state.value: state for state in CellState}
 _OK = frozenset({CellState.HEALTHY, CellState.DEGRADED})
 _DOWN = frozenset({CellState.MISSING, CellState.FAILED})
-_CARRIES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.PENDING, CellState.UNKNOWN})
+_HAS_RESOURCE = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.PENDING, CellState.UNKNOWN})
 
 
 def read_state(text: str) -> CellState:
@@ -57,7 +57,7 @@ def read_state(text: str) -> CellState:
     return _STATES.get(text) or CellState.UNKNOWN
 
 
-class Reporter(StrEnum):
+class Freshness(StrEnum):
     """How current a node's health report is."""
 
     FRESH = "fresh"
@@ -68,25 +68,25 @@ class Reporter(StrEnum):
     UNHEARD = "unheard"
 
 
-_SILENT = {
-    Reporter.STALE: REPORTER_STALE,
-    Reporter.SUSPECT: REPORTER_SUSPECT,
-    Reporter.OFFLINE: REPORTER_OFFLINE,
-    Reporter.LEFT: REPORTER_LEFT,
-    Reporter.UNHEARD: REPORTER_UNHEARD,
+_FRESHNESS_REASONS = {
+    Freshness.STALE: REPORTER_STALE,
+    Freshness.SUSPECT: REPORTER_SUSPECT,
+    Freshness.OFFLINE: REPORTER_OFFLINE,
+    Freshness.LEFT: REPORTER_LEFT,
+    Freshness.UNHEARD: REPORTER_UNHEARD,
 }
 
 
-class ShownCell(msgspec.Struct, frozen=True, gc=False):
+class EffectiveCell(msgspec.Struct, frozen=True, gc=False):
     """A cell as it is shown: its effective state and reasons, and the cell that the node last reported."""
 
     state: CellState
     reasons: tuple[Code, ...]
     cell: CellView | None
 
-    def whole(self) -> "ShownCell":
+    def decoded(self) -> "EffectiveCell":
         """Return a copy with the cell decoded. Use it to read the detail repeatedly, and do not keep it for long."""
-        return ShownCell(self.state, self.reasons, self.cell.whole()) if self.cell is not None else self
+        return EffectiveCell(self.state, self.reasons, self.cell.decoded()) if self.cell is not None else self
 
 
 class Expectation(msgspec.Struct, frozen=True):
@@ -100,7 +100,7 @@ class Expectation(msgspec.Struct, frozen=True):
     stray: bool = False
 
 
-def show_cell(cell: CellView | None, reporter: Reporter, *, expected: bool, settled: bool) -> ShownCell | None:
+def effective_cell(cell: CellView | None, freshness: Freshness, *, expected: bool, settled: bool) -> EffectiveCell | None:
     """Return the effective cell for one node, or None if the node has no cell and none is expected.
 
     `settled` is false while the node is still applying the current configuration. An expected cell that it lacks is then pending
@@ -108,11 +108,11 @@ def show_cell(cell: CellView | None, reporter: Reporter, *, expected: bool, sett
     """
     if cell is None and not expected:
         return None
-    if reporter is not Reporter.FRESH:
-        return ShownCell(CellState.UNKNOWN, (_SILENT[reporter],), cell)
+    if freshness is not Freshness.FRESH:
+        return EffectiveCell(CellState.UNKNOWN, (_FRESHNESS_REASONS[freshness],), cell)
     if cell is None:
-        return ShownCell(CellState.MISSING if settled else CellState.PENDING, (NOT_REPORTED,), None)
-    return ShownCell(read_state(cell.state), cell.reasons, cell)
+        return EffectiveCell(CellState.MISSING if settled else CellState.PENDING, (NOT_REPORTED,), None)
+    return EffectiveCell(read_state(cell.state), cell.reasons, cell)
 
 
 def roll_up(cells: Mapping[str, CellState], expectation: Expectation) -> RollUp:
@@ -123,11 +123,11 @@ def roll_up(cells: Mapping[str, CellState], expectation: Expectation) -> RollUp:
 
     Expected nodes are considered, and so are other nodes that have the resource. `unexpected` and `absent` cells never worsen the result.
     """
-    considered = {node: state for node, state in cells.items() if node in expectation.nodes or state in _CARRIES}
+    considered = {node: state for node, state in cells.items() if node in expectation.nodes or state in _HAS_RESOURCE}
     states = set(considered.values())
     if not states & (_OK | _DOWN | {CellState.PENDING, CellState.UNKNOWN}):
         return RollUp.HEALTHY if states else RollUp.UNUSED
-    if not expectation.wanted and not states & _CARRIES:
+    if not expectation.wanted and not states & _HAS_RESOURCE:
         return RollUp.UNUSED
     if states & _DOWN:
         return RollUp.PARTIAL if states & _OK else RollUp.FAILED
@@ -152,87 +152,87 @@ class Row(msgspec.Struct, frozen=True):
     kind: str
     id: str
     state: RollUp
-    nodes: dict[str, ShownCell]
+    nodes: dict[str, EffectiveCell]
     findings: tuple[Finding, ...] = ()
     rank: float = float("inf")
     """The sort key for rows with findings. The lowest rank is listed first."""
 
 
-class Sources(msgspec.Struct, frozen=True):
+class RowInputs(msgspec.Struct, frozen=True):
     """The inputs for one kind's rows: each node's cells by ID, its freshness, and the nodes that are applying or in maintenance."""
 
     cells: Mapping[str, Mapping[str, CellView]]
-    reporters: Mapping[str, Reporter]
+    freshness: Mapping[str, Freshness]
     unsettled: Collection[str] = ()
     maintenance: Collection[str] = ()
 
 
-class Judged(msgspec.Struct, frozen=True):
+class RowDiagnosis(msgspec.Struct, frozen=True):
     """The diagnosis of a resource: its effective cells, its findings, and a lower bound for the severity of its roll-up."""
 
-    nodes: Mapping[str, ShownCell]
+    nodes: Mapping[str, EffectiveCell]
     findings: tuple[Finding, ...] = ()
-    least: RollUp = RollUp.UNUSED
+    min_state: RollUp = RollUp.UNUSED
 
 
-Judge = Callable[[str, Mapping[str, ShownCell], Expectation, Collection[str]], Judged]
+DiagnoseRow = Callable[[str, Mapping[str, EffectiveCell], Expectation, Collection[str]], RowDiagnosis]
 """Diagnoses a resource from its ID, the cells of all nodes, its expectation, and the nodes to exclude."""
-_NOTHING = Expectation()
+_NOT_EXPECTED = Expectation()
 
 
-def unjudged(_id: str, shown: Mapping[str, ShownCell], _expectation: Expectation, _excluded: Collection[str]) -> Judged:
+def no_diagnosis(_id: str, cells: Mapping[str, EffectiveCell], _expectation: Expectation, _excluded: Collection[str]) -> RowDiagnosis:
     """Return the cells unchanged and without findings. This is the default diagnosis."""
-    return Judged(shown)
+    return RowDiagnosis(cells)
 
 
 def build_rows(
     kind: str,
-    sources: Sources,
+    inputs: RowInputs,
     expectations: Mapping[str, Expectation],
     *,
     ids: Iterable[str] | None = None,
-    judge: Judge = unjudged,
-    nothing: Expectation = _NOTHING,
+    diagnose: DiagnoseRow = no_diagnosis,
+    default_expectation: Expectation = _NOT_EXPECTED,
 ) -> list[Row]:
     """Build the rows of one kind, sorted by ID. Without `ids`, build a row for every ID that is expected or reported.
 
     `default_expectation` applies to IDs that are not in `expectations`.
     """
-    row_ids = set(expectations).union(*(by_id.keys() for by_id in sources.cells.values())) if ids is None else set(ids)
+    row_ids = set(expectations).union(*(by_id.keys() for by_id in inputs.cells.values())) if ids is None else set(ids)
     rows = []
     for name in sorted(row_ids):
-        expectation = expectations.get(name, nothing)
-        cells: dict[str, ShownCell] = {}
-        for node, freshness in sources.reporters.items():
-            cell = sources.cells.get(node, {}).get(name)
+        expectation = expectations.get(name, default_expectation)
+        cells: dict[str, EffectiveCell] = {}
+        for node, freshness in inputs.freshness.items():
+            cell = inputs.cells.get(node, {}).get(name)
             if cell is None and node not in expectation.nodes:
                 continue
-            effective = show_cell(cell, freshness, expected=node in expectation.nodes, settled=node not in sources.unsettled)
+            effective = effective_cell(cell, freshness, expected=node in expectation.nodes, settled=node not in inputs.unsettled)
             if effective is not None:
                 cells[node] = effective
-        diagnosis = judge(name, cells, expectation, sources.maintenance)
+        diagnosis = diagnose(name, cells, expectation, inputs.maintenance)
         counted = {
             node: effective.state
             for node, effective in diagnosis.nodes.items()
-            if node not in sources.maintenance and (node in expectation.nodes or _counts(effective, expectation))
+            if node not in inputs.maintenance and (node in expectation.nodes or _counts_in_roll_up(effective, expectation))
         }
         if cells or expectation.wanted or name in expectations:
-            state = worst((roll_up(counted, expectation), diagnosis.least))
+            state = worst((roll_up(counted, expectation), diagnosis.min_state))
             rows.append(Row(kind, name, state, dict(diagnosis.nodes), diagnosis.findings))
     return rows
 
 
-def _counts(effective: ShownCell, expectation: Expectation) -> bool:
+def _counts_in_roll_up(effective: EffectiveCell, expectation: Expectation) -> bool:
     """Return whether the cell of a node that is not expected to have the resource counts in the roll-up.
 
     An unknown cell counts only if its last known state shows that the node had the resource.
     """
     if effective.state is not CellState.UNKNOWN or effective.cell is None:
         return True
-    return not expectation.stray and _last_known(effective.cell) in _CARRIES
+    return not expectation.stray and _last_known_state(effective.cell) in _HAS_RESOURCE
 
 
-def _last_known(cell: CellView) -> CellState:
+def _last_known_state(cell: CellView) -> CellState:
     """Return the last state other than unknown that the node reported, or unknown if there is none."""
     if cell.state != CellState.UNKNOWN:
         return read_state(cell.state)

@@ -9,12 +9,21 @@ from contextlib import suppress
 
 import msgspec
 
-from store.errors import one_line
+from store.errors import escape_unprintable
 from store.health.cells import PackedCell
-from store.health.streams import SMALL_STREAM_BYTES, UNKNOWN_AGE_MS, CellEntry, Head, HealthStream, Held, hold_foreign, mark
+from store.health.streams import (
+    SMALL_STREAM_BYTES,
+    UNKNOWN_AGE_MS,
+    CellEntry,
+    Head,
+    HealthStream,
+    StoredEntry,
+    digest_entry,
+    store_peer_entry,
+)
 
-CELLS_A_TURN = 64
-SINCE = "/since"
+CELLS_PER_STEP = 64
+DELTA_ROW_SUFFIX = "/since"
 """The suffix of a node's name that forms the key of its delta row. Node names cannot contain a slash."""
 
 
@@ -34,10 +43,10 @@ _row_decoder = msgspec.msgpack.Decoder(StreamRow)
 
 def encode_stream(stream: HealthStream) -> bytes:
     """Encode a stream as a database row."""
-    return b"".join(encode_stream_in_turns(stream))
+    return b"".join(encode_stream_incrementally(stream))
 
 
-def encode_stream_in_turns(stream: HealthStream, only: Iterable[Held] | None = None) -> Iterator[bytes]:
+def encode_stream_incrementally(stream: HealthStream, only: Iterable[StoredEntry] | None = None) -> Iterator[bytes]:
     """Encode a stream incrementally, yielding empty chunks so that the caller can run other work in between.
 
     The result reflects the stream at the first step. If `only` is given, the result is a delta row with those entries.
@@ -45,36 +54,40 @@ def encode_stream_in_turns(stream: HealthStream, only: Iterable[Held] | None = N
     header, entries = (stream.node, stream.head, stream.map_hash, stream.signature), []
     for stored in tuple(stream.entries.values() if only is None else only):
         entries.append(CellEntry(stored.seq, stored.cell.encodable()) if isinstance(stored.cell, PackedCell) else stored.entry())
-        if len(entries) % CELLS_A_TURN == 0:
+        if len(entries) % CELLS_PER_STEP == 0:
             yield b""
     yield _row_encoder.encode(StreamRow(*header, tuple(entries)))
 
 
-def decode_stream(blob: bytes, now_ms: int, since: bytes | None = None) -> HealthStream:
+def decode_stream(blob: bytes, now_ms: int, delta_blob: bytes | None = None) -> HealthStream:
     """Decode a stream from its row and optional delta row. Raises ValueError if the main row is damaged.
 
     The stream is not fresh, so its cells are shown as unknown until the node reports again.
     """
-    row = _decoded(blob)
-    compressed = len(blob) > 4 * SMALL_STREAM_BYTES or sum(mark(entry).size for entry in row.entries) > SMALL_STREAM_BYTES
-    stream = _stream(row, (), compressed, now_ms)
+    row = _decode_row(blob)
+    compressed = len(blob) > 4 * SMALL_STREAM_BYTES or sum(digest_entry(entry).size for entry in row.entries) > SMALL_STREAM_BYTES
+    stream = _build_stream(row, (), compressed, now_ms)
     with suppress(ValueError):  # the main row is still a valid older state, and the rest is fetched from the node
-        if since is not None and (delta_row := _decoded(since)).head.content > row.head.content and delta_row.head.actor == row.head.actor:
-            return _stream(delta_row, stream.entries.values(), compressed, now_ms)
+        if (
+            delta_blob is not None
+            and (delta_row := _decode_row(delta_blob)).head.content > row.head.content
+            and delta_row.head.actor == row.head.actor
+        ):
+            return _build_stream(delta_row, stream.entries.values(), compressed, now_ms)
     return stream
 
 
-def _decoded(blob: bytes) -> StreamRow:
+def _decode_row(blob: bytes) -> StreamRow:
     try:
         return _row_decoder.decode(blob)
     except msgspec.MsgspecError as error:
-        raise ValueError(f"a damaged health row: {one_line(error)}") from None
+        raise ValueError(f"a damaged health row: {escape_unprintable(error)}") from None
 
 
-def _stream(row: StreamRow, before: Iterable[Held], compressed: bool, now_ms: int) -> HealthStream:
+def _build_stream(row: StreamRow, before: Iterable[StoredEntry], compressed: bool, now_ms: int) -> HealthStream:
     stream = HealthStream(row.node, row.head, UNKNOWN_AGE_MS, now_ms)
-    entries = (hold_foreign(entry, compressed=compressed) for entry in row.entries)
-    stream.hold({stored.cell.key: stored for stored in (*before, *entries)})
+    entries = (store_peer_entry(entry, compressed=compressed) for entry in row.entries)
+    stream.set_entries({stored.cell.key: stored for stored in (*before, *entries)})
     stream.signature = row.signature
     stream.fresh = False
     if stream.map_hash != row.map_hash:

@@ -31,13 +31,23 @@ import msgspec
 from msgspec import Meta
 
 from store.codes.maps import TRUNCATED
-from store.health.cells import Cell, CellView, Value, canonical_body, content_hash, is_repeated, packed_as, renewed, squeezed
+from store.health.cells import (
+    Cell,
+    CellView,
+    Value,
+    canonical_body,
+    changed_by_identity,
+    compress_body,
+    content_hash,
+    is_repeated,
+    pack_with_body,
+)
 from store.limits import limit
 
-ABSENT = "absent"
+ABSENT_STATE = "absent"
 UNKNOWN_AGE_MS = 2**40
 """The age of a heartbeat loaded from disk, whose real age is unknown. Elapsed time can be added to it, and it is always stale."""
-DETAIL_DEPTH = 12
+MAX_DETAIL_DEPTH = 12
 SMALL_STREAM_BYTES = 16 * 1024
 """The cells of a map up to this size are stored uncompressed. Compression would save little and slow down every change and read."""
 _Count = Annotated[int, Meta(ge=0, le=2**53)]
@@ -64,7 +74,7 @@ class Head(msgspec.Struct, frozen=True, array_like=True):
         return (self.epoch, self.seq)
 
     @property
-    def life(self) -> tuple[int, int]:
+    def heartbeat_position(self) -> tuple[int, int]:
         return (self.epoch, self.beat)
 
 
@@ -99,7 +109,7 @@ class HealthDelta(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
         return head_body(self.node, self.head, self.map_hash, self.size)
 
 
-class Merge(Enum):
+class MergeResult(Enum):
     """The result of merging a delta."""
 
     TAKEN = "content moved"
@@ -112,9 +122,9 @@ class Merge(Enum):
     OVERSIZED = "the map that was signed is larger than any that is taken: do not ask for it"
 
 
-def is_plain(cell: Cell) -> bool:
+def is_plain_json(cell: Cell) -> bool:
     """Return whether the cell contains only plain JSON values of bounded depth, so that no reader can fail on it."""
-    return isfinite(cell.observed_at) and _plain([cell.detail, cell.measures])
+    return isfinite(cell.observed_at) and _are_plain_json([cell.detail, cell.measures])
 
 
 def _json_type(depth: int) -> Any:
@@ -127,17 +137,17 @@ def _json_type(depth: int) -> Any:
 
 
 _Finite = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
-SHALLOW = _json_type(4)
+SHALLOW_JSON = _json_type(4)
 """The `Value` type of cells with plain JSON values of the usual depth."""
 
 
 _LEAVES = frozenset({str, int, bool, type(None)})
 
 
-def _plain(values: list[Any]) -> bool:
+def _are_plain_json(values: list[Any]) -> bool:
     """Check that the values are plain JSON. The traversal is breadth-first, to avoid a function call per value."""
     keys: list[Any] = []
-    depth = DETAIL_DEPTH
+    depth = MAX_DETAIL_DEPTH
     while values:
         inner: list[Any] = []
         for value in values:
@@ -163,7 +173,7 @@ def head_body(node: str, head: Head, map_hash: bytes, size: int) -> bytes:
     return msgspec.msgpack.encode(("pathmesh-health", node, head.actor, head.epoch, head.seq, head.beat, head.clock_tag, map_hash, size))
 
 
-class Mark(NamedTuple):
+class EntryDigest(NamedTuple):
     """An entry's contribution to its map: its hash (32 bytes) and its size in bytes."""
 
     digest: bytes
@@ -173,12 +183,12 @@ class Mark(NamedTuple):
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
 
 
-def mark(entry: CellEntry) -> Mark:
+def digest_entry(entry: CellEntry) -> EntryDigest:
     """Return the hash and size of an entry. Fields that a later version adds are excluded, because older versions do not know them."""
-    return Mark(*_mark(entry, canonical_body(entry.cell)))
+    return EntryDigest(*_digest_entry(entry, canonical_body(entry.cell)))
 
 
-def _mark(entry: CellEntry, encoded_body: bytes) -> tuple[bytes, int]:
+def _digest_entry(entry: CellEntry, encoded_body: bytes) -> tuple[bytes, int]:
     """Hash an entry as one msgpack array of eight elements, reusing `encoded_body`, an array of the sixth and seventh.
 
     Arrays this short have a one-byte header, so they can be spliced by dropping their first byte.
@@ -189,7 +199,7 @@ def _mark(entry: CellEntry, encoded_body: bytes) -> tuple[bytes, int]:
     return hashlib.sha256(body).digest(), len(body)
 
 
-class Held(msgspec.Struct, frozen=True, gc=False):
+class StoredEntry(msgspec.Struct, frozen=True, gc=False):
     """An entry as a stream stores it, with its hash and size. The cell is packed if it belongs to another node."""
 
     seq: int
@@ -199,21 +209,23 @@ class Held(msgspec.Struct, frozen=True, gc=False):
 
     def entry(self) -> CellEntry:
         """Return the entry in the form that is sent and written to disk."""
-        return CellEntry(self.seq, self.cell.whole())
+        return CellEntry(self.seq, self.cell.decoded())
 
 
-def hold_own(entry: CellEntry) -> Held:
+def store_own_entry(entry: CellEntry) -> StoredEntry:
     """Prepare one of this node's own entries for storage. Its cell stays unpacked because every report reads it."""
-    return Held(entry.seq, entry.cell, *mark(entry))
+    return StoredEntry(entry.seq, entry.cell, *digest_entry(entry))
 
 
-def hold_foreign(entry: CellEntry, *, compressed: bool = True) -> Held:
+def store_peer_entry(entry: CellEntry, *, compressed: bool = True) -> StoredEntry:
     """Prepare another node's entry for storage by packing its cell."""
     body = canonical_body(entry.cell)
-    return Held(entry.seq, packed_as(entry.cell, squeezed(body) if compressed else body), *_mark(entry, body))
+    return StoredEntry(entry.seq, pack_with_body(entry.cell, compress_body(body) if compressed else body), *_digest_entry(entry, body))
 
 
-def changed_keys(before: Mapping[tuple[str, str], Held], after: Mapping[tuple[str, str], Held]) -> list[tuple[str, str]]:
+def changed_entry_keys(
+    before: Mapping[tuple[str, str], StoredEntry], after: Mapping[tuple[str, str], StoredEntry]
+) -> list[tuple[str, str]]:
     """Return the keys whose entries were added, removed or replaced. The usual case, equal key order, needs no dict lookups."""
     if list(before) == list(after):
         return list(compress(after, map(is_not, before.values(), after.values())))
@@ -241,24 +253,24 @@ class HealthStream:
     - `signature` covers exactly `head`, `map_hash` and `size`. It is empty only while the stream is being built.
     """
 
-    def __init__(self, node: str, head: Head, age_ms: int = 0, heard_ms: int = 0) -> None:
+    def __init__(self, node: str, head: Head, age_ms: int = 0, received_ms: int = 0) -> None:
         self.node = node
         self.head = head
         self.signature = b""
-        self.hold({})
+        self.set_entries({})
         self._age_ms = age_ms
-        self._heard_ms = heard_ms
+        self._received_ms = received_ms
         self.fresh = True
         """False after a restart, until a heartbeat of known age arrives that is newer than the one on disk."""
 
-    def hold(self, entries: Mapping[_Key, Held]) -> None:
+    def set_entries(self, entries: Mapping[_Key, StoredEntry]) -> None:
         """Replace the content. The caller must not modify the mapping afterwards."""
         self.entries = entries
         self._digests = sorted([e.digest for e in entries.values()])
         self.map_hash = map_hash(self._digests)
         self.size = sum([e.size for e in entries.values()])
 
-    def _marks_with(self, changed: Mapping[_Key, Held]) -> tuple[list[bytes], int]:
+    def _digests_with(self, changed: Mapping[_Key, StoredEntry]) -> tuple[list[bytes], int]:
         """Return the sorted hashes and the size that the map would have with these entries. Other entries are not visited."""
         digests, size = self._digests.copy(), self.size
         for key, stored in changed.items():
@@ -271,11 +283,11 @@ class HealthStream:
 
     def age_ms(self, now_ms: int) -> int:
         """Return the age of the newest heartbeat in milliseconds: its age on arrival plus the time since."""
-        return self._age_ms + now_ms - self._heard_ms if now_ms > self._heard_ms else self._age_ms
+        return self._age_ms + now_ms - self._received_ms if now_ms > self._received_ms else self._age_ms
 
     def cells(self) -> Iterable[CellView]:
         """Return the cells that exist, without tombstones."""
-        return (e.cell for e in self.entries.values() if e.cell.state != ABSENT)
+        return (e.cell for e in self.entries.values() if e.cell.state != ABSENT_STATE)
 
     def delta(self, base: tuple[int, int] | None, now_ms: int) -> HealthDelta:
         """Return the delta for a receiver at the position `base`, `(epoch, seq)`. For None or another epoch, return the whole map."""
@@ -283,66 +295,68 @@ class HealthStream:
         changed = tuple(e.entry() for e in self.entries.values() if e.seq > start)
         return HealthDelta(self.node, self.head, start, self.age_ms(now_ms), self.map_hash, self.size, self.signature, changed)
 
-    def hear_beat(self, head: Head, signature: bytes, age_ms: int, now_ms: int, verify: Callable[[bytes, bytes], bool]) -> Merge:
+    def merge_heartbeat(
+        self, head: Head, signature: bytes, age_ms: int, now_ms: int, verify: Callable[[bytes, bytes], bool]
+    ) -> MergeResult:
         """Accept a newer heartbeat for exactly the current content. Return BEAT, OLD or FORGED.
 
         The signature is verified only if the heartbeat would otherwise be accepted. A heartbeat for newer content is ignored until
         that content arrives, because it would make the current cells look fresher than they are.
         """
         if head.content != self.head.content or head.beat <= self.head.beat or (self.fresh and age_ms >= UNKNOWN_AGE_MS):
-            return Merge.OLD
+            return MergeResult.OLD
         if not verify(head_body(self.node, head, self.map_hash, self.size), signature):
-            return Merge.FORGED
+            return MergeResult.FORGED
         self.head, self.signature = head, signature
-        self._age_ms, self._heard_ms = age_ms, now_ms
+        self._age_ms, self._received_ms = age_ms, now_ms
         self.fresh = age_ms < UNKNOWN_AGE_MS
-        return Merge.BEAT
+        return MergeResult.BEAT
 
-    def merge(self, delta: HealthDelta, now_ms: int, verify: Callable[[bytes, bytes], bool]) -> Merge:
+    def merge(self, delta: HealthDelta, now_ms: int, verify: Callable[[bytes, bytes], bool]) -> MergeResult:
         """Merge a delta of the same epoch. `verify(body, signature)` checks a signature against the node's registered key."""
         if delta.head.epoch != self.head.epoch or delta.head.seq < self.head.seq:
-            return Merge.OLD
+            return MergeResult.OLD
         if delta.head.seq == self.head.seq and self.signature:
             if (delta.map_hash, delta.size) != (self.map_hash, self.size):
-                return Merge.EQUIVOCATION if verify(delta.body, delta.signature) else Merge.FORGED
-            return self.hear_beat(delta.head, delta.signature, delta.age_ms, now_ms, verify)
+                return MergeResult.EQUIVOCATION if verify(delta.body, delta.signature) else MergeResult.FORGED
+            return self.merge_heartbeat(delta.head, delta.signature, delta.age_ms, now_ms, verify)
         if delta.base > self.head.seq:
-            return Merge.GAP
+            return MergeResult.GAP
         if not verify(delta.body, delta.signature):
-            return Merge.FORGED
+            return MergeResult.FORGED
         if delta.size > limit("stream_bytes"):
-            return Merge.OVERSIZED
+            return MergeResult.OVERSIZED
         base = self if delta.base else HealthStream(self.node, self.head)
-        changed: dict[_Key, Held] = {}
+        changed: dict[_Key, StoredEntry] = {}
         for entry in delta.cells:
             if entry.seq > delta.head.seq:
-                return Merge.MISMATCH
+                return MergeResult.MISMATCH
             key = (entry.cell.kind, entry.cell.id)
             old = changed.get(key) or base.entries.get(key)
             if old is None or old.seq < entry.seq:
-                stored = hold_foreign(entry, compressed=delta.size > SMALL_STREAM_BYTES)
+                stored = store_peer_entry(entry, compressed=delta.size > SMALL_STREAM_BYTES)
                 changed[stored.cell.kind, stored.cell.id] = stored  # build the key from the interned strings
-        digests, size = base._marks_with(changed)
+        digests, size = base._digests_with(changed)
         if size != delta.size or map_hash(digests) != delta.map_hash:
-            return Merge.MISMATCH
+            return MergeResult.MISMATCH
         if len(digests) > limit("stream_cells"):
-            return Merge.OVERSIZED
+            return MergeResult.OVERSIZED
         self.entries, self._digests, self.map_hash, self.size = {**base.entries, **changed}, digests, delta.map_hash, size
         self.head, self.signature = delta.head, delta.signature
-        self._age_ms, self._heard_ms, self.fresh = delta.age_ms, now_ms, delta.age_ms < UNKNOWN_AGE_MS
-        return Merge.TAKEN
+        self._age_ms, self._received_ms, self.fresh = delta.age_ms, now_ms, delta.age_ms < UNKNOWN_AGE_MS
+        return MergeResult.TAKEN
 
 
-def new_stream(delta: HealthDelta, now_ms: int, verify: Callable[[bytes, bytes], bool]) -> tuple[HealthStream | None, Merge]:
+def new_stream(delta: HealthDelta, now_ms: int, verify: Callable[[bytes, bytes], bool]) -> tuple[HealthStream | None, MergeResult]:
     """Create a stream from the first delta of an epoch. The stream is None if the delta is partial or fails verification."""
     if delta.base:
-        return None, Merge.GAP
+        return None, MergeResult.GAP
     stream = HealthStream(delta.node, Head(delta.head.actor, delta.head.epoch, 0, 0), 0, now_ms)
     result = stream.merge(delta, now_ms, verify)
-    return (stream if result is Merge.TAKEN else None), result
+    return (stream if result is MergeResult.TAKEN else None), result
 
 
-class Cut(IntEnum):
+class Truncation(IntEnum):
     """The data that is omitted from a stream to keep it within its size limit. Each level omits more than the previous one."""
 
     NOTHING = 0
@@ -351,11 +365,15 @@ class Cut(IntEnum):
     DETAIL = 3
 
 
-def cut_down(cell: Cell, cut: Cut) -> Cell:
+def truncate_cell(cell: Cell, level: Truncation) -> Cell:
     """Return the cell truncated to the given level. A cell that loses detail gets the reason `truncated`."""
-    if cut is Cut.NOTHING:
+    if level is Truncation.NOTHING:
         return cell
-    detail = {} if cut is Cut.DETAIL else {k: v for k, v in cell.detail.items() if cut is Cut.MEASURES or not isinstance(v, list | tuple)}
+    detail = (
+        {}
+        if level is Truncation.DETAIL
+        else {k: v for k, v in cell.detail.items() if level is Truncation.MEASURES or not isinstance(v, list | tuple)}
+    )
     reasons = cell.reasons if len(detail) == len(cell.detail) else (*cell.reasons[:16], TRUNCATED)
     return Cell(cell.kind, cell.id, cell.state, reasons, detail, observed_at=cell.observed_at)
 
@@ -369,80 +387,80 @@ class OwnStream:
 
     def __init__(self, node: str, actor: bytes, epoch: int, sign: Callable[[bytes], bytes], now_ms: int) -> None:
         self.stream = HealthStream(node, Head(actor, epoch, 0, 0), 0, now_ms)
-        self.cut = Cut.NOTHING
+        self.truncation = Truncation.NOTHING
         self.clock_tag = b""
         """The tag of the node's committed clock, to be sent with the next heartbeat."""
         self._sign = sign
         self._reported: dict[_Key, Cell] = {}
         """The previous report, after `fit` was applied."""
-        self._content: dict[_Key, bytes] = {}
+        self._content_hashes: dict[_Key, bytes] = {}
         """The content hash of each existing cell."""
-        self._seal(self.stream.head)
+        self._sign_head(self.stream.head)
 
-    def report(self, cells: Iterable[Cell], now_ms: int, fit: Callable[[Cell], Cell] = Cell.whole) -> bool:
+    def report(self, cells: Iterable[Cell], now_ms: int, fit: Callable[[Cell], Cell] = Cell.decoded) -> bool:
         """Publish a complete set of cells and return whether the content changed. Cells that are missing from it become tombstones.
 
         `fit(cell)` returns the cell to publish in its place. A cell that repeats the previous report is not examined.
         """
         stream, before, snapshot = self.stream, self._reported, tuple(cells)
-        updated: Sequence[Cell] | None = renewed(tuple(before.values()), snapshot)
+        updated: Sequence[Cell] | None = changed_by_identity(tuple(before.values()), snapshot)
         carried_over = before
-        if updated is None or ABSENT in [cell.state for cell in updated]:
+        if updated is None or ABSENT_STATE in [cell.state for cell in updated]:
             updated, carried_over = snapshot, {}
-        present = {(cell.kind, cell.id): cell for cell in updated if cell.state != ABSENT}
+        present = {(cell.kind, cell.id): cell for cell in updated if cell.state != ABSENT_STATE}
         candidates = {key: fit(cell) for key, cell in present.items() if (old := before.get(key)) is None or not is_repeated(cell, old)}
         reported = {**carried_over, **present, **candidates}
         seq = stream.head.seq + 1
-        for level in Cut:
-            changed, content = self._changes(reported, reported if level or self.cut else candidates, level, seq)
-            digests, size = stream._marks_with(changed)
+        for level in Truncation:
+            changed, content = self._changes(reported, reported if level or self.truncation else candidates, level, seq)
+            digests, size = stream._digests_with(changed)
             entries = {**stream.entries, **changed} if changed else stream.entries
             if len(entries) > limit("stream_cells"):
                 # Drop all tombstones together, because each drop changes the hash and makes every peer request the whole map.
                 entries = {key: entries[key] for key in content}
-                digests, size = HealthStream(stream.node, stream.head)._marks_with(entries)
+                digests, size = HealthStream(stream.node, stream.head)._digests_with(entries)
             if size <= limit("stream_bytes"):
                 break
-        self.cut, self._reported = level, reported
+        self.truncation, self._reported = level, reported
         if not any(key in entries for key in changed):
             return False
-        self._content = content
+        self._content_hashes = content
         stream.entries, stream._digests, stream.map_hash, stream.size = entries, digests, map_hash(digests), size
-        stream._heard_ms = now_ms
-        self._seal(Head(stream.head.actor, stream.head.epoch, seq, stream.head.beat + 1, self.clock_tag))
+        stream._received_ms = now_ms
+        self._sign_head(Head(stream.head.actor, stream.head.epoch, seq, stream.head.beat + 1, self.clock_tag))
         return True
 
-    def beat(self, now_ms: int) -> None:
+    def heartbeat(self, now_ms: int) -> None:
         """Advance the heartbeat counter without changing the content."""
         head = self.stream.head
-        self.stream._heard_ms = now_ms
-        self._seal(Head(head.actor, head.epoch, head.seq, head.beat + 1, self.clock_tag))
+        self.stream._received_ms = now_ms
+        self._sign_head(Head(head.actor, head.epoch, head.seq, head.beat + 1, self.clock_tag))
 
-    def begin(self, epoch: int, now_ms: int) -> None:
+    def begin_epoch(self, epoch: int, now_ms: int) -> None:
         """Continue with the same content in a later epoch. This is needed when a peer has seen this stream at a later position."""
         head = self.stream.head
-        self.stream._heard_ms = now_ms
-        self.stream.hold({cell.key: hold_own(CellEntry(1, cell.whole())) for cell in self.stream.cells()})
-        self._seal(Head(head.actor, epoch, 1, 1, self.clock_tag))
+        self.stream._received_ms = now_ms
+        self.stream.set_entries({cell.key: store_own_entry(CellEntry(1, cell.decoded())) for cell in self.stream.cells()})
+        self._sign_head(Head(head.actor, epoch, 1, 1, self.clock_tag))
 
     def _changes(
-        self, reported: Mapping[_Key, Cell], candidates: Mapping[_Key, Cell], cut: Cut, seq: int
-    ) -> tuple[dict[_Key, Held], dict[_Key, bytes]]:
+        self, reported: Mapping[_Key, Cell], candidates: Mapping[_Key, Cell], level: Truncation, seq: int
+    ) -> tuple[dict[_Key, StoredEntry], dict[_Key, bytes]]:
         """Return the entries that would change at `seq`, and the resulting content hashes. Only cells in `candidates` may differ."""
-        stored, content = self.stream.entries, self._content.copy()
-        changed: dict[_Key, Held] = {}
+        stored, content = self.stream.entries, self._content_hashes.copy()
+        changed: dict[_Key, StoredEntry] = {}
         for key, untruncated in candidates.items():
-            cell = cut_down(untruncated, cut)
+            cell = truncate_cell(untruncated, level)
             content[key] = content_hash(cell)
-            if self._content.get(key) != content[key] or (cut and stored[key].cell.measures):
-                changed[key] = hold_own(CellEntry(seq, cell))
+            if self._content_hashes.get(key) != content[key] or (level and stored[key].cell.measures):
+                changed[key] = store_own_entry(CellEntry(seq, cell))
         if len(content) > len(reported):
             for key in [key for key in content if key not in reported]:
                 del content[key]
-                changed[key] = hold_own(CellEntry(seq, Cell(*key, ABSENT)))
+                changed[key] = store_own_entry(CellEntry(seq, Cell(*key, ABSENT_STATE)))
         return changed, content
 
-    def _seal(self, head: Head) -> None:
+    def _sign_head(self, head: Head) -> None:
         stream = self.stream
         stream.head = head
         stream.signature = self._sign(head_body(stream.node, head, stream.map_hash, stream.size))

@@ -10,32 +10,32 @@ from store.limits import limit
 from store.replica.edits import Edit, SignedEdit, encode_body
 
 
-class _WithPerson(Edit, frozen=True):
+class _EditWithUser(Edit, frozen=True):
     person: str = ""
 
 
-class _PersonAlone(msgspec.Struct):
+class _UserField(msgspec.Struct):
     person: str = ""
 
 
-_decoder = msgspec.msgpack.Decoder(_PersonAlone)
+_decoder = msgspec.msgpack.Decoder(_UserField)
 
 
-def body_with(edit: Edit, person: str) -> bytes:
+def encode_body_with_user(edit: Edit, person: str) -> bytes:
     """Return the bytes that the author signs. Without a user, they equal the plain encoding of the edit."""
-    return encode_body(_WithPerson(**msgspec.structs.asdict(edit), person=person) if person else edit)
+    return encode_body(_EditWithUser(**msgspec.structs.asdict(edit), person=person) if person else edit)
 
 
-def person_of(signed: SignedEdit | None) -> str | None:
+def audit_user_of(signed: SignedEdit | None) -> str | None:
     """Return the edit's user name, sanitised for display, or None if it is missing or not a string."""
     if signed is None:
         return None
     try:
-        return plain_name(_decoder.decode(signed.body).person) or None
+        return sanitize_user_name(_decoder.decode(signed.body).person) or None
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
         return None
 
 
-def plain_name(name: str) -> str:
+def sanitize_user_name(name: str) -> str:
     """Truncate a name to its limit and replace unprintable characters with `?`."""
     return "".join(c if c.isprintable() else "?" for c in name[: limit("person_chars")])

@@ -10,9 +10,9 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from store.errors import one_line
-from store.replica.auth.authorization import Author, Authors
-from store.replica.auth.members import Ending
+from store.errors import escape_unprintable
+from store.replica.auth.authorization import Author, AuthorTable
+from store.replica.auth.members import RemovalRecord
 from store.replica.clocks import ACTOR_BYTES, Dot, covers, dominates
 
 _VERSION = 1
@@ -21,7 +21,7 @@ _Count = Annotated[int, Meta(ge=0, le=2**53)]
 _Vector = dict[_Actor, Annotated[int, Meta(ge=1, le=2**53)]]
 
 
-class Base(msgspec.Struct, frozen=True):
+class Checkpoint(msgspec.Struct, frozen=True):
     """The state after applying all edits that `clock` covers. The field names are part of the stored format.
 
     - `floor` is the stable clock. Edits that it covers may have been compacted. All edits above it are in the log.
@@ -36,41 +36,41 @@ class Base(msgspec.Struct, frozen=True):
     lamport: _Count = 0
     siblings: dict[str, tuple[Dot, ...]] = {}
     authors: dict[_Actor, tuple[Author, ...]] = {}
-    endings: dict[_Actor, Ending] = {}
+    endings: dict[_Actor, RemovalRecord] = {}
     beyond: dict[_Actor, tuple[Dot, ...]] = {}
     voids: tuple[Dot, ...] = ()
     displaced: dict[str, tuple[Dot, ...]] | msgspec.UnsetType = msgspec.UNSET
 
-    def ground(self, key: str) -> set[Dot]:
+    def stable_dots(self, key: str) -> set[Dot]:
         """Return the dots of the key's values that were live at the stable clock."""
         return {dot for dot in (*self.siblings.get(key, ()), *(self.displaced or {}).get(key, ())) if covers(self.floor, dot)}
 
     @property
-    def table(self) -> Authors:
+    def author_table(self) -> AuthorTable:
         """A new author table with the content of this checkpoint."""
-        return Authors(self.authors, self.endings, self.beyond)
+        return AuthorTable(self.authors, self.endings, self.beyond)
 
 
 class _Stored(msgspec.Struct, frozen=True, array_like=True):
     version: int
-    base: Base
+    base: Checkpoint
 
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(_Stored)
 
 
-def encode_base(base: Base) -> bytes:
+def encode_checkpoint(checkpoint: Checkpoint) -> bytes:
     """Serialise a checkpoint for storage."""
-    return _encoder.encode(_Stored(_VERSION, base))
+    return _encoder.encode(_Stored(_VERSION, checkpoint))
 
 
-def decode_base(data: bytes) -> Base:
+def decode_checkpoint(data: bytes) -> Checkpoint:
     """Deserialise a checkpoint. Raises ValueError if it is damaged or has a later format version."""
     try:
         stored = _decoder.decode(data)
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as error:
-        raise ValueError(f"not a base: {one_line(error)}") from None
+        raise ValueError(f"not a base: {escape_unprintable(error)}") from None
     checkpoint = stored.base
     if stored.version != _VERSION:
         raise ValueError(f"a base of version {stored.version}")

@@ -49,7 +49,7 @@ def dominates(left: Vector, right: Vector) -> bool:
     return True
 
 
-def join(left: Vector, right: Vector) -> dict[Actor, int]:
+def join_clocks(left: Vector, right: Vector) -> dict[Actor, int]:
     """Return the pointwise maximum: the least clock that dominates both."""
     joined = dict(left)
     for actor, counter in right.items():
@@ -58,6 +58,6 @@ def join(left: Vector, right: Vector) -> dict[Actor, int]:
     return joined
 
 
-def meet(left: Vector, right: Vector) -> dict[Actor, int]:
+def meet_clocks(left: Vector, right: Vector) -> dict[Actor, int]:
     """Return the pointwise minimum: the greatest clock that both dominate."""
     return {actor: min(counter, right[actor]) for actor, counter in left.items() if actor in right}

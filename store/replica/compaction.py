@@ -6,44 +6,46 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from store.replica.auth.authorization import Authors
-from store.replica.checkpoint import Base
-from store.replica.clocks import Dot, Vector, covers, join, meet
+from store.replica.auth.authorization import AuthorTable
+from store.replica.checkpoint import Checkpoint
+from store.replica.clocks import Dot, Vector, covers, join_clocks, meet_clocks
 from store.replica.log import EditLog, LogEntry
-from store.replica.registers import Fold
-from store.replica.replay import live_at
+from store.replica.registers import RegisterMap
+from store.replica.replay import live_edits_at
 
 
-class Collection(NamedTuple):
+class Compaction(NamedTuple):
     """A planned compaction: the new checkpoint, the edits to remove, and their total size in bytes."""
 
-    base: Base
-    gone: tuple[Dot, ...]
+    checkpoint: Checkpoint
+    removed: tuple[Dot, ...]
     bytes: int
 
 
-def base_of(registers: Fold, authors: Authors, voids: Items[Dot], floor: Vector, stable_dots: Mapping[str, set[Dot]]) -> Base:
+def build_checkpoint(
+    registers: RegisterMap, authors: AuthorTable, voids: Items[Dot], stable_clock: Vector, stable_dots: Mapping[str, set[Dot]]
+) -> Checkpoint:
     """Build a checkpoint at the registers' current clock.
 
     `stable_dots` has the values that were live at the stable clock, for each key that has been written since.
     """
     displaced = {key: dots.difference(s.dot for s in registers.siblings(key)) for key, dots in sorted(stable_dots.items())}
-    return Base(
+    return Checkpoint(
         clock=dict(registers.clock),
-        floor=dict(floor),
+        floor=dict(stable_clock),
         lamport=registers.lamport,
         siblings={key: tuple(s.dot for s in registers.siblings(key)) for key in registers},
-        authors=dict(authors.known),
-        endings=dict(authors.endings),
-        beyond=dict(authors.beyond),
+        authors=dict(authors.admissions),
+        endings=dict(authors.removals),
+        beyond=dict(authors.unauthorized),
         voids=tuple(sorted(voids)),
         displaced={key: tuple(sorted(dots)) for key, dots in displaced.items() if dots} or UNSET,
     )
 
 
-def plan(
-    registers: Fold, log: EditLog, authors: Authors, voids: Items[Dot], revoked: Items[Dot], previous: Base, stable: Vector
-) -> Collection | None:
+def plan_compaction(
+    registers: RegisterMap, log: EditLog, authors: AuthorTable, voids: Items[Dot], revoked: Items[Dot], previous: Checkpoint, stable: Vector
+) -> Compaction | None:
     """Plan a compaction, given that every member has the edits covered by `stable`. Return None if nothing can be removed.
 
     An edit that the new stable clock covers is removed unless it is one of the following:
@@ -53,7 +55,7 @@ def plan(
     - For a key that an edit above the stable clock changes: the last earlier edit, and the edits that were live at the stable
       clock. They show what the later edit was based on, in case it must be rewritten or is revoked.
     """
-    stable_clock = join(previous.floor, meet(stable, registers.clock))
+    stable_clock = join_clocks(previous.floor, meet_clocks(stable, registers.clock))
     dropped_keys = set()
     retained = authors.witnesses
     for key in registers:
@@ -77,14 +79,14 @@ def plan(
     retained.update(entry.dot for entry in last_stable.values())
     stable_dots = {
         key: {edit.dot for edit in live}
-        for key, live in live_at(stable_clock, unstable_keys - dropped_keys, previous, log, revoked).items()
+        for key, live in live_edits_at(stable_clock, unstable_keys - dropped_keys, previous, log, revoked).items()
     }
     retained.update(*stable_dots.values())
     removed = [entry for entry in stable_entries if entry.dot not in retained]
     if not removed and not dropped_keys:
         return None
     dots = tuple(entry.dot for entry in removed)
-    checkpoint = base_of(registers, authors, set(voids).difference(dots), stable_clock, stable_dots)
+    checkpoint = build_checkpoint(registers, authors, set(voids).difference(dots), stable_clock, stable_dots)
     for key in dropped_keys:
         del checkpoint.siblings[key]
-    return Collection(checkpoint, dots, sum(len(entry.raw) for entry in removed))
+    return Compaction(checkpoint, dots, sum(len(entry.raw) for entry in removed))

@@ -14,7 +14,7 @@ import msgspec
 from msgspec import Meta
 
 from store.document import Options
-from store.errors import one_line
+from store.errors import escape_unprintable
 from store.limits import limit
 from store.replica.clocks import ACTOR_BYTES, Actor, Dot
 
@@ -124,8 +124,8 @@ def decode_edit(raw: bytes) -> SignedEdit:
         body, signature = _envelope_decoder.decode(raw)
         edit = _body_decoder.decode(body)
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as error:
-        raise EditError(f"not an edit: {one_line(error)}") from None
-    if (edit.identity or edit.nonce) and not _follows(edit):
+        raise EditError(f"not an edit: {escape_unprintable(error)}") from None
+    if (edit.identity or edit.nonce) and not _has_valid_session_actor(edit):
         raise EditError("an edit whose actor does not follow from its identity and nonce")
     if edit.context.get(edit.actor, 0) != edit.counter - 1:
         raise EditError("an edit whose context does not end at its author's previous edit")
@@ -135,10 +135,10 @@ def decode_edit(raw: bytes) -> SignedEdit:
     return SignedEdit(edit, raw, body, signature, edit.dot)
 
 
-def _follows(edit: Edit) -> bool:
+def _has_valid_session_actor(edit: Edit) -> bool:
     return len(edit.identity) == len(edit.nonce) == ACTOR_BYTES and edit.actor == session_actor(edit.identity, edit.nonce)
 
 
-def frozen_changes(changes: Mapping[str, Options | None]) -> dict[str, dict[str, str] | None]:
+def sorted_changes(changes: Mapping[str, Options | None]) -> dict[str, dict[str, str] | None]:
     """Return a copy of the changes as plain dicts with sorted keys, the form that an edit stores."""
     return {key: None if value is None else dict(sorted(value.items())) for key, value in sorted(changes.items())}

@@ -14,28 +14,28 @@ from enum import Enum
 from store.document import Options
 from store.replica.edits import CHANGE, LATE, RESOLVE
 
-FIRST = 1
+FIRST_LEVEL = 1
 """The level of a cluster that has never been raised."""
-SETTINGS_REACH_LUNS = 2
+DEFAULTS_PER_LUN_LEVEL = 2
 """From this level on, `defaults` take effect on every configured LUN. See `apply.config.defaults_placement`."""
-TO_ALL_THAT_KNOW = 2
+ALL_RELEASES_LEVEL = 2
 """From this level on, options are rendered for every multipath-tools release that supports them. Below it, some are omitted."""
-VALUES_STAY = 2
+VALUE_BEATS_DELETION_LEVEL = 2
 """From this level on, a value wins over a concurrent deletion until the conflict is resolved. See `store.replica.registers.pick_winner`."""
-TRUST = 3
+TRUST_LEVEL = 3
 """The level that introduces revocation, key rotation (see `store.replica.auth`) and a size limit for a member's own registration."""
-RECHECK_WWID = 4
+RECHECK_WWID_LEVEL = 4
 """From this level on, `recheck_wwid yes` is the default on every host that Pathmesh configures. See `apply.config.recheck_wwid`."""
-DISK_ACCEPTANCES = 4
+DISK_ACCEPTANCES_LEVEL = 4
 """From this level on, admins can confirm a disk and accept a smaller size. See `apply.health.disk_acceptances`."""
-LEVEL = 4
+MAX_LEVEL = 4
 """The highest level that this version supports. Each feature has its own constant above."""
 LEVEL_KEY = "cluster/level"
-KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST, RESOLVE: FIRST, LATE: FIRST}
+KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST_LEVEL, RESOLVE: FIRST_LEVEL, LATE: FIRST_LEVEL}
 """The edit kinds that this version knows, each with the level that introduced it."""
 
 
-class KindIs(Enum):
+class KindSupport(Enum):
     """Whether this version supports an edit's kind."""
 
     KNOWN = "it does what its kind says"
@@ -43,12 +43,12 @@ class KindIs(Enum):
     IMPOSSIBLE = "of no version that may have written it: it does nothing, in any version"
 
 
-def judge_kind(kind: str, level: int) -> KindIs:
+def classify_kind(kind: str, level: int) -> KindSupport:
     """Classify the kind of an edit that was written at the given level."""
     introduced = KIND_LEVELS.get(kind)
     if introduced is None:
-        return KindIs.LATER if level > LEVEL else KindIs.IMPOSSIBLE
-    return KindIs.KNOWN if introduced <= level else KindIs.IMPOSSIBLE
+        return KindSupport.LATER if level > MAX_LEVEL else KindSupport.IMPOSSIBLE
+    return KindSupport.KNOWN if introduced <= level else KindSupport.IMPOSSIBLE
 
 
 def level_value(level: int) -> dict[str, str]:
@@ -59,14 +59,16 @@ def level_value(level: int) -> dict[str, str]:
 def read_level(value: Options | None) -> int:
     """Return the persisted level, or the first level if it is missing or invalid."""
     text = (value or {}).get("level", "")
-    return max(FIRST, int(text)) if text.isascii() and text.isdigit() and len(text) <= 6 else FIRST
+    return max(FIRST_LEVEL, int(text)) if text.isascii() and text.isdigit() and len(text) <= 6 else FIRST_LEVEL
 
 
-def rendering(level: int) -> int:
+def rendering_level(level: int) -> int:
     """Return the level that introduced the rendering rules which apply at `level`."""
-    return max(introduced for introduced in (FIRST, SETTINGS_REACH_LUNS, RECHECK_WWID) if introduced <= max(level, FIRST))
+    return max(
+        introduced for introduced in (FIRST_LEVEL, DEFAULTS_PER_LUN_LEVEL, RECHECK_WWID_LEVEL) if introduced <= max(level, FIRST_LEVEL)
+    )
 
 
-def not_speaking(level: int, reported: Mapping[str, int | None]) -> tuple[str, ...]:
+def members_below_level(level: int, reported: Mapping[str, int | None]) -> tuple[str, ...]:
     """Return the sorted names of the members not known to support `level`. `reported` has each member's highest level, or None."""
     return tuple(sorted(name for name, highest in reported.items() if highest is None or highest < level))

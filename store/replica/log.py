@@ -28,11 +28,11 @@ _counter = attrgetter("dot.counter")
 class EditLog:
     """Each actor's edits, sorted by counter. Compaction may leave gaps. Log order is a causal order."""
 
-    __slots__ = ("_lanes", "_next", "count", "size")
+    __slots__ = ("_by_actor", "_next_position", "count", "size")
 
     def __init__(self) -> None:
-        self._lanes: dict[Actor, list[LogEntry]] = {}
-        self._next = 0
+        self._by_actor: dict[Actor, list[LogEntry]] = {}
+        self._next_position = 0
         self.count = 0
         self.size = 0
         """The total size of all edits in bytes."""
@@ -40,36 +40,36 @@ class EditLog:
     def copy(self) -> "EditLog":
         """Return an independent copy."""
         copy = EditLog()
-        copy._lanes = {actor: list(entries) for actor, entries in self._lanes.items()}
-        copy._next, copy.count, copy.size = self._next, self.count, self.size
+        copy._by_actor = {actor: list(entries) for actor, entries in self._by_actor.items()}
+        copy._next_position, copy.count, copy.size = self._next_position, self.count, self.size
         return copy
 
     def append(self, signed: SignedEdit, *, void: bool) -> None:
         """Append an edit. Raises ValueError unless its counter is greater than all others of its actor."""
         dot = signed.dot
-        entries = self._lanes.setdefault(dot.actor, [])
+        entries = self._by_actor.setdefault(dot.actor, [])
         if entries and entries[-1].dot.counter >= dot.counter:
             raise ValueError(f"edit {dot} does not follow its author's last one")
-        entries.append(LogEntry(self._next, dot, signed.raw, () if void else tuple(map(intern, signed.edit.changes))))
-        self._next += 1
+        entries.append(LogEntry(self._next_position, dot, signed.raw, () if void else tuple(map(intern, signed.edit.changes))))
+        self._next_position += 1
         self.count += 1
         self.size += len(signed.raw)
 
     def remove(self, dots: Collection[Dot]) -> None:
         """Remove edits. Dots that are not in the log are ignored."""
         removed = frozenset(dots)
-        for actor in sorted({dot.actor for dot in removed} & self._lanes.keys()):
-            remaining = [entry for entry in self._lanes[actor] if entry.dot not in removed]
-            self.count -= len(self._lanes[actor]) - len(remaining)
-            self.size -= sum(len(entry.raw) for entry in self._lanes[actor]) - sum(len(entry.raw) for entry in remaining)
+        for actor in sorted({dot.actor for dot in removed} & self._by_actor.keys()):
+            remaining = [entry for entry in self._by_actor[actor] if entry.dot not in removed]
+            self.count -= len(self._by_actor[actor]) - len(remaining)
+            self.size -= sum(len(entry.raw) for entry in self._by_actor[actor]) - sum(len(entry.raw) for entry in remaining)
             if remaining:
-                self._lanes[actor] = remaining
+                self._by_actor[actor] = remaining
             else:
-                del self._lanes[actor]
+                del self._by_actor[actor]
 
     def entry(self, dot: Dot) -> LogEntry | None:
         """Return the entry for a dot, or None if it is not in the log."""
-        entries = self._lanes.get(dot.actor)
+        entries = self._by_actor.get(dot.actor)
         if not entries or entries[-1].dot.counter < dot.counter:
             return None
         index = bisect_right(entries, dot.counter, key=_counter) - 1
@@ -77,22 +77,22 @@ class EditLog:
 
     def __iter__(self) -> Iterator[LogEntry]:
         """Iterate over all entries, grouped by actor."""
-        return chain.from_iterable(self._lanes.values())
+        return chain.from_iterable(self._by_actor.values())
 
     def edits(self) -> Iterator[SignedEdit]:
         """Decode all edits, in log order."""
         return (decode_edit(entry.raw) for entry in sorted(self, key=_position))
 
-    def raws(self) -> Iterator[bytes]:
+    def raw_edits(self) -> Iterator[bytes]:
         """Return the bytes of all edits, in log order."""
         return (entry.raw for entry in sorted(self, key=_position))
 
     def after(self, vector: Vector) -> Iterator[LogEntry]:
         """Return the entries that the clock does not cover, in log order. The cost is one step per actor and per consumed entry."""
-        per_actor = [entries for actor, entries in self._lanes.items() if entries[-1].dot.counter > vector.get(actor, 0)]
-        return heapq.merge(*(_above(entries, vector.get(entries[0].dot.actor, 0)) for entries in per_actor))
+        per_actor = [entries for actor, entries in self._by_actor.items() if entries[-1].dot.counter > vector.get(actor, 0)]
+        return heapq.merge(*(_entries_after(entries, vector.get(entries[0].dot.actor, 0)) for entries in per_actor))
 
 
-def _above(entries: list[LogEntry], counter: int) -> Iterator[LogEntry]:
+def _entries_after(entries: list[LogEntry], counter: int) -> Iterator[LogEntry]:
     for index in range(bisect_right(entries, counter, key=_counter), len(entries)):
         yield entries[index]

@@ -25,7 +25,7 @@ import msgspec
 from store.document import Options, in_document, is_config_key
 from store.replica.clocks import Actor, Dot, Vector, covers, dominates
 from store.replica.edits import CHANGE, Edit
-from store.replica.feature_level import FIRST, LEVEL_KEY, VALUES_STAY, read_level
+from store.replica.feature_level import FIRST_LEVEL, LEVEL_KEY, VALUE_BEATS_DELETION_LEVEL, read_level
 
 
 class Sibling(NamedTuple):
@@ -47,29 +47,29 @@ class Sibling(NamedTuple):
 Siblings = tuple[Sibling, ...]
 
 
-def sibling(edit: Edit, key: str, signer: str = "") -> Sibling:
+def make_sibling(edit: Edit, key: str, signer: str = "") -> Sibling:
     """Return the sibling that an edit writes for `key`. `signer`, the signing member's name, overrides the name in the edit."""
     return Sibling(edit.dot, edit.lamport, signer or edit.author, edit.wall, edit.reason, edit.changes[key])
 
 
-def value_stays(key: str, level: int) -> bool:
+def value_beats_deletion(key: str, level: int) -> bool:
     """Return whether a value wins over a concurrent deletion. This keeps hosts from losing configuration during a conflict."""
-    return level >= VALUES_STAY and is_config_key(key)
+    return level >= VALUE_BEATS_DELETION_LEVEL and is_config_key(key)
 
 
-def in_force(key: str, siblings: Iterable[Sibling], level: int) -> Sibling | None:
+def pick_winner(key: str, siblings: Iterable[Sibling], level: int) -> Sibling | None:
     """Return the sibling that every node applies at this feature level: the eligible sibling with the greatest rank.
 
     Return None if there are no siblings.
     """
     eligible = tuple(siblings)
-    if value_stays(key, level):
+    if value_beats_deletion(key, level):
         eligible = tuple(s for s in eligible if s.value is not None) or eligible
     return max(eligible, key=lambda s: s.rank, default=None)
 
 
 _HASH_MODULUS = 2**256
-_UNWEIGHED = 16
+_MAX_UNHASHED_KEYS = 16
 """How many changed keys may wait to be hashed before the state hash is updated without being requested."""
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
 _dot = attrgetter("dot")
@@ -79,16 +79,16 @@ def _value_hash(sibling: Sibling) -> bytes:
     return hashlib.sha256(_canonical.encode(sibling.value)).digest()
 
 
-def _weight(key: str, sibling: Sibling) -> int:
+def _sibling_term(key: str, sibling: Sibling) -> int:
     return int.from_bytes(hashlib.sha256(_canonical.encode((key, sibling.dot, _value_hash(sibling)))).digest(), "big")
 
 
-def _live(siblings: Siblings) -> bool:
+def _is_live(siblings: Siblings) -> bool:
     return len(siblings) > 1 or any(s.value is not None for s in siblings)
 
 
-def _key_weight(key: str, siblings: Siblings) -> int:
-    return sum(_weight(key, s) for s in siblings) if _live(siblings) else 0
+def _key_term(key: str, siblings: Siblings) -> int:
+    return sum(_sibling_term(key, s) for s in siblings) if _is_live(siblings) else 0
 
 
 class Winners(NamedTuple):
@@ -103,7 +103,7 @@ class Winners(NamedTuple):
     """The winners of the keys that belong to neither document."""
 
 
-class Fold:
+class RegisterMap:
     """The multi-value registers of all keys, and the vector clock of the edits applied to them.
 
     Invariants:
@@ -114,24 +114,24 @@ class Fold:
     - `level` is the greatest feature level that any edit has written.
     """
 
-    __slots__ = ("_hash", "_moved", "_siblings", "_unweighed", "_values", "_weights", "_winners", "clock", "lamport", "level")
+    __slots__ = ("_cached_winners", "_dirty", "_hash", "_siblings", "_terms", "_unhashed", "_value_counts", "clock", "lamport", "level")
 
     def __init__(
-        self, clock: Vector | None = None, siblings: Mapping[str, Siblings] | None = None, lamport: int = 0, level: int = FIRST
+        self, clock: Vector | None = None, siblings: Mapping[str, Siblings] | None = None, lamport: int = 0, level: int = FIRST_LEVEL
     ) -> None:
         self.clock: dict[Actor, int] = dict(clock or {})
         self.lamport = lamport
         self.level = level
         self._siblings: dict[str, Siblings] = {}
-        self._weights: dict[str, int] = {}
+        self._terms: dict[str, int] = {}
         """Each key's term in the sum that forms the state hash."""
         self._hash = 0
-        self._unweighed: set[str] = set()
+        self._unhashed: set[str] = set()
         """The keys whose hash term is out of date."""
-        self._values: dict[str, Counter[bytes]] = {}
+        self._value_counts: dict[str, Counter[bytes]] = {}
         """For each key with several siblings, the number of siblings per value hash."""
-        self._winners: Winners | None = None
-        self._moved: dict[str, None] = {}
+        self._cached_winners: Winners | None = None
+        self._dirty: dict[str, None] = {}
         """The keys written since the winners were cached. It never has more entries than the map has keys."""
         for key, key_siblings in (siblings or {}).items():
             self.put(key, key_siblings)
@@ -139,31 +139,31 @@ class Fold:
     def put(self, key: str, siblings: Siblings) -> None:
         """Replace all siblings of the key. They must be sorted by dot."""
         self._siblings[key] = siblings
-        self._unweighed.add(key)
-        self._move(key)
-        self._values.pop(key, None)
+        self._unhashed.add(key)
+        self._invalidate_winner(key)
+        self._value_counts.pop(key, None)
         if len(siblings) > 1:
-            self._values[key] = Counter(map(_value_hash, siblings))
+            self._value_counts[key] = Counter(map(_value_hash, siblings))
         elif not siblings:
             del self._siblings[key]
-        if len(self._unweighed) > _UNWEIGHED:
-            self._catch_up()
+        if len(self._unhashed) > _MAX_UNHASHED_KEYS:
+            self._update_hash()
 
-    def _catch_up(self) -> None:
-        for key in self._unweighed:
-            self._weigh(key, _key_weight(key, self.siblings(key)))
-        self._unweighed.clear()
+    def _update_hash(self) -> None:
+        for key in self._unhashed:
+            self._set_term(key, _key_term(key, self.siblings(key)))
+        self._unhashed.clear()
 
-    def _weigh(self, key: str, weight: int) -> None:
-        self._hash = (self._hash - self._weights.pop(key, 0) + weight) % _HASH_MODULUS
-        if weight:
-            self._weights[key] = weight
+    def _set_term(self, key: str, term: int) -> None:
+        self._hash = (self._hash - self._terms.pop(key, 0) + term) % _HASH_MODULUS
+        if term:
+            self._terms[key] = term
 
-    def _move(self, key: str) -> None:
-        if self._winners is not None:
-            self._moved[key] = None
-            if len(self._moved) > len(self._siblings):
-                self._winners, self._moved = None, {}
+    def _invalidate_winner(self, key: str) -> None:
+        if self._cached_winners is not None:
+            self._dirty[key] = None
+            if len(self._dirty) > len(self._siblings):
+                self._cached_winners, self._dirty = None, {}
 
     def _write(self, edit: Edit, key: str, new: Sibling) -> None:
         """Add a sibling and remove those that the edit replaces. The cost depends on the replaced siblings, not on the others."""
@@ -171,22 +171,22 @@ class Fold:
         if not siblings or (len(siblings) == 1 and replaces(edit, key, siblings[0].dot)):
             self.put(key, (new,))
             return
-        removed = [siblings.pop(index) for index in reversed(replaced(edit, key, siblings))]
+        removed = [siblings.pop(index) for index in reversed(replaced_indexes(edit, key, siblings))]
         insort(siblings, new, key=_dot)
         if len(siblings) <= 2:
             self.put(key, tuple(siblings))
             return
-        self._catch_up()
-        self._move(key)
-        self._siblings[key], values = tuple(siblings), self._values[key]
-        self._weigh(key, self._weights[key] + _weight(key, new) - sum(_weight(key, s) for s in removed))
+        self._update_hash()
+        self._invalidate_winner(key)
+        self._siblings[key], values = tuple(siblings), self._value_counts[key]
+        self._set_term(key, self._terms[key] + _sibling_term(key, new) - sum(_sibling_term(key, s) for s in removed))
         values[_value_hash(new)] += 1
         for value in map(_value_hash, removed):
             values[value] -= 1
             if not values[value]:
                 del values[value]
 
-    def deliverable(self, edit: Edit) -> bool:
+    def is_deliverable(self, edit: Edit) -> bool:
         """Return whether all causal dependencies of the edit have been applied."""
         return dominates(self.clock, edit.context)
 
@@ -198,41 +198,41 @@ class Fold:
         dot = edit.dot
         if covers(self.clock, dot):
             return ()
-        if not self.deliverable(edit):
+        if not self.is_deliverable(edit):
             raise ValueError(f"edit {dot} came before what it depends on")
         self.clock[dot.actor] = dot.counter
         self.lamport = max(self.lamport, edit.lamport)
         if void:
             return ()
         for key in edit.changes:
-            self._write(edit, key, sibling(edit, key, signer))
+            self._write(edit, key, make_sibling(edit, key, signer))
         if LEVEL_KEY not in edit.changes:
             return tuple(edit.changes)
         level = read_level(edit.changes.get(LEVEL_KEY))
-        affected = self.moved_by(level)
+        affected = self.keys_changed_by_level(level)
         self.level = max(self.level, level)
         return tuple(dict.fromkeys((*edit.changes, *affected)))
 
-    def moved_by(self, level: int) -> tuple[str, ...]:
+    def keys_changed_by_level(self, level: int) -> tuple[str, ...]:
         """Return the sorted keys whose winner would change if the cluster were raised to `level`."""
         if level <= self.level:
             return ()
-        return tuple(key for key in self.conflicts if in_force(key, self._siblings[key], level) != self.winner(key))
+        return tuple(key for key in self.conflicts if pick_winner(key, self._siblings[key], level) != self.winner(key))
 
-    def forget(self, key: str) -> None:
+    def drop_tombstone(self, key: str) -> None:
         """Drop a tombstone that has no other siblings. The state hash does not change. Raises ValueError for any other key."""
         siblings = self._siblings.get(key, ())
-        if _live(siblings) or not siblings:
+        if _is_live(siblings) or not siblings:
             raise ValueError(f"{key}: not a deletion that stands alone")
         del self._siblings[key]
 
-    def copy(self) -> "Fold":
+    def copy(self) -> "RegisterMap":
         """Return an independent copy."""
-        copy = Fold.__new__(Fold)
+        copy = RegisterMap.__new__(RegisterMap)
         copy.clock, copy.lamport, copy.level = dict(self.clock), self.lamport, self.level
-        copy._siblings, copy._weights, copy._unweighed = dict(self._siblings), dict(self._weights), set(self._unweighed)
-        copy._hash, copy._values = self._hash, {key: values.copy() for key, values in self._values.items()}
-        copy._winners, copy._moved = self._winners, dict(self._moved)
+        copy._siblings, copy._terms, copy._unhashed = dict(self._siblings), dict(self._terms), set(self._unhashed)
+        copy._hash, copy._value_counts = self._hash, {key: values.copy() for key, values in self._value_counts.items()}
+        copy._cached_winners, copy._dirty = self._cached_winners, dict(self._dirty)
         return copy
 
     @property
@@ -242,7 +242,7 @@ class Fold:
         It is a sum of hashes of `(key, dot, SHA-256 of the value)`, so it can be updated incrementally. A tombstone without other
         siblings contributes zero, so dropping it does not change the hash.
         """
-        self._catch_up()
+        self._update_hash()
         return self._hash.to_bytes(32, "big")
 
     def __iter__(self) -> Iterator[str]:
@@ -256,11 +256,11 @@ class Fold:
     def winner(self, key: str) -> Sibling | None:
         """Return the sibling that every node applies, or None if the key was never written."""
         siblings = self._siblings.get(key, ())
-        return siblings[0] if len(siblings) == 1 else in_force(key, siblings, self.level)  # fast path for the usual single sibling
+        return siblings[0] if len(siblings) == 1 else pick_winner(key, siblings, self.level)  # fast path for the usual single sibling
 
     def winners(self) -> Winners:
         """Return all winning values. Only the keys written since the previous call are recomputed."""
-        cached, keys = self._winners, [*self._moved]
+        cached, keys = self._cached_winners, [*self._dirty]
         if cached is None or cached.level != self.level:
             cached, keys = Winners(self.level, {}, {}, {}), [*self]
         sections = {key for key in keys if in_document(key)}
@@ -275,8 +275,8 @@ class Fold:
                 document[key], order[key] = winner.value, winner.rank
             else:
                 others[key] = winner
-        self._winners, self._moved = Winners(self.level, document, order, others), {}
-        return self._winners
+        self._cached_winners, self._dirty = Winners(self.level, document, order, others), {}
+        return self._cached_winners
 
     def value(self, key: str) -> Options | None:
         """Return the winner's value, or None if the key is deleted or was never written."""
@@ -286,14 +286,14 @@ class Fold:
     @property
     def conflicts(self) -> list[str]:
         """The keys with more than one distinct sibling value, sorted."""
-        return sorted(filter(self.in_conflict, self._values))
+        return sorted(filter(self.in_conflict, self._value_counts))
 
     def in_conflict(self, key: str) -> bool:
         """Return whether the key has more than one distinct sibling value."""
-        return len(self._values.get(key, ())) > 1
+        return len(self._value_counts.get(key, ())) > 1
 
 
-def replaced(edit: Edit, key: str, live: Sequence[Sibling | Edit]) -> list[int]:
+def replaced_indexes(edit: Edit, key: str, live: Sequence[Sibling | Edit]) -> list[int]:
     """Return the indexes of the values in `live`, which is sorted by dot, that the edit replaces."""
     indexes: Iterable[int] = range(len(live))
     if len(live) > len(edit.context):

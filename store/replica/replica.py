@@ -11,18 +11,18 @@ from enum import Enum
 import msgspec
 
 from store.limits import limit
-from store.replica.auth.authorization import Author, Authors, founder
-from store.replica.auth.members import MEMBER_PREFIX, Ending, Registry, Role, read_registry, registered
-from store.replica.auth.revocation import End
-from store.replica.auth.unconfirmed_revocations import CONFIRMED_KEY, unconfirmed
-from store.replica.checkpoint import Base
+from store.replica.auth.authorization import Author, AuthorTable, founder
+from store.replica.auth.members import MEMBER_PREFIX, Registry, RemovalRecord, Role, read_registry, registered_members
+from store.replica.auth.revocation import Revocation
+from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, find_unconfirmed
+from store.replica.checkpoint import Checkpoint
 from store.replica.clocks import Actor, Dot, Vector, covers, dominates
-from store.replica.compaction import Collection, base_of, plan
+from store.replica.compaction import Compaction, build_checkpoint, plan_compaction
 from store.replica.edits import Edit, SignedEdit, Verify, decode_edit
-from store.replica.feature_level import LEVEL_KEY, KindIs
+from store.replica.feature_level import LEVEL_KEY, KindSupport
 from store.replica.log import EditLog
-from store.replica.registers import Fold, Sibling, replaces, sibling
-from store.replica.replay import live_at
+from store.replica.registers import RegisterMap, Sibling, make_sibling, replaces
+from store.replica.replay import live_edits_at
 
 
 class Admission(Enum):
@@ -55,38 +55,38 @@ class Replica:
     their keys are replayed.
     """
 
-    def __init__(self, cluster_id: str, verify: Verify, log: Iterable[SignedEdit] = (), base: Base | None = None) -> None:
+    def __init__(self, cluster_id: str, verify: Verify, log: Iterable[SignedEdit] = (), checkpoint: Checkpoint | None = None) -> None:
         """Load a replica from `log`, in log order, and `checkpoint`, which is None if the log was never compacted.
 
         Raises ValueError if the log does not match the checkpoint or lacks edits that it needs.
         """
         self.cluster_id = cluster_id
         self.verify = verify
-        self.base = base
+        self.checkpoint = checkpoint
         """The latest checkpoint. Together with `edits()`, it is the complete state."""
-        self.floor: Vector = base.floor if base else {}
+        self.stable_clock: Vector = checkpoint.floor if checkpoint else {}
         """Edits that this clock covers may have been compacted."""
         self.unknown_kinds = 0
         """The number of edits in the log whose kind belongs to a later version."""
         self._log = EditLog()
         self._voids: set[Dot] = set()
-        self._fallen: dict[Dot, End] = {}
-        self._unconfirmed: dict[Dot, tuple[str, ...]] | None = None
-        self._authors = (base or Base()).table
+        self._revoked: dict[Dot, Revocation] = {}
+        self._cached_unconfirmed: dict[Dot, tuple[str, ...]] | None = None
+        self._authors = (checkpoint or Checkpoint()).author_table
         self._names: dict[Actor, set[str]] = {}
         """The names under which each actor was registered."""
-        self._believed: dict[Actor, Ending] = {}
+        self._proven_removals: dict[Actor, RemovalRecord] = {}
         """Actors whose removal is proven by an edit that is not committed here."""
-        self._touched: set[Actor] = set()
+        self._dirty_actors: set[Actor] = set()
         """Actors whose registration changed since the registry was last refreshed."""
-        self.fold = Fold()
+        self.registers = RegisterMap()
         self.registry = Registry({})
-        if base is None:
+        if checkpoint is None:
             for signed in log:
-                self._take(signed)
+                self._apply(signed)
         else:
-            self._stand_on(base, log)
-        self._read_members()
+            self._load_checkpoint(checkpoint, log)
+        self._rebuild_registry()
         self._names = self._names_of_actors()
 
     def __len__(self) -> int:
@@ -98,61 +98,71 @@ class Replica:
         return self._log.size
 
     @property
-    def voided(self) -> int:
+    def void_count(self) -> int:
         """The number of void edits in the log."""
         return len(self._voids)
 
     @property
     def authors(self) -> Mapping[Actor, tuple[Author, ...]]:
         """The admissions of each actor."""
-        return self._authors.known
+        return self._authors.admissions
 
     @property
-    def endings(self) -> Mapping[Actor, Ending]:
+    def removals(self) -> Mapping[Actor, RemovalRecord]:
         """The removed actors, each with its final state and the committed edit that removed it."""
-        return self._authors.gone
+        return self._authors.removed
 
     @property
-    def fallen(self) -> Mapping[Dot, End]:
+    def revoked(self) -> Mapping[Dot, Revocation]:
         """The revoked edits in the log, each with the revocation that caused it."""
-        return self._fallen
+        return self._revoked
 
     @property
     def unconfirmed(self) -> Mapping[Dot, tuple[str, ...]]:
         """The revoked edits for whose keys hosts keep their current settings. See `store.replica.auth.unconfirmed_revocations`."""
-        if self._unconfirmed is None:
-            self._unconfirmed = unconfirmed(self._log, self._authors, self._fallen, self.floor)
-        return self._unconfirmed
+        if self._cached_unconfirmed is None:
+            self._cached_unconfirmed = find_unconfirmed(self._log, self._authors, self._revoked, self.stable_clock)
+        return self._cached_unconfirmed
 
     @property
     def unconfirmed_keys(self) -> set[str]:
         """The keys of all unconfirmed revoked edits."""
         return {key for keys in self.unconfirmed.values() for key in keys}
 
-    def authors_copy(self) -> Authors:
+    def authors_copy(self) -> AuthorTable:
         """Return a copy of the author table that the caller may modify."""
         return self._authors.copy()
 
-    def believe(self, actor: Actor, removal: Ending) -> None:
+    def note_proven_removal(self, actor: Actor, removal: RemovalRecord) -> None:
         """Show a member as removed, based on a proof whose edit cannot be committed here. Checkpoints and snapshots omit this."""
-        self._believed[actor] = removal
-        self._touched.add(actor)
-        self._reread(set())
+        self._proven_removals[actor] = removal
+        self._dirty_actors.add(actor)
+        self._refresh_registry(set())
 
     def copy(self) -> "Replica":
         """Return an independent copy."""
         copy = Replica(self.cluster_id, self.verify)
-        copy.base, copy.floor, copy.registry, copy.unknown_kinds = self.base, self.floor, self.registry, self.unknown_kinds
-        copy.fold, copy._log, copy._authors, copy._voids = self.fold.copy(), self._log.copy(), self._authors.copy(), set(self._voids)
+        copy.checkpoint, copy.stable_clock, copy.registry, copy.unknown_kinds = (
+            self.checkpoint,
+            self.stable_clock,
+            self.registry,
+            self.unknown_kinds,
+        )
+        copy.registers, copy._log, copy._authors, copy._voids = (
+            self.registers.copy(),
+            self._log.copy(),
+            self._authors.copy(),
+            set(self._voids),
+        )
         copy._names = {actor: set(names) for actor, names in self._names.items()}
-        copy._believed, copy._fallen = dict(self._believed), dict(self._fallen)
+        copy._proven_removals, copy._revoked = dict(self._proven_removals), dict(self._revoked)
         return copy
 
-    def anew(self, log: Iterable[SignedEdit], base: Base | None) -> "Replica":
+    def rebuild(self, log: Iterable[SignedEdit], checkpoint: Checkpoint | None) -> "Replica":
         """Build a new replica from a log and a checkpoint, keeping only the proven removals. Raises ValueError if they do not match."""
-        replica = Replica(self.cluster_id, self.verify, log, base)
-        for actor, removal in self._believed.items():
-            replica.believe(actor, removal)
+        replica = Replica(self.cluster_id, self.verify, log, checkpoint)
+        for actor, removal in self._proven_removals.items():
+            replica.note_proven_removal(actor, removal)
         return replica
 
     # -- accepting edits ----------------------------------------------------------------------------------------------
@@ -164,34 +174,36 @@ class Replica:
         admission of the edit's author. `signer` is the key that the signature has already been verified against, if any.
         """
         edit = signed.edit
-        effective_clock = self.fold.clock if clock is None else clock
+        effective_clock = self.registers.clock if clock is None else clock
         if covers(effective_clock, signed.dot):
             return Admission.DUPLICATE
         if not dominates(effective_clock, edit.context):
             return Admission.WAIT
         founding_author = self._founder(signed)
-        author = self._authors.of(edit) or founding_author
+        author = self._authors.author_of(edit) or founding_author
         if author is not None:
-            trivially_authorized = self._authors.plain(edit)
-            if not trivially_authorized and not self.fold.deliverable(edit):
+            trivially_authorized = self._authors.is_trivially_authorized(edit)
+            if not trivially_authorized and not self.registers.is_deliverable(edit):
                 return Admission.WAIT  # the edits that its validation depends on are not applied yet
             authorized = (
-                (trivially_authorized or self._authors.may(edit)) if founding_author is None else founding_author.role is Role.ADMIN
+                (trivially_authorized or self._authors.is_authorized(edit))
+                if founding_author is None
+                else founding_author.role is Role.ADMIN
             )
-            tolerated = authorized or (author.role is not Role.OBSERVER and self._authors.excess(edit) < limit("void_edits"))
+            tolerated = authorized or (author.role is not Role.OBSERVER and self._authors.count_unauthorized(edit) < limit("void_edits"))
             if tolerated and (signer == author.signing_key or self.verify(author.signing_key, signed.body, signed.signature)):
-                return Admission.READY if trivially_authorized or self.proves(signed) else Admission.REFUSED
+                return Admission.READY if trivially_authorized or self.has_valid_proofs(signed) else Admission.REFUSED
         # The edit's dependencies, including its author's admission, may still be on their way to disk.
-        return Admission.REFUSED if self.fold.deliverable(edit) else Admission.WAIT
+        return Admission.REFUSED if self.registers.is_deliverable(edit) else Admission.WAIT
 
-    def knows(self, owner: Actor) -> bool:
+    def was_admitted(self, owner: Actor) -> bool:
         """Return whether the actor was ever admitted."""
-        return owner in self._authors.known
+        return owner in self._authors.admissions
 
     def signer(self, signed: SignedEdit) -> bytes | None:
         """Return the key that signed the edit, among those its owner was admitted with, or None if none of them did."""
         tried = set()
-        for author in self._authors.known.get(signed.edit.owner, ()):
+        for author in self._authors.admissions.get(signed.edit.owner, ()):
             if author.signing_key not in tried and self.verify(author.signing_key, signed.body, signed.signature):
                 return author.signing_key
             tried.add(author.signing_key)
@@ -204,15 +216,15 @@ class Replica:
         """
         changed: set[str] = set()
         for signed in batch:
-            changed.update(self._take(signed))
+            changed.update(self._apply(signed))
         names = {key.removeprefix(MEMBER_PREFIX) for key in changed if key.startswith(MEMBER_PREFIX)}
         if names:
-            self._reread(names)
-        if self._unconfirmed or CONFIRMED_KEY in changed:
-            self._unconfirmed = None
+            self._refresh_registry(names)
+        if self._cached_unconfirmed or CONFIRMATION_KEY in changed:
+            self._cached_unconfirmed = None
         return changed
 
-    def damaged(self) -> set[Dot]:
+    def find_damaged_edits(self) -> set[Dot]:
         """Return the edits in the log whose signatures are invalid. This verifies every signature."""
         return {signed.dot for signed in self.edits() if self.signer(signed) is None}
 
@@ -222,15 +234,19 @@ class Replica:
         Authorization uses the author's admission in the edit's causal past, so all nodes void the same edits.
         """
         edit = signed.edit
-        return self._authors.kind(edit) is not KindIs.KNOWN or not self._authors.may(edit) or self._authors.fell(edit) is not None
+        return (
+            self._authors.kind_support(edit) is not KindSupport.KNOWN
+            or not self._authors.is_authorized(edit)
+            or self._authors.revoked_by(edit) is not None
+        )
 
-    def kind(self, signed: SignedEdit) -> KindIs:
+    def kind_support(self, signed: SignedEdit) -> KindSupport:
         """Classify the kind of an edit whose causal past is committed here."""
-        return self._authors.kind(signed.edit)
+        return self._authors.kind_support(signed.edit)
 
-    def proves(self, signed: SignedEdit) -> bool:
+    def has_valid_proofs(self, signed: SignedEdit) -> bool:
         """Verify the signatures embedded in an edit whose causal past is committed here."""
-        return self._authors.proves(signed.edit, self.verify)
+        return self._authors.has_valid_proofs(signed.edit, self.verify)
 
     def level_at(self, clock: Vector) -> int:
         """Return the feature level at a clock that this replica dominates."""
@@ -238,88 +254,91 @@ class Replica:
 
     def author(self, signed: SignedEdit) -> Author | None:
         """Return the author of an edit whose causal past is committed here, or None if that past does not admit its owner."""
-        return self._authors.of(signed.edit)
+        return self._authors.author_of(signed.edit)
 
     def signed_by(self, edit: Edit) -> str:
         """Return the name of the member whose key signed the edit. The edit's own `author` field is an unverified claim."""
-        author = self._authors.of(edit)
+        author = self._authors.author_of(edit)
         return edit.author if author is None else author.name
 
-    def _take(self, signed: SignedEdit) -> tuple[str, ...]:
+    def _apply(self, signed: SignedEdit) -> tuple[str, ...]:
         edit, dot = signed.edit, signed.dot
         founding_author = self._founder(signed)
         if founding_author is not None:
-            self._authors.found(founding_author, edit)
-        allowed, kind = self._authors.may(edit), self._authors.kind(edit)
-        void = not allowed or kind is not KindIs.KNOWN
-        if covers(self.fold.clock, dot):
+            self._authors.add_founder(founding_author, edit)
+        allowed, kind = self._authors.is_authorized(edit), self._authors.kind_support(edit)
+        void = not allowed or kind is not KindSupport.KNOWN
+        if covers(self.registers.clock, dot):
             raise ValueError(f"edit {dot} is there already")
-        revoked_by, revocations = self._authors.fell(edit), self._authors.trust
-        changed = self.fold.apply(edit, void=void or revoked_by is not None, signer=self.signed_by(edit))
+        revoked_by, revocations = self._authors.revoked_by(edit), self._authors.revocations
+        changed = self.registers.apply(edit, void=void or revoked_by is not None, signer=self.signed_by(edit))
         self._log.append(signed, void=void)
-        self.unknown_kinds += kind is KindIs.LATER and revoked_by is None
+        self.unknown_kinds += kind is KindSupport.LATER and revoked_by is None
         if not allowed:
-            self._authors.went_beyond(edit)
+            self._authors.record_unauthorized(edit)
         if void:
             self._voids.add(dot)
             return changed
-        count_before = len(revocations.ends)
-        members = self._authors.learn(edit)
+        count_before = len(revocations.entries)
+        members = self._authors.record(edit)
         for member in members:
             self._names.setdefault(member.actor, set()).add(member.name)
-            self._touched.add(member.actor)
+            self._dirty_actors.add(member.actor)
         if revoked_by is not None:
-            self._fallen[dot] = revoked_by
-            changed = (CONFIRMED_KEY, *(MEMBER_PREFIX + member.name for member in members))
-        if len(revocations.ends) > count_before and any(
-            revocation.evicts or (revocation.cuts and self._wrote_beside(edit)) for revocation in revocations.ends[count_before:]
+            self._revoked[dot] = revoked_by
+            changed = (CONFIRMATION_KEY, *(MEMBER_PREFIX + member.name for member in members))
+        if len(revocations.entries) > count_before and any(
+            revocation.evicts or (revocation.revokes_concurrent and self._has_concurrent_edit(edit))
+            for revocation in revocations.entries[count_before:]
         ):
-            changed = (*changed, *self._judge_anew())
+            changed = (*changed, *self._recompute_revoked())
         return changed
 
-    def _wrote_beside(self, edit: Edit) -> bool:
+    def _has_concurrent_edit(self, edit: Edit) -> bool:
         """Return whether the log contains a concurrent edit of the same owner."""
         return any(entry.dot != edit.dot and decode_edit(entry.raw).edit.owner == edit.owner for entry in self._log.after(edit.context))
 
-    def _judge_anew(self) -> set[str]:
+    def _recompute_revoked(self) -> set[str]:
         """Recompute the revoked edits after a new revocation, and return the keys that changed.
 
         An edit is reinstated if the revocation that applied to it is now itself revoked.
         """
-        was_revoked, self._fallen, self.unknown_kinds = self._fallen, {}, 0
+        was_revoked, self._revoked, self.unknown_kinds = self._revoked, {}, 0
         keys: set[str] = set()
         for signed in self.edits():
-            revoked_by = self._authors.fell(signed.edit)
-            self.unknown_kinds += revoked_by is None and self._authors.kind(signed.edit) is KindIs.LATER
+            revoked_by = self._authors.revoked_by(signed.edit)
+            self.unknown_kinds += revoked_by is None and self._authors.kind_support(signed.edit) is KindSupport.LATER
             if revoked_by is not None and signed.dot not in self._voids:
-                self._fallen[signed.dot] = revoked_by
-            if (signed.dot in was_revoked) is not (signed.dot in self._fallen):
+                self._revoked[signed.dot] = revoked_by
+            if (signed.dot in was_revoked) is not (signed.dot in self._revoked):
                 keys.update(signed.edit.changes)
-        for key, live in live_at(self.fold.clock, sorted(keys), self.base or Base(), self._log, self._fallen).items():
-            self.fold.put(key, tuple(sibling(edit, key, self.signed_by(edit)) for edit in live))
-        self.fold.level = self._authors.level_at(self.fold.clock)
-        return keys | {CONFIRMED_KEY, *(self.fold.conflicts if LEVEL_KEY in keys else ())}
+        for key, live in live_edits_at(
+            self.registers.clock, sorted(keys), self.checkpoint or Checkpoint(), self._log, self._revoked
+        ).items():
+            self.registers.put(key, tuple(make_sibling(edit, key, self.signed_by(edit)) for edit in live))
+        self.registers.level = self._authors.level_at(self.registers.clock)
+        return keys | {CONFIRMATION_KEY, *(self.registers.conflicts if LEVEL_KEY in keys else ())}
 
     def _founder(self, signed: SignedEdit) -> Author | None:
-        return None if self.fold.clock else founder(signed.edit, self.cluster_id)
+        return None if self.registers.clock else founder(signed.edit, self.cluster_id)
 
     # -- reading the log ----------------------------------------------------------------------------------------------
 
-    def behind(self, vector: Vector) -> bool:
+    def needs_snapshot(self, vector: Vector) -> bool:
         """Return whether a peer with this clock may lack compacted edits, and therefore needs a snapshot."""
-        return not dominates(vector, self.floor)
+        return not dominates(vector, self.stable_clock)
 
-    def since(self, vector: Vector, budget: int, *, also: Iterable[Dot] = ()) -> tuple[list[bytes], bool]:
+    def edits_since(self, vector: Vector, budget: int, *, exclude: Iterable[Dot] = ()) -> tuple[list[bytes], bool]:
         """Return the raw edits that `vector` lacks, in causal order and up to `budget` bytes, and whether more remain.
 
         Dots in `exclude` are skipped because the peer already has them. The first missing edit is returned even if it exceeds the
         budget, so that synchronisation always makes progress. A peer that needs a snapshot gets no edits, because it could not
         commit them without the compacted ones.
         """
-        excluded = frozenset(also)
+        excluded = frozenset(exclude)
         chosen: list[bytes] = []
         used = 0
-        if self.behind(vector):
+        if self.needs_snapshot(vector):
             return chosen, False
         for entry in self._log.after(vector):
             if entry.dot in excluded:
@@ -332,7 +351,7 @@ class Replica:
 
     def has(self, dot: Dot) -> bool:
         """Return whether the edit is committed here, even if it has been compacted."""
-        return covers(self.fold.clock, dot)
+        return covers(self.registers.clock, dot)
 
     def raw(self, dot: Dot) -> bytes | None:
         """Return the bytes of an edit, or None if it is not in the log."""
@@ -348,13 +367,13 @@ class Replica:
         """Decode all edits in the log, in commit order."""
         return self._log.edits()
 
-    def raws(self) -> Iterator[bytes]:
+    def raw_edits(self) -> Iterator[bytes]:
         """Return the bytes of all edits in the log, in commit order."""
-        return self._log.raws()
+        return self._log.raw_edits()
 
     # -- checkpoints and compaction -----------------------------------------------------------------------------------
 
-    def collect(self, stable: Vector) -> Collection | None:
+    def plan_compaction(self, stable: Vector) -> Compaction | None:
         """Plan a compaction without changing any state. Return None if nothing can be removed.
 
         `stable` is the pointwise minimum of one clock per member, and this replica's clock must dominate each of those clocks.
@@ -364,23 +383,25 @@ class Replica:
         Nothing is compacted while the log contains an edit of an unknown kind, because its effect is unknown. Compaction also waits
         until every eviction is stable and its revoked edits are confirmed.
         """
-        evictions = (revocation.deed.dot for revocation in self._authors.trust.holding() if revocation.cuts)
+        evictions = (revocation.edit.dot for revocation in self._authors.revocations.effective() if revocation.revokes_concurrent)
         if self.unknown_kinds or self.unconfirmed or not all(covers(stable, dot) for dot in evictions):
             return None
-        return plan(self.fold, self._log, self._authors, self._voids, self._fallen, self.base or Base(), stable)
+        return plan_compaction(
+            self.registers, self._log, self._authors, self._voids, self._revoked, self.checkpoint or Checkpoint(), stable
+        )
 
-    def collected(self, compaction: Collection) -> None:
+    def apply_compaction(self, compaction: Compaction) -> None:
         """Apply a planned compaction once it is durable. Raises ValueError if an edit was committed after the planning."""
-        if compaction.base.clock != self.fold.clock:
+        if compaction.checkpoint.clock != self.registers.clock:
             raise ValueError("this was planned for another state")
-        for key in [key for key in self.fold if key not in compaction.base.siblings]:
-            self.fold.forget(key)
-        self._log.remove(compaction.gone)
-        self._voids.difference_update(compaction.gone)
-        self._fallen = {dot: revocation for dot, revocation in self._fallen.items() if self._log.entry(dot) is not None}
-        self.base, self.floor = compaction.base, compaction.base.floor
+        for key in [key for key in self.registers if key not in compaction.checkpoint.siblings]:
+            self.registers.drop_tombstone(key)
+        self._log.remove(compaction.removed)
+        self._voids.difference_update(compaction.removed)
+        self._revoked = {dot: revocation for dot, revocation in self._revoked.items() if self._log.entry(dot) is not None}
+        self.checkpoint, self.stable_clock = compaction.checkpoint, compaction.checkpoint.floor
 
-    def readmitted(self, deletions: Mapping[str, SignedEdit]) -> "Replica":
+    def with_restored_deletions(self, deletions: Mapping[str, SignedEdit]) -> "Replica":
         """Return a new replica in which the given compacted deletions are siblings again and their edits are back in the log.
 
         A deletion that a live sibling has replaced is skipped. Raises ValueError if an edit is not a committed deletion of its key,
@@ -389,7 +410,7 @@ class Replica:
         if self.unknown_kinds:
             raise ValueError("the log has an edit of an unknown kind")
         log = list(self.edits())
-        siblings = {key: tuple(s.dot for s in self.fold.siblings(key)) for key in self.fold}
+        siblings = {key: tuple(s.dot for s in self.registers.siblings(key)) for key in self.registers}
         for key, signed in deletions.items():
             edit, dot = signed.edit, signed.dot
             if self.signer(signed) is None or self.is_void(signed):
@@ -404,67 +425,69 @@ class Replica:
                 # Insert it before its first causal successor. Its own dependencies also precede that edit.
                 index = next((n for n, other in enumerate(log) if covers(other.edit.context, dot)), len(log))
                 log.insert(index, signed)
-        checkpoint = msgspec.structs.replace(self.present_base(), siblings=siblings)
-        return self.anew(log, checkpoint)
+        checkpoint = msgspec.structs.replace(self.current_checkpoint(), siblings=siblings)
+        return self.rebuild(log, checkpoint)
 
-    def present_base(self) -> Base:
+    def current_checkpoint(self) -> Checkpoint:
         """Build a checkpoint at the current clock. With `edits()`, it is the complete state. `unknown_kinds` must be zero."""
-        checkpoint = self.base or Base()
-        written = {key for entry in self._log.after(self.floor) for key in entry.keys}
-        return base_of(self.fold, self._authors, self._voids, self.floor, {key: checkpoint.ground(key) for key in written})
+        checkpoint = self.checkpoint or Checkpoint()
+        written = {key for entry in self._log.after(self.stable_clock) for key in entry.keys}
+        return build_checkpoint(
+            self.registers, self._authors, self._voids, self.stable_clock, {key: checkpoint.stable_dots(key) for key in written}
+        )
 
-    def _stand_on(self, base: Base, log: Iterable[SignedEdit]) -> None:
+    def _load_checkpoint(self, checkpoint: Checkpoint, log: Iterable[SignedEdit]) -> None:
         """Initialise from a checkpoint and its log, then apply the edits that the checkpoint does not cover."""
-        live = {dot for dots in base.siblings.values() for dot in dots}
-        voids, live_edits, later = set(base.voids), dict[Dot, SignedEdit](), list[SignedEdit]()
+        live = {dot for dots in checkpoint.siblings.values() for dot in dots}
+        voids, live_edits, later = set(checkpoint.voids), dict[Dot, SignedEdit](), list[SignedEdit]()
         unstable_count = 0
         for signed in log:
             dot = signed.dot
-            if not covers(base.clock, dot):
+            if not covers(checkpoint.clock, dot):
                 later.append(signed)
                 continue
             self._log.append(signed, void=dot in voids)
-            unstable_count += not covers(base.floor, dot)
+            unstable_count += not covers(checkpoint.floor, dot)
             if dot not in voids:
-                self._authors.recall(signed.edit)
+                self._authors.record_derived(signed.edit)
             if dot in live:
                 live_edits[dot] = signed
-        if unstable_count != sum(counter - base.floor.get(actor, 0) for actor, counter in base.clock.items()):
+        if unstable_count != sum(counter - checkpoint.floor.get(actor, 0) for actor, counter in checkpoint.clock.items()):
             raise ValueError("the log lacks edits that are above the floor")
-        if not self._authors.witnessed:
+        if not self._authors.has_all_witnesses:
             raise ValueError("the log lacks an edit that let a member in")
-        for signed in self.edits() if self._authors.trust.strict else ():
-            if signed.dot not in voids and (revoked_by := self._authors.fell(signed.edit)) is not None:
-                self._fallen[signed.dot] = revoked_by
-        siblings = {key: tuple(self._sibling(live_edits.get(dot), key) for dot in dots) for key, dots in base.siblings.items()}
-        self.fold = Fold(base.clock, siblings, base.lamport, self._authors.level_at(base.clock))
+        for signed in self.edits() if self._authors.revocations.strict else ():
+            if signed.dot not in voids and (revoked_by := self._authors.revoked_by(signed.edit)) is not None:
+                self._revoked[signed.dot] = revoked_by
+        siblings = {key: tuple(self._sibling(live_edits.get(dot), key) for dot in dots) for key, dots in checkpoint.siblings.items()}
+        self.registers = RegisterMap(checkpoint.clock, siblings, checkpoint.lamport, self._authors.level_at(checkpoint.clock))
         self._voids = voids
         for signed in later:
-            self._take(signed)
+            self._apply(signed)
 
-    def _reread(self, names: set[str]) -> None:
+    def _refresh_registry(self, names: set[str]) -> None:
         """Refresh the registry for `names`, and for all other names of the actors whose registration just changed."""
-        if self._authors.trust.strict:  # a change to one member may remove others
-            self._read_members()
+        if self._authors.revocations.strict:  # a change to one member may remove others
+            self._rebuild_registry()
             return
-        other_names = (name for actor in self._touched for name in self._names.get(actor, ()))
-        removed = {**self._believed, **self._authors.endings}
-        self.registry = self.registry.reread(self.fold, names.union(other_names), removed, self._authors.since)
-        self._touched.clear()
+        other_names = (name for actor in self._dirty_actors for name in self._names.get(actor, ()))
+        removed = {**self._proven_removals, **self._authors.removals}
+        self.registry = self.registry.refreshed(self.registers, names.union(other_names), removed, self._authors.admitted_at)
+        self._dirty_actors.clear()
 
-    def _read_members(self) -> None:
-        removed = {**{actor: removal for actor, removal in self._believed.items() if not self.has(removal.by)}, **self.endings}
-        registry = read_registry(self.fold, removed, self._authors.since)
-        revoked = (member for member, _ in self._authors.fallen() if member.name not in registry.by_name)
-        self.registry = registry.showing(revoked)
-        self._touched.clear()
+    def _rebuild_registry(self) -> None:
+        removed = {**{actor: removal for actor, removal in self._proven_removals.items() if not self.has(removal.by)}, **self.removals}
+        registry = read_registry(self.registers, removed, self._authors.admitted_at)
+        revoked = (member for member, _ in self._authors.revoked_members() if member.name not in registry.by_name)
+        self.registry = registry.with_members(revoked)
+        self._dirty_actors.clear()
 
     def _names_of_actors(self) -> dict[Actor, set[str]]:
         """Return the names under which each actor is registered."""
         names: dict[Actor, set[str]] = {}
-        for key in self.fold:
-            for version in self.fold.siblings(key) if key.startswith(MEMBER_PREFIX) else ():
-                for member in registered({key: version.value}):
+        for key in self.registers:
+            for version in self.registers.siblings(key) if key.startswith(MEMBER_PREFIX) else ():
+                for member in registered_members({key: version.value}):
                     names.setdefault(member.actor, set()).add(member.name)
         return names
 
@@ -472,4 +495,4 @@ class Replica:
         """Return the sibling that the edit wrote for the key. Raises ValueError if the edit is missing or did not write the key."""
         if signed is None or key not in signed.edit.changes:
             raise ValueError(f"the edit of a live value of {key} is not in the log")
-        return sibling(signed.edit, key, self.signed_by(signed.edit))
+        return make_sibling(signed.edit, key, self.signed_by(signed.edit))

@@ -14,28 +14,28 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from store.errors import one_line
+from store.errors import escape_unprintable
 from store.limits import limit
-from store.replica.auth.authorization import Author, Authors, founder
+from store.replica.auth.authorization import Author, AuthorTable, founder
 from store.replica.auth.members import Role
-from store.replica.checkpoint import Base, decode_base, encode_base
+from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_checkpoint
 from store.replica.clocks import Actor, Dot, covers, dominates
 from store.replica.edits import Edit, SignedEdit, Verify, decode_edit
-from store.replica.feature_level import KindIs
-from store.replica.replay import write_over
+from store.replica.feature_level import KindSupport
+from store.replica.replay import apply_to_live
 from store.replica.replica import Admission, Replica
 
-VERSION = 1
+SNAPSHOT_VERSION = 1
 
 
 class SnapshotError(ValueError):
     """The bytes are not a valid snapshot of this cluster. The message gives the reason."""
 
 
-class Snapshot(msgspec.Struct, frozen=True):
+class ReplicaSnapshot(msgspec.Struct, frozen=True):
     """A validated checkpoint and its log."""
 
-    base: Base
+    checkpoint: Checkpoint
     log: tuple[SignedEdit, ...]
 
 
@@ -56,11 +56,11 @@ def make_snapshot(replica: Replica) -> bytes:
     While the log contains edits of an unknown kind, the stored checkpoint is sent instead of a current one. The receiver may run a
     later version that can apply those edits.
     """
-    checkpoint = (replica.base or Base()) if replica.unknown_kinds else replica.present_base()
-    return _encoder.encode(_Envelope(VERSION, replica.cluster_id, encode_base(checkpoint), list(replica.raws())))
+    checkpoint = (replica.checkpoint or Checkpoint()) if replica.unknown_kinds else replica.current_checkpoint()
+    return _encoder.encode(_Envelope(SNAPSHOT_VERSION, replica.cluster_id, encode_checkpoint(checkpoint), list(replica.raw_edits())))
 
 
-def read_snapshot(data: bytes, cluster_id: str, verify: Verify, trusted: Mapping[Actor, bytes]) -> Snapshot:
+def read_snapshot(data: bytes, cluster_id: str, verify: Verify, trusted: Mapping[Actor, bytes]) -> ReplicaSnapshot:
     """Decode and validate a snapshot. Raises SnapshotError if it is invalid in any way.
 
     `trusted` has the signing keys of the members that are already known, by actor. The snapshot must not give any of them a
@@ -70,14 +70,14 @@ def read_snapshot(data: bytes, cluster_id: str, verify: Verify, trusted: Mapping
         raise SnapshotError(f"a snapshot of {len(data):,} bytes; at most {limit('snapshot_bytes'):,} are taken")
     try:
         envelope = _decoder.decode(data)
-        if envelope.version != VERSION:
+        if envelope.version != SNAPSHOT_VERSION:
             raise SnapshotError(f"a snapshot of version {envelope.version}")
         if envelope.cluster != cluster_id:
             raise SnapshotError("a snapshot of another cluster")
-        checkpoint = decode_base(envelope.base)
+        checkpoint = decode_checkpoint(envelope.base)
         log = tuple(map(decode_edit, envelope.log))
         covered = [signed for signed in log if covers(checkpoint.clock, signed.dot)]
-        _check_folded(checkpoint, covered, cluster_id, verify)
+        _check_checkpoint(checkpoint, covered, cluster_id, verify)
         replica = Replica(cluster_id, verify, covered, checkpoint)
         for signed in log:
             if not covers(checkpoint.clock, signed.dot):
@@ -86,12 +86,12 @@ def read_snapshot(data: bytes, cluster_id: str, verify: Verify, trusted: Mapping
     except SnapshotError:
         raise
     except (msgspec.MsgspecError, RecursionError, ValueError) as error:
-        raise SnapshotError(f"not a snapshot: {one_line(error)}") from None
+        raise SnapshotError(f"not a snapshot: {escape_unprintable(error)}") from None
     for actor, key in trusted.items():
         admissions = replica.authors.get(actor)
         _require(admissions is None or any(author.signing_key == key for author in admissions), "a known member has another key")
     _require(not trusted or bool(trusted.keys() & replica.authors.keys()), "it knows none of the known members")
-    return Snapshot(checkpoint, log)
+    return ReplicaSnapshot(checkpoint, log)
 
 
 def _require(condition: bool, problem: str) -> None:
@@ -99,47 +99,47 @@ def _require(condition: bool, problem: str) -> None:
         raise SnapshotError(f"a snapshot that cannot be believed: {problem}")
 
 
-def _check_folded(base: Base, log: Sequence[SignedEdit], cluster_id: str, verify: Verify) -> None:
+def _check_checkpoint(checkpoint: Checkpoint, log: Sequence[SignedEdit], cluster_id: str, verify: Verify) -> None:
     """Check that the checkpoint can be the result of the edits in `log` together with edits that have been compacted."""
-    table, voids, replayed = Authors(), set[Dot](), dict[str, list[Edit]]()
+    table, voids, replayed = AuthorTable(), set[Dot](), dict[str, list[Edit]]()
     lamport = 0
     for signed in log:
         edit, dot = signed.edit, signed.dot
-        founding_author = None if table.known else founder(edit, cluster_id)
+        founding_author = None if table.admissions else founder(edit, cluster_id)
         if founding_author is not None:
-            table.found(founding_author, edit)
-        author = table.of(edit)
+            table.add_founder(founding_author, edit)
+        author = table.author_of(edit)
         _require(author is not None, "an edit whose author nobody let in")
         assert author is not None
         _require(verify(author.signing_key, signed.body, signed.signature), "an edit with a wrong signature")
-        _require(table.proves(edit, verify), "new keys or votes with a wrong signature")
-        _require(dominates(base.clock, edit.context), "an edit that has seen what its clock does not cover")
+        _require(table.has_valid_proofs(edit, verify), "new keys or votes with a wrong signature")
+        _require(dominates(checkpoint.clock, edit.context), "an edit that has seen what its clock does not cover")
         lamport = max(lamport, edit.lamport)
-        if not table.may(edit):
+        if not table.is_authorized(edit):
             _require(author.role is not Role.OBSERVER, "an edit of an observer")
-            table.went_beyond(edit)
-        if table.kind(edit) is not KindIs.KNOWN or not table.may(edit):
+            table.record_unauthorized(edit)
+        if table.kind_support(edit) is not KindSupport.KNOWN or not table.is_authorized(edit):
             voids.add(dot)
         else:
-            table.learn(edit)
-    for edit in (signed.edit for signed in log if table.fell(signed.edit) is None):
-        _require(table.kind(edit) is not KindIs.LATER, "an edit of a kind that this version does not know")
+            table.record(edit)
+    for edit in (signed.edit for signed in log if table.revoked_by(signed.edit) is None):
+        _require(table.kind_support(edit) is not KindSupport.LATER, "an edit of a kind that this version does not know")
         for key in edit.changes if edit.dot not in voids else ():
-            write_over(replayed.setdefault(key, []), edit, key)
-    _require(_sets(table.known) == _sets(base.authors), "authors whom its edits do not show")
-    _require(table.endings == base.endings, "departures that its edits do not show")
-    _require(voids == set(base.voids), "an edit that is void without reason, or is not")
-    for actor, dots in base.beyond.items():
-        logged = set(table.beyond.pop(actor, ()))
-        _require(logged <= set(dots) and all(covers(base.floor, dot) for dot in set(dots) - logged), "wrong counts of void edits")
-    _require(not table.beyond, "wrong counts of void edits")
-    _require(lamport <= base.lamport <= sum(base.clock.values()), "an impossible lamport number")
-    for key, live in base.siblings.items():
+            apply_to_live(replayed.setdefault(key, []), edit, key)
+    _require(_as_sets(table.admissions) == _as_sets(checkpoint.authors), "authors whom its edits do not show")
+    _require(table.removals == checkpoint.endings, "departures that its edits do not show")
+    _require(voids == set(checkpoint.voids), "an edit that is void without reason, or is not")
+    for actor, dots in checkpoint.beyond.items():
+        logged = set(table.unauthorized.pop(actor, ()))
+        _require(logged <= set(dots) and all(covers(checkpoint.floor, dot) for dot in set(dots) - logged), "wrong counts of void edits")
+    _require(not table.unauthorized, "wrong counts of void edits")
+    _require(lamport <= checkpoint.lamport <= sum(checkpoint.clock.values()), "an impossible lamport number")
+    for key, live in checkpoint.siblings.items():
         replayed_dots = {edit.dot for edit in replayed.pop(key, ())}
         _require(bool(live) and list(live) == sorted(set(live)) and replayed_dots.issuperset(live), f"a value of {key!r} that is not live")
-        _require(all(covers(base.floor, dot) for dot in replayed_dots.difference(live)), f"it leaves out a value of {key!r}")
-    _require(all(covers(base.floor, edit.dot) for edits in replayed.values() for edit in edits), "it leaves out a key")
+        _require(all(covers(checkpoint.floor, dot) for dot in replayed_dots.difference(live)), f"it leaves out a value of {key!r}")
+    _require(all(covers(checkpoint.floor, edit.dot) for edits in replayed.values() for edit in edits), "it leaves out a key")
 
 
-def _sets(known: Mapping[Actor, Iterable[Author]]) -> dict[Actor, set[Author]]:
-    return {actor: set(authors) for actor, authors in known.items()}
+def _as_sets(admissions: Mapping[Actor, Iterable[Author]]) -> dict[Actor, set[Author]]:
+    return {actor: set(authors) for actor, authors in admissions.items()}

@@ -14,14 +14,14 @@ If a late edit changes a section that was deleted in the meantime, and that dele
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from store.booleans import who
+from store.booleans import format_author
 from store.document import Options
-from store.replica.audit_user import person_of
+from store.replica.audit_user import audit_user_of
 from store.replica.clocks import Dot, covers
 from store.replica.edits import Edit, SignedEdit
 from store.replica.registers import replaces
 from store.replica.replica import Admission, Replica
-from store.replica.snapshot import Snapshot
+from store.replica.snapshot import ReplicaSnapshot
 
 
 class LateChange(NamedTuple):
@@ -44,14 +44,14 @@ class LateChange(NamedTuple):
     author: str = ""
     person: str | None = None
 
-    def told_by(self, node: str) -> tuple[str, str]:
+    def reason_and_user(self, node: str) -> tuple[str, str]:
         """Return the reason and user for the edit when `node` rewrites it. A user of another node moves into the reason."""
         if self.person and node != self.author:
-            return self.reason.replace(f"late: {self.author}", f"late: {who(self.author, self.person)}", 1), ""
+            return self.reason.replace(f"late: {self.author}", f"late: {format_author(self.author, self.person)}", 1), ""
         return self.reason, self.person or ""
 
 
-class Absorbed(NamedTuple):
+class MergedSnapshot(NamedTuple):
     """The merged replica, the late changes to rewrite (oldest first), and the number of edits that were dropped."""
 
     replica: Replica
@@ -59,7 +59,7 @@ class Absorbed(NamedTuple):
     dropped: int
 
 
-def absorb(old: Replica, snapshot: Snapshot, damaged: Collection[Dot] = ()) -> Absorbed:
+def merge_snapshot(old: Replica, snapshot: ReplicaSnapshot, damaged: Collection[Dot] = ()) -> MergedSnapshot:
     """Merge a snapshot with the edits that only `old` has. `old` is not changed.
 
     Each edit that `old` has and the snapshot lacks ends up in the new replica, in `late`, or in the `dropped` count. An edit is
@@ -68,7 +68,7 @@ def absorb(old: Replica, snapshot: Snapshot, damaged: Collection[Dot] = ()) -> A
     The local copies of the `damaged` edits are ignored. An edit that the snapshot revokes is never rewritten, because it would
     return under this node's name.
     """
-    new = old.anew(snapshot.log, snapshot.base)
+    new = old.rebuild(snapshot.log, snapshot.checkpoint)
     unmerged: list[SignedEdit] = []
     common: list[SignedEdit] = []
     for signed in old.edits():
@@ -77,11 +77,11 @@ def absorb(old: Replica, snapshot: Snapshot, damaged: Collection[Dot] = ()) -> A
         if new.has(signed.dot):
             dot_reused = new.raw(signed.dot) not in (None, signed.raw)  # two different edits have the same dot
             (unmerged if dot_reused else common).append(signed)
-        elif not new.behind(signed.edit.context) and new.admit(signed) is Admission.READY:
+        elif not new.needs_snapshot(signed.edit.context) and new.admit(signed) is Admission.READY:
             new.commit(signed)
         else:
             unmerged.append(signed)
-    count, unmerged = len(unmerged), _standing(new, unmerged)
+    count, unmerged = len(unmerged), _unrevoked(new, unmerged)
     unmerged_keys = {key for signed in unmerged for key in signed.edit.changes}
     past: dict[str, list[Edit]] = {key: [] for key in unmerged_keys}
     for signed in common:
@@ -92,28 +92,28 @@ def absorb(old: Replica, snapshot: Snapshot, damaged: Collection[Dot] = ()) -> A
         key
         for signed in unmerged
         for key, value in signed.edit.changes.items()
-        if value is not None and not old.is_void(signed) and _stands(old, key, signed.dot) and _existed(signed.edit, key, past[key])
+        if value is not None and not old.is_void(signed) and _is_live(old, key, signed.dot) and _had_value(signed.edit, key, past[key])
     }
     late: list[LateChange] = []
     written: set[str] = set()
     for signed in unmerged:
-        change = None if old.is_void(signed) else _late(old, new, signed.edit, existed, written)
+        change = None if old.is_void(signed) else _late_change(old, new, signed.edit, existed, written)
         if change is not None:
             late.append(change)
             written.update(change.changes)
-    return Absorbed(new, tuple(late), count - len(late))
+    return MergedSnapshot(new, tuple(late), count - len(late))
 
 
-def _standing(replica: Replica, edits: list[SignedEdit]) -> list[SignedEdit]:
+def _unrevoked(replica: Replica, edits: list[SignedEdit]) -> list[SignedEdit]:
     """Return the edits that would not be revoked if the replica could commit them."""
     table = replica.authors_copy()
     for signed in edits:
-        if table.may(signed.edit):
-            table.learn(signed.edit)
-    return [signed for signed in edits if table.fell(signed.edit) is None]
+        if table.is_authorized(signed.edit):
+            table.record(signed.edit)
+    return [signed for signed in edits if table.revoked_by(signed.edit) is None]
 
 
-def _late(old: Replica, new: Replica, edit: Edit, existed: Collection[str], written: Collection[str]) -> LateChange | None:
+def _late_change(old: Replica, new: Replica, edit: Edit, existed: Collection[str], written: Collection[str]) -> LateChange | None:
     """Return the part of a late edit that must be rewritten, or None if there is none.
 
     `existed` are the keys that had a value which the other nodes also know. `written` are the keys of earlier late changes.
@@ -122,10 +122,10 @@ def _late(old: Replica, new: Replica, edit: Edit, existed: Collection[str], writ
     covered: dict[str, tuple[Dot, ...]] = {}
     removed: list[str] = []
     for key, value in edit.changes.items():
-        old_dots = {s.dot for s in old.fold.siblings(key)}
+        old_dots = {s.dot for s in old.registers.siblings(key)}
         if edit.dot not in old_dots:
             continue  # replaced by a later edit, which is local too, or else the other nodes would have this one
-        current = new.fold.siblings(key)
+        current = new.registers.siblings(key)
         replaced = tuple(s.dot for s in current if covers(edit.context, s.dot) and s.dot not in old_dots)
         if len(current) > 1 or any(s.value is not None for s in current):
             if all(s.value == value for s in current):
@@ -144,16 +144,24 @@ def _late(old: Replica, new: Replica, edit: Edit, existed: Collection[str], writ
         return None
     reason = f"late: {old.signed_by(edit)}" + (f": {edit.reason}" if edit.reason else "")
     return LateChange(
-        changes, covered, reason, tuple(removed), edit.wall, edit.lamport, edit.dot, old.signed_by(edit), person_of(old.signed(edit.dot))
+        changes,
+        covered,
+        reason,
+        tuple(removed),
+        edit.wall,
+        edit.lamport,
+        edit.dot,
+        old.signed_by(edit),
+        audit_user_of(old.signed(edit.dot)),
     )
 
 
-def _stands(replica: Replica, key: str, dot: Dot) -> bool:
+def _is_live(replica: Replica, key: str, dot: Dot) -> bool:
     """Return whether the value that the edit `dot` wrote for the key is still live."""
-    return any(s.dot == dot for s in replica.fold.siblings(key))
+    return any(s.dot == dot for s in replica.registers.siblings(key))
 
 
-def _existed(edit: Edit, key: str, past: Iterable[Edit]) -> bool:
+def _had_value(edit: Edit, key: str, past: Iterable[Edit]) -> bool:
     """Return whether, in the edit's causal past, the key had a value that the other nodes also know."""
     live: list[Edit] = []
     for earlier in past:

@@ -15,29 +15,29 @@ from typing import Any, TypeVar
 import pytest
 
 from agent.api.server import LocalServer
-from agent.edits.writer import Writer
+from agent.edits.writer import EditWriter
 from agent.events.alarms import Alarms
-from agent.main import opened
-from agent.membership.members import Members
-from agent.membership.removal import Endings
+from agent.main import open_agent
+from agent.membership.members import MemberAdmin
+from agent.membership.removal import MemberRemoval
 from agent.node import Node
 from agent.reports.status import _document, lun_json
-from agent.settings.file import Settings, load
-from agent.statedir.bootstrap import init
-from agent.statedir.node_identity import Birth
-from agent.view.cluster_view import Picture
+from agent.settings.file import Settings, load_settings
+from agent.statedir.bootstrap import init_cluster
+from agent.statedir.node_identity import NodeIdentity
+from agent.view.cluster_view import ClusterView
 from apply.multipathd.client import MultipathdClient
-from apply.simulated.server import serve
+from apply.simulated.server import serve_simulated_host
 from gossip.engine import Engine
 from gossip.events import Connect, Publish, Tick
-from gossip.join.tokens import TokenBook
+from gossip.join.tokens import TokenStore
 from gossip.runner import Runner, boottime_ms
-from gossip.state import Identity
+from gossip.state import EngineIdentity
 from gossip.wire.transport import TransportEvent
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.nodes import free_ports
-from scripts.cluster.seed_database import planting
-from scripts.simulation.memory_transport import MemoryTransport, Network
+from scripts.cluster.seed_database import seed_database
+from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.document import Options
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
@@ -76,7 +76,7 @@ def make_settings(directory: Path, **tables: Mapping[str, Any]) -> Settings:
     directory.mkdir(parents=True, exist_ok=True)
     file = directory / "pathmesh.toml"
     file.write_text("\n".join(lines) + "\n")
-    return load(file)
+    return load_settings(file)
 
 
 # -- in memory --------------------------------------------------------------------------------------------------------
@@ -98,7 +98,7 @@ class MemoryLog:
         self.edits += batch
         return time.monotonic_ns()
 
-    async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
+    async def install_checkpoint(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         await self.gate.wait()
         if self.broken:
             raise UnavailableError(self.broken, code="disk-full")
@@ -115,9 +115,9 @@ class MemoryNode:
     engine: Engine
     runner: Runner
     log: MemoryLog
-    picture: Picture
-    writer: Writer
-    members: Members
+    view: ClusterView
+    writer: EditWriter
+    members: MemberAdmin
     alarms: Alarms
     published: list[Publish] = field(default_factory=list)
 
@@ -127,15 +127,15 @@ class MemoryNode:
         return self.engine.replica.registry.by_name[self.name].curve_key
 
     @property
-    def endings(self) -> Endings:
-        return Endings(self.engine, self.writer)
+    def endings(self) -> MemberRemoval:
+        return MemberRemoval(self.engine, self.writer)
 
     def shown(self, **parts: Any) -> Any:
         """A stand-in for the whole node, as reports read it; with these parts besides, or instead."""
         rest = {
-            "birth": SimpleNamespace(name=self.name, cluster_name="san"),
-            "logins": SimpleNamespace(fault=""),
-            "keys": SimpleNamespace(unsigned=False),
+            "identity": SimpleNamespace(name=self.name, cluster_name="san"),
+            "logins": SimpleNamespace(server_error=""),
+            "key_rotation": SimpleNamespace(awaits_signature=False),
             "unserved": {},
         }
         return SimpleNamespace(**vars(self) | rest | parts)
@@ -143,7 +143,7 @@ class MemoryNode:
     def status(self, **parts: Any) -> dict[str, Any]:
         """Its status, worked out at once and without the texts that are kept."""
         node = self.shown(**parts)
-        return _document(node, [lun_json(node, row) for row in node.picture.rows(MULTIPATH_MAP).values()])
+        return _document(node, [lun_json(node, row) for row in node.view.rows(MULTIPATH_MAP).values()])
 
     def tick(self) -> None:
         """Let the engine look at the clock."""
@@ -162,7 +162,7 @@ async def until(what: str, holds: Callable[[], object], seconds: float = 10.0) -
 class MemoryCluster:
     """Nodes in one process, all admins unless said otherwise, connected by a network that can be cut."""
 
-    network: Network
+    network: MemoryNetwork
     nodes: dict[str, MemoryNode]
 
     def __getitem__(self, name: str) -> MemoryNode:
@@ -174,7 +174,7 @@ class MemoryCluster:
         def same() -> bool:
             for node in self.nodes.values():
                 node.tick()
-            return len({tuple(sorted(n.engine.replica.fold.clock.items())) for n in self.nodes.values()}) == 1
+            return len({tuple(sorted(n.engine.replica.registers.clock.items())) for n in self.nodes.values()}) == 1
 
         await until("the same configuration everywhere", same)
 
@@ -184,7 +184,7 @@ def memory_cluster(scribe: Any) -> Callable[..., MemoryCluster]:
     """Makes a cluster in memory of the named nodes; to be called in the event loop. `roles` names those that are no admins."""
 
     def make(*names: str, roles: Mapping[str, Role] | None = None) -> MemoryCluster:
-        network = Network(later=asyncio.get_running_loop().call_later)
+        network = MemoryNetwork(later=asyncio.get_running_loop().call_later)
         log = [scribe.founding(names[0])]
         for name in names[1:]:
             member = scribe.member(name, (roles or {}).get(name, Role.ADMIN))
@@ -194,14 +194,14 @@ def memory_cluster(scribe: Any) -> Callable[..., MemoryCluster]:
     return make
 
 
-def _memory_node(scribe: Any, network: Network, name: str, log: list[SignedEdit]) -> MemoryNode:
-    identity = Identity(name, scribe.actor(name), 1, name.encode().ljust(16, b"."), partial(scribe.sign, name), scribe.verify)
+def _memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[SignedEdit]) -> MemoryNode:
+    identity = EngineIdentity(name, scribe.actor(name), 1, name.encode().ljust(16, b"."), partial(scribe.sign, name), scribe.verify)
     engine = Engine(identity, scribe.replica(*log), {}, Random(name), boottime_ms())
-    memory_log, picture, alarms, published = MemoryLog(), Picture(engine), Alarms(), []
+    memory_log, picture, alarms, published = MemoryLog(), ClusterView(engine), Alarms(), []
 
     def publish(change: Publish) -> None:
         published.append(change)
-        picture.news(change)
+        picture.on_change(change)
 
     def received(event: TransportEvent) -> None:
         runner.dispatch(event)
@@ -209,9 +209,9 @@ def _memory_node(scribe: Any, network: Network, name: str, log: list[SignedEdit]
     member = engine.replica.registry.by_name[name]
     transport = MemoryTransport(network, member.curve_key, member.endpoint, engine.allowed, received)
     runner = Runner(engine, transport, memory_log, published=publish, alarmed=lambda alarm: alarms.raise_alarm(alarm.code, alarm.message))
-    writer = Writer(engine, runner, picture)
-    birth = Birth(name, identity.actor, scribe.cluster, "test")
-    members = Members(engine, writer, picture, TokenBook(MemoryRecords()), birth)
+    writer = EditWriter(engine, runner, picture)
+    birth = NodeIdentity(name, identity.actor, scribe.cluster, "test")
+    members = MemberAdmin(engine, writer, picture, TokenStore(MemoryRecords()), birth)
     members.join_endpoint, members.join_key = "tcp://127.0.0.1:7947", member.curve_key
     for effect in engine.start(boottime_ms()):
         if isinstance(effect, Connect):
@@ -328,11 +328,13 @@ class LiveNode:
             if self._luns is not None:
                 (multipath.etc_dir / "conf.d").mkdir(parents=True, exist_ok=True)
                 up = asyncio.Event()
-                simulated = asyncio.create_task(serve(multipath.socket, multipath.etc_dir, self._luns, multipath.program, ready=up.set))
+                simulated = asyncio.create_task(
+                    serve_simulated_host(multipath.socket, multipath.etc_dir, self._luns, multipath.program, ready=up.set)
+                )
                 stack.push_async_callback(_cancelled, simulated)
                 await up.wait()
-            self.node, self.server, local_socket, self.page, keeper = await stack.enter_async_context(opened(self.settings))
-            running = (self.node.runner.run(), keeper.run(), self.node.departure.run(), self.node.sources.run())
+            self.node, self.server, local_socket, self.page, keeper = await stack.enter_async_context(open_agent(self.settings))
+            running = (self.node.runner.run(), keeper.run(), self.node.departure.run(), self.node.event_producer.run())
             loops = [asyncio.create_task(each) for each in running]
             if self._host:
                 loops.append(asyncio.create_task(self.node.host.run()))
@@ -365,7 +367,7 @@ async def _cancelled(task: "asyncio.Task[None]") -> None:
 def lone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveNode]:
     """The only node of its cluster, without a host; shared by a module's tests, which leave it with an empty configuration."""
     settings = make_settings(tmp_path_factory.mktemp("lone"))
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with LiveNode(settings) as node:
         yield node
 
@@ -377,7 +379,7 @@ def plant(settings: Settings, *rounds: Mapping[str, Mapping[str, Options | None]
     """
 
     async def write() -> None:
-        async with planting(settings, 1_700_000_000.0) as planted:
+        async with seed_database(settings, 1_700_000_000.0) as planted:
             for name in dict.fromkeys(name for each in rounds for name in each if name != planted.birth.name):
                 planted.join(name, Role.ADMIN)
             for each in rounds:

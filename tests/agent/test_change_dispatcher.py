@@ -2,7 +2,7 @@ import asyncio
 
 import pytest
 
-from agent.change_dispatcher import News
+from agent.change_dispatcher import ChangeDispatcher
 from gossip.events import Publish
 
 pytestmark = pytest.mark.anyio
@@ -14,13 +14,13 @@ def keys(*names, **more):
 
 async def test_changed_luns_reach_the_picture_at_once_and_followers_together():
     first, later = [], asyncio.Queue()
-    news = News(first.append, later.put_nowait, lambda _: False, "me")
+    news = ChangeDispatcher(first.append, later.put_nowait, lambda _: False, "me")
     news.publish(keys("wwid/a", settled=True))
     news.publish(keys("wwid/b"))
-    news.afterwards(first.clear)
+    news.after_flush(first.clear)
     assert len(first) == 2 and later.empty()
     assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", "wwid/b", settled=True)
-    news.tell()
+    news.flush()
     assert later.empty() and not first
 
 
@@ -30,16 +30,16 @@ async def test_changed_luns_reach_the_picture_at_once_and_followers_together():
 )
 async def test_other_news_neither_waits_nor_overtakes(other):
     later = []
-    news = News(lambda _: None, later.append, "wwid/both".__eq__, "me")
+    news = ChangeDispatcher(lambda _: None, later.append, "wwid/both".__eq__, "me")
     news.publish(keys("wwid/a"))
     news.publish(other)
     assert later == [keys("wwid/a"), other]
 
 
 async def test_health_is_told_at_once_unless_it_follows_hard_upon_other_health(monkeypatch):
-    monkeypatch.setattr("agent.change_dispatcher.HEALTH_REST_SECONDS", 600)
+    monkeypatch.setattr("agent.change_dispatcher.HEALTH_BATCH_SECONDS", 600)
     later = asyncio.Queue()
-    news = News(lambda _: None, later.put_nowait, lambda _: False, "me")
+    news = ChangeDispatcher(lambda _: None, later.put_nowait, lambda _: False, "me")
     for name in ("n1", "n2", "n3"):
         news.publish(keys(health={name}))
     assert later.get_nowait() == keys(health={"n1"}) and later.empty()

@@ -27,8 +27,8 @@ devices {
 def node(request: pytest.FixtureRequest, tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
     """One in a cluster at this level, with the LUN A configured and B not. A file stands for the table of the tools."""
     settings = settings_in(tmp_path)
-    monkeypatch.setattr(bootstrap, "LEVEL", request.param)
-    bootstrap.init(settings, "n1", "san")
+    monkeypatch.setattr(bootstrap, "MAX_LEVEL", request.param)
+    bootstrap.init_cluster(settings, "n1", "san")
     monkeypatch.undo()
     (settings.multipath.etc_dir / "conf.d").mkdir(parents=True)
     (settings.multipath.etc_dir / "conf.d" / "10-arrays.conf").write_text(ARRAYS)
@@ -39,7 +39,7 @@ def node(request: pytest.FixtureRequest, tmp_path: Path, settings_in: Any, live_
 
 
 def queueing(node: Any) -> str:
-    live = node.node.picture.multipathd
+    live = node.node.view.multipathd
     return str(live.maps[A].queueing) if live is not None and A in live.maps else ""
 
 

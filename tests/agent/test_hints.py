@@ -8,16 +8,16 @@ import pytest
 from click.testing import CliRunner
 
 from agent.cli.root import root
-from agent.diagnosis.grouping import in_brief
-from agent.diagnosis.rows import judged_rows
+from agent.diagnosis.grouping import group_findings
+from agent.diagnosis.rows import diagnosed_rows
 from apply.cells.storage import PROXMOX_PREFIX
 from scripts.cluster.nodes import Cluster, running, wait_for
-from store.codes.host import DAEMON
-from store.codes.maps import ABSENT, FLAGS, MAPS, UNKNOWN
-from store.codes.storages import COPIED_LUN, PROXMOX, SESSION_MISSING, STORAGES
-from store.codes.table import matters
+from store.codes.host import DAEMON_CODES
+from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
+from store.codes.storages import COPIED_LUN, PROXMOX_CODES, SESSION_MISSING, STORAGE_CODES
+from store.codes.table import needs_action
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell, pack
-from store.health.matrix import Expectation, Reporter, Sources
+from store.health.matrix import Expectation, Freshness, RowInputs
 from tests.agent.pasting import commands_in, parse
 
 pytestmark = pytest.mark.slow
@@ -27,10 +27,12 @@ LUN_FILE = f'[[lun]]\nwwid = "{WWID}"\nvendor = "LAB"\nproduct = "DISK"\nsize_by
     f'[[lun.path]]\ndev = "sd{letter}"\nhost_wwpn = "0x210000000000000{port}"\ntarget_wwpn = "0x500000000000000{port}"\n'
     for port, letter in enumerate("ab", 1)
 )
-LUN_CODES = [code for chapter in (MAPS, ABSENT, UNKNOWN, FLAGS, DAEMON) for code in chapter.entries] + [COPIED_LUN]
+LUN_CODES = [code for chapter in (MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES, FLAG_CODES, DAEMON_CODES) for code in chapter.entries] + [
+    COPIED_LUN
+]
 CASES = [(MULTIPATH_MAP, WWID, code) for code in LUN_CODES if not code.startswith("reporter-")]
-CASES += [(STORAGE, "vm", code) for code in STORAGES.entries] + [(STORAGE, "san", SESSION_MISSING)]
-CASES += [(STORAGE, f"{PROXMOX_PREFIX}guests", code) for code in PROXMOX.entries]
+CASES += [(STORAGE, "vm", code) for code in STORAGE_CODES.entries] + [(STORAGE, "san", SESSION_MISSING)]
+CASES += [(STORAGE, f"{PROXMOX_PREFIX}guests", code) for code in PROXMOX_CODES.entries]
 DETAILS = {
     MULTIPATH_MAP: {"alias": "pool", "better_group": 1, "left_out": ["sdb"]},
     STORAGE: {"vg": "data", "luns": [WWID], "missing": ["10.0.0.1:3260"]},
@@ -91,10 +93,10 @@ def real_fault(nodes, code):
 
 def hint_for(kind, name, code):
     """Return the hint that users see when n2 reports this code."""
-    field = {"flags": [code]} if not matters(code) else {}
+    field = {"flags": [code]} if not needs_action(code) else {}
     cells = {"n2": {name: pack(Cell(kind, name, "degraded", (code,), DETAILS[kind] | field))}}
-    [row] = judged_rows(kind, Sources(cells, {"n2": Reporter.FRESH}), {name: Expectation(frozenset({"n2"}), wanted=True)})
-    return next(each for each in in_brief(row.findings, str) if each.code == code).json()["hint"]
+    [row] = diagnosed_rows(kind, RowInputs(cells, {"n2": Freshness.FRESH}), {name: Expectation(frozenset({"n2"}), wanted=True)})
+    return next(each for each in group_findings(row.findings, str) if each.code == code).json()["hint"]
 
 
 @pytest.mark.parametrize(("kind", "name", "code"), CASES, ids=[f"{kind}-{code}" for kind, _, code in CASES])

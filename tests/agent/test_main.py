@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from anyio.to_thread import run_sync
 
-from agent.main import opened
-from agent.statedir.bootstrap import init
-from store.database.sqlite import FILE_NAME, Database
+from agent.main import open_agent
+from agent.statedir.bootstrap import init_cluster
+from store.database.sqlite import DATABASE_FILE_NAME, Database
 from store.errors import PathmeshError
 
 pytestmark = pytest.mark.anyio
@@ -26,7 +26,7 @@ def made(settings_in: Any) -> Made:
 
     async def make(directory: Path, **tables: Any) -> Any:
         settings = settings_in(directory, **tables)
-        await run_sync(init, settings, "n1", "san")  # it has an event loop of its own
+        await run_sync(init_cluster, settings, "n1", "san")  # it has an event loop of its own
         return settings
 
     return make
@@ -35,7 +35,7 @@ def made(settings_in: Any) -> Made:
 async def refused(settings: Any) -> PathmeshError:
     """Why it does not open; afterwards the socket and the lock are free."""
     with pytest.raises(PathmeshError) as caught:
-        async with opened(settings):
+        async with open_agent(settings):
             pass
     assert not settings.api.socket.is_socket()
     assert "\n" not in caught.value.message
@@ -46,10 +46,10 @@ async def test_every_start_is_a_new_epoch(tmp_path: Path, made: Made) -> None:
     settings = await made(tmp_path)
     epochs = []
     for _ in range(3):
-        async with opened(settings) as (node, _, local_socket, _, _):
+        async with open_agent(settings) as (node, _, local_socket, _, _):
             epochs.append(node.runner.engine.identity.epoch)
             assert settings.api.socket.is_socket() and local_socket.fileno() >= 0
-            assert node.runner.engine.member is not None and node.birth.name == "n1"
+            assert node.runner.engine.member is not None and node.identity.name == "n1"
             assert node.counters()["transport_received"] == 0
         assert not settings.api.socket.exists()
     assert epochs == [1, 2, 3]
@@ -68,15 +68,15 @@ async def test_a_port_in_use_is_told_by_its_setting(tmp_path: Path, made: Made) 
             other.listen()
             fault = await refused(settings)
         assert fault.code == "address-in-use" and setting in fault.message and endpoint in fault.message
-    async with opened(settings):
+    async with open_agent(settings):
         pass
 
 
 async def test_a_second_agent_on_the_same_state(tmp_path: Path, made: Made) -> None:
     settings = await made(tmp_path)
-    async with opened(settings):
+    async with open_agent(settings):
         with pytest.raises(PathmeshError) as caught:
-            async with opened(settings):
+            async with open_agent(settings):
                 pass
         assert caught.value.code == "already-running" and settings.api.socket.is_socket()
 
@@ -84,12 +84,12 @@ async def test_a_second_agent_on_the_same_state(tmp_path: Path, made: Made) -> N
 async def test_a_socket_that_another_agent_answers_on(tmp_path: Path, made: Made) -> None:
     first = await made(tmp_path / "a")
     second = await made(tmp_path / "b", api={"socket": first.api.socket})
-    async with opened(first):
+    async with open_agent(first):
         with pytest.raises(PathmeshError) as caught:
-            async with opened(second):
+            async with open_agent(second):
                 pass
         assert caught.value.code == "socket-in-use" and first.api.socket.is_socket()
-    async with opened(second):
+    async with open_agent(second):
         pass
 
 
@@ -99,12 +99,12 @@ async def test_a_damaged_record_of_the_node(tmp_path: Path, made: Made) -> None:
     await database.put_meta({"node": b"\xc1 nonsense"})
     await database.close()
     fault = await refused(settings)
-    assert fault.code == "database-corrupt" and FILE_NAME in fault.message
+    assert fault.code == "database-corrupt" and DATABASE_FILE_NAME in fault.message
 
 
 async def test_a_damaged_log_of_edits(tmp_path: Path, made: Made) -> None:
     settings = await made(tmp_path)
-    with contextlib.closing(sqlite3.connect(settings.node.state_dir / FILE_NAME)) as file:
+    with contextlib.closing(sqlite3.connect(settings.node.state_dir / DATABASE_FILE_NAME)) as file:
         file.execute("UPDATE edits SET raw = x'00'")
         file.commit()
     fault = await refused(settings)
@@ -113,11 +113,11 @@ async def test_a_damaged_log_of_edits(tmp_path: Path, made: Made) -> None:
 
 async def test_a_damaged_row_of_health_is_dropped(tmp_path: Path, made: Made) -> None:
     settings = await made(tmp_path)
-    with contextlib.closing(sqlite3.connect(settings.node.state_dir / FILE_NAME)) as file:
+    with contextlib.closing(sqlite3.connect(settings.node.state_dir / DATABASE_FILE_NAME)) as file:
         file.execute("INSERT INTO health VALUES ('n2', x'ffff', 1.0)")
         file.commit()
-    async with opened(settings) as (node, *_):
-        assert list(node.runner.engine.exchange.streams) == ["n1"]
+    async with open_agent(settings) as (node, *_):
+        assert list(node.runner.engine.health.streams) == ["n1"]
 
 
 @pytest.mark.parametrize("name", ["mesh.key", "join.key", "signing.key"])
@@ -139,9 +139,9 @@ async def test_keys_that_are_missing_open_to_others_or_damaged(tmp_path: Path, m
 async def test_an_older_copy_of_the_state_still_opens(tmp_path: Path, made: Made) -> None:
     settings = await made(tmp_path)
     shutil.copytree(settings.node.state_dir, tmp_path / "copy")
-    async with opened(settings) as (node, *_):
+    async with open_agent(settings) as (node, *_):
         await node.writer.record({"ack/n1/x": {"paths": "a"}})
     shutil.rmtree(settings.node.state_dir)
     shutil.move(tmp_path / "copy", settings.node.state_dir)
-    async with opened(settings) as (node, *_):
+    async with open_agent(settings) as (node, *_):
         assert len(node.runner.engine.replica) == 1

@@ -13,7 +13,7 @@ A = "360014050000000100004000800000000"
 
 
 def in_effect(node: Any) -> str:
-    live = node.node.picture.multipathd
+    live = node.node.view.multipathd
     return "" if live is None else str(live.config.merged("defaults").get("recheck_wwid"))
 
 
@@ -22,8 +22,8 @@ def test_it_is_recommended_at_level_3_and_applied_at_level_4(
 ) -> None:
     settings = settings_in(tmp_path)
     with monkeypatch.context() as patch:
-        patch.setattr(bootstrap, "LEVEL", 3)
-        bootstrap.init(settings, "n1", "san")
+        patch.setattr(bootstrap, "MAX_LEVEL", 3)
+        bootstrap.init_cluster(settings, "n1", "san")
     main_file = settings.multipath.etc_dir / "conf.d" / "90-pathmesh.conf"
     with live_node(settings, luns=(A,)) as node:
         assert node.write("POST", "/v1/config/wwids", {"wwid": A, "options": {}}).status == 200

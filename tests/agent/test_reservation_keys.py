@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 
 A = "360014050000000100004000800000000"
@@ -11,7 +11,7 @@ A = "360014050000000100004000800000000"
 
 def test_a_registered_map_keeps_its_key_until_it_is_unregistered(tmp_path: Path, settings_in: Any, live_node: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     main = settings.multipath.etc_dir / "conf.d" / "90-pathmesh.conf"
     with live_node(settings, luns=(A,)) as node:
         options = {"alias": "pool-a", "reservation-key": "0x1"}

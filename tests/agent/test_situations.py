@@ -17,8 +17,8 @@ import pytest
 from click.testing import CliRunner
 
 from agent.cli.root import root
-from agent.edits.writer import Expected
-from agent.statedir.bootstrap import join
+from agent.edits.writer import ExpectedDigests
+from agent.statedir.bootstrap import join_cluster
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.reference.situations import GROUP, SITUATIONS, SUBSYSTEM, Situation
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
@@ -110,7 +110,7 @@ def world(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in:
         token = json.loads(made.run("token", "create", "--uses", "2", "--role", "admin", "--json"))["token"]
         for name in ("n3", "n4"):
             settings = settings_in(directory / name, node={"name": name})
-            join(settings, token, name)
+            join_cluster(settings, token, name)
             made.told.append(Teller(stack.enter_context(live_node(settings))))
             stack.callback(made.told[-1].stop)
         made.run("defaults", "set", "learn-window=0", "no-path-retry=fail")
@@ -254,7 +254,7 @@ def conflict(world: World) -> Iterator[None]:
 
     async def late() -> None:
         go.wait(20)
-        await node.live.node.writer.change({"defaults": {"learn-window": "0", "polling-interval": "9"}}, Expected())
+        await node.live.node.writer.change({"defaults": {"learn-window": "0", "polling-interval": "9"}}, ExpectedDigests())
 
     wrote = asyncio.run_coroutine_threadsafe(late(), node.live._loop)
     world.run("defaults", "set", "polling-interval=8")
@@ -404,9 +404,9 @@ def test_every_face_says_what_the_table_says(world: World, name: str) -> None:
     situation = SITUATIONS[name]
     kind = situation.n1.kind
     resource = OTHERS.get(name, RESOURCES[kind])
-    judged = situation.judged()
+    judged = situation.diagnosis()
     wanted = situation.row().state.value, judged.state.value, {found.code for found in judged.findings}
-    asked = world.nodes[:1] if situation.away else world.nodes
+    asked = world.nodes[:1] if situation.offline else world.nodes
     with CAUSES[name](world):
         for node in asked:
             wait_for(

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
-from apply.config.checks.validate import check_edit, check_overrides, refused
-from apply.files.render import OVERRIDES
+from agent.statedir.bootstrap import init_cluster
+from apply.config.checks.validate import check_edit, check_overrides, has_errors
+from apply.files.render import OVERRIDES_DROP_IN
 from scripts.cluster.nodes import wait_for
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -21,13 +21,13 @@ def test_a_new_text_gives_nobody_access_to_maps(line: str) -> None:
     text = f"defaults {{\n\t{line}\n}}\n"
     stored = {"overrides": {"text": text}}
     for found in (check_edit({}, stored), check_overrides({}, text), check_edit(stored, {"overrides": {"text": text + DEVICE}})):
-        assert refused(found) and [each.line for each in found if each.code == "overrides-access"] == [2]
+        assert has_errors(found) and [each.line for each in found if each.code == "overrides-access"] == [2]
     assert check_edit(stored, stored | {f"wwid/{A}": {}}) == [], "it stands in the way of nothing else"
 
 
 def test_a_stored_text_stays_on_the_host(tmp_path: Path, settings_in: Any, live_node: Any, plant_edits: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
 
     def files() -> dict[str, str]:
         return {path.name: path.read_text() for path in (settings.multipath.etc_dir / "conf.d").glob("*.conf")}
@@ -36,14 +36,14 @@ def test_a_stored_text_stays_on_the_host(tmp_path: Path, settings_in: Any, live_
         """What `doctor` says once that is stored and applied."""
         plant_edits(settings, {"n1": {"overrides": {"text": text}, "defaults": {"no-path-retry": "3"}, f"wwid/{A}": {}}})
         with live_node(settings, luns=(A,)) as node:
-            digest = node.call(lambda: node.node.picture.config.apply_digest)
+            digest = node.call(lambda: node.node.view.config.apply_digest)
             wait_for("it is applied", lambda: (node.apply() or {}).get("applied") == digest)
             assert node.run(node.node.host.render())["diff"] == ""
             return {each["code"]: each["message"] for each in node.get("/v1/doctor")["findings"]}
 
-    assert "overrides-pinned" in with_text(BROKEN) and OVERRIDES not in files(), "what never was on the host does not come"
+    assert "overrides-pinned" in with_text(BROKEN) and OVERRIDES_DROP_IN not in files(), "what never was on the host does not come"
     assert with_text(OPEN + DEVICE)["overrides-access"].startswith("line 2")
     before = files()
-    assert before[OVERRIDES].endswith(OPEN + DEVICE)
+    assert before[OVERRIDES_DROP_IN].endswith(OPEN + DEVICE)
     assert "overrides-pinned" in with_text(BROKEN + DEVICE)
     assert files() == before

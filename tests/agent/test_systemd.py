@@ -14,7 +14,7 @@ import structlog
 
 from agent.cli.console import Console
 from agent.settings.file import LogSettings
-from agent.systemd import configure, notify
+from agent.systemd import configure_logging, notify
 from store.errors import UsageError
 
 
@@ -26,7 +26,7 @@ def as_before() -> Iterator[None]:
 
 
 def test_json_is_one_object_a_line(capsys: pytest.CaptureFixture[str]) -> None:
-    configure(LogSettings(format="json"))
+    configure_logging(LogSettings(format="json"))
     structlog.get_logger("agent").info("started", node="n1\nfake line")
     captured = capsys.readouterr()
     assert captured.out == ""
@@ -37,14 +37,14 @@ def test_json_is_one_object_a_line(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_lines_for_people_have_no_colours_when_nobody_looks(capsys: pytest.CaptureFixture[str]) -> None:
-    configure(LogSettings())
+    configure_logging(LogSettings())
     structlog.get_logger("agent").warning("careful", node="n1")
     assert "\x1b" not in (text := capsys.readouterr().err) and "careful" in text and "node=n1" in text
 
 
 @pytest.mark.parametrize(("level", "shown"), [("debug", 4), ("info", 3), ("warning", 2), ("error", 1)])
 def test_the_level_is_the_least_that_shows(capsys: pytest.CaptureFixture[str], level: str, shown: int) -> None:
-    configure(LogSettings(level=level))
+    configure_logging(LogSettings(level=level))
     log = structlog.get_logger("agent")
     for method in (log.debug, log.info, log.warning, log.error):
         method("x")
@@ -53,7 +53,7 @@ def test_the_level_is_the_least_that_shows(capsys: pytest.CaptureFixture[str], l
 
 @pytest.mark.parametrize("form", ["console", "json"])
 def test_a_fault_shows_its_place_and_no_values(capsys: pytest.CaptureFixture[str], form: str) -> None:
-    configure(LogSettings(format=form))
+    configure_logging(LogSettings(format=form))
     secret = "do-not-" + "show"
     try:
         raise ValueError(len(secret))
@@ -105,7 +105,7 @@ def test_the_journal_gets_priorities_and_no_time(
 ) -> None:
     stream = os.fstat(sys.stderr.fileno())
     monkeypatch.setenv("JOURNAL_STREAM", f"{stream.st_dev}:{stream.st_ino + inherited}")
-    configure(LogSettings())
+    configure_logging(LogSettings())
     structlog.get_logger().info("started")
     structlog.get_logger().error("failed", exc_info=ValueError("why"))
     logging.lastResort.handle(logging.makeLogRecord({"levelname": "WARNING", "msg": "library"}))

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
-from gossip.wire.codec import encode
+from agent.statedir.bootstrap import init_cluster
+from gossip.wire.codec import encode_message
 from gossip.wire.keys import NodeKeys
-from gossip.wire.messages import Delta, Hello, Message
+from gossip.wire.messages import Delta, Hello, WireMessage
 from gossip.wire.transport import MessageReceived
 from scripts.cluster.nodes import wait_for
 from store.document import Options
@@ -19,7 +19,7 @@ from store.health.cells import NODE_FACTS, Cell
 from store.health.streams import OwnStream
 from store.replica import feature_level
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
-from store.replica.edits import CHANGE, Edit, encode_body, frozen_changes, seal
+from store.replica.edits import CHANGE, Edit, encode_body, seal, sorted_changes
 
 MERGE = "merge-9"
 A = "360014050000000100004000800000000"
@@ -48,16 +48,16 @@ class Peer:
     def greet(self) -> None:
         self.say(Hello(self.engine.replica.cluster_id, self.name, self.actor, 1, 1, self.actor))
 
-    def say(self, message: Message) -> None:
-        frames = encode(message, self.actor[:8])
+    def say(self, message: WireMessage) -> None:
+        frames = encode_message(message, self.actor[:8])
         self.node.call(lambda: self.node.node.runner.dispatch(MessageReceived(self.keys.mesh_public, *frames)))
 
     def write(self, changes: Mapping[str, Options | None], kind: str = CHANGE) -> None:
         """An edit that has seen all that the node has; until the node has it."""
-        fold = self.engine.replica.fold
+        fold = self.engine.replica.registers
         context = dict(fold.clock)
         number = context.get(self.actor, 0) + 1
-        edit = Edit(self.actor, number, context, fold.lamport + 1, self.name, 1.0, frozen_changes(changes), "by a later version", kind)
+        edit = Edit(self.actor, number, context, fold.lamport + 1, self.name, 1.0, sorted_changes(changes), "by a later version", kind)
         body = encode_body(edit)
         signed = seal(edit, body, self.keys.sign(body))
         self.say(Delta(edits=(signed.raw,)))
@@ -86,7 +86,7 @@ class Life:
 @pytest.fixture
 def life(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[Life]:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with contextlib.ExitStack() as stack:
         yield Life(settings, live_node, stack)
 
@@ -119,7 +119,7 @@ def test_what_a_newer_version_wrote_freezes_the_host_until_the_upgrade(life: Lif
     before = files(node)
     assert told(node) == set()
 
-    peer.write({feature_level.LEVEL_KEY: feature_level.level_value(feature_level.LEVEL + 1)})
+    peer.write({feature_level.LEVEL_KEY: feature_level.level_value(feature_level.MAX_LEVEL + 1)})
     peer.write({f"wwid/{A}": {"alias": "merged"}}, MERGE)
     wait_for("it says so at once", lambda: told(node) == {"apply", "status", "doctor"}, 5)
     assert node.apply()["state"] == "in-sync", "the host is what it was"
@@ -136,8 +136,8 @@ def test_what_a_newer_version_wrote_freezes_the_host_until_the_upgrade(life: Lif
     wait_for("a restart changes nothing", lambda: told(node) == {"apply", "status", "doctor"})
     assert node.apply()["state"] == "pending" and files(node) == before
 
-    monkeypatch.setattr(feature_level, "KIND_LEVELS", {**feature_level.KIND_LEVELS, MERGE: feature_level.LEVEL + 1})
-    monkeypatch.setattr(feature_level, "LEVEL", feature_level.LEVEL + 1)
+    monkeypatch.setattr(feature_level, "KIND_LEVELS", {**feature_level.KIND_LEVELS, MERGE: feature_level.MAX_LEVEL + 1})
+    monkeypatch.setattr(feature_level, "MAX_LEVEL", feature_level.MAX_LEVEL + 1)
     node = life.start()
     wait_for("the upgraded node applies all of it", lambda: node.applied() and files(node) != before)
     assert "merged" in files(node)["90-pathmesh.conf"] and "changed" in files(node)["90-pathmesh.conf"]
@@ -152,8 +152,8 @@ def test_a_level_that_this_version_does_not_speak_freezes_the_host_too(life: Lif
     wait_for("it is applied", node.applied)
     before = files(node)
     with monkeypatch.context() as later:
-        later.setattr(feature_level, "LEVEL", feature_level.LEVEL + 1)
-        assert node.ask("PUT", "/v1/cluster/level", {"level": feature_level.LEVEL}).status == 200
+        later.setattr(feature_level, "MAX_LEVEL", feature_level.MAX_LEVEL + 1)
+        assert node.ask("PUT", "/v1/cluster/level", {"level": feature_level.MAX_LEVEL}).status == 200
     assert node.write("PATCH", f"/v1/config/wwids/{A}", {"set": {"alias": "changed"}}).status == 200
     wait_for("it says why", lambda: told(node, "level-above") >= {"apply", "doctor"} and node.apply()["state"] == "pending")
     assert files(node) == before
@@ -164,7 +164,7 @@ def test_a_level_is_raised_only_when_every_member_reports_that_it_speaks_it(life
     peer = Peer(node)
     peer.join()
     peer.greet()
-    present, later = feature_level.LEVEL, feature_level.LEVEL + 1
+    present, later = feature_level.MAX_LEVEL, feature_level.MAX_LEVEL + 1
 
     def raised() -> Any:
         return node.ask("PUT", "/v1/cluster/level", {"level": later})
@@ -180,7 +180,7 @@ def test_a_level_is_raised_only_when_every_member_reports_that_it_speaks_it(life
     assert node.get("/v1/cluster/level")["level"] == present, "a new cluster has what its version brings"
     assert spoken() == {"n1": present, "n2": None}
     refused("n1", "n2")
-    monkeypatch.setattr(feature_level, "LEVEL", later)
+    monkeypatch.setattr(feature_level, "MAX_LEVEL", later)
     refused("n2")
     peer.report(present, epoch=1)
     wait_for("n2 tells what it speaks", lambda: spoken() == {"n1": later, "n2": present})

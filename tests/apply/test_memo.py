@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.memo import ByKey, once_for_the_same
+from apply.memo import PerKeyCache, cache_last_call
 
 
 @given(st.lists(st.dictionaries(st.sampled_from("abc"), st.integers(0, 2)), max_size=6))
@@ -14,7 +14,7 @@ def test_only_what_changed_is_worked_out_and_only_the_last_is_held(steps: list[d
         asked.append(value)
         return str(value)
 
-    kept, results = ByKey(work), []
+    kept, results = PerKeyCache(work), []
     values: dict[str, int] = {}
     for step in steps:
         due = len(asked) + len(step.items() - values.items())
@@ -26,7 +26,7 @@ def test_only_what_changed_is_worked_out_and_only_the_last_is_held(steps: list[d
 
 
 def test_results_that_stay_the_same_stay_one_object() -> None:
-    kept = ByKey(len)
+    kept = PerKeyCache(len)
     first = kept({"a": "x", "b": "y"})
     assert kept({"a": "z", "b": "y"}) is first
     assert kept({"a": "zz", "b": "y"}) == {"a": 2, "b": 1} and first == {"a": 1, "b": 1}
@@ -35,7 +35,7 @@ def test_results_that_stay_the_same_stay_one_object() -> None:
 def test_work_is_done_again_only_for_other_arguments() -> None:
     asked = []
 
-    @once_for_the_same
+    @cache_last_call
     def total(values, more):
         asked.append(values)
         return sum(values) + more

@@ -396,7 +396,7 @@ def lose_answers(page: Page, path: str, method: str) -> None:
         if route.request.method != method or "dry_run" in route.request.url:
             route.continue_()
             return
-        route.fetch()
+        route.on_fetch()
         route.abort()
 
     page.route(re.compile(re.escape(path)), lose)
@@ -619,7 +619,7 @@ def test_who_may_not_write_sees_all_and_changes_nothing(nodes: list[Node], visit
     page = made.page
 
     def reader(route: Any) -> None:
-        answer = route.fetch()
+        answer = route.on_fetch()
         route.fulfill(response=answer, json=answer.json() | {"may_write": False})
 
     page.route("**/v1/whoami", reader)

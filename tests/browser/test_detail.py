@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device, path_id
 from store.codes.maps import IO_HANGS, MERGED_LUNS, SINGLE_FAILURE_DOMAIN
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 
 LATER = re.compile(r"accepted by \S+@n1 until .+: port 2 is <b>being</b> replaced")
 
@@ -51,7 +51,7 @@ def told(cluster: Any) -> Callable[..., None]:
 
     def plant(page: Any, wwid: str, change: Callable[[dict[str, Any]], None]) -> None:
         def paths(route: Any) -> None:
-            document = route.fetch().json()
+            document = route.on_fetch().json()
             change(document["nodes"])
             route.fulfill(json=document)
 
@@ -95,7 +95,7 @@ def test_ages_count_on_while_the_agent_does_not_answer(cluster: Any, visit: Any)
     def once(route: Any) -> None:
         asked.append(route)
         if len(asked) == 1:
-            document = route.fetch().json()
+            document = route.on_fetch().json()
             document["nodes"]["n2"]["age_seconds"] = 20.0
             route.fulfill(json=document)
 
@@ -122,14 +122,20 @@ def test_flags_and_what_a_path_says_are_words(cluster: Any, visit: Any, told: An
     told(page, LUN_A, odd)
     detail = opened(page, LUN_A)
     flags = card(detail, "n1").locator(".reasons li[data-state]")
-    assert flags.all_inner_texts() == [TABLE[MERGED_LUNS].words, TABLE[SINGLE_FAILURE_DOMAIN].words, "of-another-version"]
+    assert flags.all_inner_texts() == [
+        CODE_TABLE[MERGED_LUNS].description,
+        CODE_TABLE[SINGLE_FAILURE_DOMAIN].description,
+        "of-another-version",
+    ]
     assert flags.evaluate_all("(all) => all.map((each) => each.dataset.state)") == ["failed", "degraded", "degraded"]
     assert card(detail, "n1").locator("header .state").inner_text() == "healthy"
-    assert card(detail, "n2").locator(".reasons li").all_inner_texts() == [TABLE[IO_HANGS].words, "queueing: for a bounded time"]
+    assert card(detail, "n2").locator(".reasons li").all_inner_texts() == [CODE_TABLE[IO_HANGS].description, "queueing: for a bounded time"]
     first, second = card(detail, "n2").locator(".path .more").all_inner_texts()
     assert first == "a check is under way, the kernel does not use it, the way to the device is down, group 1"
     assert second == "chk of another version, group 2"
-    assert card(detail, "n3").locator(".reasons li[data-state=unknown]").inner_text() == f"last known: {TABLE[MERGED_LUNS].words}"
+    assert (
+        card(detail, "n3").locator(".reasons li[data-state=unknown]").inner_text() == f"last known: {CODE_TABLE[MERGED_LUNS].description}"
+    )
     assert card(detail, "n3").locator(".path .state").first.inner_text() == "last known: active"
     accessible(page)
 

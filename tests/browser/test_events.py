@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import parse_qs, urlparse
 
-from agent.events.kinds import KINDS
+from agent.events.kinds import EVENT_KINDS
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device
 
@@ -222,27 +222,27 @@ WORDS = """async (events) => {
 
 
 def test_every_kind_is_told_in_the_language_of_the_page_and_what_lacks_something_by_its_message(cluster: Any, visit: Any) -> None:
-    assert set(SAMPLES) == set(KINDS) - {"alarm"}
+    assert set(SAMPLES) == set(EVENT_KINDS) - {"alarm"}
     page = visit(cluster.nodes[0]).page
     whole = [{"kind": kind, "message": "as told"} | sample for kind, sample in SAMPLES.items()]
     said = dict(zip(SAMPLES, page.evaluate(WORDS, whole), strict=True))
     assert all(found["localized"] and "as told" not in found["words"] and "{" not in found["words"] for found in said.values()), said
     assert {kind: said[kind]["words"] for kind in SAID} == SAID
     lacking = [{"kind": kind, "message": "as told"} | dict.fromkeys(sample) for kind, sample in SAMPLES.items()]
-    odd = [{"kind": kind, "message": "as told", "node": {"x": 1}} for kind in [*KINDS, "of-a-later-version", "constructor"]]
+    odd = [{"kind": kind, "message": "as told", "node": {"x": 1}} for kind in [*EVENT_KINDS, "of-a-later-version", "constructor"]]
     assert all(found == {"words": "as told", "localized": False} for found in page.evaluate(WORDS, [*lacking, *odd]))
 
 
 def test_every_kind_of_event_has_a_group_and_words(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     groups = page.evaluate("() => import('/static/events/query.js').then(({ GROUPS }) => Object.values(GROUPS).flat())")
-    assert sorted(groups) == sorted(KINDS)
+    assert sorted(groups) == sorted(EVENT_KINDS)
     page.goto(page.url.partition("#")[0] + "#/events")
     page.wait_for_selector(".event")
     labels = page.locator("select[aria-label=Kind] option").evaluate_all(
         "(all) => Object.fromEntries(all.map((o) => [o.value, o.textContent]))"
     )
-    assert set(KINDS) < set(labels) and all(labels.values())
+    assert set(EVENT_KINDS) < set(labels) and all(labels.values())
 
 
 def test_an_edit_on_three_nodes_is_one_line_and_a_fault_keeps_its_own(cluster: Any, visit: Any, accessible: Any) -> None:

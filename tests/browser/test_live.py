@@ -357,7 +357,7 @@ def test_a_page_of_another_version_asks_to_be_loaded_anew(cluster: Any, visit: A
     page.wait_for_function("() => document.getElementById('who').textContent !== ''")
 
     def another(route: Route) -> None:
-        answer = route.fetch()
+        answer = route.on_fetch()
         route.fulfill(response=answer, json={**answer.json(), "version": "99.0"})
 
     page.route("**/v1/whoami", another)
@@ -448,7 +448,7 @@ def test_a_rollout_that_waits_for_a_node_that_is_away_is_not_asked_for(cluster: 
 
     def answered(route: Route) -> None:
         asked.append(route.request.url)
-        answer = route.fetch()
+        answer = route.on_fetch()
         body = answer.json()
         for node in body["nodes"]:
             if node["node"] == "n3":

@@ -192,12 +192,12 @@ def test_a_lost_connection_is_told_and_taken_up_where_it_ended(
     page.wait_for_function("(newest) => window.lastEvent > newest", arg=newest)  # there is an event to go on from
     asked: list[str | None] = []
     page.on("request", lambda request: asked.append(request.headers.get("last-event-id")) if "/v1/events?" in request.url else None)
-    relays.judge(lambda _source, _target: False)
+    relays.set_filter(lambda _source, _target: False)
     page.wait_for_selector("#stale:not([hidden])")
     n2.ask_host(f"fail path {device(0, 1)}")
     wait_for("the agent knows", lambda: n1.get("/v1/status")["counts"]["degraded"] == 2)
     assert element.get_attribute("data-state") == "healthy", "the page cannot know"
-    relays.judge(lambda _source, _target: True)
+    relays.set_filter(lambda _source, _target: True)
     page.wait_for_selector("#connection[data-state=live]")
     page.wait_for_selector("#stale", state="hidden")
     page.wait_for_function("(element) => element.isConnected && element.dataset.state === 'degraded'", arg=element)
@@ -388,7 +388,7 @@ def answers(cluster: Any) -> Callable[..., None]:
 
     def alter(page: Any, count: int, nodes: int = 0) -> None:
         def altered(route: Any) -> None:
-            answer = route.fetch()
+            answer = route.on_fetch()
             body = answer.json()
             names = list(HOSTILE.values())
             extra = [f"m{n:02}" for n in range(nodes)]

@@ -10,7 +10,7 @@ from playwright.sync_api import Page, expect
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device
 from store.codes.maps import MERGED_LUNS, MORE_THAN_PEERS, SINGLE_FAILURE_DOMAIN
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 
 NARROW = {"viewport": {"width": 360, "height": 740}}
 Alter = Callable[[dict[str, Any]], None]
@@ -39,7 +39,7 @@ def told(cluster: Any, visit: Any) -> Callable[..., Page]:
         page = visit(cluster.nodes[0], **options).page
 
         def altered(route: Any) -> None:
-            answer = route.fetch(url=route.request.url.partition("&changed_since")[0])
+            answer = route.on_fetch(url=route.request.url.partition("&changed_since")[0])
             body = answer.json() | {"whole": True}
             alter(body)
             route.fulfill(response=answer, json=body)
@@ -71,8 +71,8 @@ def test_flags_of_healthy_cells_are_marked_and_said(told: Any, accessible: Any, 
     page = told(_flagged)
     expect(cell(page, LUN_B, 2)).to_have_attribute("data-flag", "grave")
     usable = "healthy, 2/2 paths usable"
-    expect(cell(page, LUN_B, 2)).to_have_attribute("aria-label", f"n2: {usable}; {TABLE[MERGED_LUNS].words}")
-    said = f"n1: {usable}; {TABLE[SINGLE_FAILURE_DOMAIN].words}; {TABLE[MORE_THAN_PEERS].words}"
+    expect(cell(page, LUN_B, 2)).to_have_attribute("aria-label", f"n2: {usable}; {CODE_TABLE[MERGED_LUNS].description}")
+    said = f"n1: {usable}; {CODE_TABLE[SINGLE_FAILURE_DOMAIN].description}; {CODE_TABLE[MORE_THAN_PEERS].description}"
     expect(cell(page, LUN_A, 1)).to_have_attribute("aria-label", said)
     assert cell(page, LUN_A, 1).get_attribute("data-flag") == "noted"
     assert str(cell(page, LUN_B, 3).get_attribute("aria-label")).endswith("last known: healthy; last known: from-another-version")

@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 
 from scripts.cluster.sample import LUN_A, device, path_id
 from store.codes.maps import MERGED_LUNS, SINGLE_FAILURE_DOMAIN
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 
 HOSTILE = ["<img src=x onerror=alert(1)>", "\u202egnp.exe", "x" * 127, "__proto__"]
 
@@ -156,7 +156,7 @@ def test_a_node_that_is_gone_is_offline_for_all_and_comes_back(cluster: Any, vis
 
 def test_what_a_suspect_node_said_is_what_was_known_last(cluster: Any, visit: Any, accessible: Any) -> None:
     def suspect(route: Any) -> None:
-        document = route.fetch().json()
+        document = route.on_fetch().json()
         document["nodes"][1] |= {"state": "suspect", "age_seconds": 7.0}
         fault = {"code": "x-failed", "message": "it failed", "hint": "", "since": "2026-01-01T00:00:00Z", "count": 1}
         document["nodes"][2] |= {"state": "suspect", "apply": document["nodes"][2]["apply"] | {"state": "failed", "errors": [fault]}}
@@ -186,7 +186,7 @@ def test_what_a_suspect_node_said_is_what_was_known_last(cluster: Any, visit: An
 
 def test_the_flags_of_a_map_that_works_are_told(cluster: Any, visit: Any, accessible: Any) -> None:
     def flagged(route: Any) -> None:
-        document = route.fetch().json()
+        document = route.on_fetch().json()
         for found in document["maps"]:
             if found["wwid"] == LUN_A:
                 found |= {"state": "healthy", "reasons": [], "flags": ["single-failure-domain", "merged-luns", "of-another-version"]}
@@ -197,14 +197,18 @@ def test_the_flags_of_a_map_that_works_are_told(cluster: Any, visit: Any, access
     page.goto(page.url.partition("#")[0] + "#/nodes?node=n2")
     found = node(page, "n2").locator(".maps > li", has=page.locator(".map-name:text-is('vmpool-a')")).locator(".map-flags > .state")
     found.first.wait_for()
-    assert found.all_inner_texts() == [TABLE[MERGED_LUNS].words, TABLE[SINGLE_FAILURE_DOMAIN].words, "of-another-version"]
+    assert found.all_inner_texts() == [
+        CODE_TABLE[MERGED_LUNS].description,
+        CODE_TABLE[SINGLE_FAILURE_DOMAIN].description,
+        "of-another-version",
+    ]
     assert found.evaluate_all("(all) => all.map((each) => each.dataset.state)") == ["failed", "degraded", "degraded"]
     accessible(page)
 
 
 def test_barriers_between_nodes_in_words(cluster: Any, visit: Any, accessible: Any) -> None:
     def barred(route: Any) -> None:
-        document = route.fetch().json()
+        document = route.on_fetch().json()
         names = [found["node"] for found in document["nodes"]]
         document["nodes"][1]["sees"][names[0]] = "unheard"
         document["nodes"][2]["sees"][names[1]] = document["nodes"][1]["sees"][names[2]] = "cut"
@@ -237,7 +241,7 @@ def test_of_very_many_nodes_those_with_a_fault_are_shown(cluster: Any, visit: An
 
 def test_a_thousand_maps_are_shown_in_parts_and_found_by_name(cluster: Any, visit: Any) -> None:
     def many(route: Any) -> None:
-        document = route.fetch().json()
+        document = route.on_fetch().json()
         one = next(found for found in document["maps"] if found["wwid"] == LUN_A)
         document["maps"] = [one | {"wwid": f"{LUN_A}{number}", "alias": f"lun-{number}"} for number in range(1000)]
         document["maps"][700]["state"] = "failed"
@@ -258,7 +262,7 @@ def test_a_thousand_maps_are_shown_in_parts_and_found_by_name(cluster: Any, visi
 
 def test_hostile_names_are_text_and_take_no_room_of_others(cluster: Any, visit: Any, accessible: Any) -> None:
     def nodes(route: Any) -> None:
-        document = route.fetch().json()
+        document = route.on_fetch().json()
         one = document["nodes"][1]
         fault = {"code": HOSTILE[0], "message": HOSTILE[0], "hint": HOSTILE[1], "since": "soon", "count": 2}
         bad = one | {
@@ -271,7 +275,7 @@ def test_hostile_names_are_text_and_take_no_room_of_others(cluster: Any, visit: 
         route.fulfill(json=document)
 
     def reach(route: Any) -> None:
-        document = route.fetch().json()
+        document = route.on_fetch().json()
         document["nodes"] += [document["nodes"][1] | {"node": name} for name in HOSTILE]
         document["cut"] = [[HOSTILE[0], HOSTILE[1]]]
         route.fulfill(json=document)

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from agent.settings.file import Settings, load
-from agent.statedir.backup import back_up
-from agent.statedir.restore import restore
+from agent.settings.file import Settings, load_settings
+from agent.statedir.backup import create_backup
+from agent.statedir.restore import restore_node
 from scripts.cluster.nodes import Node, free_ports, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 
 def settings(node: Node) -> Settings:
-    return load(node.directory / "pathmesh.toml")
+    return load_settings(node.directory / "pathmesh.toml")
 
 
 def write(node: Node, method: str, path: str, body: Any = None) -> str:
@@ -46,14 +46,14 @@ def test_when_all_have_forgotten_a_lun_it_stays_until_somebody_says(members: Any
     first = nodes[0]
     add(first, LUN_A)
     for node in nodes:
-        back_up(settings(node), node.directory / "backup")
+        create_backup(settings(node), node.directory / "backup")
     add(first, LUN_B)
     for node in nodes:
         node.stop()
     before = [tree(node.etc) for node in nodes]
     shutil.rmtree(first.directory / "state")
     for node in nodes:
-        restore(settings(node), node.directory / "backup")
+        restore_node(settings(node), node.directory / "backup")
         node.start_agent()
     if roles:
         together(*nodes)
@@ -90,7 +90,7 @@ def test_a_copy_is_a_clone_beside_its_original_and_the_node_in_its_place(members
     second.stop()
     for name in ("state", "keys"):
         shutil.rmtree(second.directory / name)
-    restore(settings(second), file)
+    restore_node(settings(second), file)
     second.start_agent()
     assert "database-restored" in problems(second) and "clone" not in problems(second)
     wait_for("it has what it forgot", lambda: LUN_B in second.get("/v1/dump")["config"] and second.get("/v1/rollout")["done"])

@@ -14,10 +14,10 @@ import pytest
 import agent
 from scripts.cluster.nodes import Node, NotReached, wait_for
 from scripts.cluster.sample import HAND_MADE, LUN_A, LUN_B
-from store.database.sqlite import FILE_NAME
-from store.failpoints import FAILPOINTS, reach
+from store.database.sqlite import DATABASE_FILE_NAME
+from store.failpoints import FAILPOINTS, failpoint
 from store.limits import limit
-from store.replica.feature_level import LEVEL, rendering
+from store.replica.feature_level import MAX_LEVEL, rendering_level
 from store.section_config import apply_digest
 
 pytestmark = pytest.mark.slow
@@ -120,7 +120,7 @@ def test_every_failpoint_of_the_code_is_in_the_table_and_every_one_of_the_table_
 
 def test_a_name_that_is_not_in_the_table_is_a_fault() -> None:
     with pytest.raises(LookupError, match=r"apply\.nowhere"):
-        reach("apply.nowhere")
+        failpoint("apply.nowhere")
 
 
 @pytest.fixture(scope="module")
@@ -150,7 +150,7 @@ def in_sync(node: Node, luns: dict[str, str]) -> None:
 
     def settled() -> bool:
         status = node.get("/v1/status")
-        wanted = apply_digest(status["config"]["digest"], status["config"]["overrides_digest"], rendering(LEVEL))
+        wanted = apply_digest(status["config"]["digest"], status["config"]["overrides_digest"], rendering_level(MAX_LEVEL))
         apply = status["nodes"][0]["apply"]
         return bool(apply["state"] == "in-sync" and apply["applied"] == apply["desired"] == wanted)
 
@@ -179,9 +179,9 @@ def stored(node: Node, scratch: Path) -> Stored:
     """Read from a copy: looking changes nothing."""
     shutil.rmtree(scratch, ignore_errors=True)
     scratch.mkdir()
-    for path in (node.directory / "state").glob(f"{FILE_NAME}*"):
+    for path in (node.directory / "state").glob(f"{DATABASE_FILE_NAME}*"):
         shutil.copy(path, scratch)
-    with contextlib.closing(sqlite3.connect(scratch / FILE_NAME)) as connection:
+    with contextlib.closing(sqlite3.connect(scratch / DATABASE_FILE_NAME)) as connection:
         assert connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
         base = connection.execute("SELECT body FROM base").fetchone()
         kept, gone = (frozenset(connection.execute(f"SELECT actor, counter FROM {table}")) for table in ("edits", "history"))

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from agent.statedir.key_change import read_change
+from agent.statedir.key_change import read_key_change
 from scripts.cluster.nodes import free_ports, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 from store.failpoints import FAILPOINTS
@@ -28,7 +28,7 @@ def carried(node, text):
 
 def settled(node):
     wait_for("the old key is gone", lambda: node.get("/v1/keys")["state"] == "settled", 60)
-    change = read_change(node.directory / "keys")
+    change = read_key_change(node.directory / "keys")
     assert change.old_mesh is None and not change.files
 
 
@@ -102,7 +102,7 @@ def test_leaked_keys_end_at_once_and_who_was_away_learns_the_new_ones(members):
     n3.stop()
     old = n2.get("/v1/keys")["mesh_key"]
     request = n2.run("key", "rotate", "--leaked").stdout
-    assert request == n2.run("key", "status").stdout and read_change(n2.directory / "keys").old_mesh is None
+    assert request == n2.run("key", "status").stdout and read_key_change(n2.directory / "keys").old_mesh is None
     assert n2.run("lun", "add", LUN_B, check=False).returncode and "key accept" in n2.run("doctor", check=False).stdout
     assert "cut short" in n1.run("key", "accept", carried(n1, request[:-9]), check=False).stderr
     n1.run("key", "accept", carried(n1, request), "--dry-run")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from scripts.cluster.namespaces import Namespaces, join, settle, why_not
+from scripts.cluster.namespaces import Namespaces, configure_address, join_in_namespace, why_not
 from scripts.cluster.nodes import PATHMESH, Cluster, Node, wait_for
 
 CUT_SECONDS = 60
@@ -47,12 +47,12 @@ def test_a_partition_heals_unaided(hosts: tuple[list[Node], Namespaces]) -> None
     (n1, n2, n3), namespaces = hosts
     nodes = (n1, n2, n3)
     for node in nodes:
-        settle(node, namespaces.address(node))
+        configure_address(node, namespaces.address(node))
     n1.run("init", "--cluster", "cut")
     n1.start_agent(prefix=namespaces.enter(n1))
     token = json.loads(n1.run("token", "create", "--uses", "2", "--role", "admin", "--json").stdout)["token"]
     for node in (n2, n3):
-        join(node, namespaces.enter(node), token, PATHMESH)
+        join_in_namespace(node, namespaces.enter(node), token, PATHMESH)
         node.start_agent(prefix=namespaces.enter(node))
     for node in nodes:
         wait_for(f"{node.name} sees all", lambda node=node: set(states(node).values()) == {"online"}, 30)

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from gossip.causal_stability import Clocks
+from gossip.causal_stability import MemberClocks
 from gossip.engine import TICK_MS, Engine
 from gossip.events import (
     Accepted,
@@ -25,9 +25,9 @@ from gossip.events import (
     Committed,
     Connect,
     Disconnect,
-    Effect,
+    EngineEffect,
+    EngineEvent,
     EpochSet,
-    Event,
     LocalEdit,
     LocalSnapshot,
     Publish,
@@ -40,28 +40,28 @@ from gossip.events import (
     SetEpoch,
     Tick,
 )
-from gossip.health_streams import Exchange
+from gossip.health_streams import HealthStreams
 from gossip.peers.connections import EARLY_PROBES, Mesh
-from gossip.peers.heartbeats import Vitals
+from gossip.peers.heartbeats import Heartbeats
 from gossip.peers.peer import Peer
-from gossip.repair.maintenance import Upkeep
-from gossip.state import Identity, State
-from gossip.sync.actor_choice import Authoring
+from gossip.repair.maintenance import LogMaintenance
+from gossip.state import EngineIdentity, EngineState
+from gossip.sync.actor_choice import EditAuthor
 from gossip.sync.anti_entropy import AntiEntropy
-from gossip.sync.commits import Commits
-from gossip.sync.health_push import Pulse
-from gossip.sync.holdback_queue import Intake
+from gossip.sync.commits import CommitPipeline
+from gossip.sync.health_push import HealthPush
+from gossip.sync.holdback_queue import HoldbackQueue
 from gossip.wire import codec
-from gossip.wire.messages import Delta, Digest, Hello, Message
+from gossip.wire.messages import Delta, Digest, Hello, WireMessage
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.document import Options
 from store.health.cells import Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.health.storage_format import decode_stream, encode_stream
 from store.health.streams import OwnStream
 from store.limits import LIMITS, Limit, limit
 from store.replica.auth.members import Member, Role
-from store.replica.checkpoint import decode_base
+from store.replica.checkpoint import decode_checkpoint
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, SignedEdit, decode_edit
 from store.replica.replica import Replica
@@ -75,8 +75,8 @@ class Link:
 
     up: bool = False
     generation: int = 0
-    under_way: int = 0
-    clear_ms: int = 0
+    in_flight: int = 0
+    last_arrival_ms: int = 0
 
 
 @dataclass
@@ -95,7 +95,7 @@ class Node:
     due_ms: int = 0
     running: Engine | None = None
     paused: bool = False
-    inbox: list[Event] = field(default_factory=list)
+    inbox: list[EngineEvent] = field(default_factory=list)
     reads: int = 0
     """How many bytes a millisecond it takes of what came: what comes faster waits. 0: everything at once."""
     unread: dict[str, list[MessageReceived]] = field(default_factory=dict)
@@ -106,7 +106,7 @@ class Node:
     alarms: list[Alarm] = field(default_factory=list)
     published: list[Publish] = field(default_factory=list)
     on_disk: set[Dot] = field(default_factory=set)
-    standings: list[tuple[int, str, Reporter]] = field(default_factory=list)
+    standings: list[tuple[int, str, Freshness]] = field(default_factory=list)
 
     @property
     def engine(self) -> Engine:
@@ -124,7 +124,7 @@ class World:
         self.scribe = scribe
         self.random = Random(seed)
         self.now = 1_000_000
-        self.loss = self.repeat = self.refuse = self.commit_failure = 0.0
+        self.loss = self.duplicate = self.refuse = self.commit_failure = 0.0
         self.jitter_ms = 0
         self.commit_ms = (1, 20)
         self.capacity = 16
@@ -171,14 +171,14 @@ class World:
         node.epoch += 1
         node.life += 1
         key = node.member.signing_key
-        base = decode_base(node.base) if node.base is not None else None
+        base = decode_checkpoint(node.base) if node.base is not None else None
         replica = Replica(cluster or node.cluster, self.scribe.verify, [decode_edit(raw) for raw in node.disk], base)
-        identity = Identity(
+        identity = EngineIdentity(
             node.name, node.member.actor, node.epoch, self.random.randbytes(16), lambda body: self.scribe.sign_with(key, body),
             self.scribe.verify, node.bootstrap, restored,
         )  # fmt: skip
         streams = {n: decode_stream(blob, self.now) for n, blob in node.streams.items() if n != node.name}
-        node.running = Engine(identity, replica, streams, Random(self.random.random()), self.now, collect_edits=self.collect_edits)
+        node.running = Engine(identity, replica, streams, Random(self.random.random()), self.now, compact_after_edits=self.collect_edits)
         node.paused, node.inbox, node.unread, node.links = False, [], {}, {}
         self._after(node, node.engine.start(self.now))
         node.due_ms = self.now + TICK_MS
@@ -187,7 +187,7 @@ class World:
     def kill(self, name: str) -> None:
         """As SIGKILL does: the kernel closes the connections; a commit under way is on the disk or is not."""
         node = self.nodes[name]
-        node.streams = {n: encode_stream(s) for n, s in node.engine.exchange.streams.items()}
+        node.streams = {n: encode_stream(s) for n, s in node.engine.health.streams.items()}
         node.running = None
         node.life += 1
         node.links = {}
@@ -233,7 +233,7 @@ class World:
 
     def calm(self) -> None:
         """End all faults but what is down, paused or cut."""
-        self.loss = self.repeat = self.refuse = self.commit_failure = 0.0
+        self.loss = self.duplicate = self.refuse = self.commit_failure = 0.0
         self.jitter_ms = 0
 
     def _label(self, node: Node) -> str:
@@ -251,7 +251,7 @@ class World:
         if link is not None and link.up:
             link.up = False
             link.generation += 1
-            link.under_way = 0
+            link.in_flight = 0
             self._later(self.random.randint(1, 5), node, lambda: self.dispatch(node, PeerDown(peer.member.curve_key)))
             self._connect_later(node, peer.member.curve_key, 100)
 
@@ -266,16 +266,16 @@ class World:
         if link is None or link.up or link.generation != generation:
             return
         if peer is None or peer.paused or not self._wired(node, peer) or not peer.engine.allowed(node.member.curve_key):
-            if peer is not None and self._wired(node, peer) and peer.engine.concerns(node.member.curve_key):
+            if peer is not None and self._wired(node, peer) and peer.engine.is_retired_key(node.member.curve_key):
                 self.dispatch(peer, Knocked(node.member.curve_key))
             self._connect_later(node, key, self.random.randint(200, 500))
             return
-        link.up, link.under_way, link.clear_ms = True, 0, 0
+        link.up, link.in_flight, link.last_arrival_ms = True, 0, 0
         self.dispatch(node, PeerUp(key))
 
-    def _transmit(self, node: Node, key: str, message: Message, frames: tuple[bytes, bytes]) -> bool:
+    def _transmit(self, node: Node, key: str, message: WireMessage, frames: tuple[bytes, bytes]) -> bool:
         link = node.links.get(key)
-        if link is None or not link.up or link.under_way >= self.capacity or self.random.random() < self.refuse:
+        if link is None or not link.up or link.in_flight >= self.capacity or self.random.random() < self.refuse:
             return False
         self.sent[type(message).__name__] += 1
         self.bytes_sent += len(frames[1])
@@ -284,14 +284,14 @@ class World:
             return True
         if isinstance(message, Delta):
             self.cells[peer.name] += sum(len(part.cells) for part in message.health)
-        copies = 0 if self.random.random() < self.loss else 2 if self.random.random() < self.repeat else 1
+        copies = 0 if self.random.random() < self.loss else 2 if self.random.random() < self.duplicate else 1
         for _ in range(copies):
             delay = self.random.randint(1, LATENCY_MS) + (self.random.randint(0, self.jitter_ms) if self.jitter_ms else 0)
             self._worst_delay_ms = max(self._worst_delay_ms, delay)
             arrival = self.now + delay
             if not self.jitter_ms:
-                arrival = link.clear_ms = max(arrival, link.clear_ms)
-            link.under_way += 1
+                arrival = link.last_arrival_ms = max(arrival, link.last_arrival_ms)
+            link.in_flight += 1
             self._at(arrival, partial(self._arrive, node, peer, (peer.life, link.generation), link, frames))
         return True
 
@@ -299,7 +299,7 @@ class World:
         life, generation = sent_in
         if link.generation != generation:
             return
-        link.under_way -= 1
+        link.in_flight -= 1
         if peer.life != life or peer.running is None:
             return
         if not peer.reads:
@@ -326,7 +326,7 @@ class World:
 
     # -- events and effects -------------------------------------------------------------------------------------------
 
-    def dispatch(self, node: Node, event: Event) -> None:
+    def dispatch(self, node: Node, event: EngineEvent) -> None:
         if node.running is None:
             return
         if node.paused:
@@ -336,8 +336,8 @@ class World:
         if self.now + node.running.tick_ms < node.due_ms:
             self._tick_at(node, self.now + node.running.tick_ms)
 
-    def _after(self, node: Node, effects: list[Effect]) -> None:
-        head = node.engine.exchange.own.stream.head
+    def _after(self, node: Node, effects: list[EngineEffect]) -> None:
+        head = node.engine.health.own.stream.head
         self._beats.setdefault((head.actor, head.epoch, head.beat), self.now)
         pending = list(effects)
         while pending:
@@ -345,7 +345,7 @@ class World:
             match effect:
                 case Send():
                     self._check_honest(node, effect.message)
-                    frames = codec.encode(effect.message, node.engine.identity.session)
+                    frames = codec.encode_message(effect.message, node.engine.identity.session)
                     for key in effect.keys:
                         if not self._transmit(node, key, effect.message, frames):
                             pending += node.engine.handle(SendRefused(key, effect.message), self.now)
@@ -375,7 +375,7 @@ class World:
                     node.alarms.append(effect)
                 case Publish():
                     node.published.append(effect)
-                    node.standings += [(self.now, name, node.engine.reporter(name, self.now)) for name in sorted(effect.standing)]
+                    node.standings += [(self.now, name, node.engine.freshness(name, self.now)) for name in sorted(effect.standing)]
 
     def _commit_done(self, commit: tuple[Node, int, tuple[SignedEdit, ...]]) -> None:
         if commit not in self._commits:
@@ -409,17 +409,17 @@ class World:
             node.disk.append(signed.raw)
             node.on_disk.add(signed.dot)
 
-    def _check_honest(self, node: Node, message: Message) -> None:
+    def _check_honest(self, node: Node, message: WireMessage) -> None:
         if isinstance(message, Delta) and not (message.push and not node.engine.mesh.view.full_mesh):
             assert all(decode_edit(raw).dot in node.on_disk for raw in message.edits[:20]), "sent before it is durable"
         elif isinstance(message, Digest):
-            floor = node.engine.replica.floor
+            floor = node.engine.replica.stable_clock
             for actor, counter in message.clock.items():
                 assert Dot(actor, counter) in node.on_disk or counter <= floor.get(actor, 0), "advertised before it is durable"
 
     def _check_ages(self, node: Node) -> None:
         slack = 8 * self._worst_delay_ms
-        for stream in node.engine.exchange.streams.values():
+        for stream in node.engine.health.streams.values():
             made = self._beats.get((stream.head.actor, stream.head.epoch, stream.head.beat))
             if stream.fresh and made is not None and stream.node != node.name:  # a restored node counts its own beats anew
                 assert stream.age_ms(self.now) >= self.now - made - slack, f"{node.name} takes {stream.node} for younger than it is"
@@ -483,25 +483,27 @@ class World:
 
     def converged(self, *names: str) -> bool:
         nodes = [self.nodes[n] for n in names] if names else self.up
-        first = nodes[0].engine.replica.fold
-        return all(n.engine.replica.fold.clock == first.clock and n.engine.replica.fold.state_hash == first.state_hash for n in nodes)
+        first = nodes[0].engine.replica.registers
+        return all(
+            n.engine.replica.registers.clock == first.clock and n.engine.replica.registers.state_hash == first.state_hash for n in nodes
+        )
 
     def shown(self, at: str, of: str) -> dict[str, str]:
-        stream = self.nodes[at].engine.exchange.streams.get(of)
+        stream = self.nodes[at].engine.health.streams.get(of)
         return {c.id: c.state for c in stream.cells()} if stream else {}
 
-    def sees(self, at: str, of: str) -> Reporter:
-        return self.nodes[at].engine.reporter(of, self.now)
+    def sees(self, at: str, of: str) -> Freshness:
+        return self.nodes[at].engine.freshness(of, self.now)
 
     def value(self, at: str, key: str) -> Options | None:
-        return self.nodes[at].engine.replica.fold.value(key)
+        return self.nodes[at].engine.replica.registers.value(key)
 
-    def all_see(self, standing: Reporter) -> bool:
+    def all_see(self, standing: Freshness) -> bool:
         return all(self.sees(a, n.name) is standing for a in self.nodes if self.nodes[a].running for n in self.up if n is not self.nodes[a])
 
     def settled(self) -> "World":
         """The world once everybody sees everybody."""
-        self.until(lambda: self.all_see(Reporter.FRESH), 10_000, "that all see all")
+        self.until(lambda: self.all_see(Freshness.FRESH), 10_000, "that all see all")
         assert self.converged()
         return self
 
@@ -535,46 +537,46 @@ class Parts:
         self.members = {member.name: member for member in members}
         key = scribe.signing_key("n1")
         replica = Replica(scribe.cluster, scribe.verify, [*edits, *log])
-        identity = Identity(
+        identity = EngineIdentity(
             "n1", scribe.actor("n1"), 1, b"boot-nonce-of-n1", lambda body: scribe.sign_with(key, body), scribe.verify, (), restored
         )
         counters: Counter[str] = Counter()
         own = OwnStream("n1", identity.actor, 1, identity.sign, now)
-        exchange = Exchange(own, {}, scribe.verify, counters)
-        self.state = State(identity, replica, Clocks(replica.fold.clock), exchange, counters, Random(1))
+        exchange = HealthStreams(own, {}, scribe.verify, counters)
+        self.state = EngineState(identity, replica, MemberClocks(replica.registers.clock), exchange, counters, Random(1))
         self.forgotten: list[str] = []
         self.mesh = Mesh(self.state, self.forgotten.append, now)
-        self.vitals = Vitals(self.state, self.mesh, now)
-        self.intake = Intake(replica, counters)
+        self.vitals = Heartbeats(self.state, self.mesh, now)
+        self.intake = HoldbackQueue(replica, counters)
         self.pull = AntiEntropy(self.state, self.mesh, self.intake)
-        self.authoring = Authoring(self.state, self.mesh, self.intake)
-        self.commits = Commits(self.state, self.mesh, self.intake, self.pull, self.authoring)
-        self.pulse = Pulse(self.state, self.mesh, self.pull, self.vitals, lambda: self.mesh.cloned, now)
-        self.upkeep = Upkeep(self.state, self.mesh, self.intake, self.pull, self.authoring, now, collect_edits=1)
-        self.mesh.follow()
-        self.vitals.follow(now)
+        self.authoring = EditAuthor(self.state, self.mesh, self.intake)
+        self.commits = CommitPipeline(self.state, self.mesh, self.intake, self.pull, self.authoring)
+        self.pulse = HealthPush(self.state, self.mesh, self.pull, self.vitals, lambda: self.mesh.cloned, now)
+        self.upkeep = LogMaintenance(self.state, self.mesh, self.intake, self.pull, self.authoring, now, compact_after_edits=1)
+        self.mesh.update_peers()
+        self.vitals.on_members_changed(now)
         self.state.effects.clear()
 
     def open(self, name: str, *, met: bool = True) -> Peer:
         """The connection to a member stands and its hello came; if `met`, it has also shown that its clock is this node's."""
         peer = self.mesh.by_name[name]
         nonce = name.encode().ljust(16, b".")
-        self.mesh.up(peer, self.now)
-        self.vitals.liveness.link_up(name)
-        assert self.mesh.listens(peer, nonce[:8], True, self.now)
-        self.mesh.greeted(peer, Hello(self.scribe.cluster, name, peer.actor, 1, 1, nonce, (EARLY_PROBES,)), self.now)
+        self.mesh.on_up(peer, self.now)
+        self.vitals.failure_detector.link_up(name)
+        assert self.mesh.accept_session(peer, nonce[:8], True, self.now)
+        self.mesh.on_hello(peer, Hello(self.scribe.cluster, name, peer.actor, 1, 1, nonce, (EARLY_PROBES,)), self.now)
         if met:
-            self.pull.note_digest(peer, Digest(self.state.clocks.hash, self.state.replica.fold.state_hash))
-        self.vitals.heard(name, self.now, direct=True)
+            self.pull.record_digest(peer, Digest(self.state.clocks.hash, self.state.replica.registers.state_hash))
+        self.vitals.record_alive(name, self.now, direct=True)
         self.state.effects.clear()
         return peer
 
     def commit(self, *edits: SignedEdit) -> None:
         """These edits are durable and folded."""
         self.state.replica.commit(*edits)
-        self.state.clocks.advance(self.state.replica.fold.clock)
+        self.state.clocks.advance(self.state.replica.registers.clock)
 
-    def effects(self) -> list[Effect]:
+    def effects(self) -> list[EngineEffect]:
         """What the parts have asked for since the last look."""
         effects, self.state.effects = self.state.effects, []
         return effects

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from gossip.causal_stability import clock_hash
-from gossip.peers.connections import MISHEARD_MS
+from gossip.peers.connections import CLONE_CONFIRM_MS
 from gossip.sync.actor_choice import Continuity
 from gossip.wire import codec
 from gossip.wire.messages import Alive, Digest
 from gossip.wire.transport import MessageReceived
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.limits import LIMITS, Limit
 from store.replica.auth.members import MemberState, Role, member_value
 from store.replica.edits import decode_edit
@@ -159,7 +159,7 @@ def test_the_health_of_a_restored_node_is_heard_again(world: Make) -> None:
     w.until(lambda: w.shown("n1", "n2") == w.shown("n3", "n2") == {"m1": "after"}, 15_000)
     assert w.nodes["n2"].engine.counters["epochs_moved"] == 1
     assert w.nodes["n2"].epoch > saved[2] + 1, "durably"
-    w.until(lambda: w.all_see(Reporter.FRESH), 5_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
 
 
 # -- cloned ---------------------------------------------------------------------------------------------------------------
@@ -185,7 +185,7 @@ def test_of_two_clones_the_newer_is_not_listened_to(world: Make) -> None:
     w.run(10_000)
     assert w.value("n1", "wwid/2") == lun("original")
     assert w.value("n1", "wwid/1") is None
-    assert w.sees("n1", "n2") is w.sees("n3", "n2") is Reporter.FRESH
+    assert w.sees("n1", "n2") is w.sees("n3", "n2") is Freshness.FRESH
     w.kill("n2")
     w.until(lambda: w.value("n1", "wwid/1") == lun("twin"), 60_000, "that the one that is left is heard, with what it wrote")
     w.until(lambda: twin.engine.continuity is not Continuity.CLONED, 20_000)
@@ -196,13 +196,13 @@ def test_a_clone_that_is_told_is_passive(world: Make) -> None:
     for name in ("n1", "n3"):
         hears = w.nodes["n2"].engine.peers[w.nodes[name].member.curve_key]
         for _ in range(5):
-            w.nodes["n2"].engine.mesh.heard_as(hears, b"another!", w.now)
-            w.now += MISHEARD_MS // 3
+            w.nodes["n2"].engine.mesh.record_accepted_session(hears, b"another!", w.now)
+            w.now += CLONE_CONFIRM_MS // 3
     assert w.nodes["n2"].engine.continuity is Continuity.CLONED
     assert w.nodes["n2"].rejected[w.edit("n2", {"wwid/1": lun("t")})].code == "cloned"
-    beat = w.nodes["n2"].engine.exchange.own.stream.head.beat
+    beat = w.nodes["n2"].engine.health.own.stream.head.beat
     w.run(200)
-    assert w.nodes["n2"].engine.exchange.own.stream.head.beat == beat, "its heart stands still"
+    assert w.nodes["n2"].engine.health.own.stream.head.beat == beat, "its heart stands still"
     w.until(lambda: w.nodes["n2"].engine.continuity is Continuity.SURE, 10_000, "that it is heard again")
     write(w, "n2", "wwid/1", "x")
 
@@ -212,7 +212,7 @@ def test_a_quick_restart_is_no_clone(world: Make) -> None:
     for _ in range(5):
         w.kill("n2")
         w.start("n2")
-        w.run(MISHEARD_MS + 2_000)
+        w.run(CLONE_CONFIRM_MS + 2_000)
     assert not any(node.codes()["clone"] or node.codes()["cloned"] for node in w.up)
 
 
@@ -266,7 +266,7 @@ def test_a_deletion_is_forgotten_and_nothing_comes_back(world: Make) -> None:
     w = restarted(w)
     write(w, "n1", "wwid/1", "a")
     request = w.edit("n2", {"wwid/1": None})
-    w.until(lambda: w.made("n2", request) and all("wwid/1" not in list(node.engine.replica.fold) for node in w.up), 60_000)
+    w.until(lambda: w.made("n2", request) and all("wwid/1" not in list(node.engine.replica.registers) for node in w.up), 60_000)
     w.run(30_000)
     assert w.converged()
     assert not any(node.engine.diverged for node in w.up)
@@ -287,7 +287,7 @@ def behind(world: Make, **more: Any) -> tuple[Any, Any]:
     for n in range(10):
         write(w, "n1", "wwid/1", f"a{n}")
     request = w.edit("n1", {"wwid/2": None})
-    w.until(lambda: w.made("n1", request) and "wwid/2" not in list(w.nodes["n1"].engine.replica.fold), 60_000)
+    w.until(lambda: w.made("n1", request) and "wwid/2" not in list(w.nodes["n1"].engine.replica.registers), 60_000)
     w.run(20_000)
     return w, saved
 
@@ -328,7 +328,7 @@ def test_its_own_edits_come_late_and_stand_as_conflicts(world: Make) -> None:
     w.heal()
     w.until(lambda: w.nodes["n3"].engine.caught_up and w.converged(), 30_000)
     for node in w.up:
-        fold = node.engine.replica.fold
+        fold = node.engine.replica.registers
         assert fold.conflicts == ["wwid/1", "wwid/2"]
         assert {str(s.value) for s in fold.siblings("wwid/1")} == {str(lun("a9")), str(lun("mine"))}
         assert w.value(node.name, "wwid/1") == lun("a9"), "what came since stays in force"
@@ -345,12 +345,12 @@ def test_late_edits_survive_a_kill_at_any_moment(world: Make) -> None:
         w.start("n3")
         write(w, "n3", "wwid/1", "mine")
         w.heal()
-        w.until(lambda: w.nodes["n3"].engine.catching_up is not None or w.nodes["n3"].engine.counters["snapshots_taken"], 10_000)  # noqa: B023
+        w.until(lambda: w.nodes["n3"].engine.snapshot_source is not None or w.nodes["n3"].engine.counters["snapshots_taken"], 10_000)  # noqa: B023
         w.run(moment)
         w.kill("n3")
         w.start("n3")
         w.until(lambda: w.nodes["n3"].engine.caught_up and w.converged(), 30_000)  # noqa: B023
-        assert w.nodes["n1"].engine.replica.fold.conflicts == ["wwid/1"], moment
+        assert w.nodes["n1"].engine.replica.registers.conflicts == ["wwid/1"], moment
 
 
 def test_an_observers_node_takes_a_snapshot_too(world: Make) -> None:
@@ -367,7 +367,7 @@ def test_an_observers_node_takes_a_snapshot_too(world: Make) -> None:
 def test_in_a_large_cluster_few_connections_carry_an_edit_to_all_at_once(world: Make, count: int) -> None:
     w = world(count, seed=1)
     w.check_ages = False
-    w.until(lambda: all(len(list(node.engine.mesh.open)) >= 5 for node in w.up), 20_000)
+    w.until(lambda: all(len(list(node.engine.mesh.open_peers)) >= 5 for node in w.up), 20_000)
     assert all(len(node.engine.peers) < 40 for node in w.up)
     w.run(2_000)
     request = w.edit("n7", {"wwid/1": lun("a")})
@@ -381,9 +381,9 @@ def test_a_member_outside_the_view_is_hosted_while_it_talks(world: Make) -> None
     w.check_ages = False
     w.run(3_000)
     engine = w.nodes["n1"].engine
-    outside = sorted(engine.mesh.watched - engine.mesh.view.peers)[0]
+    outside = sorted(engine.mesh.other_members - engine.mesh.view.peers)[0]
     key = w.nodes[outside].member.curve_key
-    w.nodes[outside].engine.mesh.host(w.nodes["n1"].member.curve_key, w.now)
+    w.nodes[outside].engine.mesh.add_guest(w.nodes["n1"].member.curve_key, w.now)
     w._after(w.nodes[outside], w.nodes[outside].engine._drain())
     w.until(lambda: key in engine.peers and engine.peers[key].open, 3_000)
     assert engine.peers[key].guest
@@ -393,9 +393,9 @@ def test_beyond_the_bound_the_guest_that_is_silent_longest_goes(world: Make, mon
     w = world(70, seed=1)
     mesh = w.nodes["n1"].engine.mesh
     monkeypatch.setitem(LIMITS, "guests", Limit(2, "connections", "few", "the longest silent one is dropped"))
-    keys = [w.nodes[name].member.curve_key for name in sorted(mesh.watched - mesh.view.peers)[:3]]
+    keys = [w.nodes[name].member.curve_key for name in sorted(mesh.other_members - mesh.view.peers)[:3]]
     for later, key in enumerate(keys):
-        assert mesh.host(key, w.now + later).guest
+        assert mesh.add_guest(key, w.now + later).guest
     assert {peer.key for peer in mesh.peers.values() if peer.guest} == set(keys[1:])
     assert w.nodes["n1"].engine.counters["guests_dropped"] == 1
 
@@ -406,9 +406,9 @@ def test_beyond_the_bound_the_guest_that_is_silent_longest_goes(world: Make, mon
 def test_a_floor_that_no_other_member_confirms_is_not_believed(world: Make) -> None:
     w = world(4, seed=1).settled()
     liar = w.nodes["n4"]
-    claimed = {**liar.engine.replica.fold.clock, w.scribe.actor("n1"): 10**6}
+    claimed = {**liar.engine.replica.registers.clock, w.scribe.actor("n1"): 10**6}
     digest = Digest(clock_hash(claimed), bytes(32), full=True, clock=claimed, floor=claimed, hears=w.nodes["n1"].engine.identity.session)
-    frames = codec.encode(digest, liar.engine.identity.session)
+    frames = codec.encode_message(digest, liar.engine.identity.session)
     w.dispatch(w.nodes["n1"], MessageReceived(liar.member.curve_key, *frames))
     assert w.nodes["n1"].engine.counters["snapshots_begun"] == 0
     write(w, "n1", "wwid/1", "a")
@@ -419,10 +419,10 @@ def test_one_that_lies_about_the_dead_does_not_make_their_cells_believed(world: 
     w = world(4, seed=1).settled()
     w.kill("n2")
     for _ in range(60):
-        frames = codec.encode(Alive("n2", 0), w.nodes["n4"].engine.identity.session)
+        frames = codec.encode_message(Alive("n2", 0), w.nodes["n4"].engine.identity.session)
         w.dispatch(w.nodes["n1"], MessageReceived(w.nodes["n4"].member.curve_key, *frames))
         w.run(400)
-    assert w.sees("n1", "n2") is not Reporter.FRESH, "at best it counts as up, and its cells read unknown"
+    assert w.sees("n1", "n2") is not Freshness.FRESH, "at best it counts as up, and its cells read unknown"
 
 
 def test_the_log_is_collected_again_once_the_one_that_blocked_it_is_retired(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:

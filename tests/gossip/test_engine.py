@@ -9,16 +9,17 @@ import pytest
 
 from gossip.causal_stability import clock_hash
 from gossip.engine import Engine
-from gossip.events import Alarm, Commit, CommitFailed, Committed, Effect, LocalEdit, LocalSnapshot, Publish, Rejected, Send, Tick
-from gossip.peers.connections import FAREWELL_MS
-from gossip.peers.failure_detector import Opinion
-from gossip.state import Identity
+from gossip.events import Alarm, Commit, CommitFailed, Committed, EngineEffect, LocalEdit, LocalSnapshot, Publish, Rejected, Send, Tick
+from gossip.peers.connections import DEPARTURE_GRACE_MS
+from gossip.peers.failure_detector import PeerStatus
+from gossip.state import EngineIdentity
 from gossip.wire import codec
-from gossip.wire.codec import encode
-from gossip.wire.messages import TYPES, Alive, Beat, Chunk, Delta, Digest, Fetch, Hello, Ping, Place, Pong, Probe
+from gossip.wire.codec import encode_message
+from gossip.wire.ed25519 import verify_signature
+from gossip.wire.messages import MESSAGE_TYPES, Alive, Beat, Chunk, Delta, Digest, Fetch, Hello, Ping, Pong, Probe, StreamVersion
 from gossip.wire.transport import MessageReceived
 from store.health.cells import Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.health.streams import OwnStream
 from store.limits import limit
 from store.replica.auth.authorization import CLUSTER_KEY
@@ -36,7 +37,7 @@ def lun(alias: str) -> dict[str, str]:
 def say(w: Any, source: str, target: str, message: Any, *, raw: tuple[bytes, bytes] | None = None) -> None:
     """Put a message straight into a node, as its transport would."""
     running = w.nodes[source].running
-    frames = raw or encode(message, running.identity.session if running else bytes(8))
+    frames = raw or encode_message(message, running.identity.session if running else bytes(8))
     w.dispatch(w.nodes[target], MessageReceived(w.nodes[source].member.curve_key, *frames))
 
 
@@ -61,7 +62,7 @@ def test_a_quiet_cluster_sees_itself_and_says_little(world: Make) -> None:
     for node in w.up:
         node.standings.clear()
     w.run(30_000)
-    assert w.all_see(Reporter.FRESH)
+    assert w.all_see(Freshness.FRESH)
     assert not any(node.alarms or node.standings for node in w.up)
     assert w.sent["Delta"] < 4 * 30 * 5
     assert w.sent["Digest"] < 4 * 30 * 3
@@ -74,9 +75,9 @@ def test_starting_flaps_nothing(world: Make) -> None:
     for node in w.up:
         for other in w.up:
             seen = [standing for _, name, standing in node.standings if name == other.name]
-            assert seen[-1] is Reporter.FRESH
-            assert seen.count(Reporter.FRESH) == 1, "once believed, always believed"
-            assert Reporter.SUSPECT not in seen
+            assert seen[-1] is Freshness.FRESH
+            assert seen.count(Freshness.FRESH) == 1, "once believed, always believed"
+            assert Freshness.SUSPECT not in seen
 
 
 def test_the_liveness_of_many_nodes_does_not_flap(world: Make) -> None:
@@ -116,12 +117,12 @@ def test_concurrent_edits_conflict_everywhere_and_a_resolve_ends_it(world: Make)
     winners = {tuple(w.value(n, "wwid/1").items()) for n in w.nodes}
     assert len(winners) == 1
     for node in w.up:
-        assert node.engine.replica.fold.conflicts == ["wwid/1"]
-    dots = tuple(s.dot for s in w.nodes["n4"].engine.replica.fold.siblings("wwid/1"))
+        assert node.engine.replica.registers.conflicts == ["wwid/1"]
+    dots = tuple(s.dot for s in w.nodes["n4"].engine.replica.registers.siblings("wwid/1"))
     w.edit("n4", {"wwid/1": lun("b")}, kind=RESOLVE, covers={"wwid/1": dots})
     w.run(1_000)
     for node in w.up:
-        assert node.engine.replica.fold.conflicts == []
+        assert node.engine.replica.registers.conflicts == []
         assert w.value(node.name, "wwid/1") == lun("b")
     assert w.converged()
 
@@ -131,7 +132,7 @@ def test_edits_that_follow_each_other_never_conflict(world: Make) -> None:
     for n in range(12):
         w.edit(f"n{n % 3 + 1}", {"defaults": {"x": str(n)}})
         w.run(100)
-        assert all(node.engine.replica.fold.conflicts == [] for node in w.up)
+        assert all(node.engine.replica.registers.conflicts == [] for node in w.up)
     assert all(w.value(n, "defaults") == {"x": "11"} for n in w.nodes)
 
 
@@ -152,7 +153,7 @@ def test_what_was_deleted_stays_deleted(world: Make) -> None:
 def test_after_any_faults_all_nodes_agree_and_nothing_is_lost(world: Make, seed: int) -> None:
     """Loss, repetition, reordering, refusals, failing disks, kills, partitions; edits and reports all the while."""
     w = world(5, seed=seed).settled()
-    w.loss, w.repeat, w.refuse, w.commit_failure, w.jitter_ms = 0.15, 0.1, 0.1, 0.2, 80
+    w.loss, w.duplicate, w.refuse, w.commit_failure, w.jitter_ms = 0.15, 0.1, 0.1, 0.2, 80
     names = list(w.nodes)
     for step in range(50):
         name = w.random.choice(names)
@@ -177,7 +178,7 @@ def test_after_any_faults_all_nodes_agree_and_nothing_is_lost(world: Make, seed:
         if w.nodes[name].running is None:
             w.start(name)
     w.until(w.converged, 20_000, "that all agree")
-    w.until(lambda: w.all_see(Reporter.FRESH), 20_000, "that all see all")
+    w.until(lambda: w.all_see(Freshness.FRESH), 20_000, "that all see all")
     w.check_accepted()
     for of in names:
         w.until(lambda of=of: all(w.shown(at, of) == w.shown(of, of) for at in names), 10_000, "that health is everywhere")
@@ -189,7 +190,7 @@ def test_after_any_faults_all_nodes_agree_and_nothing_is_lost(world: Make, seed:
 def test_both_sides_of_a_partition_work_and_merge_when_it_heals(world: Make) -> None:
     w = world(5, seed=1).settled()
     w.partition(["n1", "n2"], ["n3", "n4", "n5"])
-    w.until(lambda: w.sees("n1", "n3") is Reporter.OFFLINE and w.sees("n4", "n2") is Reporter.OFFLINE, 3_500)
+    w.until(lambda: w.sees("n1", "n3") is Freshness.OFFLINE and w.sees("n4", "n2") is Freshness.OFFLINE, 3_500)
     w.edit("n1", {"wwid/1": lun("left"), "wwid/2": lun("only-left")})
     w.edit("n4", {"wwid/1": lun("right"), "wwid/3": lun("only-right")})
     w.run(60_000)
@@ -200,10 +201,10 @@ def test_both_sides_of_a_partition_work_and_merge_when_it_heals(world: Make) -> 
     took = w.until(w.converged, 5_000)
     assert took < 5_000
     for node in w.up:
-        assert node.engine.replica.fold.conflicts == ["wwid/1"]
+        assert node.engine.replica.registers.conflicts == ["wwid/1"]
         assert w.value(node.name, "wwid/2") == lun("only-left")
         assert w.value(node.name, "wwid/3") == lun("only-right")
-    w.until(lambda: w.all_see(Reporter.FRESH), 5_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
 
 
 def test_a_one_way_partition_stops_nobody(world: Make) -> None:
@@ -213,7 +214,7 @@ def test_a_one_way_partition_stops_nobody(world: Make) -> None:
     w.edit("n1", {"wwid/1": lun("a")})
     w.until(lambda: w.value("n2", "wwid/1") == lun("a"), 5_000)
     w.run(20_000)
-    assert w.all_see(Reporter.FRESH), "the third vouches for the first"
+    assert w.all_see(Freshness.FRESH), "the third vouches for the first"
 
 
 def test_a_node_that_was_down_catches_up_from_a_thousand_edits(world: Make) -> None:
@@ -322,7 +323,7 @@ def test_what_is_held_back_is_tried_again_without_any_news(world: Make) -> None:
     w.commit_ms = (200, 200)
     w.commit_failure = 1.0
     mine = w.edit("n2", {"wwid/1": lun("mine")})
-    other = w.scribe.edit("n1", {"wwid/2": lun("other")}, n1.engine.replica.fold.clock)
+    other = w.scribe.edit("n1", {"wwid/2": lun("other")}, n1.engine.replica.registers.clock)
     say(w, "n1", "n2", Delta(edits=(other.raw,)))
     w.run(210)
     assert mine in n2.rejected
@@ -376,7 +377,7 @@ def test_what_this_nodes_role_forbids_is_refused_here(world: Make, role: Role, k
     request = w.edit("n2", {key: {"id": "c1"}})
     assert w.nodes["n2"].rejected[request].code == "forbidden"
     w.run(500)
-    assert w.nodes["n2"].member.actor not in w.nodes["n2"].engine.replica.fold.clock
+    assert w.nodes["n2"].member.actor not in w.nodes["n2"].engine.replica.registers.clock
 
 
 # -- caught up ------------------------------------------------------------------------------------------------------------
@@ -407,8 +408,8 @@ def test_a_node_that_learns_that_it_is_behind_is_not_caught_up_until_it_has_all(
     seen = []
     for _ in range(4_000):
         w.run(1)
-        deleted = "wwid/A" in n3.engine.replica.fold and w.value("n3", "wwid/A") is None
-        state = (deleted, n3.engine.replica.fold.clock == w.nodes["n1"].engine.replica.fold.clock, n3.engine.caught_up)
+        deleted = "wwid/A" in n3.engine.replica.registers and w.value("n3", "wwid/A") is None
+        state = (deleted, n3.engine.replica.registers.clock == w.nodes["n1"].engine.replica.registers.clock, n3.engine.caught_up)
         if not seen or seen[-1] != state:
             seen.append(state)
     assert any(deleted for deleted, _, _ in seen), "there was such a moment"
@@ -432,7 +433,7 @@ def test_a_new_node_is_not_caught_up_by_one_that_has_nothing(world: Make) -> Non
 
 def test_what_is_held_back_or_on_its_way_to_the_disk_is_lacking(world: Make) -> None:
     w = world(2).settled()
-    n2, clock = w.nodes["n2"], dict(w.nodes["n1"].engine.replica.fold.clock)
+    n2, clock = w.nodes["n2"], dict(w.nodes["n1"].engine.replica.registers.clock)
     w.mute.update({("n1", "n2"), ("n2", "n1")})
     first = w.scribe.edit("n1", {"wwid/1": lun("a")}, clock)
     second = w.scribe.edit("n1", {"wwid/1": lun("b")}, clock | {w.scribe.actor("n1"): first.dot.counter})
@@ -449,7 +450,7 @@ def test_what_is_held_back_or_on_its_way_to_the_disk_is_lacking(world: Make) -> 
 
 def test_one_edit_that_waits_for_nothing_real_is_not_lacking_for_ever(world: Make) -> None:
     w = world(3, seed=1).settled()
-    junk = w.scribe.edit("n2", {"defaults": {}}, dict(w.nodes["n1"].engine.replica.fold.clock) | {bytes(16): 9})
+    junk = w.scribe.edit("n2", {"defaults": {}}, dict(w.nodes["n1"].engine.replica.registers.clock) | {bytes(16): 9})
     say(w, "n2", "n1", Delta(edits=(junk.raw,)))
     assert not w.nodes["n1"].engine.caught_up
     w.run(31_000)
@@ -472,7 +473,7 @@ def test_a_member_that_claims_too_much_is_believed_until_it_goes(world: Make) ->
 def test_an_edit_that_could_not_be_written_is_lacking(world: Make) -> None:
     w = world(2, seed=1).settled()
     n2 = w.nodes["n2"]
-    edit = w.scribe.edit("n1", {"wwid/1": lun("a")}, w.nodes["n1"].engine.replica.fold.clock)
+    edit = w.scribe.edit("n1", {"wwid/1": lun("a")}, w.nodes["n1"].engine.replica.registers.clock)
     w.mute.update({("n1", "n2"), ("n2", "n1")})
     w.commit_failure = 1.0
     say(w, "n1", "n2", Delta(edits=(edit.raw,)))
@@ -578,7 +579,7 @@ def test_a_cell_that_no_peer_would_take_is_cut_down_here(world: Make) -> None:
     )
     w.dispatch(w.nodes["n1"], LocalSnapshot(bad))
     w.run(500)
-    found = {c.id: c for c in w.nodes["n2"].engine.exchange.streams["n1"].cells()}
+    found = {c.id: c for c in w.nodes["n2"].engine.health.streams["n1"].cells()}
     assert found["large"].state == "degraded"
     assert found["large"].reasons == ("path-lost", "truncated")
     assert found["odd"].reasons == ("truncated",)
@@ -591,12 +592,12 @@ def test_ages_count_from_the_reporters_beat(world: Make) -> None:
     w.report("n1", m1="healthy")
     w.run(5_000)
     for at in ("n2", "n3", "n4"):
-        assert w.nodes[at].engine.exchange.streams["n1"].age_ms(w.now) < 5_000
+        assert w.nodes[at].engine.health.streams["n1"].age_ms(w.now) < 5_000
     died = w.now
     w.kill("n1")
     w.run(20_000)
     for at in ("n2", "n3", "n4"):
-        assert w.now - died <= w.nodes[at].engine.exchange.streams["n1"].age_ms(w.now) <= w.now - died + 5_000
+        assert w.now - died <= w.nodes[at].engine.health.streams["n1"].age_ms(w.now) <= w.now - died + 5_000
 
 
 def test_a_restarted_node_believes_nothing_from_its_disk(world: Make) -> None:
@@ -610,16 +611,16 @@ def test_a_restarted_node_believes_nothing_from_its_disk(world: Make) -> None:
     w.start("n2")
     w.run(100)
     assert w.shown("n2", "n1") == {"m1": "healthy"}, "what it said last stays visible"
-    assert w.sees("n2", "n1") in (Reporter.OFFLINE, Reporter.UNHEARD)
+    assert w.sees("n2", "n1") in (Freshness.OFFLINE, Freshness.UNHEARD)
     w.start("n3")
     w.run(20_000)
-    assert w.sees("n2", "n1") is w.sees("n3", "n1") is Reporter.OFFLINE
+    assert w.sees("n2", "n1") is w.sees("n3", "n1") is Freshness.OFFLINE
     w.sent.clear()
     w.bytes_sent = 0
     w.run(10_000)
     assert w.bytes_sent < 60_000, "two nodes that know the same of a dead one have nothing to tell each other"
     w.start("n1")
-    w.until(lambda: w.all_see(Reporter.FRESH), 5_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
     assert w.shown("n2", "n1") == {}
 
 
@@ -648,14 +649,14 @@ def test_a_killed_node_is_offline_everywhere_within_three_seconds(world: Make, s
     w.run(2_000 + 333 * seed)
     w.kill("n2")
     others = [n for n in w.nodes if n != "n2"]
-    took = w.until(lambda: all(w.sees(n, "n2") is Reporter.OFFLINE for n in others), 3_000)
+    took = w.until(lambda: all(w.sees(n, "n2") is Freshness.OFFLINE for n in others), 3_000)
     assert took <= 3_000
     w.run(20_000)
     for name in others:
         seen = [standing for _, of, standing in w.nodes[name].standings if of == "n2"]
-        assert seen[-1] is Reporter.OFFLINE
-        assert seen.count(Reporter.OFFLINE) <= 2, "once offline at the start, once now"
-        assert all(w.sees(name, other) is Reporter.FRESH for other in others if other != name)
+        assert seen[-1] is Freshness.OFFLINE
+        assert seen.count(Freshness.OFFLINE) <= 2, "once offline at the start, once now"
+        assert all(w.sees(name, other) is Freshness.FRESH for other in others if other != name)
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -667,15 +668,15 @@ def test_a_silent_node_is_suspect_then_offline_then_back(world: Make, seed: int)
         node.standings.clear()
     w.pause("n2")
     others = [n for n in w.nodes if n != "n2"]
-    w.until(lambda: all(w.sees(n, "n2") is Reporter.OFFLINE for n in others), 10_000)
+    w.until(lambda: all(w.sees(n, "n2") is Freshness.OFFLINE for n in others), 10_000)
     for name in others:
         steps = [(t - start, s) for t, of, s in w.nodes[name].standings if of == "n2"]
-        assert [s for _, s in steps] == [Reporter.SUSPECT, Reporter.OFFLINE]
+        assert [s for _, s in steps] == [Freshness.SUSPECT, Freshness.OFFLINE]
         assert steps[0][0] >= 1_000
     w.run(30_000)
     w.check_ages = False  # what waited in the paused node's sockets is older than it says
     w.resume("n2")
-    w.until(lambda: w.all_see(Reporter.FRESH), 5_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
 
 
 def test_a_paused_observer_accuses_nobody(world: Make) -> None:
@@ -687,11 +688,11 @@ def test_a_paused_observer_accuses_nobody(world: Make) -> None:
     w.run(60_000)
     w.resume("n1")
     w.run(10_000)
-    accused = [s for _, _, s in w.nodes["n1"].standings if s in (Reporter.SUSPECT, Reporter.OFFLINE)]
+    accused = [s for _, _, s in w.nodes["n1"].standings if s in (Freshness.SUSPECT, Freshness.OFFLINE)]
     assert accused == []
-    w.until(lambda: w.all_see(Reporter.FRESH), 5_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
     w.kill("n3")
-    w.until(lambda: w.sees("n1", "n3") is Reporter.OFFLINE, 3_000, "that it sees a death right after")
+    w.until(lambda: w.sees("n1", "n3") is Freshness.OFFLINE, 3_000, "that it sees a death right after")
 
 
 def test_a_short_loss_of_a_link_accuses_nobody(world: Make) -> None:
@@ -715,14 +716,14 @@ def test_strangers_are_dropped_message_by_message(world: Make) -> None:
     say(w, "n9", "n1", Delta(edits=(w.scribe.edit("n9", {"defaults": {}}).raw,)))
     say(w, "n9", "n1", None, raw=(b"garbage", b""))
     assert w.nodes["n1"].engine.counters["messages_from_strangers"] == before.get("messages_from_strangers", 0) + 2
-    assert "n9" not in w.nodes["n1"].engine.exchange.streams
+    assert "n9" not in w.nodes["n1"].engine.health.streams
     assert not w.nodes["n1"].engine.allowed(stranger.member.curve_key)
 
 
 def test_nothing_is_taken_before_the_hello(world: Make) -> None:
     w = world(2, start=False)
     w.start("n1")
-    edit = w.scribe.edit("n2", {"defaults": {}}, w.nodes["n1"].engine.replica.fold.clock)
+    edit = w.scribe.edit("n2", {"defaults": {}}, w.nodes["n1"].engine.replica.registers.clock)
     say(w, "n2", "n1", Delta(edits=(edit.raw,)))
     w.run(100)
     assert w.nodes["n1"].engine.counters["messages_before_hello"] == 1
@@ -733,27 +734,27 @@ def test_nothing_is_taken_before_the_hello(world: Make) -> None:
 def test_a_member_that_is_out_is_dropped_everywhere(world: Make, state: MemberState) -> None:
     w = world(4, seed=1).settled()
     w.edit("n1", {"member/n3": member_value(w.scribe.member("n3", state=state))})
-    w.run(500 if state is MemberState.RETIRED else FAREWELL_MS + 1_000)
+    w.run(500 if state is MemberState.RETIRED else DEPARTURE_GRACE_MS + 1_000)
     for name in ("n1", "n2", "n4"):
         engine = w.nodes[name].engine
         assert not engine.allowed(w.nodes["n3"].member.curve_key)
         assert w.nodes["n3"].member.curve_key not in w.nodes[name].links
-        assert w.sees(name, "n3") is Reporter.LEFT
+        assert w.sees(name, "n3") is Freshness.LEFT
         before = engine.counters["messages_from_strangers"]
         say(w, "n3", name, Ping(1))
         assert engine.counters["messages_from_strangers"] == before + 1
-    late = w.scribe.edit("n3", {"wwid/1": lun("late")}, w.nodes["n3"].engine.replica.fold.clock)
+    late = w.scribe.edit("n3", {"wwid/1": lun("late")}, w.nodes["n3"].engine.replica.registers.clock)
     say(w, "n1", "n2", Delta(edits=(late.raw,)))
     relayed = "its edits are taken when a member relays them"
     w.until(lambda: all(w.nodes[n].engine.replica.has(late.dot) for n in ("n1", "n2", "n4")), 5_000, relayed)
     assert w.converged("n1", "n2", "n4")
     w.run(20_000)
-    assert w.sees("n1", "n3") is Reporter.LEFT
+    assert w.sees("n1", "n3") is Freshness.LEFT
 
 
 def test_a_retired_node_that_knows_it_is_read_only(world: Make) -> None:
     w = world(2).settled()
-    clock = dict(w.nodes["n1"].engine.replica.fold.clock)
+    clock = dict(w.nodes["n1"].engine.replica.registers.clock)
     edit = w.scribe.registration("n1", w.scribe.member("n2", state=MemberState.RETIRED), clock)
     say(w, "n1", "n2", Delta(edits=(edit.raw,)))
     w.run(100)
@@ -770,9 +771,9 @@ def test_garbage_from_a_member_is_counted_and_ends_in_expulsion_for_a_while(worl
     assert n1.engine.counters["messages_expelled"] == 30
     assert n1.codes()["bad-peer"] == 2
     w.run(100)
-    assert w.sees("n1", "n3") is Reporter.FRESH
+    assert w.sees("n1", "n3") is Freshness.FRESH
     peer = n1.engine.peers[w.nodes["n2"].member.curve_key]
-    w.until(lambda: w.all_see(Reporter.FRESH) and peer.open, 25_000, "that it is heard again")
+    w.until(lambda: w.all_see(Freshness.FRESH) and peer.open, 25_000, "that it is heard again")
 
 
 def test_oversized_messages_are_counted_apart(world: Make) -> None:
@@ -820,12 +821,12 @@ def test_lost_hellos_are_made_up_for(world: Make) -> None:
     w.run(2_000)
     assert not any(peer.open for node in w.up for peer in node.engine.peers.values())
     w.loss = 0.0
-    w.until(lambda: w.all_see(Reporter.FRESH), 10_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 10_000)
 
 
 def test_a_forged_edit_is_blamed_on_who_sent_it_and_hides_nothing(world: Make) -> None:
     w = world(3, seed=1).settled()
-    clock = dict(w.nodes["n1"].engine.replica.fold.clock)
+    clock = dict(w.nodes["n1"].engine.replica.registers.clock)
     forged = w.scribe.edit("n3", {"wwid/1": lun("evil")}, clock, signer="n2")
     say(w, "n2", "n1", Delta(edits=(forged.raw,)))
     assert w.nodes["n1"].engine.counters["messages_bad"] == 1
@@ -838,7 +839,7 @@ def test_a_forged_edit_is_blamed_on_who_sent_it_and_hides_nothing(world: Make) -
 
 def test_an_observer_fills_nobodys_log(world: Make) -> None:
     w = world(3, seed=1, roles={"n3": Role.OBSERVER}).settled()
-    clock, actor, raws = dict(w.nodes["n3"].engine.replica.fold.clock), w.scribe.actor("n3"), []
+    clock, actor, raws = dict(w.nodes["n3"].engine.replica.registers.clock), w.scribe.actor("n3"), []
     for n in range(300):
         raws.append(w.scribe.edit("n3", {f"wwid/{n}": lun("a")}, clock).raw)
         clock[actor] = n + 1
@@ -849,9 +850,9 @@ def test_an_observer_fills_nobodys_log(world: Make) -> None:
     for at in ("n1", "n2"):
         engine = w.nodes[at].engine
         assert len(engine.replica) == before
-        assert engine.replica.voided == 0
+        assert engine.replica.void_count == 0
         assert engine.counters["edits_refused"] >= 1
-        assert not engine._intake.waiting, "what builds on it is forgotten"
+        assert not engine._holdback.waiting, "what builds on it is forgotten"
         assert engine.caught_up
     request = w.edit("n2", {"wwid/1": lun("b")})
     w.run(500)
@@ -862,22 +863,22 @@ def test_an_observer_fills_nobodys_log(world: Make) -> None:
 @pytest.mark.parametrize("pieces", [1, 7, 300])
 def test_an_editor_fills_nobodys_log_with_what_is_beyond_its_rights(world: Make, pieces: int) -> None:
     w = world(3, seed=1, roles={"n3": Role.EDITOR}).settled()
-    clock, actor, raws = dict(w.nodes["n3"].engine.replica.fold.clock), w.scribe.actor("n3"), []
+    clock, actor, raws = dict(w.nodes["n3"].engine.replica.registers.clock), w.scribe.actor("n3"), []
     for n in range(300):
         raws.append(w.scribe.edit("n3", {CLUSTER_KEY: {"id": str(n)}}, clock).raw)
         clock[actor] = n + 1
     for start in range(0, 300, pieces):
         say(w, "n3", "n1", Delta(edits=tuple(raws[start : start + pieces])))
-    w.until(lambda: all(n.engine.replica.voided == limit("void_edits") for n in w.up), 10_000)
+    w.until(lambda: all(n.engine.replica.void_count == limit("void_edits") for n in w.up), 10_000)
     w.run(10_000)
-    assert {n.engine.replica.fold.clock[actor] for n in w.up} == {limit("void_edits")}
+    assert {n.engine.replica.registers.clock[actor] for n in w.up} == {limit("void_edits")}
     assert w.converged()
     assert w.nodes["n1"].engine.counters["edits_void"] == limit("void_edits")
 
 
 def test_edits_beyond_a_role_are_void_on_every_node_alike(world: Make) -> None:
     w = world(3, seed=1, roles={"n3": Role.EDITOR}).settled()
-    clock = dict(w.nodes["n3"].engine.replica.fold.clock)
+    clock = dict(w.nodes["n3"].engine.replica.registers.clock)
     edit = w.scribe.edit("n3", {"wwid/1": lun("a"), CLUSTER_KEY: {"id": "mine"}}, clock)
     say(w, "n3", "n1", Delta(edits=(edit.raw,)))
     w.until(lambda: all(n.engine.replica.has(edit.dot) for n in w.up), 5_000)
@@ -906,7 +907,7 @@ def test_a_joiner_gets_everything(world: Make) -> None:
     w.run(500)
     node = join(w, "n1", "n4")
     w.until(w.converged, 5_000)
-    w.until(lambda: w.all_see(Reporter.FRESH), 10_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 10_000)
     assert w.value("n4", "defaults") == {"x": "1"}
     assert w.shown("n4", "n1") == {"m1": "degraded"}
     assert node.engine.member is not None
@@ -966,11 +967,11 @@ def test_two_nodes_under_one_name_the_later_one_is_told_and_reads_only(world: Ma
     w.run(10_000)
     for node in w.up:
         assert node.engine.replica.registry.by_name["n9"].actor == earlier.member.actor
-        assert node.engine.replica.fold.conflicts == ["member/n9"]
+        assert node.engine.replica.registers.conflicts == ["member/n9"]
         if node not in (later, earlier):
-            assert w.sees(node.name, "n9") is Reporter.FRESH
-            assert w.nodes[node.name].engine.exchange.streams["n9"].head.actor == earlier.member.actor
-    dots = tuple(s.dot for s in w.nodes["n1"].engine.replica.fold.siblings("member/n9"))
+            assert w.sees(node.name, "n9") is Freshness.FRESH
+            assert w.nodes[node.name].engine.health.streams["n9"].head.actor == earlier.member.actor
+    dots = tuple(s.dot for s in w.nodes["n1"].engine.replica.registers.siblings("member/n9"))
     w.edit("n1", {"member/n9": member_value(earlier.member)}, kind=RESOLVE, covers={"member/n9": dots})
     w.run(1_000)
     assert all(not n.engine.allowed(later.member.curve_key) for n in w.up)
@@ -986,11 +987,11 @@ def test_a_death_is_seen_while_a_namesake_lives(world: Make) -> None:
     w.until(lambda: other.engine.name_taken or holder.engine.name_taken, 10_000)
     w.until(w.converged, 10_000)
     label = "b" if holder.engine.name_taken else "a"
-    w.until(lambda: all(w.sees(n, "n9") is Reporter.FRESH for n in ("n1", "n2", "n3")), 10_000)
+    w.until(lambda: all(w.sees(n, "n9") is Freshness.FRESH for n in ("n1", "n2", "n3")), 10_000)
     w.kill(label)
-    w.until(lambda: all(w.sees(n, "n9") is Reporter.OFFLINE for n in ("n1", "n2", "n3")), 3_000)
+    w.until(lambda: all(w.sees(n, "n9") is Freshness.OFFLINE for n in ("n1", "n2", "n3")), 3_000)
     w.run(10_000)
-    assert all(w.sees(n, "n9") is Reporter.OFFLINE for n in ("n1", "n2", "n3"))
+    assert all(w.sees(n, "n9") is Freshness.OFFLINE for n in ("n1", "n2", "n3"))
 
 
 def test_a_change_of_endpoint_and_of_key_is_followed(world: Make) -> None:
@@ -999,7 +1000,7 @@ def test_a_change_of_endpoint_and_of_key_is_followed(world: Make) -> None:
     w.edit("n1", {"member/n2": member_value(moved)})
     w.run(1_000)
     assert w.nodes["n3"].engine.peers[moved.curve_key].endpoint == "tcp://elsewhere:1"
-    w.until(lambda: w.all_see(Reporter.FRESH), 5_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
     rekeyed = msgspec.structs.replace(moved, curve_key="k" * 40)
     w.edit("n1", {"member/n2": member_value(rekeyed)})
     w.run(50)
@@ -1022,18 +1023,18 @@ def test_refused_sends_queue_nothing_and_the_cluster_still_converges(world: Make
     for node in w.up:
         assert len(node.engine._state.effects) == 0
         assert len(node.engine._commits._requests) == 0
-        assert not node.engine._intake.waiting
+        assert not node.engine._holdback.waiting
         assert node.engine.counters["sends_refused"] > 10
 
 
 def test_a_peer_that_takes_nothing_costs_one_digest_a_tick(world: Make) -> None:
     w = world(2, seed=1).settled()
     w.refuse = 1.0
-    handed: list[Effect] = []
+    handed: list[EngineEffect] = []
     original = w.nodes["n1"].engine.handle
 
-    def handle(event: Any, now: int) -> list[Effect]:
-        effects: list[Effect] = original(event, now)
+    def handle(event: Any, now: int) -> list[EngineEffect]:
+        effects: list[EngineEffect] = original(event, now)
         handed.extend(e for e in effects if isinstance(e, Send))
         return effects
 
@@ -1048,28 +1049,28 @@ def test_a_forged_beat_neither_silences_the_living_nor_keeps_the_dead_alive(worl
     w.run(2_000)
 
     def forge(number: int) -> None:
-        head = w.nodes["n1"].engine.exchange.streams["n2"].head
-        forged = beat(w.nodes["n1"].engine.exchange.streams["n2"], beat=max(number, head.beat + 1))
+        head = w.nodes["n1"].engine.health.streams["n2"].head
+        forged = beat(w.nodes["n1"].engine.health.streams["n2"], beat=max(number, head.beat + 1))
         say(w, "n3", "n1", Delta(beats={"n2": forged}))
-        say(w, "n3", "n1", digest(health={"n2": Place(forged.actor_tag, forged.epoch, forged.seq, forged.beat, bytes(4))}))
+        say(w, "n3", "n1", digest(health={"n2": StreamVersion(forged.actor_tag, forged.epoch, forged.seq, forged.beat, bytes(4))}))
 
     forge(2**53)
     w.run(20_000)
-    assert w.sees("n1", "n2") is Reporter.FRESH
+    assert w.sees("n1", "n2") is Freshness.FRESH
     assert w.nodes["n1"].engine.counters["beats_forged"] == 1
     w.kill("n2")
     for _ in range(20):
         w.run(1_000)
         forge(0)
         say(w, "n3", "n1", Alive("n2", 0))
-    assert w.nodes["n1"].engine.exchange.streams["n2"].age_ms(w.now) >= 20_000
-    assert w.sees("n1", "n2") in (Reporter.OFFLINE, Reporter.STALE)
+    assert w.nodes["n1"].engine.health.streams["n2"].age_ms(w.now) >= 20_000
+    assert w.sees("n1", "n2") in (Freshness.OFFLINE, Freshness.STALE)
 
 
 def test_many_forged_beats_in_a_message_are_their_senders_fault(world: Make) -> None:
     w = world(12, seed=1).settled()
     engine = w.nodes["n1"].engine
-    beats = {name: beat(stream, beat=2**53, signature=bytes(64)) for name, stream in engine.exchange.streams.items() if name != "n1"}
+    beats = {name: beat(stream, beat=2**53, signature=bytes(64)) for name, stream in engine.health.streams.items() if name != "n1"}
     say(w, "n2", "n1", Delta(beats=beats))
     assert engine.counters["beats_forged"] == limit("forged_beats") < len(beats)
     assert w.nodes["n1"].codes()["bad-peer"] == 1
@@ -1084,7 +1085,7 @@ def test_ages_and_traffic_of_an_idle_cluster(world: Make) -> None:
     ages = []
     for _ in range(60):
         w.run(500)
-        ages += [a.engine.exchange.streams[b.name].age_ms(w.now) for a in w.up for b in w.up if a is not b]
+        ages += [a.engine.health.streams[b.name].age_ms(w.now) for a in w.up for b in w.up if a is not b]
     ages.sort()
     assert ages[len(ages) // 2] < 2_500
     assert ages[len(ages) * 98 // 100] < 6_000
@@ -1117,20 +1118,20 @@ def test_a_flood_of_digests_is_answered_ten_times_a_second(world: Make) -> None:
     w.run(3_000)
     answers, _ = digests(w, "n2", "n1", 1_000, 1, digest())
     assert 2 * 5 <= answers <= 2 * 11 + 4
-    assert len(w.nodes["n1"].engine._pull.unanswered) <= 1
+    assert len(w.nodes["n1"].engine._anti_entropy.unanswered) <= 1
     w.run(500)
-    assert not w.nodes["n1"].engine._pull.unanswered
+    assert not w.nodes["n1"].engine._anti_entropy.unanswered
 
 
 def test_the_newest_digest_of_many_is_the_one_that_is_answered(world: Make) -> None:
     w = world(2, seed=1).settled()
     w.run(3_000)
     n1 = w.nodes["n1"]
-    own = dict(n1.engine.replica.fold.clock)
+    own = dict(n1.engine.replica.registers.clock)
     w.mute.add(("n1", "n2"))
     say(w, "n2", "n1", digest())
     say(w, "n2", "n1", digest())
-    say(w, "n2", "n1", digest(own, n1.engine.exchange.places()))
+    say(w, "n2", "n1", digest(own, n1.engine.health.places()))
     assert digests(w, "n2", "n1", 1, 300, Ping(1)) == (0, 0), "it lacks nothing any more"
     say(w, "n2", "n1", digest(own))
     say(w, "n2", "n1", digest(own))
@@ -1147,7 +1148,7 @@ def test_health_too_large_is_cut_and_reported_once(world: Make, monkeypatch: pyt
         w.dispatch(w.nodes["n1"], LocalSnapshot(cells))
         w.run(600)
     assert w.nodes["n1"].codes() == {"health-cut": 1}
-    found = w.nodes["n2"].engine.exchange.streams["n1"].entries["multipath.map", "m7"].cell
+    found = w.nodes["n2"].engine.health.streams["n1"].entries["multipath.map", "m7"].cell
     assert (found.state, found.reasons, found.detail) == ("s2", ("truncated",), {})
 
 
@@ -1167,7 +1168,7 @@ def test_health_that_is_refused_for_its_size_is_not_sent_again_and_again(world: 
     w.run(20_000)
     assert w.bytes_sent < 40_000
     assert w.nodes["n2"].codes() == {"health-oversized": 1}
-    assert w.sees("n2", "n1") is Reporter.STALE
+    assert w.sees("n2", "n1") is Freshness.STALE
 
 
 def test_equivocation_is_reported_once(world: Make) -> None:
@@ -1175,7 +1176,7 @@ def test_equivocation_is_reported_once(world: Make) -> None:
     w.report("n1", m1="healthy")
     w.run(1_000)
     n1 = w.nodes["n1"]
-    head = n1.engine.exchange.own.stream.head
+    head = n1.engine.health.own.stream.head
     twin = OwnStream("n1", head.actor, head.epoch, lambda body: w.scribe.sign("n1", body), w.now)
     for n in range(head.seq):
         twin.report([Cell("multipath.map", "m1", f"other{n}")], w.now)
@@ -1187,7 +1188,7 @@ def test_equivocation_is_reported_once(world: Make) -> None:
 
 def test_a_state_that_was_damaged_in_memory_is_worked_out_anew(world: Make) -> None:
     w = world(2, seed=1).settled()
-    w.nodes["n2"].engine.replica.fold._hash += 1
+    w.nodes["n2"].engine.replica.registers._hash += 1
     w.until(lambda: w.nodes["n2"].engine.counters["states_refolded"] == 1, 10_000)
     w.run(5_000)
     assert w.converged()
@@ -1228,7 +1229,7 @@ def test_a_hostile_member_neither_stops_nor_bloats_a_node(world: Make, seed: int
     engine = n1.engine
     for n in range(400):
         tag, position = random.choice([n2.member.actor[:4], random.randbytes(4)]), [random.randrange(9) for _ in range(3)]
-        place, junk_beat = Place(tag, *position, tag), Beat(tag, *position, b"", 0, bytes(64))
+        place, junk_beat = StreamVersion(tag, *position, tag), Beat(tag, *position, b"", 0, bytes(64))
         junk = w.scribe.edit(f"x{n}", {"defaults": {}}, {random.randbytes(16): 2**50})
         signed = OwnStream("n2", n2.member.actor, 7, lambda body: w.scribe.sign("n2", body), 0)
         signed.report([Cell(str(n), str(m), "s") for m in range(4)], 0)
@@ -1249,10 +1250,10 @@ def test_a_hostile_member_neither_stops_nor_bloats_a_node(world: Make, seed: int
         )  # fmt: skip
         say(w, "n2", "n1", message)
         w.run(5)
-    assert len(engine._intake._held) <= limit("hold_back_edits")
-    assert len(engine._vitals._probing) <= 256
-    assert sum(a.size for a in engine.exchange._assemblies.values()) <= limit("stream_bytes")
-    assert set(engine.exchange.streams) <= {"n1", "n2", "n3"}
+    assert len(engine._holdback._queue) <= limit("hold_back_edits")
+    assert len(engine._heartbeats._probing) <= 256
+    assert sum(a.size for a in engine.health._assemblies.values()) <= limit("stream_bytes")
+    assert set(engine.health.streams) <= {"n1", "n2", "n3"}
     w.edit("n3", {"wwid/1": lun("works")})
     w.run(2_000)
     assert w.value("n1", "wwid/1") == lun("works")
@@ -1263,7 +1264,7 @@ def test_a_hostile_member_neither_stops_nor_bloats_a_node(world: Make, seed: int
 
 def test_one_edit_cannot_use_up_all_lamport_numbers(world: Make) -> None:
     w = world(2).settled()
-    clock = dict(w.nodes["n1"].engine.replica.fold.clock)
+    clock = dict(w.nodes["n1"].engine.replica.registers.clock)
     edit = w.scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
     body = msgspec.msgpack.encode(msgspec.structs.replace(edit.edit, lamport=2**53))
     raw = msgspec.msgpack.encode((body, w.scribe.sign("n2", body)))
@@ -1277,7 +1278,7 @@ def test_one_edit_cannot_use_up_all_lamport_numbers(world: Make) -> None:
 
 
 def lone(scribe: Any, *log: Any, name: str = "n1") -> Engine:
-    identity = Identity(name, scribe.actor(name), 1, bytes(16), lambda body: scribe.sign(name, body), scribe.verify)
+    identity = EngineIdentity(name, scribe.actor(name), 1, bytes(16), lambda body: scribe.sign(name, body), scribe.verify)
     return Engine(identity, Replica("c1", scribe.verify, log), {}, Random(1), 0)
 
 
@@ -1287,7 +1288,7 @@ def test_a_lone_engine_needs_nobody(scribe: Any) -> None:
     (commit,) = engine.handle(LocalEdit(1, {"defaults": {"x": "1"}}, 0.0), 0)
     assert isinstance(commit, Commit)
     effects = engine.handle(Committed(commit.batch), 5)
-    assert engine.replica.fold.value("defaults") == {"x": "1"}
+    assert engine.replica.registers.value("defaults") == {"x": "1"}
     assert not any(isinstance(e, Send) for e in effects)
     for now in range(0, 20_000, 250):
         assert not any(isinstance(e, Send | Alarm) for e in engine.handle(Tick(), now))
@@ -1298,7 +1299,7 @@ def test_every_class_of_messages_is_taken_by_one_part(scribe: Any) -> None:
     parts = [part.handlers for part in vars(engine).values() if hasattr(part, "handlers")]
     own = engine._handlers.keys() - {kind for handlers in parts for kind in handlers}
     assert len(own) + sum(map(len, parts)) == len(engine._handlers), "two parts take the same"
-    assert engine._handlers.keys() | {Hello} == set(TYPES.values())
+    assert engine._handlers.keys() | {Hello} == set(MESSAGE_TYPES.values())
 
 
 def test_a_failed_commit_leaves_the_engine_as_it_was(scribe: Any) -> None:
@@ -1309,7 +1310,7 @@ def test_a_failed_commit_leaves_the_engine_as_it_was(scribe: Any) -> None:
     assert engine.handle(LocalEdit(2, {"defaults": {"x": "2"}}, 0.0), 0) == []
     effects = engine.handle(CommitFailed(commit.batch, "disk full"), 5)
     assert [e.request for e in effects if isinstance(e, Rejected)] == [1, 2]
-    assert engine.replica.fold.value("defaults") is None
+    assert engine.replica.registers.value("defaults") is None
     (again,) = engine.handle(LocalEdit(3, {"defaults": {"x": "3"}}, 0.0), 10)
     assert isinstance(again, Commit)
     assert again.batch[0].dot == dot, "it was never shown to anybody, so the position is free"
@@ -1317,9 +1318,9 @@ def test_a_failed_commit_leaves_the_engine_as_it_was(scribe: Any) -> None:
 
 def test_the_standing_of_who_is_no_member(scribe: Any) -> None:
     engine = lone(scribe, scribe.founding("n1"))
-    assert engine.reporter("n1", 0) is Reporter.FRESH
-    assert engine.reporter("zz", 0) is Reporter.LEFT
-    assert engine.liveness.opinion("zz") is Opinion.OFFLINE
+    assert engine.freshness("n1", 0) is Freshness.FRESH
+    assert engine.freshness("zz", 0) is Freshness.LEFT
+    assert engine.failure_detector.status("zz") is PeerStatus.OFFLINE
 
 
 def test_a_node_that_observes_nothing_any_more_stops_its_heart(scribe: Any) -> None:
@@ -1330,11 +1331,11 @@ def test_a_node_that_observes_nothing_any_more_stops_its_heart(scribe: Any) -> N
         if now == 3_000:
             engine.handle(LocalSnapshot((Cell("k", "i", "healthy"),)), now)
         engine.handle(Tick(), now)
-        beats.append((now, engine.exchange.own.stream.head.beat))
+        beats.append((now, engine.health.own.stream.head.beat))
     last = max(now for (now, beat), (_, before) in zip(beats[1:], beats, strict=False) if beat > before)
     assert 7_000 <= last <= 8_500
-    assert engine.reporter("n1", 20_000) is Reporter.FRESH
-    assert engine.reporter("n1", 40_000) is Reporter.STALE
+    assert engine.freshness("n1", 20_000) is Freshness.FRESH
+    assert engine.freshness("n1", 40_000) is Freshness.STALE
 
 
 def test_real_signatures_work_end_to_end(scribe: Any) -> None:
@@ -1355,24 +1356,26 @@ def test_real_signatures_work_end_to_end(scribe: Any) -> None:
     signed = seal(founding, body, pairs["n1"].sign(body))
     engines = {}
     for name, pair in pairs.items():
-        replica = Replica("c1", keys.verify)
+        replica = Replica("c1", verify_signature)
         assert replica.admit(signed).name == "READY"
         replica.commit(signed)
-        engines[name] = Engine(Identity(name, members[name].actor, 1, bytes(16), pair.sign, keys.verify), replica, {}, Random(1), 0)
+        engines[name] = Engine(
+            EngineIdentity(name, members[name].actor, 1, bytes(16), pair.sign, verify_signature), replica, {}, Random(1), 0
+        )
         engines[name].start(0)
     (commit,) = engines["n1"].handle(LocalEdit(1, {"defaults": {"x": "1"}}, 0.0), 0)
     assert isinstance(commit, Commit)
     engines["n1"].handle(Committed(commit.batch), 0)
-    engines["n1"].exchange.own.report([Cell("k", "i", "healthy")], 0)
+    engines["n1"].health.own.report([Cell("k", "i", "healthy")], 0)
     hello = Hello("c1", "n1", members["n1"].actor, 1, 1, bytes(16))
-    delta = Delta(edits=(commit.batch[0].raw,), health=tuple(engines["n1"].exchange.deltas("n1", None, 0)))
+    delta = Delta(edits=(commit.batch[0].raw,), health=tuple(engines["n1"].health.deltas("n1", None, 0)))
     n2 = engines["n2"]
-    effects: list[Effect] = []
+    effects: list[EngineEffect] = []
     for message in (hello, delta):
-        effects = n2.handle(MessageReceived(pairs["n1"].mesh_public, *encode(message)), 1)
+        effects = n2.handle(MessageReceived(pairs["n1"].mesh_public, *encode_message(message)), 1)
     (taken,) = [e for e in effects if isinstance(e, Commit)]
     n2.handle(Committed(taken.batch), 2)
-    assert n2.replica.fold.value("defaults") == {"x": "1"}
-    assert [c.state for c in n2.exchange.streams["n1"].cells()] == ["healthy"]
+    assert n2.replica.registers.value("defaults") == {"x": "1"}
+    assert [c.state for c in n2.health.streams["n1"].cells()] == ["healthy"]
     forged = decode_edit(commit.batch[0].raw.replace(b"\xa1x\xa11", b"\xa1x\xa19"))
     assert n2.replica.signer(forged) is None

@@ -15,12 +15,12 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from gossip.causal_stability import clock_hash
 from gossip.wire import codec
-from gossip.wire.keys import verify
-from gossip.wire.messages import TYPES, Digest, Message, class_name
+from gossip.wire.ed25519 import verify_signature
+from gossip.wire.messages import MESSAGE_TYPES, Digest, WireMessage, class_name
 from scripts.golden import frames, sample_members
-from scripts.golden.__main__ import DIRECTORIES, EDITS, FRAMES, SUMS, main
+from scripts.golden.__main__ import DIRECTORIES, EDITS_DIRECTORY, FRAMES, SUMS, main
 from store.health.cells import Cell
-from store.health.streams import CellEntry, Head, HealthStream, head_body, hold_own, map_hash, mark
+from store.health.streams import CellEntry, Head, HealthStream, digest_entry, head_body, map_hash, store_own_entry
 from store.replica import snapshot
 from store.replica.edits import decode_edit, encode_body, seal
 from store.replica.feature_level import KIND_LEVELS
@@ -65,8 +65,8 @@ def differences(expected: Any, found: Any, where: str = "") -> Iterator[str]:
 
 
 def test_differences_are_found() -> None:
-    ping = frames.messages()["hello"]
-    told = msgspec.json.decode(sample_members.told(ping))
+    ping = frames.sample_messages()["hello"]
+    told = msgspec.json.decode(sample_members.json_file(ping))
     assert not list(differences(told, ping))
     assert list(differences(told | {"name": "n2"}, ping)) == [".name: 'n1' where 'n2' was"]
     assert list(differences(told | {"more": 1}, ping)) == [".more: gone"]
@@ -88,8 +88,8 @@ def test_no_golden_file_was_changed_and_none_is_without_a_hash() -> None:
 
 def test_this_version_has_golden_files_of_every_class_and_kind() -> None:
     named = {content(path)["class"] for path in files("frames", ".frames") if path.parent.name == FRAMES}
-    assert named == set(map(class_name, TYPES.values())), "run python -m scripts.golden frames"
-    kinds = {content(path)["edit"]["kind"] for path in files("edits", ".edit") if path.parent.name == EDITS}
+    assert named == set(map(class_name, MESSAGE_TYPES.values())), "run python -m scripts.golden frames"
+    kinds = {content(path)["edit"]["kind"] for path in files("edits", ".edit") if path.parent.name == EDITS_DIRECTORY}
     assert kinds == KIND_LEVELS.keys() | {"merge-9"}
     assert all(list((DIRECTORY / name).glob("*.json")) for name in DIRECTORIES)
 
@@ -123,10 +123,10 @@ def test_a_golden_file_is_never_made_anew(tmp_path: Path, capsys: pytest.Capture
 # -- messages ---------------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("kind", TYPES.values())
-def test_of_every_class_a_message_can_be_made_from_its_declaration(kind: type[Message]) -> None:
-    message = frames.filled(msgspec.inspect.type_info(kind))
-    assert codec.decode(*codec.encode(message)) == message
+@pytest.mark.parametrize("kind", MESSAGE_TYPES.values())
+def test_of_every_class_a_message_can_be_made_from_its_declaration(kind: type[WireMessage]) -> None:
+    message = frames.filled_value(msgspec.inspect.type_info(kind))
+    assert codec.decode_message(*codec.encode_message(message)) == message
     assert all(getattr(message, name) for name in message.__struct_fields__), "nothing is left empty"
 
 
@@ -134,14 +134,14 @@ def test_of_every_class_a_message_can_be_made_from_its_declaration(kind: type[Me
 def test_frames_say_what_they_always_said(path: Path) -> None:
     told, data = content(path), path.read_bytes()
     header, body = data[: codec.HEADER_BYTES], data[codec.HEADER_BYTES :]
-    message = codec.decode(header, body)
+    message = codec.decode_message(header, body)
     assert class_name(type(message)) == told["class"]
     assert codec.session_of(header).hex() == told["session"]
     assert list(differences(told["message"], message)) == []
     if isinstance(message, Digest) and message.full:
         assert clock_hash(message.clock) == message.clock_hash
     if path.parent.name == FRAMES:
-        assert codec.encode(message, codec.session_of(header)) == (header, body)
+        assert codec.encode_message(message, codec.session_of(header)) == (header, body)
 
 
 # -- edits ------------------------------------------------------------------------------------------------------------------
@@ -153,10 +153,10 @@ def test_an_edit_says_what_it_always_said_and_its_signature_holds(path: Path) ->
     assert list(differences(told["edit"], signed.edit)) == []
     assert signed.signature.hex() == told["signature"]
     Ed25519PublicKey.from_public_bytes(bytes.fromhex(told["signed_by"])).verify(signed.signature, signed.body)
-    assert verify(bytes.fromhex(told["signed_by"]), signed.body, signed.signature)
+    assert verify_signature(bytes.fromhex(told["signed_by"]), signed.body, signed.signature)
     unknown = {name: value for name, value in msgspec.msgpack.decode(signed.body).items() if name not in told["edit"]}
     assert unknown == told["unknown"]
-    if path.parent.name == EDITS and not unknown:
+    if path.parent.name == EDITS_DIRECTORY and not unknown:
         assert encode_body(signed.edit) == signed.body
         assert seal(signed.edit, signed.body, signed.signature).raw == path.read_bytes()
 
@@ -164,11 +164,11 @@ def test_an_edit_says_what_it_always_said_and_its_signature_holds(path: Path) ->
 @pytest.mark.parametrize("name", sorted(path.name for path in DIRECTORY.glob("edits-*")))
 def test_all_edits_of_a_version_are_taken(name: str) -> None:
     edits = sorted((decode_edit(path.read_bytes()) for path in (DIRECTORY / name).glob("*.edit")), key=lambda signed: signed.edit.wall)
-    replica = Replica(sample_members.CLUSTER, verify)
+    replica = Replica(sample_members.CLUSTER, verify_signature)
     for signed in edits:
         assert replica.admit(signed) is Admission.READY
         replica.commit(signed)
-    assert list(replica.raws()) == [signed.raw for signed in edits]
+    assert list(replica.raw_edits()) == [signed.raw for signed in edits]
 
 
 # -- health -----------------------------------------------------------------------------------------------------------------
@@ -180,14 +180,14 @@ def test_what_a_node_signs_of_its_health_is_what_it_always_was(path: Path) -> No
     head = told["head"]
     position = Head(bytes.fromhex(head["actor"]), head["epoch"], head["seq"], head["beat"], bytes.fromhex(head["clock_tag"]))
     entries = [CellEntry(entry["seq"], msgspec.convert(entry["cell"], Cell)) for entry in told["entries"]]
-    marks = [mark(entry) for entry in entries]
+    marks = [digest_entry(entry) for entry in entries]
     assert map_hash(sorted(each.digest for each in marks)).hex() == told["map_hash"]
     assert sum(each.size for each in marks) == told["size"]
     signature = bytes.fromhex(told["signature"])
     Ed25519PublicKey.from_public_bytes(bytes.fromhex(told["signed_by"])).verify(signature, path.read_bytes())
     assert head_body(told["node"], position, bytes.fromhex(told["map_hash"]), told["size"]) == path.read_bytes()
     stream = HealthStream(told["node"], position)
-    stream.hold({entry.cell.key: hold_own(entry) for entry in entries})
+    stream.set_entries({entry.cell.key: store_own_entry(entry) for entry in entries})
     assert stream.delta(None, 0).body == path.read_bytes()
 
 
@@ -198,9 +198,9 @@ def test_what_a_node_signs_of_its_health_is_what_it_always_was(path: Path) -> No
 def test_a_snapshot_leads_to_the_state_that_it_always_led_to(path: Path) -> None:
     told = content(path)
     trusted = {bytes.fromhex(who): bytes.fromhex(key) for who, key in told["trusted"].items()}
-    found = snapshot.read_snapshot(path.read_bytes(), sample_members.CLUSTER, verify, trusted)
-    replica = Replica(sample_members.CLUSTER, verify, found.log, found.base)
-    assert list(differences(told["clock"], replica.fold.clock)) == list(differences(told["floor"], dict(replica.floor))) == []
+    found = snapshot.read_snapshot(path.read_bytes(), sample_members.CLUSTER, verify_signature, trusted)
+    replica = Replica(sample_members.CLUSTER, verify_signature, found.log, found.checkpoint)
+    assert list(differences(told["clock"], replica.registers.clock)) == list(differences(told["floor"], dict(replica.stable_clock))) == []
     assert len(replica) == told["kept"]
-    assert replica.fold.state_hash.hex() == told["state_hash"]
-    assert {key: [s.value for s in replica.fold.siblings(key)] for key in replica.fold} == told["values"]
+    assert replica.registers.state_hash.hex() == told["state_hash"]
+    assert {key: [s.value for s in replica.registers.siblings(key)] for key in replica.registers} == told["values"]

@@ -12,9 +12,9 @@ from gossip.engine import Engine
 from gossip.events import (
     Alarm,
     Committed,
-    Effect,
+    EngineEffect,
+    EngineEvent,
     EpochSet,
-    Event,
     LocalEdit,
     LocalSnapshot,
     Publish,
@@ -25,11 +25,11 @@ from gossip.events import (
     SetEpoch,
     Tick,
 )
-from gossip.recording.recorder import Image, Options, Recording, load, take_image
-from gossip.runner import Runner, boottime_ms, until_mark
-from gossip.state import Identity
+from gossip.recording.recorder import EngineImage, EngineOptions, Recording, initial_image, load_recording
+from gossip.runner import Runner, aligned_delay, boottime_ms
+from gossip.state import EngineIdentity
 from gossip.wire import codec
-from gossip.wire.messages import Delta, Digest, Hello, Message, Ping
+from gossip.wire.messages import Delta, Digest, Hello, Ping, WireMessage
 from gossip.wire.transport import Frames, MessageReceived, PeerUp
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import Cell
@@ -47,7 +47,7 @@ class FakeTransport:
     def __init__(self) -> None:
         self.takes = True
         self.calls: list[tuple[str, ...]] = []
-        self.sent: list[tuple[str, Message]] = []
+        self.sent: list[tuple[str, WireMessage]] = []
         self.asked = 0
 
     def add_peer(self, key: str, endpoint: str) -> None:
@@ -56,13 +56,13 @@ class FakeTransport:
     def remove_peer(self, key: str) -> None:
         self.calls.append(("remove", key))
 
-    def remake(self, key: str) -> None:
+    def reconnect(self, key: str) -> None:
         self.calls.append(("remake", key))
 
     def send(self, key: str, frames: Frames) -> bool:
         self.asked += 1
         if self.takes:
-            self.sent.append((key, codec.decode(*frames)))
+            self.sent.append((key, codec.decode_message(*frames)))
         return self.takes
 
     def close(self) -> None:
@@ -108,7 +108,7 @@ class Bench:
     def __init__(self, scribe: Any) -> None:
         self.scribe = scribe
         log = [scribe.founding("n1"), scribe.registration("n1", scribe.member("n2"), {scribe.actor("n1"): 1})]
-        identity = Identity("n1", scribe.actor("n1"), 1, b"session1nonce...", lambda body: scribe.sign("n1", body), scribe.verify)
+        identity = EngineIdentity("n1", scribe.actor("n1"), 1, b"session1nonce...", lambda body: scribe.sign("n1", body), scribe.verify)
         self.engine = Engine(identity, Replica("c1", scribe.verify, log), {}, Random(1), boottime_ms())
         self.transport, self.log = FakeTransport(), FakeLog()
         self.published: list[Publish] = []
@@ -125,16 +125,16 @@ class Bench:
         """The peer is there, both ways."""
         self.runner.dispatch(PeerUp(self.peer.curve_key))
         self.hear(Hello("c1", "n2", self.peer.actor, 1, 1, bytes(16)))
-        clock = dict(self.engine.replica.fold.clock)
+        clock = dict(self.engine.replica.registers.clock)
         self.hear(self.digest(clock))
 
     def digest(self, clock: dict[bytes, int]) -> Digest:
         """What the peer has, and that it listens to this node."""
-        state = self.engine.replica.fold.state_hash
+        state = self.engine.replica.registers.state_hash
         return Digest(clock_hash(clock), state, full=True, clock=clock, answer=True, hears=self.engine.identity.session)
 
-    def hear(self, message: Message) -> None:
-        self.runner.dispatch(MessageReceived(self.peer.curve_key, *codec.encode(message)))
+    def hear(self, message: WireMessage) -> None:
+        self.runner.dispatch(MessageReceived(self.peer.curve_key, *codec.encode_message(message)))
 
     def kinds(self) -> list[str]:
         return [type(message).__name__ for _, message in self.transport.sent]
@@ -168,8 +168,8 @@ async def test_it_connects_to_the_members_and_ticks(bench: Bench) -> None:
     assert bench.transport.calls == [("add", bench.peer.curve_key, bench.peer.endpoint)]
     bench.meet()
     bench.transport.sent.clear()
-    beat = bench.engine.exchange.own.stream.head.beat
-    await bench.until(lambda: bench.engine.exchange.own.stream.head.beat > beat)
+    beat = bench.engine.health.own.stream.head.beat
+    await bench.until(lambda: bench.engine.health.own.stream.head.beat > beat)
     await bench.until(lambda: "Digest" in bench.kinds())
 
 
@@ -214,7 +214,7 @@ async def test_a_submitter_that_went_away_disturbs_nobody(bench: Bench) -> None:
     gone.cancel()
     await asyncio.wait([gone])
     bench.log.go.set()
-    await bench.until(lambda: bench.engine.replica.fold.value("wwid/1") == {"alias": "a"})
+    await bench.until(lambda: bench.engine.replica.registers.value("wwid/1") == {"alias": "a"})
     assert (await bench.runner.submit(lun("b"))).counter == 2
 
 
@@ -235,20 +235,20 @@ async def test_stopping_waits_for_the_disk_and_answers_everybody(bench: Bench) -
     assert len(bench.log.log) == 1
     with pytest.raises(UnavailableError):
         await bench.runner.submit(lun("c"))
-    beat = bench.engine.exchange.own.stream.head
+    beat = bench.engine.health.own.stream.head
     bench.runner.observe([Cell("k", "i", "healthy")])
-    assert bench.engine.exchange.own.stream.head == beat, "events are not taken any more"
+    assert bench.engine.health.own.stream.head == beat, "events are not taken any more"
 
 
 class Asking:
     """Stands in for the engine's `handle`: asks for one thing at the first event and keeps what it is told."""
 
-    def __init__(self, bench: Bench, *wanted: Effect) -> None:
+    def __init__(self, bench: Bench, *wanted: EngineEffect) -> None:
         self._wanted = list(wanted)
-        self.told: list[Event] = []
+        self.told: list[EngineEvent] = []
         bench.engine.handle = self.handle  # type: ignore[method-assign]
 
-    def handle(self, event: Event, _: int) -> list[Effect]:
+    def handle(self, event: EngineEvent, _: int) -> list[EngineEffect]:
         self.told.append(event)
         wanted, self._wanted = self._wanted, []
         return wanted
@@ -273,7 +273,7 @@ async def test_a_rebase_that_the_disk_refuses_is_told(bench: Bench) -> None:
 
 
 async def test_an_epoch_is_written_until_it_is_durable(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.runner.EPOCH_AGAIN_SECONDS", 0.001)
+    monkeypatch.setattr("gossip.runner.EPOCH_RETRY_SECONDS", 0.001)
     asking = Asking(bench, SetEpoch(7))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
@@ -286,7 +286,7 @@ async def test_an_epoch_is_written_until_it_is_durable(bench: Bench, monkeypatch
 
 
 async def test_an_epoch_that_cannot_be_written_keeps_nothing_from_stopping(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.runner.EPOCH_AGAIN_SECONDS", 0.001)
+    monkeypatch.setattr("gossip.runner.EPOCH_RETRY_SECONDS", 0.001)
     asking = Asking(bench, SetEpoch(7))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
@@ -354,9 +354,9 @@ async def test_nothing_more_is_encoded_for_a_peer_that_takes_nothing(bench: Benc
     bench.transport.sent.clear()
     ask = bench.digest({})
     bench.engine.peers[bench.peer.curve_key].answered_ms = 0  # long ago
-    encoded: list[Message] = []
-    original = codec.encode
-    monkeypatch.setattr(codec, "encode", lambda message, session: encoded.append(message) or original(message, session))
+    encoded: list[WireMessage] = []
+    original = codec.encode_message
+    monkeypatch.setattr(codec, "encode_message", lambda message, session: encoded.append(message) or original(message, session))
     bench.transport.takes = False
     bench.runner.dispatch(MessageReceived(bench.peer.curve_key, *original(ask)))
     assert len(encoded) == 1
@@ -370,10 +370,10 @@ async def test_a_message_that_cannot_be_encoded_stops_nothing(bench: Bench, monk
     await bench.start()
     bench.meet()
 
-    def too_large(message: Message, session: bytes) -> Frames:
+    def too_large(message: WireMessage, session: bytes) -> Frames:
         raise codec.BadMessage("too large", oversized=True)
 
-    monkeypatch.setattr(codec, "encode", too_large)
+    monkeypatch.setattr(codec, "encode_message", too_large)
     await bench.runner.submit(lun("a"))
     assert "message-too-large" in [a.code for a in bench.alarms]
 
@@ -416,13 +416,13 @@ def test_the_clock_is_in_whole_milliseconds_and_runs() -> None:
     assert 0 <= boottime_ms() - first < 60_000
 
 
-def recorded(bench: Bench) -> list[Event]:
+def recorded(bench: Bench) -> list[EngineEvent]:
     """What the runner's recording holds; it begins with the first call."""
     runner, engine = bench.runner, bench.engine
     if runner.recording is None:
         runner.recording = Recording(2**20, lambda now_ms: None)
-        runner.recording.begin(take_image(engine.identity, engine.replica, {}, Random(1), boottime_ms(), Options()))
-    ((_, inputs),) = load(runner.recording.dump())
+        runner.recording.start_segment(initial_image(engine.identity, engine.replica, {}, Random(1), boottime_ms(), EngineOptions()))
+    ((_, inputs),) = load_recording(runner.recording.dump())
     times = [at_ms for at_ms, _ in inputs]
     assert times == sorted(times)
     return [event for _, event in inputs]
@@ -430,10 +430,10 @@ def recorded(bench: Bench) -> list[Event]:
 
 async def test_whatever_the_engine_is_told_is_recorded(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     assert recorded(bench) == []
-    told: list[Event] = []
+    told: list[EngineEvent] = []
     handle = bench.engine.handle
 
-    def watched(event: Event, now_ms: int) -> list[Effect]:
+    def watched(event: EngineEvent, now_ms: int) -> list[EngineEffect]:
         told.append(event)
         assert len(recorded(bench)) == len(told), "it is noted before"
         return handle(event, now_ms)
@@ -455,7 +455,7 @@ async def test_whatever_the_engine_is_told_is_recorded(bench: Bench, monkeypatch
 async def test_what_breaks_the_engine_is_in_the_recording(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     recorded(bench)
 
-    def broken(event: Event, now_ms: int) -> list[Effect]:
+    def broken(event: EngineEvent, now_ms: int) -> list[EngineEffect]:
         raise RuntimeError("broken")
 
     monkeypatch.setattr(bench.engine, "handle", broken)
@@ -469,14 +469,14 @@ async def test_it_is_known_while_a_rebase_is_under_way(bench: Bench, fails: bool
     """An engine that starts from an image then would be told that a rebase ended of which it knows nothing."""
     images: list[bool] = []
 
-    def renew(now_ms: int) -> tuple[Image, tuple[Event, ...]] | None:
-        images.append(bench.runner.rebasing)
+    def renew(now_ms: int) -> tuple[EngineImage, tuple[EngineEvent, ...]] | None:
+        images.append(bench.runner.writing_checkpoint)
         return None
 
     recorded(bench)
     bench.runner.recording = Recording(0, renew)
-    old = take_image(bench.engine.identity, bench.engine.replica, {}, Random(1), boottime_ms() - 60_000, Options())
-    bench.runner.recording.begin(old)
+    old = initial_image(bench.engine.identity, bench.engine.replica, {}, Random(1), boottime_ms() - 60_000, EngineOptions())
+    bench.runner.recording.start_segment(old)
     asking = Asking(bench, Rebase(b"base"))
     bench.log.go.clear()
     bench.runner.dispatch(Tick())
@@ -494,4 +494,4 @@ async def test_it_is_known_while_a_rebase_is_under_way(bench: Bench, fails: bool
     [(500, 7.002, 0.498), (500, 7.499, 0.501), (500, 7.9, 0.1), (100, 7.45, 0.1), (10_000, 7.3, 9.7), (1_200, 7.3, 1.2)],
 )
 def test_whole_ticks_end_on_half_seconds(wanted: int, wall: float, seconds: float) -> None:
-    assert until_mark(wanted, wall) == pytest.approx(seconds)
+    assert aligned_delay(wanted, wall) == pytest.approx(seconds)

@@ -6,8 +6,8 @@ from gossip.events import Located
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Moved
 from gossip.wire.transport import MessageReceived
-from store.replica.auth.key_rotation import curve_key_of, possession, succession_value, successor_actor
-from store.replica.auth.members import ended_value, member_value
+from store.replica.auth.key_rotation import curve_key_of, possession_message, rotation_value, successor_actor
+from store.replica.auth.members import member_value, retirement_value
 from store.replica.feature_level import LEVEL_KEY, level_value
 
 
@@ -17,7 +17,7 @@ def write(w, name, changes):
 
 
 def say(w, sender, receiver, message):
-    frames = codec.encode(message, w.nodes[sender].engine.identity.session)
+    frames = codec.encode_message(message, w.nodes[sender].engine.identity.session)
     w.dispatch(w.nodes[receiver], MessageReceived(w.scribe.member(sender).curve_key, *frames))
 
 
@@ -26,7 +26,7 @@ def test_an_evicted_admin_writes_in_vain_through_a_node_that_was_away(world):
     write(w, "n1", {LEVEL_KEY: level_value(3)})
     w.until(w.converged, 5_000)
     w.partition(["n1", "n2"], ["n3", "n4"])
-    write(w, "n1", {"member/n3": ended_value(w.scribe.member("n3"), evicted=True)})
+    write(w, "n1", {"member/n3": retirement_value(w.scribe.member("n3"), evicted=True)})
     write(w, "n3", {"defaults": {"no-path-retry": "queue"}, "member/n9": member_value(w.scribe.member("n9"))})
     w.until(lambda: w.value("n4", "defaults") is not None, 20_000)
     w.kill("n3")
@@ -50,7 +50,7 @@ def test_an_address_stays_while_it_answers(world):
     w = world(2).settled()
     w.dispatch(w.nodes["n2"], Located("n2", "tcp://elsewhere:1"))
     w.run(20_000)
-    assert w.nodes["n1"].engine.mesh.by_name["n2"].endpoint == "tcp://n2:7946" and not w.nodes["n2"].engine.reached_anew
+    assert w.nodes["n1"].engine.mesh.by_name["n2"].endpoint == "tcp://n2:7946" and not w.nodes["n2"].engine.reached_at_new_address
     assert not w.nodes["n1"].codes()
     say(w, "n2", "n1", Moved("tcp://elsewhere:1", bytes(64)))
     assert "bad-peer" in w.nodes["n1"].codes()
@@ -60,22 +60,22 @@ def test_new_keys_that_are_only_announced_change_no_registration(world):
     w = world(2).settled()
     old, key, engine = w.scribe.member("n2"), w.scribe.signing_key("new"), w.nodes["n1"].engine
     new = msgspec.structs.replace(old, actor=successor_actor("n2", key, curve_key_of(key)), curve_key=curve_key_of(key), signing_key=key)
-    value = succession_value(new, old.actor, key + w.scribe.sign("new", possession(old.actor, new.actor)))
+    value = rotation_value(new, old.actor, key + w.scribe.sign("new", possession_message(old.actor, new.actor)))
     say(w, "n2", "n1", Delta(edits=(w.scribe.edit("n2", {"member/n2": value}, {bytes(16): 1}).raw,)))
     assert engine.allowed(new.curve_key) and not engine.allowed(old.curve_key) and engine.replica.registry.by_name["n2"] == old
-    write(w, "n1", {"member/n2": ended_value(old, evicted=False)})
+    write(w, "n1", {"member/n2": retirement_value(old, evicted=False)})
     assert not engine.allowed(new.curve_key)
 
 
 def test_a_member_comes_back_when_its_eviction_has_fallen(world, monkeypatch):
-    monkeypatch.setattr("gossip.peers.connections.BACK_MS", 30_000)
+    monkeypatch.setattr("gossip.peers.connections.RETIRED_RETRY_MS", 30_000)
     w = world(3).settled()
     write(w, "n1", {LEVEL_KEY: level_value(3)})
     w.until(w.converged, 5_000)
     w.partition(["n1"], ["n2", "n3"])
-    write(w, "n1", {"member/n2": ended_value(w.scribe.member("n2"), evicted=True)})
-    write(w, "n2", {"member/n3": ended_value(w.scribe.member("n3"), evicted=True)})
-    w.until(lambda: w.nodes["n3"].engine.mesh.out, 30_000)
+    write(w, "n1", {"member/n2": retirement_value(w.scribe.member("n2"), evicted=True)})
+    write(w, "n2", {"member/n3": retirement_value(w.scribe.member("n3"), evicted=True)})
+    w.until(lambda: w.nodes["n3"].engine.mesh.shut_out, 30_000)
     w.kill("n2")
     w.heal()
     w.until(lambda: w.nodes["n3"].engine.member.active and w.converged("n1", "n3"), 120_000)

@@ -16,22 +16,22 @@ import pytest
 import store.replica.audit_user
 import store.replica.feature_level
 from gossip.wire import codec
-from gossip.wire.codec import HEADER_BYTES, decode, encode
-from gossip.wire.messages import TYPES, Alive, Declined, Delta, Early, Fetch, Hello, Moved, Probe, Ranges
+from gossip.wire.codec import HEADER_BYTES, decode_message, encode_message
+from gossip.wire.messages import MESSAGE_TYPES, Alive, Declined, Delta, Early, Fetch, Hello, Moved, Probe, Ranges
 from gossip.wire.transport import MessageReceived
 from scripts.golden import frames as golden_frames
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, Role, member_value
 from store.replica.edits import Edit, decode_edit, encode_body
-from store.replica.feature_level import KIND_LEVELS, LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import KIND_LEVELS, LEVEL_KEY, MAX_LEVEL, level_value
 
 Make = Callable[..., Any]
 MERGE = "merge-9"
 """The kind of edit that only tomorrow's nodes know. (What it does is what a `change` does.)"""
-LATER = LEVEL + 1
+LATER = MAX_LEVEL + 1
 """The level that brought it."""
-UNKNOWN_CLASS = max(TYPES) + 1
+UNKNOWN_CLASS = max(MESSAGE_TYPES) + 1
 MORE = {"later": {"of": ["tomorrow", 2.5, None]}}
 
 
@@ -52,7 +52,7 @@ def grown(value: Any) -> Any:
 def grown_frames(frames: tuple[bytes, bytes]) -> tuple[bytes, bytes]:
     """The frames of the same message, as a later version might send it."""
     header, body = frames
-    message = decode(header, body)
+    message = decode_message(header, body)
     if isinstance(message, Hello):
         message = msgspec.structs.replace(message, features=(*message.features, "teleportation", "x" * 64))
     more = msgspec.msgpack.encode(grown(message))
@@ -98,7 +98,7 @@ class Tomorrow:
 
     def _rule(self) -> None:
         codec.VERSION_MIN, codec.VERSION_MAX = self.running.speaks
-        store.replica.feature_level.LEVEL = LATER if self.running.kinds else LEVEL
+        store.replica.feature_level.MAX_LEVEL = LATER if self.running.kinds else MAX_LEVEL
 
     def upgrade(self, name: str, version: Version) -> None:
         """The node runs this version from its next start on."""
@@ -181,7 +181,7 @@ def raised(w: Any, name: str = "n1") -> None:
 
 def same_edits(w: Any, *names: str) -> bool:
     """Whether these nodes (or all that run) have committed the same edits; what these come to may differ."""
-    clocks = [node.engine.replica.fold.clock for node in w.up if not names or node.name in names]
+    clocks = [node.engine.replica.registers.clock for node in w.up if not names or node.name in names]
     return all(clock == clocks[0] for clock in clocks)
 
 
@@ -192,12 +192,12 @@ def alarms(w: Any) -> Counter[str]:
 # -- messages -------------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("name", golden_frames.messages())
+@pytest.mark.parametrize("name", golden_frames.sample_messages())
 def test_unknown_fields_of_every_message_are_ignored(name: str) -> None:
-    message = golden_frames.messages()[name]
-    header, body = grown_frames(encode(message))
-    assert len(body) > len(encode(message)[1])
-    found = decode(header, body)
+    message = golden_frames.sample_messages()[name]
+    header, body = grown_frames(encode_message(message))
+    assert len(body) > len(encode_message(message)[1])
+    found = decode_message(header, body)
     if isinstance(found, Hello):
         found = msgspec.structs.replace(found, features=found.features[:-2])
     assert found == message
@@ -216,10 +216,10 @@ def test_a_node_whose_messages_all_have_unknown_fields_takes_full_part(mixed: Ma
     joined = join(w, "n1", "n5", "n3")  # it hands it the snapshot
     w.until(lambda: joined.engine.counters["snapshots_taken"] == 1 and w.converged(), 10_000, "that it has a snapshot")
     w.pause("n1")
-    w.until(lambda: all(w.sees(name, "n1") is Reporter.OFFLINE for name in ("n2", "n3", "n4")), 20_000)
+    w.until(lambda: all(w.sees(name, "n1") is Freshness.OFFLINE for name in ("n2", "n3", "n4")), 20_000)
     w.resume("n1")
-    w.until(lambda: w.all_see(Reporter.FRESH), 20_000)
-    assert tomorrow.grown.keys() >= {kind.__name__ for kind in {*TYPES.values()} - {Ranges, Alive, Moved, Early, Declined}}
+    w.until(lambda: w.all_see(Freshness.FRESH), 20_000)
+    assert tomorrow.grown.keys() >= {kind.__name__ for kind in {*MESSAGE_TYPES.values()} - {Ranges, Alive, Moved, Early, Declined}}
     assert tomorrow.grown[Probe.__name__] and tomorrow.grown[Fetch.__name__]
     assert {"teleportation"} < set(engine(w, "n1").peers[w.nodes["n3"].member.curve_key].hello.features)
     for node in w.nodes.values():
@@ -240,14 +240,15 @@ def test_an_unknown_message_class_is_counted_and_its_sender_not_blamed(mixed: Ma
     counters = engine(w, "n1").counters
     assert counters["messages_unknown"] == count
     assert not counters["messages_bad"] and not counters["peers_expelled"] and not alarms(w)
-    assert w.all_see(Reporter.FRESH)
+    assert w.all_see(Freshness.FRESH)
     write(w, "n3", {"defaults": {"x": "1"}})
     w.until(w.converged, 1_000, "that its edits are taken as ever")
 
 
 def test_no_class_that_is_there_is_unknown() -> None:
     assert all(
-        len(encode(message)[0]) == HEADER_BYTES and encode(message)[0][6] < UNKNOWN_CLASS for message in golden_frames.messages().values()
+        len(encode_message(message)[0]) == HEADER_BYTES and encode_message(message)[0][6] < UNKNOWN_CLASS
+        for message in golden_frames.sample_messages().values()
     )
 
 
@@ -261,14 +262,14 @@ def test_nodes_whose_version_ranges_overlap_talk(mixed: Make) -> None:
     w.until(w.converged, 1_000)
     assert not alarms(w)
     tomorrow.upgrade("n2", Version(speaks=(1, 9)))
-    w.until(lambda: w.converged() and w.all_see(Reporter.FRESH), 10_000)
+    w.until(lambda: w.converged() and w.all_see(Freshness.FRESH), 10_000)
     assert not alarms(w)
 
 
 def test_nodes_without_a_common_version_say_so_once_and_the_others_go_on(mixed: Make) -> None:
     w, tomorrow = mixed(4, {"n4": Version(speaks=(2, 3))})
     rest = ("n1", "n2", "n3")
-    w.until(lambda: all(w.sees(a, b) is Reporter.FRESH for a in rest for b in rest if a != b), 10_000)
+    w.until(lambda: all(w.sees(a, b) is Freshness.FRESH for a in rest for b in rest if a != b), 10_000)
     w.report("n2", m1="healthy")
     write(w, "n1", {"defaults": {"x": "1"}})
     write(w, "n4", {"wwid/4": lun("alone")})
@@ -278,11 +279,11 @@ def test_nodes_without_a_common_version_say_so_once_and_the_others_go_on(mixed: 
     for name in rest:
         found = [alarm for alarm in w.nodes[name].alarms if alarm.code == "version-mismatch"]
         assert [alarm.message for alarm in found] == ["peer n4 speaks protocol 2 to 3, this node 1 to 1"]
-        assert w.sees(name, "n4") is not Reporter.FRESH and not engine(w, name).connected("n4")
+        assert w.sees(name, "n4") is not Freshness.FRESH and not engine(w, name).connected("n4")
     assert w.nodes["n4"].codes() == {"version-mismatch": 3}, "one for each peer"
     assert alarms(w).keys() == {"version-mismatch"}
     tomorrow.upgrade("n4", Version(speaks=(1, 3)))
-    w.until(lambda: w.converged() and w.all_see(Reporter.FRESH), 20_000, "that all is well with a version that speaks both")
+    w.until(lambda: w.converged() and w.all_see(Freshness.FRESH), 20_000, "that all is well with a version that speaks both")
     assert w.value("n1", "wwid/4") == lun("alone")
     tomorrow.upgrade("n4", Version(speaks=(2, 3)))
     w.run(20_000)
@@ -316,7 +317,7 @@ def test_unknown_fields_of_an_edit_survive_relays_restarts_and_snapshots(mixed: 
     w.until(lambda: joined.engine.counters["snapshots_taken"] == 1 and w.converged(), 10_000, "that it has a snapshot")
     assert joined.engine.replica.raw(dot) == raw
     w.start("n3")
-    w.until(lambda: w.converged() and w.all_see(Reporter.FRESH), 20_000)
+    w.until(lambda: w.converged() and w.all_see(Freshness.FRESH), 20_000)
     assert not any(node.engine.config_behind for node in w.up) and not alarms(w).keys() & {"diverged", "config-behind", "bad-peer"}
 
 
@@ -342,7 +343,7 @@ def test_an_edit_of_an_unknown_kind_moves_the_clock_and_nothing_else_until_the_u
     dot = write(w, "n3", {"wwid/1": lun("merged"), "wwid/2": None}, kind=MERGE)
     raw = engine(w, "n3").replica.raw(dot)
     w.until(lambda: same_edits(w), 2_000, "that all have it")
-    states = {name: engine(w, name).replica.fold.state_hash for name in w.nodes}
+    states = {name: engine(w, name).replica.registers.state_hash for name in w.nodes}
     assert states["n1"] == states["n2"] != states["n3"] == states["n4"]
     for name in ("n1", "n2"):
         assert engine(w, name).config_behind and engine(w, name).replica.raw(dot) == raw
@@ -363,7 +364,7 @@ def test_an_edit_of_an_unknown_kind_moves_the_clock_and_nothing_else_until_the_u
 
     w.kill("n1")
     w.start("n1")
-    w.until(lambda: w.all_see(Reporter.FRESH) and same_edits(w), 10_000)
+    w.until(lambda: w.all_see(Freshness.FRESH) and same_edits(w), 10_000)
     assert engine(w, "n1").config_behind and w.value("n1", "wwid/1") == lun("a7"), "a restart alone changes nothing"
     tomorrow.upgrade("n1", KNOWS)
     assert not engine(w, "n1").config_behind
@@ -372,7 +373,7 @@ def test_an_edit_of_an_unknown_kind_moves_the_clock_and_nothing_else_until_the_u
     w.until(lambda: collected(w)["n1"] > 0, 60_000, "that it collects again")
     assert engine(w, "n2").config_behind, "the other one is still of today"
     tomorrow.upgrade("n2", KNOWS)
-    w.until(lambda: w.converged() and w.all_see(Reporter.FRESH), 10_000)
+    w.until(lambda: w.converged() and w.all_see(Freshness.FRESH), 10_000)
     w.run(30_000)
     assert not any(node.engine.diverged for node in w.up) and not alarms(w)["diverged"]
 
@@ -448,7 +449,7 @@ def test_a_node_that_is_behind_writes_over_nothing_that_it_cannot_see(mixed: Mak
     w.until(lambda: same_edits(w), 2_000)
     assert w.value("n3", "wwid/1") == lun("merged")
     tomorrow.upgrade("n1", KNOWS)
-    w.until(lambda: w.all_see(Reporter.FRESH) and same_edits(w), 10_000)
+    w.until(lambda: w.all_see(Freshness.FRESH) and same_edits(w), 10_000)
     write(w, "n1", {"wwid/1": lun("second")})
     w.until(lambda: same_edits(w), 2_000)
     assert w.value("n3", "wwid/1") == lun("second")
@@ -468,12 +469,12 @@ def test_a_kind_that_no_level_has_brought_stops_nobody(mixed: Make) -> None:
     w.settled()
     write(w, "n1", {"wwid/1": lun("first")})
     w.until(lambda: same_edits(w), 2_000)
-    clock, raws = dict(engine(w, "n1").replica.fold.clock), []
+    clock, raws = dict(engine(w, "n1").replica.registers.clock), []
     for n, kind in enumerate((MERGE, "nonsense", MERGE)):
         strange = w.scribe.edit("n3", {"wwid/1": lun(f"strange{n}"), "wwid/2": None}, clock, kind=kind)
         clock[strange.edit.actor] = strange.edit.counter
         raws.append(strange.raw)
-    header, body = encode(Delta(edits=tuple(raws)), engine(w, "n3").identity.session)
+    header, body = encode_message(Delta(edits=tuple(raws)), engine(w, "n3").identity.session)
     w.dispatch(w.nodes["n1"], MessageReceived(w.nodes["n3"].member.curve_key, header, body))
     w.until(lambda: same_edits(w) and engine(w, "n1").replica.has(strange.dot), 5_000, "that all have them")
     for node in w.up:

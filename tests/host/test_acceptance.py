@@ -3,15 +3,15 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
-from scripts.hostlab.checks.acceptance import LUNS, Scenario
+from scripts.hostlab.checks.acceptance import LUN_COUNT, LabScenario
 from scripts.hostlab.node import Node, each, make_cluster
 
 
 def test_the_ten_steps(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1", "n2", "n3") as nodes:
-        each(nodes, lambda node: node.san.up(LUNS))
+        each(nodes, lambda node: node.san.up(LUN_COUNT))
         make_cluster(nodes)
-        steps = list(Scenario(nodes).steps())
+        steps = list(LabScenario(nodes).steps())
         assert len(steps) == 10
         for promise, verify in steps:
             print(promise)

@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager
 
 import pytest
 
-from apply.syntax.reader import read
+from apply.syntax.reader import read_conf
 from scripts.hostlab.image import RELEASES
 from scripts.hostlab.node import Node, make_cluster, wait_in_sync
 from scripts.hostlab.san import lun
@@ -18,7 +18,7 @@ def test_the_default_is_in_effect_unless_the_host_disables_it(guests: Callable[.
         (n1,) = nodes
 
         def in_effect() -> str:
-            return read(n1.guest.run("multipathd show config local").out).merged("defaults")["recheck_wwid"]
+            return read_conf(n1.guest.run("multipathd show config local").out).merged("defaults")["recheck_wwid"]
 
         n1.san.up(1)
         make_cluster(nodes)

@@ -7,8 +7,8 @@ import pytest
 from scripts.simulation import cli
 from scripts.simulation.cli import ACTIONS, main
 from scripts.simulation.faults import FAULTS
-from scripts.simulation.run import Outcome, Plan
-from scripts.simulation.users import MEMBERSHIP, USERS
+from scripts.simulation.run import RunPlan, RunResult
+from scripts.simulation.users import MEMBERSHIP_ACTIONS, USER_ACTIONS
 from store.limits import limit
 
 Capture = pytest.CaptureFixture[str]
@@ -53,7 +53,7 @@ def test_what_cannot_be_run_is_one_line_and_status_2(words: tuple[str, ...], nam
 
 def test_an_unknown_action_is_answered_with_those_that_there_are(capsys: Capture) -> None:
     _, _, err = run(capsys, "--without", "rain")
-    assert set(ACTIONS) == {*USERS, *FAULTS, *MEMBERSHIP}
+    assert set(ACTIONS) == {*USER_ACTIONS, *FAULTS, *MEMBERSHIP_ACTIONS}
     assert all(name in err[0] for name in ACTIONS)
 
 
@@ -88,8 +88,8 @@ def test_nothing_may_be_left_to_do(capsys: Capture) -> None:
 
 
 def test_a_broken_seed_is_named_with_how_to_run_it_again(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
-    def simulate(plan: Plan) -> Outcome:
-        return Outcome(plan.seed, "ab" * 32, "" if plan.seed % 2 else f"invariant 4 broken at {plan.seed} ms: a test")
+    def simulate(plan: RunPlan) -> RunResult:
+        return RunResult(plan.seed, "ab" * 32, "" if plan.seed % 2 else f"invariant 4 broken at {plan.seed} ms: a test")
 
     monkeypatch.setattr(cli, "simulate", simulate)
     words = ("--jobs", "1", "--churn", "--seconds", "2.5", "--without", "crash,edit")
@@ -102,7 +102,7 @@ def test_a_broken_seed_is_named_with_how_to_run_it_again(capsys: Capture, monkey
 
 
 def test_what_never_happened_fails_a_nightly_run_only(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cli, "simulate", lambda plan: Outcome(plan.seed, "ab" * 32))
+    monkeypatch.setattr(cli, "simulate", lambda plan: RunResult(plan.seed, "ab" * 32))
     assert run(capsys)[0] == 0
     status, out, _ = run(capsys, "--profile", "nightly")
     assert status == 1 and out[-2] == "1 seed: all invariants held"

@@ -3,24 +3,24 @@
 import msgspec
 import pytest
 
-from gossip.sync.actor_choice import Authoring, Continuity
-from gossip.sync.holdback_queue import Intake
+from gossip.sync.actor_choice import Continuity, EditAuthor
+from gossip.sync.holdback_queue import HoldbackQueue
 from gossip.sync.pipelined_push import EarlyEdits
 from gossip.wire.messages import Declined, Early
 from gossip.wire.transport import MessageReceived
-from scripts.simulation.scenario import LUN, Scenario
+from scripts.simulation.scenario import LUN_KEY, SimulatedCluster
 from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.observer import Violation
-from store.replica.auth.members import ended_value, member_value
+from store.replica.auth.members import member_value, retirement_value
 from store.replica.feature_level import LEVEL_KEY, level_value
 
 EARLY, NEXT = {"alias": "early"}, {"alias": "next"}
 
 
 def calm(nodes=3):
-    story = Scenario(nodes)
+    story = SimulatedCluster(nodes)
     story.wait(5)
-    story["n1"].guard.ceiling += 64
+    story["n1"].watermark.ceiling += 64
     assert story["n1"].running.continuity is Continuity.SURE
     return story
 
@@ -32,7 +32,7 @@ def commit_takes(story, ms):
 def begin(story, ms=1_000, changes=None):
     """n1 writes, and its disk takes so long."""
     commit_takes(story, ms)
-    request = story.world.edit(story["n1"], changes or {LUN: EARLY})
+    request = story.world.edit(story["n1"], changes or {LUN_KEY: EARLY})
     commit_takes(story, 5)
     return request
 
@@ -40,21 +40,21 @@ def begin(story, ms=1_000, changes=None):
 def power_cut(story):
     """n1 loses the commit that is under way, and starts again."""
     if story["n1"].writing:
-        story.check.lost(story["n1"], story["n1"].writing)
+        story.check.on_write_lost(story["n1"], story["n1"].writing)
     story["n1"].writing = None
     story.kill("n1")
     story.start("n1")
 
 
 def tell(story, sender, receiver, *messages):
-    story.world.wires.deliver(story[sender], story[sender].key, story[receiver].key, messages)
+    story.world.connections.announce_key(story[sender], story[sender].key, story[receiver].key, messages)
 
 
 def stalled(story, ms):
     """An early edit of n1 that reaches nobody for now; returns its message."""
-    story.lose(1)
+    story.set_loss(1)
     begin(story, ms)
-    story.lose(0)
+    story.set_loss(0)
     return Early(story["n1"].writing.batch[0].raw, (story["n2"].running.identity.session,))
 
 
@@ -62,14 +62,14 @@ def test_peers_have_it_first_and_the_user_is_answered_after_the_commit():
     story = calm()
     request = begin(story)
     story.wait(0.5)
-    assert [story.value(name, LUN) for name in ("n1", "n2", "n3")] == [None, EARLY, EARLY]
+    assert [story.value(name, LUN_KEY) for name in ("n1", "n2", "n3")] == [None, EARLY, EARLY]
     assert request not in story["n1"].accepted
-    story.agree()
+    story.converge()
     assert request in story["n1"].accepted and not story.alarms("n1")
 
 
 @pytest.mark.parametrize(
-    "changes", [{"member/n9": member_value(fake_keys.member("n9"))}, {LEVEL_KEY: level_value(2)}, {LUN: EARLY, "storage/s": {}}]
+    "changes", [{"member/n9": member_value(fake_keys.fake_member("n9"))}, {LEVEL_KEY: level_value(2)}, {LUN_KEY: EARLY, "storage/s": {}}]
 )
 def test_other_keys_wait_for_the_commit(changes):
     story = calm()
@@ -79,8 +79,8 @@ def test_other_keys_wait_for_the_commit(changes):
 
 def test_nothing_leaves_before_the_guard_has_room():
     story = calm()
-    story["n1"].guard.ceiling -= 64
-    story.write("n1", LUN, EARLY)
+    story["n1"].watermark.ceiling -= 64
+    story.write("n1", LUN_KEY, EARLY)
     assert not story.world.sent["Early"]
 
 
@@ -95,7 +95,7 @@ def test_who_is_busy_or_older_gets_it_with_the_commit(ms):
     signature = story["n1"].writing.batch[0].signature
     story.wait(0.1)
     assert (story.world.sent["Early"], story.world.sent["Declined"]) == (2, 1)
-    assert [story.value(name, LUN) for name in ("n2", "n3", "n4")] == [EARLY] * 3
+    assert [story.value(name, LUN_KEY) for name in ("n2", "n3", "n4")] == [EARLY] * 3
     deltas = story.world.sent["Delta"]
     tell(story, "n2", "n1", Declined(signature))
     assert story.world.sent["Delta"] == deltas, "and only once"
@@ -114,20 +114,20 @@ def test_a_number_is_not_used_again_once_a_member_went_that_may_have_taken_it():
     stalled(story, 1_000)
     story.end("n3")
     power_cut(story)
-    story.write("n2", "member/n3", ended_value(story["n3"].member, evicted=False))
+    story.write("n2", "member/n3", retirement_value(story["n3"].member, evicted=False))
     story.until(lambda: story["n1"].running.continuity is Continuity.SURE, 20, "all that are left vouch")
-    story.write("n1", LUN, NEXT)
-    assert story["n1"].running.replica.fold.winner(LUN).dot.actor != story["n1"].member.actor
+    story.write("n1", LUN_KEY, NEXT)
+    assert story["n1"].running.replica.registers.winner(LUN_KEY).dot.actor != story["n1"].member.actor
 
 
 def commit_fails(story):
     story["n1"].full_until = story.world.now + 3_000
-    assert story.refused("n1", LUN, EARLY) == "outcome-unknown"
+    assert story.refused("n1", LUN_KEY, EARLY) == "outcome-unknown"
     story.wait(1)
-    assert story.refused("n1", LUN, NEXT) == "storage-failed" and story["n1"].running.outcome_unknown
-    story.agree()
+    assert story.refused("n1", LUN_KEY, NEXT) == "storage-failed" and story["n1"].running.outcome_unknown
+    story.converge()
     assert not story["n1"].running.outcome_unknown
-    assert story.value("n1", LUN) == EARLY and story.alarms("n1") == {"storage-failed"}
+    assert story.value("n1", LUN_KEY) == EARLY and story.alarms("n1") == {"storage-failed"}
 
 
 def commit_fails_once(story):
@@ -135,9 +135,9 @@ def commit_fails_once(story):
     early = stalled(story, 5)
     story.wait(5)
     tell(story, "n1", "n2", early)
-    story.write("n1", LUN, NEXT)
-    story.agree()
-    assert story.conflicts("n3") == [LUN]
+    story.write("n1", LUN_KEY, NEXT)
+    story.converge()
+    assert story.conflicts("n3") == [LUN_KEY]
 
 
 def crash_beside_slow_peers(story):
@@ -147,9 +147,9 @@ def crash_beside_slow_peers(story):
     commit_takes(story, 5)
     power_cut(story)
     story.wait(4)
-    story.write("n1", LUN, NEXT)
-    story.agree()
-    assert story.conflicts("n1") == [LUN] and not story.alarms("n1")
+    story.write("n1", LUN_KEY, NEXT)
+    story.converge()
+    assert story.conflicts("n1") == [LUN_KEY] and not story.alarms("n1")
 
 
 def its_taker_loses_it_after_passing_it_on(story):
@@ -163,40 +163,40 @@ def its_taker_loses_it_after_passing_it_on(story):
     story.wipe("n2")
     story.start("n1")
     story.wait(5)
-    story.write("n1", LUN, NEXT)
-    story.agree()
+    story.write("n1", LUN_KEY, NEXT)
+    story.converge()
 
 
 def comes_after_its_entry_is_forgotten(story):
     story["n1"].full_until = story.world.now + 100
     early = stalled(story, 5)
-    story.write("n2", LUN, NEXT)
-    story.write("n2", LUN, None)
-    story.until(lambda: not any(m.running.replica.fold.siblings(LUN) for m in story.world.up), 60, "all forget the deletion")
+    story.write("n2", LUN_KEY, NEXT)
+    story.write("n2", LUN_KEY, None)
+    story.until(lambda: not any(m.running.replica.registers.siblings(LUN_KEY) for m in story.world.up), 60, "all forget the deletion")
     tell(story, "n1", "n2", early)
     story.wait(1)
-    if story.value("n2", LUN) is not None:
+    if story.value("n2", LUN_KEY) is not None:
         story.check.fail(5, story["n2"], "the entry is back")
 
 
 def comes_from_a_former_life(story):
     early, first = stalled(story, 1_000), story["n1"].running
-    frames = [product_hooks.encode(first, message) for message in (first.mesh.hello(first.mesh.by_name["n2"], 0), early)]
+    frames = [product_hooks.encode_frames(first, message) for message in (first.mesh.hello(first.mesh.by_name["n2"], 0), early)]
     for _ in range(2):
         power_cut(story)
         story.wait(5)
     for pair in frames:
-        story.world._pump.dispatch(story["n2"], MessageReceived(story["n1"].key, *pair))
-    story.write("n1", LUN, NEXT)
+        story.world._runner.dispatch(story["n2"], MessageReceived(story["n1"].key, *pair))
+    story.write("n1", LUN_KEY, NEXT)
 
 
 @pytest.mark.parametrize(
     ("told", "bug", "invariant"),
     [
-        (commit_fails, (Authoring, "gave_away", lambda self, dot: self._former.update({dot.actor: 0})), 4),
-        (commit_fails_once, (Authoring, "renew", lambda _: None), 4),
-        (crash_beside_slow_peers, (Intake, "has_of", lambda *_: False), 4),
-        (its_taker_loses_it_after_passing_it_on, (Intake, "has_of", lambda *_: False), 4),
+        (commit_fails, (EditAuthor, "gave_away", lambda self, dot: self._former_actors.update({dot.actor: 0})), 4),
+        (commit_fails_once, (EditAuthor, "renew", lambda _: None), 4),
+        (crash_beside_slow_peers, (HoldbackQueue, "has_of", lambda *_: False), 4),
+        (its_taker_loses_it_after_passing_it_on, (HoldbackQueue, "has_of", lambda *_: False), 4),
         (comes_after_its_entry_is_forgotten, (EarlyEdits, "_has_seen_all", lambda *_: True), 5),
         (comes_from_a_former_life, (EarlyEdits, "_is_present", lambda *_: True), 4),
     ],

@@ -12,11 +12,11 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from agent.settings.file import Settings, load
+from agent.settings.file import Settings, load_settings
 from agent.statedir import bootstrap
 from gossip.join.messages import JoinCode, JoinReply, JoinRequest
 from gossip.join.token_text import TokenCode
-from gossip.join.tokens import JoinToken, TokenBook, TokenRecord
+from gossip.join.tokens import JoinToken, TokenRecord, TokenStore
 from gossip.wire.keys import NodeKeys
 from store.errors import UsageError
 from store.kv import MemoryRecords
@@ -33,14 +33,14 @@ HOUR = 3600
 
 def judged_by_the_joiners_clock(patch: Patch) -> None:
     """The joiner does not ask with a token that has expired by its own clock."""
-    join = bootstrap.join
+    join = bootstrap.join_cluster
 
     def mutant(settings: Settings, text: str, name: str) -> JoinReply:
         if time.time() >= JoinToken.parse(text).expires:
             raise UsageError("the token has expired", code=TokenCode.EXPIRED)
         return join(settings, text, name)
 
-    patch.setattr(bootstrap, "join", mutant)
+    patch.setattr(bootstrap, "join_cluster", mutant)
 
 
 def judged_by_no_clock(patch: Patch) -> None:
@@ -54,7 +54,7 @@ def judged_by_no_clock(patch: Patch) -> None:
 
 def joined(age: int, ahead: int) -> str:
     """What comes of a token for an hour, `age` seconds later, if the joiner's clock is `ahead` of the sponsor's."""
-    book, key = TokenBook(MemoryRecords()), NodeKeys.generate().join_public
+    book, key = TokenStore(MemoryRecords()), NodeKeys.generate().join_public
     token = asyncio.run(book.create(["tcp://127.0.0.1:7947"], key, "c" * 32, role=Role.EDITOR, uses=1, ttl_seconds=HOUR, now=MADE))
 
     async def sponsor(_token: JoinToken, request: JoinRequest, _timeout: float) -> JoinReply:
@@ -67,7 +67,7 @@ def joined(age: int, ahead: int) -> str:
         patch.setattr(bootstrap, "request_join", sponsor)
         patch.setattr(time, "time", lambda: float(MADE + age + ahead))
         try:
-            bootstrap.join(load(file), token.text(), "n2")
+            bootstrap.join_cluster(load_settings(file), token.text(), "n2")
         except UsageError as refusal:
             return refusal.code
         return JoinCode.OK

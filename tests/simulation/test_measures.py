@@ -2,12 +2,12 @@
 
 import pytest
 
-from scripts.simulation.measures import idle_traffic, settled, spread
+from scripts.simulation.measures import connected_world, idle_traffic, measure_propagation
 
 
 def test_an_edit_is_everywhere_within_two_hops_and_two_disks() -> None:
-    world = settled(8)
-    found = spread(8, edits=30, world=world)
+    world = connected_world(8)
+    found = measure_propagation(8, edits=30, world=world)
     assert (found.nodes, found.edits) == (8, 30)
     assert 2 <= found.p50_ms <= found.p99_ms <= found.max_ms <= 20
     idle = idle_traffic(8, seconds=10, world=world)
@@ -15,14 +15,14 @@ def test_an_edit_is_everywhere_within_two_hops_and_two_disks() -> None:
 
 
 def test_who_missed_an_edit_has_it_before_several_pulls() -> None:
-    assert spread(8, edits=60, loss=0.2).max_ms <= 800
+    assert measure_propagation(8, edits=60, loss=0.2).max_ms <= 800
 
 
 @pytest.mark.thorough
 def test_a_hundred_nodes_have_an_edit_soon() -> None:
-    world = settled(100)
-    assert spread(100, edits=50, world=world).p99_ms <= 50
-    lossy = spread(100, edits=50, loss=0.2, world=world)
+    world = connected_world(100)
+    assert measure_propagation(100, edits=50, world=world).p99_ms <= 50
+    lossy = measure_propagation(100, edits=50, loss=0.2, world=world)
     assert lossy.p50_ms <= 50
     assert lossy.max_ms <= 1_000, "a node that misses all copies is told of it, and asks until it has it"
     assert idle_traffic(100, seconds=10, world=world).bytes_per_second <= 10_000

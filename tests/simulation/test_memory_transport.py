@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossip.wire.transport import MessageReceived, PeerDown, PeerUp, Transport, TransportEvent
-from scripts.simulation.memory_transport import SEND_BUFFER_MESSAGES, MemoryTransport, Network
+from scripts.simulation.memory_transport import LANE_CAPACITY, MemoryNetwork, MemoryTransport
 from store.errors import UnavailableError
 from store.limits import limit
 
@@ -16,7 +16,7 @@ from store.limits import limit
 class End:
     """One end and everything it was told."""
 
-    def __init__(self, network: Network, name: str, allowed: set[str]) -> None:
+    def __init__(self, network: MemoryNetwork, name: str, allowed: set[str]) -> None:
         self.events: list[TransportEvent] = []
         self.transport = MemoryTransport(network, name, f"mem://{name}", lambda key: key in allowed, self.events.append)
 
@@ -28,7 +28,7 @@ class End:
         return [event for event in self.events if not isinstance(event, MessageReceived)]
 
 
-def mesh(network: Network, names: str = "ab") -> list[End]:
+def mesh(network: MemoryNetwork, names: str = "ab") -> list[End]:
     """Ends that all know each other, connected."""
     ends = [End(network, name, set(names)) for name in names]
     for end in ends:
@@ -40,18 +40,18 @@ def mesh(network: Network, names: str = "ab") -> list[End]:
 
 
 def test_it_is_a_transport_and_carries_bytes_with_the_senders_key() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, b = mesh(network)
     port: Transport = a.transport
     assert port.send("b", (b"header", b"body"))
     assert b.bodies == []
-    assert network.under_way == 1
+    assert network.in_flight == 1
     network.run()
     assert b.events == [PeerUp("a"), MessageReceived("a", b"header", b"body")]
 
 
 def test_sending_is_false_while_down_and_nothing_is_kept() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a = End(network, "a", {"b"})
     assert not a.transport.send("b", (b"", b""))
     a.transport.add_peer("b", "mem://b")
@@ -65,23 +65,23 @@ def test_sending_is_false_while_down_and_nothing_is_kept() -> None:
 
 
 def test_the_buffer_is_bounded_and_frees_up() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, _b = mesh(network)
-    sent = [a.transport.send("b", (b"", b"x")) for _ in range(SEND_BUFFER_MESSAGES + 1)]
-    assert sent == [True] * SEND_BUFFER_MESSAGES + [False]
+    sent = [a.transport.send("b", (b"", b"x")) for _ in range(LANE_CAPACITY + 1)]
+    assert sent == [True] * LANE_CAPACITY + [False]
     network.step()
     assert a.transport.send("b", (b"", b"x"))
 
 
 def test_an_oversized_frame_is_a_fault_of_the_sender() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, _b = mesh(network)
     with pytest.raises(ValueError, match="frame"):
         a.transport.send("b", (b"", bytes(limit("frame_bytes") + 1)))
 
 
 def test_a_cut_takes_both_links_down_and_loses_what_is_under_way() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, b = mesh(network)
     assert a.transport.send("b", (b"", b"lost"))
     network.cut("a", "b")
@@ -97,7 +97,7 @@ def test_a_cut_takes_both_links_down_and_loses_what_is_under_way() -> None:
 
 
 def test_a_one_way_cut_leaves_the_other_way() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, b = mesh(network)
     network.cut_one_way("a", "b")
     assert not a.transport.send("b", (b"", b""))
@@ -110,7 +110,7 @@ def test_a_one_way_cut_leaves_the_other_way() -> None:
 
 
 def test_an_unknown_key_is_refused_until_it_is_allowed() -> None:
-    network = Network()
+    network = MemoryNetwork()
     allowed: set[str] = set()
     a, b = End(network, "a", {"b"}), End(network, "b", allowed)
     a.transport.add_peer("b", b.transport.endpoint)
@@ -123,7 +123,7 @@ def test_an_unknown_key_is_refused_until_it_is_allowed() -> None:
 
 
 def test_membership_is_asked_for_each_message_and_removed_peers_are_not_heard() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, b = mesh(network)
     assert a.transport.send("b", (b"", b"late"))
     b.transport.remove_peer("a")
@@ -136,7 +136,7 @@ def test_membership_is_asked_for_each_message_and_removed_peers_are_not_heard() 
 
 
 def test_a_closed_end_is_lost_and_its_successor_found() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, b = mesh(network)
     b.transport.close()
     b.transport.close()
@@ -148,7 +148,7 @@ def test_a_closed_end_is_lost_and_its_successor_found() -> None:
 
 
 def test_an_endpoint_is_used_once() -> None:
-    network = Network()
+    network = MemoryNetwork()
     mesh(network)
     with pytest.raises(UnavailableError) as caught:
         MemoryTransport(network, "c", "mem://a", lambda _key: True, [].append)
@@ -156,7 +156,7 @@ def test_an_endpoint_is_used_once() -> None:
 
 
 def test_a_remade_or_moved_link_goes_down_and_up() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, b = mesh(network)
     a.transport.remake("b")
     network.run()
@@ -176,7 +176,7 @@ def test_a_remade_or_moved_link_goes_down_and_up() -> None:
 @given(seed=st.none() | st.integers(0, 2**32), sends=st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from("abc")), max_size=60))
 def test_order_holds_within_a_pair_and_every_message_comes_once(seed: int | None, sends: list[tuple[str, str]]) -> None:
     def play() -> list[list[TransportEvent]]:
-        network = Network(seed)
+        network = MemoryNetwork(seed)
         ends = {end.transport.key: end for end in mesh(network, "abc")}
         expected: Counter[tuple[str, str]] = Counter()
         for number, (source, target) in enumerate(sends):
@@ -194,7 +194,7 @@ def test_order_holds_within_a_pair_and_every_message_comes_once(seed: int | None
 
 def test_a_seed_reorders_across_pairs() -> None:
     def arrivals(seed: int | None) -> list[str]:
-        network = Network(seed)
+        network = MemoryNetwork(seed)
         a, b, c = mesh(network, "abc")
         for _ in range(8):
             a.transport.send("c", (b"", b""))
@@ -207,7 +207,7 @@ def test_a_seed_reorders_across_pairs() -> None:
 
 
 def test_chatter_without_end_is_noticed() -> None:
-    network = Network()
+    network = MemoryNetwork()
     a, b = mesh(network)
 
     def answer(end: End, peer: str) -> None:
@@ -225,7 +225,7 @@ def test_chatter_without_end_is_noticed() -> None:
 
 @pytest.mark.anyio
 async def test_with_an_event_loop_it_runs_by_itself() -> None:
-    network = Network(later=asyncio.get_running_loop().call_later)
+    network = MemoryNetwork(later=asyncio.get_running_loop().call_later)
     allowed: set[str] = set()
     arrived = asyncio.Event()
     a = End(network, "a", {"b"})

@@ -11,22 +11,22 @@ import store.replica.registers
 from gossip.causal_stability import Stability
 from gossip.engine import Engine
 from gossip.events import Accepted, Commit, Send
-from gossip.peers.failure_detector import Liveness
-from gossip.repair.maintenance import Upkeep
-from gossip.sync.actor_choice import Authoring
+from gossip.peers.failure_detector import FailureDetector
+from gossip.repair.maintenance import LogMaintenance
+from gossip.sync.actor_choice import EditAuthor
 from gossip.sync.anti_entropy import AntiEntropy
-from gossip.sync.commits import Commits
+from gossip.sync.commits import CommitPipeline
 from gossip.wire.messages import Digest
-from scripts.simulation.convergence import settle
+from scripts.simulation.convergence import converge
 from scripts.simulation.faults import FAULTS
-from scripts.simulation.run import Plan, simulate
-from scripts.simulation.scenario import LUN, Scenario
+from scripts.simulation.run import RunPlan, simulate
+from scripts.simulation.scenario import LUN_KEY, SimulatedCluster
 from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.observer import Violation
 from store.health.streams import HealthStream
 from store.replica.auth.members import MEMBER_PREFIX, member_value
-from store.replica.auth.revocation import End
-from store.replica.clocks import join
+from store.replica.auth.revocation import Revocation
+from store.replica.clocks import join_clocks
 from store.replica.replica import Replica
 
 Patch = pytest.MonkeyPatch
@@ -38,24 +38,24 @@ SEEDS = 60
 
 def seen_before_commit(patch: Patch) -> None:
     """What was handed to the disk counts as here."""
-    begin = Commits.begin
+    begin = CommitPipeline.start_batch
 
-    def mutant(commits: Commits) -> bool:
+    def mutant(commits: CommitPipeline) -> bool:
         begun = begin(commits)
         for effect in commits._state.effects:
             if isinstance(effect, Commit):
                 clocks = commits._state.clocks
-                clocks.advance(join(clocks.own, {s.edit.actor: s.edit.counter for s in effect.batch}))
+                clocks.advance(join_clocks(clocks.own, {s.edit.actor: s.edit.counter for s in effect.batch}))
         return begun
 
-    patch.setattr(Commits, "begin", mutant)
+    patch.setattr(CommitPipeline, "start_batch", mutant)
 
 
 def acknowledged_before_commit(patch: Patch) -> None:
     """A user is told that the edit is made when it is handed to the disk."""
-    begin = Commits.begin
+    begin = CommitPipeline.start_batch
 
-    def mutant(commits: Commits) -> bool:
+    def mutant(commits: CommitPipeline) -> bool:
         begun = begin(commits)
         for effect in list(commits._state.effects):
             if isinstance(effect, Commit):
@@ -65,7 +65,7 @@ def acknowledged_before_commit(patch: Patch) -> None:
                         commits._state.effects.append(Accepted(request, signed.dot))
         return begun
 
-    patch.setattr(Commits, "begin", mutant)
+    patch.setattr(CommitPipeline, "start_batch", mutant)
 
 
 def truncated_delta_advances_a_mark(patch: Patch) -> None:
@@ -74,36 +74,36 @@ def truncated_delta_advances_a_mark(patch: Patch) -> None:
 
     def mutant(pull: AntiEntropy, peer: Any, digest: Digest) -> None:
         marks = pull.__dict__.setdefault("marks", {})
-        clock = join(digest.clock, marks.get(peer.key, {}))
+        clock = join_clocks(digest.clock, marks.get(peer.key, {}))
         replica = pull._state.replica
-        if not replica.behind(clock):
+        if not replica.needs_snapshot(clock):
             send_edits(pull, peer, Digest(digest.clock_hash, digest.state_hash, True, dict(clock), digest.floor))
-        marks[peer.key] = dict(replica.fold.clock)
+        marks[peer.key] = dict(replica.registers.clock)
 
     patch.setattr(AntiEntropy, "_send_edits", mutant)
 
 
 def tombstone_collected_by_age(patch: Patch) -> None:
     """What is some seconds old is taken to be everywhere."""
-    look = Upkeep.look
+    look = LogMaintenance.maybe_compact
 
-    def mutant(upkeep: Upkeep, now_ms: int) -> None:
+    def mutant(upkeep: LogMaintenance, now_ms: int) -> None:
         ages = upkeep.__dict__.setdefault("ages", [])
-        ages.append((now_ms, dict(upkeep._state.replica.fold.clock)))
+        ages.append((now_ms, dict(upkeep._state.replica.registers.clock)))
         look(upkeep, now_ms)
 
-    def stability(upkeep: Upkeep) -> Stability:
+    def stability(upkeep: LogMaintenance) -> Stability:
         ages = upkeep.__dict__["ages"]
         old = [clock for at_ms, clock in ages if at_ms <= ages[-1][0] - 3_000]
-        return Stability(join(upkeep._state.replica.floor, old[-1] if old else {}), ())
+        return Stability(join_clocks(upkeep._state.replica.stable_clock, old[-1] if old else {}), ())
 
-    patch.setattr(Upkeep, "look", mutant)
-    patch.setattr(Upkeep, "stability", stability)
+    patch.setattr(LogMaintenance, "maybe_compact", mutant)
+    patch.setattr(LogMaintenance, "stability", stability)
 
 
 def dot_used_again(patch: Patch) -> None:
     """A node goes on with its own counter wherever its database says it is."""
-    patch.setattr(Authoring, "_begins", lambda *_: False)
+    patch.setattr(EditAuthor, "_needs_new_actor", lambda *_: False)
 
 
 def winner_by_wall_clock(patch: Patch) -> None:
@@ -113,13 +113,13 @@ def winner_by_wall_clock(patch: Patch) -> None:
 
 def removal_taken(patch: Patch) -> None:
     """The greatest sibling wins at every level, a removal as well."""
-    patch.setattr(store.replica.registers, "in_force", lambda key, siblings, level: max(siblings, key=lambda s: s.rank, default=None))
+    patch.setattr(store.replica.registers, "pick_winner", lambda key, siblings, level: max(siblings, key=lambda s: s.rank, default=None))
 
 
 def value_kept_too_soon(patch: Patch) -> None:
     """A value stays in force beside a removal while nodes of the first version take part."""
-    in_force = store.replica.registers.in_force
-    patch.setattr(store.replica.registers, "in_force", lambda key, siblings, level: in_force(key, siblings, 2))
+    in_force = store.replica.registers.pick_winner
+    patch.setattr(store.replica.registers, "pick_winner", lambda key, siblings, level: in_force(key, siblings, 2))
 
 
 def concurrent_value_lost(patch: Patch) -> None:
@@ -138,12 +138,12 @@ def zombie_by_time_out(patch: Patch) -> None:
         replica = engine.replica
         for name, member in replica.registry.by_name.items():
             if not member.active and now_ms - since.setdefault(member.actor, now_ms) > 3_000:
-                fold, key = replica.fold, MEMBER_PREFIX + name
+                fold, key = replica.registers, MEMBER_PREFIX + name
                 admissions = [s for s in replica.edits() if (s.edit.changes.get(key) or {}).get("state") == "joined"]
-                if admissions and not engine._upkeep.busy:
-                    replica._authors.endings.pop(member.actor, None)
-                    fold._siblings[key] = (store.replica.registers.sibling(admissions[-1].edit, key),)
-                    replica._reread({name})
+                if admissions and not engine._maintenance.busy:
+                    replica._authors.removals.pop(member.actor, None)
+                    fold._siblings[key] = (store.replica.registers.make_sibling(admissions[-1].edit, key),)
+                    replica._refresh_registry({name})
 
     patch.setattr(Engine, "_tick", mutant)
 
@@ -155,17 +155,17 @@ def caught_up_at_once(patch: Patch) -> None:
 
 def age_is_not_carried(patch: Patch) -> None:
     """A relayed beat is as young as its last hop."""
-    patch.setattr(HealthStream, "age_ms", lambda stream, now_ms: max(0, now_ms - stream._heard_ms))
+    patch.setattr(HealthStream, "age_ms", lambda stream, now_ms: max(0, now_ms - stream._received_ms))
 
 
 def late_edits_forgotten(patch: Patch) -> None:
     """Who takes a snapshot loses what only it had written."""
-    patch.setattr(Upkeep, "_again", lambda upkeep, replica, changes: [])
+    patch.setattr(LogMaintenance, "_rewrite_late", lambda upkeep, replica, changes: [])
 
 
 def digest_outgrows_a_message(patch: Patch) -> None:
     """A digest names every edit."""
-    ask = AntiEntropy.ask
+    ask = AntiEntropy.request
 
     def mutant(pull: AntiEntropy, *args: Any, **options: Any) -> None:
         sent = len(pull._state.effects)
@@ -175,17 +175,17 @@ def digest_outgrows_a_message(patch: Patch) -> None:
                 every = tuple((signed.dot.actor, signed.dot.counter) for signed in pull._state.replica.edits())
                 pull._state.effects[number] = Send(effect.keys, msgspec.structs.replace(effect.message, held=every))
 
-    patch.setattr(AntiEntropy, "ask", mutant)
+    patch.setattr(AntiEntropy, "request", mutant)
 
 
 def stopped_observer_accuses(patch: Patch) -> None:
     """Who was stopped takes its own silence for that of all others."""
-    patch.setattr(Liveness, "_forgive", lambda liveness, gap, now_ms: None)
+    patch.setattr(FailureDetector, "_discount_pause", lambda liveness, gap, now_ms: None)
 
 
 def retired_authors_believed(patch: Patch) -> None:
     """What a member signs counts for ever."""
-    patch.setattr(End, "fells", lambda end, deed: False)
+    patch.setattr(Revocation, "revokes", lambda end, deed: False)
 
 
 def keys_not_checked(patch: Patch) -> None:
@@ -195,7 +195,7 @@ def keys_not_checked(patch: Patch) -> None:
 
 def damaged_edit_believed(patch: Patch) -> None:
     """What is on the own disk is right."""
-    patch.setattr(Replica, "damaged", lambda replica: set())
+    patch.setattr(Replica, "find_damaged_edits", lambda replica: set())
 
 
 def fall_applied_at_once(patch: Patch) -> None:
@@ -207,24 +207,24 @@ def fall_applied_at_once(patch: Patch) -> None:
 
 
 def random_run(seed: int) -> str:
-    return simulate(Plan(seed, churn=seed % 2 == 0)).violation
+    return simulate(RunPlan(seed, churn=seed % 2 == 0)).violation
 
 
 def only(fault: str) -> Callable[[int], str]:
     """Random runs with no other fault than this one."""
-    return lambda seed: simulate(Plan(seed, without=tuple(name for name in FAULTS if name != fault))).violation
+    return lambda seed: simulate(RunPlan(seed, without=tuple(name for name in FAULTS if name != fault))).violation
 
 
 def many_edits(seed: int) -> str:
     """A thousand small edits, a limit that a digest of them would break, and a network that loses some."""
-    with product_hooks.tightened({"bulk_message_bytes": 16_000}):
-        story = Scenario(3, seed=seed, collect_edits=10_000)
+    with product_hooks.override_limits({"bulk_message_bytes": 16_000}):
+        story = SimulatedCluster(3, seed=seed, collect_edits=10_000)
         world = story.world
         try:
             for number in range(900):
-                world.edit(story[f"n{number % 3 + 1}"], {f"{LUN}{number % 8:x}": {"alias": f"lun-{number}"}})
+                world.edit(story[f"n{number % 3 + 1}"], {f"{LUN_KEY}{number % 8:x}": {"alias": f"lun-{number}"}})
                 world.run(8)
-            settle(story.check)
+            converge(story.check)
         except Violation as fault:
             return str(fault)
     return ""
@@ -232,13 +232,13 @@ def many_edits(seed: int) -> str:
 
 def stopped(seed: int) -> str:
     """One node is stopped for ten seconds, again and again."""
-    story = Scenario(6, seed=seed)
+    story = SimulatedCluster(6, seed=seed)
     story.check.health.strict_liveness = True
     try:
         for name in ("n1", "n2", "n3"):
             story.stop(name)
             story.wait(10)
-            story.go_on(name)
+            story.resume(name)
             story.wait(5)
     except Violation as fault:
         return str(fault)
@@ -247,22 +247,22 @@ def stopped(seed: int) -> str:
 
 def behind_the_floor(seed: int) -> str:
     """A node is put back to a backup, writes alone, and finds that the others have collected what it lacks."""
-    with product_hooks.tightened({}, look_ms=500):
-        story = Scenario(4, seed=seed)
+    with product_hooks.override_limits({}, compaction_check_ms=500):
+        story = SimulatedCluster(4, seed=seed)
         try:
-            story.write("n1", LUN, {"alias": "first"})
+            story.write("n1", LUN_KEY, {"alias": "first"})
             story.wait(3)
             story.backup("n4")
             for number in range(5):
-                story.write("n2", LUN, {"alias": f"later-{number}"})
+                story.write("n2", LUN_KEY, {"alias": f"later-{number}"})
             story.wait(5)
             story.kill("n4")
             story.world.restore(story["n4"], whole=True)
             story.split({"n4"})
             story.start("n4")
-            story.write("n4", LUN, {"alias": "unseen"})
+            story.write("n4", LUN_KEY, {"alias": "unseen"})
             story.wait(2)
-            story.agree(60)
+            story.converge(60)
         except Violation as fault:
             return str(fault)
     return ""
@@ -270,20 +270,20 @@ def behind_the_floor(seed: int) -> str:
 
 def joined_anew(seed: int) -> str:
     """A node joins under a new name, and its host still has what the cluster has configured; what it fetches comes little by little."""
-    with product_hooks.tightened({"delta_bytes": 1_500}):
-        story = Scenario(4, seed=seed)
+    with product_hooks.override_limits({"delta_bytes": 1_500}):
+        story = SimulatedCluster(4, seed=seed)
         try:
-            member = fake_keys.member("n5")
+            member = fake_keys.fake_member("n5")
             story.write("n1", MEMBER_PREFIX + "n5", member_value(member))
             for number in range(8):
-                story.write(f"n{number % 4 + 1}", f"{LUN}{number:x}", {"alias": f"lun-{number}"})
+                story.write(f"n{number % 4 + 1}", f"{LUN_KEY}{number:x}", {"alias": f"lun-{number}"})
             story.wait(3)
             machine = story.world.add(member, bootstrap=[story["n1"].member, story["n2"].member])
             machine.host = dict(story["n1"].host)
             machine.slow_until = story.world.now + 20_000
             story.start("n5")
             story.wait(20)
-            story.agree(60)
+            story.converge(60)
         except Violation as fault:
             return str(fault)
     return ""
@@ -291,16 +291,16 @@ def joined_anew(seed: int) -> str:
 
 def restored(seed: int) -> str:
     """A whole machine is put back to an image from before its last edits, and its users go on."""
-    story = Scenario(4, seed=seed)
+    story = SimulatedCluster(4, seed=seed)
     try:
         story.backup("n2")
         for number in range(3):
-            story.write("n2", LUN, {"alias": f"before-{number}"})
+            story.write("n2", LUN_KEY, {"alias": f"before-{number}"})
         story.wait(2)
         story.restore("n2", whole=True)
-        story.world.edit(story["n2"], {LUN: {"alias": "at once"}})
+        story.world.edit(story["n2"], {LUN_KEY: {"alias": "at once"}})
         story.wait(2)
-        story.agree(60)
+        story.converge(60)
     except Violation as fault:
         return str(fault)
     return ""

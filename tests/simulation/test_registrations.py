@@ -5,54 +5,54 @@ from collections.abc import Iterator
 import pytest
 
 import store.replica.auth.authorization
-from scripts.simulation.faults.byzantine import ending
-from scripts.simulation.scenario import LUN, Scenario
+from scripts.simulation.faults.byzantine import removal_changes
+from scripts.simulation.scenario import LUN_KEY, SimulatedCluster
 from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.observer import Violation
-from scripts.simulation.world.rotation import Rotation
+from scripts.simulation.world.rotation import SimulatedRotation
 from store.replica.auth.members import Role, member_value
-from store.replica.auth.revocation import End
-from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
-from store.replica.feature_level import LEVEL_KEY, TRUST, level_value
+from store.replica.auth.revocation import Revocation
+from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, CONFIRMATION_VALUE
+from store.replica.feature_level import LEVEL_KEY, TRUST_LEVEL, level_value
 
-A, B = f"{LUN}a", f"{LUN}b"
+A, B = f"{LUN_KEY}a", f"{LUN_KEY}b"
 GOOD, BAD = {"alias": "good"}, {"alias": "bad"}
 ALL = ["n1", "n2", "n3", "n4"]
 PADDING = {"padding": "x" * 2048}
 
 
 @pytest.fixture(params=[1, 2])
-def story(request: pytest.FixtureRequest) -> Iterator[Scenario]:
+def story(request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
     """Two admins, an editor and an observer that have one LUN, and collect what they can."""
-    with product_hooks.tightened({}, look_ms=500):
-        story = Scenario(4, seed=request.param, roles={"n3": Role.EDITOR, "n4": Role.OBSERVER})
-        story.write("n1", LEVEL_KEY, level_value(TRUST))
+    with product_hooks.override_limits({}, compaction_check_ms=500):
+        story = SimulatedCluster(4, seed=request.param, roles={"n3": Role.EDITOR, "n4": Role.OBSERVER})
+        story.write("n1", LEVEL_KEY, level_value(TRUST_LEVEL))
         story.write("n1", A, GOOD)
         story.wait(2)
         yield story
 
 
-def agree(story: Scenario, names: list[str]) -> None:
+def agree(story: SimulatedCluster, names: list[str]) -> None:
     """Exactly these go on, and know each other by their present keys. `Scenario.agree` alone would drop who cannot be reached."""
     actors = [story[name].member.actor for name in names]
     story.until(
         lambda: all([m.actor for m in story[name].running.replica.registry.active] == actors for name in names), 60, "all know all keys"
     )
-    story.agree()
+    story.converge()
     assert [machine.name for machine in story.world.participants] == names
 
 
-def test_every_role_changes_its_keys_under_loss(story: Scenario) -> None:
-    story.lose(0.2)
+def test_every_role_changes_its_keys_under_loss(story: SimulatedCluster) -> None:
+    story.set_loss(0.2)
     for name in ("n1", "n3", "n4", "n3"):
         story.write("n3", B, {"alias": name})
         rotation = story.rotate(name)
         story.until(lambda rotation=rotation: rotation.settled, 60, "all have the new keys")
     agree(story, ALL)
-    assert story["n2"].host == {A: GOOD, B: {"alias": "n3"}} and not story.world.happened["edit fell"]
+    assert story["n2"].host == {A: GOOD, B: {"alias": "n3"}} and not story.world.coverage["edit fell"]
 
 
-def test_who_was_away_while_all_others_changed_their_keys_is_shown_the_way(story: Scenario) -> None:
+def test_who_was_away_while_all_others_changed_their_keys_is_shown_the_way(story: SimulatedCluster) -> None:
     story.kill("n4")
     rotations = [story.rotate(name) for name in ALL[:3]]
     story.write("n3", B, GOOD)
@@ -64,8 +64,8 @@ def test_who_was_away_while_all_others_changed_their_keys_is_shown_the_way(story
 
 
 @pytest.mark.parametrize("seconds", [0, 0.02])
-def test_a_crash_amid_the_change_leaves_a_member(story: Scenario, seconds: float) -> None:
-    Rotation(story.world, story["n3"])
+def test_a_crash_amid_the_change_leaves_a_member(story: SimulatedCluster, seconds: float) -> None:
+    SimulatedRotation(story.world, story["n3"])
     story.wait(seconds)
     story.kill("n3")
     story.start("n3")
@@ -76,29 +76,29 @@ def test_a_crash_amid_the_change_leaves_a_member(story: Scenario, seconds: float
 
 
 @pytest.mark.parametrize("evicted", [True, False])
-def test_new_keys_escape_no_ending_beside_them(story: Scenario, evicted: bool) -> None:
+def test_new_keys_escape_no_ending_beside_them(story: SimulatedCluster, evicted: bool) -> None:
     story.split({"n1"}, loud=True)
-    story.world.edit(story["n1"], ending(story["n3"].member, evicted=evicted))
+    story.world.edit(story["n1"], removal_changes(story["n3"].member, evicted=evicted))
     story.rotate("n3")
     story.write("n3", A, BAD)
     story.until(lambda: story["n2"].host[A] == BAD, 20, "the new key's edit is applied")
-    story.mend()
+    story.heal()
     agree(story, ["n1", "n2", "n4"])
     assert story.value("n2", A) == (GOOD if evicted else BAD)
 
 
-def test_the_older_admin_stays_the_older_with_new_keys(story: Scenario) -> None:
+def test_the_older_admin_stays_the_older_with_new_keys(story: SimulatedCluster) -> None:
     story.rotate("n1")
     agree(story, ALL)
     story.split({"n1", "n3"}, loud=True)
     for judge, culprit in (("n1", "n2"), ("n2", "n1")):
-        story.world.edit(story[judge], ending(story[culprit].member, evicted=True))
+        story.world.edit(story[judge], removal_changes(story[culprit].member, evicted=True))
     story.wait(1)
-    story.mend()
+    story.heal()
     agree(story, ["n1", "n3", "n4"])
 
 
-def dated_back(story: Scenario) -> None:
+def dated_back(story: SimulatedCluster) -> None:
     before = story["n4"].disk.copy()
     old = story.rotate("n3").old
     story.wait(5)
@@ -106,50 +106,50 @@ def dated_back(story: Scenario) -> None:
     agree(story, ALL)
 
 
-def test_what_the_old_key_dates_back_falls_on_all_nodes(story: Scenario) -> None:
+def test_what_the_old_key_dates_back_falls_on_all_nodes(story: SimulatedCluster) -> None:
     dated_back(story)
     for name in ALL:
         assert story.value(name, A) == story[name].host[A] == GOOD and story[name].running.replica.unconfirmed_keys == {A}
 
 
-def test_who_had_the_old_keys_edit_first_keeps_its_host_until_an_admin_confirms(story: Scenario) -> None:
+def test_who_had_the_old_keys_edit_first_keeps_its_host_until_an_admin_confirms(story: SimulatedCluster) -> None:
     story.split({"n4"}, loud=True)
     story.relay("n4", story.rotate("n3").old, {A: BAD})
     story.wait(1)
-    story.mend()
+    story.heal()
     agree(story, ALL)
     assert (story.value("n4", A), story["n4"].host[A], story["n1"].host[A]) == (GOOD, BAD, GOOD)
-    story.write("n1", CONFIRMED_KEY, CONFIRMED)
+    story.write("n1", CONFIRMATION_KEY, CONFIRMATION_VALUE)
     agree(story, ALL)
     assert story["n4"].host == {A: GOOD}
 
 
-def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story: Scenario) -> None:
+def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story: SimulatedCluster) -> None:
     before, others = story["n4"].disk.copy(), ["n1", "n2", "n4"]
     story.write("n3", A + "0", GOOD)
     rotation = story.rotate("n3")
     story.until(lambda: rotation.settled, 20, "all have the new keys")
-    thief, changes = fake_keys.succession(rotation.old, b"thief")
+    thief, changes = fake_keys.fake_rotation(rotation.old, b"thief")
     story.relay("n4", rotation.old, changes, before)
     story.until(lambda: all(story.conflicts(name) == ["member/n3"] for name in others), 20, "all show the conflict")
-    story.world.edit(story["n1"], ending(rotation.new, evicted=True))
+    story.world.edit(story["n1"], removal_changes(rotation.new, evicted=True))
     story.relay("n4", thief, {A: BAD})
     agree(story, others)
     assert story.value("n4", A) == story.value("n4", A + "0") == GOOD
 
 
-def test_a_write_between_old_keys_and_new_ones_is_told_to_try_again(story: Scenario) -> None:
-    ((key, value),) = fake_keys.succession(story["n3"].member, b"new")[1].items()
+def test_a_write_between_old_keys_and_new_ones_is_told_to_try_again(story: SimulatedCluster) -> None:
+    ((key, value),) = fake_keys.fake_rotation(story["n3"].member, b"new")[1].items()
     story.write("n3", key, value)
     assert story.refused("n3", A, BAD) == "stopping"
 
 
-def oversized(story: Scenario) -> None:
+def oversized(story: SimulatedCluster) -> None:
     story.relay("n4", story["n3"].member, {"member/n3": member_value(story["n3"].member) | PADDING})
     agree(story, ALL)
 
 
-def test_an_oversized_registration_counts_only_if_it_is_an_admins(story: Scenario) -> None:
+def test_an_oversized_registration_counts_only_if_it_is_an_admins(story: SimulatedCluster) -> None:
     for name in ("n3", "n4"):
         assert story.refused(name, f"member/{name}", member_value(story[name].member) | PADDING) == "forbidden"
     story.write("n2", "member/n2", member_value(story["n2"].member) | PADDING)
@@ -158,23 +158,23 @@ def test_an_oversized_registration_counts_only_if_it_is_an_admins(story: Scenari
 
 
 def test_an_oversized_registration_from_before_the_level_counts_as_before() -> None:
-    story = Scenario(4, roles={"n4": Role.OBSERVER})
+    story = SimulatedCluster(4, roles={"n4": Role.OBSERVER})
     value = member_value(story["n4"].member) | PADDING
     story.split({"n1", "n2"}, loud=True)
     story.write("n4", "member/n4", value)
-    story.write("n1", LEVEL_KEY, level_value(TRUST))
-    story.mend()
+    story.write("n1", LEVEL_KEY, level_value(TRUST_LEVEL))
+    story.heal()
     agree(story, ALL)
     assert story.value("n1", "member/n4") == value
 
 
-def test_the_invariants_find_an_old_key_that_is_believed(story: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(End, "cuts", property(lambda end: end.evicts))
+def test_the_invariants_find_an_old_key_that_is_believed(story: SimulatedCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Revocation, "revokes_concurrent", property(lambda end: end.evicts))
     with pytest.raises(Violation, match=r"invariant 5 .* fell with its author"):
         dated_back(story)
 
 
-def test_the_invariants_find_a_registration_without_a_bound(story: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(store.replica.auth.authorization, "_fits", lambda *args: True)
+def test_the_invariants_find_a_registration_without_a_bound(story: SimulatedCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(store.replica.auth.authorization, "_fits_size_limit", lambda *args: True)
     with pytest.raises(Violation, match=r"invariant 1 .* member/n3 shows"):
         oversized(story)

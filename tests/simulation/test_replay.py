@@ -6,9 +6,9 @@ from random import Random
 import pytest
 
 from gossip.engine import Engine
-from gossip.events import Commit, Committed, Event, LocalEdit, LocalSnapshot, Tick
-from gossip.recording.recorder import Options, Recording, take_image
-from gossip.state import Identity
+from gossip.events import Commit, Committed, EngineEvent, LocalEdit, LocalSnapshot, Tick
+from gossip.recording.recorder import EngineOptions, Recording, initial_image
+from gossip.state import EngineIdentity
 from scripts.simulation.cli import main
 from scripts.simulation.replay import replay
 from scripts.simulation.world import fake_keys
@@ -18,44 +18,49 @@ from store.replica.replica import Replica
 
 def recorded(path: Path) -> bytes:
     """A node alone that makes an edit, recorded to the file; its state hash at the end."""
-    member = fake_keys.member("n1")
+    member = fake_keys.fake_member("n1")
     recording = Recording(1_000_000, lambda now_ms: None)
-    replica = Replica(fake_keys.CLUSTER, fake_keys.verify, fake_keys.founding_log([member]))
-    identity = Identity(
-        "n1", member.actor, 1, b"n" * 16, recording.signing(lambda body: fake_keys.sign(member.signing_key, body)), fake_keys.verify
+    replica = Replica(fake_keys.SIMULATED_CLUSTER_ID, fake_keys.fake_verify, fake_keys.founding_log([member]))
+    identity = EngineIdentity(
+        "n1",
+        member.actor,
+        1,
+        b"n" * 16,
+        recording.wrap_signer(lambda body: fake_keys.fake_sign(member.signing_key, body)),
+        fake_keys.fake_verify,
     )
     random = Random(5)
-    recording.begin(take_image(identity, replica, {}, random, 1_000, Options()))
+    recording.start_segment(initial_image(identity, replica, {}, random, 1_000, EngineOptions()))
     engine = Engine(identity, replica, {}, random, 1_000)
     engine.start(1_000)
-    recording.started(1_000)
+    recording.record_start(1_000)
     now = 1_000
-    waiting: list[Event] = [
+    waiting: list[EngineEvent] = [
         LocalSnapshot((Cell("multipath.map", "36000", "healthy"),)),
         LocalEdit(1, {"defaults": {"polling-interval": "5"}}, 1.0),
     ]
     while waiting:
         now += 100
         event = waiting.pop(0)
-        recording.note(event, now)
+        recording.record(event, now)
         for effect in engine.handle(event, now):
             if isinstance(effect, Commit):
                 waiting += [Committed(effect.batch), Tick()]
     path.write_bytes(recording.dump())
-    return engine.replica.fold.state_hash
+    return engine.replica.registers.state_hash
 
 
 def test_a_recording_says_what_happened_and_ends_in_the_same_state(tmp_path: Path) -> None:
     path = tmp_path / "recording"
     state = recorded(path)
     lines: list[str] = []
-    assert replay(path, verify_with=fake_keys.verify, line=lines.append) == 0
+    assert replay(path, verify_with=fake_keys.fake_verify, line=lines.append) == 0
     text = "\n".join(lines)
     assert "segment 1 of 1: n1, epoch 1" in text
     assert "e change defaults  [w1]" in text and "a1" in text and "s 36000=healthy" in text
     assert state.hex()[:16] in text
     again: list[str] = []
-    replay(path, verify_with=fake_keys.verify, line=again.append)
+    replay(path, verify_with=fake_keys.fake_verify, line=again.append)
     assert again[-1] == lines[-1] and lines[-1].startswith("trace ")
 
 

@@ -5,20 +5,20 @@ from random import Random
 import msgspec
 import pytest
 
-from gossip.events import Effect, Send
+from gossip.events import EngineEffect, Send
 from gossip.wire.messages import Digest, Hello
-from scripts.simulation.scenario import LUN, Scenario
+from scripts.simulation.scenario import LUN_KEY, SimulatedCluster
 from scripts.simulation.world import product_hooks
 from scripts.simulation.world.machine import Machine
-from scripts.simulation.world.network import Frame, Link, Shape
-from store.health.matrix import Reporter
+from scripts.simulation.world.network import Frame, PartitionShape, SimulatedLink
+from store.health.matrix import Freshness
 from store.replica.feature_level import LEVEL_KEY, level_value
 
-A, B, C = f"{LUN}a", f"{LUN}b", f"{LUN}c"
+A, B, C = f"{LUN_KEY}a", f"{LUN_KEY}b", f"{LUN_KEY}c"
 
 
 def test_a_partition_with_edits_on_both_sides_heals() -> None:
-    story = Scenario(5)
+    story = SimulatedCluster(5)
     story.write("n1", A, {"alias": "common"})
     story.split({"n1", "n2"})
     story.wait(10)
@@ -27,20 +27,20 @@ def test_a_partition_with_edits_on_both_sides_heals() -> None:
     story.write("n2", B, {"alias": "b"})
     story.write("n5", C, {"alias": "c"})
     story.wait(60)
-    assert story.sees("n1", "n4") is Reporter.OFFLINE and story.sees("n1", "n2") is Reporter.FRESH
-    assert story.agree(30) < 12
+    assert story.sees("n1", "n4") is Freshness.OFFLINE and story.sees("n1", "n2") is Freshness.FRESH
+    assert story.converge(30) < 12
     for name in ("n1", "n3", "n5"):
         assert story.conflicts(name) == [A]
         assert story.value(name, B) == {"alias": "b"} and story.value(name, C) == {"alias": "c"}
     story.resolve("n3", A, {"alias": "decided"})
-    story.agree()
+    story.converge()
     assert story.conflicts("n4") == [] and story.value("n4", A) == {"alias": "decided"}
 
 
 def test_a_section_is_removed_on_one_side_and_changed_on_the_other_and_the_level_is_raised() -> None:
     """Also a node that was away, and one that comes from behind the floor, arrive at the same value."""
-    with product_hooks.tightened({}, look_ms=500):
-        story = Scenario(4, collect_edits=1)
+    with product_hooks.override_limits({}, compaction_check_ms=500):
+        story = SimulatedCluster(4, collect_edits=1)
         for key in (A, B):
             story.write("n1", key, {"alias": key[-1]})
         story.wait(2)
@@ -49,7 +49,7 @@ def test_a_section_is_removed_on_one_side_and_changed_on_the_other_and_the_level
         story.write("n1", A, {"alias": "changed"})
         story.write("n2", C, {"alias": "c"})
         story.write("n2", A, None)  # it has seen more, so it has the greater number
-        story.mend()
+        story.heal()
         story.until(lambda: all(story.conflicts(name) == [A] for name in ("n1", "n2", "n3")), 30, "three see the conflict")
         assert {name: story.value(name, A) for name in ("n1", "n2", "n3")} == dict.fromkeys(("n1", "n2", "n3"), None)
         story.until(lambda: A not in story["n3"].host, 30, "the section is taken from the hosts")
@@ -57,42 +57,42 @@ def test_a_section_is_removed_on_one_side_and_changed_on_the_other_and_the_level
         story.until(lambda: all(story.value(name, A) == {"alias": "changed"} for name in ("n1", "n2", "n3")), 10, "the value is back")
         story.until(lambda: story["n2"].host.get(A) == {"alias": "changed"}, 30, "and on the hosts")
         story.start("n4")
-        story.agree()
+        story.converge()
         for name in ("n1", "n4"):
             assert story.value(name, A) == {"alias": "changed"} and story.conflicts(name) == [A]
         story.resolve("n4", A, None)
-        story.agree()
+        story.converge()
         assert story.value("n1", A) is None and story.conflicts("n1") == []
 
 
 def test_one_node_is_killed_in_a_partition_and_comes_back() -> None:
-    story = Scenario(3)
+    story = SimulatedCluster(3)
     story.split({"n1"})
     story.write("n1", A, {"alias": "one"})
     story.write("n2", B, {"alias": "two"})
     story.kill("n3")
     story.wait(20)
-    story.mend()
+    story.heal()
     story.start("n3")
-    story.agree()
+    story.converge()
     assert story.value("n3", A) == {"alias": "one"} and story.value("n3", B) == {"alias": "two"}
 
 
-@pytest.mark.parametrize("shape", [Shape.PORT, Shape.ONE_WAY])
-def test_who_can_be_reached_one_way_only_loses_nothing(shape: Shape) -> None:
-    story = Scenario(4)
+@pytest.mark.parametrize("shape", [PartitionShape.PORT, PartitionShape.ONE_WAY])
+def test_who_can_be_reached_one_way_only_loses_nothing(shape: PartitionShape) -> None:
+    story = SimulatedCluster(4)
     story.one_way({"n1"}, {"n2", "n3", "n4"}, shape)
     story.wait(10)
     story.write("n1", A, {"alias": "one"})
     story.write("n3", B, {"alias": "three"})
     story.wait(10)
-    story.agree()
+    story.converge()
     assert story.value("n2", A) == {"alias": "one"} and story.value("n1", B) == {"alias": "three"}
 
 
 def test_a_node_that_is_down_keeps_everything_and_returns_to_it() -> None:
-    with product_hooks.tightened({}, look_ms=500):
-        story = Scenario(3)
+    with product_hooks.override_limits({}, compaction_check_ms=500):
+        story = SimulatedCluster(3)
         story.write("n1", A, {"alias": "old"})
         story.wait(5)
         story.kill("n3")
@@ -102,7 +102,7 @@ def test_a_node_that_is_down_keeps_everything_and_returns_to_it() -> None:
         story.wait(30)
         assert story["n1"].running.stability().blocked_by == ("n3",)
         story.start("n3")
-        story.agree()
+        story.converge()
         assert story.value("n3", A) is None and story.value("n3", B) == {"alias": "b19"}
         story.wait(15)
         assert all(len(machine.disk.rows) < 20 for machine in story.world.members)
@@ -110,8 +110,8 @@ def test_a_node_that_is_down_keeps_everything_and_returns_to_it() -> None:
 
 @pytest.mark.parametrize("whole", [False, True])
 def test_a_restored_node_takes_a_snapshot_and_its_own_edits_come_late(whole: bool) -> None:
-    with product_hooks.tightened({}, look_ms=500):
-        story = Scenario(4)
+    with product_hooks.override_limits({}, compaction_check_ms=500):
+        story = SimulatedCluster(4)
         story.write("n1", A, {"alias": "first"})
         story.wait(3)
         story.backup("n4")
@@ -128,16 +128,16 @@ def test_a_restored_node_takes_a_snapshot_and_its_own_edits_come_late(whole: boo
         story.start("n4")
         story.write("n4", A, {"alias": "unseen"})
         story.wait(3)
-        story.agree(60)
+        story.converge(60)
         assert A in story.conflicts("n1"), "the late edit stands beside the deletion"
         assert story.value("n4", B) == {"alias": "made on n4"} and story.value("n4", C) == {"alias": "c9"}
 
 
 def test_an_older_database_takes_nothing_off_its_host_on_the_word_of_one_that_is_as_old() -> None:
     """Both have missed the same edit. Only what is kept beside the database tells that this host knew more."""
-    story = Scenario(4)
+    story = SimulatedCluster(4)
     story.write("n1", A, {"alias": "one"})
-    story.until(lambda: story["n3"].guard.applied, 10, "n3 has applied something")
+    story.until(lambda: story["n3"].watermark.applied, 10, "n3 has applied something")
     story.kill("n4")
     story.backup("n3")
     story.write("n1", B, {"alias": "two"})
@@ -149,12 +149,12 @@ def test_an_older_database_takes_nothing_off_its_host_on_the_word_of_one_that_is
     story.wait(60)
     assert story.value("n3", A) and story.value("n3", B) is None and story["n3"].host.keys() == {A, B}
     assert not story["n3"].running.caught_up, "it has not met all"
-    story.agree()
-    assert story["n3"].host[B] == {"alias": "two"} and not story["n3"].guard.restored
+    story.converge()
+    assert story["n3"].host[B] == {"alias": "two"} and not story["n3"].watermark.restored
 
 
 def test_a_wiped_node_gets_everything_back_and_takes_nothing_from_its_host() -> None:
-    story = Scenario(3)
+    story = SimulatedCluster(3)
     for key in (A, B, C):
         story.write("n2", key, {"alias": key[-1]})
     story.wait(3)
@@ -162,55 +162,55 @@ def test_a_wiped_node_gets_everything_back_and_takes_nothing_from_its_host() -> 
     story.wipe("n2")
     story.wait(1)
     assert story["n2"].host == host
-    story.agree()
+    story.converge()
     story.write("n2", A, {"alias": "again"})
-    story.agree()
+    story.converge()
     assert story.value("n1", A) == {"alias": "again"}
 
 
 def test_a_clone_is_found_out_and_writes_nothing() -> None:
-    story = Scenario(4)
+    story = SimulatedCluster(4)
     story.write("n2", A, {"alias": "before"})
     twin = story.clone("n2")
     story.until(lambda: any("clone" in story.alarms(name) for name in ("n1", "n3", "n4")), 10, "peers hear of the clone")
     story.split({"n2"}, loud=True)  # their connections are made anew, to whichever of the two answers
     story.wait(0.5)
-    story.mend()
+    story.heal()
     story.until(lambda: {"cloned"} & (story.alarms("n2") | story.alarms(twin)), 15, "one of the two is told")
     writes = {name: story.world.edit(story[name], {B: {"alias": name}}) for name in ("n2", twin)}
     story.wait(3)
     answered = [name for name, request in writes.items() if request in story[name].accepted]
     assert len(answered) == 1, "one of the two is read-only"
-    story.end(twin)
+    story.destroy(twin)
     story.wait(20)
     story.write("n2", C, {"alias": "after"})
-    story.agree()
+    story.converge()
 
 
 def test_who_was_started_anew_is_taken_for_no_clone_even_if_its_hellos_are_lost(monkeypatch: pytest.MonkeyPatch) -> None:
-    story = Scenario(4)
-    wires = story.world.wires
-    launch, lost = wires._launch, list[int]()
+    story = SimulatedCluster(4)
+    wires = story.world.connections
+    launch, lost = wires._transmit, list[int]()
 
-    def without_hellos(machine: Machine, link: Link, frame: Frame, *, counted: bool = True) -> None:
+    def without_hellos(machine: Machine, link: SimulatedLink, frame: Frame, *, counted: bool = True) -> None:
         if (machine.label, link.target) == ("n1", "n4") and isinstance(frame.message, Hello):
             lost.append(story.world.now)
         else:
             launch(machine, link, frame, counted=counted)
 
     with monkeypatch.context() as patch:
-        patch.setattr(wires, "_launch", without_hellos)
+        patch.setattr(wires, "_transmit", without_hellos)
         story.kill("n1")
         story.start("n1")
         story.wait(12)
     assert len(lost) > 5, "it says hello again and again"
     assert all("cloned" not in story.alarms(name) and "clone" not in story.alarms(name) for name in ("n1", "n2", "n3", "n4"))
-    story.agree()
+    story.converge()
 
 
 def test_of_two_late_edits_that_say_the_same_one_suffices() -> None:
-    with product_hooks.tightened({}, look_ms=500):
-        story = Scenario(4)
+    with product_hooks.override_limits({}, compaction_check_ms=500):
+        story = SimulatedCluster(4)
         story.write("n1", A, {"alias": "first"})
         story.write("n1", A, None)
         story.wait(0.3)
@@ -223,33 +223,33 @@ def test_of_two_late_edits_that_say_the_same_one_suffices() -> None:
             story.restore(name, whole=True)
             story.split({name})
             story.write(name, A, {"alias": "same"})
-        first = story.world.net.cuts[0]
-        story.world.wires.mend(first)
+        first = story.world.net.partitions[0]
+        story.world.connections.heal(first)
         story.until(lambda: story.value("n1", A) == {"alias": "same"}, 30, "the edit of n3 comes late")
-        story.agree(60)
+        story.converge(60)
         assert "late-edits" in story.alarms("n3") and "late-edits" not in story.alarms("n4")
-        assert [s.value for s in story["n1"].running.replica.fold.siblings(A)] == [{"alias": "same"}]
+        assert [s.value for s in story["n1"].running.replica.registers.siblings(A)] == [{"alias": "same"}]
 
 
 def test_edits_arrive_through_a_network_that_loses_a_fifth() -> None:
-    story = Scenario(5)
-    story.lose(0.2)
+    story = SimulatedCluster(5)
+    story.set_loss(0.2)
     for n in range(20):
-        story.write(f"n{n % 5 + 1}", f"{LUN}{n % 8:x}", {"alias": f"{n}"})
+        story.write(f"n{n % 5 + 1}", f"{LUN_KEY}{n % 8:x}", {"alias": f"{n}"})
         story.wait(0.5)
-    story.agree(20)
+    story.converge(20)
 
 
 def test_nobody_calls_a_running_node_offline_while_a_fifth_is_lost() -> None:
-    story = Scenario(8)
+    story = SimulatedCluster(8)
     story.check.health.strict_liveness = True
-    story.lose(0.2)
+    story.set_loss(0.2)
     story.wait(600)
-    story.agree()
+    story.converge()
 
 
 def test_nobody_calls_a_running_node_offline_while_others_are_stopped() -> None:
-    story = Scenario(8)
+    story = SimulatedCluster(8)
     story.check.health.strict_liveness = True
     random = Random(3)
     names = [f"n{n}" for n in range(1, 9)]
@@ -257,65 +257,65 @@ def test_nobody_calls_a_running_node_offline_while_others_are_stopped() -> None:
         stopped = random.sample(names, 2)
         story.stop(*stopped)
         story.wait(5)
-        story.go_on(*stopped)
+        story.resume(*stopped)
         story.wait(1)
-    story.agree()
+    story.converge()
 
 
 def test_a_stopped_node_reads_unknown_then_offline_and_comes_back() -> None:
-    story = Scenario(8)
+    story = SimulatedCluster(8)
     story.stop("n8")
-    unknown = story.until(lambda: not any(story.sees(f"n{n}", "n8") is Reporter.FRESH for n in range(1, 8)), 10, "its cells are unknown")
-    offline = story.until(lambda: all(story.sees(f"n{n}", "n8") is Reporter.OFFLINE for n in range(1, 8)), 20, "it is offline")
+    unknown = story.until(lambda: not any(story.sees(f"n{n}", "n8") is Freshness.FRESH for n in range(1, 8)), 10, "its cells are unknown")
+    offline = story.until(lambda: all(story.sees(f"n{n}", "n8") is Freshness.OFFLINE for n in range(1, 8)), 20, "it is offline")
     assert unknown + offline <= 4
-    story.go_on("n8")
-    story.agree()
+    story.resume("n8")
+    story.converge()
 
 
 def test_a_suspended_machine_finds_its_connections_dead_and_comes_back() -> None:
-    story = Scenario(4)
+    story = SimulatedCluster(4)
     story.suspend("n4")
-    story.until(lambda: all(story.sees(name, "n4") is Reporter.OFFLINE for name in ("n1", "n2", "n3")), 12, "it is offline")
+    story.until(lambda: all(story.sees(name, "n4") is Freshness.OFFLINE for name in ("n1", "n2", "n3")), 12, "it is offline")
     story.wait(60)
     story.write("n1", A, {"alias": "meanwhile"})
-    story.go_on("n4")
-    assert story.agree(20) < 15
+    story.resume("n4")
+    assert story.converge(20) < 15
     assert story.value("n4", A) == {"alias": "meanwhile"}
 
 
 def test_of_those_that_cannot_reach_each_other_any_more_the_ones_that_know_most_go_on() -> None:
     """A node that has lost its database and its guard knows nobody: nothing can bring the two together."""
-    story = Scenario(2)
+    story = SimulatedCluster(2)
     story.write("n1", A, {"alias": "a"})
     story.wait(1)
     story.wipe("n1")
     story.kill("n1")
     story["n1"].bootstrap = ()
-    story.agree()
+    story.converge()
     assert [machine.label for machine in story.world.participants] == ["n2"]
     assert story.value("n2", A) == {"alias": "a"}
 
 
 def test_a_killed_node_is_offline_everywhere_soon() -> None:
-    story = Scenario(8)
+    story = SimulatedCluster(8)
     story.kill("n3")
-    assert story.until(lambda: all(story.sees(f"n{n}", "n3") is Reporter.OFFLINE for n in (1, 2, 4, 5, 6, 7, 8)), 10, "it is offline") <= 3
+    assert story.until(lambda: all(story.sees(f"n{n}", "n3") is Freshness.OFFLINE for n in (1, 2, 4, 5, 6, 7, 8)), 10, "it is offline") <= 3
 
 
 def test_a_question_for_edits_is_not_lost_between_two_for_health(monkeypatch: pytest.MonkeyPatch) -> None:
     """Of the digests that come within one gap only one is answered, and two peers can fall into such a step for good."""
-    story = Scenario(2)
+    story = SimulatedCluster(2)
     story.kill("n2")
     story.write("n1", A, {"alias": "missed"})
-    send = story.world.wires.send
+    send = story.world.connections.send
 
-    def between(machine: Machine, effect: Send) -> list[Effect]:
+    def between(machine: Machine, effect: Send) -> list[EngineEffect]:
         if machine.label != "n2" or not isinstance(effect.message, Digest) or not effect.message.full:
             return send(machine, effect)
         short = Send(effect.keys, msgspec.structs.replace(effect.message, full=False, clock={}, floor={}))
         return [answer for each in (short, effect, short) for answer in send(machine, each)]
 
-    monkeypatch.setattr(story.world.wires, "send", between)
+    monkeypatch.setattr(story.world.connections, "send", between)
     story.world.net.delay_ms = (1, 1)
     story.start("n2")
     story.until(lambda: story.value("n2", A), 5, "it gets what it missed")

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from scripts.simulation.checks.sometimes import ALL, ELSEWHERE, missing
+from scripts.simulation.checks.sometimes import COVERAGE_EVENTS, COVERED_ELSEWHERE, uncovered_events
 from scripts.simulation.cli import run_all
-from scripts.simulation.run import Outcome, Plan
+from scripts.simulation.run import RunPlan, RunResult
 
 ROOT = Path(__file__).parents[2]
 
@@ -29,44 +29,44 @@ ALWAYS = (
 
 
 @pytest.fixture(scope="module")
-def five_nodes() -> list[Outcome]:
+def five_nodes() -> list[RunResult]:
     """Two hundred seeds under every fault."""
-    return list(run_all([Plan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 201)]))
+    return list(run_all([RunPlan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 201)]))
 
 
 @pytest.fixture(scope="module")
-def two_hundred_nodes() -> list[Outcome]:
+def two_hundred_nodes() -> list[RunResult]:
     """Three seeds of a cluster that is no full mesh."""
-    return list(run_all([Plan(seed, nodes=200, steps=15, seconds=8, churn=seed == 2) for seed in (1, 2, 3)]))
+    return list(run_all([RunPlan(seed, nodes=200, steps=15, seconds=8, churn=seed == 2) for seed in (1, 2, 3)]))
 
 
-def held(outcomes: list[Outcome]) -> list[Outcome]:
+def held(outcomes: list[RunResult]) -> list[RunResult]:
     broken = [f"seed {outcome.seed}: {outcome.violation}" for outcome in outcomes if outcome.violation]
     assert not broken, "\n".join(broken)
     return outcomes
 
 
 def test_a_few_seeds_under_every_fault() -> None:
-    held(list(run_all([Plan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 11)], 1)))
+    held(list(run_all([RunPlan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 11)], 1)))
 
 
 @pytest.mark.thorough
-def test_five_nodes_under_every_fault(five_nodes: list[Outcome]) -> None:
+def test_five_nodes_under_every_fault(five_nodes: list[RunResult]) -> None:
     held(five_nodes)
     assert len({outcome.trace for outcome in five_nodes}) == len(five_nodes) == 200
     assert sum(outcome.edits for outcome in five_nodes) > 4_000
 
 
 @pytest.mark.thorough
-def test_two_hundred_nodes(two_hundred_nodes: list[Outcome]) -> None:
+def test_two_hundred_nodes(two_hundred_nodes: list[RunResult]) -> None:
     held(two_hundred_nodes)
 
 
 @pytest.mark.thorough
-def test_many_seeds_take_the_rare_paths(five_nodes: list[Outcome], two_hundred_nodes: list[Outcome]) -> None:
-    assert set(ALWAYS) < set(ALL)
-    happened = sum((outcome.happened for outcome in (*five_nodes, *two_hundred_nodes)), Counter[str]())
-    assert not set(ALWAYS) & set(missing(happened) + [name for name in ELSEWHERE if not happened[name]])
+def test_many_seeds_take_the_rare_paths(five_nodes: list[RunResult], two_hundred_nodes: list[RunResult]) -> None:
+    assert set(ALWAYS) < set(COVERAGE_EVENTS)
+    happened = sum((outcome.coverage for outcome in (*five_nodes, *two_hundred_nodes)), Counter[str]())
+    assert not set(ALWAYS) & set(uncovered_events(happened) + [name for name in COVERED_ELSEWHERE if not happened[name]])
 
 
 def simulated(hash_seed: str, *words: str) -> list[str]:
@@ -103,14 +103,14 @@ def test_many_seeds_are_one_trace_whoever_runs_them() -> None:
 @pytest.mark.parametrize("churn", [False, True])
 def test_ten_thousand_seeds(churn: bool) -> None:
     happened: dict[str, int] = {}
-    for outcome in run_all([Plan(seed, churn=churn, thorough=True) for seed in range(1, 5_001)]):
+    for outcome in run_all([RunPlan(seed, churn=churn, thorough=True) for seed in range(1, 5_001)]):
         held([outcome])
-        for name, count in outcome.happened.items():
+        for name, count in outcome.coverage.items():
             happened[name] = happened.get(name, 0) + count
     if churn:
-        assert not missing(happened), f"of {len(ALL)} rare paths these were never taken: {missing(happened)}"
+        assert not uncovered_events(happened), f"of {len(COVERAGE_EVENTS)} rare paths these were never taken: {uncovered_events(happened)}"
 
 
 @pytest.mark.nightly
 def test_a_thousand_nodes() -> None:
-    held(list(run_all([Plan(7, nodes=1_000, churn=True)])))
+    held(list(run_all([RunPlan(7, nodes=1_000, churn=True)])))

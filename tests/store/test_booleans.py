@@ -2,12 +2,12 @@
 
 import pytest
 
-from store.booleans import bare, masked
+from store.booleans import redact_tokens, strip_punctuation
 
 
 @pytest.mark.parametrize("written", ["9f3a21c0:17", " 9f3a21c0:17\n", "`9f3a21c0:17`,", '"9f3a21c0:17".', "(9f3a21c0:17)"])
 def test_what_was_copied_along_is_left_out(written: str) -> None:
-    assert bare(written) == "9f3a21c0:17"
+    assert strip_punctuation(written) == "9f3a21c0:17"
 
 
 @pytest.mark.parametrize(
@@ -19,4 +19,4 @@ def test_what_was_copied_along_is_left_out(written: str) -> None:
     ],
 )
 def test_no_token_is_shown(text: str, shown: str) -> None:
-    assert masked(text) == shown
+    assert redact_tokens(text) == shown

@@ -12,18 +12,18 @@ import msgspec
 import pytest
 
 from agent.settings.file import Settings
-from agent.statedir.node_identity import Birth, decode_birth
-from gossip.wire.keys import verify
+from agent.statedir.node_identity import NodeIdentity, decode_node_identity
+from gossip.wire.ed25519 import verify_signature
 from scripts.golden import databases, sample_members
 from scripts.golden.__main__ import main
 from store.database.schema import REVISION
-from store.database.sqlite import FILE_NAME, Database, DatabaseRecords, Loaded
+from store.database.sqlite import DATABASE_FILE_NAME, Database, DatabaseRecords, StoredState
 from store.health.storage_format import decode_stream
 from store.replica.auth.members import MemberState, Role
-from store.replica.checkpoint import Base, decode_base, encode_base
+from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_checkpoint
 from store.replica.clocks import Dot
 from store.replica.edits import decode_edit
-from store.replica.feature_level import KindIs
+from store.replica.feature_level import KindSupport
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
 
@@ -39,18 +39,18 @@ def state(tmp_path: Path) -> Path:
     return shutil.copytree(DIRECTORY / "database-0002", tmp_path / "database-0002")
 
 
-def replica_of(loaded: Loaded) -> Replica:
-    base = decode_base(loaded.base) if loaded.base is not None else None
-    return Replica("golden", verify, map(decode_edit, loaded.log), base)
+def replica_of(loaded: StoredState) -> Replica:
+    base = decode_checkpoint(loaded.checkpoint) if loaded.checkpoint is not None else None
+    return Replica("golden", verify_signature, map(decode_edit, loaded.log), base)
 
 
 def dot(name: str, counter: int) -> Dot:
-    return Dot(sample_members.actor(name), counter)
+    return Dot(sample_members.sample_actor(name), counter)
 
 
-def check_common(replica: Replica, loaded: Loaded) -> None:
+def check_common(replica: Replica, loaded: StoredState) -> None:
     """What does not depend on what was collected."""
-    fold = replica.fold
+    fold = replica.registers
     assert fold.value("cluster/identity") == {"id": "golden", "name": "golden"}
     assert fold.value("defaults") == {"path_grouping_policy": "group_by_prio", "polling_interval": "5"}
     assert fold.value("overrides") == {"text": "devices {\n}\n"}
@@ -63,26 +63,29 @@ def check_common(replica: Replica, loaded: Loaded) -> None:
     assert {name: m.role for name, m in replica.registry.by_name.items()} == {
         "n1": Role.ADMIN, "n2": Role.EDITOR, "n3": Role.OBSERVER, "n4": Role.ADMIN,
     }  # fmt: skip
-    assert all(member == sample_members.member(name, member.role, member.state) for name, member in replica.registry.by_name.items())
-    assert all(replica.authors[sample_members.actor(name)][0].name == name for name in ("n1", "n2", "n3", "n4"))
+    assert all(member == sample_members.sample_member(name, member.role, member.state) for name, member in replica.registry.by_name.items())
+    assert all(replica.authors[sample_members.sample_actor(name)][0].name == name for name in ("n1", "n2", "n3", "n4"))
     *_, coloured, unknown = replica.edits()
     assert b"colour" in coloured.raw and unknown.edit.kind == "merge-9"
-    assert replica.kind(unknown) is KindIs.IMPOSSIBLE, "nobody had raised the level"
+    assert replica.kind_support(unknown) is KindSupport.IMPOSSIBLE, "nobody had raised the level"
     assert replica.unknown_kinds == 0
-    assert replica.collect(fold.clock) is not None
-    assert replica._authors.beyond == {sample_members.actor("n2"): (dot("n2", 5),)}
+    assert replica.plan_compaction(fold.clock) is not None
+    assert replica._authors.unauthorized == {sample_members.sample_actor("n2"): (dot("n2", 5),)}
     assert all(replica.signer(signed) for signed in replica.edits())
     assert loaded.meta["epoch"] == (7).to_bytes(8, "big")
-    birth = decode_birth(loaded.meta["node"], Settings())
-    assert birth == Birth("n1", sample_members.actor("n1"), "golden", "golden")
+    birth = decode_node_identity(loaded.meta["node"], Settings())
+    assert birth == NodeIdentity("n1", sample_members.sample_actor("n1"), "golden", "golden")
     stream = decode_stream(loaded.streams["n2"], 0)
     [entry] = stream.entries.values()
     assert (entry.cell.state, entry.cell.reasons, entry.cell.detail) == ("degraded", ("path-lost",), {"paths": 2})
     assert stream.head.content == (3, 1)
     snapshot = read_snapshot(
-        make_snapshot(replica), "golden", verify, {sample_members.actor("n1"): sample_members.member("n1", Role.ADMIN).signing_key}
+        make_snapshot(replica),
+        "golden",
+        verify_signature,
+        {sample_members.sample_actor("n1"): sample_members.sample_member("n1", Role.ADMIN).signing_key},
     )
-    assert Replica("golden", verify, snapshot.log, snapshot.base).fold.state_hash == fold.state_hash
+    assert Replica("golden", verify_signature, snapshot.log, snapshot.checkpoint).registers.state_hash == fold.state_hash
 
 
 async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
@@ -94,10 +97,10 @@ async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
     assert await database.newest_events(2) == await database.load_events(1, 10)
     replica = replica_of(loaded)
     check_common(replica, loaded)
-    fold, base = replica.fold, replica.base
+    fold, base = replica.registers, replica.checkpoint
     assert fold.state_hash.hex() == STATE_HASH
-    assert isinstance(base, Base)
-    assert base.floor == {sample_members.actor("n1"): 9, sample_members.actor("n2"): 5, sample_members.actor("n4"): 1}
+    assert isinstance(base, Checkpoint)
+    assert base.floor == {sample_members.sample_actor("n1"): 9, sample_members.sample_actor("n2"): 5, sample_members.sample_actor("n4"): 1}
     assert [signed.dot for signed in past] == [dot("n2", 5), dot("n2", 3), dot("n1", 8), dot("n2", 2), dot("n1", 6), dot("n1", 5)]
     assert not any(replica.raw(signed.dot) for signed in past)
     assert all(replica.admit(signed) is Admission.DUPLICATE for signed in past)
@@ -105,16 +108,16 @@ async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
     assert fold.siblings("wwid/3600d")[0].value is None, "this deletion was not"
     assert fold.conflicts == ["wwid/3600a", "wwid/3600b"]
     session = fold.siblings("wwid/3600d")[0].dot
-    assert session.counter == 3 and session.actor != sample_members.actor("n2")
+    assert session.counter == 3 and session.actor != sample_members.sample_actor("n2")
     late = replica.signed(Dot(session.actor, 1))
     assert late is not None
-    assert (late.edit.kind, late.edit.owner, late.edit.reason) == ("late", sample_members.actor("n2"), "late: n2")
+    assert (late.edit.kind, late.edit.owner, late.edit.reason) == ("late", sample_members.sample_actor("n2"), "late: n2")
     assert {name: m.state for name, m in replica.registry.by_name.items() if not m.active} == {
         "n3": MemberState.LEFT, "n4": MemberState.RETIRED,
     }  # fmt: skip
     assert decode_stream(loaded.streams["n2"], 0).head.clock_tag == b"golden!!"
-    assert replica.behind({}) and not replica.behind(base.floor)
-    raws, more = replica.since(base.floor, 10**9)
+    assert replica.needs_snapshot({}) and not replica.needs_snapshot(base.floor)
+    raws, more = replica.edits_since(base.floor, 10**9)
     assert not more and len(raws) == 7
     await database.close()
     assert not list(state.glob("*.before-*")), "nothing was upgraded"
@@ -125,7 +128,7 @@ async def test_a_new_database_has_exactly_the_schema_of_the_golden_one(state: Pa
     await (await Database.open(tmp_path / "new")).close()
     schemas = []
     for directory in (state, tmp_path / "new"):
-        with sqlite3.connect(directory / FILE_NAME) as connection:
+        with sqlite3.connect(directory / DATABASE_FILE_NAME) as connection:
             statements = connection.execute("SELECT type, name, tbl_name, sql FROM sqlite_master ORDER BY name").fetchall()
             schemas.append((statements, connection.execute("SELECT version_num FROM alembic_version").fetchall()))
         connection.close()
@@ -140,8 +143,12 @@ async def test_the_script_makes_the_same_again(state: Path, tmp_path: Path) -> N
     for directory in (tmp_path / "made", state):
         database = await Database.open(directory)
         loaded = await database.load()
-        base = encode_base(msgspec.structs.replace(decode_base(loaded.base), displaced=msgspec.UNSET))  # that field is in `trust-1`
-        contents.append((dataclasses.replace(loaded, base=base), await database.history(None, 100), await database.load_events(0, 100)))
+        base = encode_checkpoint(
+            msgspec.structs.replace(decode_checkpoint(loaded.checkpoint), displaced=msgspec.UNSET)
+        )  # that field is in `trust-1`
+        contents.append(
+            (dataclasses.replace(loaded, checkpoint=base), await database.history(None, 100), await database.load_events(0, 100))
+        )
         await database.close()
     assert contents[0] == contents[1]
 

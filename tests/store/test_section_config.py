@@ -15,13 +15,13 @@ from store.section_config import (
     MAX_VALUE_BYTES,
     MAX_WWIDS,
     InvalidText,
-    Parsed,
+    ParsedConfig,
     apply_digest,
     config_digest,
-    for_people,
-    own_words,
+    free_text_start,
     parse,
     text_digest,
+    to_display_text,
     to_document,
     write,
 )
@@ -69,7 +69,7 @@ DOCUMENT = {
 }
 
 
-def lines_of(parsed: Parsed) -> list[int]:
+def lines_of(parsed: ParsedConfig) -> list[int]:
     return [issue.line for issue in parsed.issues]
 
 
@@ -176,7 +176,7 @@ def test_a_comment_carries_any_text(comment, line):
 def test_a_comment_may_stand_at_once_behind_an_equals_sign():
     for line in ("comment=Köln Süd", "comment = Köln Süd", "comment Köln Süd"):
         assert parse(f"wwid: a\n\t{line}\n").sections[0].options == {"comment": "Köln Süd"}
-        assert read_text(f"\t{line}\n".encode("cp1252"), own_words) == f"\t{line}\n"
+        assert read_text(f"\t{line}\n".encode("cp1252"), free_text_start) == f"\t{line}\n"
 
 
 def test_a_comment_typed_by_hand_needs_no_encoding():
@@ -197,7 +197,7 @@ def test_words_in_capitals_and_blanks_of_web_pages_are_read_as_any_others(lenien
         "wwid/b": {"alias": "x"},
         "storage/c": {"type": "lvm", "Shared": "1"},
     }
-    assert read_text("\tComment Köln\n".encode("cp1252"), own_words) == "\tComment Köln\n"
+    assert read_text("\tComment Köln\n".encode("cp1252"), free_text_start) == "\tComment Köln\n"
 
 
 def test_a_line_of_blanks_before_a_section_is_an_empty_one():
@@ -381,7 +381,7 @@ def documents(draw):
 )
 def test_a_comment_is_written_for_people_as_they_wrote_it(comment, written):
     document = {"wwid/a": {"comment": comment, "alias": "comment %2541"}}
-    text = for_people(write(document))
+    text = to_display_text(write(document))
     assert text == f"wwid: a\n\tcomment {written}\n\talias comment %2541\n\n"
     assert to_document(parse(text)) == document
 
@@ -394,11 +394,11 @@ misread = st.lists(st.sampled_from(["%", "=", "4", "1", "C3", "%B6", "ö", " ", 
 @given(st.text(st.characters(exclude_categories=("Cs",)), min_size=1) | misread.filter(bool))
 def test_both_spellings_of_a_comment_are_read_as_the_same(comment):
     document = {"wwid/a": {"comment": comment}}
-    people = for_people(write(document))
+    people = to_display_text(write(document))
     for encoding in ("utf-8", "utf-8-sig", "utf-16"):
-        assert read_text(people.replace("\n", "\r\n").encode(encoding), own_words) == people, "however it is saved"
+        assert read_text(people.replace("\n", "\r\n").encode(encoding), free_text_start) == people, "however it is saved"
     assert to_document(parse(people)) == to_document(parse(people, lenient=True)) == document
-    assert for_people(write(to_document(parse(people)))) == people
+    assert to_display_text(write(to_document(parse(people)))) == people
 
 
 @given(documents())

@@ -6,7 +6,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from store.text_decoding import InvalidText, argument, comment, has_bytes, read_text, remark, settled, undecided, visible, written_out
+from store.text_decoding import (
+    InvalidText,
+    clean_argument,
+    decode_comment,
+    decode_partially,
+    escape_undecoded_bytes,
+    finish_decoding,
+    has_undecoded_bytes,
+    hash_comment_start,
+    is_visible_char,
+    read_text,
+)
 
 TEXT = "# Köln\nwwid: a\n\n\talias b\n"
 WAYS = {
@@ -52,7 +63,7 @@ def test_any_bytes_are_a_text_or_refused_with_their_lines(data):
         assert refused.message.startswith("line ") and refused.message.isprintable()
     else:
         text.encode()
-        assert settled(text) == text
+        assert finish_decoding(text) == text
 
 
 @pytest.mark.parametrize(
@@ -92,7 +103,7 @@ def test_the_gaps_of_windows_1252_stay_in_a_remark():
 
 def test_a_remark_may_hold_what_nobody_reads():
     assert read_text(b" # \x07\nx\x0c\n") == " # \x07\nx\x0c\n"
-    assert remark("a # b") == len("a # b")
+    assert hash_comment_start("a # b") == len("a # b")
 
 
 @pytest.mark.parametrize(
@@ -107,21 +118,21 @@ def test_a_remark_may_hold_what_nobody_reads():
     ],
 )
 def test_an_argument_is_free_of_what_a_file_left_in_it(given_, read):
-    assert argument(given_) == read
+    assert clean_argument(given_) == read
 
 
 def test_a_comment_that_is_not_utf8_is_windows_1252():
-    assert comment("K\udcf6ln \udc96 Süd\nK\u00f6ln") == "Köln – SÃ¼d\nKöln"
-    assert has_bytes("K\udcf6ln") and not has_bytes("Köln")
-    assert written_out("K\udcf6ln") == "K\\xf6ln"
+    assert decode_comment("K\udcf6ln \udc96 Süd\nK\u00f6ln") == "Köln – SÃ¼d\nKöln"
+    assert has_undecoded_bytes("K\udcf6ln") and not has_undecoded_bytes("Köln")
+    assert escape_undecoded_bytes("K\udcf6ln") == "K\\xf6ln"
 
 
 def test_an_unknown_kind_is_decided_later():
-    text = undecided(b"\xef\xbb\xbfx \xf6\r\n")
-    assert settled(text, lambda line: 2) == "x ö\n"
+    text = decode_partially(b"\xef\xbb\xbfx \xf6\r\n")
+    assert finish_decoding(text, lambda line: 2) == "x ö\n"
     with pytest.raises(InvalidText):
-        settled(text, len)
+        finish_decoding(text, len)
 
 
 def test_what_is_visible():
-    assert [visible(char) for char in "ö\u3000\u200b\u202e\n"] == [True, True, False, False, False]
+    assert [is_visible_char(char) for char in "ö\u3000\u200b\u202e\n"] == [True, True, False, False, False]

@@ -10,14 +10,18 @@ from store.codes.host import NO_ALERTS
 from store.errors import UsageError
 
 
-async def post_test(node: Node, _: Request) -> Response:
+async def post_test_alert(node: Node, _: Request) -> Response:
     if node.alerts is None:
-        raise UsageError(f"the agent of {node.birth.name} was started without a destination for alerts", code=NO_ALERTS)
-    return json_response({"node": node.birth.name, "destinations": await node.alerts.test()})
+        raise UsageError(f"the agent of {node.identity.name} was started without a destination for alerts", code=NO_ALERTS)
+    return json_response({"node": node.identity.name, "destinations": await node.alerts.test()})
 
 
 OPERATIONS = (
     Operation(
-        "POST", "/v1/alerts/test", post_test, "Send a test to each destination in this node's settings, and say how it went", Access.WRITE
+        "POST",
+        "/v1/alerts/test",
+        post_test_alert,
+        "Send a test to each destination in this node's settings, and say how it went",
+        Access.WRITE,
     ),
 )

@@ -5,29 +5,29 @@ from typing import Any
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import etag, json_response, whole
-from agent.api.routes import Access, Operation, ParameterKind, Query
+from agent.api.requests import etag_header, json_response, query_int
+from agent.api.routes import Access, Operation, ParameterKind, QueryParam
 from agent.api.startup_gate import is_caught_up
 from agent.node import Node
-from agent.reports.peer_files import rendered_for
+from agent.reports.peer_files import render_for_node
 from agent.reports.status import apply_json, node_json, status_body
 from agent.view.matrix.cell_json import cell_json, map_json
 from apply.cells.multipath_map import MapDetail
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
-from store.health.matrix import Reporter, ShownCell, show_cell
+from store.health.matrix import EffectiveCell, Freshness, effective_cell
 
 
 async def get_status(node: Node, _: Request) -> Response:
-    return Response(await node.status.get(lambda: status_body(node)), media_type="application/json")
+    return Response(await node.status_response.get(lambda: status_body(node)), media_type="application/json")
 
 
 # -- nodes -----------------------------------------------------------------------------------------------------------
 
 
 async def get_nodes(node: Node, _: Request) -> Response:
-    return json_response({"nodes": [node_json(node, name) for name in node.picture.node_names()]})
+    return json_response({"nodes": [node_json(node, name) for name in node.view.node_names()]})
 
 
 async def get_node(node: Node, request: Request) -> Response:
@@ -40,15 +40,15 @@ async def get_node_maps(node: Node, request: Request) -> Response:
 
 def maps_document(node: Node, name: str) -> dict[str, Any]:
     """Return a node's maps as the matrix shows them. Those of an unreachable node are unknown, and include the last report."""
-    view = node.picture
-    freshness = view.reporters()[name]
+    view = node.view
+    freshness = view.freshness_by_node()[name]
     maps = []
     for wwid, row in view.rows(MULTIPATH_MAP).items():
         diagnosed = row.nodes.get(name)
         if diagnosed is not None and diagnosed.cell is not None:
-            cell = diagnosed.cell.whole()
-            outdated = show_cell(cell, freshness, expected=False, settled=True) if freshness is not Reporter.FRESH else None
-            effective = outdated or ShownCell(diagnosed.state, diagnosed.reasons, cell)
+            cell = diagnosed.cell.decoded()
+            outdated = effective_cell(cell, freshness, expected=False, settled=True) if freshness is not Freshness.FRESH else None
+            effective = outdated or EffectiveCell(diagnosed.state, diagnosed.reasons, cell)
             detail = cell.read(MapDetail)
             maps.append(
                 {
@@ -66,7 +66,7 @@ def maps_document(node: Node, name: str) -> dict[str, Any]:
 
 def _node_name(node: Node, request: Request) -> str:
     name: str = request.path_params["name"]
-    if name not in node.picture.node_names():
+    if name not in node.view.node_names():
         raise UsageError(f"no node named {name[:80]!r}", code="not-found", hint="see `pathmesh node ls`")
     return name
 
@@ -75,12 +75,12 @@ def _node_name(node: Node, request: Request) -> str:
 
 
 async def get_render(node: Node, request: Request) -> Response:
-    name = request.query_params.get("node", node.birth.name)
-    return json_response(await (node.host.render() if name == node.birth.name else rendered_for(node.picture, name)))
+    name = request.query_params.get("node", node.identity.name)
+    return json_response(await (node.host.render() if name == node.identity.name else render_for_node(node.view, name)))
 
 
 async def get_apply(node: Node, _: Request) -> Response:
-    return json_response({"apply": apply_json(node.picture.cell(node.birth.name, MULTIPATH_APPLY, "config"))})
+    return json_response({"apply": apply_json(node.view.cell(node.identity.name, MULTIPATH_APPLY, "config"))})
 
 
 async def post_apply(node: Node, _: Request) -> Response:
@@ -96,7 +96,7 @@ async def get_trace(node: Node, request: Request) -> Response:
 
     Times are CLOCK_MONOTONIC nanoseconds.
     """
-    after = whole(request, "after", 0, 2**53, least=0)
+    after = query_int(request, "after", 0, 2**53, least=0)
     entries = [t for t in node.runner.traces if t.cursor > after]
     return json_response(
         {"entries": [{"cursor": t.cursor, "what": t.what, "name": t.name, "monotonic_ns": t.monotonic_ns} for t in entries]}
@@ -117,12 +117,14 @@ async def get_readyz(node: Node, _: Request) -> Response:
         raise UnavailableError("this node has left the cluster", code=LEFT)
     if engine.member is None:
         raise UnavailableError("joining: the cluster's configuration is not here yet", code=JOINING)
-    return json_response({"ready": True, "node": node.birth.name, "caught_up": is_caught_up(engine)}, etag(node.picture.config.digest))
+    return json_response(
+        {"ready": True, "node": node.identity.name, "caught_up": is_caught_up(engine)}, etag_header(node.view.config.digest)
+    )
 
 
 W = Access.WRITE
 OPERATIONS = (
-    Operation("GET", "/v1/status", get_status, "The status of the cluster", at_once=True),
+    Operation("GET", "/v1/status", get_status, "The status of the cluster", skip_startup_gate=True),
     Operation("GET", "/v1/nodes", get_nodes, "The nodes and how they fare"),
     Operation("GET", "/v1/nodes/{name}", get_node, "One node"),
     Operation("GET", "/v1/nodes/{name}/maps", get_node_maps, "A node's maps, path groups and paths"),
@@ -131,12 +133,12 @@ OPERATIONS = (
         "/v1/render",
         get_render,
         "What a node would write; of this one also the difference, and what else an apply would do",
-        query=(Query("node"),),
+        query=(QueryParam("node"),),
     ),
     Operation("GET", "/v1/apply", get_apply, "This node's apply state"),
     Operation("POST", "/v1/apply", post_apply, "Apply again now", W),
     Operation("POST", "/v1/apply/force", post_forced_apply, "Apply again now, even if that damages a map whose sizes are wrong", W),
-    Operation("GET", "/v1/trace", get_trace, "When changes arrived here", query=(Query("after", ParameterKind.NUMBER),)),
-    Operation("GET", "/healthz", get_healthz, "Whether the agent answers", at_once=True),
+    Operation("GET", "/v1/trace", get_trace, "When changes arrived here", query=(QueryParam("after", ParameterKind.NUMBER),)),
+    Operation("GET", "/healthz", get_healthz, "Whether the agent answers", skip_startup_gate=True),
     Operation("GET", "/readyz", get_readyz, "Whether the agent has the cluster's state, and is `caught_up` with its peers"),
 )

@@ -8,43 +8,43 @@ from msgspec import Meta
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
-from agent.api.operations.overrides import check_preview, previewed
+from agent.api.operations.overrides import check_preview, preview_field
 from agent.api.requests import (
-    Reason,
-    Values,
+    OptionValues,
+    ReasonText,
     body_as,
     body_text,
-    digest_of,
-    etag,
-    flag,
+    etag_header,
+    if_match_digest,
     json_response,
-    reason_of,
+    query_flag,
+    request_reason,
     sends_text,
     wants_text,
 )
-from agent.api.routes import DRY, DRY_REASON, PREVIEW, Access, Operation
-from agent.edits.error_positions import placed
-from agent.edits.lun_references import places_by_wwid, storages_by_wwid
-from agent.edits.worker_thread import aside, read_aside
-from agent.edits.writer import AT_ONCE, Change, Expected, Refused, problem_json
+from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, Access, Operation
+from agent.edits.error_positions import with_line_numbers
+from agent.edits.lun_references import line_numbers_by_wwid, storages_by_wwid
+from agent.edits.worker_thread import parse_in_worker, run_in_worker
+from agent.edits.writer import MAX_INLINE_SECTIONS, ChangeFunction, EditRejected, ExpectedDigests, problem_json
 from agent.node import Node
 from agent.view.config_view import ConfigView
 from agent.view.lun_names import lun_names
-from apply.config.checks.validate import canonical
-from apply.config.importing.detect_format import Kind, instead
-from apply.config.importing.own_format import all_issues, places
+from apply.config.checks.validate import canonical_document
+from apply.config.importing.detect_format import FileFormat, other_format_hint
+from apply.config.importing.own_format import all_issues, section_positions
 from apply.options.lookup import storage_scope
-from apply.options.normalize import option_name, option_texts
+from apply.options.normalize import normalize_option_name, option_texts
 from apply.options.option import Scope
 from apply.options.problems import Problem
-from apply.options.tables import TABLES
+from apply.options.tables import OPTION_TABLES
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys, is_config_key
 from store.errors import UsageError
 from store.limits import limit
-from store.section_config import own_words, parse, to_document
+from store.section_config import free_text_start, parse, to_document
 from store.text_decoding import InvalidText
 
-DEFAULTS_ID = "global"
+_DEFAULTS_ID = "global"
 
 
 class SectionBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -52,30 +52,30 @@ class SectionBody(msgspec.Struct, forbid_unknown_fields=True):
 
     type: str
     id: str
-    options: Values = {}
+    options: OptionValues = {}
 
 
 class DocumentBody(msgspec.Struct, forbid_unknown_fields=True):
     """The complete configuration."""
 
     sections: list[SectionBody]
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 class PatchBody(msgspec.Struct, forbid_unknown_fields=True):
     """A change to one entry. Options that are not listed are kept."""
 
-    set: Values = {}
+    set: OptionValues = {}
     delete: list[str] = []
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 class LunBody(msgspec.Struct, forbid_unknown_fields=True):
     """A new LUN."""
 
     wwid: str
-    options: Values = {}
-    reason: Reason = ""
+    options: OptionValues = {}
+    reason: ReasonText = ""
 
 
 class StorageBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -83,15 +83,15 @@ class StorageBody(msgspec.Struct, forbid_unknown_fields=True):
 
     id: str
     type: str
-    options: Values = {}
-    reason: Reason = ""
+    options: OptionValues = {}
+    reason: ReasonText = ""
 
 
 class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
     """A change to one entry within an edit. `remove` deletes the entry. With `new`, the entry must not exist under any name."""
 
     key: str
-    set: Values = {}
+    set: OptionValues = {}
     delete: list[str] = []
     remove: bool = False
     new: bool = False
@@ -101,64 +101,68 @@ class EditBody(msgspec.Struct, forbid_unknown_fields=True):
     """Changes to several entries, applied atomically in one edit."""
 
     changes: Annotated[list[ChangeBody], Meta(max_length=limit("edit_keys"))]
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 # -- the document -----------------------------------------------------------------------------------------------------
 
 
 async def get_config(node: Node, request: Request) -> Response:
-    config = node.picture.config
+    config = node.view.config
     if wants_text(request):
-        return PlainTextResponse(config.text, headers=etag(config.digest))
+        return PlainTextResponse(config.text, headers=etag_header(config.digest))
     return json_response(
         {
             "digest": config.digest,
-            "sections": [_section(key, config.document[key]) for key in config_keys(config.document)],
+            "sections": [_section_json(key, config.document[key]) for key in config_keys(config.document)],
             "problems": [problem_json(p) for p in config.problems],
             "conflicts": list(config.conflicts),
         },
-        etag(config.digest),
+        etag_header(config.digest),
     )
 
 
 async def put_config(node: Node, request: Request) -> Response:
-    digest = digest_of(request)
+    digest = if_match_digest(request)
     is_text = sends_text(request)
     if is_text:
-        text, reason = await body_text(request, own_words), reason_of(request)
-        document, lines = await read_aside(_read, text)
+        text, reason = await body_text(request, free_text_start), request_reason(request)
+        document, lines = await parse_in_worker(_parse_text, text)
     else:
-        body = await body_as(request, DocumentBody, most=limit("document_request_bytes"))
-        large = len(body.sections) > AT_ONCE
-        document, reason, lines = await aside(_document, body.sections) if large else _document(body.sections), body.reason, {}
+        body = await body_as(request, DocumentBody, max_bytes=limit("document_request_bytes"))
+        large = len(body.sections) > MAX_INLINE_SECTIONS
+        document, reason, lines = (
+            await run_in_worker(_document_from_sections, body.sections) if large else _document_from_sections(body.sections),
+            body.reason,
+            {},
+        )
     try:
-        with placed(lambda: places_by_wwid(lines, node.picture)):
+        with with_line_numbers(lambda: line_numbers_by_wwid(lines, node.view)):
             result = await node.writer.replace(
                 document,
-                Expected(config=digest),
+                ExpectedDigests(config=digest),
                 reason=reason,
-                dry_run=flag(request, "dry_run"),
+                dry_run=query_flag(request, "dry_run"),
                 may_empty=not is_text,  # `"sections": []` is an explicit request, but an empty text may be an accident
                 known=True,  # the document may be a saved copy of an earlier configuration
             )
-    except Refused as error:
+    except EditRejected as error:
         if is_text and any(problem.code == "unknown-storage-type" for problem in error.problems):  # storage.cfg has the same syntax
-            error.hint = await aside(instead, text, Kind.SECTION_CONFIG) or error.hint
+            error.hint = await run_in_worker(other_format_hint, text, FileFormat.SECTION_CONFIG) or error.hint
         raise
-    return json_response(result.json(), etag(result.digest))
+    return json_response(result.json(), etag_header(result.digest))
 
 
-def _read(text: str) -> tuple[Document, Mapping[tuple[str, str], int]]:
+def _parse_text(text: str) -> tuple[Document, Mapping[tuple[str, str], int]]:
     """Parse a text into a document, and return it with the line numbers of its sections and options."""
     parsed = parse(text)
     if parsed.issues:
-        raise InvalidText(all_issues(parsed), hint=instead(text, Kind.SECTION_CONFIG))
-    return to_document(parsed), places(parsed.sections)
+        raise InvalidText(all_issues(parsed), hint=other_format_hint(text, FileFormat.SECTION_CONFIG))
+    return to_document(parsed), section_positions(parsed.sections)
 
 
 async def post_edits(node: Node, request: Request) -> Response:
-    digest = digest_of(request)
+    digest = if_match_digest(request)
     body = await body_as(request, EditBody)
 
     def compute_changes(document: Document) -> dict[str, Options | None]:
@@ -168,24 +172,24 @@ async def post_edits(node: Node, request: Request) -> Response:
             if key in changes and not (change.remove and changes[key] is None):  # two names may refer to the same LUN
                 raise UsageError(f"changes: {key} is named twice", code="malformed")
             if change.remove:
-                _present(document, key)
+                _require_entry(document, key)
                 changes[key] = None
             elif change.new and key in document:
-                raise Refused([Problem("there-already", change.key, f"{change.key[:200]} is there already, as {key}")])
+                raise EditRejected([Problem("there-already", change.key, f"{change.key[:200]} is there already, as {key}")])
             else:
                 changes[key] = _patched(document.get(key), key, change.set, change.delete)
         return changes
 
-    return await _change(node, request, compute_changes, digest, body.reason)
+    return await _write_change(node, request, compute_changes, digest, body.reason)
 
 
-def _document(sections: list[SectionBody]) -> dict[str, dict[str, str]]:
+def _document_from_sections(sections: list[SectionBody]) -> dict[str, dict[str, str]]:
     document: dict[str, dict[str, str]] = {}
     for section in sections:
         options = option_texts(section.options)
         if section.type == DEFAULTS:
-            if section.id != DEFAULTS_ID:
-                raise UsageError(f"sections: defaults {section.id[:80]!r}: its id is {DEFAULTS_ID!r}", code="malformed")
+            if section.id != _DEFAULTS_ID:
+                raise UsageError(f"sections: defaults {section.id[:80]!r}: its id is {_DEFAULTS_ID!r}", code="malformed")
             key = DEFAULTS
         elif section.type == "wwid":
             key = WWID_PREFIX + section.id
@@ -197,9 +201,9 @@ def _document(sections: list[SectionBody]) -> dict[str, dict[str, str]]:
     return document
 
 
-def _section(key: str, options: Options) -> dict[str, Any]:
+def _section_json(key: str, options: Options) -> dict[str, Any]:
     if key == DEFAULTS:
-        return {"type": DEFAULTS, "id": DEFAULTS_ID, "options": dict(options)}
+        return {"type": DEFAULTS, "id": _DEFAULTS_ID, "options": dict(options)}
     if key.startswith(WWID_PREFIX):
         return {"type": "wwid", "id": key.removeprefix(WWID_PREFIX), "options": dict(options)}
     return {
@@ -213,14 +217,14 @@ def _section(key: str, options: Options) -> dict[str, Any]:
 
 
 async def get_defaults(node: Node, _: Request) -> Response:
-    config = node.picture.config
-    return json_response({"digest": config.digest, "options": dict(config.document.get(DEFAULTS, {}))}, etag(config.digest))
+    config = node.view.config
+    return json_response({"digest": config.digest, "options": dict(config.document.get(DEFAULTS, {}))}, etag_header(config.digest))
 
 
 async def patch_defaults(node: Node, request: Request) -> Response:
-    digest = digest_of(request)
+    digest = if_match_digest(request)
     body = await body_as(request, PatchBody)
-    return await _change(
+    return await _write_change(
         node,
         request,
         lambda document: {DEFAULTS: _patched(document.get(DEFAULTS, {}), DEFAULTS, body.set, body.delete) or None},
@@ -230,24 +234,26 @@ async def patch_defaults(node: Node, request: Request) -> Response:
 
 
 async def get_wwids(node: Node, _: Request) -> Response:
-    config = node.picture.config
-    return json_response({"digest": config.digest, "wwids": [_lun(key, config) for key in _keys(config, WWID_PREFIX)]}, etag(config.digest))
+    config = node.view.config
+    return json_response(
+        {"digest": config.digest, "wwids": [_lun_json(key, config) for key in _keys(config, WWID_PREFIX)]}, etag_header(config.digest)
+    )
 
 
 async def get_wwid(node: Node, request: Request) -> Response:
-    config, key = node.picture.config, _lun_key(node, request.path_params["wwid"], writing=False)
-    return json_response({"digest": config.digest, **_lun(key, config)}, etag(config.digest))
+    config, key = node.view.config, _lun_key(node, request.path_params["wwid"], writing=False)
+    return json_response({"digest": config.digest, **_lun_json(key, config)}, etag_header(config.digest))
 
 
 async def post_wwid(node: Node, request: Request) -> Response:
-    digest = digest_of(request)
+    digest = if_match_digest(request)
     body = await body_as(request, LunBody)
 
     def added(document: Document) -> dict[str, Options | None]:
-        key = WWID_PREFIX + lun_names(node.picture).new(body.wwid)
-        return {key: _added(node, document, key, option_texts(body.options))}
+        key = WWID_PREFIX + lun_names(node.view).resolve_new(body.wwid)
+        return {key: _new_options(node, document, key, option_texts(body.options))}
 
-    return await _change(node, request, added, digest, body.reason)
+    return await _write_change(node, request, added, digest, body.reason)
 
 
 async def patch_wwid(node: Node, request: Request) -> Response:
@@ -260,37 +266,38 @@ async def delete_wwid(node: Node, request: Request) -> Response:
 
 def _lun_key(node: Node, text: str, *, writing: bool = True) -> str:
     """Return the key of the LUN with this WWID or other name. Raises UsageError `not-found` if it is not on the allow-list."""
-    if WWID_PREFIX + text in node.picture.config.document:  # an exact section name takes precedence over all other names
+    if WWID_PREFIX + text in node.view.config.document:  # an exact section name takes precedence over all other names
         return WWID_PREFIX + text
-    names = lun_names(node.picture)
-    wwid = names.existing(text, writing=writing)
-    if WWID_PREFIX + wwid in node.picture.config.document:
+    names = lun_names(node.view)
+    wwid = names.resolve_existing(text, writing=writing)
+    if WWID_PREFIX + wwid in node.view.config.document:
         return WWID_PREFIX + wwid
-    hint = f"it is seen: `pathmesh lun add {wwid}`" if wwid in names.seen else names.hint(text)
-    raise _not_allowed(wwid, hint)
+    hint = f"it is seen: `pathmesh lun add {wwid}`" if wwid in names.visible else names.hint(text)
+    raise _not_allow_listed(wwid, hint)
 
 
 async def get_storages_config(node: Node, _: Request) -> Response:
-    config = node.picture.config
+    config = node.view.config
     return json_response(
-        {"digest": config.digest, "storages": [_storage(key, config) for key in _keys(config, STORAGE_PREFIX)]}, etag(config.digest)
+        {"digest": config.digest, "storages": [_storage_json(key, config) for key in _keys(config, STORAGE_PREFIX)]},
+        etag_header(config.digest),
     )
 
 
 async def get_storage_config(node: Node, request: Request) -> Response:
-    config, key = node.picture.config, STORAGE_PREFIX + request.path_params["id"]
-    _present(config.document, key)
-    return json_response({"digest": config.digest, **_storage(key, config)}, etag(config.digest))
+    config, key = node.view.config, STORAGE_PREFIX + request.path_params["id"]
+    _require_entry(config.document, key)
+    return json_response({"digest": config.digest, **_storage_json(key, config)}, etag_header(config.digest))
 
 
 async def post_storage(node: Node, request: Request) -> Response:
-    digest = digest_of(request)
+    digest = if_match_digest(request)
     body = await body_as(request, StorageBody)
     key = STORAGE_PREFIX + body.id
-    return await _change(
+    return await _write_change(
         node,
         request,
-        lambda document: {key: _added(node, document, key, {"type": body.type.lower()} | option_texts(body.options))},
+        lambda document: {key: _new_options(node, document, key, {"type": body.type.lower()} | option_texts(body.options))},
         digest,
         body.reason,
     )
@@ -306,40 +313,40 @@ async def delete_storage(node: Node, request: Request) -> Response:
 
 async def _patch(node: Node, request: Request, key_of: Callable[[], str]) -> Response:
     """Patch one entry. `key_of()` is evaluated in the state that the write is based on."""
-    digest = digest_of(request)
+    digest = if_match_digest(request)
     body = await body_as(request, PatchBody)
 
     def patched(document: Document) -> dict[str, Options | None]:
         key = key_of()
-        return {key: _patched(_present(document, key), key, body.set, body.delete)}
+        return {key: _patched(_require_entry(document, key), key, body.set, body.delete)}
 
-    return await _change(node, request, patched, digest, body.reason)
+    return await _write_change(node, request, patched, digest, body.reason)
 
 
 async def _delete(node: Node, request: Request, key_of: Callable[[], str]) -> Response:
-    digest = digest_of(request)
+    digest = if_match_digest(request)
 
     def removed(document: Document) -> dict[str, Options | None]:
         key = key_of()
-        _present(document, key)
+        _require_entry(document, key)
         return {key: None}
 
-    return await _change(node, request, removed, digest, reason_of(request))
+    return await _write_change(node, request, removed, digest, request_reason(request))
 
 
-async def _change(node: Node, request: Request, change: Change, digest: str, reason: str) -> Response:
+async def _write_change(node: Node, request: Request, change: ChangeFunction, digest: str, reason: str) -> Response:
     """Write the changes that `change` computes from the document with this digest, and return the response."""
     check_preview(request)
-    result = await node.writer.change(change, Expected(config=digest), reason=reason, dry_run=flag(request, "dry_run"))
-    return json_response({**result.json(), **await previewed(node, request, result)}, etag(result.digest))
+    result = await node.writer.change(change, ExpectedDigests(config=digest), reason=reason, dry_run=query_flag(request, "dry_run"))
+    return json_response({**result.json(), **await preview_field(node, request, result)}, etag_header(result.digest))
 
 
-def _lun(key: str, config: ConfigView) -> dict[str, Any]:
+def _lun_json(key: str, config: ConfigView) -> dict[str, Any]:
     return {"wwid": key.removeprefix(WWID_PREFIX), "options": dict(config.document[key])}
 
 
-def _storage(key: str, config: ConfigView) -> dict[str, Any]:
-    section = _section(key, config.document[key])
+def _storage_json(key: str, config: ConfigView) -> dict[str, Any]:
+    section = _section_json(key, config.document[key])
     return {"id": section["id"], "type": section["type"], "options": section["options"]}
 
 
@@ -351,17 +358,17 @@ def _config_key(node: Node, change: ChangeBody) -> str:
     """Return the key that a change refers to, with a LUN's name resolved to its WWID."""
     if not is_config_key(change.key):
         raise UsageError(f"key {change.key[:80]!r} is none: it must be `defaults`, `wwid/<WWID>` or `storage/<id>`", code="malformed")
-    if not change.key.startswith(WWID_PREFIX) or change.key in node.picture.config.document:
+    if not change.key.startswith(WWID_PREFIX) or change.key in node.view.config.document:
         return change.key
     text = change.key.removeprefix(WWID_PREFIX)
-    return _lun_key(node, text) if change.remove else WWID_PREFIX + lun_names(node.picture).new(text)
+    return _lun_key(node, text) if change.remove else WWID_PREFIX + lun_names(node.view).resolve_new(text)
 
 
-def _present(document: Document, key: str) -> Options:
+def _require_entry(document: Document, key: str) -> Options:
     if key in document:
         return document[key]
     if key.startswith(WWID_PREFIX):
-        raise _not_allowed(key.removeprefix(WWID_PREFIX), "see `pathmesh lun ls`")
+        raise _not_allow_listed(key.removeprefix(WWID_PREFIX), "see `pathmesh lun ls`")
     if key.startswith(STORAGE_PREFIX):
         raise UsageError(
             f"there is no storage {key.removeprefix(STORAGE_PREFIX)[:80]!r}", code="not-found", hint="see `pathmesh storage ls`"
@@ -369,34 +376,34 @@ def _present(document: Document, key: str) -> Options:
     raise UsageError(f"{key}: there is no such entry", code="not-found")
 
 
-def _not_allowed(wwid: str, hint: str) -> UsageError:
+def _not_allow_listed(wwid: str, hint: str) -> UsageError:
     return UsageError(f"LUN {wwid[:140]} is not on the allow-list", code="not-found", hint=hint)
 
 
-def _added(node: Node, document: Document, key: str, options: Options) -> Options:
+def _new_options(node: Node, document: Document, key: str, options: Options) -> Options:
     """Return the options of a new section. Raises UsageError `exists` if the section exists with options that are not equivalent."""
-    if key in document and canonical({key: storages_by_wwid({key: options}, node.picture)[key] or {}}).get(key) != document[key]:
+    if key in document and canonical_document({key: storages_by_wwid({key: options}, node.view)[key] or {}}).get(key) != document[key]:
         kind, _, name = key.partition("/")
         message = f"LUN {name} is on the allow-list already" if kind == "wwid" else f"there is a storage {name!r} already"
         raise UsageError(f"{message}, with other options", code="exists", hint="change it with PATCH (`set`) instead")
     return options
 
 
-def _patched(options: Options | None, key: str, set_: Values, delete: list[str]) -> dict[str, str]:
+def _patched(options: Options | None, key: str, set_: OptionValues, delete: list[str]) -> dict[str, str]:
     result = dict(options or {})
     for name in delete:
-        if result.pop(name if name in result else option_name(name), None) is None and not _could_have(options, key, name):
+        if result.pop(name if name in result else normalize_option_name(name), None) is None and not _supports_option(options, key, name):
             raise UsageError(f"{key}: option {name!r} is not set", code="not-found")
     result.update(option_texts(set_))
     return result
 
 
-def _could_have(options: Options | None, key: str, name: str) -> bool:
+def _supports_option(options: Options | None, key: str, name: str) -> bool:
     """Return whether the section exists and supports this option. Deleting an unset option is allowed, but a typo is an error."""
     if options is None:
         return False
     scope = storage_scope(options.get("type", "")) if key.startswith(STORAGE_PREFIX) else Scope(key.partition("/")[0])
-    return scope is not None and option_name(name) in TABLES[scope]
+    return scope is not None and normalize_option_name(name) in OPTION_TABLES[scope]
 
 
 W = Access.WRITE
@@ -411,19 +418,28 @@ OPERATIONS = (
         DocumentBody,
         text=True,
         digest=True,
-        query=DRY_REASON,
+        query=DRY_RUN_REASON,
     ),
-    Operation("POST", "/v1/config/edits", post_edits, "Change several entries in one edit", W, EditBody, digest=True, query=DRY + PREVIEW),
+    Operation(
+        "POST",
+        "/v1/config/edits",
+        post_edits,
+        "Change several entries in one edit",
+        W,
+        EditBody,
+        digest=True,
+        query=DRY_RUN + PREVIEW_QUERY,
+    ),
     Operation("GET", "/v1/config/defaults", get_defaults, "The defaults entry"),
-    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the defaults entry", W, PatchBody, digest=True, query=DRY),
+    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the defaults entry", W, PatchBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/config/wwids", get_wwids, "The allow-listed LUNs"),
-    Operation("POST", "/v1/config/wwids", post_wwid, "Allow-list a LUN", W, LunBody, digest=True, query=DRY),
+    Operation("POST", "/v1/config/wwids", post_wwid, "Allow-list a LUN", W, LunBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/config/wwids/{wwid}", get_wwid, "One LUN's options"),
-    Operation("PATCH", "/v1/config/wwids/{wwid}", patch_wwid, "Change a LUN's options", W, PatchBody, digest=True, query=DRY),
-    Operation("DELETE", "/v1/config/wwids/{wwid}", delete_wwid, "Take a LUN from the allow-list", W, digest=True, query=DRY_REASON),
+    Operation("PATCH", "/v1/config/wwids/{wwid}", patch_wwid, "Change a LUN's options", W, PatchBody, digest=True, query=DRY_RUN),
+    Operation("DELETE", "/v1/config/wwids/{wwid}", delete_wwid, "Take a LUN from the allow-list", W, digest=True, query=DRY_RUN_REASON),
     Operation("GET", "/v1/config/storages", get_storages_config, "The storages' options"),
-    Operation("POST", "/v1/config/storages", post_storage, "Add a storage", W, StorageBody, digest=True, query=DRY),
+    Operation("POST", "/v1/config/storages", post_storage, "Add a storage", W, StorageBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/config/storages/{id}", get_storage_config, "One storage's options"),
-    Operation("PATCH", "/v1/config/storages/{id}", patch_storage, "Change a storage's options", W, PatchBody, digest=True, query=DRY),
-    Operation("DELETE", "/v1/config/storages/{id}", delete_storage, "Remove a storage", W, digest=True, query=DRY_REASON),
+    Operation("PATCH", "/v1/config/storages/{id}", patch_storage, "Change a storage's options", W, PatchBody, digest=True, query=DRY_RUN),
+    Operation("DELETE", "/v1/config/storages/{id}", delete_storage, "Remove a storage", W, digest=True, query=DRY_RUN_REASON),
 )

@@ -7,18 +7,18 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import Reason, Values, body_as, flag, json_response
-from agent.api.routes import DRY, Access, Operation
-from agent.edits.history.edit_json import why_applied
-from agent.edits.history.previous_values import Before
+from agent.api.requests import OptionValues, ReasonText, body_as, json_response, query_flag
+from agent.api.routes import DRY_RUN, Access, Operation
+from agent.edits.history.edit_json import explain_winner
+from agent.edits.history.previous_values import PreviousValue
 from agent.node import Node
 from agent.view.lun_names import lun_names
-from agent.view.matrix.cell_json import iso
+from agent.view.matrix.cell_json import format_timestamp
 from apply.options.normalize import option_texts
 from store.document import WWID_PREFIX
 from store.errors import UsageError
-from store.replica.audit_user import person_of
-from store.replica.clocks import Vector, meet
+from store.replica.audit_user import audit_user_of
+from store.replica.clocks import Vector, meet_clocks
 
 
 class ResolveBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -26,14 +26,14 @@ class ResolveBody(msgspec.Struct, forbid_unknown_fields=True):
 
     dots: list[str]
     take: int | None = None
-    value: Values | msgspec.UnsetType | None = msgspec.UNSET
-    reason: Reason = ""
+    value: OptionValues | msgspec.UnsetType | None = msgspec.UNSET
+    reason: ReasonText = ""
 
 
 async def get_conflicts(node: Node, _: Request) -> Response:
     """List the siblings of each conflicting key, and the key's value in the last state that all their authors had seen."""
     replica = node.runner.engine.replica
-    registers = replica.fold
+    registers = replica.registers
     conflicts: list[dict[str, Any]] = []
     common: dict[str, Vector] = {}
     for key in registers.conflicts:
@@ -43,36 +43,36 @@ async def get_conflicts(node: Node, _: Request) -> Response:
                 "dot": str(s.dot),
                 "lamport": s.lamport,
                 "author": s.author,
-                "person": person_of(replica.signed(s.dot)),
-                "wall": iso(s.wall),
+                "person": audit_user_of(replica.signed(s.dot)),
+                "wall": format_timestamp(s.wall),
                 "reason": s.reason,
                 "value": None if s.value is None else dict(s.value),
                 "winner": s == winner,
             }
             for s in registers.siblings(key)
         ]
-        conflicts.append({"key": key, "siblings": siblings, "why_applied": why_applied(registers, key)})
+        conflicts.append({"key": key, "siblings": siblings, "why_applied": explain_winner(registers, key)})
         edits = [replica.signed(s.dot) for s in registers.siblings(key)]
         contexts = [signed.edit.context for signed in edits if signed is not None]
         if len(contexts) == len(edits):
-            common[key] = reduce(meet, contexts)
-    before = await node.history.at(common) if common else {}
-    return json_response({"conflicts": [conflict | {"ancestor": _ancestor(before.get(conflict["key"]))} for conflict in conflicts]})
+            common[key] = reduce(meet_clocks, contexts)
+    before = await node.history.values_at(common) if common else {}
+    return json_response({"conflicts": [conflict | {"ancestor": _ancestor_json(before.get(conflict["key"]))} for conflict in conflicts]})
 
 
-def _ancestor(ancestor: Before | None) -> dict[str, Any]:
+def _ancestor_json(ancestor: PreviousValue | None) -> dict[str, Any]:
     """Return the common ancestor of a key's values as JSON. `known` is false if this node can no longer reconstruct it."""
     if ancestor is None or not ancestor.known:
         return {"known": False, "value": None}
     return {"known": True, "value": None if ancestor.value is None else dict(ancestor.value)}
 
 
-def _key(node: Node, text: str) -> str:
+def _conflict_key(node: Node, text: str) -> str:
     """Return the key to resolve: the text itself if that key is in conflict, otherwise with a LUN's name resolved to its WWID."""
-    registers = node.runner.engine.replica.fold
+    registers = node.runner.engine.replica.registers
     if registers.in_conflict(text) or not text.startswith(WWID_PREFIX):
         return text
-    return WWID_PREFIX + lun_names(node.picture).existing(text.removeprefix(WWID_PREFIX), writing=True)
+    return WWID_PREFIX + lun_names(node.view).resolve_existing(text.removeprefix(WWID_PREFIX), writing=True)
 
 
 async def post_resolve(node: Node, request: Request) -> Response:
@@ -83,7 +83,12 @@ async def post_resolve(node: Node, request: Request) -> Response:
         )
     value = option_texts(body.value) if isinstance(body.value, dict) else None
     result = await node.writer.resolve(
-        _key(node, request.path_params["key"]), body.dots, take=body.take, value=value, reason=body.reason, dry_run=flag(request, "dry_run")
+        _conflict_key(node, request.path_params["key"]),
+        body.dots,
+        take=body.take,
+        value=value,
+        reason=body.reason,
+        dry_run=query_flag(request, "dry_run"),
     )
     return json_response(result.json())
 
@@ -91,6 +96,6 @@ async def post_resolve(node: Node, request: Request) -> Response:
 OPERATIONS = (
     Operation("GET", "/v1/conflicts", get_conflicts, "Entries that were changed on both sides"),
     Operation(
-        "POST", "/v1/conflicts/{key:path}/resolve", post_resolve, "End a conflict with one value", Access.WRITE, ResolveBody, query=DRY
+        "POST", "/v1/conflicts/{key:path}/resolve", post_resolve, "End a conflict with one value", Access.WRITE, ResolveBody, query=DRY_RUN
     ),
 )

@@ -7,13 +7,13 @@ from msgspec import Meta
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import body_as, flag, json_response
-from agent.api.routes import DRY, Access, Operation
+from agent.api.requests import body_as, json_response, query_flag
+from agent.api.routes import DRY_RUN, Access, Operation
 from agent.diagnosis.disks import identity_of
 from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.node import Node
 from agent.view.lun_names import lun_names
-from apply.health.disk_identity import Confirmation
+from apply.health.disk_identity import DiskConfirmation
 
 
 class ShownDisk(msgspec.Struct, forbid_unknown_fields=True):
@@ -39,10 +39,10 @@ class AcceptSizeBody(msgspec.Struct, forbid_unknown_fields=True):
 
 async def post_confirm_disk(node: Node, request: Request) -> Response:
     """Confirm a disk. The response lists the confirmed values as `shown`, and each node's report as `nodes`."""
-    body, dry_run = await body_as(request, ConfirmDiskBody), flag(request, "dry_run")
-    wwid = lun_names(node.picture).existing(request.path_params["wwid"], writing=True)
-    shown = Confirmation(frozenset(body.shown.serials), frozenset(body.shown.products)) if body.shown else None
-    result = await confirm_disk(node.picture, node.writer, wwid, shown=shown, reason=body.reason, dry_run=dry_run)
+    body, dry_run = await body_as(request, ConfirmDiskBody), query_flag(request, "dry_run")
+    wwid = lun_names(node.view).resolve_existing(request.path_params["wwid"], writing=True)
+    shown = DiskConfirmation(frozenset(body.shown.serials), frozenset(body.shown.products)) if body.shown else None
+    result = await confirm_disk(node.view, node.writer, wwid, shown=shown, reason=body.reason, dry_run=dry_run)
     nodes = {name: {key: sorted(values) for key, values in identity_of([disk])._asdict().items()} for name, disk in result.disks.items()}
     confirmed = {key: sorted(values) for key, values in result.confirmation._asdict().items()}
     edit = str(result.edit) if result.edit else None
@@ -51,9 +51,9 @@ async def post_confirm_disk(node: Node, request: Request) -> Response:
 
 async def post_accept_size(node: Node, request: Request) -> Response:
     """Accept a smaller size without resizing any map. The response has `size_bytes`, and each node's map size as `map_sizes`."""
-    body, dry_run = await body_as(request, AcceptSizeBody), flag(request, "dry_run")
-    wwid = lun_names(node.picture).existing(request.path_params["wwid"], writing=True)
-    result = await accept_size(node.picture, node.writer, wwid, shown=body.size_bytes, reason=body.reason, dry_run=dry_run)
+    body, dry_run = await body_as(request, AcceptSizeBody), query_flag(request, "dry_run")
+    wwid = lun_names(node.view).resolve_existing(request.path_params["wwid"], writing=True)
+    result = await accept_size(node.view, node.writer, wwid, shown=body.size_bytes, reason=body.reason, dry_run=dry_run)
     edit = str(result.edit) if result.edit else None
     return json_response({"wwid": wwid, "size_bytes": result.size, "map_sizes": result.map_sizes, "edit": edit, "dry_run": dry_run})
 
@@ -66,7 +66,7 @@ OPERATIONS = (
         "Confirm that the serial numbers of a LUN belong to one disk",
         Access.WRITE,
         ConfirmDiskBody,
-        query=DRY,
+        query=DRY_RUN,
     ),
     Operation(
         "POST",
@@ -75,6 +75,6 @@ OPERATIONS = (
         "Accept the size to which a LUN has shrunk",
         Access.WRITE,
         AcceptSizeBody,
-        query=DRY,
+        query=DRY_RUN,
     ),
 )

@@ -4,46 +4,46 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import Reason, body_as, digest_of, etag, flag, json_response, whole
-from agent.api.routes import DRY, Access, Operation, ParameterKind, Query
-from agent.edits.history.rollout import newest, rollout
+from agent.api.requests import ReasonText, body_as, etag_header, if_match_digest, json_response, query_flag, query_int
+from agent.api.routes import DRY_RUN, Access, Operation, ParameterKind, QueryParam
+from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.node import Node
 from store.errors import UsageError
 
-DEFAULT_PAGE = 50
-MOST_PAGE = 1_000
+_DEFAULT_PAGE_SIZE = 50
+_MAX_PAGE_SIZE = 1_000
 
 
 class RevertBody(msgspec.Struct, forbid_unknown_fields=True):
     """A request to revert an edit."""
 
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 async def get_history(node: Node, request: Request) -> Response:
     key, cursor = request.query_params.get("key"), request.query_params.get("cursor")
     if key == "":
         raise UsageError("key: name a key, a LUN or an alias", code="malformed")
-    return json_response(await node.history.page(key, whole(request, "limit", DEFAULT_PAGE, MOST_PAGE), cursor))
+    return json_response(await node.history.page(key, query_int(request, "limit", _DEFAULT_PAGE_SIZE, _MAX_PAGE_SIZE), cursor))
 
 
 async def get_edit(node: Node, request: Request) -> Response:
     """Return one edit. The entity tag is the digest that a revert of this edit must send in `If-Match`."""
-    edit = await node.history.one(request.path_params["edit"])
-    return json_response(edit, etag(edit["digest"]))
+    edit = await node.history.edit_details(request.path_params["edit"])
+    return json_response(edit, etag_header(edit["digest"]))
 
 
 async def post_revert(node: Node, request: Request) -> Response:
-    digest = digest_of(request)
+    digest = if_match_digest(request)
     body = await body_as(request, RevertBody)
-    result = await node.history.revert(request.path_params["edit"], digest, reason=body.reason, dry_run=flag(request, "dry_run"))
-    return json_response(result.json(), etag(result.overrides_digest if result.changed == ("overrides",) else result.digest))
+    result = await node.history.revert(request.path_params["edit"], digest, reason=body.reason, dry_run=query_flag(request, "dry_run"))
+    return json_response(result.json(), etag_header(result.overrides_digest if result.changed == ("overrides",) else result.digest))
 
 
 async def get_rollout(node: Node, request: Request) -> Response:
     name = request.path_params.get("edit")
-    edit = await newest(node.history) if name is None else node.history.resolve(name)
-    return json_response(rollout(node.runner.engine, node.picture, edit))
+    edit = await newest_config_edit(node.history) if name is None else node.history.resolve(name)
+    return json_response(rollout_json(node.runner.engine, node.view, edit))
 
 
 W = Access.WRITE
@@ -53,10 +53,10 @@ OPERATIONS = (
         "/v1/history",
         get_history,
         "The edits, newest first",
-        query=(Query("key"), Query("limit", ParameterKind.NUMBER), Query("cursor")),
+        query=(QueryParam("key"), QueryParam("limit", ParameterKind.NUMBER), QueryParam("cursor")),
     ),
     Operation("GET", "/v1/history/{edit}", get_edit, "One edit, whole"),
-    Operation("POST", "/v1/history/{edit}/revert", post_revert, "Undo an edit by a new one", W, RevertBody, digest=True, query=DRY),
+    Operation("POST", "/v1/history/{edit}/revert", post_revert, "Undo an edit by a new one", W, RevertBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/rollout", get_rollout, "How far the newest edit of the configuration has come"),
     Operation("GET", "/v1/rollout/{edit}", get_rollout, "How far an edit has come"),
 )

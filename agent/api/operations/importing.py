@@ -7,18 +7,18 @@ from dataclasses import replace
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import body_undecided, digest_of, etag, flag, json_response, reason_of
-from agent.api.routes import DRY_REASON, Access, Operation
+from agent.api.requests import body_partly_decoded, etag_header, if_match_digest, json_response, query_flag, request_reason
+from agent.api.routes import DRY_RUN_REASON, Access, Operation
 from agent.edits.empty_input_check import NoSection
-from agent.edits.error_positions import placed
-from agent.edits.lun_references import headers_by_wwid, places_by_wwid
-from agent.edits.worker_thread import aside, read_aside
-from agent.edits.writer import Expected, Refused, problem_json
+from agent.edits.error_positions import with_line_numbers
+from agent.edits.lun_references import headers_by_wwid, line_numbers_by_wwid
+from agent.edits.worker_thread import parse_in_worker, run_in_worker
+from agent.edits.writer import EditRejected, ExpectedDigests, problem_json
 from agent.node import Node
-from apply.config.effective_changes import effects, named
-from apply.config.host_facts import Hosts
-from apply.config.importing.detect_format import Kind, kind_of, read_file
-from apply.config.importing.own_format import Sections, merged
+from apply.config.effective_changes import effective_changes, truncate_changes
+from apply.config.host_facts import HostFacts
+from apply.config.importing.detect_format import FileFormat, detect_file_format, read_import_file
+from apply.config.importing.own_format import ImportedSections, merge_into_document
 from apply.config.importing.size_limits import check_size
 from apply.config.model import Model
 from apply.options.problems import Problem
@@ -32,65 +32,65 @@ async def post_import(node: Node, request: Request) -> Response:
 
     The file is merged into the configuration. Settings that it does not mention are kept.
     """
-    digest = digest_of(request)
-    text = await body_undecided(request)
-    await read_aside(check_size, text)
-    kind = await read_aside(kind_of, text)
+    digest = if_match_digest(request)
+    text = await body_partly_decoded(request)
+    await parse_in_worker(check_size, text)
+    kind = await parse_in_worker(detect_file_format, text)
     if kind is None:
-        raise _of_no_kind(text)
-    config, hosts, models = node.picture.config, node.writer.hosts.at_present(), node.picture.models
+        raise _unknown_format_error(text)
+    config, hosts, models = node.view.config, node.writer.hosts.snapshot(), node.view.model_cache
     before = config.model
-    with _told_as(kind):
-        parsed = await read_aside(lambda text: read_file(kind, text, len(config.members)), text)
-        node.writer.check_digests(Expected(config=digest))
-        if isinstance(parsed, Sections):
+    with _with_format_hint(kind):
+        parsed = await parse_in_worker(lambda text: read_import_file(kind, text, len(config.members)), text)
+        node.writer.check_digests(ExpectedDigests(config=digest))
+        if isinstance(parsed, ImportedSections):
             if not parsed.sections:
                 raise NoSection("there is no section in it: nothing to take over", "")
-            changes, merge_notes = merged(headers_by_wwid(parsed.sections, node.picture), config.document)
-            notes: Sequence[Problem] = (*parsed.notes, *merge_notes, *parsed.staying(changes, config.document))
+            changes, merge_notes = merge_into_document(headers_by_wwid(parsed.sections, node.view), config.document)
+            notes: Sequence[Problem] = (*parsed.notes, *merge_notes, *parsed.unmentioned_notes(changes, config.document))
         else:
-            changes, notes = await aside(parsed, config.document, hosts, models)
-            if kind in (Kind.BINDINGS, Kind.WWIDS) and notes and not changes:
-                raise Refused([replace(note, severity=Severity.ERROR) for note in notes])
-        places = parsed.places if isinstance(parsed, Sections) else {}
-        with placed(lambda: places_by_wwid(places, node.picture)):
+            changes, notes = await run_in_worker(parsed, config.document, hosts, models)
+            if kind in (FileFormat.BINDINGS, FileFormat.WWIDS) and notes and not changes:
+                raise EditRejected([replace(note, severity=Severity.ERROR) for note in notes])
+        places = parsed.positions if isinstance(parsed, ImportedSections) else {}
+        with with_line_numbers(lambda: line_numbers_by_wwid(places, node.view)):
             result = await node.writer.change(
                 changes,
-                Expected(config=digest, overrides=config.overrides_digest if OVERRIDES in changes else None),
-                reason=reason_of(request),
-                dry_run=flag(request, "dry_run"),
-                known=isinstance(parsed, Sections),
+                ExpectedDigests(config=digest, overrides=config.overrides_digest if OVERRIDES in changes else None),
+                reason=request_reason(request),
+                dry_run=query_flag(request, "dry_run"),
+                stored=isinstance(parsed, ImportedSections),
             )
-    changed = await aside(lambda: [*_changed(before, models(result.after, config.order), hosts)])
+    changed = await run_in_worker(lambda: [*_effect_notes(before, models(result.after, config.order), hosts)])
     notes = (*notes, *changed)
-    details = {"format": kind.code, "format_words": kind.words, "notes": [problem_json(note) for note in notes]}
-    return json_response(result.json() | details, etag(result.digest))
+    details = {"format": kind.code, "format_words": kind.description, "notes": [problem_json(note) for note in notes]}
+    return json_response(result.json() | details, etag_header(result.digest))
 
 
-def _changed(before: Model, after: Model, hosts: Hosts) -> Iterator[Problem]:
+def _effect_notes(before: Model, after: Model, hosts: HostFacts) -> Iterator[Problem]:
     """Yield a note for each LUN whose effective settings change, as far as this node knows."""
-    listed, more = named(effects(before, after, hosts))
+    listed, more = truncate_changes(effective_changes(before, after, hosts))
     for effect in listed:
         yield Problem("import-changes", WWID_PREFIX + effect.wwid, str(effect), severity=Severity.INFO)
     if more:
         yield Problem("import-changes", "", f"and {more} more LUNs", severity=Severity.INFO)
 
 
-def _of_no_kind(text: str) -> NoSection:
+def _unknown_format_error(text: str) -> NoSection:
     """Return the error for a text that is not in any supported format."""
     if not any(line.strip() and not line.lstrip().startswith("#") for line in text.splitlines()):
         return NoSection("there is nothing in it, or only comments: nothing to take over", "")
-    formats = ", ".join(kind.words for kind in Kind)
+    formats = ", ".join(kind.description for kind in FileFormat)
     return NoSection("neither a multipath.conf nor a SectionConfig file, nor any other that is known here", f"known are {formats}")
 
 
 @contextmanager
-def _told_as(kind: Kind) -> Iterator[None]:
+def _with_format_hint(kind: FileFormat) -> Iterator[None]:
     """Add the detected file format to the hint of any UsageError raised inside the block."""
     try:
         yield
     except UsageError as error:
-        error.hint = "; ".join(filter(None, [error.hint, f"the file was read as {kind.words}"]))
+        error.hint = "; ".join(filter(None, [error.hint, f"the file was read as {kind.description}"]))
         raise
 
 
@@ -103,6 +103,6 @@ OPERATIONS = (
         Access.WRITE,
         text=True,
         digest=True,
-        query=DRY_REASON,
+        query=DRY_RUN_REASON,
     ),
 )

@@ -8,12 +8,12 @@ from msgspec import UNSET, Meta
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import body_as, flag, json_response
-from agent.api.routes import DRY, Access, Operation
-from agent.diagnosis.grouping import in_brief
+from agent.api.requests import body_as, json_response, query_flag
+from agent.api.routes import DRY_RUN, Access, Operation
+from agent.diagnosis.grouping import group_findings
 from agent.edits.accept.adapter import accept_adapter
 from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
-from agent.edits.accept.paths import AcceptedPaths, accept, no_more
+from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.loops.health.hba_ports import host_ports
 from agent.node import Node
 from agent.reports.nvme import find_namespace, subsystem_json
@@ -22,7 +22,7 @@ from agent.view.lun_names import lun_names
 from agent.view.matrix.cell_json import cell_json, map_json
 from apply.health.unconfigured_luns import is_local
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
-from store.health.matrix import ShownCell
+from store.health.matrix import EffectiveCell
 
 
 class AcceptBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -49,11 +49,11 @@ async def get_scan(node: Node, _: Request) -> Response:
 
     `local` marks the nodes' local disks, which may have the same identifier on different nodes.
     """
-    allowed = {wwid for wwid, lun in node.picture.config.model.luns.items() if lun.enabled}
+    allowed = {wwid for wwid, lun in node.view.config.model.luns.items() if lun.enabled}
     luns: dict[str, dict[str, Any]] = {}
     shared: set[str] = set()
-    for name in node.picture.node_names():
-        for visible in node.picture.visible_luns(name):
+    for name in node.view.node_names():
+        for visible in node.view.visible_luns(name):
             if visible.wwid and visible.wwid not in allowed:
                 lun = luns.setdefault(
                     visible.wwid, {"wwid": visible.wwid, "vendor": None, "product": None, "size_bytes": None, "nodes": {}}
@@ -66,60 +66,60 @@ async def get_scan(node: Node, _: Request) -> Response:
     return json_response({"luns": [luns[wwid] | ({} if wwid in shared else {"local": True}) for wwid in sorted(luns)]})
 
 
-def _named(node: Node, request: Request, *, writing: bool = False) -> tuple[str, str]:
+def _resolve_lun(node: Node, request: Request, *, writing: bool = False) -> tuple[str, str]:
     """Return the WWID of the LUN or the NQN of the NVMe subsystem that the path names, and the WWID of a namespace if it names one."""
     text: str = request.path_params["wwid"]
-    if text in node.picture.rows(NVME_SUBSYSTEM):
+    if text in node.view.rows(NVME_SUBSYSTEM):
         return text, ""
-    if text not in node.picture.rows(MULTIPATH_MAP) and (namespace := find_namespace(node.picture, text)):
+    if text not in node.view.rows(MULTIPATH_MAP) and (namespace := find_namespace(node.view, text)):
         return namespace
-    return lun_names(node.picture).existing(text, writing=writing), ""
+    return lun_names(node.view).resolve_existing(text, writing=writing), ""
 
 
 async def get_lun(node: Node, request: Request) -> Response:
-    wwid, _ = _named(node, request)
-    if (subsystem := node.picture.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
-        problems = [finding.json() for finding in in_brief(subsystem.findings, str)]
-        return json_response({"wwid": wwid, **subsystem_json(node.picture, subsystem), "findings": problems})
-    row = node.picture.rows(MULTIPATH_MAP).get(wwid)
+    wwid, _ = _resolve_lun(node, request)
+    if (subsystem := node.view.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
+        problems = [finding.json() for finding in group_findings(subsystem.findings, str)]
+        return json_response({"wwid": wwid, **subsystem_json(node.view, subsystem), "findings": problems})
+    row = node.view.rows(MULTIPATH_MAP).get(wwid)
     if row is None:
-        raise lun_names(node.picture).missing(request.path_params["wwid"])
-    findings = in_brief(row.findings, lambda _: "")
+        raise lun_names(node.view).not_found_error(request.path_params["wwid"])
+    findings = group_findings(row.findings, lambda _: "")
     return json_response({**lun_json(node, row), "findings": [finding.json() for finding in findings]})
 
 
 async def get_lun_paths(node: Node, request: Request) -> Response:
     """Return a LUN's paths as each node last reported them. A cell whose state is unknown shows the last report, marked as such."""
-    wwid, _ = _named(node, request)
-    kind = NVME_SUBSYSTEM if wwid in node.picture.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
-    row = node.picture.rows(kind).get(wwid)
+    wwid, _ = _resolve_lun(node, request)
+    kind = NVME_SUBSYSTEM if wwid in node.view.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
+    row = node.view.rows(kind).get(wwid)
     if row is None:
-        raise lun_names(node.picture).missing(request.path_params["wwid"])
+        raise lun_names(node.view).not_found_error(request.path_params["wwid"])
     nodes = {}
     for name, effective in row.nodes.items():
-        cell = effective.cell.whole() if effective.cell is not None else None
-        document = cell_json(ShownCell(effective.state, effective.reasons, cell), node.picture.seq(name, kind, wwid))
-        age = node.picture.host_age_seconds(name)
+        cell = effective.cell.decoded() if effective.cell is not None else None
+        document = cell_json(EffectiveCell(effective.state, effective.reasons, cell), node.view.seq(name, kind, wwid))
+        age = node.view.host_age_seconds(name)
         nodes[name] = {**document, **map_json(cell), "age_seconds": None if age is None else round(age, 1)}
     return json_response({"kind": kind, "wwid": wwid, "nodes": nodes})
 
 
-async def post_accept(node: Node, request: Request) -> Response:
+async def post_accept_paths(node: Node, request: Request) -> Response:
     body = await body_as(request, AcceptBody)
-    wwid, namespace = _named(node, request, writing=True)
+    wwid, namespace = _resolve_lun(node, request, writing=True)
     options: dict[str, Any] = {
-        "by": node.birth.name,
+        "by": node.identity.name,
         "reason": body.reason,
         "expires_seconds": body.expires_seconds,
-        "dry_run": flag(request, "dry_run"),
+        "dry_run": query_flag(request, "dry_run"),
     }
     # `shown` lists only paths, so a request that has it accepts no namespace that it does not name.
-    with_namespaces = namespace or (wwid in node.picture.rows(NVME_SUBSYSTEM) and body.shown is None)
-    losses = namespace_losses(node.picture, wwid, body.nodes, namespace) if with_namespaces else {}
+    with_namespaces = namespace or (wwid in node.view.rows(NVME_SUBSYSTEM) and body.shown is None)
+    losses = namespace_losses(node.view, wwid, body.nodes, namespace) if with_namespaces else {}
     if namespace:
         accepted = AcceptedPaths({}, {}, None)
     else:
-        accepted = await accept(node.picture, node.writer, wwid, body.nodes, shown=body.shown, **options)
+        accepted = await accept_paths(node.view, node.writer, wwid, body.nodes, shown=body.shown, **options)
         losses = {name: lost for name, lost in losses.items() if name in accepted.paths}
     dot = await accept_namespaces(node.writer, wwid, losses, **options) or accepted.edit
     namespaces = [{"node": name, "given_up": lost.entries, "remaining": lost.unlisted} for name, lost in losses.items()]
@@ -129,30 +129,30 @@ async def post_accept(node: Node, request: Request) -> Response:
                 {"node": n, "paths": list(paths.kept), "given_up": list(paths.given_up)}
                 | ({"failing": list(paths.failing)} if paths.failing else {})
                 | ({"warning": warning} if (warning := paths.warning(wwid)) else {})
-                | ({"still_expected": True, "hint": no_more(wwid)} if n in accepted.still_expected else {})
+                | ({"still_expected": True, "hint": lost_lun_hint(wwid)} if n in accepted.still_expected else {})
                 for n, paths in accepted.paths.items()
             ],
             **({"namespaces": namespaces} if namespaces else {}),
             "left_out": [{"node": n, "code": code} for n, code in accepted.left_out.items()],
             "edit": str(dot) if dot else None,
-            "dry_run": flag(request, "dry_run"),
+            "dry_run": query_flag(request, "dry_run"),
         }
     )
 
 
-async def post_adapter(node: Node, request: Request) -> Response:
+async def post_accept_adapter(node: Node, request: Request) -> Response:
     """Accept a replaced adapter. The response lists each affected LUN under `accepted`, or under `left_out` with the reason."""
-    body, dry_run = await body_as(request, AdapterBody), flag(request, "dry_run")
+    body, dry_run = await body_as(request, AdapterBody), query_flag(request, "dry_run")
     ports, baselines = await asyncio.to_thread(host_ports), await node.host.baselines()
-    result = await accept_adapter(node.picture, node.writer, baselines, ports, reason=body.reason, shown=body.shown, dry_run=dry_run)
-    luns = node.picture.config.model.luns
-    response: dict[str, Any] = {"node": node.birth.name, "accepted": [], "left_out": []}
+    result = await accept_adapter(node.view, node.writer, baselines, ports, reason=body.reason, shown=body.shown, dry_run=dry_run)
+    luns = node.view.config.model.luns
+    response: dict[str, Any] = {"node": node.identity.name, "accepted": [], "left_out": []}
     for wwid, replacement in result.luns.items():
         entry = {"wwid": wwid, "alias": (luns[wwid].alias or None) if wwid in luns else None, "new": replacement.new}
         if replacement.obstacle:
             response["left_out"].append({**entry, "gone": replacement.gone, "message": replacement.obstacle})
         else:
-            response["accepted"].append({**entry, "given_up": replacement.gone, "paths": replacement.kept})
+            response["accepted"].append({**entry, "given_up": replacement.gone, "paths": replacement.expected})
     edits = [str(dot) for dot in result.edits]
     return json_response({**response, "shown": result.shown, "edit": edits[-1] if edits else None, "edits": edits, "dry_run": dry_run})
 
@@ -160,15 +160,17 @@ async def post_adapter(node: Node, request: Request) -> Response:
 OPERATIONS = (
     Operation("GET", "/v1/luns/scan", get_scan, "LUNs that are seen and not allow-listed"),
     Operation("GET", "/v1/luns/{wwid}/paths", get_lun_paths, "A LUN's paths on each node, also of a native NVMe subsystem by its NQN"),
-    Operation("POST", "/v1/luns/{wwid}/accept", post_accept, "Expect the paths that are there now", Access.WRITE, AcceptBody, query=DRY),
+    Operation(
+        "POST", "/v1/luns/{wwid}/accept", post_accept_paths, "Expect the paths that are there now", Access.WRITE, AcceptBody, query=DRY_RUN
+    ),
     Operation(
         "POST",
         "/v1/adapters/accept",
-        post_adapter,
+        post_accept_adapter,
         "Give up the paths through ports that this node no longer has",
         Access.WRITE,
         AdapterBody,
-        query=DRY,
+        query=DRY_RUN,
     ),
     Operation("GET", "/v1/luns/{wwid}", get_lun, "One LUN, by WWID, alias or any other name, or one native NVMe subsystem"),
 )

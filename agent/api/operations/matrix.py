@@ -8,12 +8,12 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import etag, flag, whole
-from agent.api.routes import Operation, ParameterKind, Query
+from agent.api.requests import etag_header, query_flag, query_int
+from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.node import Node
-from agent.view.cluster_view import KINDS
+from agent.view.cluster_view import ROW_KINDS
 from agent.view.lun_names import lun_names
-from agent.view.single_flight import joined
+from agent.view.single_flight import join_json_array
 from store.errors import UsageError
 from store.health.matrix import CellState, RollUp
 from store.limits import limit
@@ -23,34 +23,36 @@ _FILTERS = ("kind", "state", "node", "resource")
 
 def matrix_version(node: Node) -> str:
     """Return the matrix version, prefixed with this process's boot epoch."""
-    return f"{node.runner.engine.identity.epoch}.{node.picture.version}"
+    return f"{node.runner.engine.identity.epoch}.{node.view.version}"
 
 
 async def get_matrix(node: Node, request: Request) -> Response:
     """Return the matrix. Encoded rows are cached until they change. The entity tag is the version, so an unchanged matrix gets a 304."""
-    view, query = node.picture, request.query_params
+    view, query = node.view, request.query_params
     tag = f'"{matrix_version(node)}"'
     if request.headers.get("if-none-match") == tag:
         return Response(status_code=304, headers={"etag": tag})
-    await view.refreshed()
+    await view.refresh_in_batches()
     version, keys = matrix_version(node), view.row_keys()
     filters = {name: query[name] for name in _FILTERS if name in query}
     next_cursor = None
     changes: dict[str, Any] = {}
     if "changed_since" in query:
-        keys, changes = _changed(node, request, keys)
+        keys, changes = _changed_rows(node, request, keys)
     if filters:
         keys = _filtered(node, keys, filters)
     if "limit" in query or "cursor" in query:
-        keys, next_cursor = _page(keys, whole(request, "limit", 1000, limit("luns_per_node")), query.get("cursor"))
-    reporters = {name: {"state": freshness.value, "age_seconds": view.age_seconds(name)} for name, freshness in view.reporters().items()}
-    head = msgspec.json.encode({"version": version, "kinds": list(KINDS), "next": next_cursor, "reporters": reporters, **changes})
-    rows = view.brief_rows(keys) if flag(request, "brief") else view.encoded_rows(keys)
-    body = await joined(head[:-1] + b',"resources":[', rows, b"]}")
-    return Response(body, 200, etag(version), "application/json")
+        keys, next_cursor = _page(keys, query_int(request, "limit", 1000, limit("luns_per_node")), query.get("cursor"))
+    reporters = {
+        name: {"state": freshness.value, "age_seconds": view.age_seconds(name)} for name, freshness in view.freshness_by_node().items()
+    }
+    head = msgspec.json.encode({"version": version, "kinds": list(ROW_KINDS), "next": next_cursor, "reporters": reporters, **changes})
+    rows = view.brief_rows(keys) if query_flag(request, "brief") else view.encoded_rows(keys)
+    body = await join_json_array(head[:-1] + b',"resources":[', rows, b"]}")
+    return Response(body, 200, etag_header(version), "application/json")
 
 
-def _changed(node: Node, request: Request, keys: list[tuple[str, str]]) -> tuple[list[tuple[str, str]], dict[str, Any]]:
+def _changed_rows(node: Node, request: Request, keys: list[tuple[str, str]]) -> tuple[list[tuple[str, str]], dict[str, Any]]:
     """Return the rows added or changed since a version, and those removed. Returns all rows if the changes are not known."""
     for name in ("state", "node", "resource", "limit", "cursor"):
         if name in request.query_params:
@@ -60,12 +62,12 @@ def _changed(node: Node, request: Request, keys: list[tuple[str, str]]) -> tuple
         raise UsageError(
             f"changed_since: {request.query_params['changed_since'][:40]!r} is not the `version` of an earlier answer", code="malformed"
         )
-    changes = node.picture.changes(int(number)) if int(epoch) == node.runner.engine.identity.epoch else None
+    changes = node.view.changes_since(int(number)) if int(epoch) == node.runner.engine.identity.epoch else None
     if changes is None:
         return keys, {"whole": True, "gone": []}
     return [key for key in keys if key in changes.changed], {
         "whole": False,
-        "gone": [{"kind": k, "id": i} for k, i in sorted(changes.gone)],
+        "gone": [{"kind": k, "id": i} for k, i in sorted(changes.removed)],
     }
 
 
@@ -74,24 +76,24 @@ _STATES = tuple(dict.fromkeys([state.value for state in (*CellState, *RollUp)]))
 
 def _filtered(node: Node, keys: list[tuple[str, str]], filters: dict[str, str]) -> list[tuple[str, str]]:
     if (kind := filters.get("kind")) is not None:
-        if kind not in KINDS:
-            raise UsageError(f"there is no kind {kind[:40]!r}: there are {', '.join(KINDS)}", code="malformed")
+        if kind not in ROW_KINDS:
+            raise UsageError(f"there is no kind {kind[:40]!r}: there are {', '.join(ROW_KINDS)}", code="malformed")
         keys = [key for key in keys if key[0] == kind]
     if (resource := filters.get("resource")) is not None:
-        resolved = resource if any(key[1] == resource for key in keys) else lun_names(node.picture).existing(resource)
+        resolved = resource if any(key[1] == resource for key in keys) else lun_names(node.view).resolve_existing(resource)
         keys = [key for key in keys if key[1] == resolved]
     name, state = filters.get("node"), filters.get("state")
-    if name is not None and name not in node.picture.reporters():
+    if name is not None and name not in node.view.freshness_by_node():
         raise UsageError(f"node {name[:80]!r}: there is no such node", code="malformed", hint="see `pathmesh node ls`")
     if state is not None and state not in _STATES:
         raise UsageError(f"there is no state {state[:40]!r}: there are {', '.join(_STATES)}", code="malformed")
     if name is not None or state is not None:
-        rows = {kind: node.picture.rows(kind) for kind in KINDS}
-        keys = [key for key in keys if _row_fits(rows[key[0]][key[1]], name, state)]
+        rows = {kind: node.view.rows(kind) for kind in ROW_KINDS}
+        keys = [key for key in keys if _row_matches(rows[key[0]][key[1]], name, state)]
     return keys
 
 
-def _row_fits(row: Any, name: str | None, state: str | None) -> bool:
+def _row_matches(row: Any, name: str | None, state: str | None) -> bool:
     if name is not None and name not in row.nodes:
         return False
     if state is None:
@@ -101,14 +103,14 @@ def _row_fits(row: Any, name: str | None, state: str | None) -> bool:
     return row.state.value == state or any(cell.state.value == state for cell in row.nodes.values())
 
 
-def _page(keys: list[tuple[str, str]], most: int, cursor: str | None) -> tuple[list[tuple[str, str]], str | None]:
+def _page(keys: list[tuple[str, str]], size: int, cursor: str | None) -> tuple[list[tuple[str, str]], str | None]:
     """Return one page and the next cursor. A cursor identifies the previous page's last row, so other rows cannot shift a page."""
     start = 0
     if cursor is not None:
         last = _cursor_key(cursor)
-        start = sum(1 for key in keys if (KINDS.index(key[0]), key[1]) <= last)
-    page = keys[start : start + most]
-    more = start + most < len(keys)
+        start = sum(1 for key in keys if (ROW_KINDS.index(key[0]), key[1]) <= last)
+    page = keys[start : start + size]
+    more = start + size < len(keys)
     return page, base64.urlsafe_b64encode(" ".join(page[-1]).encode()).decode() if more else None
 
 
@@ -116,7 +118,7 @@ def _cursor_key(cursor: str) -> tuple[int, str]:
     """Return the sort key of the row that a cursor identifies."""
     try:
         kind, _, name = base64.b64decode(cursor.encode(), b"-_", validate=True).decode().partition(" ")
-        return KINDS.index(kind), name
+        return ROW_KINDS.index(kind), name
     except (binascii.Error, ValueError):
         raise UsageError(f"cursor: {cursor[:60]!r} comes from no earlier answer", code="malformed") from None
 
@@ -128,11 +130,11 @@ OPERATIONS = (
         get_matrix,
         "Every resource on every node",
         query=(
-            *map(Query, _FILTERS),
-            Query("limit", ParameterKind.NUMBER),
-            Query("cursor"),
-            Query("brief", ParameterKind.FLAG),
-            Query("changed_since"),
+            *map(QueryParam, _FILTERS),
+            QueryParam("limit", ParameterKind.NUMBER),
+            QueryParam("cursor"),
+            QueryParam("brief", ParameterKind.FLAG),
+            QueryParam("changed_since"),
         ),
     ),
 )

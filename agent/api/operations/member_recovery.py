@@ -6,9 +6,9 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import Reason, body_as, flag, json_response
-from agent.api.routes import DRY, Access, Operation
-from agent.membership.split_brain import written_since
+from agent.api.requests import ReasonText, body_as, json_response, query_flag
+from agent.api.routes import DRY_RUN, Access, Operation
+from agent.membership.split_brain import changes_since_split
 from agent.node import Node
 from gossip.events import Located
 from gossip.wire.addresses import parse_endpoint
@@ -20,21 +20,21 @@ class RotateBody(msgspec.Struct, forbid_unknown_fields=True):
     """Rotate this node's keys. If the old keys have `leaked`, another admin must sign the new keys."""
 
     leaked: bool = False
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 class CarriedBody(msgspec.Struct, forbid_unknown_fields=True):
     """Text that other nodes have printed: a request for new keys, or votes."""
 
     text: str
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
     """Confirm the list of revoked edits that has this digest."""
 
     digest: str
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 class AddressBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -44,35 +44,39 @@ class AddressBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 async def get_keys(node: Node, _: Request) -> Response:
-    return json_response(node.keys.describe())
+    return json_response(node.key_rotation.describe())
 
 
 async def post_rotate(node: Node, request: Request) -> Response:
-    body, dry_run = await body_as(request, RotateBody), flag(request, "dry_run")
+    body, dry_run = await body_as(request, RotateBody), query_flag(request, "dry_run")
     # After a leak, new keys are also the way out for a node whose keys are not accepted. A copy must not replace its original's keys.
     if (error := node.runner.refusal()) is not None and error.code == CLONED:
         raise error
-    await (node.keys.give_up(dry_run=dry_run) if body.leaked else node.keys.rotate(reason=body.reason, dry_run=dry_run))
+    await (
+        node.key_rotation.abandon_leaked_keys(dry_run=dry_run)
+        if body.leaked
+        else node.key_rotation.rotate(reason=body.reason, dry_run=dry_run)
+    )
     if not dry_run:
         await node.members.revoke_tokens()  # the tokens contain the old key
-    return json_response({**node.keys.describe(), "dry_run": dry_run})
+    return json_response({**node.key_rotation.describe(), "dry_run": dry_run})
 
 
-async def post_accept(node: Node, request: Request) -> Response:
+async def post_accept_keys(node: Node, request: Request) -> Response:
     body = await body_as(request, CarriedBody)
-    return json_response(await node.keys.accept(body.text, reason=body.reason, dry_run=flag(request, "dry_run")))
+    return json_response(await node.key_rotation.accept(body.text, reason=body.reason, dry_run=query_flag(request, "dry_run")))
 
 
 async def post_vote(node: Node, request: Request) -> Response:
     _require_root(request)
-    return json_response({"vote": node.keys.vote(request.path_params["name"])})
+    return json_response({"vote": node.key_rotation.vote(request.path_params["name"])})
 
 
 async def post_promote(node: Node, request: Request) -> Response:
-    body, dry_run = await body_as(request, CarriedBody), flag(request, "dry_run")
+    body, dry_run = await body_as(request, CarriedBody), query_flag(request, "dry_run")
     _require_root(request)
-    names = await node.keys.promote(body.text, reason=body.reason, dry_run=dry_run)
-    return json_response({"admin": node.birth.name, "voters": names, "dry_run": dry_run})
+    names = await node.key_rotation.promote(body.text, reason=body.reason, dry_run=dry_run)
+    return json_response({"admin": node.identity.name, "voters": names, "dry_run": dry_run})
 
 
 def _require_root(request: Request) -> None:
@@ -80,24 +84,24 @@ def _require_root(request: Request) -> None:
         raise PathmeshError("only root speaks for this node in making an admin", code="forbidden", hint="run it as root")
 
 
-async def get_fallen(node: Node, _: Request) -> Response:
-    return json_response(node.endings.fallen())
+async def get_revoked(node: Node, _: Request) -> Response:
+    return json_response(node.removals.revoked_edits())
 
 
-async def post_confirm(node: Node, request: Request) -> Response:
-    body, dry_run = await body_as(request, ConfirmBody), flag(request, "dry_run")
-    dot = await node.endings.confirm(body.digest, reason=body.reason, dry_run=dry_run)
+async def post_confirm_revoked(node: Node, request: Request) -> Response:
+    body, dry_run = await body_as(request, ConfirmBody), query_flag(request, "dry_run")
+    dot = await node.removals.confirm(body.digest, reason=body.reason, dry_run=dry_run)
     return json_response({"edit": str(dot) if dot else None, "dry_run": dry_run})
 
 
 async def get_split(node: Node, _: Request) -> Response:
-    return json_response(written_since(node.runner.engine))
+    return json_response(changes_since_split(node.runner.engine))
 
 
 async def put_address(node: Node, request: Request) -> Response:
     """Try a member at a new address. No edit is made: once the member answers there with its key, it registers the address itself."""
     body, name = await body_as(request, AddressBody), request.path_params["name"]
-    if name not in node.runner.engine.mesh.watched:
+    if name not in node.runner.engine.mesh.other_members:
         raise UsageError(f"no other member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")
     parse_endpoint(body.endpoint)
     if node.runner.withdrawn:
@@ -111,12 +115,12 @@ async def put_address(node: Node, request: Request) -> Response:
 W = Access.WRITE
 OPERATIONS = (
     Operation("GET", "/v1/keys", get_keys, "This node's public keys, and how far their last change is"),
-    Operation("POST", "/v1/keys/rotate", post_rotate, "Give this node new keys", W, RotateBody, query=DRY),
-    Operation("POST", "/v1/keys/accept", post_accept, "Sign another member's new keys after a leak", W, CarriedBody, query=DRY),
+    Operation("POST", "/v1/keys/rotate", post_rotate, "Give this node new keys", W, RotateBody, query=DRY_RUN),
+    Operation("POST", "/v1/keys/accept", post_accept_keys, "Sign another member's new keys after a leak", W, CarriedBody, query=DRY_RUN),
     Operation("POST", "/v1/members/{name}/vote", post_vote, "This node's vote for making a member an admin", W),
     Operation("PUT", "/v1/members/{name}/address", put_address, "Look for a member at another address", W, AddressBody),
-    Operation("POST", "/v1/cluster/admin", post_promote, "Make this node an admin, by votes", W, CarriedBody, query=DRY),
-    Operation("GET", "/v1/cluster/fallen", get_fallen, "What fell with evicted members"),
-    Operation("POST", "/v1/cluster/fallen", post_confirm, "Confirm what fell: hosts follow", W, ConfirmBody, query=DRY),
+    Operation("POST", "/v1/cluster/admin", post_promote, "Make this node an admin, by votes", W, CarriedBody, query=DRY_RUN),
+    Operation("GET", "/v1/cluster/fallen", get_revoked, "What fell with evicted members"),
+    Operation("POST", "/v1/cluster/fallen", post_confirm_revoked, "Confirm what fell: hosts follow", W, ConfirmBody, query=DRY_RUN),
     Operation("GET", "/v1/cluster/split", get_split, "What was written here since another side retired this node"),
 )

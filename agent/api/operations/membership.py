@@ -7,12 +7,12 @@ from msgspec import Meta
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import Reason, body_as, flag, json_response, reason_of
-from agent.api.routes import DRY, DRY_REASON, Access, Operation, ParameterKind, Query
-from agent.membership.admins import admins
+from agent.api.requests import ReasonText, body_as, json_response, query_flag, request_reason
+from agent.api.routes import DRY_RUN, DRY_RUN_REASON, Access, Operation, ParameterKind, QueryParam
+from agent.membership.admins import admin_names
 from agent.node import Node
-from agent.reports.doctor import diagnose, recommendations
-from agent.view.connectivity import reach_document, read_reach
+from agent.reports.doctor import doctor_findings, recommendations
+from agent.view.connectivity import connectivity_document, read_connectivity
 from gossip.runner import boottime_ms
 from store.health.cells import GOSSIP_REACH
 
@@ -29,7 +29,7 @@ class MaintenanceBody(msgspec.Struct, forbid_unknown_fields=True):
     """Start or end a member's maintenance."""
 
     on: bool
-    reason: Reason = ""
+    reason: ReasonText = ""
     expires_seconds: Annotated[int, Meta(ge=1, le=10 * 365 * 86400)] | None = None
 
 
@@ -41,14 +41,14 @@ class LeaveBody(msgspec.Struct, forbid_unknown_fields=True):
 
     purge: bool = False
     wait_seconds: Annotated[int, Meta(ge=1, le=600)] = 20
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 class LevelBody(msgspec.Struct, forbid_unknown_fields=True):
     """Raise the cluster's feature level."""
 
     level: Annotated[int, Meta(ge=1, le=1000)]
-    reason: Reason = ""
+    reason: ReasonText = ""
 
 
 async def get_members(node: Node, _: Request) -> Response:
@@ -75,60 +75,66 @@ async def delete_member(node: Node, request: Request) -> Response:
 
     The response to an eviction lists the revoked edits that are known here, and the live tokens.
     """
-    evict = flag(request, "evict")
-    result = await node.endings.end(request.path_params["name"], evict=evict, reason=reason_of(request), dry_run=flag(request, "dry_run"))
+    evict = query_flag(request, "evict")
+    result = await node.removals.remove(
+        request.path_params["name"], evict=evict, reason=request_reason(request), dry_run=query_flag(request, "dry_run")
+    )
     if evict:
         result["tokens"] = [token for token in await node.members.list_tokens() if token["state"] == "live"]
-        result["other_admins"] = [name for name in admins(node.runner.engine) if name not in (node.birth.name, result["retired"])]
+        result["other_admins"] = [name for name in admin_names(node.runner.engine) if name not in (node.identity.name, result["retired"])]
     return json_response(result)
 
 
 async def put_maintenance(node: Node, request: Request) -> Response:
     """Start or end maintenance. Repeating the request with other values updates the entry. Ending it twice is harmless."""
-    body, name, dry_run = await body_as(request, MaintenanceBody), request.path_params["name"], flag(request, "dry_run")
+    body, name, dry_run = await body_as(request, MaintenanceBody), request.path_params["name"], query_flag(request, "dry_run")
     dot = await node.members.set_maintenance(name, body.on, reason=body.reason, expires_seconds=body.expires_seconds, dry_run=dry_run)
-    maintenance = node.picture.maintenance().get(name)
+    maintenance = node.view.maintenance().get(name)
     entry = maintenance and node.members.maintenance_json(name, maintenance)
     return json_response({"name": name, "maintenance": entry, "edit": str(dot) if dot else None, "dry_run": dry_run})
 
 
 async def get_reach(node: Node, _: Request) -> Response:
-    return json_response(reach_of(node))
+    return json_response(connectivity_json(node))
 
 
-def reach_of(node: Node) -> dict[str, Any]:
+def connectivity_json(node: Node) -> dict[str, Any]:
     """Return the connectivity matrix. This node's row is current, and the others are as last reported by reachable nodes only."""
-    view, now = node.picture, boottime_ms()
+    view, now = node.view, boottime_ms()
     members = {m.name: m for m in node.runner.engine.replica.registry.active}
-    nodes = {name: {"state": node.members.standing(name, now), "age_seconds": view.age_seconds(name)} for name in members}
-    reachable = frozenset(view.heard())
-    reports = {name: read_reach(view.cell(name, GOSSIP_REACH, "reach")) if name in reachable else None for name in members}
-    if node.birth.name in reports:
-        reports[node.birth.name] = node.host.reach
-    return reach_document(nodes, reports)
+    nodes = {name: {"state": node.members.status_of(name, now), "age_seconds": view.age_seconds(name)} for name in members}
+    reachable = frozenset(view.fresh_nodes())
+    reports = {name: read_connectivity(view.cell(name, GOSSIP_REACH, "reach")) if name in reachable else None for name in members}
+    if node.identity.name in reports:
+        reports[node.identity.name] = node.host.connectivity
+    return connectivity_document(nodes, reports)
 
 
 async def post_leave(node: Node, request: Request) -> Response:
     body = await body_as(request, LeaveBody)
     node.runner.require_writable()
     return json_response(
-        await node.departure.leave(purge=body.purge, wait_seconds=body.wait_seconds, reason=body.reason, dry_run=flag(request, "dry_run"))
+        await node.departure.leave(
+            purge=body.purge, wait_seconds=body.wait_seconds, reason=body.reason, dry_run=query_flag(request, "dry_run")
+        )
     )
 
 
 async def get_level(node: Node, _: Request) -> Response:
-    return json_response(node.levels.describe())
+    return json_response(node.feature_levels.describe())
 
 
 async def put_level(node: Node, request: Request) -> Response:
-    body, dry_run = await body_as(request, LevelBody), flag(request, "dry_run")
-    dot, changes = await node.levels.raise_to(body.level, reason=body.reason, dry_run=dry_run)
-    return json_response({**node.levels.describe(), "edit": str(dot) if dot else None, "dry_run": dry_run, "changes": changes.json()})
+    body, dry_run = await body_as(request, LevelBody), query_flag(request, "dry_run")
+    dot, changes = await node.feature_levels.raise_to(body.level, reason=body.reason, dry_run=dry_run)
+    return json_response(
+        {**node.feature_levels.describe(), "edit": str(dot) if dot else None, "dry_run": dry_run, "changes": changes.json()}
+    )
 
 
 async def get_doctor(node: Node, _: Request) -> Response:
     """Return this node's problems, most severe first. The list is empty if there are none."""
-    body = {"node": node.birth.name, "findings": [finding.json() for finding in diagnose(node)]}
+    body = {"node": node.identity.name, "findings": [finding.json() for finding in doctor_findings(node)]}
     advice = [finding.json() for finding in recommendations(node)]
     return json_response({**body, "recommendations": advice} if advice else body)
 
@@ -145,14 +151,14 @@ OPERATIONS = (
         delete_member,
         "Retire or evict a member for good",
         W,
-        query=(*DRY_REASON, Query("evict", ParameterKind.FLAG)),
+        query=(*DRY_RUN_REASON, QueryParam("evict", ParameterKind.FLAG)),
     ),
     Operation(
-        "PUT", "/v1/members/{name}/maintenance", put_maintenance, "Begin or end a member's maintenance", W, MaintenanceBody, query=DRY
+        "PUT", "/v1/members/{name}/maintenance", put_maintenance, "Begin or end a member's maintenance", W, MaintenanceBody, query=DRY_RUN
     ),
     Operation("GET", "/v1/members/reach", get_reach, "Who sees whom"),
-    Operation("POST", "/v1/leave", post_leave, "Leave the cluster with this node", W, LeaveBody, query=DRY),
+    Operation("POST", "/v1/leave", post_leave, "Leave the cluster with this node", W, LeaveBody, query=DRY_RUN),
     Operation("GET", "/v1/cluster/level", get_level, "The feature level of the cluster, and what members speak"),
-    Operation("PUT", "/v1/cluster/level", put_level, "Raise the feature level", W, LevelBody, query=DRY),
+    Operation("PUT", "/v1/cluster/level", put_level, "Raise the feature level", W, LevelBody, query=DRY_RUN),
     Operation("GET", "/v1/doctor", get_doctor, "What is wrong here and what to do about it"),
 )

@@ -6,8 +6,8 @@ from importlib import import_module
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import flag, json_response
-from agent.api.routes import Operation, ParameterKind, Query
+from agent.api.requests import json_response, query_flag
+from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.node import Node
 
 
@@ -16,12 +16,12 @@ async def get_check(node: Node, request: Request) -> Response:
 
     param = request.query_params.get
     return json_response(
-        await check_document(node, lun=param("lun"), on=param("node"), storage=param("storage"), each=flag(request, "luns"))
+        await check_document(node, lun=param("lun"), on=param("node"), storage=param("storage"), per_lun=query_flag(request, "luns"))
     )
 
 
 async def get_metrics(node: Node, _: Request) -> Response:
-    return Response(await node.metrics.get(lambda: _metrics(node)), media_type="text/plain; version=0.0.4")
+    return Response(await node.metrics_response.get(lambda: _metrics(node)), media_type="text/plain; version=0.0.4")
 
 
 async def _metrics(node: Node) -> bytes:
@@ -37,7 +37,7 @@ OPERATIONS = (
         "/v1/check",
         get_check,
         "`status`, `summary` and `values` for a monitoring plugin; with `luns` also of each LUN",
-        query=(Query("lun"), Query("node"), Query("storage"), Query("luns", ParameterKind.FLAG)),
+        query=(QueryParam("lun"), QueryParam("node"), QueryParam("storage"), QueryParam("luns", ParameterKind.FLAG)),
     ),
-    Operation("GET", "/metrics", get_metrics, "This node's metrics, in Prometheus' text format", at_once=True),
+    Operation("GET", "/metrics", get_metrics, "This node's metrics, in Prometheus' text format", skip_startup_gate=True),
 )

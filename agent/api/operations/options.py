@@ -10,17 +10,21 @@ from starlette.responses import Response
 from agent.api.requests import json_response
 from agent.api.routes import Operation
 from agent.node import Node
-from apply.options.lookup import STORAGE_TYPES, describe, form_of
-from apply.options.tables import TABLES
+from apply.options.lookup import STORAGE_TYPES, describe_options, input_field_for
+from apply.options.tables import OPTION_TABLES
 
 
 @cache
 def options_json() -> dict[str, Any]:
     """Return the options of each entry type in group order, and the refused options with the reason for each."""
-    options: dict[str, list[dict[str, Any]]] = {scope.value: [] for scope in TABLES}
-    refused: dict[str, dict[str, str]] = {scope.value: {} for scope in TABLES}
-    forms = {(scope.value, name): asdict(form_of(option.type)) for scope, table in TABLES.items() for name, option in table.items()}
-    for row in describe():
+    options: dict[str, list[dict[str, Any]]] = {scope.value: [] for scope in OPTION_TABLES}
+    refused: dict[str, dict[str, str]] = {scope.value: {} for scope in OPTION_TABLES}
+    forms = {
+        (scope.value, name): asdict(input_field_for(option.type))
+        for scope, table in OPTION_TABLES.items()
+        for name, option in table.items()
+    }
+    for row in describe_options():
         if row.refused:
             refused[row.scope][row.name] = row.refused
         else:

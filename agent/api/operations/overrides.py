@@ -5,79 +5,79 @@ from typing import Any
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
-from agent.api.requests import body_text, digest_of, etag, flag, json_response, reason_of, wants_text
-from agent.api.routes import DRY_REASON, PREVIEW, Access, Operation
-from agent.edits.draft_preview import preview_of
-from agent.edits.empty_input_check import check_overrides_replaced
-from agent.edits.worker_thread import aside
-from agent.edits.writer import Change, Expected, Refused, Written, problem_json
+from agent.api.requests import body_text, etag_header, if_match_digest, json_response, query_flag, request_reason, wants_text
+from agent.api.routes import DRY_RUN_REASON, PREVIEW_QUERY, Access, Operation
+from agent.edits.draft_preview import prepare_preview
+from agent.edits.empty_input_check import check_overrides_not_emptied
+from agent.edits.worker_thread import run_in_worker
+from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests, WriteResult, problem_json
 from agent.node import Node
 from apply.config.checks.validate import check_overrides
-from apply.config.importing.detect_format import Kind, instead
-from apply.syntax.lexer import own_words
+from apply.config.importing.detect_format import FileFormat, other_format_hint
+from apply.syntax.lexer import conf_comment_start
 from store.document import OVERRIDES, Changes, Document
 from store.errors import UsageError
 
 
-async def previewed(node: Node, request: Request, written: Written) -> dict[str, Any]:
+async def preview_field(node: Node, request: Request, result: WriteResult) -> dict[str, Any]:
     """Return the `preview` field for a dry run's response, or an empty dictionary if the client did not request a preview."""
-    if not flag(request, "preview") or not written.dry_run:
+    if not query_flag(request, "preview") or not result.dry_run:
         return {}
-    return {"preview": await aside(preview_of(node.picture, written.after))}
+    return {"preview": await run_in_worker(prepare_preview(node.view, result.after))}
 
 
 def check_preview(request: Request) -> None:
     """Raise UsageError `malformed` for a preview without a dry run. A client that requests a preview does not intend to write."""
-    if flag(request, "preview") and not flag(request, "dry_run"):
+    if query_flag(request, "preview") and not query_flag(request, "dry_run"):
         raise UsageError("preview: only a dry run has one", code="malformed", hint="add dry_run=true")
 
 
 async def get_overrides(node: Node, request: Request) -> Response:
-    config = node.picture.config
-    headers = etag(config.overrides_digest)
+    config = node.view.config
+    headers = etag_header(config.overrides_digest)
     if wants_text(request):
         return PlainTextResponse(config.overrides, headers=headers)
     return json_response({"digest": config.overrides_digest, "text": config.overrides}, headers)
 
 
 async def put_overrides(node: Node, request: Request) -> Response:
-    digest = digest_of(request)
-    text = await body_text(request, own_words)
+    digest = if_match_digest(request)
+    text = await body_text(request, conf_comment_start)
 
     def replaced(document: Document) -> Changes:
-        check_overrides_replaced(text, document.get(OVERRIDES))
+        check_overrides_not_emptied(text, document.get(OVERRIDES))
         return {OVERRIDES: {"text": text} if text else None}
 
     try:
         return await _write_overrides(node, request, replaced, digest)
-    except Refused as error:
-        error.hint = await aside(instead, text, Kind.MULTIPATH_CONF) or error.hint
+    except EditRejected as error:
+        error.hint = await run_in_worker(other_format_hint, text, FileFormat.MULTIPATH_CONF) or error.hint
         raise
 
 
 async def delete_overrides(node: Node, request: Request) -> Response:
-    return await _write_overrides(node, request, {OVERRIDES: None}, digest_of(request))
+    return await _write_overrides(node, request, {OVERRIDES: None}, if_match_digest(request))
 
 
 async def post_overrides_check(node: Node, request: Request) -> Response:
-    text = await body_text(request, own_words)
-    problems = await aside(check_overrides, node.picture.config.document, text, node.writer.hosts.at_present())
+    text = await body_text(request, conf_comment_start)
+    problems = await run_in_worker(check_overrides, node.view.config.document, text, node.writer.hosts.snapshot())
     return json_response({"problems": [problem_json(problem) for problem in problems]})
 
 
-async def _write_overrides(node: Node, request: Request, change: Changes | Change, digest: str) -> Response:
+async def _write_overrides(node: Node, request: Request, change: Changes | ChangeFunction, digest: str) -> Response:
     check_preview(request)
     result = await node.writer.change(
         change,
-        Expected(overrides=digest),
-        reason=reason_of(request),
-        dry_run=flag(request, "dry_run"),
+        ExpectedDigests(overrides=digest),
+        reason=request_reason(request),
+        dry_run=query_flag(request, "dry_run"),
     )
-    return json_response({**result.json(), **await previewed(node, request, result)}, etag(result.overrides_digest))
+    return json_response({**result.json(), **await preview_field(node, request, result)}, etag_header(result.overrides_digest))
 
 
 W = Access.WRITE
-_QUERY = DRY_REASON + PREVIEW
+_QUERY = DRY_RUN_REASON + PREVIEW_QUERY
 OPERATIONS = (
     Operation("GET", "/v1/overrides", get_overrides, "The free-form overrides", text=True),
     Operation("PUT", "/v1/overrides", put_overrides, "Replace the overrides (plain text)", W, text=True, digest=True, query=_QUERY),

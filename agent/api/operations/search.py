@@ -6,9 +6,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import json_response
-from agent.api.routes import Operation, Query
+from agent.api.routes import Operation, QueryParam
 from agent.node import Node
-from agent.view.reported_cells import Moment
+from agent.view.reported_cells import CellsSnapshot
 from agent.view.search import search
 from store.errors import UsageError
 from store.limits import limit
@@ -19,11 +19,11 @@ async def get_search(node: Node, request: Request) -> Response:
     text, max_chars = request.query_params.get("q", ""), limit("search_characters")
     if len(text) > max_chars:
         raise UsageError(f"q has {len(text)} characters; at most {max_chars} are sought", code="malformed", hint="give one name or number")
-    async with node.searching:
+    async with node.search_lock:
         aliases = await node.history.aliases()
-        return json_response({"luns": await asyncio.to_thread(search, text, node.picture.config.document, aliases, Moment(node.picture))})
+        return json_response({"luns": await asyncio.to_thread(search, text, node.view.config.document, aliases, CellsSnapshot(node.view))})
 
 
 OPERATIONS = (
-    Operation("GET", "/v1/search", get_search, "LUNs by name, former name, WWID, serial number, device or port", query=(Query("q"),)),
+    Operation("GET", "/v1/search", get_search, "LUNs by name, former name, WWID, serial number, device or port", query=(QueryParam("q"),)),
 )

@@ -7,18 +7,18 @@ from msgspec import Meta
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import body_as, flag, json_response
-from agent.api.routes import DRY, Access, Operation, Query
+from agent.api.requests import body_as, json_response, query_flag
+from agent.api.routes import DRY_RUN, Access, Operation, QueryParam
 from agent.node import Node
 from agent.reports.storages import storages_json, volumes_json
 from agent.view.lun_names import lun_names
 from apply.config.login_portals import PORTAL_PREFIX
-from apply.options.portals import MOST, canonical_portal
+from apply.options.portals import MAX_PORTALS, canonical_portal
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
 from store.replica.auth.members import Role
 
-Volumes = Annotated[list[Annotated[str, Meta(min_length=1, max_length=512)]], Meta(max_length=256)]
+VolumeNames = Annotated[list[Annotated[str, Meta(min_length=1, max_length=512)]], Meta(max_length=256)]
 
 
 class ActivateBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -28,14 +28,14 @@ class ActivateBody(msgspec.Struct, forbid_unknown_fields=True):
     every logical volume of a volume group that is shared with other nodes.
     """
 
-    volumes: Volumes = []
+    volumes: VolumeNames = []
     all: bool = False
 
 
 class DeactivateBody(msgspec.Struct, forbid_unknown_fields=True):
     """Deactivate logical volumes of a volume group. An empty list deactivates all of them."""
 
-    volumes: Volumes = []
+    volumes: VolumeNames = []
 
 
 class CreateGroupBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -48,35 +48,35 @@ class CreateGroupBody(msgspec.Struct, forbid_unknown_fields=True):
 class AllowBody(msgspec.Struct, forbid_unknown_fields=True):
     """Allow nodes to log in to iSCSI portals (`ADDRESS` or `ADDRESS:PORT`). `revoke` forbids it, no matter who configured them."""
 
-    portals: Annotated[list[Annotated[str, Meta(max_length=64)]], Meta(min_length=1, max_length=MOST)]
+    portals: Annotated[list[Annotated[str, Meta(max_length=64)]], Meta(min_length=1, max_length=MAX_PORTALS)]
     revoke: bool = False
     reason: Annotated[str, Meta(max_length=512)] = ""
 
 
 async def get_storages(node: Node, _: Request) -> Response:
-    return json_response({"digest": node.picture.config.digest, "node": node.birth.name, "storages": storages_json(node)})
+    return json_response({"digest": node.view.config.digest, "node": node.identity.name, "storages": storages_json(node)})
 
 
 async def get_volumes(node: Node, request: Request) -> Response:
-    name = request.query_params.get("node", node.birth.name)
-    if name not in node.picture.node_names():
+    name = request.query_params.get("node", node.identity.name)
+    if name not in node.view.node_names():
         raise UsageError(f"node {name[:80]!r}: there is no such node", code="malformed", hint="see `pathmesh node ls`")
     return json_response(volumes_json(node, request.path_params["id"], name))
 
 
 async def post_activate(node: Node, request: Request) -> Response:
-    body, dry_run = await body_as(request, ActivateBody), flag(request, "dry_run")
+    body, dry_run = await body_as(request, ActivateBody), query_flag(request, "dry_run")
     name = request.path_params["id"]
     return json_response(await node.host.storages.activate(name, _volumes(node, name, body), everything=body.all, dry_run=dry_run))
 
 
 def _volumes(node: Node, name: str, body: ActivateBody) -> list[str]:
     """Return the requested volumes. For a storage that offers multipath maps, LUN names are resolved to WWIDs."""
-    storage = node.picture.config.model.storages.get(name)
+    storage = node.view.config.model.storages.get(name)
     if storage is None or not storage.offers_maps:
         return body.volumes
-    names = lun_names(node.picture)
-    return [names.existing(volume.removeprefix(f"{name}:"), writing=True) for volume in body.volumes]
+    names = lun_names(node.view)
+    return [names.resolve_existing(volume.removeprefix(f"{name}:"), writing=True) for volume in body.volumes]
 
 
 async def post_deactivate(node: Node, request: Request) -> Response:
@@ -85,20 +85,20 @@ async def post_deactivate(node: Node, request: Request) -> Response:
 
 
 async def post_create_vg(node: Node, request: Request) -> Response:
-    body, dry_run = await body_as(request, CreateGroupBody), flag(request, "dry_run")
+    body, dry_run = await body_as(request, CreateGroupBody), query_flag(request, "dry_run")
     actions = node.host.storages
     result = await actions.create_group(request.path_params["id"], dry_run=dry_run, ignored=body.ignore_nodes, reason=body.reason)
     return json_response(result)
 
 
-async def post_allow(node: Node, request: Request) -> Response:
-    body, dry_run = await body_as(request, AllowBody), flag(request, "dry_run")
+async def post_allow_portals(node: Node, request: Request) -> Response:
+    body, dry_run = await body_as(request, AllowBody), query_flag(request, "dry_run")
     engine, portals = node.runner.engine, {canonical_portal(word): word for word in body.portals}
     if "" in portals:
         raise UsageError(f"{portals['']!r} is no portal: it must be an IP address, with or without a port", code="malformed")
     if engine.member is None or engine.member.role is not Role.ADMIN:
         raise PathmeshError("only a node with the role admin may allow or revoke portals", code="forbidden", hint="do it on an admin node")
-    registers, value = engine.replica.fold, {"login": "no" if body.revoke else "yes"}
+    registers, value = engine.replica.registers, {"login": "no" if body.revoke else "yes"}
     changes = {PORTAL_PREFIX + portal: value for portal in portals if registers.value(PORTAL_PREFIX + portal) != value}
     edit = await node.writer.record(changes, reason=body.reason, dry_run=dry_run) if changes else None
     return json_response({"portals": sorted(portals), "allowed": not body.revoke, "edit": str(edit) if edit else None, "dry_run": dry_run})
@@ -108,7 +108,11 @@ W = Access.WRITE
 OPERATIONS = (
     Operation("GET", "/v1/storages", get_storages, "Storages, what they stand on and how they fare on each node"),
     Operation(
-        "GET", "/v1/storages/{id}/volumes", get_volumes, "The volumes of a storage on a node, and who uses them", query=(Query("node"),)
+        "GET",
+        "/v1/storages/{id}/volumes",
+        get_volumes,
+        "The volumes of a storage on a node, and who uses them",
+        query=(QueryParam("node"),),
     ),
     Operation(
         "POST",
@@ -117,11 +121,19 @@ OPERATIONS = (
         "Make a storage or volumes of it ready on this node",
         W,
         ActivateBody,
-        query=DRY,
+        query=DRY_RUN,
     ),
     Operation("POST", "/v1/storages/{id}/deactivate", post_deactivate, "Deactivate logical volumes on this node", W, DeactivateBody),
     Operation(
-        "POST", "/v1/storages/{id}/create-vg", post_create_vg, "Make a storage's volume group on its base", W, CreateGroupBody, query=DRY
+        "POST",
+        "/v1/storages/{id}/create-vg",
+        post_create_vg,
+        "Make a storage's volume group on its base",
+        W,
+        CreateGroupBody,
+        query=DRY_RUN,
     ),
-    Operation("POST", "/v1/portals/allow", post_allow, "Let nodes log in at iSCSI portals, or no longer", W, AllowBody, query=DRY),
+    Operation(
+        "POST", "/v1/portals/allow", post_allow_portals, "Let nodes log in at iSCSI portals, or no longer", W, AllowBody, query=DRY_RUN
+    ),
 )

@@ -15,7 +15,7 @@ from agent.access.web_sessions import WebSession
 from agent.api.requests import json_response
 from agent.api.routes import Access, Operation
 from agent.node import Node
-from agent.view.matrix.cell_json import iso
+from agent.view.matrix.cell_json import format_timestamp
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 
@@ -29,53 +29,59 @@ async def get_whoami(node: Node, request: Request) -> Response:
     return json_response(
         {
             "uid": client.uid,
-            "user": await name_service.names.name(client.uid),
+            "user": await name_service.host_name_service.name(client.uid),
             "may_write": can_write,
             "session": client.session or None,
-            "node": node.birth.name,
-            "cluster": node.birth.cluster_name,
+            "node": node.identity.name,
+            "cluster": node.identity.cluster_name,
             "version": __version__,
         }
     )
 
 
 async def post_link(node: Node, request: Request) -> Response:
-    url = node.logins.offer(request.state.client)
+    url = node.logins.issue_link(request.state.client)
     return json_response({"url": url, "expires_seconds": limit("web_link_seconds")})
 
 
 async def get_sessions(node: Node, request: Request) -> Response:
-    _only_on_the_socket(request)
-    return json_response({"sessions": await _describe(node.logins.sessions())})
+    _require_local_socket(request)
+    return json_response({"sessions": await _sessions_json(node.logins.sessions())})
 
 
 async def delete_session(node: Node, request: Request) -> Response:
-    _only_on_the_socket(request)
+    _require_local_socket(request)
     label = request.path_params["label"]
     sessions = [session for session in node.logins.sessions() if session.label == label]
     if not sessions:
         raise UsageError(f"no web session {label[:40]!r}", code="not-found", hint="see `pathmesh web-sessions`")
     for session in sessions:
         node.logins.end(session)
-    return json_response({"ended": await _describe(sessions)})
+    return json_response({"ended": await _sessions_json(sessions)})
 
 
 async def delete_sessions(node: Node, request: Request) -> Response:
-    _only_on_the_socket(request)
-    return json_response({"ended": await _describe(node.logins.end_all())})
+    _require_local_socket(request)
+    return json_response({"ended": await _sessions_json(node.logins.end_all())})
 
 
-def _only_on_the_socket(request: Request) -> None:
+def _require_local_socket(request: Request) -> None:
     """Reject requests from web sessions. A session cannot list or end other sessions, and ends itself by logging out."""
     client: Client = request.state.client
     if client.session:
         raise UsageError("web sessions are seen and ended on the node only", code="forbidden", hint="on the node: pathmesh web-sessions")
 
 
-async def _describe(sessions: Sequence[WebSession]) -> list[dict[str, Any]]:
-    users = await asyncio.gather(*(name_service.names.name(session.who.uid) for session in sessions))
+async def _sessions_json(sessions: Sequence[WebSession]) -> list[dict[str, Any]]:
+    users = await asyncio.gather(*(name_service.host_name_service.name(session.owner.uid) for session in sessions))
     return [
-        {"label": session.label, "uid": session.who.uid, "user": user, "began": iso(session.began), "expires": iso(session.expires)}
+        {
+            "label": session.label,
+            "uid": session.owner.uid,
+            "user": user,
+            "began": format_timestamp(session.began),
+            "expires": format_timestamp(session.expires),
+        }
         for session, user in zip(sessions, users, strict=True)
     ]
 

@@ -2,13 +2,13 @@
 
 import click
 
-from agent.cli.base import Group, exits
+from agent.cli.base import CommandGroup, exit_with
 from agent.cli.console import Console
-from agent.cli.errors import FAILED
+from agent.cli.errors import EXIT_FAILED
 from store.limits import limit
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def alerts() -> None:
     """Try the mail, webhook and program of this node's settings."""
 
@@ -31,4 +31,4 @@ def test(console: Console) -> None:
         ]
         console.table(("DESTINATION", "RESULT", "WHY"), rows)
     if not all(result["sent"] for result in results):
-        exits(FAILED)
+        exit_with(EXIT_FAILED)

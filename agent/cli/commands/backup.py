@@ -5,18 +5,18 @@ from pathlib import Path
 import click
 import msgspec
 
-from agent.cli.base import Command, Misuse
+from agent.cli.base import CliUsageError, Command
 from agent.cli.console import Console
 
 
-def _file(_: click.Context, __: click.Parameter, text: str) -> Path:
+def _parse_backup_path(_: click.Context, __: click.Parameter, text: str) -> Path:
     if text in ("-", ""):
-        raise Misuse(f"FILE cannot be {text!r}: a backup is a file, not a pipe; name one")
+        raise CliUsageError(f"FILE cannot be {text!r}: a backup is a file, not a pipe; name one")
     return Path(text)
 
 
 @click.command(cls=Command)
-@click.argument("file", type=click.Path(readable=False), callback=_file)
+@click.argument("file", type=click.Path(readable=False), callback=_parse_backup_path)
 @click.pass_obj
 def backup(console: Console, file: Path) -> None:
     """Save this node's database and keys to a new FILE; the agent may run meanwhile.
@@ -27,17 +27,17 @@ def backup(console: Console, file: Path) -> None:
     Example:
       pathmesh backup /root/n1.backup
     """
-    from agent.statedir.backup import back_up
+    from agent.statedir.backup import create_backup
 
-    label = back_up(console.settings(), file)
+    label = create_backup(console.settings(), file)
     size = file.stat().st_size
     if console.output == "json":
         console.json({"file": str(file), "bytes": size, **msgspec.structs.asdict(label)})
-    console.say(f"{file}: {size:,} bytes, {label.node} of cluster {label.cluster}; it holds the node's keys: keep it secret")
+    console.info(f"{file}: {size:,} bytes, {label.node} of cluster {label.cluster}; it holds the node's keys: keep it secret")
 
 
 @click.command(cls=Command)
-@click.argument("file", type=click.Path(readable=False), callback=_file)
+@click.argument("file", type=click.Path(readable=False), callback=_parse_backup_path)
 @click.pass_obj
 def restore(console: Console, file: Path) -> None:
     """Bring this node's database and keys back from a backup; stop the agent first.
@@ -49,11 +49,11 @@ def restore(console: Console, file: Path) -> None:
     Example:
       systemctl stop pathmesh && pathmesh restore /root/n1.backup && systemctl start pathmesh
     """
-    from agent.statedir.restore import restore as restore_backup
+    from agent.statedir.restore import restore_node as restore_backup
 
     label, previous = restore_backup(console.settings(), file)
     if console.output == "json":
         console.json({"file": str(file), "kept": str(previous) if previous else None, **msgspec.structs.asdict(label)})
     if previous:
-        console.say(f"what was here is kept in {previous}")
-    console.say(f"{label.node} of cluster {label.cluster} is back as of {label.made}; unless it runs elsewhere: systemctl start pathmesh")
+        console.info(f"what was here is kept in {previous}")
+    console.info(f"{label.node} of cluster {label.cluster} is back as of {label.made}; unless it runs elsewhere: systemctl start pathmesh")

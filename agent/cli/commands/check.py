@@ -6,20 +6,20 @@ from typing import Any, NoReturn
 
 import click
 
-from agent.cli.base import Command, exits
+from agent.cli.base import Command, exit_with
 from agent.cli.console import Console
-from agent.cli.output import one_line
+from agent.cli.output import printable_line
 from store.errors import PathmeshError
 
 STATUSES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 """The plugin statuses, indexed by exit status."""
-TIMEOUT_SECONDS = 8.0
+CHECK_TIMEOUT_SECONDS = 8.0
 """Timeout for the request to the agent. NRPE gives up after ten seconds."""
 SUMMARY_BYTES = 800
 """Maximum length of the summary. NRPE 2 transmits only 1024 bytes, and the performance data comes last."""
 
 
-class _Plugin(Command):
+class _PluginCommand(Command):
     """A command that exits with UNKNOWN on a usage error. A monitoring system would read the usual exit status, 2, as CRITICAL."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
@@ -27,26 +27,26 @@ class _Plugin(Command):
         try:
             return super().parse_args(ctx, args)
         except click.UsageError as error:
-            misused(ctx, error, words)
+            exit_on_usage_error(ctx, error, words)
 
 
-def misused(ctx: click.Context, fault: click.UsageError, words: Sequence[str]) -> NoReturn:
+def exit_on_usage_error(ctx: click.Context, error: click.UsageError, words: Sequence[str]) -> NoReturn:
     """Report a usage error as UNKNOWN and exit. `words` are the command-line arguments."""
-    result = _unknown(f"{fault.format_message().removesuffix('.')}; see pathmesh check --help")
-    _end(ctx.ensure_object(Console), result, checkmk="--checkmk" in words)
+    result = _unknown_result(f"{error.format_message().removesuffix('.')}; see pathmesh check --help")
+    _print_and_exit(ctx.ensure_object(Console), result, checkmk="--checkmk" in words)
 
 
-def _once(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> str | None:
+def _single_value(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> str | None:
     """Reject a repeated or empty option. click would use only the last value, and the user would assume that both were checked."""
     if len(values) > 1 or not all(value.strip() for value in values):
         raise click.BadParameter("it takes one name, once")
     return values[0] if values else None
 
 
-@click.command(cls=_Plugin)
-@click.option("--lun", metavar="LUN", multiple=True, callback=_once, help="Only this LUN, or NVMe subsystem.")
-@click.option("--node", metavar="NODE", multiple=True, callback=_once, help="Only this node.")
-@click.option("--storage", metavar="ID", multiple=True, callback=_once, help="Only this storage and its LUNs.")
+@click.command(cls=_PluginCommand)
+@click.option("--lun", metavar="LUN", multiple=True, callback=_single_value, help="Only this LUN, or NVMe subsystem.")
+@click.option("--node", metavar="NODE", multiple=True, callback=_single_value, help="Only this node.")
+@click.option("--storage", metavar="ID", multiple=True, callback=_single_value, help="Only this storage and its LUNs.")
 @click.option("--checkmk", is_flag=True, help="One line for each LUN and one for the whole, as local checks of Checkmk.")
 @click.pass_obj
 def check(console: Console, lun: str | None, node: str | None, storage: str | None, checkmk: bool) -> None:
@@ -62,42 +62,44 @@ def check(console: Console, lun: str | None, node: str | None, storage: str | No
     """
     query = {"lun": lun, "node": node, "storage": storage, "luns": "true" if checkmk else None}
     try:
-        result = console.client(TIMEOUT_SECONDS).get("/v1/check", query)
+        result = console.client(CHECK_TIMEOUT_SECONDS).get("/v1/check", query)
         for entry in (result, *result.get("luns", ())):
-            _local_check(entry)  # verify that every entry can be formatted before anything is printed
+            _checkmk_line(entry)  # verify that every entry can be formatted before anything is printed
     except PathmeshError as error:
-        result = _unknown(error.message)
+        result = _unknown_result(error.message)
     except Exception as error:  # an uncaught exception would exit with 1, which means WARNING
-        result = _unknown(f"the check itself failed: {error!r}")
-    _end(console, result, checkmk=checkmk, whole=lun is None and storage is None)
+        result = _unknown_result(f"the check itself failed: {error!r}")
+    _print_and_exit(console, result, checkmk=checkmk, include_overall=lun is None and storage is None)
 
 
-def _unknown(why: str) -> dict[str, Any]:
-    return {"status": "UNKNOWN", "summary": one_line(why), "values": {}}
+def _unknown_result(reason: str) -> dict[str, Any]:
+    return {"status": "UNKNOWN", "summary": printable_line(reason), "values": {}}
 
 
-def _end(console: Console, said: Mapping[str, Any], *, checkmk: bool, whole: bool = True) -> NoReturn:
+def _print_and_exit(console: Console, result: Mapping[str, Any], *, checkmk: bool, include_overall: bool = True) -> NoReturn:
     if console.output == "json":
-        console.json(said)
+        console.json(result)
     elif checkmk:
-        luns = said.get("luns") or []
-        console.lines(map(_local_check, [*luns, said] if whole or not luns else luns))
+        luns = result.get("luns") or []
+        console.lines(map(_checkmk_line, [*luns, result] if include_overall or not luns else luns))
     elif console.output == "tsv":
-        console.table(["status", "summary", *said["values"]], [[said["status"], said["summary"], *map(str, said["values"].values())]])
+        console.table(
+            ["status", "summary", *result["values"]], [[result["status"], result["summary"], *map(str, result["values"].values())]]
+        )
     else:
-        values = " ".join(f"{name}={value};;;0" for name, value in said["values"].items())
-        console.lines([f"PATHMESH {said['status']} - {_summary(said)}" + (f" | {values}" if values else "")])
-    exits(STATUSES.index(said["status"]))
+        values = " ".join(f"{name}={value};;;0" for name, value in result["values"].items())
+        console.lines([f"PATHMESH {result['status']} - {_summary(result)}" + (f" | {values}" if values else "")])
+    exit_with(STATUSES.index(result["status"]))
 
 
-def _local_check(said: Mapping[str, Any]) -> str:
+def _checkmk_line(result: Mapping[str, Any]) -> str:
     """Format a result as a Checkmk local check. The service is named after the WWID, so it keeps its history if the alias changes."""
-    name = "Pathmesh LUN " + re.sub(r"[^A-Za-z0-9_.:-]", "_", said["id"]) if "id" in said else "Pathmesh"
-    values = "|".join(f"{name}={value}" for name, value in said["values"].items())
-    return f'{STATUSES.index(said["status"])} "{name}" {values or "-"} {_summary(said)}'
+    name = "Pathmesh LUN " + re.sub(r"[^A-Za-z0-9_.:-]", "_", result["id"]) if "id" in result else "Pathmesh"
+    values = "|".join(f"{name}={value}" for name, value in result["values"].items())
+    return f'{STATUSES.index(result["status"])} "{name}" {values or "-"} {_summary(result)}'
 
 
-def _summary(said: Mapping[str, Any]) -> str:
+def _summary(result: Mapping[str, Any]) -> str:
     """Return the summary, truncated and without `|`, which would start the performance data."""
-    text = one_line(said["summary"]).replace("|", "/").encode(errors="replace")
+    text = printable_line(result["summary"]).replace("|", "/").encode(errors="replace")
     return text[:SUMMARY_BYTES].decode(errors="ignore") + ("..." if len(text) > SUMMARY_BYTES else "")

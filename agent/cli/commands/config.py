@@ -6,38 +6,38 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Group, exits
+from agent.cli.base import CommandGroup, exit_with
 from agent.cli.client import TEXT, AgentClient
 from agent.cli.commands.history import history, revert, rollout
 from agent.cli.console import Console, problem_text
-from agent.cli.errors import USAGE, ApiError, exit_status
-from agent.cli.output import one_line
+from agent.cli.errors import EXIT_USAGE, ApiError, exit_status
+from agent.cli.output import printable_line
 from agent.cli.writes import (
-    Write,
+    WriteOptions,
     digest_for,
     digest_option,
-    guarding,
-    in_file,
-    interactive,
-    names_nothing,
-    naming,
+    errors_with_filename,
+    is_dev_null,
+    is_interactive,
+    locate_in_file,
+    preview_and_write,
+    print_affected_luns,
+    print_write_result,
     read_bytes,
     read_document,
-    report,
+    resolve_digest,
     source_name,
-    tell_luns,
-    told_first,
     write_options,
 )
 from store.errors import PathmeshError, UsageError
-from store.section_config import for_people, own_words
+from store.section_config import free_text_start, to_display_text
 from store.text_decoding import read_text
 
-CONFIG = "/v1/config"
-DIFFERS = 1
+CONFIG_ROUTE = "/v1/config"
+EXIT_DIFFERS = 1
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def config() -> None:
     """Show, edit, import and export the whole configuration; see who changed what, and undo it."""
 
@@ -53,10 +53,10 @@ config.add_command(rollout)
 def show(console: Console, raw: bool) -> None:
     """Show the configuration; problems and open conflicts stand in it as comments."""
     if console.output == "json":
-        console.json(console.get(CONFIG))
+        console.json(console.get(CONFIG_ROUTE))
         return
     if console.output == "tsv":
-        sections = console.get(CONFIG)["sections"]
+        sections = console.get(CONFIG_ROUTE)["sections"]
         rows = [
             (section["type"], section["id"], name, value)
             for section in sections
@@ -64,13 +64,13 @@ def show(console: Console, raw: bool) -> None:
         ]
         console.table(("type", "id", "option", "value"), rows)
         return
-    text = _text(console.client())[0]
+    text = _fetch_text(console.client())[0]
     if raw:
         console.text(text)
         return
-    console.text(_remarks(console.get(CONFIG)) + text)
+    console.text(_problem_comments(console.get(CONFIG_ROUTE)) + text)
     if not text:
-        console.say("the configuration is empty")
+        console.info("the configuration is empty")
 
 
 @config.command("export")
@@ -78,16 +78,16 @@ def show(console: Console, raw: bool) -> None:
 def export(console: Console) -> None:
     """Write the stored text to standard output, for `config apply` and version control."""
     if console.output == "json":
-        console.json(console.get(CONFIG))
+        console.json(console.get(CONFIG_ROUTE))
         return
-    console.text(_text(console.client())[0])
+    console.text(_fetch_text(console.client())[0])
 
 
 @config.command("apply")
 @click.argument("source", metavar="FILE|-")
 @write_options
 @click.pass_obj
-def apply(console: Console, source: str, write: Write) -> None:
+def apply(console: Console, source: str, write: WriteOptions) -> None:
     """Replace the whole configuration by the text of a file, or of standard input for `-`, all of it or nothing.
 
     The LUNs that go or change are named first, and at a terminal you are asked if any goes. A text without an entry is refused: to
@@ -99,7 +99,7 @@ def apply(console: Console, source: str, write: Write) -> None:
       pathmesh config apply san.cfg --digest $(cat san.digest) --reason "release 12"
       pathmesh config apply /dev/null --reason "the array is sold"
     """
-    _replace(console, source, read_document(source, own_words), write)
+    _replace(console, source, read_document(source, free_text_start), write)
 
 
 @config.command("diff")
@@ -110,21 +110,21 @@ def apply(console: Console, source: str, write: Write) -> None:
 def diff(console: Console, source: str, exit_code: bool, digest: str | None) -> None:
     """Show what `config apply` would change, and what it would refuse, without writing."""
     try:
-        answer = _replace(console, source, read_document(source, own_words), Write(digest, None, True))
+        answer = _replace(console, source, read_document(source, free_text_start), WriteOptions(digest, None, True))
     except PathmeshError as error:
         if not exit_code:
             raise
         console.error(error)
-        exits(max(exit_status(error), USAGE))
+        exit_with(max(exit_status(error), EXIT_USAGE))
     if exit_code and answer["changed"]:
-        exits(DIFFERS)
+        exit_with(EXIT_DIFFERS)
 
 
 @config.command("import")
 @click.argument("source", metavar="FILE|-")
 @write_options
 @click.pass_obj
-def import_file(console: Console, source: str, write: Write) -> None:
+def import_file(console: Console, source: str, write: WriteOptions) -> None:
     """Take over a configuration file from elsewhere; what of it is left out is listed with its line and the reason.
 
     What it is, is known by its content. What it does not speak of stays as it is: `config apply` replaces the configuration.
@@ -146,36 +146,36 @@ def import_file(console: Console, source: str, write: Write) -> None:
     data = read_bytes(source)
     digest = digest_for(client, write)
 
-    def send(write: Write) -> dict[str, Any]:
-        answer: dict[str, Any] = client.request("POST", f"{CONFIG}/import", query=write.query, body=data, if_match=digest).json()
+    def send(write: WriteOptions) -> dict[str, Any]:
+        answer: dict[str, Any] = client.request("POST", f"{CONFIG_ROUTE}/import", query=write.query, body=data, if_match=digest).json()
         return answer
 
-    with naming(source):
-        answer = told_first(console, write, send)
+    with errors_with_filename(source):
+        answer = preview_and_write(console, write, send)
     if console.output != "json":
         for note in answer.get("notes") or ():
-            console.problem(in_file(note, source) if note.get("line") else note)
+            console.problem(locate_in_file(note, source) if note.get("line") else note)
         if "format_words" in answer:
-            console.say(f"{source_name(source)} was read as {answer['format_words']}")
-    report(console, answer)
+            console.info(f"{source_name(source)} was read as {answer['format_words']}")
+    print_write_result(console, answer)
 
 
 @config.command("edit")
 @write_options
 @click.pass_obj
-def edit(console: Console, write: Write) -> None:
+def edit(console: Console, write: WriteOptions) -> None:
     """Edit the configuration in $VISUAL or $EDITOR; the difference is shown before it is written."""
     import tempfile
     from pathlib import Path
 
     client = console.client()
-    before, current = _text(client)
-    digest = guarding(write, lambda: current)
+    before, current = _fetch_text(client)
+    digest = resolve_digest(write, lambda: current)
     with tempfile.NamedTemporaryFile("w", prefix="pathmesh-", suffix=".cfg", delete=False, encoding="utf-8") as stream:
         stream.write(before)
     file = Path(stream.name)
     try:
-        _edit_until_good(console, client, file, before, write, digest)
+        _edit_until_valid(console, client, file, before, write, digest)
     except BaseException:
         if file.is_file():
             click.echo(f"your text is kept in {file}", err=True)  # even with --quiet, or the user could not find the file
@@ -183,40 +183,40 @@ def edit(console: Console, write: Write) -> None:
     file.unlink()
 
 
-def _edit_until_good(console: Console, client: AgentClient, file: Any, before: str, write: Write, digest: str) -> None:
+def _edit_until_valid(console: Console, client: AgentClient, file: Any, before: str, write: WriteOptions, digest: str) -> None:
     """Let the user edit until the text is accepted. If the user gives up, raise the error of the last attempt."""
     while True:
         _run_editor(str(file))
         try:
-            text = _edited(file)
+            text = _read_edited(file)
             if text == before:
-                console.say("nothing to change")
+                console.info("nothing to change")
                 return
             preview = _put(client, text, write._replace(dry_run=True), digest)
         except (ApiError, UsageError) as error:
-            if (isinstance(error, ApiError) and error.status not in (400, 422)) or not interactive():
+            if (isinstance(error, ApiError) and error.status not in (400, 422)) or not is_interactive():
                 raise
             console.error(error)
             if not click.confirm("Edit again?", default=True, err=True):
                 raise
             continue
         if write.dry_run:
-            tell_luns(console, preview)
-            report(console, preview)
+            print_affected_luns(console, preview)
+            print_write_result(console, preview)
             return
-        tell_luns(console, preview)
+        print_affected_luns(console, preview)
         if console.output == "table":
             console.diff(str(preview.get("diff") or ""))
-        if interactive() and not click.confirm("Write this?", default=True, err=True):
+        if is_interactive() and not click.confirm("Write this?", default=True, err=True):
             raise click.Abort
-        report(console, _put(client, text, write, digest))
+        print_write_result(console, _put(client, text, write, digest))
         return
 
 
-def _edited(file: Any) -> str:
+def _read_edited(file: Any) -> str:
     """Return the text that the editor saved. Raises `UsageError` if the file cannot be read."""
     try:
-        return read_text(file.read_bytes(), own_words)
+        return read_text(file.read_bytes(), free_text_start)
     except OSError as error:
         raise UsageError(f"{file}: {error.strerror}") from None
 
@@ -234,31 +234,31 @@ def _run_editor(path: str) -> None:
         raise UsageError(f"the editor {command!r} ended with status {status}; nothing was written")
 
 
-def _text(client: AgentClient) -> tuple[str, str]:
+def _fetch_text(client: AgentClient) -> tuple[str, str]:
     """Return the stored text, with comments in the form that users wrote them, and its digest."""
-    response = client.request("GET", CONFIG, accept=TEXT)
-    return for_people(response.text()), response.digest()
+    response = client.request("GET", CONFIG_ROUTE, accept=TEXT)
+    return to_display_text(response.text()), response.digest()
 
 
-def _put(client: AgentClient, text: str, write: Write, digest: str, *, empty: bool = False) -> dict[str, Any]:
+def _put(client: AgentClient, text: str, write: WriteOptions, digest: str, *, empty: bool = False) -> dict[str, Any]:
     """Replace the configuration with a text. With `empty`, clear it instead, since the agent refuses an empty text."""
-    query, body = (write.flags, write.body(sections=[])) if empty else (write.query, text)
-    answer: dict[str, Any] = client.request("PUT", CONFIG, query=query, body=body, if_match=digest).json()
+    query, body = (write.dry_run_query, write.body(sections=[])) if empty else (write.query, text)
+    answer: dict[str, Any] = client.request("PUT", CONFIG_ROUTE, query=query, body=body, if_match=digest).json()
     return answer
 
 
-def _replace(console: Console, source: str, text: str, write: Write) -> dict[str, Any]:
+def _replace(console: Console, source: str, text: str, write: WriteOptions) -> dict[str, Any]:
     client = console.client()
     digest = digest_for(client, write)
-    with naming(source):
-        answer = told_first(console, write, lambda write: _put(client, text, write, digest, empty=names_nothing(source)))
-    report(console, answer)
+    with errors_with_filename(source):
+        answer = preview_and_write(console, write, lambda write: _put(client, text, write, digest, empty=is_dev_null(source)))
+    print_write_result(console, answer)
     return answer
 
 
-def _remarks(body: Mapping[str, Any]) -> str:
+def _problem_comments(body: Mapping[str, Any]) -> str:
     """Format problems and open conflicts as comment lines, which the format allows anywhere."""
-    lines = [f"# conflict: {one_line(str(key))}: pathmesh conflicts" for key in body.get("conflicts") or ()]
+    lines = [f"# conflict: {printable_line(str(key))}: pathmesh conflicts" for key in body.get("conflicts") or ()]
     for problem in body.get("problems") or ():
         head, hint = problem_text(problem)
         lines.append(f"# {problem.get('severity') or 'error'}{head}{f' ({hint})' if hint else ''}")

@@ -9,28 +9,28 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Command, Misuse, exits
-from agent.cli.client import AgentClient, quoted
+from agent.cli.base import CliUsageError, Command, exit_with
+from agent.cli.client import AgentClient, percent_encode
 from agent.cli.console import Console
-from agent.cli.errors import CONFLICT, ApiError
-from agent.cli.output import one_line, printable
+from agent.cli.errors import EXIT_CONFLICT, ApiError
+from agent.cli.output import printable, printable_line
 from agent.cli.writes import (
-    DEFAULTS,
-    WWIDS,
-    Write,
+    DEFAULTS_ROUTE,
+    WWIDS_ROUTE,
+    WriteOptions,
+    canonical_option_name,
     check_digest,
-    edit_text,
-    names_nothing,
-    option_name,
+    format_edit,
+    is_dev_null,
+    preview_and_write,
+    print_write_result,
     read_document,
-    report,
     section_path,
     source_name,
-    told_first,
     write_options,
 )
-from agent.cli.writes import OVERRIDES as OVERRIDES_PATH
-from store.booleans import bare, who
+from agent.cli.writes import OVERRIDES_ROUTE as OVERRIDES_PATH
+from store.booleans import format_author, strip_punctuation
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
 from store.text_bounds import check_json_nesting
@@ -52,14 +52,14 @@ def conflicts(console: Console) -> None:
         console.json(body)
     elif console.output == "tsv":
         header = ("key", "number", "dot", "applied", "author", "wall", "reason", "value")
-        console.table(header, [row for conflict in open_conflicts for row in _records(conflict)])
+        console.table(header, [row for conflict in open_conflicts for row in _tsv_records(conflict)])
     else:
         for conflict in open_conflicts:
-            console.lines(_lines(console, conflict))
+            console.lines(_conflict_lines(console, conflict))
         if not open_conflicts:
-            console.say("no conflicts")
+            console.info("no conflicts")
     if open_conflicts:
-        exits(CONFLICT)
+        exit_with(EXIT_CONFLICT)
 
 
 @click.command(cls=Command)
@@ -68,7 +68,7 @@ def conflicts(console: Console) -> None:
 @click.option("--value", "source", metavar="FILE|-", help="Use this value instead: `option value` lines, or JSON.")
 @write_options
 @click.pass_obj
-def resolve(console: Console, key: str, take: str | None, source: str | None, write: Write) -> None:
+def resolve(console: Console, key: str, take: str | None, source: str | None, write: WriteOptions) -> None:
     """Settle the conflict of an entry: keep one version, or give a new value.
 
     KEY is the entry as `conflicts` names it. A value is a file with lines `option value` as `config show` prints them, or a JSON object;
@@ -83,9 +83,9 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
     """
     if (take is None) == (source is None):
         problem = "--take and --value are both given" if take is not None else "it is not said what to keep"
-        raise Misuse(f"{problem}: give either --take or --value")
+        raise CliUsageError(f"{problem}: give either --take or --value")
     client = console.client()
-    check_digest(client, write, OVERRIDES_PATH if key == OVERRIDES else DEFAULTS)
+    check_digest(client, write, OVERRIDES_PATH if key == OVERRIDES else DEFAULTS_ROUTE)
     open_conflicts = {entry["key"]: entry for entry in client.get("/v1/conflicts")["conflicts"]}
     key = key if key in open_conflicts else _lun_key(client, key)
     conflict = open_conflicts.get(key)
@@ -94,31 +94,31 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
     siblings = conflict["siblings"]
     body: dict[str, Any] = {"dots": [sibling["dot"] for sibling in siblings]}
     if take is not None:
-        body["take"] = _chosen(siblings, take)
+        body["take"] = _sibling_number(siblings, take)
     else:
-        body["value"] = _value(key, siblings, str(source))
-    path = f"/v1/conflicts/{quoted(key)}/resolve"
+        body["value"] = _read_value(key, siblings, str(source))
+    path = f"/v1/conflicts/{percent_encode(key)}/resolve"
 
-    def send(write: Write) -> dict[str, Any]:
-        answer: dict[str, Any] = client.request("POST", path, query=write.flags, body=write.body(**body)).json()
+    def send(write: WriteOptions) -> dict[str, Any]:
+        answer: dict[str, Any] = client.request("POST", path, query=write.dry_run_query, body=write.body(**body)).json()
         return answer
 
-    report(console, told_first(console, write, send, ask=False), what=key)
+    print_write_result(console, preview_and_write(console, write, send, ask=False), subject=key)
 
 
 def _lun_key(client: AgentClient, key: str) -> str:
     """Return the configuration key of the LUN that `key` names, or `key` itself if there is no such LUN."""
     try:
-        return WWID_PREFIX + str(client.get(section_path(WWIDS, key.removeprefix(WWID_PREFIX)))["wwid"])
+        return WWID_PREFIX + str(client.get(section_path(WWIDS_ROUTE, key.removeprefix(WWID_PREFIX)))["wwid"])
     except ApiError as error:
         if error.status != HTTPStatus.NOT_FOUND:
             raise
         return key
 
 
-def _chosen(siblings: Sequence[Mapping[str, Any]], take: str) -> int:
+def _sibling_number(siblings: Sequence[Mapping[str, Any]], take: str) -> int:
     """Return the 1-based number of the sibling that `take` selects, by number or by edit. A prefix of the edit's actor is enough."""
-    take = bare(take)
+    take = strip_punctuation(take)
     if take.isascii() and take.isdigit() and 1 <= int(take) <= len(siblings):
         return int(take)
     actor, colon, counter = take.lower().partition(":")
@@ -128,32 +128,32 @@ def _chosen(siblings: Sequence[Mapping[str, Any]], take: str) -> int:
     ]
     if len(matches) > 1:
         candidates = " and ".join(str(siblings[n - 1]["dot"]) for n in matches)
-        raise Misuse(f"{take!r} names more than one version: {candidates}")
+        raise CliUsageError(f"{take!r} names more than one version: {candidates}")
     if not matches:
-        available = ", ".join(edit_text(sibling["dot"]) for sibling in siblings)
-        raise Misuse(f"no version {take!r}: there are 1 to {len(siblings)}, which are {available}")
+        available = ", ".join(format_edit(sibling["dot"]) for sibling in siblings)
+        raise CliUsageError(f"no version {take!r}: there are 1 to {len(siblings)}, which are {available}")
     return matches[0]
 
 
-def _value(key: str, siblings: Sequence[Mapping[str, Any]], source: str) -> dict[str, str] | None:
+def _read_value(key: str, siblings: Sequence[Mapping[str, Any]], source: str) -> dict[str, str] | None:
     """Read the options for the section `key` from a file. None removes the section. An empty input is accepted only from /dev/null."""
     from apply.syntax import lexer
     from store import section_config
 
-    text = read_document(source, lexer.own_words if key == OVERRIDES else section_config.own_words)
+    text = read_document(source, lexer.conf_comment_start if key == OVERRIDES else section_config.free_text_start)
     if key == OVERRIDES:
-        return None if names_nothing(source) else {"text": text}
+        return None if is_dev_null(source) else {"text": text}
     if text.strip() == "null" or text.lstrip().startswith("{"):
         return _json_value(text)
     lines = ["" if line.lstrip().startswith("#") else line.strip() for line in text.split("\n")]
     first = next(filter(None, lines), "")
-    if not first and not names_nothing(source):
-        hint = f"an entry without options is its header alone, `{_header(key, siblings)}`; `null` removes it"
+    if not first and not is_dev_null(source):
+        hint = f"an entry without options is its header alone, `{_section_header(key, siblings)}`; `null` removes it"
         raise PathmeshError(f"{source_name(source)}: there is no value in it", code="no-section", hint=hint)
     has_header = _HEADER.fullmatch(first) and (key.startswith(STORAGE_PREFIX) or first.startswith(("wwid:", "defaults:")))
     added = 0 if has_header else 1  # without a header, a first line such as `alias: x` is an option
     if added:
-        first = _header(key, siblings)
+        first = _section_header(key, siblings)
         lines.insert(0, first)
     begin = lines.index(first)
     body = [f"\t{line or '#'}" for line in lines[begin + 1 :]]  # preserves the line numbers
@@ -161,16 +161,18 @@ def _value(key: str, siblings: Sequence[Mapping[str, Any]], source: str) -> dict
     issues = [issue._replace(line=issue.line - added) for issue in parsed.issues]
     document = section_config.to_document(replace(parsed, issues=tuple(issues)))
     if list(document) != [key]:
-        raise Misuse(f"the value is of {', '.join(document)}, not of {key}")
-    return {option_name(name): value for name, value in document[key].items()}
+        raise CliUsageError(f"the value is of {', '.join(document)}, not of {key}")
+    return {canonical_option_name(name): value for name, value in document[key].items()}
 
 
-def _header(key: str, siblings: Sequence[Mapping[str, Any]]) -> str:
+def _section_header(key: str, siblings: Sequence[Mapping[str, Any]]) -> str:
     kind, _, name = key.partition("/")
     if key.startswith(STORAGE_PREFIX):
         kind = next((str(s["value"]["type"]) for s in siblings if s.get("value") and "type" in s["value"]), "")
         if not kind:
-            raise Misuse(f"the type of {key} is not known, for every version is a removal: begin the value with a line `TYPE: {name}`")
+            raise CliUsageError(
+                f"the type of {key} is not known, for every version is a removal: begin the value with a line `TYPE: {name}`"
+            )
     return f"{kind}: {name or 'global'}"
 
 
@@ -179,26 +181,30 @@ def _json_value(text: str) -> dict[str, str] | None:
         check_json_nesting(text)
         value = json.loads(text)
     except InvalidText as error:
-        raise Misuse(error.message) from None
+        raise CliUsageError(error.message) from None
     except ValueError as error:
-        raise Misuse(f"the value is not valid JSON: {error}") from None
+        raise CliUsageError(f"the value is not valid JSON: {error}") from None
     if value is not None and not all(isinstance(item, str | int) for item in value.values()):
-        raise Misuse("the value must map options to strings")
+        raise CliUsageError("the value must map options to strings")
     bool_names = {True: "yes", False: "no"}
-    return None if value is None else {option_name(name): bool_names[v] if isinstance(v, bool) else str(v) for name, v in value.items()}
+    return (
+        None
+        if value is None
+        else {canonical_option_name(name): bool_names[v] if isinstance(v, bool) else str(v) for name, v in value.items()}
+    )
 
 
-def _lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
+def _conflict_lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
     key = printable(str(conflict["key"]))
     lines, explanation = [console.paint(key, "bold")], ""
     for number, sibling in enumerate(conflict["siblings"], start=1):
         applied = console.paint("  applied", "healthy") if sibling.get("winner") else ""
-        reason = f': "{one_line(str(sibling["reason"]))}"' if sibling.get("reason") else ""
-        author = printable(who(sibling.get("author") or "?", sibling.get("person")))
-        lines.append(f"  {number}  {edit_text(sibling['dot'])}  by {author}, {sibling.get('wall') or '?'}{reason}{applied}")
+        reason = f': "{printable_line(str(sibling["reason"]))}"' if sibling.get("reason") else ""
+        author = printable(format_author(sibling.get("author") or "?", sibling.get("person")))
+        lines.append(f"  {number}  {format_edit(sibling['dot'])}  by {author}, {sibling.get('wall') or '?'}{reason}{applied}")
         lines.extend(f"       {line}" for line in _value_lines(sibling.get("value")))
         if sibling.get("winner") and conflict.get("why_applied"):
-            explanation = f"  {number} is applied meanwhile: {one_line(str(conflict['why_applied']))}"
+            explanation = f"  {number} is applied meanwhile: {printable_line(str(conflict['why_applied']))}"
     lines += [explanation] if explanation else []
     lines.append(f"  settle it: pathmesh resolve {key} --take N")
     return lines
@@ -210,7 +216,7 @@ def _value_lines(value: Mapping[str, Any] | None) -> list[str]:
     return [f"{printable(name)} {printable(line)}" for name in sorted(value) for line in str(value[name]).splitlines()]
 
 
-def _records(conflict: Mapping[str, Any]) -> list[tuple[str, ...]]:
+def _tsv_records(conflict: Mapping[str, Any]) -> list[tuple[str, ...]]:
     return [
         (
             str(conflict["key"]),

@@ -2,12 +2,20 @@
 
 import click
 
-from agent.cli.base import Group
+from agent.cli.base import CommandGroup
 from agent.cli.console import Console
-from agent.cli.writes import DEFAULTS, Write, assignments, digest_for, option_name, report, write_options
+from agent.cli.writes import (
+    DEFAULTS_ROUTE,
+    WriteOptions,
+    canonical_option_name,
+    digest_for,
+    parse_assignments,
+    print_write_result,
+    write_options,
+)
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def defaults() -> None:
     """Show and change the defaults entry, which holds for every LUN."""
 
@@ -16,7 +24,7 @@ def defaults() -> None:
 @click.pass_obj
 def show(console: Console) -> None:
     """Show the options of the defaults entry."""
-    body = console.get(DEFAULTS)
+    body = console.get(DEFAULTS_ROUTE)
     if console.output == "json":
         console.json(body)
         return
@@ -27,27 +35,27 @@ def show(console: Console) -> None:
 @click.argument("options", nargs=-1, required=True, metavar="OPTION=VALUE...")
 @write_options
 @click.pass_obj
-def set_options(console: Console, options: tuple[str, ...], write: Write) -> None:
+def set_options(console: Console, options: tuple[str, ...], write: WriteOptions) -> None:
     """Set default options; those not named stay.
 
     \b
     Example:
       pathmesh defaults set polling-interval=5 no_path_retry=12 --reason "as the array's vendor says"
     """
-    _change(console, write, assignments(options), [])
+    _patch_defaults(console, write, parse_assignments(options), [])
 
 
 @defaults.command("unset")
 @click.argument("options", nargs=-1, required=True, metavar="OPTION...")
 @write_options
 @click.pass_obj
-def unset_options(console: Console, options: tuple[str, ...], write: Write) -> None:
+def unset_options(console: Console, options: tuple[str, ...], write: WriteOptions) -> None:
     """Remove default options; an entry without options goes as a whole."""
-    _change(console, write, {}, [option_name(name) for name in options])
+    _patch_defaults(console, write, {}, [canonical_option_name(name) for name in options])
 
 
-def _change(console: Console, write: Write, wanted: dict[str, str], to_delete: list[str]) -> None:
+def _patch_defaults(console: Console, write: WriteOptions, to_set: dict[str, str], to_delete: list[str]) -> None:
     client = console.client()
-    body = write.body(set=wanted, delete=to_delete)
-    response = client.request("PATCH", DEFAULTS, query=write.flags, body=body, if_match=digest_for(client, write))
-    report(console, response.json())
+    body = write.body(set=to_set, delete=to_delete)
+    response = client.request("PATCH", DEFAULTS_ROUTE, query=write.dry_run_query, body=body, if_match=digest_for(client, write))
+    print_write_result(console, response.json())

@@ -6,9 +6,9 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Command, exits
+from agent.cli.base import Command, exit_with
 from agent.cli.console import Console
-from agent.cli.errors import FAILED, AgentUnreachable
+from agent.cli.errors import EXIT_FAILED, AgentUnreachable
 
 
 @click.command(cls=Command)
@@ -22,7 +22,7 @@ def doctor(console: Console) -> None:
         body = console.get("/v1/doctor")
         findings: list[Mapping[str, Any]] = body["findings"]
     except AgentUnreachable as error:
-        findings = _without_agent(console, error)
+        findings = _offline_findings(console, error)
         body = {"node": None, "findings": findings}
     if console.output == "json":
         console.json(body)
@@ -30,27 +30,27 @@ def doctor(console: Console) -> None:
         names = ("severity", "code", "message", "hint")
         console.table(names, [[str(finding.get(name) or "") for name in names] for finding in findings])
     else:
-        console.lines(line for finding in findings for line in _lines(console, finding))
+        console.lines(line for finding in findings for line in _finding_lines(console, finding))
         if not findings:
-            console.say(f"nothing is wrong on {body['node']}")
-        console.lines(line for advice in body.get("recommendations") or () for line in _lines(console, advice))
+            console.info(f"nothing is wrong on {body['node']}")
+        console.lines(line for advice in body.get("recommendations") or () for line in _finding_lines(console, advice))
     if findings:
-        exits(FAILED)
+        exit_with(EXIT_FAILED)
 
 
-def _lines(console: Console, finding: Mapping[str, Any]) -> list[str]:
-    from agent.cli.output import one_line
+def _finding_lines(console: Console, finding: Mapping[str, Any]) -> list[str]:
+    from agent.cli.output import printable_line
 
     severity = str(finding.get("severity") or "error")
-    first = f"{console.paint(severity, severity)}: {finding.get('code')}: {one_line(str(finding.get('message') or ''))}"
-    hint = one_line(str(finding.get("hint") or ""))
+    first = f"{console.paint(severity, severity)}: {finding.get('code')}: {printable_line(str(finding.get('message') or ''))}"
+    hint = printable_line(str(finding.get("hint") or ""))
     return [first, *([f"  hint: {hint}"] if hint else [])]
 
 
-def _without_agent(console: Console, fault: AgentUnreachable) -> list[Mapping[str, Any]]:
-    from agent.reports.offline_doctor import examine
+def _offline_findings(console: Console, error: AgentUnreachable) -> list[Mapping[str, Any]]:
+    from agent.reports.offline_doctor import check_offline
     from store.codes.cluster import AGENT_UNREACHABLE
     from store.codes.finding import finding
 
-    unreachable = finding(AGENT_UNREACHABLE, f"{fault.message}: only this node's files were checked", fault.hint)
-    return [problem.json() for problem in (unreachable, *examine(Path(console.config) if console.config else None))]
+    unreachable = finding(AGENT_UNREACHABLE, f"{error.message}: only this node's files were checked", error.hint)
+    return [problem.json() for problem in (unreachable, *check_offline(Path(console.config) if console.config else None))]

@@ -2,12 +2,12 @@
 
 import click
 
-from agent.cli.base import Command, Misuse
+from agent.cli.base import CliUsageError, Command
 from agent.cli.client import Response
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 
-TIMEOUT_SECONDS = 120.0
+DUMP_TIMEOUT_SECONDS = 120.0
 
 
 @click.command(cls=Command)
@@ -23,26 +23,26 @@ def dump(console: Console, sections: tuple[str, ...]) -> None:
       pathmesh dump > support.json
       pathmesh dump --section status --section members
     """
-    response = _ask(console, ",".join(sections) if sections else "all")
+    response = _fetch_dump(console, ",".join(sections) if sections else "all")
     if not sections:
         console.json_bytes(response)
         return
     body = response.json()
     unknown = [section for section in sections if section not in body]
     if unknown:
-        raise Misuse(f"no section {unknown[0]!r} in the dump: it has {', '.join(sorted(body))}")
+        raise CliUsageError(f"no section {unknown[0]!r} in the dump: it has {', '.join(sorted(body))}")
     console.json({section: body[section] for section in (*sections, "unavailable") if section in body})
 
 
-def _ask(console: Console, sections: str) -> Response:
+def _fetch_dump(console: Console, sections: str) -> Response:
     """Request these sections. An older agent rejects the `sections` parameter and is asked for its default dump instead."""
-    client = console.client(TIMEOUT_SECONDS)
+    client = console.client(DUMP_TIMEOUT_SECONDS)
     try:
         return client.request("GET", "/v1/dump", query={"sections": sections})
     except ApiError as error:
         if error.code == "not-found":
-            raise Misuse(error.message) from None
+            raise CliUsageError(error.message) from None
         if error.code != "malformed":
             raise
-    console.say("the agent is older than this command, and its dump has fewer sections: restart it to get all")
+    console.info("the agent is older than this command, and its dump has fewer sections: restart it to get all")
     return client.request("GET", "/v1/dump")

@@ -11,13 +11,13 @@ import click
 from agent.cli.base import Command, IntParamType
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.output import one_line, printable, tsv
+from agent.cli.output import format_tsv, printable, printable_line
 
-EVENTS = "/v1/events"
-STREAM = "text/event-stream"
-SILENCE_SECONDS = 45.0
+EVENTS_ROUTE = "/v1/events"
+SSE_MEDIA_TYPE = "text/event-stream"
+IDLE_TIMEOUT_SECONDS = 45.0
 """A stream that is silent for longer than this (three heartbeats) is considered dead."""
-FIRST_WAIT_SECONDS, LONGEST_WAIT_SECONDS = 0.5, 5.0
+MIN_RECONNECT_SECONDS, MAX_RECONNECT_SECONDS = 0.5, 5.0
 
 _HEADER = ("cursor", "at", "kind", "node", "message")
 _CURSOR_WIDTH, _KIND_WIDTH = 6, 17
@@ -36,7 +36,7 @@ _ROLES = {
 }
 
 
-class Cursor(IntParamType):
+class CursorParamType(IntParamType):
     """The parameter type for an event's sequence number."""
 
     name = "cursor"
@@ -50,7 +50,7 @@ class Cursor(IntParamType):
         return int(text)
 
 
-class Sent(NamedTuple):
+class ServerSentEvent(NamedTuple):
     """One server-sent event: its cursor (empty if it has none), its kind and its data."""
 
     id: str
@@ -60,7 +60,7 @@ class Sent(NamedTuple):
 
 @click.command(cls=Command)
 @click.option("--follow", "-f", is_flag=True, help="Go on with what comes, until Ctrl-C; an agent that goes away is waited for.")
-@click.option("--since", type=Cursor(), metavar="CURSOR", help="What came after this event; 0 = all that is kept.")
+@click.option("--since", type=CursorParamType(), metavar="CURSOR", help="What came after this event; 0 = all that is kept.")
 @click.option(
     "--limit", type=click.IntRange(1, 1000), default=100, show_default=True, metavar="N", help="At most so many, unless --follow."
 )
@@ -80,47 +80,49 @@ def events(console: Console, follow: bool, since: int | None, limit: int) -> Non
         _follow(console, since)
         return
     query = {"since": None if since is None else str(since), "limit": str(limit)}
-    body = console.get(EVENTS, query)
+    body = console.get(EVENTS_ROUTE, query)
     if body.get("gap"):
-        _tell_gap(console, foreign=since is not None and since > body["newest"])
+        _warn_of_gap(console, foreign=since is not None and since > body["newest"])
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
-        console.table(_HEADER, [_record(event) for event in body["events"]])
+        console.table(_HEADER, [_tsv_record(event) for event in body["events"]])
     else:
-        console.lines(_line(console, event) for event in body["events"])
+        console.lines(_event_line(console, event) for event in body["events"])
         if not body["events"]:
-            console.say("no events")
+            console.info("no events")
 
 
 def _follow(console: Console, since: int | None) -> None:
     """Print events as they arrive. The first connection must succeed. Later ones are retried with backoff, from the last cursor."""
     client = console.client()
-    position = str(client.get(EVENTS, {"limit": "1"})["newest"] if since is None else since)
-    connected_once, wait = False, FIRST_WAIT_SECONDS
+    position = str(client.get(EVENTS_ROUTE, {"limit": "1"})["newest"] if since is None else since)
+    connected_once, wait = False, MIN_RECONNECT_SECONDS
     if console.output == "tsv":
-        console.lines(tsv(_HEADER, []))
+        console.lines(format_tsv(_HEADER, []))
     try:
         while True:
             try:
-                for message in messages(client.stream(EVENTS, accept=STREAM, since=position, silence=SILENCE_SECONDS)):
+                for message in parse_event_stream(
+                    client.stream(EVENTS_ROUTE, accept=SSE_MEDIA_TYPE, last_event_id=position, idle_timeout=IDLE_TIMEOUT_SECONDS)
+                ):
                     if not message.kind:
-                        connected_once, wait = True, FIRST_WAIT_SECONDS
+                        connected_once, wait = True, MIN_RECONNECT_SECONDS
                         continue
                     _show(console, message)
                     position = message.id or position
             except (AgentUnreachable, ApiError) as error:
                 if not connected_once or (isinstance(error, ApiError) and error.status < 500):
                     raise
-                console.say(f"{one_line(error.message)}; trying again")
+                console.info(f"{printable_line(error.message)}; trying again")
             sys.stdout.flush()
             time.sleep(wait)
-            wait = min(2 * wait, LONGEST_WAIT_SECONDS)
+            wait = min(2 * wait, MAX_RECONNECT_SECONDS)
     except KeyboardInterrupt:
         return
 
 
-def messages(lines: Iterable[bytes]) -> Iterator[Sent]:
+def parse_event_stream(lines: Iterable[bytes]) -> Iterator[ServerSentEvent]:
     """Parse a stream of server-sent events. An empty event is yielded for every keep-alive line.
 
     See the HTML Living Standard, 9.2.6. Fields other than `id`, `event` and `data` are ignored.
@@ -135,44 +137,44 @@ def messages(lines: Iterable[bytes]) -> Iterator[Sent]:
         elif name in fields:
             fields[name] = value.removeprefix(" ")
         elif not line:
-            yield Sent(fields["id"], fields["event"] or "message", "\n".join(data)) if data else Sent("", "", "")
+            yield ServerSentEvent(fields["id"], fields["event"] or "message", "\n".join(data)) if data else ServerSentEvent("", "", "")
             fields, data = {"id": "", "event": ""}, []
         elif not name:
-            yield Sent("", "", "")
+            yield ServerSentEvent("", "", "")
 
 
-def _show(console: Console, sent: Sent) -> None:
+def _show(console: Console, message: ServerSentEvent) -> None:
     try:
-        event = json.loads(sent.data)
+        event = json.loads(message.data)
     except ValueError:
         return  # an agent of this version never sends invalid JSON
-    if sent.kind == "gap":
+    if message.kind == "gap":
         since, following = event.get("since"), event.get("next")
-        _tell_gap(console, foreign=isinstance(since, int) and isinstance(following, int) and since >= following)
+        _warn_of_gap(console, foreign=isinstance(since, int) and isinstance(following, int) and since >= following)
         return
     if console.output == "json":
         click.echo(json.dumps(event, ensure_ascii=False))
     elif console.output == "tsv":
-        console.lines(list(tsv(_HEADER, [_record(event)]))[1:])
+        console.lines(list(format_tsv(_HEADER, [_tsv_record(event)]))[1:])
     else:
-        console.lines([_line(console, event)])
+        console.lines([_event_line(console, event)])
     sys.stdout.flush()
 
 
-def _tell_gap(console: Console, *, foreign: bool) -> None:
+def _warn_of_gap(console: Console, *, foreign: bool) -> None:
     """Warn about a gap in the log. `foreign` means that the cursor is beyond the newest event, so it belongs to another log."""
     if foreign:
-        console.say("warning: this log has no such cursor: shown from its beginning")
+        console.info("warning: this log has no such cursor: shown from its beginning")
     else:
-        console.say("warning: events between this cursor and the first of these are no longer kept")
+        console.info("warning: events between this cursor and the first of these are no longer kept")
 
 
-def _line(console: Console, event: Mapping[str, Any]) -> str:
+def _event_line(console: Console, event: Mapping[str, Any]) -> str:
     kind = printable(str(event.get("kind")))
     label = console.paint(kind, _ROLES.get(kind, "")) + " " * max(0, _KIND_WIDTH - len(kind))
     cursor = printable(str(event.get("cursor"))).rjust(_CURSOR_WIDTH)
-    return f"{cursor}  {event.get('at')}  {label}  {one_line(str(event.get('message')))}"
+    return f"{cursor}  {event.get('at')}  {label}  {printable_line(str(event.get('message')))}"
 
 
-def _record(event: Mapping[str, Any]) -> tuple[str, ...]:
+def _tsv_record(event: Mapping[str, Any]) -> tuple[str, ...]:
     return tuple(str(event[name]) if event.get(name) is not None else "" for name in _HEADER)

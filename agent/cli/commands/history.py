@@ -8,22 +8,22 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Command, exits
-from agent.cli.client import quoted
+from agent.cli.base import Command, exit_with
+from agent.cli.client import percent_encode
 from agent.cli.console import Console
-from agent.cli.errors import FAILED
-from agent.cli.output import MISSING, Cell, Painted, age_text, aligned, one_line, printable, text_of
-from agent.cli.writes import Write, edit_text, guarding, report, told_first, write_options
-from store.booleans import who
+from agent.cli.errors import EXIT_FAILED
+from agent.cli.output import MISSING, ColouredCell, TableCell, format_age, format_table, format_value, printable, printable_line
+from agent.cli.writes import WriteOptions, format_edit, preview_and_write, print_write_result, resolve_digest, write_options
+from store.booleans import format_author
 
-HISTORY = "/v1/history"
-ROLLOUT = "/v1/rollout"
+HISTORY_ROUTE = "/v1/history"
+ROLLOUT_ROUTE = "/v1/rollout"
 LINES_SHOWN = 8
 """How many lines of one edit's changes are shown without --verbose."""
-WAIT_SECONDS = 60.0
-LOOK_SECONDS = 0.5
+ROLLOUT_WAIT_SECONDS = 60.0
+ROLLOUT_POLL_SECONDS = 0.5
 
-_OF_MEMBERS = ("state", "role", "endpoint")
+_MEMBER_FIELDS = ("state", "role", "endpoint")
 """The fields of a member that are shown without --verbose."""
 _STATE_ROLES = {"conflict": "warning", "superseded": "dim", "void": "dim", "partial": "dim", "applied": "healthy"}
 _ROLLOUT_ROLES = {
@@ -52,26 +52,26 @@ def history(console: Console, key: str | None, limit: int) -> None:
       pathmesh config history
       pathmesh config history vmpool-a --limit 5
     """
-    body = _fetch(console, key, limit)
+    body = _fetch_history(console, key, limit)
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
         header = ("edit", "wall", "author", "kind", "state", "late", "reason", "key", "action", "option", "before", "after")
-        console.table(header, [row for entry in body["edits"] for row in _records(entry)])
+        console.table(header, [row for entry in body["edits"] for row in _tsv_records(entry)])
     else:
         for entry in body["edits"]:
-            console.lines(_lines(console, entry))
+            console.lines(_edit_lines(console, entry))
         if not body["edits"]:
-            console.say("no edits")
+            console.info("no edits")
         elif body["next"]:
-            console.say(f"there are older edits: --limit {2 * limit} shows more")
+            console.info(f"there are older edits: --limit {2 * limit} shows more")
 
 
 @click.command("revert", cls=Command)
 @click.argument("edit")
 @write_options
 @click.pass_obj
-def revert(console: Console, edit: str, write: Write) -> None:
+def revert(console: Console, edit: str, write: WriteOptions) -> None:
     """Undo an edit by a new one: each entry that it changed gets the value that it had before.
 
     EDIT is named as `config history` shows it. Refused if one of the entries was changed again since or has an open conflict, or if
@@ -83,14 +83,16 @@ def revert(console: Console, edit: str, write: Write) -> None:
       pathmesh config revert 9f3a21c0:17 --reason "the array was not ready"
     """
     client = console.client()
-    path = f"{HISTORY}/{quoted(edit)}"
-    digest = guarding(write, lambda: client.request("GET", path).digest())
+    path = f"{HISTORY_ROUTE}/{percent_encode(edit)}"
+    digest = resolve_digest(write, lambda: client.request("GET", path).digest())
 
-    def send(write: Write) -> dict[str, Any]:
-        answer: dict[str, Any] = client.request("POST", f"{path}/revert", query=write.flags, body=write.body(), if_match=digest).json()
+    def send(write: WriteOptions) -> dict[str, Any]:
+        answer: dict[str, Any] = client.request(
+            "POST", f"{path}/revert", query=write.dry_run_query, body=write.body(), if_match=digest
+        ).json()
         return answer
 
-    report(console, told_first(console, write, send))
+    print_write_result(console, preview_and_write(console, write, send))
 
 
 @click.command("rollout", cls=Command)
@@ -99,9 +101,9 @@ def revert(console: Console, edit: str, write: Write) -> None:
     "--wait",
     type=click.FloatRange(0.1, 86_400),
     is_flag=False,
-    flag_value=WAIT_SECONDS,
+    flag_value=ROLLOUT_WAIT_SECONDS,
     metavar="[SECONDS]",
-    help=f"Wait until it has come everywhere or failed somewhere, at most so long ({WAIT_SECONDS:g}).",
+    help=f"Wait until it has come everywhere or failed somewhere, at most so long ({ROLLOUT_WAIT_SECONDS:g}).",
 )
 @click.option("--watch", is_flag=True, help="Wait too, and show every step.")
 @click.pass_obj
@@ -115,25 +117,27 @@ def rollout(console: Console, edit: str | None, wait: float | None, watch: bool)
       pathmesh config rollout
       pathmesh config rollout 9f3a21c0:17 --wait 120
     """
-    path = ROLLOUT if edit is None else f"{ROLLOUT}/{quoted(edit)}"
+    path = ROLLOUT_ROUTE if edit is None else f"{ROLLOUT_ROUTE}/{percent_encode(edit)}"
     body = console.get(path)
     if wait is not None or watch:
-        body = _wait(console, body, f"{ROLLOUT}/{quoted(str(body['edit']))}", wait or WAIT_SECONDS, watch=watch)
+        body = _wait_for_rollout(
+            console, body, f"{ROLLOUT_ROUTE}/{percent_encode(str(body['edit']))}", wait or ROLLOUT_WAIT_SECONDS, watch=watch
+        )
     _show_rollout(console, body)
     if not body["done"]:
         remaining = sum(count for state, count in body["counts"].items() if state not in ("applied", "not-applicable"))
-        console.say(f"{remaining} of {len(body['nodes'])} nodes have not {'applied' if body['hosts'] else 'committed'} it")
-        exits(FAILED)
+        console.info(f"{remaining} of {len(body['nodes'])} nodes have not {'applied' if body['hosts'] else 'committed'} it")
+        exit_with(EXIT_FAILED)
 
 
-def _fetch(console: Console, key: str | None, limit: int) -> dict[str, Any]:
+def _fetch_history(console: Console, key: str | None, limit: int) -> dict[str, Any]:
     """Fetch up to `limit` edits, page by page. A page may contain fewer edits than requested."""
     client = console.client()
     edits: list[Any] = []
     cursor: str | None = None
     while True:
         query = {"key": key, "limit": str(min(1_000, limit - len(edits))), "cursor": cursor}
-        page: dict[str, Any] = client.get(HISTORY, query)
+        page: dict[str, Any] = client.get(HISTORY_ROUTE, query)
         edits += page["edits"]
         cursor = page["next"]
         if not cursor or not page["edits"] or len(edits) >= limit:
@@ -143,23 +147,23 @@ def _fetch(console: Console, key: str | None, limit: int) -> dict[str, Any]:
 # -- history ----------------------------------------------------------------------------------------------------------
 
 
-def _lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
+def _edit_lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
     state = str(entry.get("state"))
     marks = [console.paint(state, _STATE_ROLES.get(state, ""))]
     if entry.get("late"):
         marks.append(console.paint("late", "warning"))
     if entry.get("kind") != "change" and not entry.get("late"):
         marks.append(printable(str(entry.get("kind"))))
-    reason = f': "{one_line(str(entry["reason"]))}"' if entry.get("reason") else ""
-    author = printable(who(entry.get("author") or "?", entry.get("person")))
-    head = f"{console.paint(edit_text(entry['edit']), 'bold')}  {entry.get('wall') or '?'}  {author}{reason}  {', '.join(marks)}"
+    reason = f': "{printable_line(str(entry["reason"]))}"' if entry.get("reason") else ""
+    author = printable(format_author(entry.get("author") or "?", entry.get("person")))
+    head = f"{console.paint(format_edit(entry['edit']), 'bold')}  {entry.get('wall') or '?'}  {author}{reason}  {', '.join(marks)}"
     lines = [line for change in entry.get("changes") or () for line in _change_lines(change, verbose=console.verbose)]
     if entry.get("more_keys"):
         lines.append(f"and {entry['more_keys']} more entries")
     if not console.verbose and len(lines) > LINES_SHOWN:
         lines[LINES_SHOWN - 1 :] = [f"and {len(lines) - LINES_SHOWN + 1} more lines: -v shows them"]
     if entry.get("concurrent_with"):
-        lines.append(f"at the same time as {', '.join(edit_text(other) for other in entry['concurrent_with'])}")
+        lines.append(f"at the same time as {', '.join(format_edit(other) for other in entry['concurrent_with'])}")
     return [head, *(f"    {line}" for line in lines)]
 
 
@@ -172,11 +176,11 @@ def _change_lines(change: Mapping[str, Any], *, verbose: bool) -> Iterator[str]:
     unknown = "" if change.get("before_known") else " (what was before is not known)"
     options = change.get("options") or []
     if key.startswith("member/") and not verbose:
-        options = [option for option in options if option.get("option") in _OF_MEMBERS]
+        options = [option for option in options if option.get("option") in _MEMBER_FIELDS]
     texts = [option for option in options if any("\n" in str(option.get(side) or "") for side in ("before", "after"))]
     short = [_option_text(option) for option in options if option not in texts]
     if change.get("name") and (action == "removed" or all(option.get("option") != "alias" for option in options)):
-        key += f" ({one_line(str(change['name']))})"
+        key += f" ({printable_line(str(change['name']))})"
     if action == "removed" and not texts:
         yield f"{key} removed{unknown}"
         return
@@ -187,13 +191,15 @@ def _change_lines(change: Mapping[str, Any], *, verbose: bool) -> Iterator[str]:
 
 
 def _option_text(option: Mapping[str, Any]) -> str:
-    name, before, after = (None if option.get(part) is None else one_line(str(option[part])) for part in ("option", "before", "after"))
+    name, before, after = (
+        None if option.get(part) is None else printable_line(str(option[part])) for part in ("option", "before", "after")
+    )
     if before is None:
         return f"{name} {after}"
     return f"{name} {before} -> {'(unset)' if after is None else after}"
 
 
-def _records(entry: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
+def _tsv_records(entry: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
     head = tuple(str(entry.get(name) or "") for name in ("edit", "wall", "author", "kind", "state"))
     head += ("yes" if entry.get("late") else "no", str(entry.get("reason") or ""))
     for change in entry.get("changes") or ():
@@ -205,11 +211,11 @@ def _records(entry: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
 # -- rollout ----------------------------------------------------------------------------------------------------------
 
 
-def _wait(console: Console, body: dict[str, Any], path: str, seconds: float, *, watch: bool) -> dict[str, Any]:
+def _wait_for_rollout(console: Console, body: dict[str, Any], path: str, seconds: float, *, watch: bool) -> dict[str, Any]:
     """Poll until the rollout is done, an apply fails, or the time is up. A failure ends the wait although the node will retry."""
     deadline = time.monotonic() + seconds
     while not body["done"] and not body["counts"].get("failed") and time.monotonic() < deadline:
-        time.sleep(min(LOOK_SECONDS, max(0.0, deadline - time.monotonic())))
+        time.sleep(min(ROLLOUT_POLL_SECONDS, max(0.0, deadline - time.monotonic())))
         before, body = body, console.get(path)
         if watch and body["counts"] != before["counts"]:
             _show_rollout(console, before)
@@ -223,21 +229,23 @@ def _show_rollout(console: Console, body: Mapping[str, Any]) -> None:
         return
     if console.output == "tsv":
         header = ("edit", "node", "state", "code", "message", "reporter", "age_seconds")
-        console.table(header, [(str(body["edit"]), *(text_of(node.get(name)) for name in header[1:])) for node in body["nodes"]])
+        console.table(header, [(str(body["edit"]), *(format_value(node.get(name)) for name in header[1:])) for node in body["nodes"]])
         return
-    reason = f': "{one_line(str(body["reason"]))}"' if body.get("reason") else ""
-    author = f"  {printable(who(body['author'], body.get('person')))}, {body.get('wall')}" if body.get("author") else ""
-    console.lines([f"edit {edit_text(body['edit'])}{author}{reason}"])
-    console.lines(aligned(("NODE", "STATE", "HEARD", "AGE", "WHY"), [_row(node) for node in body["nodes"]], color=console.colors))
+    reason = f': "{printable_line(str(body["reason"]))}"' if body.get("reason") else ""
+    author = f"  {printable(format_author(body['author'], body.get('person')))}, {body.get('wall')}" if body.get("author") else ""
+    console.lines([f"edit {format_edit(body['edit'])}{author}{reason}"])
+    console.lines(
+        format_table(("NODE", "STATE", "HEARD", "AGE", "WHY"), [_rollout_row(node) for node in body["nodes"]], color=console.use_color)
+    )
 
 
-def _row(node: Mapping[str, Any]) -> Sequence[Cell]:
+def _rollout_row(node: Mapping[str, Any]) -> Sequence[TableCell]:
     state = str(node["state"])
-    reason = ": ".join(one_line(str(node[name])) for name in ("code", "message") if node.get(name))
+    reason = ": ".join(printable_line(str(node[name])) for name in ("code", "message") if node.get(name))
     return (
         str(node["node"]),
-        Painted(state, _ROLLOUT_ROLES.get(state, "")),
+        ColouredCell(state, _ROLLOUT_ROLES.get(state, "")),
         str(node.get("reporter") or MISSING),
-        age_text(node.get("age_seconds")),
+        format_age(node.get("age_seconds")),
         reason or MISSING,
     )

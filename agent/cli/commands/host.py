@@ -5,10 +5,10 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Command, Misuse, exits
+from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.console import Console
-from agent.cli.errors import FAILED
-from agent.cli.output import Cell, Painted, aligned, one_line, printable, short, text_of
+from agent.cli.errors import EXIT_FAILED
+from agent.cli.output import ColouredCell, TableCell, format_table, format_value, printable, printable_line, short_digest
 from store.codes.host import MAP_AT_RISK
 from store.errors import UsageError
 
@@ -31,7 +31,7 @@ def render(console: Console, node: str | None, diff: bool) -> None:
         if diff:
             raise UsageError(f"only {node} knows the files that it has now", code="other-node", hint=f"on {node}: pathmesh render --diff")
         tools = f"its multipath-tools {body['tools_version']}" if body["tools_version"] else "the newest multipath-tools (it told of none)"
-        console.say(f"for {node} and {tools}, without what only that host knows")
+        console.info(f"for {node} and {tools}, without what only that host knows")
     files = body.get("files") or {}
     if console.output == "json":
         console.json(body)
@@ -41,20 +41,20 @@ def render(console: Console, node: str | None, diff: bool) -> None:
     elif diff:
         console.diff(str(body.get("diff") or ""))
         if not body.get("diff"):
-            console.say("the files are as they should be")
-        console.lines([printable(line) for line in _beyond_files(body)])
+            console.info("the files are as they should be")
+        console.lines([printable(line) for line in _other_changes(body)])
     else:
         for number, (name, text) in enumerate(sorted(files.items())):
             console.lines([*([""] if number else []), console.paint(f"# {printable(name)}", "dim")])
             console.text(text)
         if not files:
-            console.say("no file is wanted: the configuration is empty")
+            console.info("no file is wanted: the configuration is empty")
     if console.output != "json":
         for problem in body.get("skipped") or ():
             console.problem({"severity": "warning", **problem})
 
 
-def _beyond_files(body: Mapping[str, Any]) -> Iterator[str]:
+def _other_changes(body: Mapping[str, Any]) -> Iterator[str]:
     """Yield the changes that an apply would make to this host apart from its files."""
     allow, maps = body.get("allow_list") or {}, body.get("maps") or {}
     yield from (f"allow-list: + {wwid}" for wwid in allow.get("append") or ())
@@ -81,7 +81,7 @@ def apply(console: Console, now: bool, force: bool) -> None:
     The output includes what the apply is waiting for. With --now the exit status is 1 when the outcome is `failed`.
     """
     if force and not now:
-        raise Misuse("--force requires --now")
+        raise CliUsageError("--force requires --now")
     client = console.client(APPLY_TIMEOUT_SECONDS)
     body = client.request("POST" if now else "GET", "/v1/apply").json()
     if force and _warn_of_damage(console, body["apply"]):
@@ -94,39 +94,39 @@ def apply(console: Console, now: bool, force: bool) -> None:
         row = [str(state.get(name) or "") for name in names]
         console.table((*names, "errors"), [[*row, ",".join(str(e.get("code")) for e in state.get("errors") or ())]])
     else:
-        console.lines(_lines(console, state))
+        console.lines(_apply_lines(console, state))
     if now and state.get("state") == "failed":
-        exits(FAILED)
+        exit_with(EXIT_FAILED)
 
 
 def _warn_of_damage(console: Console, state: Mapping[str, Any]) -> bool:
     """Print a warning for each map that the apply is waiting for, and return whether there is one."""
-    risks = [problem for problem in _faults(state) if problem.get("code") == MAP_AT_RISK]
+    risks = [problem for problem in _errors_and_notes(state) if problem.get("code") == MAP_AT_RISK]
     for risk in risks:
         console.problem({"severity": "warning", "message": f"{risk.get('message')} Applying anyway because of --force."})
     return bool(risks)
 
 
-def _faults(state: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def _errors_and_notes(state: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [*(state.get("errors") or ()), *(state.get("notes") or ())]
 
 
-def _lines(console: Console, state: Mapping[str, Any]) -> list[str]:
+def _apply_lines(console: Console, state: Mapping[str, Any]) -> list[str]:
     name = str(state.get("state", "unknown"))
-    rows: list[list[Cell]] = [
-        ["state", Painted(name, name)],
-        ["desired", short(state.get("desired"))],
-        ["applied", short(state.get("applied"))],
-        ["at", text_of(state.get("at"))],
+    rows: list[list[TableCell]] = [
+        ["state", ColouredCell(name, name)],
+        ["desired", short_digest(state.get("desired"))],
+        ["applied", short_digest(state.get("applied"))],
+        ["at", format_value(state.get("at"))],
     ]
-    lines = aligned(("", ""), rows, color=console.colors)
-    for error in _faults(state):
+    lines = format_table(("", ""), rows, color=console.use_color)
+    for error in _errors_and_notes(state):
         count = f" ({error['count']} times since {error.get('since')})" if error.get("count", 1) > 1 else ""
         is_note = error.get("severity") == "info" or error in (state.get("notes") or ())
-        code = console.paint(one_line(str(error.get("code", "error"))), "dim" if is_note else "failed")
-        lines.append(f"{code}: {one_line(str(error.get('message', '')))}{count}")
+        code = console.paint(printable_line(str(error.get("code", "error"))), "dim" if is_note else "failed")
+        lines.append(f"{code}: {printable_line(str(error.get('message', '')))}{count}")
         if error.get("hint"):
-            lines.append(f"  hint: {one_line(str(error['hint']))}")
+            lines.append(f"  hint: {printable_line(str(error['hint']))}")
     return lines
 
 

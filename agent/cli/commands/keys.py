@@ -5,16 +5,16 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Group
-from agent.cli.commands.member_recovery import say_backups_obsolete, tell_falls, with_new_keys
+from agent.cli.base import CommandGroup
+from agent.cli.commands.member_recovery import print_revocations, wait_for_new_keys, warn_backups_obsolete
 from agent.cli.console import Console
-from agent.cli.output import text_of
-from agent.cli.writes import Write, check_digest, read_document, write_options
-from store.errors import listed
-from store.section_config import own_words
+from agent.cli.output import format_value
+from agent.cli.writes import WriteOptions, check_digest, read_document, write_options
+from store.errors import abbreviate_list
+from store.section_config import free_text_start
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def key() -> None:
     """Show this node's keys, and change them."""
 
@@ -34,14 +34,14 @@ def show(console: Console) -> None:
 @click.pass_obj
 def status(console: Console) -> None:
     """Show how far the last change of keys is."""
-    _tell(console, console.get("/v1/keys"))
+    _print_key_status(console, console.get("/v1/keys"))
 
 
 @key.command("rotate")
 @click.option("--leaked", is_flag=True, help="The old keys may be in other hands: print a request that another admin has to sign.")
 @write_options
 @click.pass_obj
-def rotate(console: Console, leaked: bool, write: Write) -> None:
+def rotate(console: Console, leaked: bool, write: WriteOptions) -> None:
     """Give this node new keys. Its host is not touched; its join tokens and web sessions end.
 
     Older backups of this node become obsolete. Make a new one afterwards.
@@ -53,45 +53,45 @@ def rotate(console: Console, leaked: bool, write: Write) -> None:
     """
     client = console.client()
     check_digest(client, write)
-    answer = client.request("POST", "/v1/keys/rotate", query=write.flags, body=write.body(leaked=leaked)).json()
+    answer = client.request("POST", "/v1/keys/rotate", query=write.dry_run_query, body=write.body(leaked=leaked)).json()
     if write.dry_run and console.output != "json":
-        console.say(f"dry run: {answer['node']} would get new keys, nothing was written")
+        console.info(f"dry run: {answer['node']} would get new keys, nothing was written")
     else:
-        _tell(console, answer if write.dry_run else answer | with_new_keys(console))
+        _print_key_status(console, answer if write.dry_run else answer | wait_for_new_keys(console))
     if not write.dry_run:
-        say_backups_obsolete(console, answer["node"])
+        warn_backups_obsolete(console, answer["node"])
 
 
 @key.command("accept")
 @click.argument("source", metavar="FILE|-")
 @write_options
 @click.pass_obj
-def accept(console: Console, source: str, write: Write) -> None:
+def accept(console: Console, source: str, write: WriteOptions) -> None:
     """Sign the new keys of another member after a leak. Its old keys are evicted at once: see `member evict`.
 
     Anybody can make such a request: take it only from that node's own `key rotate --leaked` or `key status`.
     """
-    client, text = console.client(), read_document(source, own_words)
+    client, text = console.client(), read_document(source, free_text_start)
     check_digest(client, write)
-    answer = client.request("POST", "/v1/keys/accept", query=write.flags, body=write.body(text=text)).json()
+    answer = client.request("POST", "/v1/keys/accept", query=write.dry_run_query, body=write.body(text=text)).json()
     if console.output == "json":
         console.json(answer)
         return
-    tell_falls(console, answer)
-    console.say(f"{answer['node']} ({answer['role']}) {'would have' if write.dry_run else 'has'} the signing key {answer['signing_key']}")
+    print_revocations(console, answer)
+    console.info(f"{answer['node']} ({answer['role']}) {'would have' if write.dry_run else 'has'} the signing key {answer['signing_key']}")
 
 
-def _tell(console: Console, body: Mapping[str, Any]) -> None:
+def _print_key_status(console: Console, body: Mapping[str, Any]) -> None:
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
         names = ("node", "state", "waiting_for", "request")
-        console.table(names, [[text_of(body[name]) for name in names]])
+        console.table(names, [[format_value(body[name]) for name in names]])
     elif body["request"]:
         console.lines([body["request"]])
-        console.say(f"{body['node']} is heard by nobody until this is given to `pathmesh key accept -` on another admin node")
+        console.info(f"{body['node']} is heard by nobody until this is given to `pathmesh key accept -` on another admin node")
     elif body["waiting_for"]:
-        console.lines([f"{body['node']} uses new keys; the old one is kept to show them to {listed(body['waiting_for'], 10)}"])
+        console.lines([f"{body['node']} uses new keys; the old one is kept to show them to {abbreviate_list(body['waiting_for'], 10)}"])
     else:
         console.lines(
             [f"the keys of {body['node']} are {'changing' if body['state'] == 'changing' else 'settled: no change is under way'}"]

@@ -5,42 +5,42 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Group, Misuse
-from agent.cli.client import AgentClient, quoted
+from agent.cli.base import CliUsageError, CommandGroup
+from agent.cli.client import AgentClient, percent_encode
 from agent.cli.commands.lun_disk import accept_size, confirm_disk
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
-from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, Worded, size_text, text_of
-from agent.cli.screens.filters import LUN_STATES, Selection
+from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_size, format_value
+from agent.cli.screens.filters import LUN_STATES, StatusFilter
 from agent.cli.screens.lun import show_lun
-from agent.cli.screens.nvme import list_lines, show_subsystem
+from agent.cli.screens.nvme import nvme_list_lines, show_subsystem
 from agent.cli.screens.sort_order import last_path_nodes, lun_rank
 from agent.cli.screens.watch import show_list, watch_options
 from agent.cli.writes import (
-    EDITS,
-    WWIDS,
+    EDITS_ROUTE,
+    WWIDS_ROUTE,
     Duration,
-    Write,
-    assignments,
+    WriteOptions,
+    canonical_option_name,
     check_digest,
     digest_for,
-    guarding,
     hint_if_exists,
-    interactive,
-    option_name,
-    report,
+    is_interactive,
+    parse_assignments,
+    preview_and_write,
+    print_write_result,
+    resolve_digest,
     section_path,
-    told_first,
     write_options,
 )
-from agent.diagnosis.rank import LAST_PATH
-from store.errors import PathmeshError, listed
+from agent.diagnosis.rank import LAST_PATH_LABEL
+from store.errors import PathmeshError, abbreviate_list
 
-LUNS = "/v1/luns"
-ADAPTERS = "/v1/adapters/accept"
+LUNS_ROUTE = "/v1/luns"
+ACCEPT_ADAPTER_ROUTE = "/v1/adapters/accept"
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def lun() -> None:
     """Say which LUNs get a multipath map on the nodes (the allow-list), and with which options."""
 
@@ -61,43 +61,43 @@ def list_luns(console: Console, state: str | None, node: str | None, watch: bool
     Example:
       pathmesh lun ls --state degraded --node n3
     """
-    selection = Selection(state, node)
-    if console.output == "json" and not (selection.narrows or watch):
-        console.json(console.get(WWIDS) | _subsystems(selection, console.get("/v1/status")))
+    selection = StatusFilter(state, node)
+    if console.output == "json" and not (selection.is_active or watch):
+        console.json(console.get(WWIDS_ROUTE) | _subsystems(selection, console.get("/v1/status")))
         return
     header = ("WWID", "ALIAS", "STATE", "SIZE", "ARRAY", "EXPECTED ON", "COMMENT")
-    empty = "no such LUN" if selection.narrows else "no LUN is allow-listed: see `pathmesh lun scan`, then `pathmesh lun add WWID`"
+    empty = "no such LUN" if selection.is_active else "no LUN is allow-listed: see `pathmesh lun scan`, then `pathmesh lun add WWID`"
     show_list(
         console,
         interval if watch else None,
-        lambda: _selected(console, selection),
+        lambda: _fetch_selected(console, selection),
         header,
         _list_rows,
         empty=empty,
-        below=lambda body: list_lines(console, body.get("subsystems") or ()),
+        below=lambda body: nvme_list_lines(console, body.get("subsystems") or ()),
     )
 
 
-def _subsystems(selection: Selection, status: Mapping[str, Any]) -> dict[str, Any]:
+def _subsystems(selection: StatusFilter, status: Mapping[str, Any]) -> dict[str, Any]:
     """Return the JSON field that lists the selected NVMe subsystems. It is absent in a cluster that has none."""
-    return {"subsystems": selection.of_subsystems(status)} if status.get("subsystems") else {}
+    return {"subsystems": selection.filter_subsystems(status)} if status.get("subsystems") else {}
 
 
-def _selected(console: Console, selection: Selection) -> dict[str, Any]:
+def _fetch_selected(console: Console, selection: StatusFilter) -> dict[str, Any]:
     """Fetch the allow-list, keep the selected LUNs, and add the health fields that the list shows."""
-    body, status = console.get(WWIDS), console.get("/v1/status")
-    selection.check(status["nodes"])
+    body, status = console.get(WWIDS_ROUTE), console.get("/v1/status")
+    selection.require_known_node(status["nodes"])
     health_by_wwid = {entry["wwid"]: entry for entry in status["luns"]}
     luns, ranks = [], {}
     for section in body["wwids"]:
         health = health_by_wwid.get(section["wwid"], {"state": "unknown", "nodes": {}})
         state = health["state"] if selection.node is None else health["nodes"].get(selection.node, {}).get("state", "absent")
-        if _disabled(section["options"]):
+        if _is_disabled(section["options"]):
             health["state"] = state = "disabled"
-        if selection.has_lun(health):
+        if selection.matches_lun(health):
             facts = {name: health.get(name) for name in ("size_bytes", "vendor", "product", "expected_nodes")}
             if console.output == "table":
-                filtered = selection.on_node(health)
+                filtered = selection.filter_cells(health)
                 ranks[section["wwid"]] = lun_rank(filtered | {"state": state if state in LUN_SEVERITY or state == "missing" else "unused"})
                 facts["last_path"] = last_path_nodes(filtered)
             luns.append({**section, "state": state, **facts})
@@ -106,23 +106,23 @@ def _selected(console: Console, selection: Selection) -> dict[str, Any]:
     return {**body, "wwids": luns, **_subsystems(selection, status)}
 
 
-def _list_state(entry: Mapping[str, Any]) -> Painted:
+def _list_state(entry: Mapping[str, Any]) -> ColouredCell:
     state = entry["state"]
     if entry.get("last_path"):
-        return Painted(f"{state}, {LAST_PATH} on {listed(entry['last_path'], 1)}", "single")
-    return Painted(state, "dim" if state == "disabled" else state)
+        return ColouredCell(f"{state}, {LAST_PATH_LABEL} on {abbreviate_list(entry['last_path'], 1)}", "single")
+    return ColouredCell(state, "dim" if state == "disabled" else state)
 
 
-def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
+def _list_rows(body: Mapping[str, Any]) -> list[list[TableCell]]:
     return [
         [
             entry["wwid"],
             entry["options"].get("alias", MISSING),
             _list_state(entry),
-            size_text(entry["size_bytes"]),
+            format_size(entry["size_bytes"]),
             " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry[name]) or MISSING,
-            text_of(entry["expected_nodes"]),
-            text_of(entry["options"].get("comment")),
+            format_value(entry["expected_nodes"]),
+            format_value(entry["options"].get("comment")),
         ]
         for entry in body["wwids"]
     ]
@@ -139,17 +139,17 @@ def show(console: Console, wwid: str) -> None:
 
     To show a native NVMe subsystem with its controllers and namespaces, give its NQN or the WWID of one of its namespaces.
     """
-    health, health_error = _found(console, f"{LUNS}/{quoted(wwid)}")
+    health, health_error = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
     if health is not None and "nqn" in health:
         show_subsystem(console, health)
         return
     if health is not None and "wwid" not in health:
         health = None  # `/v1/luns/scan` is a different endpoint, but `scan` may still be an alias
     wwid = health["wwid"] if health is not None else wwid
-    section, section_error = _found(console, section_path(WWIDS, wwid))
+    section, section_error = _get_or_not_found(console, section_path(WWIDS_ROUTE, wwid))
     if section is not None and section.get("wwid", wwid) != wwid:
         wwid = section["wwid"]
-        health, _ = _found(console, f"{LUNS}/{quoted(wwid)}")
+        health, _ = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
     error = health_error or section_error
     if health is None and section is None and error is not None:
         raise error
@@ -163,7 +163,7 @@ def show(console: Console, wwid: str) -> None:
 @click.option("--set", "more", multiple=True, metavar="OPTION=VALUE", help="An option of the LUN; may be repeated.")
 @write_options
 @click.pass_obj
-def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None, more: tuple[str, ...], write: Write) -> None:
+def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None, more: tuple[str, ...], write: WriteOptions) -> None:
     """Put a LUN on the allow-list: every node that sees it makes a multipath map of it.
 
     `pathmesh lun scan` lists the LUNs that could be added.
@@ -173,17 +173,17 @@ def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None
       pathmesh lun add 3624a9370e92ace0b12e941bf000cb4d5 --alias vmpool-a
       pathmesh lun add 3624a9370e92ace0b12e941bf000cb4d5 no-path-retry=18 expected-paths=8 --reason "ticket 4711"
     """
-    values = assignments(more + options)
+    values = parse_assignments(more + options)
     if alias is not None:
         if "alias" in values:
-            raise Misuse("the alias is given twice")
+            raise CliUsageError("the alias is given twice")
         values["alias"] = alias
     client = console.client()
     body = write.body(wwid=wwid, options=values)
     digest = digest_for(client, write)
     with hint_if_exists("pathmesh lun set"):
-        response = client.request("POST", WWIDS, query=write.flags, body=body, if_match=digest)
-    report(console, response.json())
+        response = client.request("POST", WWIDS_ROUTE, query=write.dry_run_query, body=body, if_match=digest)
+    print_write_result(console, response.json())
 
 
 @lun.command("set")
@@ -191,14 +191,14 @@ def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None
 @click.argument("options", nargs=-1, required=True, metavar="OPTION=VALUE...")
 @write_options
 @click.pass_obj
-def set_options(console: Console, wwid: str, options: tuple[str, ...], write: Write) -> None:
+def set_options(console: Console, wwid: str, options: tuple[str, ...], write: WriteOptions) -> None:
     """Set options of a LUN, named by WWID or alias; those not named stay.
 
     \b
     Example:
       pathmesh lun set 3624a9370e92ace0b12e941bf000cb4d5 no-path-retry=18 comment="VM pool A"
     """
-    _change(console, wwid, write, write.body(set=assignments(options), delete=[]))
+    _patch_lun(console, wwid, write, write.body(set=parse_assignments(options), delete=[]))
 
 
 @lun.command("unset")
@@ -206,26 +206,26 @@ def set_options(console: Console, wwid: str, options: tuple[str, ...], write: Wr
 @click.argument("options", nargs=-1, required=True, metavar="OPTION...")
 @write_options
 @click.pass_obj
-def unset_options(console: Console, wwid: str, options: tuple[str, ...], write: Write) -> None:
+def unset_options(console: Console, wwid: str, options: tuple[str, ...], write: WriteOptions) -> None:
     """Remove options of a LUN, named by WWID or alias, so that their defaults hold again."""
-    _change(console, wwid, write, write.body(set={}, delete=[option_name(name) for name in options]))
+    _patch_lun(console, wwid, write, write.body(set={}, delete=[canonical_option_name(name) for name in options]))
 
 
 @lun.command("rm")
 @click.argument("wwids", nargs=-1, required=True, metavar="WWID...")
 @write_options
 @click.pass_obj
-def remove(console: Console, wwids: tuple[str, ...], write: Write) -> None:
+def remove(console: Console, wwids: tuple[str, ...], write: WriteOptions) -> None:
     """Take LUNs, named by WWID or alias, off the allow-list, all of them or none. A map that is in use stays until it is free."""
     client = console.client()
-    resolved, digest = _resolved(client, write, wwids)
+    resolved, digest = _resolve_aliases(client, write, wwids)
     body = write.body(changes=[{"key": f"wwid/{wwid}", "remove": True} for wwid in dict.fromkeys(resolved)])
 
-    def send(write: Write) -> dict[str, Any]:
-        answer: dict[str, Any] = client.request("POST", EDITS, query=write.flags, body=body, if_match=digest).json()
+    def send(write: WriteOptions) -> dict[str, Any]:
+        answer: dict[str, Any] = client.request("POST", EDITS_ROUTE, query=write.dry_run_query, body=body, if_match=digest).json()
         return answer
 
-    report(console, told_first(console, write, send, ask=False))
+    print_write_result(console, preview_and_write(console, write, send, ask=False))
 
 
 @lun.command("scan")
@@ -235,21 +235,21 @@ def scan(console: Console) -> None:
 
     A disk inside a host is marked `local`: disks of several hosts may have one name, and are no shared LUN even so.
     """
-    body = console.get(f"{LUNS}/scan")
+    body = console.get(f"{LUNS_ROUTE}/scan")
     if console.output == "json":
         console.json(body)
         return
-    rows: list[list[Cell]] = []
+    rows: list[list[TableCell]] = []
     for entry in body["luns"]:
         nodes = entry.get("nodes") or {}
         paths = [f"{name}:{(report or {}).get('paths', '?')}" for name, report in sorted(nodes.items())]
         rows.append(
             [
                 str(entry["wwid"]),
-                text_of(str(entry.get("vendor") or "").strip()),
-                text_of(str(entry.get("product") or "").strip()),
-                size_text(entry.get("size_bytes")),
-                Worded(", ".join(paths), ",".join(paths)),
+                format_value(str(entry.get("vendor") or "").strip()),
+                format_value(str(entry.get("product") or "").strip()),
+                format_size(entry.get("size_bytes")),
+                FormattedValue(", ".join(paths), ",".join(paths)),
                 "local" if entry.get("local") else "",
             ]
         )
@@ -262,7 +262,7 @@ def scan(console: Console) -> None:
 @click.option("--expires", type=Duration(), metavar="D", help="Ask again after this time, for example 7d.")
 @write_options
 @click.pass_obj
-def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], expires: int | None, write: Write) -> None:
+def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], expires: int | None, write: WriteOptions) -> None:
     """Take the paths that a LUN has now as the expected ones.
 
     Only paths that are gone are given up: one that is there and fails stays expected. Without --expires it holds for good.
@@ -278,43 +278,45 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
       pathmesh lun accept nqn.2010-06.com.purestorage:flasharray.1 --expires 7d --reason "port 2 is being replaced"
     """
     if len(wwids) != 1:
-        where = listed(nodes, 3) if nodes else "its node"
-        raise Misuse(f"name one LUN; after an adapter was replaced, run `pathmesh lun accept-adapter` on {where}: it does all LUNs at once")
+        where = abbreviate_list(nodes, 3) if nodes else "its node"
+        raise CliUsageError(
+            f"name one LUN; after an adapter was replaced, run `pathmesh lun accept-adapter` on {where}: it does all LUNs at once"
+        )
     client = console.client()
     check_digest(client, write)
     body = write.body(nodes=list(nodes) or None, expires_seconds=expires)
-    answer = client.request("POST", f"{LUNS}/{quoted(wwids[0])}/accept", query=write.flags, body=body).json()
+    answer = client.request("POST", f"{LUNS_ROUTE}/{percent_encode(wwids[0])}/accept", query=write.dry_run_query, body=body).json()
     if console.output == "json":
         console.json(answer)
         return
     rows = [
-        [str(entry["node"]), str(len(entry["paths"])), text_of(entry["paths"]), text_of(entry.get("given_up"))]
+        [str(entry["node"]), str(len(entry["paths"])), format_value(entry["paths"]), format_value(entry.get("given_up"))]
         for entry in answer.get("accepted") or ()
     ]
     namespaces = answer.get("namespaces") or ()
     console.table(("NODE", "PATHS", "EXPECTED NOW", "NO LONGER EXPECTED"), rows, empty="" if namespaces else "nothing to accept")
     for entry in namespaces:
         for name in entry["given_up"]:
-            console.say(f"{entry['node']}: no longer expected: namespace {name.replace(' ', ' through ', 1)}")
+            console.info(f"{entry['node']}: no longer expected: namespace {name.replace(' ', ' through ', 1)}")
         if entry["remaining"]:
-            console.say(f"{entry['node']} has lost {entry['remaining']} more namespaces. Run the command again to accept them.")
+            console.info(f"{entry['node']} has lost {entry['remaining']} more namespaces. Run the command again to accept them.")
     for entry in answer.get("accepted") or ():
         if entry.get("warning"):
             console.problem({"severity": "warning", "message": f"{entry['node']}: {entry['warning']}"})
         if entry.get("still_expected"):
-            console.say(f"{entry['node']} should still have it, so it stays missing there; {entry.get('hint')}")
+            console.info(f"{entry['node']} should still have it, so it stays missing there; {entry.get('hint')}")
     for entry in answer.get("left_out") or ():
-        console.say(f"{entry['node']}: left out ({entry['code']})")
+        console.info(f"{entry['node']}: left out ({entry['code']})")
     if write.dry_run:
-        console.say("dry run: nothing was written")
+        console.info("dry run: nothing was written")
     elif answer.get("edit") is None:
-        console.say("nothing to change")
+        console.info("nothing to change")
 
 
 @lun.command("accept-adapter")
 @write_options
 @click.pass_obj
-def accept_adapter(console: Console, write: Write) -> None:
+def accept_adapter(console: Console, write: WriteOptions) -> None:
     """After an adapter was replaced: give up, for good, the paths through ports that this node no longer has.
 
     Run it on that node. It shows the paths by LUN first, and asks at a terminal. A LUN is left out unless it has as many new, usable
@@ -326,21 +328,24 @@ def accept_adapter(console: Console, write: Write) -> None:
     """
     client = console.client()
     check_digest(client, write)
-    answer = client.request("POST", ADAPTERS, query={"dry_run": "true"}, body=write.body()).json()
+    answer = client.request("POST", ACCEPT_ADAPTER_ROUTE, query={"dry_run": "true"}, body=write.body()).json()
     if console.output != "json":
-        rows = [[entry["wwid"], text_of(entry["alias"]), text_of(entry["given_up"]), text_of(entry["new"])] for entry in answer["accepted"]]
+        rows = [
+            [entry["wwid"], format_value(entry["alias"]), format_value(entry["given_up"]), format_value(entry["new"])]
+            for entry in answer["accepted"]
+        ]
         console.table(("WWID", "ALIAS", "NO LONGER EXPECTED", "IN THEIR PLACE"), rows)
         for entry in answer["left_out"]:
             console.problem({"severity": "warning", "message": f"{entry['alias'] or entry['wwid']} is left out: {entry['message']}"})
     if not answer["accepted"]:
-        console.say("nothing to change" + ("" if answer["left_out"] else f": {answer['node']} has the ports of all its expected paths"))
+        console.info("nothing to change" + ("" if answer["left_out"] else f": {answer['node']} has the ports of all its expected paths"))
     elif write.dry_run:
-        console.say("dry run: nothing was written")
+        console.info("dry run: nothing was written")
     else:
-        if console.output != "json" and interactive():
+        if console.output != "json" and is_interactive():
             click.confirm(f"Give these paths of {answer['node']} up for good?", abort=True, err=True)
-        answer = client.request("POST", ADAPTERS, body=write.body(shown=answer["shown"])).json()
-        console.say(f"{answer['node']} no longer expects these paths")
+        answer = client.request("POST", ACCEPT_ADAPTER_ROUTE, body=write.body(shown=answer["shown"])).json()
+        console.info(f"{answer['node']} no longer expects these paths")
     if console.output == "json":
         console.json({**answer, "dry_run": write.dry_run})
 
@@ -349,7 +354,7 @@ lun.add_command(accept_size)
 lun.add_command(confirm_disk)
 
 
-def _found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError | None]:
+def _get_or_not_found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError | None]:
     """Send a GET request. Return the body and None, or None and the error if the status is 404."""
     try:
         return console.get(path), None
@@ -359,28 +364,28 @@ def _found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError
         return None, error
 
 
-def _change(console: Console, wwid: str, write: Write, body: Mapping[str, Any]) -> None:
+def _patch_lun(console: Console, wwid: str, write: WriteOptions, body: Mapping[str, Any]) -> None:
     client = console.client()
-    (resolved,), digest = _resolved(client, write, [wwid])
-    response = client.request("PATCH", section_path(WWIDS, resolved), query=write.flags, body=body, if_match=digest)
-    report(console, response.json())
+    (resolved,), digest = _resolve_aliases(client, write, [wwid])
+    response = client.request("PATCH", section_path(WWIDS_ROUTE, resolved), query=write.dry_run_query, body=body, if_match=digest)
+    print_write_result(console, response.json())
 
 
-def _resolved(client: AgentClient, write: Write, words: Sequence[str]) -> tuple[list[str], str]:
+def _resolve_aliases(client: AgentClient, write: WriteOptions, names: Sequence[str]) -> tuple[list[str], str]:
     """Resolve aliases to WWIDs. Return the WWIDs and the digest for the write: the given one, or else that of the state just read.
 
     Any other name is passed through for the agent to resolve or reject. Raises `PathmeshError` if several LUNs have the alias.
     """
-    body = client.get(WWIDS)
+    body = client.get(WWIDS_ROUTE)
     allow_listed = {entry["wwid"] for entry in body["wwids"]}
     wwids = []
-    for name in words:
+    for name in names:
         matches = [name] if name in allow_listed else [e["wwid"] for e in body["wwids"] if e["options"].get("alias") == name]
         if len(matches) > 1:
             raise PathmeshError(f"{name} is the alias of {' and '.join(matches)}", code="ambiguous-alias", hint="name the LUN by its WWID")
         wwids.append(matches[0] if matches else name)
-    return wwids, guarding(write, lambda: str(body["digest"]))
+    return wwids, resolve_digest(write, lambda: str(body["digest"]))
 
 
-def _disabled(options: Mapping[str, str]) -> bool:
+def _is_disabled(options: Mapping[str, str]) -> bool:
     return options.get("disable", "0").lower() not in ("0", "no", "false", "off")

@@ -7,15 +7,15 @@ from typing import Any, NamedTuple
 import click
 
 from agent.cli.base import Command
-from agent.cli.client import quoted
+from agent.cli.client import percent_encode
 from agent.cli.console import Console
-from agent.cli.screens.filters import Selection
-from agent.cli.screens.matrix import NOTHING, screen
-from agent.cli.screens.watch import keep_showing, watch_options
-from agent.cli.writes import WWIDS
+from agent.cli.screens.filters import StatusFilter
+from agent.cli.screens.matrix import NO_RESOURCES_MESSAGE, matrix_screen
+from agent.cli.screens.watch import poll_and_show, watch_options
+from agent.cli.writes import WWIDS_ROUTE
 
 
-class _Seen(NamedTuple):
+class _MatrixData(NamedTuple):
     """The API's response, its rows reduced to the selected nodes, and the aliases by WWID."""
 
     document: dict[str, Any]
@@ -50,24 +50,26 @@ def matrix(
       pathmesh matrix --watch
     """
     query = {"kind": kind, "state": state, "node": node, "resource": resource}
-    poll = partial(_look, console, query)
+    poll = partial(_fetch_data, console, query)
     if watch:
-        keep_showing(console, interval, poll, partial(_show, console), lambda data, room: screen(console, data.rows, data.aliases, room))
+        poll_and_show(
+            console, interval, poll, partial(_show, console), lambda data, room: matrix_screen(console, data.rows, data.aliases, room)
+        )
         return
     data = poll()
     if resource is not None and not data.rows and console.output == "table" and (kind, state, node) == (None, None, None):
-        console.get(f"/v1/luns/{quoted(resource)}")  # fails with an error that suggests similar names
+        console.get(f"/v1/luns/{percent_encode(resource)}")  # fails with an error that suggests similar names
     _show(console, data)
 
 
-def _look(console: Console, query: Mapping[str, str | None]) -> _Seen:
-    document = fetch(console, query)
-    luns = console.get(WWIDS)["wwids"] if console.output == "table" else ()
+def _fetch_data(console: Console, query: Mapping[str, str | None]) -> _MatrixData:
+    document = fetch_matrix(console, query)
+    luns = console.get(WWIDS_ROUTE)["wwids"] if console.output == "table" else ()
     aliases = {lun["wwid"]: lun["options"]["alias"] for lun in luns if "alias" in lun["options"]}
-    return _Seen(document, list(map(Selection(node=query["node"]).on_node, document["resources"])), aliases)
+    return _MatrixData(document, list(map(StatusFilter(node=query["node"]).filter_cells, document["resources"])), aliases)
 
 
-def fetch(console: Console, query: Mapping[str, str | None]) -> dict[str, Any]:
+def fetch_matrix(console: Console, query: Mapping[str, str | None]) -> dict[str, Any]:
     """Fetch all pages of the matrix and join them."""
     client = console.client()
     document: dict[str, Any] = client.get("/v1/matrix", query)
@@ -80,19 +82,19 @@ def fetch(console: Console, query: Mapping[str, str | None]) -> dict[str, Any]:
     return {**document, "resources": resources, "next": None}
 
 
-def _show(console: Console, seen: _Seen) -> None:
+def _show(console: Console, data: _MatrixData) -> None:
     if console.output == "json":
-        console.json(seen.document)
+        console.json(data.document)
     elif console.output == "tsv":
         header = ("kind", "id", "resource_state", "node", "state", "redundancy", "usable", "expected", "reasons", "flags")
-        console.table(header, _cells(seen.rows))
-    elif seen.rows:
-        console.lines(screen(console, seen.rows, seen.aliases))
+        console.table(header, _tsv_records(data.rows))
+    elif data.rows:
+        console.lines(matrix_screen(console, data.rows, data.aliases))
     else:
-        console.say(NOTHING)
+        console.info(NO_RESOURCES_MESSAGE)
 
 
-def _cells(resources: list[dict[str, Any]]) -> list[tuple[str, ...]]:
+def _tsv_records(resources: list[dict[str, Any]]) -> list[tuple[str, ...]]:
     rows: list[tuple[str, ...]] = []
     for resource in resources:
         for name, cell in sorted((resource.get("nodes") or {}).items()):

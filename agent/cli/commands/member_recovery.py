@@ -8,44 +8,44 @@ from typing import Any
 import click
 
 from agent.cli.base import Command
-from agent.cli.client import quoted
+from agent.cli.client import percent_encode
 from agent.cli.console import Console
-from agent.cli.output import Worded
+from agent.cli.output import FormattedValue
 from agent.cli.writes import (
-    Write,
+    WriteOptions,
     check_digest,
-    edit_text,
-    guarding,
-    interactive,
-    names_nothing,
-    naming,
+    errors_with_filename,
+    format_edit,
+    is_dev_null,
+    is_interactive,
     read_document,
-    unless_done,
+    resolve_digest,
+    succeed_if_exists,
     write_options,
 )
-from store.errors import PathmeshError, listed
-from store.section_config import for_people, own_words, parse, to_document
+from store.errors import PathmeshError, abbreviate_list
+from store.section_config import free_text_start, parse, to_display_text, to_document
 from store.section_config import write as write_text
 
-FALLEN = "/v1/cluster/fallen"
-FIND_SECONDS = 30
-RENEW_SECONDS = 60
+REVOKED_EDITS_ROUTE = "/v1/cluster/fallen"
+FIND_TIMEOUT_SECONDS = 30
+KEY_SWITCH_TIMEOUT_SECONDS = 60
 
 
-def tell_falls(console: Console, answer: Mapping[str, Any]) -> None:
+def print_revocations(console: Console, answer: Mapping[str, Any]) -> None:
     """Print what an eviction revokes and what it leaves in effect."""
     revoked, retained = answer.get("falls") or {}, answer.get("stays") or {}
     for edit in revoked.get("edits") or ():
-        console.say(f"falls: edit {edit_text(edit['edit'])} of {edit['author']}: {listed(edit['keys'], 5)}")
+        console.info(f"falls: edit {format_edit(edit['edit'])} of {edit['author']}: {abbreviate_list(edit['keys'], 5)}")
     for field, label in (("luns", "LUNs"), ("members", "members")):
         if revoked.get(field):
-            console.say(f"falls: what it wrote there of the {label} {listed(revoked[field], 20)}")
+            console.info(f"falls: what it wrote there of the {label} {abbreviate_list(revoked[field], 20)}")
     if not revoked.get("edits"):
-        console.say("falls: no edit, LUN or member that is known here")
+        console.info("falls: no edit, LUN or member that is known here")
     if retained.get("sections"):
-        console.say(f"stays: what it wrote of {listed(retained['sections'], 10)}; see `pathmesh config history`")
+        console.info(f"stays: what it wrote of {abbreviate_list(retained['sections'], 10)}; see `pathmesh config history`")
     if retained.get("members"):
-        console.say(f"stays: the members that it let in: {listed(retained['members'], 20)}")
+        console.info(f"stays: the members that it let in: {abbreviate_list(retained['members'], 20)}")
     for warning in answer.get("warnings") or ():
         console.problem({"severity": "warning", "message": warning})
 
@@ -54,7 +54,7 @@ def tell_falls(console: Console, answer: Mapping[str, Any]) -> None:
 @click.argument("name")
 @write_options
 @click.pass_obj
-def evict(console: Console, name: str, write: Write) -> None:
+def evict(console: Console, name: str, write: WriteOptions) -> None:
     """Remove a member that cannot be trusted: what this node has not seen of it falls, and so do members that it let in that way.
 
     What falls and what stays is listed first. No host changes by it: see `member fallen`.
@@ -63,57 +63,64 @@ def evict(console: Console, name: str, write: Write) -> None:
     Example:
       pathmesh member evict n3 --reason "stolen"
     """
-    client, path = console.client(), f"/v1/members/{quoted(name)}"
+    client, path = console.client(), f"/v1/members/{percent_encode(name)}"
     check_digest(client, write)
-    with unless_done(console, lambda: {"retired": name, "dry_run": write.dry_run}):
+    with succeed_if_exists(console, lambda: {"retired": name, "dry_run": write.dry_run}):
         answer = client.request("DELETE", path, query={"evict": "true", "dry_run": "true"}).json()
     if console.output != "json":
-        tell_falls(console, answer)
+        print_revocations(console, answer)
     if not write.dry_run:
         answer = client.request("DELETE", path, query={"reason": write.reason, "evict": "true"}).json()
     if console.output == "json":
         console.json(answer)
         return
     for token in answer.get("tokens") or ():
-        console.say(f"a join token of this node is live until {token['expires']} ({token['role']}): pathmesh token revoke {token['id']}")
+        console.info(f"a join token of this node is live until {token['expires']} ({token['role']}): pathmesh token revoke {token['id']}")
     if answer.get("other_admins"):
-        console.say(f"other tokens are known only where they were made: `pathmesh token ls` on {listed(answer['other_admins'], 20)}")
-    console.say(f"dry run: {name} would be removed, nothing was written" if write.dry_run else f"{name} is no member any more")
+        console.info(
+            f"other tokens are known only where they were made: `pathmesh token ls` on {abbreviate_list(answer['other_admins'], 20)}"
+        )
+    console.info(f"dry run: {name} would be removed, nothing was written" if write.dry_run else f"{name} is no member any more")
 
 
 @click.command("fallen", cls=Command)
 @click.option("--confirm", is_flag=True, help="Let the hosts follow the configuration without it; --digest is that of the list.")
 @write_options
 @click.pass_obj
-def fallen(console: Console, confirm: bool, write: Write) -> None:
+def fallen(console: Console, confirm: bool, write: WriteOptions) -> None:
     """List what fell with evicted members. Hosts keep what they have for those entries until an admin confirms, or writes them anew."""
-    body = console.get(FALLEN)
+    body = console.get(REVOKED_EDITS_ROUTE)
     if console.output != "json":
         rows = [
-            [Worded(edit_text(e["edit"]), e["edit"]), e["author"], Worded(listed(e["keys"], 5), ",".join(e["keys"])), e["reason"]]
+            [
+                FormattedValue(format_edit(e["edit"]), e["edit"]),
+                e["author"],
+                FormattedValue(abbreviate_list(e["keys"], 5), ",".join(e["keys"])),
+                e["reason"],
+            ]
             for e in body["edits"]
         ]
         console.table(("EDIT", "SIGNED BY", "KEYS", "REASON"), rows, empty="nothing fell")
         if body["more_edits"]:
-            console.say(f"and {body['more_edits']} more edits")
+            console.info(f"and {body['more_edits']} more edits")
         for pending in body["held"]:
             outcome = (
                 "is removed"
                 if pending["then"] is None
                 else "has " + (", ".join(f"{k}={v[:60]}" for k, v in pending["then"].items()) or "no options")
             )
-            console.say(f"once confirmed, {pending['key']} {outcome}")
+            console.info(f"once confirmed, {pending['key']} {outcome}")
     if confirm:
-        content = write.body(digest=guarding(write, lambda: str(body["digest"])))
-        body |= console.client().request("POST", FALLEN, query=write.flags, body=content).json()
+        content = write.body(digest=resolve_digest(write, lambda: str(body["digest"])))
+        body |= console.client().request("POST", REVOKED_EDITS_ROUTE, query=write.dry_run_query, body=content).json()
     if console.output == "json":
         console.json(body)
     elif confirm:
-        console.say(
+        console.info(
             "dry run: nothing was written" if write.dry_run else "confirmed: hosts follow" if body["edit"] else "nothing to confirm"
         )
     elif body["held"]:
-        console.say(f"on an admin node: pathmesh member fallen --confirm --digest {body['digest'][:12]}")
+        console.info(f"on an admin node: pathmesh member fallen --confirm --digest {body['digest'][:12]}")
 
 
 @click.command("vote", cls=Command)
@@ -121,7 +128,7 @@ def fallen(console: Console, confirm: bool, write: Write) -> None:
 @click.pass_obj
 def vote(console: Console, name: str) -> None:
     """Print this node's vote for making a member an admin, while no admin is heard. For root; `member promote` takes it."""
-    answer = console.client().request("POST", f"/v1/members/{quoted(name)}/vote").json()
+    answer = console.client().request("POST", f"/v1/members/{percent_encode(name)}/vote").json()
     if console.output == "json":
         console.json(answer)
     else:
@@ -132,35 +139,37 @@ def vote(console: Console, name: str) -> None:
 @click.argument("source", metavar="FILE|-")
 @write_options
 @click.pass_obj
-def promote(console: Console, source: str, write: Write) -> None:
+def promote(console: Console, source: str, write: WriteOptions) -> None:
     """Make this node an admin, with new keys, when none is left: by the votes of a majority of three or more members, its own counted.
 
     \b
     Example:
       ssh root@n3 pathmesh member vote n2 | pathmesh member promote -
     """
-    client, text = console.client(), read_document(source, own_words)
+    client, text = console.client(), read_document(source, free_text_start)
     check_digest(client, write)
-    answer = client.request("POST", "/v1/cluster/admin", query=write.flags, body=write.body(text=text)).json()
+    answer = client.request("POST", "/v1/cluster/admin", query=write.dry_run_query, body=write.body(text=text)).json()
     if not write.dry_run:
-        with_new_keys(console)
+        wait_for_new_keys(console)
     if console.output == "json":
         console.json(answer)
     else:
-        console.say(f"{answer['admin']} {'would be' if write.dry_run else 'is'} an admin, by the votes of {listed(answer['voters'], 10)}")
+        console.info(
+            f"{answer['admin']} {'would be' if write.dry_run else 'is'} an admin, by the votes of {abbreviate_list(answer['voters'], 10)}"
+        )
     if not write.dry_run:
-        say_backups_obsolete(console, answer["admin"])
+        warn_backups_obsolete(console, answer["admin"])
 
 
-def say_backups_obsolete(console: Console, name: str) -> None:
+def warn_backups_obsolete(console: Console, name: str) -> None:
     """Advise the admin to make a new backup after this node's keys have changed."""
     command = f"pathmesh backup ~/{name}-$(date +%F-%H%M%S).backup"
-    console.say(f"Older backups of {name} are obsolete, because they contain the replaced keys. Run `{command}` on {name}.")
+    console.info(f"Older backups of {name} are obsolete, because they contain the replaced keys. Run `{command}` on {name}.")
 
 
-def with_new_keys(console: Console) -> dict[str, Any]:
+def wait_for_new_keys(console: Console) -> dict[str, Any]:
     """Wait until the agent has switched to its new keys, and return their status."""
-    deadline = time.monotonic() + (console.timeout or RENEW_SECONDS)
+    deadline = time.monotonic() + (console.timeout or KEY_SWITCH_TIMEOUT_SECONDS)
     while time.monotonic() < deadline:
         with contextlib.suppress(PathmeshError):
             keys: dict[str, Any] = console.get("/v1/keys")
@@ -181,12 +190,12 @@ def find(console: Console, name: str, address: str) -> None:
     Example:
       pathmesh member find n1 10.1.0.11:7946
     """
-    endpoint, seconds = address if "://" in address else f"tcp://{address}", console.timeout or FIND_SECONDS
+    endpoint, seconds = address if "://" in address else f"tcp://{address}", console.timeout or FIND_TIMEOUT_SECONDS
     deadline = time.monotonic() + seconds
-    console.say(f"looking for {name} at {endpoint}")
-    while not (answer := console.client().request("PUT", f"/v1/members/{quoted(name)}/address", body={"endpoint": endpoint}).json())[
-        "connected"
-    ]:
+    console.info(f"looking for {name} at {endpoint}")
+    while not (
+        answer := console.client().request("PUT", f"/v1/members/{percent_encode(name)}/address", body={"endpoint": endpoint}).json()
+    )["connected"]:
         if time.monotonic() > deadline:
             hint = (
                 f"Check that the agent of {name} listens there and can reach this node. If {name} changed its keys while this node was "
@@ -197,7 +206,7 @@ def find(console: Console, name: str, address: str) -> None:
     if console.output == "json":
         console.json(answer)
     else:
-        console.say(f"{name} is connected")
+        console.info(f"{name} is connected")
 
 
 @click.command("split", cls=Command)
@@ -219,22 +228,22 @@ def split(console: Console, source: str | None) -> None:
             "this node has met no side that retired it", code="not-found", hint="admin nodes find it when they can talk again"
         )
     if source is not None:
-        with naming(source):
-            other_side = to_document(parse(read_document(source, own_words)))
-        if not other_side and not names_nothing(source):
+        with errors_with_filename(source):
+            other_side = to_document(parse(read_document(source, free_text_start)))
+        if not other_side and not is_dev_null(source):
             raise PathmeshError("the other side's export has no entry", code="no-section", hint="if it is empty, name /dev/null")
         merged = other_side | to_document(parse(body["text"]))
-        body["text"] = for_people(write_text({key: value for key, value in merged.items() if key not in body["removed"]}))
+        body["text"] = to_display_text(write_text({key: value for key, value in merged.items() if key not in body["removed"]}))
     if console.output == "json":
         console.json(body)
         return
     console.text(body["text"])
     if body["removed"]:
-        console.say(f"removed here: {', '.join(body['removed'])}")
+        console.info(f"removed here: {', '.join(body['removed'])}")
     if not body["removals_complete"]:
-        console.say("older removals are not listed: see `pathmesh config history`")
+        console.info("older removals are not listed: see `pathmesh config history`")
     if body["overrides"] is not None:
-        console.say("the overrides were changed here too: `pathmesh overrides show`")
+        console.info("the overrides were changed here too: `pathmesh overrides show`")
 
 
 @click.command("take-over", cls=Command)
@@ -251,15 +260,15 @@ def take_over(console: Console) -> None:
     """
     import asyncio
 
-    from agent.membership.restored_copy import take_over as replace_original
+    from agent.membership.restored_copy import replace_original as replace_original
 
     name, changed = asyncio.run(replace_original(console.settings()))
     if console.output == "json":
         console.json({"node": name, "changed": changed})
     elif changed:
-        console.say(f"This host is now {name}. Run `systemctl start pathmesh` on it, and never start the original again.")
+        console.info(f"This host is now {name}. Run `systemctl start pathmesh` on it, and never start the original again.")
     else:
-        console.say(f"{name} is not a read-only copy: nothing to change")
+        console.info(f"{name} is not a read-only copy: nothing to change")
 
 
 @click.command("anew", cls=Command)
@@ -273,16 +282,16 @@ def anew(console: Console, as_it_is: bool, dry_run: bool) -> None:
     """
     import asyncio
 
-    from agent.membership.force_new_cluster import begin_anew
+    from agent.membership.force_new_cluster import force_new_cluster
 
     settings = console.settings()
-    if not dry_run and interactive():
+    if not dry_run and is_interactive():
         click.confirm("This node leaves its cluster for good. Go on?", abort=True, err=True)
-    result = asyncio.run(begin_anew(settings, as_it_is=as_it_is, dry_run=dry_run))
+    result = asyncio.run(force_new_cluster(settings, as_it_is=as_it_is, dry_run=dry_run))
     if console.output == "json":
         console.json({**result._asdict(), "dry_run": dry_run})
         return
     outcome = f"the admin of a new cluster with {result.sections} entries" + (
-        f", without {listed(result.left_behind, 10)}" if result.left_behind else ""
+        f", without {abbreviate_list(result.left_behind, 10)}" if result.left_behind else ""
     )
-    console.say(f"dry run: {result.node} would be {outcome}" if dry_run else f"{result.node} is {outcome}; now: systemctl start pathmesh")
+    console.info(f"dry run: {result.node} would be {outcome}" if dry_run else f"{result.node} is {outcome}; now: systemctl start pathmesh")

@@ -5,27 +5,27 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Command, Group, Misuse
-from agent.cli.client import quoted
+from agent.cli.base import CliUsageError, Command, CommandGroup
+from agent.cli.client import percent_encode
 from agent.cli.commands import member_recovery
 from agent.cli.console import Console
-from agent.cli.output import Cell, Painted, Worded, age_text, short, text_of
-from agent.cli.writes import Duration, Write, check_digest, unless_done, write_options
-from store.booleans import who
+from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest
+from agent.cli.writes import Duration, WriteOptions, check_digest, succeed_if_exists, write_options
+from store.booleans import format_author
 from store.errors import PathmeshError
 
-TOKENS = "/v1/members/tokens"
-LEVEL = "/v1/cluster/level"
-LEAVE_SECONDS = 20
+TOKENS_ROUTE = "/v1/members/tokens"
+LEVEL_ROUTE = "/v1/cluster/level"
+LEAVE_WAIT_SECONDS = 20
 """How long `leave` waits for another member, unless --timeout is given."""
-ANSWER_SECONDS = 10
-PURGE_SECONDS = 120
+RESPONSE_MARGIN_SECONDS = 10
+PURGE_MARGIN_SECONDS = 120
 """Extra time for the response to `leave`, without and with --purge. A purge runs host tools, which may be slow."""
-WIDEST = 12
+MAX_REACH_COLUMNS = 12
 """The largest cluster for which `member reach` shows the full matrix."""
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def member() -> None:
     """List the nodes that belong to the cluster, begin their maintenance, or remove them."""
 
@@ -38,22 +38,22 @@ def list_members(console: Console) -> None:
     if console.output == "json":
         console.json(body)
         return
-    rows: list[list[Cell]] = []
+    rows: list[list[TableCell]] = []
     for entry in body["members"]:
-        state, liveness = str(entry.get("state", "unknown")), text_of(entry.get("liveness"))
+        state, liveness = str(entry.get("state", "unknown")), format_value(entry.get("liveness"))
         window = entry.get("maintenance") or {}
-        by = f" by {who(window['author'], window.get('person'))}" if window.get("author") else ""
-        label = Worded(f"{state} (maintenance{by})", state) if window else state
+        by = f" by {format_author(window['author'], window.get('person'))}" if window.get("author") else ""
+        label = FormattedValue(f"{state} (maintenance{by})", state) if window else state
         actor, age = str(entry.get("actor") or ""), entry.get("age_seconds")
         rows.append(
             [
                 str(entry["name"]),
-                text_of(entry.get("role")),
-                Painted(label, state),
-                Painted(liveness, liveness),
-                short(actor, 8),
-                age_text(age),
-                text_of(entry.get("endpoints")),
+                format_value(entry.get("role")),
+                ColouredCell(label, state),
+                ColouredCell(liveness, liveness),
+                short_digest(actor, 8),
+                format_age(age),
+                format_value(entry.get("endpoints")),
             ]
         )
     console.table(("MEMBER", "ROLE", "STATE", "LIVENESS", "ACTOR", "AGE", "ENDPOINTS"), rows, empty="no members")
@@ -75,9 +75,9 @@ for verb in (
 @click.argument("name")
 @write_options
 @click.pass_obj
-def retire(console: Console, name: str, write: Write) -> None:
+def retire(console: Console, name: str, write: WriteOptions) -> None:
     """Remove a member that is gone for good; what it wrote stays. To come back it has to join anew."""
-    _remove(console, name, write)
+    _retire_member(console, name, write)
 
 
 @member.command("maintenance")
@@ -86,7 +86,7 @@ def retire(console: Console, name: str, write: Write) -> None:
 @click.option("--expires", type=Duration(), metavar="D", help="End by itself after this time, for example 2h.")
 @write_options
 @click.pass_obj
-def maintenance(console: Console, name: str, state: str, expires: int | None, write: Write) -> None:
+def maintenance(console: Console, name: str, state: str, expires: int | None, write: WriteOptions) -> None:
     """Begin or end a member's maintenance: what it reports is still shown, and makes no LUN and not the cluster look bad.
 
     
@@ -94,23 +94,23 @@ def maintenance(console: Console, name: str, state: str, expires: int | None, wr
       pathmesh member maintenance n3 on --expires 2h --reason "new HBA"
     """
     if state == "off" and expires is not None:
-        raise Misuse("maintenance that ends now cannot expire: --expires goes with `on`")
+        raise CliUsageError("maintenance that ends now cannot expire: --expires goes with `on`")
     client = console.client()
     check_digest(client, write)
     body = write.body(on=state == "on", expires_seconds=expires)
-    answer = client.request("PUT", f"/v1/members/{quoted(name)}/maintenance", query=write.flags, body=body).json()
+    answer = client.request("PUT", f"/v1/members/{percent_encode(name)}/maintenance", query=write.dry_run_query, body=body).json()
     if console.output == "json":
         console.json(answer)
     elif write.dry_run:
-        console.say(f"dry run: maintenance of {name} would be {state}, nothing was written")
+        console.info(f"dry run: maintenance of {name} would be {state}, nothing was written")
     elif answer.get("edit") is None:
-        console.say(f"{name} is {'in maintenance already' if state == 'on' else 'not in maintenance'}: nothing to change")
+        console.info(f"{name} is {'in maintenance already' if state == 'on' else 'not in maintenance'}: nothing to change")
     else:
         until = (answer.get("maintenance") or {}).get("expires")
-        console.say(f"maintenance of {name} is {state}{f' until {until}' if until else ''}")
+        console.info(f"maintenance of {name} is {state}{f' until {until}' if until else ''}")
 
 
-_SEEN = {"ok": "healthy", "self": "dim", "unheard": "degraded", "unreached": "degraded", "cut": "failed", "offline": "offline"}
+_REACH_ROLES = {"ok": "healthy", "self": "dim", "unheard": "degraded", "unreached": "degraded", "cut": "failed", "offline": "offline"}
 
 
 @member.command("reach")
@@ -130,20 +130,22 @@ def reach(console: Console) -> None:
         pairs = [(str(entry["node"]), other, str(link)) for entry in body["nodes"] for other, link in (entry.get("sees") or {}).items()]
         console.table(("node", "other", "sees"), pairs)
         return
-    rows: list[list[Cell]] = []
+    rows: list[list[TableCell]] = []
     for entry in body["nodes"]:
         sees = {name: str((entry.get("sees") or {}).get(name, "unknown")) for name in names}
-        if console.verbose or len(names) <= WIDEST or any(link not in ("ok", "self") for link in sees.values()):
-            columns = names if len(names) <= WIDEST else []
-            cells: list[Cell] = [Painted("-" if sees[name] == "self" else sees[name], _SEEN.get(sees[name], "unknown")) for name in columns]
-            rows.append([str(entry["node"]), *cells, *([] if columns else [_exceptions(sees)])])
-    header = ("NODE", *names) if len(names) <= WIDEST else ("NODE", "DOES NOT SEE")
+        if console.verbose or len(names) <= MAX_REACH_COLUMNS or any(link not in ("ok", "self") for link in sees.values()):
+            columns = names if len(names) <= MAX_REACH_COLUMNS else []
+            cells: list[TableCell] = [
+                ColouredCell("-" if sees[name] == "self" else sees[name], _REACH_ROLES.get(sees[name], "unknown")) for name in columns
+            ]
+            rows.append([str(entry["node"]), *cells, *([] if columns else [_broken_links(sees)])])
+    header = ("NODE", *names) if len(names) <= MAX_REACH_COLUMNS else ("NODE", "DOES NOT SEE")
     console.table(header, rows, empty="everybody sees everybody")
     for line in body.get("problems") or ():
-        console.say(str(line))
+        console.info(str(line))
 
 
-def _exceptions(sees: dict[str, str]) -> str:
+def _broken_links(sees: dict[str, str]) -> str:
     return ", ".join(f"{name} ({link})" for name, link in sees.items() if link not in ("ok", "self")) or "-"
 
 
@@ -151,31 +153,35 @@ def _exceptions(sees: dict[str, str]) -> str:
 @click.option("--purge", is_flag=True, help="First take off what apply wrote on this host; what is in use goes when it is free.")
 @write_options
 @click.pass_obj
-def leave(console: Console, purge: bool, write: Write) -> None:
+def leave(console: Console, purge: bool, write: WriteOptions) -> None:
     """Take this node out of the cluster, and wait until another member has heard of it.
 
     What it reports counts nowhere any more. It is final: to come back the node joins anew, with new keys and an empty state directory.
     """
-    wait = max(1, int(console.timeout or LEAVE_SECONDS))
+    wait = max(1, int(console.timeout or LEAVE_WAIT_SECONDS))
     client = console.client()
-    client.timeout = wait + (PURGE_SECONDS if purge else ANSWER_SECONDS)
+    client.timeout = wait + (PURGE_MARGIN_SECONDS if purge else RESPONSE_MARGIN_SECONDS)
     check_digest(client, write)
-    answer = client.request("POST", "/v1/leave", query=write.flags, body=write.body(purge=purge, wait_seconds=min(wait, 600))).json()
+    answer = client.request(
+        "POST", "/v1/leave", query=write.dry_run_query, body=write.body(purge=purge, wait_seconds=min(wait, 600))
+    ).json()
     if console.output == "json":
         console.json(answer)
         return
     for warning in answer.get("warnings") or ():
         console.problem({"severity": "warning", "message": warning})
     if write.dry_run:
-        console.say(f"dry run: {answer['left']} would leave, nothing was written")
+        console.info(f"dry run: {answer['left']} would leave, nothing was written")
         return
     for error in (answer.get("purged") or {}).get("errors") or ():
         console.problem({"severity": "warning", **error})
     known_by = answer.get("known_by") or []
-    console.say(f"{answer['left']} has left the cluster{f' (known to {text_of(known_by[:3])})' if known_by else ''}; now stop its agent")
+    console.info(
+        f"{answer['left']} has left the cluster{f' (known to {format_value(known_by[:3])})' if known_by else ''}; now stop its agent"
+    )
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def cluster() -> None:
     """Show the feature level of the cluster, raise it after an upgrade, or begin a new cluster."""
 
@@ -187,71 +193,73 @@ cluster.add_command(member_recovery.anew)
 @click.option("--raise", "wanted", type=click.IntRange(min=1), metavar="N", help="Raise it; it is never taken back.")
 @write_options
 @click.pass_obj
-def level(console: Console, wanted: int | None, write: Write) -> None:
+def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
     """Show the feature level, and the highest that each member speaks; raise it once all members are upgraded.
 
     What that changes is said first: the LUNs whose settings become others, from what to what.
     """
     client = console.client()
     if wanted is None:
-        body = client.get(LEVEL)
+        body = client.get(LEVEL_ROUTE)
     else:
         check_digest(client, write)
-        with unless_done(console, lambda: {**client.get(LEVEL), "dry_run": write.dry_run}):
+        with succeed_if_exists(console, lambda: {**client.get(LEVEL_ROUTE), "dry_run": write.dry_run}):
             if not write.dry_run and console.output != "json":
-                _say_changes(console, client.request("PUT", LEVEL, query={"dry_run": "true"}, body=write.body(level=wanted)).json())
-            body = client.request("PUT", LEVEL, query=write.flags, body=write.body(level=wanted)).json()
+                _print_level_changes(
+                    console, client.request("PUT", LEVEL_ROUTE, query={"dry_run": "true"}, body=write.body(level=wanted)).json()
+                )
+            body = client.request("PUT", LEVEL_ROUTE, query=write.dry_run_query, body=write.body(level=wanted)).json()
     if console.output == "json":
         console.json(body)
         return
     if write.dry_run:
-        _say_changes(console, body)
-    console.table(("MEMBER", "SPEAKS"), [[str(entry["name"]), text_of(entry.get("level"))] for entry in body["members"]])
+        _print_level_changes(console, body)
+    console.table(("MEMBER", "SPEAKS"), [[str(entry["name"]), format_value(entry.get("level"))] for entry in body["members"]])
     if wanted is not None:
-        console.say(f"dry run: the level would be {wanted}, nothing was written" if write.dry_run else f"the level is {wanted} now")
+        console.info(f"dry run: the level would be {wanted}, nothing was written" if write.dry_run else f"the level is {wanted} now")
     else:
-        console.say(f"the cluster is at level {body['level']}; all members speak {body['highest']}")
+        console.info(f"the cluster is at level {body['level']}; all members speak {body['highest']}")
         if body["highest"] > body["level"]:
-            console.say(f"see what the next brings: pathmesh cluster level --raise {body['highest']} --dry-run")
+            console.info(f"see what the next brings: pathmesh cluster level --raise {body['highest']} --dry-run")
 
 
-def _say_changes(console: Console, body: Mapping[str, Any]) -> None:
+def _print_level_changes(console: Console, body: Mapping[str, Any]) -> None:
     """Print the changes that a feature level causes, one line per LUN."""
     changes = body.get("changes") or {}
     for lun in changes.get("luns") or ():
-        console.say(f"{lun.get('alias') or lun['wwid']}: {', '.join(map(_becomes, lun['settings']))}")
+        console.info(f"{lun.get('alias') or lun['wwid']}: {', '.join(map(_describe_change, lun['settings']))}")
     if changes.get("more_luns"):
-        console.say(f"and {changes['more_luns']} more LUNs")
+        console.info(f"and {changes['more_luns']} more LUNs")
     for section in changes.get("sections") or ():
-        console.say(f"{section} is in conflict: the value stays in force, not the removal")
+        console.info(f"{section} is in conflict: the value stays in force, not the removal")
     for problem in changes.get("warnings") or ():
         console.problem(problem)
 
 
-def _becomes(setting: Mapping[str, Any]) -> str:
+def _describe_change(setting: Mapping[str, Any]) -> str:
     now = setting.get("now")
     return f"{setting['option']} {setting['then']}" + ("" if now is None else f" instead of {now or 'none'}")
 
 
-def _remove(console: Console, name: str, write: Write) -> None:
+def _retire_member(console: Console, name: str, write: WriteOptions) -> None:
     client = console.client()
     check_digest(client, write)
     if write.dry_run:  # look the member up here, so that no removal request is sent at all
         target = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
         if target is None:
             raise PathmeshError(f"no member named {name!r}", code="not-found", hint="see `pathmesh member ls`")
-        console.say(f"dry run: {name} ({target.get('role')}, {target.get('state')}) would be removed, nothing was written")
+        console.info(f"dry run: {name} ({target.get('role')}, {target.get('state')}) would be removed, nothing was written")
         return
     query = {"reason": write.reason}
-    with unless_done(console, lambda: {"retired": name, "evicted": False, "dry_run": False}):
-        response = client.request("DELETE", f"/v1/members/{quoted(name)}", query=query)
+    with succeed_if_exists(console, lambda: {"retired": name, "evicted": False, "dry_run": False}):
+        response = client.request("DELETE", f"/v1/members/{percent_encode(name)}", query=query)
     if console.output == "json":
         console.json_bytes(response)
     else:
-        console.say(f"{name} is no member any more")
+        console.info(f"{name} is no member any more")
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def token() -> None:
     """Make and revoke the one-time tokens with which nodes join."""
 
@@ -274,7 +282,7 @@ def create(console: Console, ttl: int, uses: int, role: str) -> None:
     Example:
       pathmesh token create | ssh root@n2 pathmesh join -
     """
-    answer = console.client().request("POST", TOKENS, body={"ttl_seconds": ttl, "uses": uses, "role": role}).json()
+    answer = console.client().request("POST", TOKENS_ROUTE, body={"ttl_seconds": ttl, "uses": uses, "role": role}).json()
     if console.output == "json":
         console.json(answer)
     elif console.output == "tsv":
@@ -282,19 +290,19 @@ def create(console: Console, ttl: int, uses: int, role: str) -> None:
         console.table(names, [[str(answer.get(name) or "") for name in names]])
     else:
         console.lines([str(answer["token"])])
-        console.say(f"valid until {answer.get('expires')}, revoke it with: pathmesh token revoke {answer.get('id')}")
+        console.info(f"valid until {answer.get('expires')}, revoke it with: pathmesh token revoke {answer.get('id')}")
 
 
 @token.command("ls")
 @click.pass_obj
 def list_tokens(console: Console) -> None:
     """List the tokens that this node made, without their secrets."""
-    body = console.get(TOKENS)
+    body = console.get(TOKENS_ROUTE)
     if console.output == "json":
         console.json(body)
         return
     names = ("id", "role", "uses_left", "expires", "state")
-    rows = [[text_of(entry.get(name)) for name in names] for entry in body["tokens"]]
+    rows = [[format_value(entry.get(name)) for name in names] for entry in body["tokens"]]
     console.table(("ID", "ROLE", "USES LEFT", "EXPIRES", "STATE"), rows, empty="no tokens")
 
 
@@ -307,8 +315,8 @@ def revoke(console: Console, token_id: str) -> None:
         from gossip.join.tokens import JoinToken
 
         token_id = JoinToken.parse(token_id).id
-    response = console.client().request("DELETE", f"{TOKENS}/{quoted(token_id)}")
+    response = console.client().request("DELETE", f"{TOKENS_ROUTE}/{percent_encode(token_id)}")
     if console.output == "json" and response.body:
         console.json_bytes(response)
     else:
-        console.say(f"token {token_id} is revoked")
+        console.info(f"token {token_id} is revoked")

@@ -4,13 +4,13 @@ from pathlib import Path
 
 import click
 
-from agent.cli.base import Command, Misuse
+from agent.cli.base import CliUsageError, Command
 from agent.cli.client import TEXT
 from agent.cli.console import Console
 from store import atomic_file
 from store.errors import PathmeshError
 
-_DOWN = "# HELP pathmesh_up Whether the agent answered.\n# TYPE pathmesh_up gauge\npathmesh_up 0\n"
+_AGENT_DOWN_METRICS = "# HELP pathmesh_up Whether the agent answered.\n# TYPE pathmesh_up gauge\npathmesh_up 0\n"
 
 
 @click.command(cls=Command)
@@ -25,19 +25,19 @@ def metrics(console: Console, file: str | None) -> None:
       pathmesh metrics --file /var/lib/prometheus/node-exporter/pathmesh.prom
     """
     if file is not None and not file.endswith(".prom"):
-        raise Misuse(f"--file cannot be {file!r}: node_exporter reads only files whose names end in .prom")
+        raise CliUsageError(f"--file cannot be {file!r}: node_exporter reads only files whose names end in .prom")
     try:
         text = console.client().request("GET", "/metrics", accept=TEXT).text()
     except PathmeshError:
         if file is not None:
-            _write(file, _DOWN)  # stale values would keep reporting that all is well
+            _write(file, _AGENT_DOWN_METRICS)  # stale values would keep reporting that all is well
         raise
     if file is not None:
         _write(file, text)
     elif console.output == "table":
         console.text(text)
     else:
-        _samples(console, text)
+        _print_samples(console, text)
 
 
 def _write(file: str, text: str) -> None:
@@ -48,7 +48,7 @@ def _write(file: str, text: str) -> None:
         raise PathmeshError(f"{file}: cannot be written: {error.strerror}", code="failed", hint=hint) from None
 
 
-def _samples(console: Console, text: str) -> None:
+def _print_samples(console: Console, text: str) -> None:
     from prometheus_client.parser import text_string_to_metric_families
 
     samples = [sample for family in text_string_to_metric_families(text) for sample in family.samples]

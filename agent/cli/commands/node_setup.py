@@ -7,21 +7,21 @@ from typing import TYPE_CHECKING
 
 import click
 
-from agent.cli.base import Command, Group, Misuse, exits
+from agent.cli.base import CliUsageError, Command, CommandGroup, exit_with
 from agent.cli.console import Console
-from agent.cli.errors import FAILED
-from agent.cli.fast_status import serve
-from agent.cli.output import text_of
+from agent.cli.errors import EXIT_FAILED
+from agent.cli.fast_status import load_and_run_agent
+from agent.cli.output import format_value
 
 if TYPE_CHECKING:
     from agent.settings.file import Settings
 
-_address = click.option(
+_address_option = click.option(
     "--address",
     metavar="IP",
     help="The address of this host that other nodes reach; it goes into the settings file. If there are several, a terminal asks for it.",
 )
-_start = click.option(
+_start_option = click.option(
     "--start/--no-start", default=None, help="Whether to run `systemctl enable --now pathmesh`; default: a terminal asks, else not."
 )
 
@@ -29,8 +29,8 @@ _start = click.option(
 @click.command(cls=Command)
 @click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
 @click.option("--cluster", metavar="NAME", default="pathmesh", show_default=True, help="The name of the new cluster.")
-@_address
-@_start
+@_address_option
+@_start_option
 @click.pass_obj
 def init(console: Console, name: str | None, cluster: str, address: str | None, start: bool | None) -> None:
     """Make this node's keys and database, and a new cluster with it as the first admin.
@@ -40,8 +40,8 @@ def init(console: Console, name: str | None, cluster: str, address: str | None, 
       pathmesh init --name n1 --cluster san --start
     """
     settings = console.settings()
-    from agent.cli.setup.steps import set_up
-    from agent.statedir.bootstrap import init as make_cluster
+    from agent.cli.setup.steps import set_up_node
+    from agent.statedir.bootstrap import init_cluster as make_cluster
 
     node_name = name or settings.node.name
 
@@ -49,14 +49,14 @@ def init(console: Console, name: str | None, cluster: str, address: str | None, 
         make_cluster(settings, node_name, cluster)
         return f"{node_name} is the first node of cluster {cluster}"
 
-    set_up(console, settings, make, token=None, address=address, start=start)
+    set_up_node(console, settings, make, token=None, address=address, start=start)
 
 
 @click.command(cls=Command)
 @click.argument("token", nargs=-1, required=True, metavar="TOKEN")
 @click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
-@_address
-@_start
+@_address_option
+@_start_option
 @click.pass_obj
 def join(console: Console, token: tuple[str, ...], name: str | None, address: str | None, start: bool | None) -> None:
     """Make this node's keys and join the cluster that TOKEN is for; `-` reads it from standard input.
@@ -69,8 +69,8 @@ def join(console: Console, token: tuple[str, ...], name: str | None, address: st
       ssh root@n1 pathmesh token create | pathmesh join - --name n2 --start
     """
     settings = console.settings()
-    from agent.cli.setup.steps import set_up
-    from agent.statedir.bootstrap import join as join_cluster
+    from agent.cli.setup.steps import set_up_node
+    from agent.statedir.bootstrap import join_cluster as join_cluster
 
     node_name = name or settings.node.name
     text = _read_token() if token == ("-",) else " ".join(token)  # a mail client may have inserted spaces
@@ -79,26 +79,26 @@ def join(console: Console, token: tuple[str, ...], name: str | None, address: st
         reply = join_cluster(settings, text, node_name)
         return f"{node_name} has joined the cluster {reply.cluster_name} as {reply.role}, let in by {reply.sponsor}"
 
-    set_up(console, settings, make, token=text, address=address, start=start)
+    set_up_node(console, settings, make, token=text, address=address, start=start)
 
 
 def _read_token() -> str:
     """Read a token from standard input: all of a pipe or file, or from a terminal until the token is complete or a line is empty."""
-    from agent.cli.writes import interactive
-    from gossip.join.token_text import READ_CHARS, is_cut_off
-    from store.text_decoding import undecided
+    from agent.cli.writes import is_interactive
+    from gossip.join.token_text import READ_CHARS, is_truncated_token
+    from store.text_decoding import decode_partially
 
     try:
-        if not interactive():
-            return undecided(sys.stdin.buffer.read(2 * READ_CHARS))  # UTF-16 needs twice the space
+        if not is_interactive():
+            return decode_partially(sys.stdin.buffer.read(2 * READ_CHARS))  # UTF-16 needs twice the space
         click.echo("token: ", nl=False, err=True)
         text = ""
         while (line := sys.stdin.readline(READ_CHARS - len(text))).strip():
             text += line
-            if not is_cut_off(text):
+            if not is_truncated_token(text):
                 break
     except OSError as error:
-        raise Misuse(f"standard input: {error.strerror}") from None
+        raise CliUsageError(f"standard input: {error.strerror}") from None
     return text
 
 
@@ -106,10 +106,10 @@ def _read_token() -> str:
 @click.pass_obj
 def agent(console: Console) -> None:
     """Run the agent of this node in the foreground, as the systemd unit does."""
-    exits(serve(console))
+    exit_with(load_and_run_agent(console))
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def settings() -> None:
     """Check this node's settings file, and its file of CHAP credentials."""
 
@@ -122,34 +122,34 @@ def check(console: Console) -> None:
     The file of CHAP credentials is checked too, if there is one and this user may read it. Nothing of it is shown.
     """
     from agent.settings.file import DEFAULT_PATH
-    from agent.settings.file import check as check_file
-    from agent.settings.file import effective as values_of
+    from agent.settings.file import check_settings as check_file
+    from agent.settings.file import effective_settings as values_of
 
     path = Path(console.config) if console.config else None
     loaded, errors = check_file(path)
     file = str(path or DEFAULT_PATH)
     values = values_of(loaded)
-    credentials = _credentials(console, loaded.multipath.chap_file)
+    credentials = _check_chap_file(console, loaded.multipath.chap_file)
     if console.output == "json":
         problems = [*(error._asdict() for error in errors), *credentials]
         console.json({"file": file, "problems": problems, "settings": None if errors else values})
     elif console.output == "tsv" or (console.verbose and not errors):
-        rows = [(f"{table}.{name}", text_of(value)) for table, row in values.items() for name, value in row.items()]
+        rows = [(f"{table}.{name}", format_value(value)) for table, row in values.items() for name, value in row.items()]
         console.table(("SETTING", "VALUE"), rows)
     for error in errors:
         console.problem({"key": error.key, "message": f"{error.message} ({file})", "hint": error.hint})
     for problem in credentials:
         console.problem(problem)
     if errors or credentials:
-        exits(FAILED)
-    console.say(f"{file}: good" if loaded.source else f"{file}: does not exist, every setting has its default")
+        exit_with(EXIT_FAILED)
+    console.info(f"{file}: good" if loaded.source else f"{file}: does not exist, every setting has its default")
 
 
-def _credentials(console: Console, file: Path) -> list[dict[str, str]]:
+def _check_chap_file(console: Console, file: Path) -> list[dict[str, str]]:
     """Return the problems of the CHAP credentials file. If this user may not read it, which is normal, say so and skip the check."""
-    from apply.volumes.chap_file import read
+    from apply.volumes.chap_file import read_chap_file
 
     if os.access(file, os.F_OK) and not os.access(file, os.R_OK):
-        console.say(f"{file}: not checked, for this user may not read it")
+        console.info(f"{file}: not checked, for this user may not read it")
         return []
-    return [{"key": "multipath.chap_file", "message": f"{error} ({file})", "hint": ""} for error in read(file).faults]
+    return [{"key": "multipath.chap_file", "message": f"{error} ({file})", "hint": ""} for error in read_chap_file(file).errors]

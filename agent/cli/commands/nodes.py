@@ -5,12 +5,12 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Group
-from agent.cli.client import quoted
+from agent.cli.base import CommandGroup
+from agent.cli.client import percent_encode
 from agent.cli.console import Console
-from agent.cli.output import Cell, Painted, Worded, age_text, aligned, printable, size_text, text_of
-from agent.cli.screens.filters import NODE_STATES, Selection
-from agent.cli.screens.status import state_text
+from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_size, format_table, format_value, printable
+from agent.cli.screens.filters import NODE_STATES, StatusFilter
+from agent.cli.screens.status import format_cell_state
 from agent.cli.screens.watch import show_list, watch_options
 
 _PATH_ROLES = {
@@ -23,7 +23,7 @@ _PATH_ROLES = {
 }
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def node() -> None:
     """Show the nodes of the cluster, and what each sees."""
 
@@ -40,30 +40,30 @@ def list_nodes(console: Console, state: str | None, node: str | None, watch: boo
     Example:
       pathmesh node ls --state offline
     """
-    selection = Selection(state, node)
+    selection = StatusFilter(state, node)
 
     def fetch() -> dict[str, Any]:
         body = console.get("/v1/nodes")
-        selection.check(body["nodes"])
-        return {**body, "nodes": list(filter(selection.has_node, body["nodes"]))}
+        selection.require_known_node(body["nodes"])
+        return {**body, "nodes": list(filter(selection.matches_node, body["nodes"]))}
 
     header = ("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "AGE")
-    show_list(console, interval if watch else None, fetch, header, _list_rows, empty="no such node" if selection.narrows else "no nodes")
+    show_list(console, interval if watch else None, fetch, header, _list_rows, empty="no such node" if selection.is_active else "no nodes")
 
 
-def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
-    rows: list[list[Cell]] = []
+def _list_rows(body: Mapping[str, Any]) -> list[list[TableCell]]:
+    rows: list[list[TableCell]] = []
     for entry in body["nodes"]:
-        state, apply = str(entry.get("state", "unknown")), text_of((entry.get("apply") or {}).get("state"))
+        state, apply = str(entry.get("state", "unknown")), format_value((entry.get("apply") or {}).get("state"))
         rows.append(
             [
                 str(entry["node"]),
-                Painted(Worded(f"{state} (maintenance)", state) if entry.get("maintenance") else state, state),
-                text_of(entry.get("role")),
-                Painted(apply, apply),
-                text_of(entry.get("daemon")),
-                text_of(entry.get("tools_version")),
-                age_text(entry.get("age_seconds")),
+                ColouredCell(FormattedValue(f"{state} (maintenance)", state) if entry.get("maintenance") else state, state),
+                format_value(entry.get("role")),
+                ColouredCell(apply, apply),
+                format_value(entry.get("daemon")),
+                format_value(entry.get("tools_version")),
+                format_age(entry.get("age_seconds")),
             ]
         )
     return rows
@@ -75,55 +75,55 @@ def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
 def maps(console: Console, name: str | None) -> None:
     """Show the maps, path groups and paths of a node; default: the node of the agent asked."""
     node_name = name or str(console.get("/v1/status")["node"])
-    body = console.get(f"/v1/nodes/{quoted(node_name)}/maps")
+    body = console.get(f"/v1/nodes/{percent_encode(node_name)}/maps")
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
-        console.table(("node", "wwid", "alias", "state", "group", "path", "dev", "class", "checker", "dm"), list(_records(body)))
+        console.table(("node", "wwid", "alias", "state", "group", "path", "dev", "class", "checker", "dm"), list(_tsv_records(body)))
     else:
-        console.lines(_tree(console, body))
+        console.lines(_map_tree(console, body))
         if not body["maps"]:
-            console.say(f"{node_name} reports no maps")
+            console.info(f"{node_name} reports no maps")
 
 
-def _tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
+def _map_tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
     for number, entry in enumerate(body["maps"]):
         state = str(entry.get("state", "unknown"))
         array = " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry.get(name))
         words = [
             console.paint(printable(str(entry.get("alias") or entry["wwid"])), "bold"),
-            console.paint(printable(state_text(entry)), state),
+            console.paint(printable(format_cell_state(entry)), state),
             *([printable(str(entry["wwid"]))] if entry.get("alias") else []),
             *([printable(array)] if array else []),
-            *([size_text(entry["size_bytes"])] if entry.get("size_bytes") else []),
+            *([format_size(entry["size_bytes"])] if entry.get("size_bytes") else []),
         ]
         if number:
             yield ""
         yield "  ".join(words)
         for group in entry.get("path_groups") or ():
             yield f"  group {group.get('group')}"
-            rows: list[list[Cell]] = [
+            rows: list[list[TableCell]] = [
                 [
-                    text_of(path.get("dev")),
-                    Painted(text_of(path.get("class")), _PATH_ROLES.get(str(path.get("class")), "unknown")),
-                    text_of(path.get("chk")),
-                    text_of(path.get("dm")),
-                    text_of(path.get("id")),
-                    _said_of_disk(path),
+                    format_value(path.get("dev")),
+                    ColouredCell(format_value(path.get("class")), _PATH_ROLES.get(str(path.get("class")), "unknown")),
+                    format_value(path.get("chk")),
+                    format_value(path.get("dm")),
+                    format_value(path.get("id")),
+                    _describe_disk(path),
                 ]
                 for path in group.get("paths") or ()
             ]
-            yield from aligned(("",) * 6, rows, color=console.colors, indent="    ")
+            yield from format_table(("",) * 6, rows, color=console.use_color, indent="    ")
 
 
-def _said_of_disk(path: Mapping[str, Any]) -> str:
+def _describe_disk(path: Mapping[str, Any]) -> str:
     """Describe the disk behind a path. The agent reports these fields only if the paths of a map disagree."""
     number, size = path.get("lun_number"), path.get("size_bytes")
     words = [f"LUN {number}" if number is not None else "", f"serial number {path['serial']}" if path.get("serial") else ""]
-    return printable(", ".join(filter(None, [*words, str(path.get("product") or ""), size_text(size) if size else ""])))
+    return printable(", ".join(filter(None, [*words, str(path.get("product") or ""), format_size(size) if size else ""])))
 
 
-def _records(body: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
+def _tsv_records(body: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
     for entry in body["maps"]:
         head = (str(body["node"]), str(entry["wwid"]), str(entry.get("alias") or ""), str(entry.get("state", "unknown")))
         for group in entry.get("path_groups") or ():

@@ -2,15 +2,25 @@
 
 import click
 
-from agent.cli.base import Group, exits
+from agent.cli.base import CommandGroup, exit_with
 from agent.cli.client import TEXT
 from agent.cli.console import Console
-from agent.cli.errors import FAILED
-from agent.cli.writes import OVERRIDES, Write, digest_for, in_file, names_nothing, naming, read_document, report, write_options
-from apply.syntax.lexer import own_words
+from agent.cli.errors import EXIT_FAILED
+from agent.cli.writes import (
+    OVERRIDES_ROUTE,
+    WriteOptions,
+    digest_for,
+    errors_with_filename,
+    is_dev_null,
+    locate_in_file,
+    print_write_result,
+    read_document,
+    write_options,
+)
+from apply.syntax.lexer import conf_comment_start
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def overrides() -> None:
     """Show and replace the overrides: raw parts of multipath.conf, such as device sections."""
 
@@ -20,22 +30,22 @@ def overrides() -> None:
 def show(console: Console) -> None:
     """Show the overrides."""
     if console.output == "json":
-        console.json(console.get(OVERRIDES))
+        console.json(console.get(OVERRIDES_ROUTE))
         return
-    text = console.client().request("GET", OVERRIDES, accept=TEXT).text()
+    text = console.client().request("GET", OVERRIDES_ROUTE, accept=TEXT).text()
     if console.output == "tsv":
         console.table(("line", "text"), [(str(n), line) for n, line in enumerate(text.splitlines(), start=1)])
         return
     console.text(text)
     if not text:
-        console.say("there are no overrides")
+        console.info("there are no overrides")
 
 
 @overrides.command("set")
 @click.argument("source", metavar="FILE|-")
 @write_options
 @click.pass_obj
-def replace(console: Console, source: str, write: Write) -> None:
+def replace(console: Console, source: str, write: WriteOptions) -> None:
     """Replace the overrides by the text of a file, or of standard input for `-`.
 
     A text without a section does not replace one that has some: `overrides clear` removes them.
@@ -44,15 +54,15 @@ def replace(console: Console, source: str, write: Write) -> None:
     Example:
       pathmesh overrides set netapp.conf --reason "vendor's device section"
     """
-    text = read_document(source, own_words)
+    text = read_document(source, conf_comment_start)
     client = console.client()
-    digest = digest_for(client, write, OVERRIDES)
-    with naming(source):
-        if names_nothing(source):
-            response = client.request("DELETE", OVERRIDES, query=write.query, if_match=digest)
+    digest = digest_for(client, write, OVERRIDES_ROUTE)
+    with errors_with_filename(source):
+        if is_dev_null(source):
+            response = client.request("DELETE", OVERRIDES_ROUTE, query=write.query, if_match=digest)
         else:
-            response = client.request("PUT", OVERRIDES, query=write.query, body=text, if_match=digest)
-    report(console, response.json())
+            response = client.request("PUT", OVERRIDES_ROUTE, query=write.query, body=text, if_match=digest)
+    print_write_result(console, response.json())
 
 
 @overrides.command("check")
@@ -64,9 +74,9 @@ def check(console: Console, source: str) -> None:
     Errors are what multipathd would break on, and rules that hide allow-listed LUNs. Warnings are what it would ignore or change, what is
     obsolete, and what the oldest multipath-tools of a node do not know. Remarks tell which of several settings of one keyword holds.
     """
-    text = read_document(source, own_words)
-    with naming(source):
-        body = console.client().request("POST", f"{OVERRIDES}/check", body=text).json()
+    text = read_document(source, conf_comment_start)
+    with errors_with_filename(source):
+        body = console.client().request("POST", f"{OVERRIDES_ROUTE}/check", body=text).json()
     problems = body.get("problems") or []
     if console.output == "json":
         console.json(body)
@@ -75,19 +85,19 @@ def check(console: Console, source: str) -> None:
         console.table(names, [[str(problem.get(name) or "") for name in names] for problem in problems])
     else:
         for problem in problems:
-            console.problem(in_file(problem, source))
+            console.problem(locate_in_file(problem, source))
     refused = any((problem.get("severity") or "error") == "error" for problem in problems)
     if refused:
-        exits(FAILED)
-    console.say("good, with remarks" if problems else "good")
+        exit_with(EXIT_FAILED)
+    console.info("good, with remarks" if problems else "good")
 
 
 @overrides.command("clear")
 @write_options
 @click.pass_obj
-def clear(console: Console, write: Write) -> None:
+def clear(console: Console, write: WriteOptions) -> None:
     """Remove the overrides."""
     client = console.client()
-    digest = digest_for(client, write, OVERRIDES)
-    response = client.request("DELETE", OVERRIDES, query=write.query, if_match=digest)
-    report(console, response.json())
+    digest = digest_for(client, write, OVERRIDES_ROUTE)
+    response = client.request("DELETE", OVERRIDES_ROUTE, query=write.query, if_match=digest)
+    print_write_result(console, response.json())

@@ -23,15 +23,15 @@ def record(console: Console, file: Path) -> None:
     Example:
       pathmesh record /root/n1.recording
     """
-    _check_new(file)
+    _check_absent(file)
     data = console.client().request("GET", "/v1/recording", accept="application/octet-stream").body
     _write(file, data)
     if console.output == "json":
         console.json({"file": str(file), "bytes": len(data)})
-    console.say(f"{file}: {len(data):,} bytes; repeat the run with: ./scripts/simulate --replay {file}")
+    console.info(f"{file}: {len(data):,} bytes; repeat the run with: ./scripts/simulate --replay {file}")
 
 
-def _check_new(file: Path) -> None:
+def _check_absent(file: Path) -> None:
     if os.path.lexists(file):
         raise UsageError(f"{file}: exists; nothing was written", code="file-exists", hint="name another file")
 
@@ -41,17 +41,17 @@ def _write(file: Path, data: bytes) -> None:
     try:
         descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
     except FileExistsError:
-        _check_new(file)
+        _check_absent(file)
         raise
     except OSError as error:
-        raise _unwritable(file, error) from None
+        raise _write_error(file, error) from None
     try:
         with os.fdopen(descriptor, "wb") as stream:
             stream.write(data)
     except OSError as error:
         file.unlink(missing_ok=True)
-        raise _unwritable(file, error) from None
+        raise _write_error(file, error) from None
 
 
-def _unwritable(file: Path, fault: OSError) -> UsageError:
-    return UsageError(f"{file}: cannot be written: {fault.strerror}", code="file-unwritable", hint="choose another place for it")
+def _write_error(file: Path, error: OSError) -> UsageError:
+    return UsageError(f"{file}: cannot be written: {error.strerror}", code="file-unwritable", hint="choose another place for it")

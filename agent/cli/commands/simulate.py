@@ -30,10 +30,12 @@ def simulate_host(console: Console, address: str, etc_dir: Path, luns: Path, pro
     import contextlib
     import signal
 
-    from apply.simulated.server import serve
+    from apply.simulated.server import serve_simulated_host
 
     async def run() -> None:
-        serving = asyncio.ensure_future(serve(address, etc_dir, luns, program, ready=lambda: console.say(f"ready at {address}")))
+        serving = asyncio.ensure_future(
+            serve_simulated_host(address, etc_dir, luns, program, ready=lambda: console.info(f"ready at {address}"))
+        )
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, serving.cancel)

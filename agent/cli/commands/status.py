@@ -7,9 +7,9 @@ import click
 
 from agent.cli.base import Command
 from agent.cli.console import Console
-from agent.cli.screens.filters import LUN_STATES, NODE_STATES, Selection
-from agent.cli.screens.status import screen, show_selected, show_status
-from agent.cli.screens.watch import keep_showing, watch_options
+from agent.cli.screens.filters import LUN_STATES, NODE_STATES, StatusFilter
+from agent.cli.screens.status import show_filtered_status, show_status, status_screen
+from agent.cli.screens.watch import poll_and_show, watch_options
 
 
 @click.command(cls=Command)
@@ -28,16 +28,18 @@ def status(console: Console, state: str | None, node: str | None, watch: bool, i
       pathmesh status --node n3 --watch
       pathmesh status --json | jq -r .cluster_state
     """
-    selection = Selection(state, node)
+    selection = StatusFilter(state, node)
 
     def fetch() -> Any:
         document = console.get("/v1/status")
-        selection.check(document["nodes"])
+        selection.require_known_node(document["nodes"])
         return document
 
     if watch:
-        keep_showing(console, interval, fetch, partial(show_selected, console, selection), partial(screen, console, selection))
-    elif selection.narrows:
-        show_selected(console, selection, fetch())
+        poll_and_show(
+            console, interval, fetch, partial(show_filtered_status, console, selection), partial(status_screen, console, selection)
+        )
+    elif selection.is_active:
+        show_filtered_status(console, selection, fetch())
     else:
         show_status(console)

@@ -8,29 +8,29 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Group, Misuse
-from agent.cli.client import quoted
+from agent.cli.base import CliUsageError, CommandGroup
+from agent.cli.client import percent_encode
 from agent.cli.console import Console
-from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, Worded, counts_text, size_text, text_of
+from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_counts, format_size, format_value
 from agent.cli.writes import (
-    EDITS,
-    STORAGES,
-    Write,
-    assignments,
+    EDITS_ROUTE,
+    STORAGES_ROUTE,
+    WriteOptions,
+    canonical_option_name,
     digest_for,
     hint_if_exists,
-    option_name,
-    report,
+    parse_assignments,
+    print_write_result,
     section_path,
     write_options,
 )
-from store.errors import UsageError, listed
+from store.errors import UsageError, abbreviate_list
 
-ACT_SECONDS = 300.0
-_NAMED = 8
+ACTION_TIMEOUT_SECONDS = 300.0
+_MAX_LISTED = 8
 
 
-@click.group(cls=Group)
+@click.group(cls=CommandGroup)
 def storage() -> None:
     """Manage what stands on the LUNs, such as volume groups: it says which nodes should see a LUN."""
 
@@ -39,21 +39,21 @@ def storage() -> None:
 @click.pass_obj
 def list_storages(console: Console) -> None:
     """List the configured storages, and those that Proxmox VE has on LUNs."""
-    body = console.get(STORAGES)
+    body = console.get(STORAGES_ROUTE)
     proxmox = [entry for entry in console.get("/v1/storages")["storages"] if entry.get("owner") == "proxmox"]
     if console.output == "json":
         console.json(body | {"proxmox": proxmox})
         return
-    rows: list[list[Cell]] = []
+    rows: list[list[TableCell]] = []
     for entry in body["storages"]:
         options = dict(entry["options"])
         nodes, base = options.pop("nodes", "all"), options.pop("base", MISSING)
         options.pop("type", None)
         rows.append([entry["id"], entry["type"], nodes, base, " ".join(f"{k}={v}" for k, v in sorted(options.items()))])
     for entry in proxmox:
-        luns = text_of([str(lun["wwid"]) for lun in entry["luns"]])
-        owner = Worded(f"Proxmox VE's own, on {luns}", "owner=proxmox" + (f" wwids={luns}" if entry["luns"] else ""))
-        rows.append([str(entry["id"]), str(entry["type"]), text_of(entry["nodes"]), MISSING, owner])
+        luns = format_value([str(lun["wwid"]) for lun in entry["luns"]])
+        owner = FormattedValue(f"Proxmox VE's own, on {luns}", "owner=proxmox" + (f" wwids={luns}" if entry["luns"] else ""))
+        rows.append([str(entry["id"]), str(entry["type"]), format_value(entry["nodes"]), MISSING, owner])
     console.table(("STORAGE", "TYPE", "NODES", "BASE", "OPTIONS"), rows, empty="no storage is configured")
 
 
@@ -63,7 +63,7 @@ def list_storages(console: Console) -> None:
 @click.argument("options", nargs=-1, metavar="[OPTION=VALUE]...")
 @write_options
 @click.pass_obj
-def add(console: Console, type: str, storage_id: str, options: tuple[str, ...], write: Write) -> None:
+def add(console: Console, type: str, storage_id: str, options: tuple[str, ...], write: WriteOptions) -> None:
     """Add a storage under the name ID. TYPE is fc, iscsi, lvm, multipath or nvme.
 
     \b
@@ -73,11 +73,11 @@ def add(console: Console, type: str, storage_id: str, options: tuple[str, ...], 
       pathmesh storage add iscsi tgt target=iqn.2001-05.com.example:a portals=10.0.1.10,10.0.2.10 multipath=1 login=yes
     """
     client = console.client()
-    body = write.body(id=storage_id, type=type, options=assignments(options))
+    body = write.body(id=storage_id, type=type, options=parse_assignments(options))
     digest = digest_for(client, write)
     with hint_if_exists("pathmesh storage set"):
-        response = client.request("POST", STORAGES, query=write.flags, body=body, if_match=digest)
-    report(console, response.json())
+        response = client.request("POST", STORAGES_ROUTE, query=write.dry_run_query, body=body, if_match=digest)
+    print_write_result(console, response.json())
 
 
 @storage.command("set")
@@ -86,7 +86,7 @@ def add(console: Console, type: str, storage_id: str, options: tuple[str, ...], 
 @click.option("--delete", "unwanted", multiple=True, metavar="OPTION", help="Remove an option; may be repeated.")
 @write_options
 @click.pass_obj
-def set_options(console: Console, storage_id: str, options: tuple[str, ...], unwanted: tuple[str, ...], write: Write) -> None:
+def set_options(console: Console, storage_id: str, options: tuple[str, ...], unwanted: tuple[str, ...], write: WriteOptions) -> None:
     """Set or remove options of a storage; those not named stay.
 
     \b
@@ -94,24 +94,24 @@ def set_options(console: Console, storage_id: str, options: tuple[str, ...], unw
       pathmesh storage set san-lvm nodes=n1,n2,n3 --delete disable
     """
     if not options and not unwanted:
-        raise Misuse("nothing to do: give OPTION=VALUE or --delete OPTION")
+        raise CliUsageError("nothing to do: give OPTION=VALUE or --delete OPTION")
     client = console.client()
-    path = section_path(STORAGES, storage_id)
-    body = write.body(set=assignments(options), delete=[option_name(name) for name in unwanted])
-    response = client.request("PATCH", path, query=write.flags, body=body, if_match=digest_for(client, write, path))
-    report(console, response.json())
+    path = section_path(STORAGES_ROUTE, storage_id)
+    body = write.body(set=parse_assignments(options), delete=[canonical_option_name(name) for name in unwanted])
+    response = client.request("PATCH", path, query=write.dry_run_query, body=body, if_match=digest_for(client, write, path))
+    print_write_result(console, response.json())
 
 
 @storage.command("rm")
 @click.argument("storage_ids", nargs=-1, required=True, metavar="ID...")
 @write_options
 @click.pass_obj
-def remove(console: Console, storage_ids: tuple[str, ...], write: Write) -> None:
+def remove(console: Console, storage_ids: tuple[str, ...], write: WriteOptions) -> None:
     """Remove storages from the configuration, all of them in one edit or none; nothing is removed from disk."""
     client = console.client()
     body = write.body(changes=[{"key": f"storage/{name}", "remove": True} for name in dict.fromkeys(storage_ids)])
-    response = client.request("POST", EDITS, query=write.flags, body=body, if_match=digest_for(client, write))
-    report(console, response.json())
+    response = client.request("POST", EDITS_ROUTE, query=write.dry_run_query, body=body, if_match=digest_for(client, write))
+    print_write_result(console, response.json())
 
 
 @storage.command("allow")
@@ -134,10 +134,10 @@ def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str,
     if console.output == "json":
         console.json(answer)
     elif not dry_run and answer["edit"] is None:
-        console.say("nothing to change")
+        console.info("nothing to change")
     else:
-        outcome = f"{'revoked' if revoke else 'allowed'}: {text_of(answer['portals'])}"
-        console.say(f"dry run: would be {outcome}" if dry_run else outcome)
+        outcome = f"{'revoked' if revoke else 'allowed'}: {format_value(answer['portals'])}"
+        console.info(f"dry run: would be {outcome}" if dry_run else outcome)
 
 
 @storage.command("status")
@@ -153,48 +153,48 @@ def status(console: Console, storage_id: str | None) -> None:
         console.json(body if storage_id is None else entries[0])
         return
     if storage_id is None:
-        rows = [_summary(entry) for entry in entries]
+        rows = [_summary_row(entry) for entry in entries]
         console.table(("STORAGE", "TYPE", "STATE", "NODES", "BASE", "LUNS"), rows, empty="no storage is configured")
     else:
         nodes = entries[0].get("status") or {}
-        rows = [_on_node(name, nodes[name]) for name in sorted(nodes)]
+        rows = [_node_row(name, nodes[name]) for name in sorted(nodes)]
         header = ("NODE", "STATE", "SIZE", "FREE", "ACTIVE", "WHY", *(["VOLUMES"] if console.output == "tsv" else []))
         console.table(header, [row[: len(header)] for row in rows], empty=f"{storage_id} is used on no node")
         for name, node_status in sorted(nodes.items()):
             if active := (node_status.get("vg") or {}).get("active_names"):
-                console.say(f"active on {name}: {text_of(active)}")
+                console.info(f"active on {name}: {format_value(active)}")
     for entry in entries:
         for problem in entry.get("problems") or ():
             console.problem(problem)
         for finding in entry.get("findings") or () if storage_id is not None else ():
-            console.problem({**finding, "message": f"{text_of(finding['nodes'])}: {finding['message']}"})
+            console.problem({**finding, "message": f"{format_value(finding['nodes'])}: {finding['message']}"})
 
 
-def _summary(entry: Mapping[str, Any]) -> list[Cell]:
+def _summary_row(entry: Mapping[str, Any]) -> list[TableCell]:
     states = [str(lun.get("state")) for lun in entry.get("luns") or ()]
-    state = text_of(entry.get("state"))
+    state = format_value(entry.get("state"))
     return [
         str(entry["id"]),
         str(entry["type"]),
-        Painted(state, state) if entry.get("enabled", True) else Painted("disabled", "dim"),
-        "all" if entry.get("nodes") is None else text_of(entry["nodes"]),
-        text_of(entry.get("base")),
-        counts_text({state: states.count(state) for state in states}, LUN_SEVERITY),
+        ColouredCell(state, state) if entry.get("enabled", True) else ColouredCell("disabled", "dim"),
+        "all" if entry.get("nodes") is None else format_value(entry["nodes"]),
+        format_value(entry.get("base")),
+        format_counts({state: states.count(state) for state in states}, LUN_SEVERITY),
     ]
 
 
-def _on_node(name: str, node_status: Mapping[str, Any]) -> list[Cell]:
+def _node_row(name: str, node_status: Mapping[str, Any]) -> list[TableCell]:
     group, sessions = node_status.get("vg") or {}, node_status.get("sessions") or {}
     reasons, portals = [str(reason) for reason in node_status.get("reasons") or ()], sessions.get("missing") or ()
-    explanation = Worded(
-        text_of(reasons + [f"no session at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals])
+    explanation = FormattedValue(
+        format_value(reasons + [f"no session at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals])
     )
     state, size = str(node_status.get("state")), group.get("size_bytes")
     if not size:
-        return [name, Painted(state, state), MISSING, MISSING, MISSING, explanation, MISSING]
+        return [name, ColouredCell(state, state), MISSING, MISSING, MISSING, explanation, MISSING]
     free, active, count = (group.get(field) for field in ("free_bytes", "active_volumes", "volumes"))
-    sizes = size_text(size), Worded("0 B", 0) if free == 0 else size_text(free)
-    return [name, Painted(state, state), *sizes, Worded(f"{active} of {count}", active), explanation, text_of(count)]
+    sizes = format_size(size), FormattedValue("0 B", 0) if free == 0 else format_size(free)
+    return [name, ColouredCell(state, state), *sizes, FormattedValue(f"{active} of {count}", active), explanation, format_value(count)]
 
 
 @storage.command("volumes")
@@ -203,18 +203,18 @@ def _on_node(name: str, node_status: Mapping[str, Any]) -> list[Cell]:
 @click.pass_obj
 def volumes(console: Console, storage_id: str, node: str | None) -> None:
     """List the LUNs that a storage offers as volumes, and who uses them."""
-    body = console.client().get(f"/v1/storages/{quoted(storage_id)}/volumes", {"node": node})
+    body = console.client().get(f"/v1/storages/{percent_encode(storage_id)}/volumes", {"node": node})
     if console.output == "json":
         console.json(body)
         return
-    rows: list[list[Cell]] = [
+    rows: list[list[TableCell]] = [
         [
             str(entry["volid"]),
-            text_of(entry.get("alias")),
-            size_text(entry.get("size_bytes")),
-            Painted(str(entry["state"]), str(entry["state"])),
-            text_of(entry.get("used_by")),
-            text_of(
+            format_value(entry.get("alias")),
+            format_size(entry.get("size_bytes")),
+            ColouredCell(str(entry["state"]), str(entry["state"])),
+            format_value(entry.get("used_by")),
+            format_value(
                 [f"{name} {use}" for name, other in sorted(entry["nodes"].items()) if name != body["node"] for use in other["used_by"]]
             ),
         ]
@@ -244,18 +244,18 @@ def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everyt
       pathmesh storage activate san-lvm vm-100-disk-0 vm-100-disk-1
     """
     if console.output != "json":
-        _say_where_active(console, storage_id, volumes)
-    body = _act(console, storage_id, "activate", {"volumes": volumes, "all": everything}, {"dry_run": "true" if dry_run else None})
+        _print_active_elsewhere(console, storage_id, volumes)
+    body = _run_action(console, storage_id, "activate", {"volumes": volumes, "all": everything}, {"dry_run": "true" if dry_run else None})
     if console.output == "json":
         console.json(body)
         return
     if "vg" in body:
-        console.say(f"{_logical(body)} {'ready to be activated' if dry_run else 'active'} on {body['node']}")
+        console.info(f"{_volumes_phrase(body)} {'ready to be activated' if dry_run else 'active'} on {body['node']}")
         return
     console.table(("VOLUME", "DEVICE"), [[str(v["volid"]), str(v["path"])] for v in body["volumes"]], empty=f"{storage_id} has no volumes")
 
 
-def _say_where_active(console: Console, storage_id: str, volumes: tuple[str, ...]) -> None:
+def _print_active_elsewhere(console: Console, storage_id: str, volumes: tuple[str, ...]) -> None:
     """Print the other nodes on which these logical volumes are active. Without `volumes`, all logical volumes count."""
     body = console.get("/v1/storages")
     wanted = {name.rpartition("/")[2].removeprefix(f"{storage_id}:") for name in volumes}
@@ -264,7 +264,7 @@ def _say_where_active(console: Console, storage_id: str, volumes: tuple[str, ...
         active = [name for name in (node_status.get("vg") or {}).get("active_names") or () if not wanted or name in wanted]
         if active and node != body.get("node"):
             when = f" when it was last heard ({node_status['state']})" if node_status["state"] == "unknown" else ""
-            console.say(f"active on {node}{when}: {listed(active, _NAMED)}")
+            console.info(f"active on {node}{when}: {abbreviate_list(active, _MAX_LISTED)}")
 
 
 @storage.command("deactivate")
@@ -273,14 +273,14 @@ def _say_where_active(console: Console, storage_id: str, volumes: tuple[str, ...
 @click.pass_obj
 def deactivate(console: Console, storage_id: str, volumes: tuple[str, ...]) -> None:
     """Deactivate logical volumes of an lvm storage on this node: each VOLUME, or all. Those that are open stay active."""
-    body = _act(console, storage_id, "deactivate", {"volumes": volumes})
+    body = _run_action(console, storage_id, "deactivate", {"volumes": volumes})
     if console.output == "json":
         console.json(body)
     else:
-        console.say(f"{_logical(body)} not active on {body['node']}")
+        console.info(f"{_volumes_phrase(body)} not active on {body['node']}")
 
 
-def _logical(body: Mapping[str, Any]) -> str:
+def _volumes_phrase(body: Mapping[str, Any]) -> str:
     """Return the subject and verb of a sentence about the logical volumes in a response."""
     group, volumes = body["vg"], [str(name) for name in body.get("volumes") or ()]
     if not volumes:
@@ -312,17 +312,17 @@ def create_vg(console: Console, storage_id: str, dry_run: bool, ignored: tuple[s
       pathmesh storage create-vg san-lvm --ignore-node n3 --reason "n3 is switched off"
     """
     body = {"ignore_nodes": ignored, "reason": reason}
-    answer = _act(console, storage_id, "create-vg", body, {"dry_run": "true" if dry_run else None})
+    answer = _run_action(console, storage_id, "create-vg", body, {"dry_run": "true" if dry_run else None})
     if console.output == "json":
         console.json(answer)
     else:
         outcome = "could be made" if dry_run else "is made"
-        console.say(f"the volume group {answer['vg']} {outcome} on {answer['path']}")
+        console.info(f"the volume group {answer['vg']} {outcome} on {answer['path']}")
         for warning in answer.get("warnings") or ():
             console.problem(warning)
 
 
-def _act(console: Console, storage_id: str, verb: str, body: Any, query: Mapping[str, str | None] | None = None) -> Any:
+def _run_action(console: Console, storage_id: str, verb: str, body: Any, query: Mapping[str, str | None] | None = None) -> Any:
     """Ask the agent to run a storage action, with a long timeout because LVM can be slow."""
-    client = console.client(timeout=ACT_SECONDS)
-    return client.request("POST", f"/v1/storages/{quoted(storage_id)}/{verb}", query=query or {}, body=body).json()
+    client = console.client(timeout=ACTION_TIMEOUT_SECONDS)
+    return client.request("POST", f"/v1/storages/{percent_encode(storage_id)}/{verb}", query=query or {}, body=body).json()

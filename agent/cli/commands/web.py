@@ -2,13 +2,13 @@
 
 import click
 
-from agent.cli.base import Command, Misuse
-from agent.cli.client import quoted
+from agent.cli.base import CliUsageError, Command
+from agent.cli.client import percent_encode
 from agent.cli.console import Console
-from agent.cli.output import text_of
+from agent.cli.output import format_value
 
-SESSIONS = "/v1/web/sessions"
-LEAST_OWN_PORT = 1024
+WEB_SESSIONS_ROUTE = "/v1/web/sessions"
+FIRST_UNPRIVILEGED_PORT = 1024
 """Only root may listen on lower ports. That also applies to the user's end of an SSH tunnel."""
 TUNNEL_PORT = 7980
 
@@ -32,12 +32,12 @@ def web_login(console: Console) -> None:
     console.lines([url])
     address = url.removeprefix("http://").partition("/")[0]
     port = int(address.rpartition(":")[2])
-    console.say(f"it works once, within {int(body['expires_seconds']) // 60} minutes")
-    if port >= LEAST_OWN_PORT:
-        console.say(f"from another machine: ssh -L {port}:{address} {console.get('/v1/whoami')['node']}")
+    console.info(f"it works once, within {int(body['expires_seconds']) // 60} minutes")
+    if port >= FIRST_UNPRIVILEGED_PORT:
+        console.info(f"from another machine: ssh -L {port}:{address} {console.get('/v1/whoami')['node']}")
     else:
         node = console.get("/v1/whoami")["node"]
-        console.say(f"from another machine: ssh -L {TUNNEL_PORT}:{address} {node}, and in the link port {TUNNEL_PORT} instead of {port}")
+        console.info(f"from another machine: ssh -L {TUNNEL_PORT}:{address} {node}, and in the link port {TUNNEL_PORT} instead of {port}")
 
 
 @click.command("web-sessions", cls=Command)
@@ -52,23 +52,23 @@ def web_sessions(console: Console, label: str | None, end_all: bool) -> None:
       pathmesh web-sessions --end 3f9a02c1
     """
     if label is not None and end_all:
-        raise Misuse("--end and --end-all are both given: one of the two")
+        raise CliUsageError("--end and --end-all are both given: one of the two")
     client = console.client()
     if end_all:
-        body = client.request("DELETE", SESSIONS).json()
+        body = client.request("DELETE", WEB_SESSIONS_ROUTE).json()
     elif label is not None:
-        body = client.request("DELETE", f"{SESSIONS}/{quoted(label)}").json()
+        body = client.request("DELETE", f"{WEB_SESSIONS_ROUTE}/{percent_encode(label)}").json()
     else:
-        body = client.get(SESSIONS)
+        body = client.get(WEB_SESSIONS_ROUTE)
     if console.output == "json":
         console.json(body)
         return
     if "ended" in body:
         for entry in body["ended"]:
-            console.say(f"session {entry['label']} of {entry['user']} has ended")
+            console.info(f"session {entry['label']} of {entry['user']} has ended")
         if not body["ended"]:
-            console.say("no session was open")
+            console.info("no session was open")
         return
     names = ("label", "user", "began", "expires")
-    rows = [[text_of(entry.get(name)) for name in names] for entry in body["sessions"]]
+    rows = [[format_value(entry.get(name)) for name in names] for entry in body["sessions"]]
     console.table(("LABEL", "USER", "BEGAN", "EXPIRES"), rows, empty="no web sessions")

@@ -15,23 +15,23 @@ NODE_STATES = (
 """The states of a node, of its apply, and of its maps."""
 
 
-class Selection(NamedTuple):
+class StatusFilter(NamedTuple):
     """A filter by state and by node. None matches any value."""
 
     state: str | None = None
     node: str | None = None
 
     @property
-    def narrows(self) -> bool:
+    def is_active(self) -> bool:
         """Whether the filter can exclude anything."""
         return self.state is not None or self.node is not None
 
-    def check(self, nodes: Iterable[Mapping[str, Any]]) -> None:
+    def require_known_node(self, nodes: Iterable[Mapping[str, Any]]) -> None:
         """Raise `UsageError` if the selected node is not among `nodes`. An empty result would wrongly suggest that all is well."""
         if self.node is not None and all(node["node"] != self.node for node in nodes):
             raise UsageError(f"no node named {self.node!r}", code="not-found", hint="see `pathmesh node ls`")
 
-    def has_lun(self, lun: Mapping[str, Any]) -> bool:
+    def matches_lun(self, lun: Mapping[str, Any]) -> bool:
         """Return whether a LUN is in the selected state on the selected node.
 
         Without a node, the LUN's overall state or its state on any node may match. For `healthy`, only the overall state counts.
@@ -44,45 +44,45 @@ class Selection(NamedTuple):
             return cell_state != "absent" and self.state in (None, lun.get("state"))
         return self.state in (None, lun.get("state")) or (self.state != "healthy" and self.state in cells.values())
 
-    def has_node(self, node: Mapping[str, Any]) -> bool:
+    def matches_node(self, node: Mapping[str, Any]) -> bool:
         """Return whether this is the selected node, and the node, its apply or one of its maps is in the selected state.
 
         `healthy` matches only if all of them are healthy.
         """
         if self.node not in (None, node["node"]):
             return False
-        return self.state is None or (is_well(node) if self.state == "healthy" else self.state in _states(node))
+        return self.state is None or (is_node_healthy(node) if self.state == "healthy" else self.state in _states(node))
 
-    def of_status(self, document: Mapping[str, Any]) -> dict[str, Any]:
+    def filter_status(self, document: Mapping[str, Any]) -> dict[str, Any]:
         """Return the status with only the selected LUNs and nodes, and without other nodes' findings. Cluster-wide fields are kept."""
-        self.check(document["nodes"])
+        self.require_known_node(document["nodes"])
         findings = document.get("findings") or []
         return {
             **document,
-            "luns": [self.on_node(lun) for lun in document["luns"] if self.has_lun(lun)],
-            **({"subsystems": self.of_subsystems(document)} if "subsystems" in document else {}),
-            "nodes": [node for node in document["nodes"] if self.has_node(node)],
+            "luns": [self.filter_cells(lun) for lun in document["luns"] if self.matches_lun(lun)],
+            **({"subsystems": self.filter_subsystems(document)} if "subsystems" in document else {}),
+            "nodes": [node for node in document["nodes"] if self.matches_node(node)],
             "findings": [finding for finding in findings if self.node is None or not finding.get("nodes") or self.node in finding["nodes"]],
         }
 
-    def of_subsystems(self, document: Mapping[str, Any]) -> list[dict[str, Any]]:
+    def filter_subsystems(self, document: Mapping[str, Any]) -> list[dict[str, Any]]:
         """Return the selected NVMe subsystems of a status, each with its selected namespaces."""
         selected = []
         for subsystem in document.get("subsystems") or ():
-            namespaces = [self.on_node(namespace) for namespace in subsystem["namespaces"] if self.has_lun(namespace)]
-            if namespaces or self.has_lun(subsystem):
-                selected.append({**self.on_node(subsystem), "namespaces": namespaces})
+            namespaces = [self.filter_cells(namespace) for namespace in subsystem["namespaces"] if self.matches_lun(namespace)]
+            if namespaces or self.matches_lun(subsystem):
+                selected.append({**self.filter_cells(subsystem), "namespaces": namespaces})
         return selected
 
-    def on_node(self, row: Mapping[str, Any]) -> dict[str, Any]:
+    def filter_cells(self, row: Mapping[str, Any]) -> dict[str, Any]:
         """Return a LUN or a matrix row without the cells of other nodes."""
         return {**row, "nodes": {name: cell for name, cell in (row.get("nodes") or {}).items() if self.node in (None, name)}}
 
 
-EVERYTHING = Selection()
+NO_FILTER = StatusFilter()
 
 
-def is_well(node: Mapping[str, Any]) -> bool:
+def is_node_healthy(node: Mapping[str, Any]) -> bool:
     """Return whether a node is online, has applied the configuration, and has no unhealthy map."""
     return _states(node) <= {"online", "maintenance", "in-sync", "not-applicable", "healthy", "absent", "unexpected"}
 

@@ -4,10 +4,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from agent.cli.console import Console
-from agent.cli.output import Cell, Painted, age_text, aligned, one_line, size_text, text_of
+from agent.cli.output import ColouredCell, TableCell, format_age, format_size, format_table, format_value, printable_line
 from agent.cli.screens.sort_order import cell_rank
-from agent.cli.screens.status import paths_text, state_text
-from store.codes.table import told, worst_first
+from agent.cli.screens.status import format_cell_state, format_paths
+from store.codes.table import describe_code, worst_first
 
 
 def show_lun(console: Console, wwid: str, section: Mapping[str, Any] | None, health: Mapping[str, Any] | None) -> None:
@@ -18,22 +18,24 @@ def show_lun(console: Console, wwid: str, section: Mapping[str, Any] | None, hea
     options = (section or {}).get("options") or {}
     rows = sorted(options.items())
     if console.output == "tsv":
-        console.table(("kind", "node", "name", "value"), list(_records(options, health or {})))
+        console.table(("kind", "node", "name", "value"), list(_tsv_records(options, health or {})))
         return
     configured = "allow-listed" if section is not None else "not allow-listed"
     state = str((health or {}).get("state", "unknown"))
     console.lines([f"{console.paint(wwid, 'bold')}  {console.paint(state, state)}, {configured}"])
     if health is not None:
-        console.lines(_facts(health))
+        console.lines(_fact_lines(health))
     if rows:
-        console.lines(["", *aligned(("OPTION", "VALUE"), rows, color=console.colors)])
+        console.lines(["", *format_table(("OPTION", "VALUE"), rows, color=console.use_color)])
     if health is not None and health.get("nodes"):
         findings = health.get("findings") or ()
         reported_codes = {str(finding.get("code")) for finding in findings}
-        console.lines(["", *_cells(console, health["nodes"]), *_flags(health["nodes"], reported_codes), *_findings(console, findings)])
+        console.lines(
+            ["", *_node_table(console, health["nodes"]), *_flag_lines(health["nodes"], reported_codes), *_finding_lines(console, findings)]
+        )
 
 
-def _records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:
+def _tsv_records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:
     """Yield the TSV records: one per option, per fact about the LUN, and per fact about the LUN on a node."""
     for name, value in sorted(options.items()):
         yield "option", "", name, value
@@ -41,17 +43,17 @@ def _records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[
         return
     facts = ("state", "vendor", "product", "size_bytes", "device", "expected_nodes", "expected_source")
     for name in facts:
-        yield "lun", "", name, text_of(health.get(name))
+        yield "lun", "", name, format_value(health.get(name))
     for consumer in health.get("consumers") or ():
         yield "lun", "", "used_by", str(consumer.get("storage"))
     for node, cell in sorted((health.get("nodes") or {}).items()):
         paths = cell.get("paths") or {}
-        yield "node", node, "state", text_of(cell.get("state"))
-        yield "node", node, "redundancy", text_of(cell.get("redundancy"))
+        yield "node", node, "state", format_value(cell.get("state"))
+        yield "node", node, "redundancy", format_value(cell.get("redundancy"))
         for name in ("usable", "expected"):
-            yield "node", node, f"{name}_paths", text_of(paths.get(name))
+            yield "node", node, f"{name}_paths", format_value(paths.get(name))
         for name in ("queueing", "age_seconds", "reasons"):
-            yield "node", node, name, text_of(cell.get(name))
+            yield "node", node, name, format_value(cell.get(name))
         for flag in cell.get("flags") or ():
             yield "node", node, "flag", str(flag)
         for path in cell.get("missing_paths") or ():
@@ -62,19 +64,19 @@ def _records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[
             yield "node", node, "flapping_path", str(path)
 
 
-def _facts(health: Mapping[str, Any]) -> list[str]:
+def _fact_lines(health: Mapping[str, Any]) -> list[str]:
     array = " ".join(str(health[name]).strip() for name in ("vendor", "product") if health.get(name))
     used = ", ".join(f"{c.get('storage')} ({c.get('type')})" for c in health.get("consumers") or ())
-    rows: list[list[Cell]] = [
+    rows: list[list[TableCell]] = [
         ["array", array or "-"],
-        ["size", size_text(health.get("size_bytes"))],
-        ["device", text_of(health.get("device"))],
-        ["expected on", f"{text_of(health.get('expected_nodes'))} ({text_of(health.get('expected_source'))})"],
+        ["size", format_size(health.get("size_bytes"))],
+        ["device", format_value(health.get("device"))],
+        ["expected on", f"{format_value(health.get('expected_nodes'))} ({format_value(health.get('expected_source'))})"],
         ["used by", used or "-"],
     ]
     if health.get("since"):
         rows.append([f"{health.get('state')} since", f"{'before ' if health.get('since_before') else ''}{health['since']}"])
-    return aligned(("", ""), rows, color=False, indent="  ")
+    return format_table(("", ""), rows, color=False, indent="  ")
 
 
 def _reasons(cell: Mapping[str, Any]) -> list[str]:
@@ -83,41 +85,45 @@ def _reasons(cell: Mapping[str, Any]) -> list[str]:
     return [*(cell.get("reasons") or ()), *lost, *failed, *(f"flapping {path}" for path in cell.get("flapping_paths") or ())]
 
 
-def _findings(console: Console, findings: Sequence[Mapping[str, Any]]) -> list[str]:
+def _finding_lines(console: Console, findings: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return the lines for the LUN's findings and their hints."""
     lines = []
     for finding in findings:
         level = str(finding.get("severity") or "error")
-        lines.append(f"{console.paint(level, level)}: {one_line(str(finding.get('code')))}: {one_line(str(finding.get('message')))}")
+        lines.append(
+            f"{console.paint(level, level)}: {printable_line(str(finding.get('code')))}: {printable_line(str(finding.get('message')))}"
+        )
         if finding.get("hint"):
-            lines.append(f"  hint: {one_line(str(finding['hint']))}")
+            lines.append(f"  hint: {printable_line(str(finding['hint']))}")
     return ["", *lines] if lines else []
 
 
-def _flags(cells: Mapping[str, Any], known: Collection[str]) -> list[str]:
+def _flag_lines(cells: Mapping[str, Any], reported_codes: Collection[str]) -> list[str]:
     """Return a line per flag with the nodes that report it. Flags in `reported_codes` are already shown as findings and are omitted."""
     nodes_by_flag: dict[str, list[str]] = {}
     for name, cell in sorted(cells.items()):
         for flag in cell.get("flags") or ():
-            if flag not in known:
+            if flag not in reported_codes:
                 nodes_by_flag.setdefault(str(flag), []).append(name)
-    lines = [one_line(f"! on {', '.join(nodes_by_flag[flag])}: {told(flag)}") for flag in sorted(nodes_by_flag, key=worst_first)]
+    lines = [
+        printable_line(f"! on {', '.join(nodes_by_flag[flag])}: {describe_code(flag)}") for flag in sorted(nodes_by_flag, key=worst_first)
+    ]
     return ["", *lines] if lines else []
 
 
-def _cells(console: Console, cells: Mapping[str, Any]) -> list[str]:
-    rows: list[list[Cell]] = []
+def _node_table(console: Console, cells: Mapping[str, Any]) -> list[str]:
+    rows: list[list[TableCell]] = []
     for name, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
-        state, redundancy = str(cell.get("state", "unknown")), text_of(cell.get("redundancy"))
+        state, redundancy = str(cell.get("state", "unknown")), format_value(cell.get("redundancy"))
         rows.append(
             [
                 name,
-                Painted(state_text(cell), state),
-                Painted(redundancy, redundancy),
-                paths_text(cell) or "-",
-                text_of(cell.get("queueing")),
-                age_text(cell.get("age_seconds")),
+                ColouredCell(format_cell_state(cell), state),
+                ColouredCell(redundancy, redundancy),
+                format_paths(cell) or "-",
+                format_value(cell.get("queueing")),
+                format_age(cell.get("age_seconds")),
                 ", ".join(_reasons(cell)) or "-",
             ]
         )
-    return aligned(("NODE", "STATE", "REDUNDANCY", "PATHS", "QUEUEING", "AGE", "REASONS"), rows, color=console.colors)
+    return format_table(("NODE", "STATE", "REDUNDANCY", "PATHS", "QUEUEING", "AGE", "REASONS"), rows, color=console.use_color)

@@ -8,33 +8,43 @@ from itertools import accumulate
 from typing import Any
 
 from agent.cli.console import Console
-from agent.cli.output import CELL_SEVERITY, MISSING, Cell, Painted, aligned, more_nodes, one_line, printable, severity
+from agent.cli.output import (
+    CELL_SEVERITY,
+    MISSING,
+    ColouredCell,
+    TableCell,
+    format_table,
+    more_nodes_line,
+    printable,
+    printable_line,
+    severity_rank,
+)
 from agent.cli.screens.sort_order import cell_rank, lun_rank, on_last_path
-from agent.cli.screens.status import paths_text
-from agent.diagnosis.rank import LAST_PATH
+from agent.cli.screens.status import format_paths
+from agent.diagnosis.rank import LAST_PATH_LABEL
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER
-from store.codes.table import told, worst_first
+from store.codes.table import describe_code, worst_first
 
-Row = Mapping[str, Any]
+_RowJson = Mapping[str, Any]
 
-NOTHING = "no such resource"
+NO_RESOURCES_MESSAGE = "no such resource"
 NAME_WIDTH = 33
 """The length of a typical WWID. A longer name gets a line of its own, and is not truncated because commands take it as an argument."""
 _GAP = 2
-_OF_THE_DISK = frozenset({MERGED_LUNS, LUN_SHRUNK, SIZES_DIFFER})
-_SHORT = {"failed": "FAIL", "missing": "MISS", "degraded": "deg", "unknown": "?", "pending": "pend", "unexpected": "unex"}
-_SIGNS = {"*": f"*={LAST_PATH}", "(": "(...)=known last"}
-_WELL = ("unexpected", "healthy", "absent")
+_DISK_CODES = frozenset({MERGED_LUNS, LUN_SHRUNK, SIZES_DIFFER})
+_ABBREVIATIONS = {"failed": "FAIL", "missing": "MISS", "degraded": "deg", "unknown": "?", "pending": "pend", "unexpected": "unex"}
+_LEGEND = {"*": f"*={LAST_PATH_LABEL}", "(": "(...)=known last"}
+_OK_STATES = ("unexpected", "healthy", "absent")
 _TITLES = {"multipath.map": "", "nvme.subsystem": "", "multipath.apply": "apply "}
 
 
-def screen(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], max_lines: int | None = None) -> list[str]:
+def matrix_screen(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str, str], max_lines: int | None = None) -> list[str]:
     """Return the lines of the matrix. To fit into `max_lines`, the notes are dropped first, then the last rows."""
     if not rows:
-        return [NOTHING]
-    rows = sorted(rows, key=lambda row: (lun_rank(row), str(row.get("kind")), _natural(_name(row, aliases))))
+        return [NO_RESOURCES_MESSAGE]
+    rows = sorted(rows, key=lambda row: (lun_rank(row), str(row.get("kind")), _natural_key(_name(row, aliases))))
     width = console.size.columns
-    (header, *body), footer = (_whole(console, rows, aliases), []) if console.verbose else _fitted(console, rows, aliases, width)
+    (header, *body), footer = (_full_table(console, rows, aliases), []) if console.verbose else _fitted_table(console, rows, aliases, width)
     footer, notes = _wrapped(footer, width), _wrapped(_notes(rows, aliases), width)
     if max_lines is not None:
         available, needed = max_lines - 1 - len(footer), list(accumulate(map(len, body)))
@@ -45,23 +55,23 @@ def screen(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], ma
     return [*header, *(line for lines in body for line in lines), *footer, *notes]
 
 
-def _whole(console: Console, rows: Sequence[Row], aliases: Mapping[str, str]) -> list[list[str]]:
-    nodes = list(_troubles(rows))
-    table: list[list[Cell]] = [
-        [str(row.get("kind")), row["id"], aliases.get(row["id"], MISSING), _state(row), *(_cell(row["nodes"].get(n)) for n in nodes)]
+def _full_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str, str]) -> list[list[str]]:
+    nodes = list(_rank_nodes(rows))
+    table: list[list[TableCell]] = [
+        [str(row.get("kind")), row["id"], aliases.get(row["id"], MISSING), _state(row), *(_full_cell(row["nodes"].get(n)) for n in nodes)]
         for row in rows
     ]
-    return [[line] for line in aligned(("KIND", "RESOURCE", "ALIAS", "STATE", *map(printable, nodes)), table, color=console.colors)]
+    return [[line] for line in format_table(("KIND", "RESOURCE", "ALIAS", "STATE", *map(printable, nodes)), table, color=console.use_color)]
 
 
-def _fitted(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], width: int) -> tuple[list[list[str]], list[str]]:
+def _fitted_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str, str], width: int) -> tuple[list[list[str]], list[str]]:
     """Return the lines of the header and of each row, and the footer. At least one node is shown, whatever the width."""
     names = [printable(_name(row, aliases)) for row in rows]
     longest = min(NAME_WIDTH, width // 2)
     header = ["RESOURCE", "STATE"]
-    columns = [[Painted(name if len(name) <= longest else "", "") for name in names], [_state(row) for row in rows]]
+    columns = [[ColouredCell(name if len(name) <= longest else "", "") for name in names], [_state(row) for row in rows]]
     available = width - sum(_width(title, column) + _GAP for title, column in zip(header, columns, strict=True))
-    has_problems, max_title = _troubles(rows), max(available, 8)
+    has_problems, max_title = _rank_nodes(rows), max(available, 8)
     for number, node in enumerate(has_problems):
         title, column = printable(node), [_short_cell(row["nodes"].get(node)) for row in rows]
         title = title if len(title) <= max_title else f"{title[: max_title - 6]}..{title[-4:]}"
@@ -70,19 +80,19 @@ def _fitted(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], w
         available -= _width(title, column) + _GAP
         header.append(title)
         columns.append(column)
-    first, *lines = aligned(header, list(zip(*columns, strict=True)), color=console.colors)
+    first, *lines = format_table(header, list(zip(*columns, strict=True)), color=console.use_color)
     body = [[line] if len(name) <= longest else [*textwrap.wrap(name, width), line] for name, line in zip(names, lines, strict=True)]
     hidden = list(has_problems.values())[len(columns) - 2 :]
-    footer = [f"{more_nodes(len(hidden), sum(hidden))}: -v shows all, --node N one"] if hidden else []
+    footer = [f"{more_nodes_line(len(hidden), sum(hidden))}: -v shows all, --node N one"] if hidden else []
     states = {row["nodes"].get(node, {}).get("state") for node in list(has_problems)[: len(columns) - 2] for row in rows}
-    legend = [f"{abbreviation}={state}" for state, abbreviation in _SHORT.items() if state in states]
-    legend += [meaning for sign, meaning in _SIGNS.items() if any(sign in cell.text for column in columns[2:] for cell in column)]
+    legend = [f"{abbreviation}={state}" for state, abbreviation in _ABBREVIATIONS.items() if state in states]
+    legend += [meaning for sign, meaning in _LEGEND.items() if any(sign in cell.text for column in columns[2:] for cell in column)]
     if legend:
         footer.append(", ".join(legend))
     return [[first], *body], footer
 
 
-def _troubles(rows: Sequence[Row]) -> dict[str, bool]:
+def _rank_nodes(rows: Sequence[_RowJson]) -> dict[str, bool]:
     """Return for each node, in display order, whether it has problems.
 
     Nodes are sorted by fewest paths, then by most cells in the worst state, then by most marked cells.
@@ -92,32 +102,34 @@ def _troubles(rows: Sequence[Row]) -> dict[str, bool]:
     fewest = dict.fromkeys(counts, float("inf"))
     for row in rows:
         for node, cell in row["nodes"].items():
-            if cell.get("state") not in _WELL or on_last_path(cell):
+            if cell.get("state") not in _OK_STATES or on_last_path(cell):
                 fewest[node] = min(fewest[node], cell_rank(cell)[0])
-                counts[node][severity(cell.get("state"), CELL_SEVERITY)] += 1
+                counts[node][severity_rank(cell.get("state"), CELL_SEVERITY)] += 1
             elif _marks(cell):
                 counts[node][marked] += 1
-    order = sorted(counts, key=lambda node: (fewest[node], [-counts[node][rank] for rank in range(-1, marked + 1)], _natural(node), node))
+    order = sorted(
+        counts, key=lambda node: (fewest[node], [-counts[node][rank] for rank in range(-1, marked + 1)], _natural_key(node), node)
+    )
     return {node: bool(counts[node].keys() - {marked}) for node in order}
 
 
-def _natural(name: str) -> str:
+def _natural_key(name: str) -> str:
     """Return a natural sort key, so that n2 sorts before n10."""
     return re.sub(r"\d+$", lambda number: number[0].zfill(8), name)
 
 
-def _name(row: Row, aliases: Mapping[str, str]) -> str:
+def _name(row: _RowJson, aliases: Mapping[str, str]) -> str:
     kind, name = str(row.get("kind")), str(row["id"])
     title = _TITLES.get(kind, f"{kind} ")
     return title + name if title else aliases.get(name, name)
 
 
-def _state(row: Row) -> Painted:
+def _state(row: _RowJson) -> ColouredCell:
     state = str(row.get("state", "unknown"))
-    return Painted(state, state)
+    return ColouredCell(state, state)
 
 
-def _width(title: str, column: Sequence[Painted]) -> int:
+def _width(title: str, column: Sequence[ColouredCell]) -> int:
     return max(len(title), *(len(printable(cell.text)) for cell in column))
 
 
@@ -127,32 +139,32 @@ def _wrapped(lines: Sequence[str], width: int) -> list[str]:
     ]
 
 
-def _short_cell(cell: Mapping[str, Any] | None) -> Painted:
+def _short_cell(cell: Mapping[str, Any] | None) -> ColouredCell:
     """Return the compact form of a cell. A healthy cell shows only its paths. Any other state is named, since colours may be off."""
     state = str((cell or {}).get("state", "absent"))
     if cell is None or state == "absent":
-        return Painted("-", "dim")
-    text = (paths_text(cell) or "ok") if state == "healthy" else f"{_SHORT.get(state, state)} {paths_text(cell)}".rstrip()
+        return ColouredCell("-", "dim")
+    text = (format_paths(cell) or "ok") if state == "healthy" else f"{_ABBREVIATIONS.get(state, state)} {format_paths(cell)}".rstrip()
     if on_last_path(cell):
         text += "*"
     elif isinstance(cell.get("last"), Mapping):
         previous = str(cell["last"].get("state"))
-        text += f"({'ok' if previous == 'healthy' else _SHORT.get(previous, previous)})"
-    return Painted(text + ("!" if _marks(cell) else ""), "single" if on_last_path(cell) else state)
+        text += f"({'ok' if previous == 'healthy' else _ABBREVIATIONS.get(previous, previous)})"
+    return ColouredCell(text + ("!" if _marks(cell) else ""), "single" if on_last_path(cell) else state)
 
 
-def _cell(cell: Mapping[str, Any] | None) -> Cell:
+def _full_cell(cell: Mapping[str, Any] | None) -> TableCell:
     state = str((cell or {}).get("state", "absent"))
     if cell is None or state == "absent":
-        return Painted("-", "dim")
-    words = [state, paths_text(cell)]
+        return ColouredCell("-", "dim")
+    words = [state, format_paths(cell)]
     if on_last_path(cell) or (words[1] and cell.get("redundancy") == "single"):
         words.append("single")
     if _marks(cell):
         words.append("!")
     if isinstance(cell.get("last"), Mapping):
         words.append(f"(was {cell['last'].get('state')})")
-    return Painted(" ".join(word for word in words if word), state)
+    return ColouredCell(" ".join(word for word in words if word), state)
 
 
 def _flags(cell: Mapping[str, Any]) -> list[str]:
@@ -161,18 +173,18 @@ def _flags(cell: Mapping[str, Any]) -> list[str]:
 
 def _marks(cell: Mapping[str, Any]) -> list[str]:
     """Return the codes that a `!` stands for: the cell's flags, and problems with the disk that its path counts do not show."""
-    return list(dict.fromkeys([*(str(reason) for reason in cell.get("reasons") or () if reason in _OF_THE_DISK), *_flags(cell)]))
+    return list(dict.fromkeys([*(str(reason) for reason in cell.get("reasons") or () if reason in _DISK_CODES), *_flags(cell)]))
 
 
-def _notes(rows: Sequence[Row], aliases: Mapping[str, str]) -> list[str]:
+def _notes(rows: Sequence[_RowJson], aliases: Mapping[str, str]) -> list[str]:
     """Return the notes below the table, which explain each mark and list the resources and nodes that have it."""
     by_flag: dict[str, dict[str, list[str]]] = {}
     for row in rows:
-        for node, cell in sorted(row["nodes"].items(), key=lambda item: _natural(item[0])):
+        for node, cell in sorted(row["nodes"].items(), key=lambda item: _natural_key(item[0])):
             for flag in _marks(cell):
                 by_flag.setdefault(flag, {}).setdefault(_name(row, aliases), []).append(node)
     lines = []
     for flag in sorted(by_flag, key=worst_first):
-        lines += ["", one_line(f"! {told(flag)}")]
-        lines += ["  " + one_line(f"{name} on {', '.join(nodes)}") for name, nodes in sorted(by_flag[flag].items())]
+        lines += ["", printable_line(f"! {describe_code(flag)}")]
+        lines += ["  " + printable_line(f"{name} on {', '.join(nodes)}") for name, nodes in sorted(by_flag[flag].items())]
     return lines

@@ -5,45 +5,57 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from agent.cli.console import Console
-from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, age_text, aligned, counts_text, one_line, severity, size_text, text_of
+from agent.cli.output import (
+    LUN_SEVERITY,
+    MISSING,
+    ColouredCell,
+    TableCell,
+    format_age,
+    format_counts,
+    format_size,
+    format_table,
+    format_value,
+    printable_line,
+    severity_rank,
+)
 from agent.cli.screens.sort_order import cell_rank, lun_rank
-from store.errors import listed
+from store.errors import abbreviate_list
 
 SUBSYSTEMS_SHOWN = 8
 NAMESPACES_SHOWN = 8
 """How many subsystems, and namespaces per subsystem, fit the status screen. With --verbose, all are shown."""
 
-Subsystem = Mapping[str, Any]
+SubsystemJson = Mapping[str, Any]
 
 
-def status_lines(console: Console, subsystems: Sequence[Subsystem]) -> Iterator[str]:
+def nvme_status_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> Iterator[str]:
     """Yield the NVMe section of the status screen, worst first. A cluster without subsystems has no such section."""
     if not subsystems:
         return
     yield ""
-    yield f"{console.paint('NVME SUBSYSTEMS', 'bold')}  {counts_text(Counter(entry['state'] for entry in subsystems), LUN_SEVERITY)}"
+    yield f"{console.paint('NVME SUBSYSTEMS', 'bold')}  {format_counts(Counter(entry['state'] for entry in subsystems), LUN_SEVERITY)}"
     shown = _worst_first(subsystems)[: None if console.verbose else SUBSYSTEMS_SHOWN]
-    rows: list[list[Cell]] = [[_painted(entry), entry["nqn"], text_of(entry["product"])] for entry in shown]
-    for line, subsystem in zip(aligned(("",) * 3, rows, color=console.colors, indent="  "), shown, strict=True):
+    rows: list[list[TableCell]] = [[_state_cell(entry), entry["nqn"], format_value(entry["product"])] for entry in shown]
+    for line, subsystem in zip(format_table(("",) * 3, rows, color=console.use_color, indent="  "), shown, strict=True):
         yield line
-        for name, cell in _cells(subsystem):
+        for name, cell in _sorted_cells(subsystem):
             if cell["state"] != "healthy":
-                details = one_line(f"{_live_controllers(cell)} controllers live ({', '.join(cell['reasons'])})")
-                yield f"      {one_line(name)}: {console.paint(cell['state'], cell['state'])}, {details}"
-        namespaces = sorted(subsystem["namespaces"], key=lambda entry: severity(entry["state"], LUN_SEVERITY))
+                details = printable_line(f"{_live_controllers(cell)} controllers live ({', '.join(cell['reasons'])})")
+                yield f"      {printable_line(name)}: {console.paint(cell['state'], cell['state'])}, {details}"
+        namespaces = sorted(subsystem["namespaces"], key=lambda entry: severity_rank(entry["state"], LUN_SEVERITY))
         listed_namespaces = namespaces[: None if console.verbose else NAMESPACES_SHOWN]
         rows = [
-            [_painted(entry), f"namespace {entry['nsid']}", entry["wwid"], size_text(entry["size_bytes"]), _where(entry)]
+            [_state_cell(entry), f"namespace {entry['nsid']}", entry["wwid"], format_size(entry["size_bytes"]), _unhealthy_summary(entry)]
             for entry in listed_namespaces
         ]
-        yield from aligned(("",) * 5, rows, color=console.colors, indent="    ")
+        yield from format_table(("",) * 5, rows, color=console.use_color, indent="    ")
         if len(namespaces) > len(listed_namespaces):
             yield f"    and {len(namespaces) - len(listed_namespaces)} more: pathmesh status -v"
     if len(subsystems) > len(shown):
         yield f"  and {len(subsystems) - len(shown)} more: pathmesh status -v"
 
 
-def status_records(subsystems: Sequence[Subsystem]) -> Iterator[tuple[str, str, str, str]]:
+def nvme_status_records(subsystems: Sequence[SubsystemJson]) -> Iterator[tuple[str, str, str, str]]:
     """Yield the TSV records of the status: kind, name, state, and the nodes on which it is not healthy."""
     for subsystem in subsystems:
         yield "subsystem", subsystem["nqn"], subsystem["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(subsystem))
@@ -51,21 +63,32 @@ def status_records(subsystems: Sequence[Subsystem]) -> Iterator[tuple[str, str, 
             yield "namespace", namespace["wwid"], namespace["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(namespace))
 
 
-def list_lines(console: Console, subsystems: Sequence[Subsystem]) -> list[str]:
+def nvme_list_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> list[str]:
     """Return the table that `lun ls` prints below the LUNs: each subsystem, followed by its namespaces."""
-    rows: list[list[Cell]] = []
+    rows: list[list[TableCell]] = []
     for subsystem in _worst_first(subsystems):
-        nodes = text_of(sorted(subsystem["nodes"]))
-        rows.append([subsystem["nqn"], MISSING, _painted(subsystem), MISSING, text_of(subsystem["product"]), nodes])
+        nodes = format_value(sorted(subsystem["nodes"]))
+        rows.append([subsystem["nqn"], MISSING, _state_cell(subsystem), MISSING, format_value(subsystem["product"]), nodes])
         for namespace in subsystem["namespaces"]:
-            nodes = text_of(sorted(namespace["nodes"]))
+            nodes = format_value(sorted(namespace["nodes"]))
             rows.append(
-                [f"  {namespace['wwid']}", str(namespace["nsid"]), _painted(namespace), size_text(namespace["size_bytes"]), MISSING, nodes]
+                [
+                    f"  {namespace['wwid']}",
+                    str(namespace["nsid"]),
+                    _state_cell(namespace),
+                    format_size(namespace["size_bytes"]),
+                    MISSING,
+                    nodes,
+                ]
             )
-    return aligned(("NVME SUBSYSTEM / NAMESPACE", "NSID", "STATE", "SIZE", "ARRAY", "NODES"), rows, color=console.colors) if rows else []
+    return (
+        format_table(("NVME SUBSYSTEM / NAMESPACE", "NSID", "STATE", "SIZE", "ARRAY", "NODES"), rows, color=console.use_color)
+        if rows
+        else []
+    )
 
 
-def show_subsystem(console: Console, subsystem: Subsystem) -> None:
+def show_subsystem(console: Console, subsystem: SubsystemJson) -> None:
     """Print one subsystem for `lun show`, with its controllers and namespaces on every node."""
     if console.output == "json":
         console.json({"wwid": subsystem["wwid"], "options": None, "health": subsystem})
@@ -75,21 +98,21 @@ def show_subsystem(console: Console, subsystem: Subsystem) -> None:
         console.lines(_show_lines(console, subsystem))
 
 
-def _show_lines(console: Console, subsystem: Subsystem) -> Iterator[str]:
+def _show_lines(console: Console, subsystem: SubsystemJson) -> Iterator[str]:
     state = subsystem["state"]
-    yield f"{console.paint(one_line(subsystem['nqn']), 'bold')}  {console.paint(state, state)}, native NVMe subsystem"
-    facts = [["array", text_of(subsystem["product"])], ["serial", text_of(subsystem["serial"])]]
+    yield f"{console.paint(printable_line(subsystem['nqn']), 'bold')}  {console.paint(state, state)}, native NVMe subsystem"
+    facts = [["array", format_value(subsystem["product"])], ["serial", format_value(subsystem["serial"])]]
     if subsystem.get("since"):
         facts.append([f"{state} since", f"{'before ' if subsystem.get('since_before') else ''}{subsystem['since']}"])
-    yield from aligned(("", ""), facts, color=False, indent="  ")
-    cells = _cells(subsystem)
-    nodes: list[list[Cell]] = [
-        [name, _painted(cell), _live_controllers(cell), age_text(cell["age_seconds"]), ", ".join(cell["reasons"]) or MISSING]
+    yield from format_table(("", ""), facts, color=False, indent="  ")
+    cells = _sorted_cells(subsystem)
+    nodes: list[list[TableCell]] = [
+        [name, _state_cell(cell), _live_controllers(cell), format_age(cell["age_seconds"]), ", ".join(cell["reasons"]) or MISSING]
         for name, cell in cells
     ]
-    controllers: list[list[Cell]] = [[name, *controller] for name, cell in cells for controller in _controllers(cell)]
-    namespaces: list[list[Cell]] = [
-        [str(namespace["nsid"]), namespace["wwid"], size_text(namespace["size_bytes"]), name, _painted(cell), _path_states(cell)]
+    controllers: list[list[TableCell]] = [[name, *controller] for name, cell in cells for controller in _controllers(cell)]
+    namespaces: list[list[TableCell]] = [
+        [str(namespace["nsid"]), namespace["wwid"], format_size(namespace["size_bytes"]), name, _state_cell(cell), _path_states(cell)]
         for namespace in subsystem["namespaces"]
         for name, cell in namespace["nodes"].items()
     ]
@@ -99,25 +122,28 @@ def _show_lines(console: Console, subsystem: Subsystem) -> Iterator[str]:
         (("NSID", "NAMESPACE", "SIZE", "NODE", "STATE", "PATHS"), namespaces),
     ):
         if rows:
-            yield from ("", *aligned(header, rows, color=console.colors))
+            yield from ("", *format_table(header, rows, color=console.use_color))
     for name, cell in cells:
         total = cell["namespace_count"] + cell["lost_namespace_count"]
         if (omitted := total - sum(name in namespace["nodes"] for namespace in subsystem["namespaces"])) > 0:
-            yield one_line(f"{name} checks {omitted} more namespaces, which are not listed.")
+            yield printable_line(f"{name} checks {omitted} more namespaces, which are not listed.")
     if subsystem["findings"]:
         yield ""
     for finding in subsystem["findings"]:
-        yield f"{console.paint(finding['severity'], finding['severity'])}: {one_line(finding['code'])}: {one_line(finding['message'])}"
+        yield (
+            f"{console.paint(finding['severity'], finding['severity'])}: "
+            f"{printable_line(finding['code'])}: {printable_line(finding['message'])}"
+        )
         if finding.get("hint"):
-            yield f"  hint: {one_line(finding['hint'])}"
+            yield f"  hint: {printable_line(finding['hint'])}"
 
 
-def _show_records(subsystem: Subsystem) -> Iterator[tuple[str, str, str, str]]:
+def _show_records(subsystem: SubsystemJson) -> Iterator[tuple[str, str, str, str]]:
     for member in ("nqn", "state", "product", "serial"):
-        yield "subsystem", "", member, text_of(subsystem[member])
+        yield "subsystem", "", member, format_value(subsystem[member])
     for name, cell in sorted(subsystem["nodes"].items()):
         for member in ("state", "redundancy", "queueing", "age_seconds", "reasons"):
-            yield "node", name, member, text_of(cell[member])
+            yield "node", name, member, format_value(cell[member])
         for identity, state in _controllers(cell):
             yield "controller", name, identity, state
     for namespace in subsystem["namespaces"]:
@@ -125,16 +151,16 @@ def _show_records(subsystem: Subsystem) -> Iterator[tuple[str, str, str, str]]:
             yield "namespace", name, namespace["wwid"], cell["state"]
 
 
-def _worst_first(subsystems: Sequence[Subsystem]) -> list[Subsystem]:
+def _worst_first(subsystems: Sequence[SubsystemJson]) -> list[SubsystemJson]:
     return sorted(subsystems, key=lambda subsystem: (lun_rank(subsystem), subsystem["nqn"]))
 
 
-def _cells(subsystem: Subsystem) -> list[tuple[str, Mapping[str, Any]]]:
+def _sorted_cells(subsystem: SubsystemJson) -> list[tuple[str, Mapping[str, Any]]]:
     return sorted(subsystem["nodes"].items(), key=lambda item: (cell_rank(item[1]), item[0]))
 
 
-def _painted(entry: Mapping[str, Any]) -> Painted:
-    return Painted(entry["state"], entry["state"])
+def _state_cell(entry: Mapping[str, Any]) -> ColouredCell:
+    return ColouredCell(entry["state"], entry["state"])
 
 
 def _controllers(cell: Mapping[str, Any]) -> list[tuple[str, str]]:
@@ -157,8 +183,8 @@ def _unhealthy(entry: Mapping[str, Any]) -> list[tuple[str, str]]:
     return sorted((name, cell["state"]) for name, cell in entry["nodes"].items() if cell["state"] != "healthy")
 
 
-def _where(namespace: Mapping[str, Any]) -> str:
+def _unhealthy_summary(namespace: Mapping[str, Any]) -> str:
     nodes: dict[str, list[str]] = {}
     for name, state in _unhealthy(namespace):
         nodes.setdefault(state, []).append(name)
-    return "; ".join(f"{state} on {listed(names, 3)}" for state, names in nodes.items())
+    return "; ".join(f"{state} on {abbreviate_list(names, 3)}" for state, names in nodes.items())

@@ -3,13 +3,13 @@
 from collections.abc import Mapping
 from typing import Any
 
-from agent.cli.output import CELL_SEVERITY, LUN_SEVERITY, severity
-from agent.diagnosis.rank import DOWN, PLENTY, is_last_path, paths_rank
+from agent.cli.output import CELL_SEVERITY, LUN_SEVERITY, severity_rank
+from agent.diagnosis.rank import RANK_DOWN, RANK_OK, is_last_path, paths_rank
 
 
 def on_last_path(cell: Mapping[str, Any]) -> bool:
     """Return whether a map has exactly one usable path, whether or not an admin has accepted that."""
-    return is_last_path(*_read(cell))
+    return is_last_path(*_state_and_paths(cell))
 
 
 def last_path_nodes(lun: Mapping[str, Any]) -> list[str]:
@@ -19,21 +19,21 @@ def last_path_nodes(lun: Mapping[str, Any]) -> list[str]:
 
 def cell_rank(cell: Mapping[str, Any]) -> tuple[float, int]:
     """Return a key that sorts the worst cell first."""
-    state_rank = severity(cell.get("state"), CELL_SEVERITY)
-    return _rank(state_rank, CELL_SEVERITY.index("degraded"), paths_rank(*_read(cell)))
+    state_rank = severity_rank(cell.get("state"), CELL_SEVERITY)
+    return _sort_key(state_rank, CELL_SEVERITY.index("degraded"), paths_rank(*_state_and_paths(cell)))
 
 
 def lun_rank(lun: Mapping[str, Any]) -> tuple[float, int]:
     """Return a key that sorts the worst LUN, or other matrix row, first."""
-    ranks = (paths_rank(*_read(cell)) for cell in (lun.get("nodes") or {}).values())
-    fewest = min((rank for rank in ranks if rank != DOWN), default=PLENTY)  # the row's state shows whether a missing map matters
-    return _rank(severity(lun.get("state"), LUN_SEVERITY), LUN_SEVERITY.index("degraded"), fewest)
+    ranks = (paths_rank(*_state_and_paths(cell)) for cell in (lun.get("nodes") or {}).values())
+    fewest = min((rank for rank in ranks if rank != RANK_DOWN), default=RANK_OK)  # the row's state shows whether a missing map matters
+    return _sort_key(severity_rank(lun.get("state"), LUN_SEVERITY), LUN_SEVERITY.index("degraded"), fewest)
 
 
-def _rank(state_rank: int, degraded: int, left: float) -> tuple[float, int]:
-    return (DOWN if state_rank < degraded else left), state_rank
+def _sort_key(state_rank: int, degraded: int, usable: float) -> tuple[float, int]:
+    return (RANK_DOWN if state_rank < degraded else usable), state_rank
 
 
-def _read(cell: Mapping[str, Any]) -> tuple[object, object]:
+def _state_and_paths(cell: Mapping[str, Any]) -> tuple[object, object]:
     paths = cell.get("paths")
     return cell.get("state"), paths.get("usable") if isinstance(paths, Mapping) else None

@@ -10,23 +10,23 @@ import click
 
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.output import Cell, aligned, clipped, one_line
+from agent.cli.output import TableCell, clip_line, format_table, printable_line
 
-F = TypeVar("F", bound=Callable[..., Any])
-Seen = TypeVar("Seen")
+_WatchCommand = TypeVar("_WatchCommand", bound=Callable[..., Any])
+_Result = TypeVar("_Result")
 
 CLEAR, HOME, CLEAR_LINE, CLEAR_BELOW = "\x1b[2J", "\x1b[H", "\x1b[K", "\x1b[0J"
 WRAP_OFF, WRAP_ON = "\x1b[?7l", "\x1b[?7h"
-_CLOCKS = frozenset({"age_seconds", "generated", "observed_at"})
+_TIME_FIELDS = frozenset({"age_seconds", "generated", "observed_at"})
 
 
-def _number(ctx: click.Context, param: click.Parameter, value: float) -> float:
+def _reject_nan(ctx: click.Context, param: click.Parameter, value: float) -> float:
     if str(value) == "nan":  # NaN passes every range check
         raise click.BadParameter("'nan' is no number", ctx, param)
     return value
 
 
-def watch_options(command: F) -> F:
+def watch_options(command: _WatchCommand) -> _WatchCommand:
     """Add --watch and --interval to a command."""
     watching = click.option("--watch", is_flag=True, help="Show it again and again, in place on a terminal, until Ctrl-C.")
     interval = click.option(
@@ -35,43 +35,47 @@ def watch_options(command: F) -> F:
         default=2.0,
         show_default=True,
         metavar="SECONDS",
-        callback=_number,
+        callback=_reject_nan,
         help="How often --watch looks.",
     )
     return watching(interval(command))
 
 
-def keep_showing(
-    console: Console, interval: float, look: Callable[[], Seen], show: Callable[[Seen], None], frame: Callable[[Seen, int], Iterable[str]]
+def poll_and_show(
+    console: Console,
+    interval: float,
+    fetch: Callable[[], _Result],
+    show: Callable[[_Result], None],
+    frame: Callable[[_Result, int], Iterable[str]],
 ) -> None:
     """Poll `fetch` and show its result until Ctrl-C. If the agent goes away after its first answer, wait for it to return.
 
     `show` prints a result as it would appear without --watch. `frame` returns the lines for a terminal, given how many lines fit.
     """
-    polls = _looks(look(), look, interval)
+    polls = _poll(fetch(), fetch, interval)
     with suppress(KeyboardInterrupt):
         if console.output == "table" and sys.stdout.isatty():
-            _in_place(console, polls, frame)
+            _redraw_in_place(console, polls, frame)
         else:
-            _each_change(console, polls, show)
+            _print_changes(console, polls, show)
 
 
 def show_list(
     console: Console,
     interval: float | None,
-    look: Callable[[], Seen],
+    fetch: Callable[[], _Result],
     header: Sequence[str],
-    rows: Callable[[Seen], Sequence[Sequence[Cell]]],
+    rows: Callable[[_Result], Sequence[Sequence[TableCell]]],
     *,
     empty: str,
-    below: Callable[[Seen], Sequence[str]] = lambda _: (),
+    below: Callable[[_Result], Sequence[str]] = lambda _: (),
 ) -> None:
     """Show the result of `fetch` as JSON, or its `rows` as a table. With an `interval`, repeat until Ctrl-C.
 
     `empty` is the message for no rows. `below` returns the lines of a second table, which is left out of TSV output.
     """
 
-    def show(result: Seen) -> None:
+    def show(result: _Result) -> None:
         if console.output == "json":
             console.json(result)
         elif console.output == "table" and below(result):
@@ -79,36 +83,36 @@ def show_list(
         else:
             console.table(header, rows(result), empty=empty)
 
-    def frame(result: Seen, _: int) -> list[str]:
-        first, second = aligned(header, table_rows, color=console.colors) if (table_rows := rows(result)) else [], below(result)
+    def frame(result: _Result, _: int) -> list[str]:
+        first, second = format_table(header, table_rows, color=console.use_color) if (table_rows := rows(result)) else [], below(result)
         return [*first, *([""] if first and second else []), *second] or [empty]
 
     if interval is None:
-        show(look())
+        show(fetch())
     else:
-        keep_showing(console, interval, look, show, frame)
+        poll_and_show(console, interval, fetch, show, frame)
 
 
-def _looks(seen: Seen, look: Callable[[], Seen], interval: float) -> Iterator[tuple[Seen, str]]:
+def _poll(result: _Result, fetch: Callable[[], _Result], interval: float) -> Iterator[tuple[_Result, str]]:
     """Yield, once per interval, the latest result and the error message of the last poll (empty if it succeeded)."""
     failure = ""
     while True:
-        yield seen, failure
+        yield result, failure
         time.sleep(interval)
         try:
-            seen, failure = look(), ""
+            result, failure = fetch(), ""
         except (AgentUnreachable, ApiError) as error:
             if isinstance(error, ApiError) and error.status < 500:
                 raise
-            failure = one_line(error.message)
+            failure = printable_line(error.message)
 
 
-def _in_place(console: Console, looks: Iterable[tuple[Seen, str]], frame: Callable[[Seen, int], Iterable[str]]) -> None:
+def _redraw_in_place(console: Console, polls: Iterable[tuple[_Result, str]], frame: Callable[[_Result, int], Iterable[str]]) -> None:
     """Draw each frame over the previous one. Lines that do not fit are replaced by a count, so that the screen never scrolls."""
     updated_at = ""
     try:
         click.echo(WRAP_OFF + CLEAR, nl=False, color=True)
-        for result, failure in looks:
+        for result, failure in polls:
             width, height = console.size
             max_lines = max(height, 4) - 2
             lines = list(frame(result, max_lines))
@@ -117,26 +121,26 @@ def _in_place(console: Console, looks: Iterable[tuple[Seen, str]], frame: Callab
             updated_at = updated_at if failure else time.strftime("%H:%M:%S")
             lines.append(console.paint(f"OLD, as of {updated_at}: {failure}", "failed") if failure else f"{updated_at}, Ctrl-C ends")
             # Clear before writing: clearing after a line of full width would erase its last character.
-            click.echo(HOME + "".join(f"{CLEAR_LINE}{clipped(line, width)}\n" for line in lines) + CLEAR_BELOW, nl=False, color=True)
+            click.echo(HOME + "".join(f"{CLEAR_LINE}{clip_line(line, width)}\n" for line in lines) + CLEAR_BELOW, nl=False, color=True)
     finally:
         click.echo(WRAP_ON, nl=False, color=True)
 
 
-def _each_change(console: Console, looks: Iterable[tuple[Seen, str]], show: Callable[[Seen], None]) -> None:
+def _print_changes(console: Console, polls: Iterable[tuple[_Result, str]], show: Callable[[_Result], None]) -> None:
     previous, reported_failure = None, ""
-    for result, failure in looks:
+    for result, failure in polls:
         if failure != reported_failure:
-            console.say(f"{failure}; trying again" if failure else "the agent answers again")
+            console.info(f"{failure}; trying again" if failure else "the agent answers again")
             reported_failure = failure
-        if (content := _timeless(result)) != previous:
+        if (content := _without_times(result)) != previous:
             console.lines([""] if previous is not None and console.output == "table" else [])
             show(result)
             sys.stdout.flush()
             previous = content
 
 
-def _timeless(value: Any) -> Any:
+def _without_times(value: Any) -> Any:
     """Return a document without the fields that change through the passage of time alone."""
     if isinstance(value, dict):
-        return {name: _timeless(item) for name, item in value.items() if name not in _CLOCKS}
-    return [_timeless(item) for item in value] if isinstance(value, list | tuple) else value
+        return {name: _without_times(item) for name, item in value.items() if name not in _TIME_FIELDS}
+    return [_without_times(item) for item in value] if isinstance(value, list | tuple) else value

@@ -4,61 +4,63 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 
 import click
 
-from agent.cli.base import Misuse
+from agent.cli.base import CliUsageError
 from agent.cli.setup.terminal import Terminal
 from agent.settings.file import GossipSettings
-from agent.settings.own_addresses import Address, accepts, at, host_of, present, reachable
+from agent.settings.own_addresses import InterfaceAddress, external_addresses, host_of, interface_addresses, listens_on, with_host
 from agent.settings.value_types import WILDCARDS
 
 
-def is_open(gossip: GossipSettings) -> bool:
+def is_address_ambiguous(gossip: GossipSettings) -> bool:
     """Return whether the host has several usable addresses and the settings do not select one."""
-    return gossip.advertise is None and len(reachable(gossip.listen)) > 1
+    return gossip.advertise is None and len(external_addresses(gossip.listen)) > 1
 
 
-def choose(gossip: GossipSettings, given: str | None, terminal: Terminal | None) -> dict[str, str]:
+def choose_address(gossip: GossipSettings, given: str | None, terminal: Terminal | None) -> dict[str, str]:
     """Return the `[gossip]` settings to add so that the chosen address persists.
 
     Raises `CliUsageError` if the given address is invalid, or if none was chosen.
     """
-    ip = _asked(reachable(gossip.listen), terminal) if given is None else _checked(gossip, given)
+    ip = _prompt_for_address(external_addresses(gossip.listen), terminal) if given is None else _validate_address(gossip, given)
     pairs = {"advertise": (gossip.advertise, gossip.listen), "join_advertise": (gossip.join_advertise, gossip.join_listen)}
     return {
-        name: at(ip, listen)
+        name: with_host(ip, listen)
         for name, (configured, listen) in pairs.items()
-        if not configured and host_of(listen) in WILDCARDS and accepts(listen, ip)
+        if not configured and host_of(listen) in WILDCARDS and listens_on(listen, ip)
     }
 
 
-def _checked(gossip: GossipSettings, given: str) -> IPv4Address | IPv6Address:
-    available = f"this host has {_listed(reachable('tcp://[::]:0')) or 'none that others reach'}"
+def _validate_address(gossip: GossipSettings, given: str) -> IPv4Address | IPv6Address:
+    available = f"this host has {_format_addresses(external_addresses('tcp://[::]:0')) or 'none that others reach'}"
     advice = "a name, or the address of a relay, is set as gossip.advertise"
     try:
         ip = ip_address(given.strip("[]"))
     except ValueError:
-        raise Misuse(f"--address {given!r} is no IP address without a port: {available}; {advice}") from None
+        raise CliUsageError(f"--address {given!r} is no IP address without a port: {available}; {advice}") from None
     if gossip.advertise is not None:
-        if at(ip, gossip.advertise) != gossip.advertise:
-            raise Misuse(f"--address {given} differs from the setting gossip.advertise, {gossip.advertise}: leave one of them out")
-    elif not ip.is_loopback and ip not in {address.ip for address in present()}:
-        raise Misuse(f"--address {given} is on no interface that is up: {available}; {advice}")
-    elif not accepts(gossip.listen, ip):
-        raise Misuse(f"--address {given} is not listened at: change the setting gossip.listen, which is {gossip.listen}")
+        if with_host(ip, gossip.advertise) != gossip.advertise:
+            raise CliUsageError(f"--address {given} differs from the setting gossip.advertise, {gossip.advertise}: leave one of them out")
+    elif not ip.is_loopback and ip not in {address.ip for address in interface_addresses()}:
+        raise CliUsageError(f"--address {given} is on no interface that is up: {available}; {advice}")
+    elif not listens_on(gossip.listen, ip):
+        raise CliUsageError(f"--address {given} is not listened at: change the setting gossip.listen, which is {gossip.listen}")
     return ip
 
 
-def _asked(addresses: list[Address], terminal: Terminal | None) -> IPv4Address | IPv6Address:
+def _prompt_for_address(addresses: list[InterfaceAddress], terminal: Terminal | None) -> IPv4Address | IPv6Address:
     if terminal is not None:
         click.echo("this host has several addresses:", err=True)
         choices = {}
         for number, address in enumerate(addresses, 1):
-            click.echo(f"  {number}  {_listed([address])}", err=True)
+            click.echo(f"  {number}  {_format_addresses([address])}", err=True)
             choices[str(number)] = choices[str(address.ip)] = address.ip
         while (answer := terminal.ask(f"at which one do the other nodes reach it? [1-{len(addresses)}] ")) is not None:
             if answer in choices:
                 return choices[answer]
-    raise Misuse(f"this host has several addresses: {_listed(addresses)}; name the one that other nodes reach with --address")
+    raise CliUsageError(
+        f"this host has several addresses: {_format_addresses(addresses)}; name the one that other nodes reach with --address"
+    )
 
 
-def _listed(addresses: list[Address]) -> str:
+def _format_addresses(addresses: list[InterfaceAddress]) -> str:
     return ", ".join(f"{address.ip} ({address.interface})" for address in addresses)

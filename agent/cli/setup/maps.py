@@ -5,15 +5,15 @@ from collections.abc import Iterator
 
 from agent.settings.file import MultipathSettings
 from apply.multipathd.client import MultipathdClient, MultipathdError
-from store.errors import listed
+from store.errors import abbreviate_list
 
-ANSWER_SECONDS = 2.0
-MOST_NAMED = 8
+_REPLY_TIMEOUT_SECONDS = 2.0
+_MAX_MAPS_LISTED = 8
 
 
-def outlook(settings: MultipathSettings, *, joined: bool) -> Iterator[str]:
+def preview_map_changes(settings: MultipathSettings, *, joined: bool) -> Iterator[str]:
     """Yield the lines of the preview. A node that has `joined` will get a configuration it does not know yet. A new cluster has none."""
-    client = MultipathdClient(settings.socket, settings.program, ANSWER_SECONDS)
+    client = MultipathdClient(settings.socket, settings.program, _REPLY_TIMEOUT_SECONDS)
     try:
         reply = asyncio.run(client.ask('show maps raw format "%w|%n"'))
     except MultipathdError as error:
@@ -23,7 +23,7 @@ def outlook(settings: MultipathSettings, *, joined: bool) -> Iterator[str]:
         if not names:
             yield "this host has no maps; the agent makes one of each LUN that it sees and that the cluster configures"
             return
-        yield f"maps of this host: {listed(names, MOST_NAMED)}"
+        yield f"maps of this host: {abbreviate_list(names, _MAX_MAPS_LISTED)}"
     if joined:
         yield "as soon as the agent starts it applies the cluster's configuration (`pathmesh config show` on a member):"
     else:

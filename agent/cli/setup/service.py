@@ -9,42 +9,42 @@ from agent.settings import file
 from store.codes.cluster import AGENT_UNREACHABLE
 from store.errors import UnavailableError
 
-COMMAND = "systemctl enable --now pathmesh"
-BOOTED = Path("/run/systemd/system")
+ENABLE_COMMAND = "systemctl enable --now pathmesh"
+SYSTEMD_RUNTIME_DIR = Path("/run/systemd/system")
 """This directory exists if the host was booted with systemd (sd_booted(3))."""
-OFFER_SECONDS = 20
+PROMPT_TIMEOUT_SECONDS = 20
 """Timeout of the prompt. A script that runs on a terminal never answers and must not hang."""
 SYSTEMCTL_SECONDS = 120
 """Timeout for `systemctl`. It exceeds the unit's TimeoutStartSec."""
 
 
-def hindrance(settings: file.Settings) -> str:
+def start_blocker(settings: file.Settings) -> str:
     """Return the reason why the unit cannot be started for this node, or an empty string if it can."""
     if settings.source is not None and settings.source.resolve() != file.DEFAULT_PATH.resolve():
         return f"the unit reads {file.DEFAULT_PATH}, not {settings.source}"
-    if not BOOTED.is_dir():
+    if not SYSTEMD_RUNTIME_DIR.is_dir():
         return "systemd does not run this host"
     if geteuid() != 0:
         return "only root may start the unit"
-    return _failure("systemctl cat pathmesh")
+    return _try_command("systemctl cat pathmesh")
 
 
-def offer(settings: file.Settings, terminal: Terminal) -> bool:
+def confirm_start(settings: file.Settings, terminal: Terminal) -> bool:
     """Ask whether to start the unit. Lines that were typed or pasted ahead are meant for the shell and do not count as an answer."""
-    if hindrance(settings) or terminal.has_line():
+    if start_blocker(settings) or terminal.has_line():
         return False
-    answer = terminal.ask(f"run `{COMMAND}` now? [y/N, no after {OFFER_SECONDS} s] ", OFFER_SECONDS)
+    answer = terminal.ask(f"run `{ENABLE_COMMAND}` now? [y/N, no after {PROMPT_TIMEOUT_SECONDS} s] ", PROMPT_TIMEOUT_SECONDS)
     return (answer or "").lower() in ("y", "yes")
 
 
-def start() -> None:
+def start_unit() -> None:
     """Enable and start the unit. Raises `UnavailableError` on failure, or if systemd skipped the unit and reported success."""
-    if failure := _failure(COMMAND) or _failure("systemctl is-active pathmesh"):
-        hint = f"`systemctl status pathmesh` says why; then: {COMMAND}"
+    if failure := _try_command(ENABLE_COMMAND) or _try_command("systemctl is-active pathmesh"):
+        hint = f"`systemctl status pathmesh` says why; then: {ENABLE_COMMAND}"
         raise UnavailableError(f"the node is set up, but its agent does not run: {failure}", code=AGENT_UNREACHABLE, hint=hint)
 
 
-def _failure(command: str) -> str:
+def _try_command(command: str) -> str:
     """Run a command. Return a description of its failure, or an empty string if it succeeded."""
     try:
         result = subprocess.run(command.split(), stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=SYSTEMCTL_SECONDS)

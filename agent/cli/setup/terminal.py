@@ -34,7 +34,7 @@ class Terminal:
 
 
 @contextlib.contextmanager
-def opened(*, input_taken: bool) -> Iterator[Terminal | None]:
+def open_terminal(*, stdin_used: bool) -> Iterator[Terminal | None]:
     """Yield the user's terminal, or None if the user cannot be prompted.
 
     With `stdin_used`, standard input may be a pipe that carries data, so /dev/tty is tried instead.
@@ -45,7 +45,7 @@ def opened(*, input_taken: bool) -> Iterator[Terminal | None]:
     with contextlib.ExitStack() as cleanup:
         descriptor = 0 if os.isatty(0) else None
         with contextlib.suppress(OSError):
-            if descriptor is None and input_taken:
+            if descriptor is None and stdin_used:
                 descriptor = os.open("/dev/tty", os.O_RDONLY)
                 cleanup.callback(os.close, descriptor)
             if descriptor is not None and os.tcgetpgrp(descriptor) != os.getpgrp():

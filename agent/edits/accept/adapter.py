@@ -7,11 +7,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from agent.diagnosis.redundancy import WITH_PATHS
-from agent.edits.writer import Writer
-from agent.view.cluster_view import Picture
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS
+from agent.edits.writer import EditWriter
+from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
-from apply.health.adapter_replacement import Replacement, hiding_nothing, replacements
+from apply.health.adapter_replacement import Replacement, block_if_hiding_problems, find_replacements
 from apply.health.baseline import Baseline
 from store.errors import ConflictError, UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM
@@ -29,8 +29,8 @@ class AcceptedAdapter(NamedTuple):
 
 
 async def accept_adapter(
-    picture: Picture,
-    writer: Writer,
+    view: ClusterView,
+    writer: EditWriter,
     baselines: Mapping[str, Baseline],
     ports: Collection[str],
     *,
@@ -43,21 +43,21 @@ async def accept_adapter(
     Raises UsageError `cell-unknown` while this node's paths are unknown, and ConflictError `accept-changed` if the replacements do
     not match the digest `shown`.
     """
-    name = picture.own_name
-    subsystems = picture.cells_of(name, NVME_SUBSYSTEM)
-    cells = {**picture.cells_of(name, MULTIPATH_MAP), **subsystems}
-    if picture.cell(name, NODE_FACTS, "node") is None or any(cell.state == CellState.UNKNOWN for cell in cells.values()):
+    name = view.own_name
+    subsystems = view.cells_of(name, NVME_SUBSYSTEM)
+    cells = {**view.cells_of(name, MULTIPATH_MAP), **subsystems}
+    if view.cell(name, NODE_FACTS, "node") is None or any(cell.state == CellState.UNKNOWN for cell in cells.values()):
         raise UsageError(f"{name} does not know its paths now", code="cell-unknown", hint="see `pathmesh doctor`")
-    monitored = {*subsystems, *(wwid for wwid, lun in picture.config.model.luns.items() if lun.enabled)}
+    monitored = {*subsystems, *(wwid for wwid, lun in view.config.model.luns.items() if lun.enabled)}
     monitored_baselines = {wwid: baseline for wwid, baseline in baselines.items() if wwid in monitored}
-    peer_cells = [picture.cells_of(peer, kind) for peer in picture.heard() if peer != name for kind in WITH_PATHS]
+    peer_cells = [view.cells_of(peer, kind) for peer in view.fresh_nodes() if peer != name for kind in KINDS_WITH_PATHS]
 
     def check_replacements() -> Iterator[tuple[str, Replacement]]:
-        for wwid, replacement in replacements(
+        for wwid, replacement in find_replacements(
             {wwid: cell.read(MapDetail) for wwid, cell in cells.items()}, monitored_baselines, ports
         ).items():
             peers = [count for by_wwid in peer_cells if wwid in by_wwid and (count := len(by_wwid[wwid].read(MapDetail).path_list))]
-            yield wwid, hiding_nothing(replacement, cells[wwid].reasons if wwid in cells else (), peers)
+            yield wwid, block_if_hiding_problems(replacement, cells[wwid].reasons if wwid in cells else (), peers)
 
     luns = await asyncio.to_thread(lambda: dict(check_replacements()))
     accepted = {wwid: replacement for wwid, replacement in luns.items() if not replacement.obstacle}
@@ -66,14 +66,14 @@ async def accept_adapter(
         raise ConflictError(f"{name}: the paths are others now than those that were shown", code="accept-changed", hint="look again")
     reason = reason or "an adapter was replaced"
     changes = {
-        f"ack/{name}/{wwid}": {"paths": "\n".join(replacement.kept), "reason": reason, "by": name, "expires": ""}
+        f"ack/{name}/{wwid}": {"paths": "\n".join(replacement.expected), "reason": reason, "by": name, "expires": ""}
         for wwid, replacement in accepted.items()
     }
-    edits = [await writer.record(part, reason=reason, dry_run=dry_run) for part in _parts(changes)]
+    edits = [await writer.record(part, reason=reason, dry_run=dry_run) for part in _batches(changes)]
     return AcceptedAdapter(luns, digest, [dot for dot in edits if dot is not None])
 
 
-def _parts(changes: Mapping[str, dict[str, str]]) -> Iterator[dict[str, dict[str, str]]]:
+def _batches(changes: Mapping[str, dict[str, str]]) -> Iterator[dict[str, dict[str, str]]]:
     """Split the acceptances into batches that are certain to fit into one edit.
 
     Acceptances are independent of each other, so repeating the command after a failure writes the remaining ones.

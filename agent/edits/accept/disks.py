@@ -8,26 +8,26 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from agent.diagnosis.disks import DiskDetail, identity_of
-from agent.diagnosis.maps import disk_reports, size_words
-from agent.edits.writer import Writer
-from agent.view.cluster_view import Picture
+from agent.diagnosis.maps import disk_reports, format_precise_size
+from agent.edits.writer import EditWriter
+from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX, confirmation_options, size_options
-from apply.health.disk_identity import Confirmation
+from apply.health.disk_identity import DiskConfirmation
 from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, PRODUCT_DIFFERS
-from store.errors import ConflictError, UsageError, listed
+from store.errors import ConflictError, UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Row
 from store.replica.clocks import Dot
-from store.replica.feature_level import DISK_ACCEPTANCES
+from store.replica.feature_level import DISK_ACCEPTANCES_LEVEL
 
 
 class ConfirmedDisk(NamedTuple):
     """The disk that each node reports, the confirmed values, and the edit (None in a dry run)."""
 
     disks: dict[str, DiskDetail]
-    confirmation: Confirmation
+    confirmation: DiskConfirmation
     edit: Dot | None
 
 
@@ -40,36 +40,36 @@ class AcceptedSize(NamedTuple):
 
 
 async def confirm_disk(
-    picture: Picture, writer: Writer, wwid: str, *, shown: Confirmation | None, reason: str, dry_run: bool
+    view: ClusterView, writer: EditWriter, wwid: str, *, shown: DiskConfirmation | None, reason: str, dry_run: bool
 ) -> ConfirmedDisk:
     """Confirm that the serial numbers and product names which the nodes report for a LUN belong to one disk.
 
     Raises UsageError `nothing-to-accept`, `sizes-disagree` or `level-too-low`, and ConflictError `accept-changed` if the values differ
     from those `shown`.
     """
-    row = _row_with(picture, wwid, (MERGED_LUNS, PRODUCT_DIFFERS), "is not reported as different disks")
+    row = _require_row_with_problem(view, wwid, (MERGED_LUNS, PRODUCT_DIFFERS), "is not reported as different disks")
     reports = disk_reports(row.nodes)
     sizes = {size for node, report in reports.items() if report.current for size in _path_sizes(row, node)}
     _require_one_size(wwid, sizes, "Disks of different sizes are not one disk. If the LUN was resized, rescan its paths on all nodes first")
     disks = {node: report.disk for node, report in sorted(reports.items())}
     identity = identity_of(disks.values())
-    confirmation = Confirmation(identity.serials, identity.products)
+    confirmation = DiskConfirmation(identity.serials, identity.products)
     if shown not in (None, confirmation):
-        raise _changed(f"the serial numbers or product names of LUN {wwid} differ from those that were shown")
+        raise _values_changed_error(f"the serial numbers or product names of LUN {wwid} differ from those that were shown")
     changes = {DISK_PREFIX + wwid: confirmation_options(confirmation)}
     edit = await writer.record(changes, reason=reason or f"confirmed that {wwid} is one disk", dry_run=dry_run)
     return ConfirmedDisk(disks, confirmation, edit)
 
 
-async def accept_size(picture: Picture, writer: Writer, wwid: str, *, shown: int | None, reason: str, dry_run: bool) -> AcceptedSize:
+async def accept_size(view: ClusterView, writer: EditWriter, wwid: str, *, shown: int | None, reason: str, dry_run: bool) -> AcceptedSize:
     """Accept the size to which a LUN has shrunk. No map is resized.
 
     Raises the same errors as `confirm_disk`, and UsageError `cell-unknown` if no node can see the smaller size now.
     """
-    if wwid not in picture.config.model.enabled:
+    if wwid not in view.config.model.enabled_wwids:
         message = f"LUN {wwid} is not enabled on the allow-list, so no size is remembered for it"
         raise UsageError(message, code="nothing-to-accept", hint=f"`pathmesh lun show {wwid}` lists its problems and what to do")
-    row = _row_with(picture, wwid, (LUN_SHRUNK,), "is not reported as shrunk")
+    row = _require_row_with_problem(view, wwid, (LUN_SHRUNK,), "is not reported as shrunk")
     current = {node: report for node, report in sorted(disk_reports(row.nodes).items()) if report.current}
     sizes = {min(path_sizes) for node, report in current.items() if LUN_SHRUNK in report.risks and (path_sizes := _path_sizes(row, node))}
     sizes = sizes or {report.disk.accepted_size for report in current.values() if report.disk.accepted_size}
@@ -79,20 +79,20 @@ async def accept_size(picture: Picture, writer: Writer, wwid: str, *, shown: int
     _require_one_size(wwid, sizes, "Rescan the LUN's paths on all nodes, then repeat the command")
     [size] = sizes
     if shown not in (None, size):
-        raise _changed(f"LUN {wwid} now has {size_words(size)}, which is not the size that was shown")
-    reason = reason or f"accepted that {wwid} has shrunk to {size_words(size)}"
+        raise _values_changed_error(f"LUN {wwid} now has {format_precise_size(size)}, which is not the size that was shown")
+    reason = reason or f"accepted that {wwid} has shrunk to {format_precise_size(size)}"
     edit = await writer.record({SIZE_PREFIX + wwid: size_options(size)}, reason=reason, dry_run=dry_run)
     return AcceptedSize(size, {node: report.disk.size_bytes for node, report in current.items() if report.disk.size_bytes}, edit)
 
 
-def _row_with(picture: Picture, wwid: str, codes: Collection[Code], complaint: str) -> Row:
+def _require_row_with_problem(view: ClusterView, wwid: str, codes: Collection[Code], complaint: str) -> Row:
     """Return the LUN's row, provided that it has one of these problems and that all nodes understand the acceptance."""
-    row = picture.rows(MULTIPATH_MAP).get(wwid)
+    row = view.rows(MULTIPATH_MAP).get(wwid)
     if row is None or not any(finding.code in codes for finding in row.findings):
         raise UsageError(f"LUN {wwid} {complaint}", code="nothing-to-accept", hint=f"`pathmesh lun show {wwid}` lists its problems")
-    if picture.config.level < DISK_ACCEPTANCES:
-        message = f"the cluster is at feature level {picture.config.level}, and this command requires level {DISK_ACCEPTANCES}"
-        hint = f"Upgrade all nodes, then check the effects with `pathmesh cluster level --raise {DISK_ACCEPTANCES} --dry-run`"
+    if view.config.level < DISK_ACCEPTANCES_LEVEL:
+        message = f"the cluster is at feature level {view.config.level}, and this command requires level {DISK_ACCEPTANCES_LEVEL}"
+        hint = f"Upgrade all nodes, then check the effects with `pathmesh cluster level --raise {DISK_ACCEPTANCES_LEVEL} --dry-run`"
         raise UsageError(message, code="level-too-low", hint=hint)
     return row
 
@@ -104,9 +104,11 @@ def _path_sizes(row: Row, node: str) -> list[int]:
 
 def _require_one_size(wwid: str, sizes: Collection[int], hint: str) -> None:
     if len(sizes) > 1:
-        message = f"the paths of LUN {wwid} report different sizes: {listed([size_words(size) for size in sorted(sizes)], 4)}"
+        message = (
+            f"the paths of LUN {wwid} report different sizes: {abbreviate_list([format_precise_size(size) for size in sorted(sizes)], 4)}"
+        )
         raise UsageError(message, code="sizes-disagree", hint=hint)
 
 
-def _changed(message: str) -> ConflictError:
+def _values_changed_error(message: str) -> ConflictError:
     return ConflictError(message, code="accept-changed", hint="Repeat the command and check the new values")

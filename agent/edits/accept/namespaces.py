@@ -4,13 +4,13 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from agent.edits.writer import Writer
-from agent.view.cluster_view import Picture
+from agent.edits.writer import EditWriter
+from agent.view.cluster_view import ClusterView
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, path_entry
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.replica.clocks import Dot
 
 
@@ -21,18 +21,18 @@ class NamespaceLosses(NamedTuple):
     unlisted: int
 
 
-def namespace_losses(picture: Picture, nqn: str, nodes: Sequence[str] | None, only: str = "") -> dict[str, NamespaceLosses]:
+def namespace_losses(view: ClusterView, nqn: str, nodes: Sequence[str] | None, only: str = "") -> dict[str, NamespaceLosses]:
     """Return the losses of these nodes, or of all reachable nodes. With `only`, return just those of the namespace with that WWID.
 
     Raises UsageError if a node in `nodes` does not report the subsystem or is unreachable.
     """
-    row, freshness = picture.rows(NVME_SUBSYSTEM)[nqn], picture.reporters()
+    row, freshness = view.rows(NVME_SUBSYSTEM)[nqn], view.freshness_by_node()
     losses = {}
     for name in sorted(row.nodes) if nodes is None else nodes:
         if name not in row.nodes:
             raise UsageError(f"{name} does not report the NVMe subsystem {nqn}", code="not-found")
-        cell = picture.cell(name, NVME_SUBSYSTEM, nqn)
-        if cell is None or freshness.get(name) is not Reporter.FRESH:
+        cell = view.cell(name, NVME_SUBSYSTEM, nqn)
+        if cell is None or freshness.get(name) is not Freshness.FRESH:
             if nodes is not None:
                 raise UsageError(f"{name}: the state of {nqn} is unknown now, so nothing can be accepted there", code="cell-unknown")
             continue
@@ -48,7 +48,7 @@ def namespace_losses(picture: Picture, nqn: str, nodes: Sequence[str] | None, on
 
 
 async def accept_namespaces(
-    writer: Writer,
+    writer: EditWriter,
     nqn: str,
     losses: Mapping[str, NamespaceLosses],
     *,

@@ -4,25 +4,25 @@ import time
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from agent.edits.writer import Writer
-from agent.view.cluster_view import Picture
+from agent.edits.writer import EditWriter
+from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
 from apply.config.wwid_digits import WwidDigits
 from apply.health.collect import NON_OPTIMIZED
-from apply.health.identify_paths import is_lasting, single_failure_domain
+from apply.health.identify_paths import is_stable_identity, single_failure_domain
 from store.codes.maps import FEWER_THAN_PEERS, MORE_THAN_PEERS, NO_OPTIMIZED, UNLIKE_PEER
-from store.errors import ConflictError, UsageError, listed
+from store.errors import ConflictError, UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.replica.clocks import Dot
 
 _USABLE = frozenset({"active", "standby", "marginal"})
 _ENDED_BY_ACCEPTING = frozenset({NO_OPTIMIZED, FEWER_THAN_PEERS, MORE_THAN_PEERS, UNLIKE_PEER})
 """Warnings that a new acceptance ends, even if it names the same paths as the previous one."""
-_HIDES = "that would hide a failure; repair the paths or disable the LUN"
+_HIDES_FAILURE_HINT = "that would hide a failure; repair the paths or disable the LUN"
 
 
-class Paths(NamedTuple):
+class NodePaths(NamedTuple):
     """The path identities of one node: those that remain expected (`kept`) and those that no longer are (`given_up`)."""
 
     kept: tuple[str, ...]
@@ -44,7 +44,7 @@ class Paths(NamedTuple):
             shared = ", all through one port" if single_failure_domain(usable) else ""
             warnings.append(f"{len(usable)} usable paths are left of {before}{shared}")
         if self.failing:
-            warnings.append(f"there but not usable, and still expected: {listed(self.failing, 3)}")
+            warnings.append(f"there but not usable, and still expected: {abbreviate_list(self.failing, 3)}")
         if self.configured and 0 < len(self.kept) < self.expected:
             command = f"pathmesh lun set {wwid} expected-paths={len(self.kept)}"
             warnings.append(f"{self.expected} stay expected, as expected-paths says: `{command}` lowers that on all nodes")
@@ -57,15 +57,15 @@ class AcceptedPaths(NamedTuple):
     `still_expected` lists the nodes that have no path left but should still have the LUN. The LUN remains missing on those nodes.
     """
 
-    paths: dict[str, Paths]
+    paths: dict[str, NodePaths]
     left_out: dict[str, str]
     edit: Dot | None
     still_expected: frozenset[str] = frozenset()
 
 
-async def accept(
-    picture: Picture,
-    writer: Writer,
+async def accept_paths(
+    view: ClusterView,
+    writer: EditWriter,
     wwid: str,
     nodes: Sequence[str] | None,
     *,
@@ -86,44 +86,44 @@ async def accept(
     Raises UsageError `not-found` or `cell-unknown` if there is nothing to accept, and `nothing-usable` if a node sees paths but
     cannot use any. Raises ConflictError `accept-changed` if the paths differ from `shown`.
     """
-    kind = NVME_SUBSYSTEM if wwid in picture.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
-    row = picture.rows(kind).get(wwid)
-    if row is None or (kind == MULTIPATH_MAP and wwid not in picture.config.model.luns):
-        suggestion = WwidDigits(picture.config.model.luns).contained_in(wwid)
+    kind = NVME_SUBSYSTEM if wwid in view.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
+    row = view.rows(kind).get(wwid)
+    if row is None or (kind == MULTIPATH_MAP and wwid not in view.config.model.luns):
+        suggestion = WwidDigits(view.config.model.luns).contained_in(wwid)
         hint = f"did you mean {suggestion}?" if suggestion else "see `pathmesh lun ls`"
         raise UsageError(f"LUN {wwid} is not on the allow-list: nothing is expected of it", code="not-found", hint=hint)
-    freshness = picture.reporters()
-    accepted: dict[str, Paths] = {}
+    freshness = view.freshness_by_node()
+    accepted: dict[str, NodePaths] = {}
     left_out: dict[str, str] = {}
     problems: dict[str, set[str]] = {}
     for name in sorted(row.nodes) if nodes is None else nodes:
         if name not in row.nodes:
             raise UsageError(f"{name} does not report LUN {wwid}", code="not-found")
-        cell = picture.cell(name, kind, wwid)
-        if freshness.get(name) is not Reporter.FRESH or cell is None or cell.state == "unknown":
+        cell = view.cell(name, kind, wwid)
+        if freshness.get(name) is not Freshness.FRESH or cell is None or cell.state == "unknown":
             if nodes is not None:
                 raise UsageError(f"{name}: the state of LUN {wwid} is unknown now, so its paths cannot be accepted", code="cell-unknown")
             left_out[name] = "cell-unknown"
             continue
-        node_paths = _paths(name, wwid, cell)
+        node_paths = _node_paths(name, wwid, cell)
         if node_paths.kept or nodes is not None:
             accepted[name] = node_paths
             problems[name] = {*cell.reasons, *cell.read(MapDetail).flags}
         else:
             left_out[name] = "no-paths"
     if not accepted:
-        raise _nothing(wwid, left_out)
-    expected = picture.config.expected.get(wwid)
+        raise _nothing_to_accept_error(wwid, left_out)
+    expected = view.config.expected.get(wwid)
     still_expected = frozenset(
         name for name, paths in accepted.items() if not paths.kept and expected is not None and name in expected.nodes
     )
-    _as_shown(wwid, {name: paths.kept for name, paths in accepted.items()}, shown)
+    _require_as_shown(wwid, {name: paths.kept for name, paths in accepted.items()}, shown)
     now = round(time.time())
     expiry = {"expires": ""} if expires_seconds is None else {"since": str(now), "expires": str(now + expires_seconds)}
     changes = {
         f"ack/{name}/{wwid}": {"paths": "\n".join(paths.kept), "reason": reason, "by": by, **expiry} for name, paths in accepted.items()
     }
-    acks = picture.config.acks
+    acks = view.config.acks
     for name in accepted:
         key = f"ack/{name}/{wwid}"
         if NO_OPTIMIZED in problems[name] or (key in acks and NON_OPTIMIZED in acks[key][1]):  # accepting again must not undo it
@@ -136,39 +136,41 @@ async def accept(
     return AcceptedPaths(accepted, left_out, edit, still_expected)
 
 
-def _paths(node: str, wwid: str, cell: CellView) -> Paths:
+def _node_paths(node: str, wwid: str, cell: CellView) -> NodePaths:
     """Return the paths to keep and to give up on one node. Raises UsageError `nothing-usable` if no visible path is usable."""
     detail = cell.read(MapDetail)
     classes = {path.id: path.cls for path in detail.path_list if path.id}
     usable = [path for path, path_class in classes.items() if path_class in _USABLE]
     visible = max(len(classes), detail.paths["visible"])
     if visible and not usable:
-        raise UsageError(f"{node}: no path of LUN {wwid} is usable, of {visible} that are visible", code="nothing-usable", hint=_HIDES)
-    failing = tuple(path for path in classes if path not in usable and (path in detail.baseline or is_lasting(path)))
+        raise UsageError(
+            f"{node}: no path of LUN {wwid} is usable, of {visible} that are visible", code="nothing-usable", hint=_HIDES_FAILURE_HINT
+        )
+    failing = tuple(path for path in classes if path not in usable and (path in detail.baseline or is_stable_identity(path)))
     unlisted = sorted({*detail.baseline} - {*classes, *detail.missing_paths}) if visible > len(classes) else ()
     given_up = tuple(sorted({*detail.missing_paths} - {*classes}))
     configured = detail.paths["expected_source"] in ("configured", "defaults")
-    return Paths((*usable, *failing, *unlisted), given_up, failing, detail.paths["expected"] or 0, configured)
+    return NodePaths((*usable, *failing, *unlisted), given_up, failing, detail.paths["expected"] or 0, configured)
 
 
-def _nothing(wwid: str, left_out: Mapping[str, str]) -> UsageError:
+def _nothing_to_accept_error(wwid: str, left_out: Mapping[str, str]) -> UsageError:
     gone = [name for name, code in left_out.items() if code == "no-paths"]
     if not gone:
         return UsageError(f"no node's state of LUN {wwid} is known now", code="cell-unknown", hint=f"see `pathmesh lun show {wwid}`")
-    hint = f"{no_more(wwid)}; to give up its paths on one node alone, name the node"
+    hint = f"{lost_lun_hint(wwid)}; to give up its paths on one node alone, name the node"
     return UsageError(f"no node sees a path of LUN {wwid}", code="nothing-usable", hint=hint)
 
 
-def no_more(wwid: str) -> str:
+def lost_lun_hint(wwid: str) -> str:
     """Return a hint for a LUN that will not come back, for cases in which accepting its paths does not clear the problem."""
     return f"If the LUN is gone permanently, run `pathmesh lun rm {wwid}`. If only some nodes need it, list them in its option `nodes`"
 
 
-def _as_shown(wwid: str, now: Mapping[str, Sequence[str]], shown: Mapping[str, Sequence[str]] | None) -> None:
+def _require_as_shown(wwid: str, current: Mapping[str, Sequence[str]], shown: Mapping[str, Sequence[str]] | None) -> None:
     """Raise ConflictError `accept-changed` if the paths differ from those that were shown. Their order does not matter."""
     if shown is None:
         return
-    for name in sorted({*now, *shown}):
-        if name not in now or name not in shown or {*now[name]} != {*shown[name]}:
+    for name in sorted({*current, *shown}):
+        if name not in current or name not in shown or {*current[name]} != {*shown[name]}:
             message = f"{name}: the paths of LUN {wwid} are others now than those that were shown"
             raise ConflictError(message, code="accept-changed", hint="look again, then accept what is there")

@@ -4,24 +4,26 @@ import heapq
 from collections.abc import Sequence
 from typing import Any
 
-from agent.edits.history.previous_values import Past, rank
+from agent.edits.history.previous_values import KeyHistory, edit_sort_key
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
 from agent.view.expiry.maintenance import maintenance_reason
-from agent.view.matrix.cell_json import iso
-from store.booleans import who
+from agent.view.matrix.cell_json import format_timestamp
+from store.booleans import format_author
 from store.document import WWID_PREFIX, Options
-from store.errors import listed
-from store.replica.audit_user import person_of
+from store.errors import abbreviate_list
+from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, read_member
 from store.replica.clocks import Dot, covers
 from store.replica.edits import LATE, Edit, SignedEdit
-from store.replica.registers import Fold, Sibling, value_stays
+from store.replica.registers import RegisterMap, Sibling, value_beats_deletion
 from store.replica.replica import Replica
 
-CONCURRENT_SHOWN = 16
+MAX_CONCURRENT_SHOWN = 16
 
 
-def entry_json(replica: Replica, signed: SignedEdit, past: Past, *, keys: int | None = None, sought: str | None = None) -> dict[str, Any]:
+def history_entry_json(
+    replica: Replica, signed: SignedEdit, past: KeyHistory, *, keys: int | None = None, sought: str | None = None
+) -> dict[str, Any]:
     """Return the JSON form of an edit. `past` must cover all keys of the edit.
 
     The changes of at most `keys` keys are listed, and the key `sought` is always one of them.
@@ -29,49 +31,49 @@ def entry_json(replica: Replica, signed: SignedEdit, past: Past, *, keys: int | 
     edit = signed.edit
     void = replica.is_void(signed)
     shown = sorted(sorted(edit.changes, key=lambda key: (key != sought, key))[:keys])
-    states = {key: "void" if void else _state(replica, edit, key, past) for key in edit.changes}
+    states = {key: "void" if void else _key_state(replica, edit, key, past) for key in edit.changes}
     return {
         "edit": str(edit.dot),
         "kind": edit.kind,
         "author": replica.signed_by(edit),
-        "person": person_of(signed),
-        "wall": iso(edit.wall),
+        "person": audit_user_of(signed),
+        "wall": format_timestamp(edit.wall),
         "reason": edit.reason,
-        "state": _overall(set(states.values())),
+        "state": _overall_state(set(states.values())),
         "late": is_late(replica, edit),
         "keys": shown,
         "more_keys": len(edit.changes) - len(shown),
-        "changes": [_change(replica, edit, key, states[key], past) for key in shown],
-        "concurrent_with": [] if void else _concurrent(edit, past),
+        "changes": [_change_json(replica, edit, key, states[key], past) for key in shown],
+        "concurrent_with": [] if void else _concurrent_edits(edit, past),
     }
 
 
-def short(dot: Dot) -> str:
+def short_edit_id(dot: Dot) -> str:
     """Return an edit's id with an abbreviated actor, for use in messages."""
     return f"{dot.actor.hex()[:8]}:{dot.counter}"
 
 
 def writer_of(replica: Replica, sibling: Sibling) -> str:
     """Return the user and the node that wrote a value."""
-    return who(sibling.author, person_of(replica.signed(sibling.dot)))
+    return format_author(sibling.author, audit_user_of(replica.signed(sibling.dot)))
 
 
-def applied_one(registers: Fold, key: str) -> str:
+def describe_winner(registers: RegisterMap, key: str) -> str:
     """Describe which of a key's concurrent values all nodes apply."""
     winner = registers.winner(key)
     return "" if winner is None else f"the {'removal' if winner.value is None else 'value'} of {winner.author} is applied"
 
 
-def why_applied(registers: Fold, key: str) -> str:
+def explain_winner(registers: RegisterMap, key: str) -> str:
     """Explain why the winner among a key's concurrent values was chosen."""
-    if value_stays(key, registers.level) and any(s.value is None for s in registers.siblings(key)):
+    if value_beats_deletion(key, registers.level) and any(s.value is None for s in registers.siblings(key)):
         return "a value stays in force beside a removal"
     return "it is the last in the order that all nodes share"
 
 
 def edit_line(edit: Edit, author: str, *, late: bool = False) -> str:
     """Summarize an edit in one line: its author, action and reason."""
-    action, reason = f"changed {_named(sorted(edit.changes))}", edit.reason
+    action, reason = f"changed {_abbreviate_keys(sorted(edit.changes))}", edit.reason
     key, value = next(iter(edit.changes.items()))
     if len(edit.changes) == 1 and key.startswith(MAINTENANCE):
         name = key.removeprefix(MAINTENANCE)
@@ -80,8 +82,8 @@ def edit_line(edit: Edit, author: str, *, late: bool = False) -> str:
     return f"{author} {action}{' (late)' if late else ''}{': ' if reason else ''}{reason}"
 
 
-def _named(keys: Sequence[str]) -> str:
-    return listed(keys, 3)
+def _abbreviate_keys(keys: Sequence[str]) -> str:
+    return abbreviate_list(keys, 3)
 
 
 def is_late(replica: Replica, edit: Edit) -> bool:
@@ -89,28 +91,28 @@ def is_late(replica: Replica, edit: Edit) -> bool:
     return edit.kind == LATE or _after_retirement(replica, edit)
 
 
-def _state(replica: Replica, edit: Edit, key: str, past: Past) -> str:
+def _key_state(replica: Replica, edit: Edit, key: str, past: KeyHistory) -> str:
     """Return the state of the edit's value for a key: `applied`, `conflict` (one of several current values) or `superseded`."""
-    siblings = replica.fold.siblings(key)
+    siblings = replica.registers.siblings(key)
     if any(s.dot == edit.dot for s in siblings):
-        return "conflict" if replica.fold.in_conflict(key) else "applied"
+        return "conflict" if replica.registers.in_conflict(key) else "applied"
     removed = not siblings and edit.changes[key] is None  # a tombstone is compacted once all members have it
-    return "applied" if removed and past.later(edit, key) is None else "superseded"
+    return "applied" if removed and past.newest_unseen(edit, key) is None else "superseded"
 
 
-def _overall(states: set[str]) -> str:
+def _overall_state(states: set[str]) -> str:
     if "conflict" in states:
         return "conflict"
     return states.pop() if len(states) == 1 else "partial" if states else "void"
 
 
-def _change(replica: Replica, edit: Edit, key: str, state: str, past: Past) -> dict[str, Any]:
+def _change_json(replica: Replica, edit: Edit, key: str, state: str, past: KeyHistory) -> dict[str, Any]:
     """Describe the edit's change to one key. If the previous value is unknown, all new options are listed without old values."""
-    before_known, before = past.before(edit, key)
+    before_known, before = past.value_before(edit, key)
     after = edit.changes[key]
     old, new = before or {}, after or {}
     names = sorted(name for name in old.keys() | new.keys() if old.get(name) != new.get(name))
-    winner = replica.fold.winner(key)
+    winner = replica.registers.winner(key)
     return {
         "key": key,
         "name": (new.get("alias") or old.get("alias")) if key.startswith(WWID_PREFIX) else None,
@@ -122,24 +124,24 @@ def _change(replica: Replica, edit: Edit, key: str, state: str, past: Past) -> d
     }
 
 
-def _action(known: bool, before: Options | None, after: Options | None) -> str:
+def _action(before_known: bool, before: Options | None, after: Options | None) -> str:
     if after is None:
-        return "removed" if not known or before is not None else "unchanged"
-    if not known:
+        return "removed" if not before_known or before is not None else "unchanged"
+    if not before_known:
         return "set"
     if before is None:
         return "added"
     return "changed" if before != after else "unchanged"
 
 
-def _concurrent(edit: Edit, past: Past) -> list[str]:
+def _concurrent_edits(edit: Edit, past: KeyHistory) -> list[str]:
     """Return the ids of the newest edits that touch the same keys and are concurrent with this edit."""
     concurrent: dict[Dot, Edit] = {}
     for key in edit.changes:
-        for other in past.touching(key):
+        for other in past.edits_of(key):
             if other.dot != edit.dot and not covers(edit.context, other.dot) and not covers(other.context, edit.dot):
                 concurrent[other.dot] = other
-    return [str(other.dot) for other in heapq.nlargest(CONCURRENT_SHOWN, concurrent.values(), key=rank)]
+    return [str(other.dot) for other in heapq.nlargest(MAX_CONCURRENT_SHOWN, concurrent.values(), key=edit_sort_key)]
 
 
 def _after_retirement(replica: Replica, edit: Edit) -> bool:
@@ -147,7 +149,7 @@ def _after_retirement(replica: Replica, edit: Edit) -> bool:
     member = replica.registry.by_actor.get(edit.owner)
     if member is None or member.state is not MemberState.RETIRED:
         return False
-    retirements = [s.dot for s in replica.fold.siblings(MEMBER_PREFIX + member.name) if _retires(member, s.value)]
+    retirements = [s.dot for s in replica.registers.siblings(MEMBER_PREFIX + member.name) if _retires(member, s.value)]
     contexts = [signed.edit.context for dot in retirements if (signed := replica.signed(dot)) is not None]
     return any(not covers(context, edit.dot) for context in contexts)
 

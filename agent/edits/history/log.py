@@ -13,32 +13,32 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import structlog
 
-from agent.edits.history.edit_json import entry_json, short, writer_of
-from agent.edits.history.previous_values import Base, Before, Past, Runs, rank
-from agent.edits.writer import ConflictOpen, Expected, Writer, Written
-from agent.view.cluster_view import Picture
+from agent.edits.history.edit_json import history_entry_json, short_edit_id, writer_of
+from agent.edits.history.previous_values import CheckpointState, DotRanges, KeyHistory, PreviousValue, edit_sort_key
+from agent.edits.writer import ConflictOpen, EditWriter, ExpectedDigests, WriteResult
+from agent.view.cluster_view import ClusterView
 from agent.view.lun_names import lun_names
 from gossip.engine import Engine
-from store.booleans import bare, who
+from store.booleans import format_author, strip_punctuation
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Options, in_document
 from store.errors import ConflictError, UsageError
 from store.limits import limit
-from store.replica.audit_user import person_of
+from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX
 from store.replica.clocks import ACTOR_BYTES, Dot, Vector
 from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
 from store.replica.replica import Replica
 
-PAGE = 256
+HISTORY_BATCH_SIZE = 256
 """The number of archived edits fetched per query. A scan also yields to the event loop after this many keys."""
-KEYS_SHOWN = 32
+MAX_KEYS_SHOWN = 32
 """The maximum number of keys per edit whose changes are shown in a list. A request for a single edit shows all keys."""
-ACKS = "ack/"
+_ACK_PREFIX = "ack/"
 
 log = structlog.get_logger("history")
 
 
-class Archive(Protocol):
+class EditArchive(Protocol):
     """The storage for compacted edits."""
 
     async def history(self, before: int | None, limit: int) -> list[tuple[int, bytes]]:
@@ -53,72 +53,72 @@ class ChangedSince(ConflictError):
 
     def __init__(self, key: str, edit: Dot, by: str) -> None:
         super().__init__(
-            f"{key} was changed again by edit {short(edit)} ({by}): nothing was written",
+            f"{key} was changed again by edit {short_edit_id(edit)} ({by}): nothing was written",
             code="changed-since",
             hint=f"look at `pathmesh config history {key}`; revert that edit first, or change the entry yourself",
         )
         self.key, self.edit = key, str(edit)
 
 
-class _Known(NamedTuple):
+class _Scan(NamedTuple):
     """The result of one scan of the history: the selected edits, whether more edits match, and the dots of all known edits."""
 
-    chosen: list[SignedEdit]
+    selected: list[SignedEdit]
     more: bool
-    runs: Runs
+    runs: DotRanges
 
 
-class History:
+class EditHistory:
     """The edit history of this node. Queries run one at a time, because scanning a long log is expensive."""
 
-    def __init__(self, engine: Engine, picture: Picture, writer: Writer, archive: Archive) -> None:
+    def __init__(self, engine: Engine, view: ClusterView, writer: EditWriter, archive: EditArchive) -> None:
         self._engine = engine
-        self._picture = picture
+        self._view = view
         self._writer = writer
         self._archive = archive
-        self._one_at_a_time = asyncio.Lock()
-        self._aliases: tuple[Vector, dict[str, set[str]]] = ({}, {})
+        self._lock = asyncio.Lock()
+        self._alias_cache: tuple[Vector, dict[str, set[str]]] = ({}, {})
 
-    async def page(self, key: str | None, most: int, cursor: str | None = None) -> dict[str, Any]:
+    async def page(self, key: str | None, count: int, cursor: str | None = None) -> dict[str, Any]:
         """Return a page of up to `count` edits, newest first, starting after `cursor`. The page is shorter if the edits are large.
 
         `key` restricts the page to a key, a storage id or a LUN by any of its names. The result's `next` is the cursor of the next
         page. Raises UsageError: `not-found`, `malformed`.
         """
-        resolved_key, exists = self._key(key) if key is not None else (None, True)
-        below = _read_cursor(cursor) if cursor is not None else None
-        async with self._one_at_a_time:
+        resolved_key, exists = self._resolve_key(key) if key is not None else (None, True)
+        below = _parse_cursor(cursor) if cursor is not None else None
+        async with self._lock:
             replica = self._engine.replica
             if key is not None and not exists:
-                resolved_key = await self._once_called(replica, key.strip()) or resolved_key
-            scan = await self._choose(replica, lambda signed: resolved_key is None or resolved_key in signed.edit.changes, most, below)
-            past = await self._past(replica, scan)
+                resolved_key = await self._key_by_former_alias(replica, key.strip()) or resolved_key
+            scan = await self._select(replica, lambda signed: resolved_key is None or resolved_key in signed.edit.changes, count, below)
+            past = await self._key_history(replica, scan)
             entries: list[bytes] = []
             size, last = 0, None
-            for signed in scan.chosen:
-                entry = msgspec.json.encode(entry_json(replica, signed, past, keys=KEYS_SHOWN, sought=resolved_key))
+            for signed in scan.selected:
+                entry = msgspec.json.encode(history_entry_json(replica, signed, past, keys=MAX_KEYS_SHOWN, sought=resolved_key))
                 if entries and size + len(entry) > limit("history_answer_bytes"):
                     break
                 entries.append(entry)
                 size, last = size + len(entry), signed.edit
                 await asyncio.sleep(0)
-            more = last is not None and (scan.more or len(entries) < len(scan.chosen))
+            more = last is not None and (scan.more or len(entries) < len(scan.selected))
             next_cursor = _cursor(last) if last is not None and more else None
-        if key is not None and not exists and not scan.chosen and below is None:
-            raise self._unknown(key)
+        if key is not None and not exists and not scan.selected and below is None:
+            raise self._not_found_error(key)
         return {"key": resolved_key, "edits": [msgspec.Raw(entry) for entry in entries], "next": next_cursor}
 
-    async def newest(self, wanted: Callable[[str], bool]) -> Dot | None:
+    async def newest(self, matches: Callable[[str], bool]) -> Dot | None:
         """Return the newest edit of any key for which `matches` is true, or None if no such key was ever written.
 
         The edits are searched as well as the registers, because a removal leaves no trace in the registers once every member has it.
         """
-        async with self._one_at_a_time:
+        async with self._lock:
             replica = self._engine.replica
-            scan = await self._choose(replica, lambda signed: any(map(wanted, signed.edit.changes)) and not replica.is_void(signed), 1)
-        registers = replica.fold
-        ranks = [(*sibling.rank, sibling.dot.counter) for key in registers if wanted(key) for sibling in registers.siblings(key)]
-        ranks += [rank(signed.edit) for signed in scan.chosen]
+            scan = await self._select(replica, lambda signed: any(map(matches, signed.edit.changes)) and not replica.is_void(signed), 1)
+        registers = replica.registers
+        ranks = [(*sibling.rank, sibling.dot.counter) for key in registers if matches(key) for sibling in registers.siblings(key)]
+        ranks += [edit_sort_key(signed.edit) for signed in scan.selected]
         if not ranks:
             return None
         _, actor, counter = max(ranks)
@@ -129,66 +129,66 @@ class History:
 
         The result is cached until the next edit, because search calls this while the user types.
         """
-        async with self._one_at_a_time:
+        async with self._lock:
             replica = self._engine.replica
-            if (clock := dict(replica.fold.clock)) != self._aliases[0]:
+            if (clock := dict(replica.registers.clock)) != self._alias_cache[0]:
                 aliases: dict[str, set[str]] = {}
-                async for signed in self._edits(replica):
+                async for signed in self._iter_edits(replica):
                     for key, value in () if replica.is_void(signed) else signed.edit.changes.items():
                         if value and value.get("alias") and key.startswith(WWID_PREFIX):
                             aliases.setdefault(key.removeprefix(WWID_PREFIX), set()).add(value["alias"])
-                self._aliases = (clock, aliases)
-            return self._aliases[1]
+                self._alias_cache = (clock, aliases)
+            return self._alias_cache[1]
 
-    async def one(self, text: str) -> dict[str, Any]:
+    async def edit_details(self, text: str) -> dict[str, Any]:
         """Return the full JSON form of one edit. Its `digest` is that of the document that a revert would change.
 
         Raises UsageError, for example `not-found` or `history-gone`.
         """
-        async with self._one_at_a_time:
+        async with self._lock:
             replica = self._engine.replica
             signed, past = await self._find(replica, text)
-            return entry_json(replica, signed, past) | {"digest": self._digest(signed.edit)}
+            return history_entry_json(replica, signed, past) | {"digest": self._digest(signed.edit)}
 
-    async def revert(self, text: str, digest: str, *, reason: str = "", dry_run: bool = False) -> Written:
+    async def revert(self, text: str, digest: str, *, reason: str = "", dry_run: bool = False) -> WriteResult:
         """Restore the previous value of each key of an edit, in a new edit based on the document with the given digest.
 
         Raises `ConflictOpen`, `ChangedSince`, UsageError (`history-gone`, `not-revertible`) or any error of a write. Nothing has
         changed in that case.
         """
-        async with self._one_at_a_time:
+        async with self._lock:
             replica = self._engine.replica
             signed, past = await self._find(replica, text)
             values = self._values_before(replica, signed, past)
-            edit, clock = signed.edit, dict(replica.fold.clock)
-            writers = await self._writers(replica, {later.dot for key in values if (later := past.later(edit, key))})
+            edit, clock = signed.edit, dict(replica.registers.clock)
+            writers = await self._writers(replica, {later.dot for key in values if (later := past.newest_unseen(edit, key))})
 
         def undo(_: Mapping[str, Options]) -> Mapping[str, Options | None]:
             for key in values:
                 self._require_untouched(edit, key, past, clock, writers)
             return values
 
-        expected = Expected(overrides=digest) if _overrides_alone(edit) else Expected(config=digest)
-        reason = reason or f"revert {short(edit.dot)}{': ' if edit.reason else ''}{edit.reason}"[:4096]
-        return await self._writer.change(undo, expected, reason=reason, dry_run=dry_run, known=True)
+        expected = ExpectedDigests(overrides=digest) if _changes_only_overrides(edit) else ExpectedDigests(config=digest)
+        reason = reason or f"revert {short_edit_id(edit.dot)}{': ' if edit.reason else ''}{edit.reason}"[:4096]
+        return await self._writer.change(undo, expected, reason=reason, dry_run=dry_run, stored=True)
 
-    async def at(self, clocks: Mapping[str, Vector]) -> dict[str, Before]:
+    async def values_at(self, clocks: Mapping[str, Vector]) -> dict[str, PreviousValue]:
         """Return each key's value at its clock. A clock must be an edit's context or the common part of several contexts."""
-        async with self._one_at_a_time:
+        async with self._lock:
             replica = self._engine.replica
             dots: list[Dot] = []
             edits: list[Edit] = []
-            async for signed in self._edits(replica):
+            async for signed in self._iter_edits(replica):
                 dots.append(signed.dot)
                 if not clocks.keys().isdisjoint(signed.edit.changes) and not replica.is_void(signed):
                     edits.append(signed.edit)
-            past = Past(edits, Runs(dots), _base(replica), replica.level_at)
-            return {key: past.at(clock, key) for key, clock in clocks.items()}
+            past = KeyHistory(edits, DotRanges(dots), _checkpoint_state(replica), replica.level_at)
+            return {key: past.value_at(clock, key) for key, clock in clocks.items()}
 
     def resolve(self, text: str) -> Dot:
         """Resolve an edit id, whose actor may be abbreviated to a unique prefix. Raises UsageError: `not-found`, `ambiguous-edit`."""
-        prefix, colon, number = bare(text).lower().partition(":")
-        clock = self._engine.replica.fold.clock
+        prefix, colon, number = strip_punctuation(text).lower().partition(":")
+        clock = self._engine.replica.registers.clock
         actors = sorted(actor for actor in clock if prefix and actor.hex().startswith(prefix))
         if colon:
             counter = int(number) if number.isascii() and number.isdigit() and len(number) <= 16 else 0
@@ -208,25 +208,25 @@ class History:
 
     # -- reading ------------------------------------------------------------------------------------------------------
 
-    async def _edits(self, replica: Replica) -> AsyncIterator[SignedEdit]:
+    async def _iter_edits(self, replica: Replica) -> AsyncIterator[SignedEdit]:
         """Yield every known edit once. The scan pauses for the event loop by key count, since an edit may have a thousand keys."""
         keys = 0
-        async for signed in self._stored(replica):
+        async for signed in self._iter_stored(replica):
             yield signed
             keys += len(signed.edit.changes) or 1
-            if keys >= PAGE:
+            if keys >= HISTORY_BATCH_SIZE:
                 keys = 0
                 await asyncio.sleep(0)
 
-    async def _stored(self, replica: Replica) -> AsyncIterator[SignedEdit]:
+    async def _iter_stored(self, replica: Replica) -> AsyncIterator[SignedEdit]:
         """Yield the edits of the log, then those of the archive. In this order, an edit compacted during the scan is not missed."""
         yielded: set[Dot] = set()
-        for dot in _dots(replica.fold.clock):
+        for dot in _dots(replica.registers.clock):
             if (signed := replica.signed(dot)) is not None:
                 yielded.add(dot)
                 yield signed
         position: int | None = None
-        while rows := await self._archive.history(position, PAGE):
+        while rows := await self._archive.history(position, HISTORY_BATCH_SIZE):
             for position, raw in rows:
                 try:
                     signed = decode_edit(raw)
@@ -237,72 +237,72 @@ class History:
                     yielded.add(signed.dot)
                     yield signed
 
-    async def _choose(
-        self, replica: Replica, wanted: Callable[[SignedEdit], bool], most: int, below: tuple[int, bytes, int] | None = None
-    ) -> _Known:
+    async def _select(
+        self, replica: Replica, matches: Callable[[SignedEdit], bool], count: int, below: tuple[int, bytes, int] | None = None
+    ) -> _Scan:
         """Select the newest `count` matching edits that rank below `below`, newest first, and record the dots of all known edits."""
         dots: list[Dot] = []
         heap: list[tuple[tuple[int, bytes, int], SignedEdit]] = []
         match_count = 0
-        async for signed in self._edits(replica):
+        async for signed in self._iter_edits(replica):
             dots.append(signed.dot)
-            order = rank(signed.edit)
-            if wanted(signed) and (below is None or order < below):
+            order = edit_sort_key(signed.edit)
+            if matches(signed) and (below is None or order < below):
                 match_count += 1
-                (heapq.heappush if len(heap) < most else heapq.heappushpop)(heap, (order, signed))
-        return _Known([signed for _, signed in sorted(heap, reverse=True)], match_count > most, Runs(dots))
+                (heapq.heappush if len(heap) < count else heapq.heappushpop)(heap, (order, signed))
+        return _Scan([signed for _, signed in sorted(heap, reverse=True)], match_count > count, DotRanges(dots))
 
-    async def _past(self, replica: Replica, known: _Known) -> Past:
+    async def _key_history(self, replica: Replica, scan: _Scan) -> KeyHistory:
         """Collect the known history of the keys that the selected edits touch."""
-        keys = {key for signed in known.chosen for key in signed.edit.changes}
+        keys = {key for signed in scan.selected for key in signed.edit.changes}
         edits = []
         if keys:
-            async for signed in self._edits(replica):
+            async for signed in self._iter_edits(replica):
                 if not keys.isdisjoint(signed.edit.changes) and not replica.is_void(signed):
                     edits.append(signed.edit)
-        return Past(edits, known.runs, _base(replica), replica.level_at)
+        return KeyHistory(edits, scan.runs, _checkpoint_state(replica), replica.level_at)
 
-    async def _find(self, replica: Replica, text: str) -> tuple[SignedEdit, Past]:
+    async def _find(self, replica: Replica, text: str) -> tuple[SignedEdit, KeyHistory]:
         dot = self.resolve(text)
         dots: list[Dot] = []
         target = None
-        async for signed in self._edits(replica):
+        async for signed in self._iter_edits(replica):
             dots.append(signed.dot)
             if signed.dot == dot:
                 target = signed
         if target is None:
             raise UsageError(
-                f"edit {short(dot)} is no longer known here: it was collected, and its record has gone",
+                f"edit {short_edit_id(dot)} is no longer known here: it was collected, and its record has gone",
                 code="history-gone",
                 hint="a node that has been in the cluster for longer may still know it",
             )
-        return target, await self._past(replica, _Known([target], False, Runs(dots)))
+        return target, await self._key_history(replica, _Scan([target], False, DotRanges(dots)))
 
-    def _key(self, text: str) -> tuple[str, bool]:
+    def _resolve_key(self, text: str) -> tuple[str, bool]:
         """Resolve a name to a key, and return whether that key is known now. A removed LUN can be found only through its edits."""
-        registers, names = self._engine.replica.fold, lun_names(self._picture)
+        registers, names = self._engine.replica.registers, lun_names(self._view)
         is_lun_key = text.startswith(WWID_PREFIX)
-        if text in (DEFAULTS, OVERRIDES) or text.startswith((STORAGE_PREFIX, MEMBER_PREFIX, ACKS)) or registers.siblings(text):
+        if text in (DEFAULTS, OVERRIDES) or text.startswith((STORAGE_PREFIX, MEMBER_PREFIX, _ACK_PREFIX)) or registers.siblings(text):
             return text, True
-        if (wwid := names.find(text)) is not None and WWID_PREFIX + wwid in self._picture.config.document:
+        if (wwid := names.find(text)) is not None and WWID_PREFIX + wwid in self._view.config.document:
             return WWID_PREFIX + wwid, True
         for key in (WWID_PREFIX + text, STORAGE_PREFIX + text, MEMBER_PREFIX + text):
             if registers.siblings(key):
                 return key, True
-        return WWID_PREFIX + names.existing(text.removeprefix(WWID_PREFIX)), is_lun_key or wwid is not None
+        return WWID_PREFIX + names.resolve_existing(text.removeprefix(WWID_PREFIX)), is_lun_key or wwid is not None
 
-    async def _once_called(self, replica: Replica, alias: str) -> str | None:
+    async def _key_by_former_alias(self, replica: Replica, alias: str) -> str | None:
         """Return the key of the LUN that was most recently written with this alias."""
 
         def key_with_alias(signed: SignedEdit) -> str | None:
             changes = signed.edit.changes.items()
             return next((key for key, value in changes if value and value.get("alias") == alias and key.startswith(WWID_PREFIX)), None)
 
-        scan = await self._choose(replica, lambda signed: key_with_alias(signed) is not None and not replica.is_void(signed), 1)
-        return key_with_alias(scan.chosen[0]) if scan.chosen else None
+        scan = await self._select(replica, lambda signed: key_with_alias(signed) is not None and not replica.is_void(signed), 1)
+        return key_with_alias(scan.selected[0]) if scan.selected else None
 
-    def _unknown(self, text: str) -> UsageError:
-        hint = lun_names(self._picture).hint(text)
+    def _not_found_error(self, text: str) -> UsageError:
+        hint = lun_names(self._view).hint(text)
         if not hint.startswith("did you mean"):
             hint += "; name what was removed by its key: wwid/…, storage/…, defaults, overrides"
         return UsageError(f"{text[:80]!r}: there is no such entry, LUN or alias", code="not-found", hint=hint)
@@ -310,25 +310,25 @@ class History:
     # -- reverting ----------------------------------------------------------------------------------------------------
 
     def _digest(self, edit: Edit) -> str:
-        config = self._picture.config
-        return config.overrides_digest if _overrides_alone(edit) else config.digest
+        config = self._view.config
+        return config.overrides_digest if _changes_only_overrides(edit) else config.digest
 
-    def _values_before(self, replica: Replica, signed: SignedEdit, past: Past) -> dict[str, Options | None]:
+    def _values_before(self, replica: Replica, signed: SignedEdit, past: KeyHistory) -> dict[str, Options | None]:
         edit = signed.edit
-        other = next((key for key in edit.changes if not (in_document(key) or key.startswith(ACKS))), None)
+        other = next((key for key in edit.changes if not (in_document(key) or key.startswith(_ACK_PREFIX))), None)
         if other is not None:
             raise UsageError(
-                f"edit {short(edit.dot)} changes {other}: members and the cluster itself are not reverted",
+                f"edit {short_edit_id(edit.dot)} changes {other}: members and the cluster itself are not reverted",
                 code="not-revertible",
                 hint="see `pathmesh member --help`",
             )
         if replica.is_void(signed):
-            raise UsageError(f"edit {short(edit.dot)} changed nothing", code="not-revertible")
+            raise UsageError(f"edit {short_edit_id(edit.dot)} changed nothing", code="not-revertible")
         values: dict[str, Options | None] = {}
         for key in edit.changes:
-            known, value = past.before(edit, key)
+            known, value = past.value_before(edit, key)
             if not known:
-                raise _gone(edit, key)
+                raise _history_gone_error(edit, key)
             values[key] = value
         return values
 
@@ -337,14 +337,14 @@ class History:
         if not dots:
             return {}
         return {
-            signed.dot: who(replica.signed_by(signed.edit), person_of(signed))
-            async for signed in self._edits(replica)
+            signed.dot: format_author(replica.signed_by(signed.edit), audit_user_of(signed))
+            async for signed in self._iter_edits(replica)
             if signed.dot in dots
         }
 
-    def _require_untouched(self, edit: Edit, key: str, past: Past, clock: Vector, writers: Mapping[Dot, str]) -> None:
+    def _require_untouched(self, edit: Edit, key: str, past: KeyHistory, clock: Vector, writers: Mapping[Dot, str]) -> None:
         """Raise an error unless the edit's value is still the only value of the key."""
-        registers = self._engine.replica.fold
+        registers = self._engine.replica.registers
         if registers.in_conflict(key):
             raise ConflictOpen(key)
         siblings = registers.siblings(key)
@@ -353,27 +353,27 @@ class History:
         newer = max((s for s in siblings if s.dot != edit.dot), key=lambda s: s.rank, default=None)
         if newer is not None:
             raise ChangedSince(key, newer.dot, writer_of(self._engine.replica, newer))
-        later = past.later(edit, key)  # the key was removed and its tombstone has been compacted
+        later = past.newest_unseen(edit, key)  # the key was removed and its tombstone has been compacted
         if later is not None:
             raise ChangedSince(key, later.dot, writers.get(later.dot, later.author))
         if edit.changes[key] is not None or not past.complete_since(edit, clock):
-            raise _gone(edit, key)
+            raise _history_gone_error(edit, key)
 
 
-def _base(replica: Replica) -> Base | None:
-    base = replica.base
-    return Base(base.clock, base.floor, base.siblings) if base is not None else None
+def _checkpoint_state(replica: Replica) -> CheckpointState | None:
+    base = replica.checkpoint
+    return CheckpointState(base.clock, base.floor, base.siblings) if base is not None else None
 
 
-def _gone(edit: Edit, key: str) -> UsageError:
+def _history_gone_error(edit: Edit, key: str) -> UsageError:
     return UsageError(
-        f"edit {short(edit.dot)}: what {key} was before it is no longer known here",
+        f"edit {short_edit_id(edit.dot)}: what {key} was before it is no longer known here",
         code="history-gone",
         hint="a node that has been in the cluster for longer may still know it; or set the entry yourself",
     )
 
 
-def _overrides_alone(edit: Edit) -> bool:
+def _changes_only_overrides(edit: Edit) -> bool:
     """Return whether the edit changes only the overrides. Its revert is then checked against the digest of the overrides."""
     return edit.changes.keys() == {OVERRIDES}
 
@@ -389,7 +389,7 @@ def _cursor(edit: Edit) -> str:
     return f"{edit.lamport}.{edit.actor.hex()}.{edit.counter}"
 
 
-def _read_cursor(text: str) -> tuple[int, bytes, int]:
+def _parse_cursor(text: str) -> tuple[int, bytes, int]:
     lamport, _, rest = text.partition(".")
     actor, _, counter = rest.partition(".")
     try:

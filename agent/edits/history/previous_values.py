@@ -18,47 +18,47 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from store.document import Options
-from store.replica.clocks import Actor, Dot, Vector, covers, dominates, join
+from store.replica.clocks import Actor, Dot, Vector, covers, dominates, join_clocks
 from store.replica.edits import CHANGE, Edit
-from store.replica.feature_level import FIRST
-from store.replica.registers import Sibling, in_force, replaces, sibling
+from store.replica.feature_level import FIRST_LEVEL
+from store.replica.registers import Sibling, make_sibling, pick_winner, replaces
 
 
-class Before(NamedTuple):
+class PreviousValue(NamedTuple):
     """A key's value before an edit. `value` is None if the key did not exist. `known` is False if it cannot be reconstructed."""
 
     known: bool
     value: Options | None = None
 
 
-class Base(NamedTuple):
+class CheckpointState(NamedTuple):
     """The state left by compaction: each key's siblings at `clock`.
 
     All edits above `stable_clock` are known. Edits at or below it may have been discarded.
     """
 
     clock: Vector
-    floor: Vector
+    stable_clock: Vector
     siblings: Mapping[str, tuple[Dot, ...]]
 
 
-class Runs:
+class DotRanges:
     """A set of known dots, stored as ranges of consecutive counters for each actor."""
 
     def __init__(self, dots: Iterable[Dot]) -> None:
         counters: dict[Actor, list[int]] = {}
         for actor, counter in dots:
             counters.setdefault(actor, []).append(counter)
-        self._runs = {actor: _runs(sorted(values)) for actor, values in counters.items()}
+        self._ranges = {actor: _to_ranges(sorted(values)) for actor, values in counters.items()}
 
-    def missing(self, actor: Actor, up_to: int) -> int:
+    def highest_missing(self, actor: Actor, up_to: int) -> int:
         """Return the actor's highest counter up to `up_to` that is not in the set, or 0 if none is missing."""
-        starts, ends = self._runs.get(actor, ((), ()))
+        starts, ends = self._ranges.get(actor, ((), ()))
         index = bisect_right(starts, up_to) - 1
         return up_to if index < 0 or ends[index] < up_to else starts[index] - 1
 
 
-def _runs(counters: Sequence[int]) -> tuple[list[int], list[int]]:
+def _to_ranges(counters: Sequence[int]) -> tuple[list[int], list[int]]:
     starts: list[int] = []
     ends: list[int] = []
     for counter in counters:
@@ -70,89 +70,93 @@ def _runs(counters: Sequence[int]) -> tuple[list[int], list[int]]:
     return starts, ends
 
 
-class Past:
+class KeyHistory:
     """The known history of a set of keys. `edits` must be exactly the known edits of those keys that took effect.
 
     `level_at` returns the cluster's feature level at a clock. The feature level determines which sibling is the winner.
     """
 
     def __init__(
-        self, edits: Iterable[Edit], known: Runs, base: Base | None = None, level_at: Callable[[Vector], int] = lambda _: FIRST
+        self,
+        edits: Iterable[Edit],
+        known_dots: DotRanges,
+        checkpoint: CheckpointState | None = None,
+        level_at: Callable[[Vector], int] = lambda _: FIRST_LEVEL,
     ) -> None:
-        self._known = known
-        self._base = base
+        self._known_dots = known_dots
+        self._checkpoint = checkpoint
         self._level_at = level_at
-        self._touching: dict[str, list[Edit]] = {}
-        for edit in sorted(edits, key=rank):
+        self._edits_by_key: dict[str, list[Edit]] = {}
+        for edit in sorted(edits, key=edit_sort_key):
             for key in edit.changes:
-                self._touching.setdefault(key, []).append(edit)
+                self._edits_by_key.setdefault(key, []).append(edit)
 
-    def touching(self, key: str) -> Sequence[Edit]:
+    def edits_of(self, key: str) -> Sequence[Edit]:
         """Return the known edits of the key, oldest first."""
-        return self._touching.get(key, ())
+        return self._edits_by_key.get(key, ())
 
-    def before(self, edit: Edit, key: str) -> Before:
+    def value_before(self, edit: Edit, key: str) -> PreviousValue:
         """Return the key's value at the time the edit was made."""
-        return self.at(edit.context, key)
+        return self.value_at(edit.context, key)
 
-    def at(self, clock: Vector, key: str) -> Before:
+    def value_at(self, clock: Vector, key: str) -> PreviousValue:
         """Return the key's value at a clock, which must be an edit's context or the common part of several contexts."""
-        touching = self.touching(key)
+        touching = self.edits_of(key)
         in_past = [e for e in touching if covers(clock, e.dot)]
-        relevant, covered = _relevant(in_past, key)
-        if any(self._known.missing(actor, counter) > covered.get(actor, 0) for actor, counter in clock.items()):
-            checkpoint = self._base
-            if checkpoint is None or not dominates(clock, checkpoint.floor):
-                return Before(False)
-            if any(_between(checkpoint, e) and not covers(clock, e.dot) for e in touching):
-                return Before(False)  # this includes the edit itself: the value that it replaced may have been discarded
-            alive = {dot for dot in checkpoint.siblings.get(key, ()) if covers(checkpoint.floor, dot)}
+        relevant, covered = _surviving_edits(in_past, key)
+        if any(self._known_dots.highest_missing(actor, counter) > covered.get(actor, 0) for actor, counter in clock.items()):
+            checkpoint = self._checkpoint
+            if checkpoint is None or not dominates(clock, checkpoint.stable_clock):
+                return PreviousValue(False)
+            if any(_is_unstable_in_checkpoint(checkpoint, e) and not covers(clock, e.dot) for e in touching):
+                return PreviousValue(False)  # this includes the edit itself: the value that it replaced may have been discarded
+            alive = {dot for dot in checkpoint.siblings.get(key, ()) if covers(checkpoint.stable_clock, dot)}
             if not alive <= {e.dot for e in touching}:
-                return Before(False)
-            relevant = [e for e in relevant if e.dot in alive or not covers(checkpoint.floor, e.dot)]
-        winner = in_force(key, _fold(relevant, key), self._level_at(clock))
-        return Before(True, winner.value if winner else None)
+                return PreviousValue(False)
+            relevant = [e for e in relevant if e.dot in alive or not covers(checkpoint.stable_clock, e.dot)]
+        winner = pick_winner(key, _replay(relevant, key), self._level_at(clock))
+        return PreviousValue(True, winner.value if winner else None)
 
-    def later(self, edit: Edit, key: str) -> Edit | None:
+    def newest_unseen(self, edit: Edit, key: str) -> Edit | None:
         """Return the newest known edit of the key that is not in the edit's causal past, or None if there is none."""
-        unseen = (e for e in reversed(self.touching(key)) if e.dot != edit.dot and not covers(edit.context, e.dot))
+        unseen = (e for e in reversed(self.edits_of(key)) if e.dot != edit.dot and not covers(edit.context, e.dot))
         return next(unseen, None)
 
     def complete_since(self, edit: Edit, clock: Vector) -> bool:
         """Return whether all edits up to `clock` that are outside the edit's causal past are known."""
-        observed = join(edit.context, {edit.actor: edit.counter})
-        return all(self._known.missing(actor, counter) <= observed.get(actor, 0) for actor, counter in clock.items())
+        observed = join_clocks(edit.context, {edit.actor: edit.counter})
+        return all(self._known_dots.highest_missing(actor, counter) <= observed.get(actor, 0) for actor, counter in clock.items())
 
 
-def rank(edit: Edit) -> tuple[int, bytes, int]:
+def edit_sort_key(edit: Edit) -> tuple[int, bytes, int]:
     """Return the sort key for listing edits. The order is the same on every node and is consistent with causality."""
     return (edit.lamport, edit.actor, edit.counter)
 
 
-def _between(base: Base, edit: Edit) -> bool:
+def _is_unstable_in_checkpoint(checkpoint: CheckpointState, edit: Edit) -> bool:
     """Return whether the edit is included in the checkpoint but is above the stable clock."""
-    return covers(base.clock, edit.dot) and not covers(base.floor, edit.dot)
+    return covers(checkpoint.clock, edit.dot) and not covers(checkpoint.stable_clock, edit.dot)
 
 
-def _relevant(seen: Sequence[Edit], key: str) -> tuple[list[Edit], Vector]:
+def _surviving_edits(edits: Sequence[Edit], key: str) -> tuple[list[Edit], Vector]:
     """Return the edits whose value for the key was not superseded by a later one, oldest first.
 
     Also return the joined context of the edits that replace all siblings of the key.
     """
     relevant: list[Edit] = []
     covered: Vector = {}
-    for edit in reversed(seen):
+    for edit in reversed(edits):
         if not covers(covered, edit.dot):
             relevant.append(edit)
             if edit.kind == CHANGE or key not in edit.covers:
-                covered = join(covered, edit.context)
+                covered = join_clocks(covered, edit.context)
     return relevant[::-1], covered
 
 
-def _fold(edits: Iterable[Edit], key: str) -> list[Sibling]:
+def _replay(edits: Iterable[Edit], key: str) -> list[Sibling]:
     """Return the siblings that these edits leave for the key, using the same rules as the register map."""
     siblings: list[Sibling] = []
     for edit in edits:
         siblings = [s for s in siblings if not replaces(edit, key, s.dot)]
-        siblings.append(sibling(edit, key))
+        siblings.append(make_sibling(edit, key))
     return siblings

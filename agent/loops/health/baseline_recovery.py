@@ -11,42 +11,42 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 
 from msgspec import UNSET
 
-from agent.diagnosis.redundancy import WITH_PATHS
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from apply.cells.multipath_map import MapDetail
 from apply.cells.node_facts import NodeFacts
 from store.health.cells import NODE_FACTS, REMEMBERED_PATHS, Cell, CellView
 from store.health.detail import Detail
-from store.health.streams import ABSENT, HealthStream, Held
+from store.health.streams import ABSENT_STATE, HealthStream, StoredEntry
 from store.kv import Records
 from store.limits import limit
 
-KEEPERS = 3
+RESPONDER_COUNT = 3
 """How many peers respond. One is not enough, because it may be new itself or go offline."""
 CHUNK_BYTES = limit("cell_bytes") // 2
 _FACTS = (NODE_FACTS, "node")
-_LIVES = 4
+_MAX_INCARNATIONS = 4
 """How many earlier incarnations are remembered per node. A node may restart while it is still asking."""
-_MOST_NAMES = 2 * limit("paths_per_lun")
+_MAX_PATH_IDS = 2 * limit("paths_per_lun")
 
 Baselines = Mapping[str, tuple[str, ...]]
 """Path identities by WWID."""
-_Entries = Mapping[tuple[str, str], Held]
-_Life = tuple[bytes, int]
+_Entries = Mapping[tuple[str, str], StoredEntry]
+_Incarnation = tuple[bytes, int]
 
 
-class _Remembered(Detail, frozen=True):
+class _OfferDetail(Detail, frozen=True):
     """The detail of a cell that offers baselines to another node."""
 
     paths: Mapping[str, Sequence[str]] = {}
 
 
-class RememberedPaths:
+class BaselineResponder:
     """The responder's side: the health of peers' earlier incarnations, retained until each peer reports that it is not asking."""
 
     def __init__(self) -> None:
-        self._present: dict[str, tuple[_Life, _Entries]] = {}
+        self._current: dict[str, tuple[_Incarnation, _Entries]] = {}
         self._former: dict[str, tuple[_Entries, ...]] = {}
-        self._offers: dict[str, tuple[tuple[_Entries, ...], list[Cell]]] = {}
+        self._offer_cache: dict[str, tuple[tuple[_Entries, ...], list[Cell]]] = {}
         """By node: the earlier incarnations, and the offer cells built from them."""
 
     @property
@@ -54,85 +54,85 @@ class RememberedPaths:
         """Whether an earlier incarnation is retained for any node that may still need it."""
         return bool(self._former)
 
-    def look(self, streams: Mapping[str, HealthStream], own: str, names: Iterable[str]) -> bool:
+    def update(self, streams: Mapping[str, HealthStream], local_name: str, names: Iterable[str]) -> bool:
         """Detect new incarnations among these nodes, and return whether any of them asks for baselines that are retained here."""
         asked = False
         for name in names:
             stream = streams.get(name)
-            if stream is None or name == own:
+            if stream is None or name == local_name:
                 continue
             incarnation = (stream.head.actor, stream.head.epoch)
-            before = self._present.get(name)
+            before = self._current.get(name)
             if before is not None and before[0] != incarnation:
-                self._former[name] = (*self._former.get(name, ()), before[1])[-_LIVES:]
-            self._present[name] = (incarnation, stream.entries)
+                self._former[name] = (*self._former.get(name, ()), before[1])[-_MAX_INCARNATIONS:]
+            self._current[name] = (incarnation, stream.entries)
             if name in self._former:
-                asks = _asks(stream)
+                asks = _is_asking(stream)
                 asked |= asks is True
                 if asks is False:
                     del self._former[name]
-                    self._offers.pop(name, None)
+                    self._offer_cache.pop(name, None)
         return asked
 
-    def forget(self, members: Collection[str]) -> None:
+    def retain_members(self, members: Collection[str]) -> None:
         """Drop the data of nodes that are not in `members`, which contains all names in the registry."""
-        for by_node in (self._present, self._former, self._offers):
+        for by_node in (self._current, self._former, self._offer_cache):
             for name in by_node.keys() - members:
                 del by_node[name]
 
-    def offers(self, streams: Mapping[str, HealthStream], own: str, online: Collection[str], wall: float) -> list[Cell]:
+    def offers(self, streams: Mapping[str, HealthStream], local_name: str, online: Collection[str], wall: float) -> list[Cell]:
         """Return the offer cells that this node must publish. `online` contains the candidate responders."""
         cells: list[Cell] = []
         for name, incarnations in self._former.items():
-            if name in streams and _asks(streams[name]) and own in keepers(name, {*online, own}):
-                cached = self._offers.get(name)
+            if name in streams and _is_asking(streams[name]) and local_name in choose_responders(name, {*online, local_name}):
+                cached = self._offer_cache.get(name)
                 if cached is None or cached[0] != incarnations:
-                    cached = self._offers[name] = (incarnations, _cells(name, _union(map(_baselines, incarnations)), wall))
+                    cached = self._offer_cache[name] = (incarnations, _offer_cells(name, _union(map(_baselines, incarnations)), wall))
                 cells += cached[1]
         return cells
 
 
-def keepers(name: str, online: Collection[str]) -> list[str]:
+def choose_responders(name: str, online: Collection[str]) -> list[str]:
     """Return the peers that respond to node `name`. Every node computes the same list, and the list differs per requester."""
     others = (other for other in online if other != name)
-    return sorted(others, key=lambda other: hashlib.sha256(f"{name}\0{other}".encode()).digest())[:KEEPERS]
+    return sorted(others, key=lambda other: hashlib.sha256(f"{name}\0{other}".encode()).digest())[:RESPONDER_COUNT]
 
 
-def offered(streams: Mapping[str, HealthStream], own: str) -> Baselines:
+def offered_baselines(streams: Mapping[str, HealthStream], local_name: str) -> Baselines:
     """Return the union of the baselines that peers offer to this node."""
-    first = (REMEMBERED_PATHS, f"{own}/0")
-    offers = [_told(stream, own) for name, stream in streams.items() if first in stream.entries and name != own]
+    first = (REMEMBERED_PATHS, f"{local_name}/0")
+    offers = [_read_offer(stream, local_name) for name, stream in streams.items() if first in stream.entries and name != local_name]
     return _union(offers) if offers else {}
 
 
-def _told(stream: HealthStream, own: str) -> dict[str, tuple[str, ...]]:
+def _read_offer(stream: HealthStream, local_name: str) -> dict[str, tuple[str, ...]]:
     """Return one peer's offer. It is bounded, because the peer may run another version or be malicious."""
     baselines: dict[str, tuple[str, ...]] = {}
     number = 0
-    while (entry := stream.entries.get((REMEMBERED_PATHS, f"{own}/{number}"))) is not None:
+    while (entry := stream.entries.get((REMEMBERED_PATHS, f"{local_name}/{number}"))) is not None:
         number += 1
-        if entry.cell.state != ABSENT:
-            baselines.update({wwid: _bounded(names) for wwid, names in entry.cell.read(_Remembered).paths.items()})
+        if entry.cell.state != ABSENT_STATE:
+            baselines.update({wwid: _bounded(names) for wwid, names in entry.cell.read(_OfferDetail).paths.items()})
         if len(baselines) >= limit("luns_per_node"):
             break
     return {wwid: names for wwid, names in baselines.items() if names}
 
 
 def _bounded(names: Sequence[str]) -> tuple[str, ...]:
-    return tuple(name for name in names if 0 < len(name) <= 300 and name.isprintable())[:_MOST_NAMES]
+    return tuple(name for name in names if 0 < len(name) <= 300 and name.isprintable())[:_MAX_PATH_IDS]
 
 
-def _asks(stream: HealthStream) -> bool | None:
+def _is_asking(stream: HealthStream) -> bool | None:
     """Return whether the node asks for its baselines, or None if it has not published its facts yet."""
     entry = stream.entries.get(_FACTS)
-    return bool(entry.cell.read(NodeFacts).asks_for_paths) if entry is not None and entry.cell.state != ABSENT else None
+    return bool(entry.cell.read(NodeFacts).asks_for_paths) if entry is not None and entry.cell.state != ABSENT_STATE else None
 
 
 def _baselines(entries: _Entries) -> dict[str, tuple[str, ...]]:
     return {
         wwid: names
         for (kind, wwid), entry in entries.items()
-        if kind in WITH_PATHS and entry.cell.state != ABSENT and (names := baseline_of(entry.cell))
+        if kind in KINDS_WITH_PATHS and entry.cell.state != ABSENT_STATE and (names := baseline_of(entry.cell))
     }
 
 
@@ -150,7 +150,7 @@ def _union(sources: Iterable[dict[str, tuple[str, ...]]]) -> dict[str, tuple[str
     return {wwid: tuple(sorted(names)) for wwid, names in result.items()}
 
 
-def _cells(name: str, baselines: Baselines, wall: float) -> list[Cell]:
+def _offer_cells(name: str, baselines: Baselines, wall: float) -> list[Cell]:
     """Split the baselines into as many offer cells as the cell size limit requires."""
     chunks: list[dict[str, list[str]]] = [{}]
     used = 0
@@ -162,16 +162,18 @@ def _cells(name: str, baselines: Baselines, wall: float) -> list[Cell]:
         chunks[-1][wwid] = list(names)
         used += size
     return [
-        Cell(REMEMBERED_PATHS, f"{name}/{n}", "healthy", (), _Remembered(chunk).told(), {}, wall) for n, chunk in enumerate(chunks) if chunk
+        Cell(REMEMBERED_PATHS, f"{name}/{n}", "healthy", (), _OfferDetail(chunk).to_plain(), {}, wall)
+        for n, chunk in enumerate(chunks)
+        if chunk
     ]
 
 
-ASKING_SECONDS = 60.0
+BASELINE_REQUEST_SECONDS = 60.0
 """How long a node keeps asking after it has caught up. By then every peer has seen the request and responded."""
 _KIND, _DONE = "paths", "asked"
 
 
-class RegainedPaths:
+class BaselineRecovery:
     """The requester's side: a one-time recovery of this node's baselines after its database was lost.
 
     A new database does not show whether the node had baselines before. The node therefore always asks for a while after it reaches
@@ -187,32 +189,32 @@ class RegainedPaths:
         self._records = records
         self._adopt = adopt
         self._monotonic = monotonic
-        self.settled: bool | None = None
+        self.done: bool | None = None
         """Whether recovery has finished, or None before the first step."""
-        self._since: float | None = None
-        self._taken: Mapping[str, tuple[str, ...]] = {}
+        self._asking_since: float | None = None
+        self._adopted: Mapping[str, tuple[str, ...]] = {}
 
-    async def step(self, *, lost: bool, alone: bool, heard: bool, offers: Callable[[], Mapping[str, tuple[str, ...]]]) -> None:
+    async def step(self, *, lost: bool, alone: bool, caught_up: bool, offers: Callable[[], Mapping[str, tuple[str, ...]]]) -> None:
         """Advance the recovery. Call this once per poll.
 
         `lost` means that the database is known to be outdated, `alone` that there are no peers, and `caught_up` that the node has
         synchronized with the cluster. Raises PathmeshError if the database cannot be read or written, in which case the next poll
         retries.
         """
-        if self.settled is None:
-            self.settled = not lost and _DONE in await self._records.load(_KIND)
-        if self.settled:
+        if self.done is None:
+            self.done = not lost and _DONE in await self._records.load(_KIND)
+        if self.done:
             return
         self.asking = not alone
-        if self.asking and not heard:
+        if self.asking and not caught_up:
             return
         if self.asking:
-            self._since = self._monotonic() if self._since is None else self._since
+            self._asking_since = self._monotonic() if self._asking_since is None else self._asking_since
             baselines = offers()
-            if baselines and baselines != self._taken:
+            if baselines and baselines != self._adopted:
                 await self._adopt(baselines)
-                self._taken = baselines
-            if self._monotonic() - self._since < ASKING_SECONDS:
+                self._adopted = baselines
+            if self._monotonic() - self._asking_since < BASELINE_REQUEST_SECONDS:
                 return
         await self._records.change(_KIND, {_DONE: b"1"})
-        self.settled, self.asking = True, False
+        self.done, self.asking = True, False

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from agent.diagnosis.redundancy import WITH_PATHS
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.health.nvme.cells import ANA_LOST
@@ -42,40 +42,40 @@ _FEWER_PATHS = frozenset(
     }
 )
 """The reasons of a map or subsystem that does not have all its paths yet."""
-_NOT_THERE = frozenset({SESSION_MISSING, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST})
+_STORAGE_NOT_UP = frozenset({SESSION_MISSING, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST})
 """The reasons of a storage whose sessions or LUNs have not all come up yet."""
-_NOT_WELL = frozenset({CellState.DEGRADED, CellState.FAILED})
-_KNOWN = _NOT_WELL | {CellState.HEALTHY, CellState.UNEXPECTED}
+_UNHEALTHY = frozenset({CellState.DEGRADED, CellState.FAILED})
+_PRESENT_STATES = _UNHEALTHY | {CellState.HEALTHY, CellState.UNEXPECTED}
 
 
-class SlowBoot:
+class BootGrace:
     """Filter that distinguishes late resources from lost ones. A resource that was present since the agent started is not late."""
 
     def __init__(self) -> None:
-        self._there: dict[tuple[str, str], frozenset[str]] = {}
+        self._seen_paths: dict[tuple[str, str], frozenset[str]] = {}
         """The resources that have been present, each with the paths that it has had."""
 
-    def excuse(self, cells: Iterable[Cell], *, booting: bool) -> list[Cell]:
+    def mask(self, cells: Iterable[Cell], *, booting: bool) -> list[Cell]:
         """Return the cells of a poll. While the host is `booting`, resources that have not come up yet are marked pending."""
         if not booting:
-            self._there.clear()
+            self._seen_paths.clear()
             return list(cells)
-        return [self._excused(cell) for cell in cells]
+        return [self._mask_cell(cell) for cell in cells]
 
-    def _excused(self, cell: Cell) -> Cell:
-        if self._late(cell):
+    def _mask_cell(self, cell: Cell) -> Cell:
+        if self._is_late(cell):
             return msgspec.structs.replace(cell, state=CellState.PENDING.value, reasons=(HOST_STARTING,))
         return cell
 
-    def _late(self, cell: Cell) -> bool:
+    def _is_late(self, cell: Cell) -> bool:
         """Return whether the cell's only problem is that something has not come up yet."""
-        before = self._there.get(cell.key)
-        if cell.state == CellState.MISSING or not _NOT_THERE.isdisjoint(cell.reasons):
+        before = self._seen_paths.get(cell.key)
+        if cell.state == CellState.MISSING or not _STORAGE_NOT_UP.isdisjoint(cell.reasons):
             return before is None
-        if cell.state not in _KNOWN:
+        if cell.state not in _PRESENT_STATES:
             return False
-        if cell.kind not in WITH_PATHS:
-            self._there[cell.key] = frozenset()
+        if cell.kind not in KINDS_WITH_PATHS:
+            self._seen_paths[cell.key] = frozenset()
             return False
         detail = cell.read(MapDetail)
         present = frozenset(path.id for path in detail.path_list)
@@ -87,6 +87,6 @@ class SlowBoot:
                 reasons.discard(ANA_INACCESSIBLE)  # The kernel has not scanned all controllers for namespaces yet.
         ever_present = present | (before or frozenset())
         if present or before is not None:
-            self._there[cell.key] = ever_present
-        only_lacks_paths = cell.state in _NOT_WELL and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
+            self._seen_paths[cell.key] = ever_present
+        only_lacks_paths = cell.state in _UNHEALTHY and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
         return only_lacks_paths and not detail.paths["failed"] and ever_present == present

@@ -6,16 +6,16 @@ from collections.abc import Callable, Mapping
 from gossip.runner import boottime_ms
 from store.codes.host import CLOCK_SKEW
 
-SKEW_SECONDS = 30.0
+SKEW_RAISE_SECONDS = 30.0
 """The offset above which a note is raised."""
-SKEW_AGAIN_SECONDS = 25.0
+SKEW_CLEAR_SECONDS = 25.0
 """The offset below which the note is cleared (hysteresis)."""
-_BOUND = f"more than {SKEW_AGAIN_SECONDS:g} s"
-SETTLED_SECONDS = 1800.0
+_BOUND = f"more than {SKEW_CLEAR_SECONDS:g} s"
+CLOCK_TRUST_SECONDS = 1800.0
 """How long after being set a clock is trusted again if the peers agree. By then all offset samples are newer than the step."""
 
 
-class WallClock:
+class ClockCheck:
     """Comparison of the local wall clock with the peers' clocks, which also detects when the local clock was set.
 
     `wall` returns Unix seconds. `steady` returns the seconds of a monotonic clock that keeps running during suspend.
@@ -39,15 +39,15 @@ class WallClock:
         """
         now = self._steady()
         offset = self._wall() - now
-        was_set = abs(offset - self._offset) > SKEW_AGAIN_SECONDS
+        was_set = abs(offset - self._offset) > SKEW_CLEAR_SECONDS
         self._set_at = (now if self._set_at is None else self._set_at) if was_set else None
-        bound = SKEW_AGAIN_SECONDS if self._noted else SKEW_SECONDS
+        bound = SKEW_CLEAR_SECONDS if self._noted else SKEW_RAISE_SECONDS
         behind, in_front = (sum(sign * peer_offset > bound for peer_offset in ahead.values()) for sign in (1, -1))
         disagreeing, half = max(behind, in_front), (1 + len(ahead)) / 2
         was_noted, self._noted = self._noted, disagreeing >= half
         if not self._noted:
             self._agreed |= bool(ahead)
-            if was_noted or (self._set_at is not None and now - self._set_at > SETTLED_SECONDS):
+            if was_noted or (self._set_at is not None and now - self._set_at > CLOCK_TRUST_SECONDS):
                 self._offset, self._set_at = offset, None
             return ""
         direction = "behind" if behind > in_front else "ahead of"

@@ -6,27 +6,27 @@ A target treats two hosts with the same name as one. Each login may end the othe
 from collections.abc import Sequence
 from pathlib import Path
 
-from agent.view.cluster_view import Picture
-from apply.host.iscsi_sessions import initiators
+from agent.view.cluster_view import ClusterView
+from apply.host.iscsi_sessions import initiator_names
 from store.codes.host import SAME_INITIATOR
 
 
-class Initiators:
+class DuplicateIqnCheck:
     """A periodic check (see `PeriodicChecks`). `names` contains the initiator names of the current sessions."""
 
-    def __init__(self, name: str, picture: Picture, root: Path = Path("/")) -> None:
+    def __init__(self, name: str, view: ClusterView, root: Path = Path("/")) -> None:
         self.names: tuple[str, ...] = ()
         self._name = name
-        self._picture = picture
+        self._view = view
         self._root = root
 
-    def look(self) -> Sequence[str]:
+    def refresh(self) -> Sequence[str]:
         """Read the local initiator names. This alone never produces a note."""
-        self.names = initiators(self._root)
+        self.names = initiator_names(self._root)
         return ()
 
     def notes(self) -> Sequence[str]:
         """Return a note for each name that a peer also uses. All affected nodes produce the same text."""
-        peers = [node for node in self._picture.heard() if node != self._name]
-        peer_names = {name for node in peers if self.names for name in self._picture.node_facts(node).initiators or ()}
+        peers = [node for node in self._view.fresh_nodes() if node != self._name]
+        peer_names = {name for node in peers if self.names for name in self._view.node_facts(node).initiators or ()}
         return [f"{SAME_INITIATOR}: several hosts have the iSCSI initiator name {name}" for name in self.names if name in peer_names]

@@ -8,14 +8,14 @@ from collections.abc import Callable, Mapping, Sequence
 
 import structlog
 
-from agent.loops.health.clock_check import WallClock
+from agent.loops.health.clock_check import ClockCheck
 
-EVERY_SECONDS = 60.0
+HOST_CHECK_SECONDS = 60.0
 
 log = structlog.get_logger("host")
 
 
-class HostChecks:
+class PeriodicChecks:
     """Runner for the blocking `checks`, which return notes, and for the wall clock check.
 
     `clock_offsets()` returns the peers' clock offsets in seconds. `peer_notes()` returns notes that are derived from the peers' reports.
@@ -24,39 +24,39 @@ class HostChecks:
 
     def __init__(
         self,
-        looks: Sequence[Callable[[], Sequence[str]]],
-        skew: Callable[[], Mapping[str, float]],
-        told: Callable[[], None],
+        checks: Sequence[Callable[[], Sequence[str]]],
+        clock_offsets: Callable[[], Mapping[str, float]],
+        on_notes_changed: Callable[[], None],
         *,
-        compared: Callable[[], Sequence[str]] = tuple,
-        every: float = EVERY_SECONDS,
-        clock: WallClock | None = None,
+        peer_notes: Callable[[], Sequence[str]] = tuple,
+        interval: float = HOST_CHECK_SECONDS,
+        clock: ClockCheck | None = None,
     ) -> None:
         self.notes: tuple[str, ...] = ()
-        self._looks = looks
-        self._skew = skew
-        self._told = told
-        self._compared = compared
-        self._every = every
-        self._clock = clock or WallClock()
+        self._checks = checks
+        self._clock_offsets = clock_offsets
+        self._on_notes_changed = on_notes_changed
+        self._peer_notes = peer_notes
+        self._interval = interval
+        self._clock = clock or ClockCheck()
 
     async def run(self) -> None:
         """Run the checks periodically until cancelled."""
         while True:
-            await self.look()
-            await asyncio.sleep(self._every)
+            await self.run_once()
+            await asyncio.sleep(self._interval)
 
-    async def look(self) -> None:
+    async def run_once(self) -> None:
         """Run all checks once. A check that fails produces no notes."""
         notes: list[str] = []
-        for check in self._looks:
+        for check in self._checks:
             try:
                 notes += await asyncio.to_thread(check)
             except Exception as error:  # the host's files can contain anything
                 log.error("host not checked", why=str(error), exc_info=True)
-        notes += self._compared()
-        clock_note = self._clock.note(self._skew())
+        notes += self._peer_notes()
+        clock_note = self._clock.note(self._clock_offsets())
         all_notes = tuple([*notes, clock_note] if clock_note else notes)
         changed, self.notes = all_notes != self.notes, all_notes
         if changed:
-            self._told()
+            self._on_notes_changed()

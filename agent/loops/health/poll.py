@@ -11,43 +11,43 @@ import structlog
 from msgspec import UNSET
 
 from agent import __version__
-from agent.loops.debounce import rested
-from agent.loops.health.baseline_recovery import RegainedPaths, RememberedPaths, offered
-from agent.loops.health.boot_grace import SlowBoot
-from agent.loops.health.duplicate_iqn import Initiators
-from agent.loops.health.peer_path_counts import PeerSizes
-from agent.loops.health.periodic_checks import HostChecks
-from agent.loops.health.uevents import KernelWatch
+from agent.loops.debounce import sleep_until_set
+from agent.loops.health.baseline_recovery import BaselineRecovery, BaselineResponder, offered_baselines
+from agent.loops.health.boot_grace import BootGrace
+from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
+from agent.loops.health.peer_path_counts import PeerPathCounts
+from agent.loops.health.periodic_checks import PeriodicChecks
+from agent.loops.health.uevents import UeventWatcher
 from agent.loops.shared_state import HostState
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
-from agent.view.connectivity import Reach, Steady, look, reach_cell
+from agent.view.connectivity import Connectivity, ConnectivityFilter, connectivity_cell, observe_connectivity
 from apply.cells.apply_outcome import apply_cell
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model
 from apply.health.baseline import Acceptance
-from apply.health.collect import Context, HealthCollector, acceptance_of
+from apply.health.collect import HealthCollector, PollContext, parse_acceptance
 from apply.health.disk_acceptances import read_disk_acceptances
 from apply.health.maps.inputs import same_for_health
 from apply.health.nvme.sysfs import NvmeSysfs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.client import MultipathdClient
-from apply.multipathd.facts import Version
-from apply.multipathd.reply_cache import Readings
+from apply.multipathd.facts import DaemonVersion
+from apply.multipathd.reply_cache import ReplyCache
 from gossip.engine import TICK_MS, Engine
 from gossip.events import Publish
-from gossip.runner import Runner, boottime_ms, until_mark
-from gossip.sync.health_push import PUSH_GAP_MS
+from gossip.runner import Runner, aligned_delay, boottime_ms
+from gossip.sync.health_push import HEALTH_PUSH_INTERVAL_MS
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen, renewed
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, changed_by_identity, mark_unknown
 from store.kv import Records
 from store.replica import feature_level
-from store.replica.audit_user import person_of
+from store.replica.audit_user import audit_user_of
 from store.replica.clocks import parse_dot
 
-BOOT_SECONDS = 120.0
+BOOT_GRACE_SECONDS = 120.0
 """The grace period after boot, while paths come up one by one. No baseline is learned, and nothing that has yet to appear is missing.
 
 There is no grace period if the learning window is zero.
@@ -65,14 +65,14 @@ class PollLoop:
         client: MultipathdClient,
         devices: Sysfs,
         records: Records,
-        picture: Picture,
+        view: ClusterView,
         engine: Engine,
         *,
         storages: Callable[[list[Cell]], list[Cell]],
-        looks: Sequence[Callable[[], Sequence[str]]] = (),
-        initiators: Initiators | None = None,
-        skew: Callable[[], Mapping[str, float]] = dict,
-        readings: Readings | None = None,
+        checks: Sequence[Callable[[], Sequence[str]]] = (),
+        initiators: DuplicateIqnCheck | None = None,
+        clock_offsets: Callable[[], Mapping[str, float]] = dict,
+        reply_cache: ReplyCache | None = None,
         uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
     ) -> None:
         """Create the loop. `storages(cells)` adds the users of each map and the cells of this node's storages to a poll.
@@ -88,56 +88,56 @@ class PollLoop:
             devices=devices,
             nvme=NvmeSysfs(devices.root).subsystems,
             conversation=client.conversation,
-            readings=readings,
+            reply_cache=reply_cache,
         )
-        picture.device_names = self.collector.device_names
+        view.device_names = self.collector.device_names
         self._state = state
-        self._picture = picture
+        self._view = view
         self._engine = engine
-        self._storages = storages
+        self._add_storage_cells = storages
         self._runner: Runner | None = None
         self._cells: list[Cell] = []
         self._polled: Sequence[Cell] = ()
-        self._told: tuple[ConfigView, list[Cell]] | None = None
+        self._last_report: tuple[ConfigView, list[Cell]] | None = None
         """The configuration that the last poll used and the cells that it published. None during a poll."""
-        self._steady = Steady()
-        self._reached = reach_cell(self._steady.reach, time.time())
-        self._facts: tuple[object, dict[str, Any]] = (None, {})
+        self._connectivity_filter = ConnectivityFilter()
+        self._cached_connectivity_cell = connectivity_cell(self._connectivity_filter.connectivity, time.time())
+        self._facts_cache: tuple[object, dict[str, Any]] = (None, {})
         """The inputs and the resulting detail of the facts cell. Reusing the same object lets later steps skip it."""
-        self._peer_sizes = PeerSizes()
-        self._remembered = RememberedPaths()
-        self._regained = RegainedPaths(records, self.collector.adopt, time.monotonic)
+        self._peer_path_counts = PeerPathCounts()
+        self._responder = BaselineResponder()
+        self._recovery = BaselineRecovery(records, self.collector.adopt, time.monotonic)
         self._allowed_since: dict[str, float] = {}
-        self._allowed_by: Model | None = None
+        self._allowed_model: Model | None = None
         self._uptime = uptime
-        self._slow_boot = SlowBoot()
-        self._took = 0.0
-        self._whole: set[str] = set()
+        self._boot_grace = BootGrace()
+        self._last_duration = 0.0
+        self._complete_maps: set[str] = set()
         """The maps that apply is waiting for and that had all their paths at the last poll."""
         self._initiators = initiators
         self._checks = (
-            HostChecks([*looks, initiators.look], skew, state.poll.set, compared=initiators.notes)
+            PeriodicChecks([*checks, initiators.refresh], clock_offsets, state.poll.set, peer_notes=initiators.notes)
             if initiators is not None
-            else HostChecks(looks, skew, state.poll.set)
+            else PeriodicChecks(checks, clock_offsets, state.poll.set)
         )
-        self._kernel = KernelWatch(state.poll.set, lambda: self._took) if state.settings.udev == "auto" else None
+        self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration) if state.settings.udev == "auto" else None
 
     def attach(self, runner: Runner) -> None:
         """Set the runner to which health is published."""
         self._runner = runner
 
-    def news(self, change: Publish) -> None:
+    def on_change(self, change: Publish) -> None:
         """Track new incarnations of peers, and poll immediately if a peer asks for its baselines."""
-        if change.health and self._remembered.look(self._engine.exchange.streams, self._state.name, change.health):
+        if change.health and self._responder.update(self._engine.health.streams, self._state.name, change.health):
             self._state.poll.set()
 
-    def retell(self, config: ConfigView) -> None:
+    def report_outcome(self, config: ConfigView) -> None:
         """Publish the outcome of an apply that left the host unchanged. Skip the poll if `config` affects no map's health."""
-        if self._told is not None and self._runner is not None and self._state.outcome is not None:
-            before, cells = self._told
+        if self._last_report is not None and self._runner is not None and self._state.outcome is not None:
+            before, cells = self._last_report
             maps_pending = MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]  # possibly due to the old outcome
             if not maps_pending and same_for_health(before.model, config.model) and before.expected == config.expected:
-                self._told = (config, cells)
+                self._last_report = (config, cells)
                 outcome_cell = apply_cell(self._state.outcome, time.time())
                 index = next((index for index in reversed(range(len(cells))) if cells[index].kind == MULTIPATH_APPLY), len(cells))
                 self._runner.observe([*cells[:index], outcome_cell, *cells[index + 1 :]])
@@ -145,35 +145,38 @@ class PollLoop:
         self._state.poll.set()
 
     @property
-    def reach(self) -> Reach:
+    def connectivity(self) -> Connectivity:
         """This node's connectivity, as it is reported to its peers."""
-        return self._steady.reach
+        return self._connectivity_filter.connectivity
 
     async def run(self) -> None:
         """Poll until cancelled."""
         async with asyncio.TaskGroup() as group:
             group.create_task(self._poll_forever(), name="polls")
             group.create_task(self._checks.run(), name="host-checks")
-            if self._kernel is not None:
-                group.create_task(self._kernel.run(), name="kernel-events")
+            if self._uevents is not None:
+                group.create_task(self._uevents.run(), name="kernel-events")
 
     async def _poll_forever(self) -> None:
         while True:
             self._state.poll.clear()
-            before = self._daemon()
+            before = self._daemon_state()
             await self._poll()
-            if self._daemon() != before or self._has_recovered():
+            if self._daemon_state() != before or self._has_recovered():
                 self._state.apply.set()
             self._state.polled.set()
-            await rested(self._state.poll, _rest(self._state.settings.poll_interval_ms, time.time()))
+            await sleep_until_set(self._state.poll, _poll_delay(self._state.settings.poll_interval_ms, time.time()))
 
     def _has_recovered(self) -> bool:
         """Return whether a map that apply is waiting for regained all its paths in this poll."""
-        awaited = self._state.awaited
-        before, self._whole = self._whole, {cell.id for cell in self._cells if cell.id in awaited and _is_whole(cell)} if awaited else set()
-        return not self._whole <= before
+        awaited = self._state.awaited_maps
+        before, self._complete_maps = (
+            self._complete_maps,
+            {cell.id for cell in self._cells if cell.id in awaited and _has_all_paths(cell)} if awaited else set(),
+        )
+        return not self._complete_maps <= before
 
-    def _daemon(self) -> tuple[str, Version | None]:
+    def _daemon_state(self) -> tuple[str, DaemonVersion | None]:
         """Return multipathd's state and version, for detecting a different daemon. A busy daemon counts as running."""
         facts = self.collector.facts
         return "running" if facts.state == "busy" else facts.state, facts.version
@@ -181,117 +184,117 @@ class PollLoop:
     async def _poll(self) -> None:
         """Poll the host once and publish the result. If polling fails, maps become unknown instead of keeping their old state."""
         assert self._runner is not None
-        self._told = None
-        await self._picture.ready()
-        started, wall, config = time.perf_counter(), time.time(), self._picture.config
-        if not self._regained.settled:
-            await self._regain()
+        self._last_report = None
+        await self._view.prepare_config()
+        started, wall, config = time.perf_counter(), time.time(), self._view.config
+        if not self._recovery.done:
+            await self._recover_baselines()
         try:
             self._cells = await self.collector.poll()
         except Exception as error:  # the loop must survive whatever the host's files and replies contain
             log.error("health not collected", why=str(error), exc_info=not isinstance(error, PathmeshError))
-            self._cells = [not_seen(cell, NOT_COLLECTED) if cell.kind == MULTIPATH_MAP else cell for cell in self._cells]
-        cells = self._storages(self._cells) if self._cells else []  # the maps are unknown until the first complete poll
-        cells = self._slow_boot.excuse(cells, booting=self._booting(self._picture.config))
-        report = [self._with_agent(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
-        report += [self._reach_cell(), *self._offers(), *self._state.more_cells]
-        self._runner.observe(self._dated(report, wall))
-        self._told = (config, report) if config is self._picture.config else None
-        self._took = time.perf_counter() - started
+            self._cells = [mark_unknown(cell, NOT_COLLECTED) if cell.kind == MULTIPATH_MAP else cell for cell in self._cells]
+        cells = self._add_storage_cells(self._cells) if self._cells else []  # the maps are unknown until the first complete poll
+        cells = self._boot_grace.mask(cells, booting=self._is_booting(self._view.config))
+        report = [self._with_agent_facts(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
+        report += [self._connectivity_cell(), *self._offers(), *self._state.extra_cells]
+        self._runner.observe(self._stamp_changed(report, wall))
+        self._last_report = (config, report) if config is self._view.config else None
+        self._last_duration = time.perf_counter() - started
 
-    def _dated(self, cells: list[Cell], wall: float) -> list[Cell]:
+    def _stamp_changed(self, cells: list[Cell], wall: float) -> list[Cell]:
         """Set `observed_at` to this poll's time on map cells that differ from the last poll. Unchanged maps keep their time."""
-        fresh, self._polled = renewed(self._polled, cells), cells
+        fresh, self._polled = changed_by_identity(self._polled, cells), cells
         old = {cell.key for cell in (cells if fresh is None else fresh) if cell.kind == MULTIPATH_MAP and cell.observed_at < wall}
         return [msgspec.structs.replace(cell, observed_at=wall) if cell.key in old else cell for cell in cells] if old else cells
 
     # -- baselines ----------------------------------------------------------------------------------------------------
 
-    async def _regain(self) -> None:
+    async def _recover_baselines(self) -> None:
         """Ask the peers for this node's baselines if they may have been lost."""
         engine = self._engine
         caught_up = engine.member is not None and engine.member.active and engine.caught_up
-        alone = engine.member is not None and len(self._picture.config.members) <= 1
+        alone = engine.member is not None and len(self._view.config.members) <= 1
         try:
-            await self._regained.step(
-                lost=engine.identity.restored or await self.collector.lost(),
+            await self._recovery.step(
+                lost=engine.identity.restored or await self.collector.has_lost_baselines(),
                 alone=alone,
-                heard=caught_up,
-                offers=lambda: offered(engine.exchange.streams, self._state.name),
+                caught_up=caught_up,
+                offers=lambda: offered_baselines(engine.health.streams, self._state.name),
             )
         except PathmeshError as error:
             log.warning("learned paths not asked for", code=error.code, why=error.message)
 
     def _offers(self) -> list[Cell]:
         """Return the cells that offer baselines to peers that lost their database."""
-        streams = self._engine.exchange.streams
-        self._remembered.look(streams, self._state.name, streams.keys())
-        self._remembered.forget(self._engine.replica.registry.by_name.keys())
-        if not self._remembered.pending:
+        streams = self._engine.health.streams
+        self._responder.update(streams, self._state.name, streams.keys())
+        self._responder.retain_members(self._engine.replica.registry.by_name.keys())
+        if not self._responder.pending:
             return []
-        return self._remembered.offers(streams, self._state.name, self._picture.heard(), time.time())
+        return self._responder.offers(streams, self._state.name, self._view.fresh_nodes(), time.time())
 
-    def _learning(self, config: ConfigView) -> bool:
+    def _may_learn(self, config: ConfigView) -> bool:
         """Return whether the currently visible paths may be learned."""
-        return not self._booting(config) and self._state.name not in self._picture.maintenance()
+        return not self._is_booting(config) and self._state.name not in self._view.maintenance()
 
-    def _booting(self, config: ConfigView) -> bool:
+    def _is_booting(self, config: ConfigView) -> bool:
         """Return whether the host booted so recently that paths may still be coming up."""
-        return config.model.settings.learn_window_seconds > 0 and self._uptime() < BOOT_SECONDS
+        return config.model.settings.learn_window_seconds > 0 and self._uptime() < BOOT_GRACE_SECONDS
 
     # -- inputs from the rest of the agent ----------------------------------------------------------------------------
 
-    def _reach_cell(self) -> Cell:
-        before = self._steady.reach
-        if self._steady.observe(look(self._engine, boottime_ms())) != before:
-            self._reached = reach_cell(self._steady.reach, time.time())
-        return msgspec.structs.replace(self._reached, observed_at=time.time())
+    def _connectivity_cell(self) -> Cell:
+        before = self._connectivity_filter.connectivity
+        if self._connectivity_filter.observe(observe_connectivity(self._engine, boottime_ms())) != before:
+            self._cached_connectivity_cell = connectivity_cell(self._connectivity_filter.connectivity, time.time())
+        return msgspec.structs.replace(self._cached_connectivity_cell, observed_at=time.time())
 
-    def _context(self) -> Context:
-        config = self._picture.config
-        self._note_allowed(config)
-        return Context(
+    def _context(self) -> PollContext:
+        config = self._view.config
+        self._track_allow_list(config)
+        return PollContext(
             node=self._state.name,
             model=config.model,
             expected=config.expected,
             outcome=self._state.outcome,
             acceptances=self._acceptances(config) if config.acks else {},
             allowed_since=self._allowed_since,
-            peer_sizes=self._peer_sizes.look(self._engine.exchange.streams, self._peers(), config.expected),
-            peer_priorities=self._peer_sizes.priorities,
-            learning=self._learning(config),
+            peer_sizes=self._peer_path_counts.update(self._engine.health.streams, self._peers(), config.expected),
+            peer_priorities=self._peer_path_counts.priorities,
+            learning=self._may_learn(config),
             flap_failures=self._state.settings.flap_failures,
             disk_acceptances=read_disk_acceptances(config.acks),
         )
 
     def _peers(self) -> frozenset[str]:
         """Return the peers to compare path counts with: those that have fresh reports and are not in maintenance."""
-        return frozenset(self._picture.heard()).difference(self._picture.maintenance(), [self._state.name])
+        return frozenset(self._view.fresh_nodes()).difference(self._view.maintenance(), [self._state.name])
 
-    def _with_agent(self, facts: Cell) -> Cell:
+    def _with_agent_facts(self, facts: Cell) -> Cell:
         """Return the facts cell extended with the agent's own data: notes, feature level, version, initiators and baseline request."""
-        uevent_notes = [self._kernel.note] if self._kernel is not None and self._kernel.note else []
-        notes = [*self._checks.notes, *uevent_notes, *self._state.more_notes]
+        uevent_notes = [self._uevents.note] if self._uevents is not None and self._uevents.note else []
+        notes = [*self._checks.notes, *uevent_notes, *self._state.extra_notes]
         initiators = self._initiators.names if self._initiators is not None else ()
-        inputs = (facts.detail, notes, initiators, self._regained.asking, feature_level.LEVEL)
-        if inputs != self._facts[0]:
+        inputs = (facts.detail, notes, initiators, self._recovery.asking, feature_level.MAX_LEVEL)
+        if inputs != self._facts_cache[0]:
             node_facts = facts.read(NodeFacts)
             detail = msgspec.structs.replace(
                 node_facts,
                 notes=[*node_facts.notes, *notes],
-                level=feature_level.LEVEL,
+                level=feature_level.MAX_LEVEL,
                 version=__version__,
-                asks_for_paths=self._regained.asking or UNSET,
+                asks_for_paths=self._recovery.asking or UNSET,
                 initiators=initiators or UNSET,
             )
-            self._facts = (inputs, detail.told())
-        return msgspec.structs.replace(facts, detail=self._facts[1])
+            self._facts_cache = (inputs, detail.to_plain())
+        return msgspec.structs.replace(facts, detail=self._facts_cache[1])
 
-    def _note_allowed(self, config: ConfigView) -> None:
+    def _track_allow_list(self, config: ConfigView) -> None:
         """Track when each LUN entered the allow-list. LUNs that were listed at startup count as listed long ago."""
-        if config.model is self._allowed_by:
+        if config.model is self._allowed_model:
             return
-        allowed, self._allowed_by = config.model.enabled, config.model
+        allowed, self._allowed_model = config.model.enabled_wwids, config.model
         if self._allowed_since.keys() != allowed:
             now = time.time() if self._state.polled.is_set() else 0.0
             self._allowed_since = {wwid: self._allowed_since.get(wwid, now) for wwid in allowed}
@@ -299,22 +302,22 @@ class PollLoop:
     def _acceptances(self, config: ConfigView) -> dict[str, Acceptance]:
         """Return this node's acceptances with local expiry times. One without `since` has no duration, and expires as written."""
         prefix, acceptances = f"ack/{self._state.name}/", {}
-        person = cache(lambda dot: person_of(self._engine.replica.signed(parse_dot(dot))))  # one edit may accept a thousand LUNs
+        person = cache(lambda dot: audit_user_of(self._engine.replica.signed(parse_dot(dot))))  # one edit may accept a thousand LUNs
         for key, (dot, options) in config.acks.items():
             if key.startswith(prefix):
-                acceptance = msgspec.structs.replace(acceptance_of(options, dot), person=person(dot) or msgspec.UNSET)
-                if (period := self._picture.terms.here(key, options)) is not None:
+                acceptance = msgspec.structs.replace(parse_acceptance(options, dot), person=person(dot) or msgspec.UNSET)
+                if (period := self._view.expiry_timers.local_period(key, options)) is not None:
                     acceptance = msgspec.structs.replace(acceptance, expires=period.expires)
                 acceptances[key.removeprefix(prefix)] = acceptance
         return acceptances
 
 
-def _rest(interval_ms: int, wall: float) -> float:
+def _poll_delay(interval_ms: int, wall: float) -> float:
     """Return the seconds until the next regular poll. Align it with a tick, unless the push rate limit could then delay its result."""
-    return until_mark(interval_ms, wall) if interval_ms >= PUSH_GAP_MS + TICK_MS else interval_ms / 1000
+    return aligned_delay(interval_ms, wall) if interval_ms >= HEALTH_PUSH_INTERVAL_MS + TICK_MS else interval_ms / 1000
 
 
-def _is_whole(cell: Cell) -> bool:
+def _has_all_paths(cell: Cell) -> bool:
     """Return whether a map exists and all its paths are usable."""
     paths = cell.read(MapDetail).paths if cell.kind == MULTIPATH_MAP else no_paths()
     return paths["usable"] == paths["visible"] > 0

@@ -9,22 +9,22 @@ from typing import Any
 import structlog
 
 from agent.edits.writer import ConflictOpen
-from agent.loops.removal_gate import Knowledge
+from agent.loops.removal_gate import RemovalGate
 from agent.loops.storage.poll import StorageLoop
-from agent.view.cluster_view import Picture
-from agent.view.matrix.cell_json import faults
-from agent.view.remote_usage import active_elsewhere, group_elsewhere, groups_elsewhere, users_elsewhere
+from agent.view.cluster_view import ClusterView
+from agent.view.matrix.cell_json import map_problem_codes
+from agent.view.remote_usage import node_with_volume_group, remote_active_volumes, remote_users, remote_volume_groups
 from apply.cells.multipath_map import MapDetail
-from apply.config.expected_nodes import nodes_of
+from apply.config.expected_nodes import storage_nodes
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
-from apply.volumes.checks import base_map, check_device, chosen_volumes, logical_volumes, usable_storage
-from apply.volumes.in_use import InUse
-from apply.volumes.lv_activate_checks import activatable
+from apply.volumes.checks import base_wwid, check_device, resolve_logical_volumes, resolve_volumes, usable_storage
+from apply.volumes.in_use import UsageCheck
+from apply.volumes.lv_activate_checks import check_activation
 from apply.volumes.lvm import Lvm
 from apply.volumes.vg_create_checks import check_creation
 from apply.volumes.vg_health import single_paths
-from apply.volumes.vg_report import Report
+from apply.volumes.vg_report import LvmReport
 from store.codes.maps import IO_HANGS, MERGED_LUNS
 from store.codes.storages import (
     DEVICE_MISSING,
@@ -37,31 +37,31 @@ from store.codes.storages import (
     STORAGES_NOT_LOOKED_AT,
     USERS_UNKNOWN,
 )
-from store.codes.table import TABLE, advice
+from store.codes.table import CODE_TABLE, hint_for
 from store.document import STORAGE_PREFIX, WWID_PREFIX
-from store.errors import UnavailableError, UsageError, listed
+from store.errors import UnavailableError, UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 
-_NAMED = 4
+_MAX_LISTED = 4
 """The maximum number of nodes or devices that a message lists."""
 
 log = structlog.get_logger("host")
 
 
-class StorageActs:
+class StorageActions:
     """The storage operations of one node. `root` contains its /dev and /sys."""
 
     def __init__(
-        self, name: str, picture: Picture, loop: StorageLoop, in_use: InUse, removal_gate: Knowledge, root: Path = Path("/")
+        self, name: str, view: ClusterView, loop: StorageLoop, in_use: UsageCheck, removal_gate: RemovalGate, root: Path = Path("/")
     ) -> None:
         self._name = name
-        self._picture = picture
+        self._view = view
         self._loop = loop
         self._in_use = in_use
-        self._knowledge = removal_gate
+        self._removal_gate = removal_gate
         self._root = root
-        self._one_at_a_time = asyncio.Lock()
+        self._lock = asyncio.Lock()
 
     async def activate(
         self, storage_id: str, volumes: Sequence[str] = (), *, everything: bool = False, dry_run: bool = False
@@ -78,62 +78,62 @@ class StorageActs:
         """
         if volumes and everything:
             raise UsageError("volumes are named, and all are asked for: one of the two", code="malformed")
-        async with self._one_at_a_time:
-            model, storage = self._chosen(storage_id)
+        async with self._lock:
+            model, storage = self._usable_storage(storage_id)
             if storage.type == Scope.LVM:
                 return await self._activate_group(model, storage, volumes, everything=everything, dry_run=dry_run)
             if not storage.offers_maps:
                 raise UsageError(
                     f"the storage {storage_id} offers no volumes", code="no-volumes", hint="set `multipath 1` if they are maps"
                 )
-            named = [wwid for volume in volumes for wwid in chosen_volumes(model, storage, volume)]
-            expected = self._picture.config.expected
-            wanted = named or [wwid for wwid in chosen_volumes(model, storage, None) if self._name in expected[wwid].nodes]
+            named = [wwid for volume in volumes for wwid in resolve_volumes(model, storage, volume)]
+            expected = self._view.config.expected
+            wanted = named or [wwid for wwid in resolve_volumes(model, storage, None) if self._name in expected[wwid].nodes]
             ready = [
                 {"volid": f"{storage_id}:{wwid}", "wwid": wwid, "path": await asyncio.to_thread(check_device, wwid, self._root)}
                 for wwid in dict.fromkeys(wanted)
             ]
             for volume in ready:
-                self._check_whole(volume["wwid"])
+                self._check_single_disk(volume["wwid"])
             if not dry_run:
-                self._loop.wake(anew=True)
+                self._loop.wake(force=True)
             return {"storage": storage_id, "node": self._name, "volumes": ready, "dry_run": dry_run}
 
     async def _activate_group(
         self, model: Model, storage: Storage, volumes: Sequence[str], *, everything: bool, dry_run: bool
     ) -> dict[str, Any]:
-        group, names = _group_of(storage), logical_volumes(storage, volumes)
+        group, names = _vg_name(storage), resolve_logical_volumes(storage, volumes)
         if not names and not everything:
-            await self._check_alone(storage, model, group)
-        lvm = self._lvm()
+            await self._check_exclusive(storage, model, group)
+        lvm = self._checked_lvm()
         self._check_group(storage, model, await lvm.report())
         if names and (unknown := sorted({*names} - await lvm.volumes(group))):
-            message = f"the volume group {group} has no volume {listed(unknown, _NAMED)}"
+            message = f"the volume group {group} has no volume {abbreviate_list(unknown, _MAX_LISTED)}"
             raise UsageError(message, code="no-such-volume", hint=f"lvs {group}")
-        elsewhere = active_elsewhere(self._picture, self._name, storage.id, names)
+        elsewhere = remote_active_volumes(self._view, self._name, storage.id, names)
         if not dry_run:
             log.info("activation begun", storage=storage.id, group=group, volumes=names or "all", elsewhere=elsewhere)
             try:
                 await lvm.activate(group, names)
             finally:
-                self._loop.wake(anew=True)
+                self._loop.wake(force=True)
         answer = {"storage": storage.id, "node": self._name, "vg": group, "volumes": list(names), "active": not dry_run}
         return {**answer, "elsewhere": elsewhere, "dry_run": dry_run}
 
     async def deactivate(self, storage_id: str, volumes: Sequence[str] = ()) -> dict[str, Any]:
         """Deactivate the given logical volumes of an `lvm` storage on this node, or all of them. LVM refuses open volumes."""
-        storage = self._picture.config.model.storages.get(storage_id)
+        storage = self._view.config.model.storages.get(storage_id)
         if storage is None:
             raise UsageError(f"there is no storage {storage_id[:80]!r}", code="not-found", hint="see `pathmesh storage ls`")
         if storage.type != Scope.LVM:
             message = f"the storage {storage_id} is of type {storage.type}: there is nothing to deactivate"
             raise UsageError(message, code="no-volumes", hint="maps stay as long as their LUNs are allow-listed: pathmesh lun rm")
-        group, names = _group_of(storage), logical_volumes(storage, volumes)
-        async with self._one_at_a_time:
+        group, names = _vg_name(storage), resolve_logical_volumes(storage, volumes)
+        async with self._lock:
             try:
-                await self._lvm().deactivate(group, names)
+                await self._checked_lvm().deactivate(group, names)
             finally:
-                self._loop.wake(anew=True)
+                self._loop.wake(force=True)
             log.info("deactivated", storage=storage_id, group=group, volumes=names or "all")
         return {"storage": storage_id, "node": self._name, "vg": group, "volumes": list(names), "active": False}
 
@@ -142,13 +142,13 @@ class StorageActs:
 
         `ignored` lists nodes that may be unreachable, because an admin has verified that they do not use the LUN.
         """
-        async with self._one_at_a_time:
-            model, storage = self._chosen(storage_id)
+        async with self._lock:
+            model, storage = self._usable_storage(storage_id)
             if storage.type != Scope.LVM:
                 message = f"the storage {storage_id} is of type {storage.type}: it is no volume group"
                 raise UsageError(message, code="no-volume-group", hint="pathmesh storage add lvm ID vgname=NAME base=<storage>:<WWID>")
-            group, wwid = self._place(storage_id)
-            lvm = self._lvm()
+            group, wwid = self._checked_target(storage_id)
+            lvm = self._checked_lvm()
             await self._check_caught_up()
             device = await asyncio.to_thread(check_device, wwid, self._root)
             report = await lvm.report()
@@ -159,91 +159,93 @@ class StorageActs:
             if usage := await self._in_use.reason(wwid, model.luns[wwid].alias or ""):
                 raise UsageError(f"the LUN {wwid} is in use on this node: {usage}", code="in-use", hint="choose another LUN, or free it")
             check_creation(report, wwid, group, await lvm.signatures(device))
-            always_autoactivates = not await lvm.knows_autoactivation()
+            always_autoactivates = not await lvm.supports_autoactivation_flag()
             # The checks above are slow, and the state may have changed meanwhile. Repeat the fast ones.
             await self._check_caught_up()
-            if self._place(storage_id) != (group, wwid):
+            if self._checked_target(storage_id) != (group, wwid):
                 message = f"the storage {storage_id} was changed while its LUN was looked at"
                 raise UsageError(message, code="changed-meanwhile", hint="look at it, and begin anew: pathmesh storage ls")
-            self._check_elsewhere(storage, wwid, ignored)
-            shared = bool(self._others(*self._chosen(storage_id)))
+            self._check_remote_usage(storage, wwid, ignored)
+            shared = bool(self._other_nodes(*self._usable_storage(storage_id)))
             autoactivate = always_autoactivates or not shared
             if not dry_run:
                 log.info("volume group begun", storage=storage_id, group=group, device=device, ignored=sorted(ignored), reason=reason)
                 try:
-                    await lvm.create(group, device, by_itself=autoactivate)
+                    await lvm.create(group, device, autoactivate=autoactivate)
                 finally:
-                    self._loop.wake(anew=True)
+                    self._loop.wake(force=True)
                 log.info("volume group made", storage=storage_id, group=group, device=device)
         answer = {"storage": storage_id, "node": self._name, "vg": group, "wwid": wwid, "path": device, "dry_run": dry_run}
-        return {**answer, "autoactivation": autoactivate, "warnings": [_activated_by_itself(group)] if shared and autoactivate else []}
+        return {**answer, "autoactivation": autoactivate, "warnings": [_autoactivation_warning(group)] if shared and autoactivate else []}
 
     # -- checks -------------------------------------------------------------------------------------------------------
 
-    def _chosen(self, storage_id: str) -> tuple[Model, Storage]:
-        model = self._picture.config.model
+    def _usable_storage(self, storage_id: str) -> tuple[Model, Storage]:
+        model = self._view.config.model
         return model, usable_storage(model, storage_id, self._name)
 
-    def _place(self, storage_id: str) -> tuple[str, str]:
+    def _checked_target(self, storage_id: str) -> tuple[str, str]:
         """Return the storage's volume group and base WWID, after checking that the local state allows creating the group."""
-        model, storage = self._chosen(storage_id)
-        group, wwid = _group_of(storage), base_map(model, storage)
-        self._lvm()
-        self._check_agreed(storage, wwid)
+        model, storage = self._usable_storage(storage_id)
+        group, wwid = _vg_name(storage), base_wwid(model, storage)
+        self._checked_lvm()
+        self._check_no_conflict(storage, wwid)
         self._check_paths(wwid)
         return group, wwid
 
-    async def _caught_up(self) -> bool:
+    async def _is_caught_up(self) -> bool:
         """Return whether this node has all the configuration that determines which other nodes may use a LUN."""
-        return self._knowledge.held() is None and await self._knowledge.suffices(self._picture.config)
+        return self._removal_gate.hold_reason() is None and await self._removal_gate.may_remove(self._view.config)
 
     async def _check_caught_up(self) -> None:
-        if not await self._caught_up():
+        if not await self._is_caught_up():
             message = "this node may not know all that the cluster knows: nothing is written on a LUN that others may use"
             raise UnavailableError(message, code=NOT_CAUGHT_UP)
 
-    def _others(self, model: Model, storage: Storage) -> frozenset[str]:
+    def _other_nodes(self, model: Model, storage: Storage) -> frozenset[str]:
         """Return the storage's other nodes. A node that left counts until it is retired, because its guests may still be running."""
-        return nodes_of(storage, model, self._picture.node_names()) - {self._name}
+        return storage_nodes(storage, model, self._view.node_names()) - {self._name}
 
-    async def _check_alone(self, storage: Storage, model: Model, group: str) -> None:
+    async def _check_exclusive(self, storage: Storage, model: Model, group: str) -> None:
         """Raise UsageError unless the volume group is certainly exclusive to this node."""
-        others = self._others(model, storage)
-        if not others and await self._caught_up():
+        others = self._other_nodes(model, storage)
+        if not others and await self._is_caught_up():
             return
         detail = (
-            f"is for other nodes too ({listed(sorted(others), _NAMED)})" if others else "may be for other nodes that are not known here yet"
+            f"is for other nodes too ({abbreviate_list(sorted(others), _MAX_LISTED)})"
+            if others
+            else "may be for other nodes that are not known here yet"
         )
         hint = f"name those that are needed here: pathmesh storage activate {storage.id} VOLUME…; all of them: --all"
         raise UsageError(f"the volume group {group} {detail}, which may use its volumes", code="shared-group", hint=hint)
 
-    def _lvm(self) -> Lvm:
+    def _checked_lvm(self) -> Lvm:
         """Return the LVM interface. Raises UnavailableError if LVM is not used on this host or might hang."""
         if self._loop.lvm is None:
             raise UnavailableError("this node does not use the host's storage tools", code=STORAGE_TOOLS_OFF)
         if not self._loop.polled:
             message = "this node has not looked at its maps since the agent's start"
             raise UnavailableError(message, code=MAP_UNKNOWN, hint="try again in a moment")
-        if self._loop.hanging:
+        if self._loop.blocks_io:
             message = "a map here has no paths and queues, or is suspended: LVM would hang in reading it"
             raise UnavailableError(message, code=IO_HANGS)
-        if self._picture.reporters().get(self._name, Reporter.FRESH) is not Reporter.FRESH:
+        if self._view.freshness_by_node().get(self._name, Freshness.FRESH) is not Freshness.FRESH:
             message = "what this node knows of its maps is old: a look at them does not end"
             raise UnavailableError(message, code=MAP_UNKNOWN)
-        if self._loop.unsure:
+        if self._loop.has_unknown_map:
             message = "the state of a map here was not known yet since the agent's start: LVM may hang in reading it"
             raise UnavailableError(message, code=MAP_UNKNOWN)
         return self._loop.lvm
 
-    def _check_agreed(self, storage: Storage, wwid: str) -> None:
+    def _check_no_conflict(self, storage: Storage, wwid: str) -> None:
         """Refuse to write while a relevant section is in conflict, because the current winner may not be the intended value."""
         sections = {STORAGE_PREFIX + storage.id, WWID_PREFIX + wwid, *([STORAGE_PREFIX + storage.base[0]] if storage.base else [])}
-        for key in sorted(sections.intersection(self._picture.config.conflicts)):
+        for key in sorted(sections.intersection(self._view.config.conflicts)):
             raise ConflictOpen(key)
 
     def _check_paths(self, wwid: str) -> None:
         """Refuse to write to a map whose last polled state is unknown or that has no usable path."""
-        cell = self._picture.cell(self._name, MULTIPATH_MAP, wwid)
+        cell = self._view.cell(self._name, MULTIPATH_MAP, wwid)
         if cell is None or cell.state == "missing" or (cell.state == "pending" and not cell.read(MapDetail).path_list):
             raise UnavailableError(f"there is no map of the LUN {wwid} on this node", code=DEVICE_MISSING)
         if cell.state == "unknown":
@@ -252,12 +254,12 @@ class StorageActs:
         paths = cell.read(MapDetail).paths
         if paths["active"] + paths["marginal"] < 1:
             raise UnavailableError(f"the map of the LUN {wwid} has no usable path", code=NO_USABLE_PATH, hint="pathmesh lun show " + wwid)
-        self._check_whole(wwid)
+        self._check_single_disk(wwid)
 
-    def _check_whole(self, wwid: str) -> None:
+    def _check_single_disk(self, wwid: str) -> None:
         """Verify that all paths of a map led to one disk when last known. Writes that are split between two disks corrupt both."""
-        cell = self._picture.cell(self._name, MULTIPATH_MAP, wwid)
-        codes = faults(cell) if cell is not None else None
+        cell = self._view.cell(self._name, MULTIPATH_MAP, wwid)
+        codes = map_problem_codes(cell) if cell is not None else None
         if codes is None:
             message = f"the state of the LUN {wwid} was not known yet since the agent's start"
             raise UnavailableError(message, code=MAP_UNKNOWN)
@@ -266,47 +268,47 @@ class StorageActs:
             hint = "two LUNs have one WWID, or a path led to another LUN before: pathmesh node maps"
             raise UnavailableError(message, code=MERGED_LUNS, hint=hint)
 
-    def _check_elsewhere(self, storage: Storage, wwid: str, ignored: Collection[str]) -> None:
+    def _check_remote_usage(self, storage: Storage, wwid: str, ignored: Collection[str]) -> None:
         """Verify that no other node uses the shared LUN. A node that does not report its usage might be using it."""
-        for node in sorted(set(ignored) - (set(self._picture.node_names()) - {self._name})):
+        for node in sorted(set(ignored) - (set(self._view.node_names()) - {self._name})):
             raise UsageError(f"node {node[:80]!r}: there is no such other node", code="unknown-node", hint="see `pathmesh node ls`")
-        usage = users_elsewhere(self._picture, self._name, wwid, ignored)
+        usage = remote_users(self._view, self._name, wwid, ignored)
         for node, uses in usage.used.items():
             hint = "choose another LUN, or free it there"
             raise UsageError(f"the LUN {wwid} is in use on {node}: {', '.join(uses[:3])}", code="in-use-elsewhere", hint=hint)
-        if node := group_elsewhere(self._picture, self._name, storage.id, ignored):
+        if node := node_with_volume_group(self._view, self._name, storage.id, ignored):
             message = f"{node} has a volume group {storage.options['vgname']} already, which is not to be seen here"
             raise UsageError(message, code="vg-exists", hint=f"pathmesh storage status {storage.id}; choose another `vgname`")
         if usage.unknown:
-            reasons = listed([f"{node}: {reason}" for node, reason in sorted(usage.unknown.items())], _NAMED)
+            reasons = abbreviate_list([f"{node}: {reason}" for node, reason in sorted(usage.unknown.items())], _MAX_LISTED)
             message = f"it is not known whether other nodes use the LUN {wwid}: {reasons}"
-            options = " ".join(f"--ignore-node {node}" for node in sorted(usage.unknown)[:_NAMED])
+            options = " ".join(f"--ignore-node {node}" for node in sorted(usage.unknown)[:_MAX_LISTED])
             hint = f"bring them back; or make sure that they do not use it, and say so: {options}"
             raise UnavailableError(message, code=USERS_UNKNOWN, hint=hint)
 
-    def _check_group(self, storage: Storage, model: Model, report: Report) -> None:
+    def _check_group(self, storage: Storage, model: Model, report: LvmReport) -> None:
         """Verify that the group can be activated: it is unique, complete and on maps, and each map leads to a single disk."""
-        remote_luns = {node: group.on for node, group in groups_elsewhere(self._picture, self._name, storage.id).items()}
-        group, members = activatable(storage, model, report, self._loop.readable, remote_luns)
-        if self._loop.old:
+        remote_luns = {node: group.on for node, group in remote_volume_groups(self._view, self._name, storage.id).items()}
+        group, members = check_activation(storage, model, report, self._loop.readable, remote_luns)
+        if self._loop.is_stale:
             message = f"what this node knows of the volumes of {group.name} is old: a look at its devices fails, or does not end"
             raise UnavailableError(message, code=STORAGES_NOT_LOOKED_AT)
-        if active := single_paths(self._loop.direct, group, model):
-            message = f"volumes of {group.name} are active by a single path: {', '.join(active[:_NAMED])}"
+        if active := single_paths(self._loop.direct_disks, group, model):
+            message = f"volumes of {group.name} are active by a single path: {', '.join(active[:_MAX_LISTED])}"
             hint = f"stop what uses them, then: pathmesh storage deactivate {storage.id}, and activate it anew"
             raise UnavailableError(message, code=LV_ON_PATH, hint=hint)
         for wwid in sorted({device.wwid for device in members if device.kind in ("map", "partition")}):
-            self._check_whole(wwid)
+            self._check_single_disk(wwid)
 
 
-def _activated_by_itself(group: str) -> dict[str, str]:
+def _autoactivation_warning(group: str) -> dict[str, str]:
     """Return the warning for a shared volume group whose autoactivation this LVM version cannot disable."""
-    entry = TABLE[SHARED_AUTOACTIVATION]
-    hint = advice(SHARED_AUTOACTIVATION, VG=group)
-    return {"code": SHARED_AUTOACTIVATION, "severity": entry.severity, "message": f"{group}: {entry.words}", "hint": hint}
+    entry = CODE_TABLE[SHARED_AUTOACTIVATION]
+    hint = hint_for(SHARED_AUTOACTIVATION, VG=group)
+    return {"code": SHARED_AUTOACTIVATION, "severity": entry.severity, "message": f"{group}: {entry.description}", "hint": hint}
 
 
-def _group_of(storage: Storage) -> str:
+def _vg_name(storage: Storage) -> str:
     """Return the volume group of an `lvm` storage.
 
     Raises UsageError `missing-option` if there is none, because LVM treats a missing name as all groups.

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field, replace
 
 import structlog
 
-from agent.view.matrix.cell_json import faults, hanging
+from agent.view.matrix.cell_json import blocks_io, map_problem_codes
 from apply.config.model import Storage
 from apply.volumes.lvm import Lvm
-from apply.volumes.usage import HostUse
-from apply.volumes.vg_health import Known
-from apply.volumes.vg_report import Report
+from apply.volumes.usage import HostUsage
+from apply.volumes.vg_health import LvmState
+from apply.volumes.vg_report import LvmReport
 from store.codes.host import PROGRAM_MISSING
 from store.codes.maps import IO_HANGS
 from store.codes.storages import MAP_UNKNOWN
@@ -22,9 +22,9 @@ from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell, is_repeated
 from store.health.matrix import CellState
 
-LOOKS_WITH_GROUPS = 6
+LVM_REFRESH_POLLS = 6
 """The number of polls between LVM queries if this node has an `lvm` storage."""
-LOOKS_WITHOUT = 30
+LVM_IDLE_REFRESH_POLLS = 30
 """The number of polls between LVM queries if it has none. The report is then only informational."""
 _READABLE = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED})
 
@@ -32,7 +32,7 @@ log = structlog.get_logger("host")
 
 
 @dataclass(frozen=True)
-class MapsNow:
+class MapSummary:
     """A summary of this node's maps, as far as they affect LVM. Nothing is known before the first poll.
 
     `blocks_io` means that a read from some map would hang. `has_unknown` means that some map's state has never been known.
@@ -40,80 +40,83 @@ class MapsNow:
     """
 
     polled: bool = False
-    hanging: bool = False
-    unsure: bool = False
+    blocks_io: bool = False
+    has_unknown: bool = False
     readable: frozenset[str] = frozenset()
-    read: Mapping[str, tuple[Cell, frozenset[str] | None]] = field(default_factory=dict, compare=False, repr=False)
+    cache: Mapping[str, tuple[Cell, frozenset[str] | None]] = field(default_factory=dict, compare=False, repr=False)
     """Each map's cell and problem codes. They are cached because most are unchanged at the next poll."""
 
-    def holds_with(self, cells: Iterable[Cell]) -> bool:
+    def is_unchanged_by(self, cells: Iterable[Cell]) -> bool:
         """Return whether replacing the cached cells with these leaves the summary unchanged."""
-        pairs = ((cell, *self.read[cell.id]) for cell in cells if cell.kind == MULTIPATH_MAP)
-        return all(is_repeated(cell, old) or (cell.state == old.state and faults(cell) == codes) for cell, old, codes in pairs)
+        pairs = ((cell, *self.cache[cell.id]) for cell in cells if cell.kind == MULTIPATH_MAP)
+        return all(is_repeated(cell, old) or (cell.state == old.state and map_problem_codes(cell) == codes) for cell, old, codes in pairs)
 
-    def then(self, maps: Iterable[Cell]) -> "MapsNow":
+    def updated(self, maps: Iterable[Cell]) -> "MapSummary":
         """Return the summary after another poll. A map that is currently unknown keeps its previous classification."""
-        cached = {cell.id: old if (old := self.read.get(cell.id)) and is_repeated(cell, old[0]) else (cell, faults(cell)) for cell in maps}
+        cached = {
+            cell.id: old if (old := self.cache.get(cell.id)) and is_repeated(cell, old[0]) else (cell, map_problem_codes(cell))
+            for cell in maps
+        }
         entries = cached.values()
-        return MapsNow(
+        return MapSummary(
             polled=True,
-            hanging=any(hanging(codes) for _, codes in entries if codes),
-            unsure=any(codes is None for _, codes in entries),
+            blocks_io=any(blocks_io(codes) for _, codes in entries if codes),
+            has_unknown=any(codes is None for _, codes in entries),
             readable=frozenset(
                 cell.id for cell, _ in entries if cell.state in _READABLE or (cell.state == CellState.UNKNOWN and cell.id in self.readable)
             ),
-            read=cached,
+            cache=cached,
         )
 
 
-class GroupLooks:
+class LvmCache:
     """The latest LVM state, kept from one storage poll to the next."""
 
     def __init__(self, lvm: Lvm) -> None:
-        self.known = Known()
+        self.state = LvmState()
         self._lvm = lvm
-        self._asked: object = None
+        self._last_inputs: object = None
         """The inputs of the last query. If they change, LVM is queried again immediately."""
-        self._looks = 0
+        self._polls_since_query = 0
 
-    def anew(self) -> None:
+    def invalidate(self) -> None:
         """Force a query at the next poll."""
-        self._asked = None
+        self._last_inputs = None
 
-    async def look(self, usage: HostUse, maps: MapsNow, storages: Sequence[Storage], shared: Collection[str]) -> None:
+    async def refresh(self, usage: HostUsage, maps: MapSummary, storages: Sequence[Storage], shared: Collection[str]) -> None:
         """Query LVM if a query is due. `storages` are this node's `lvm` storages, and `shared` names the groups that other nodes
         use too.
         """
-        self.known = replace(self.known, active=usage.active, direct=usage.direct)
+        self.state = replace(self.state, active=usage.active, direct=usage.direct)
         wanted = sorted(storage.options.get("vgname", "") for storage in storages)
         if not self._lvm.installed:
-            self.known = Known(failure=PROGRAM_MISSING)
+            self.state = LvmState(failure=PROGRAM_MISSING)
             return
         if not maps.polled or (not wanted and not usage.devices):
             return
-        self._looks += 1
+        self._polls_since_query += 1
         inputs = (usage.fingerprint, wanted, maps.readable)
-        if inputs == self._asked and self._looks < (LOOKS_WITH_GROUPS if wanted else LOOKS_WITHOUT):
+        if inputs == self._last_inputs and self._polls_since_query < (LVM_REFRESH_POLLS if wanted else LVM_IDLE_REFRESH_POLLS):
             return
-        if maps.hanging or maps.unsure:
-            self.known = replace(self.known, failure=IO_HANGS if maps.hanging else MAP_UNKNOWN)
+        if maps.blocks_io or maps.has_unknown:
+            self.state = replace(self.state, failure=IO_HANGS if maps.blocks_io else MAP_UNKNOWN)
             return
-        self._looks, self._asked = 0, inputs
+        self._polls_since_query, self._last_inputs = 0, inputs
         try:
             report = await self._lvm.report()
-            self.known = replace(self.known, report=report, failure="", readable=maps.readable)
+            self.state = replace(self.state, report=report, failure="", readable=maps.readable)
         except UnavailableError as error:
-            if self.known.failure != error.code:
+            if self.state.failure != error.code:
                 log.warning("lvm not asked", code=error.code, why=error.message)
-            self.known = replace(self.known, failure=error.code)
+            self.state = replace(self.state, failure=error.code)
             return
-        self.known = replace(self.known, at_boot=await self._activated_at_boot(report, shared))
+        self.state = replace(self.state, at_boot=await self._activated_at_boot(report, shared))
 
-    async def _activated_at_boot(self, report: Report, shared: Collection[str]) -> frozenset[str]:
+    async def _activated_at_boot(self, report: LvmReport, shared: Collection[str]) -> frozenset[str]:
         """Return the UUIDs of the shared groups that LVM autoactivates, or the previous result if the query fails."""
         groups = [matches[0] for name in sorted(shared) if len(matches := report.named(name)) == 1 and matches[0].autoactivation]
         try:
             return frozenset([group.uuid for group in groups if await self._lvm.activated_at_boot(group.name)])
         except UnavailableError as error:
             log.info("lvm does not say what it activates by itself", code=error.code, why=error.message)
-            return self.known.at_boot
+            return self.state.at_boot

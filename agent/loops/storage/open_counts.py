@@ -7,17 +7,17 @@ import asyncio
 from collections.abc import Mapping
 from pathlib import Path
 
-from apply.volumes.usage import HostUse, openers
+from apply.volumes.usage import HostUsage, find_openers
 
-LOOKS_BETWEEN = 30
+OPENER_SCAN_POLLS = 30
 """The number of polls between scans of all processes' open files, which are expensive. A changed count also triggers a scan."""
 
 
-class Openers:
+class OpenerTracker:
     """Tracker of the processes that have maps open. `root` contains the host's /proc."""
 
     def __init__(self, root: Path) -> None:
-        self.found: Mapping[str, tuple[str, ...]] = {}
+        self.uses: Mapping[str, tuple[str, ...]] = {}
         """The `open:<program>` uses by device number. An entry is retained while its device cannot be counted."""
         self.counted: frozenset[str] = frozenset()
         """The devices whose open state is known.
@@ -25,31 +25,35 @@ class Openers:
         They were counted in the last two polls, and their count is either explained or was unexplained in both.
         """
         self._root = root
-        self._before: frozenset[str] = frozenset()
+        self._previously_measured: frozenset[str] = frozenset()
         self._unexplained: Mapping[str, int] = {}
-        self._named: tuple[Mapping[str, int], frozenset[int]] = ({}, frozenset())
-        self._looks = 0
+        self._scan_inputs: tuple[Mapping[str, int], frozenset[int]] = ({}, frozenset())
+        self._polls_since_scan = 0
 
-    async def look(self, usage: HostUse, counts: Mapping[str, int], own: frozenset[int] = frozenset()) -> None:
+    async def update(self, usage: HostUsage, counts: Mapping[str, int], own_pids: frozenset[int] = frozenset()) -> None:
         """Record the open count of each device, by device number. A device that is absent from `counts` could not be counted.
 
         `own_pids` are the agent's probing processes that have not exited. If no other process has a device open, its user is unknown.
         """
-        numbers = usage.numbers().keys()
+        numbers = usage.wwids_by_device_number().keys()
         measured = frozenset(numbers & counts.keys())
         unexplained = {number: counts[number] for number in measured if counts[number] > usage.explained.get(number, 0)}
         persistent = {number: count for number, count in unexplained.items() if number in self._unexplained}
-        retained = {number: uses for number, uses in self.found.items() if number in numbers - measured}
+        retained = {number: uses for number, uses in self.uses.items() if number in numbers - measured}
         before = {number: count for number, count in self._unexplained.items() if number in numbers - measured}
         newly_open = unexplained.keys() - persistent.keys()
-        self.counted, self._before, self._unexplained = (self._before & measured) - newly_open, measured, before | unexplained
-        self._looks += 1
-        if (persistent, own) != self._named or self._looks >= LOOKS_BETWEEN:
-            programs = await asyncio.to_thread(openers, persistent.keys(), self._root, own)
-            self._named, self._looks = (persistent, own), 0
-            fallback = () if own else ("process",)
+        self.counted, self._previously_measured, self._unexplained = (
+            (self._previously_measured & measured) - newly_open,
+            measured,
+            before | unexplained,
+        )
+        self._polls_since_scan += 1
+        if (persistent, own_pids) != self._scan_inputs or self._polls_since_scan >= OPENER_SCAN_POLLS:
+            programs = await asyncio.to_thread(find_openers, persistent.keys(), self._root, own_pids)
+            self._scan_inputs, self._polls_since_scan = (persistent, own_pids), 0
+            fallback = () if own_pids else ("process",)
             named = {number: tuple(f"open:{program}" for program in programs.get(number, fallback)) for number in persistent}
-            self.found = retained | {number: uses for number, uses in named.items() if uses}
+            self.uses = retained | {number: uses for number, uses in named.items() if uses}
         else:
-            self.found = retained | {number: uses for number, uses in self.found.items() if number in persistent}
-        self.counted -= persistent.keys() - self.found.keys()
+            self.uses = retained | {number: uses for number, uses in self.uses.items() if number in persistent}
+        self.counted -= persistent.keys() - self.uses.keys()

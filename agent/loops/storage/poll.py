@@ -13,44 +13,44 @@ from typing import Any
 import msgspec
 import structlog
 
-from agent.loops.debounce import woken
+from agent.loops.debounce import wait_for_event
 from agent.loops.shared_state import HostState
-from agent.loops.storage.iscsi_discovery_auth import IscsiDiscoveries
-from agent.loops.storage.iscsi_logins import IscsiLogins, Way, targets
-from agent.loops.storage.lvm_cache import GroupLooks, MapsNow
-from agent.loops.storage.open_counts import Openers
-from agent.view.cluster_view import Picture
+from agent.loops.storage.iscsi_discovery_auth import DiscoveryCredentials
+from agent.loops.storage.iscsi_logins import IscsiLogins, SessionKey, login_targets
+from agent.loops.storage.lvm_cache import LvmCache, MapSummary
+from agent.loops.storage.open_counts import OpenerTracker
+from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
-from agent.view.remote_usage import groups_elsewhere
+from agent.view.remote_usage import remote_volume_groups
 from apply.cells.multipath_map import with_uses
-from apply.cells.storage import FoundGroups, StorageDetail
-from apply.config.expected_nodes import nodes_of
-from apply.config.expected_portals import is_on, target_of
-from apply.config.login_portals import Allowed
+from apply.cells.storage import DiscoveredVolumeGroups, StorageDetail
+from apply.config.expected_nodes import storage_nodes
+from apply.config.expected_portals import is_enabled_on, target_of
+from apply.config.login_portals import PortalPolicy
 from apply.config.model import Model, Storage
-from apply.host.iscsi_sessions import sessions
-from apply.host.run_command import Programs
+from apply.host.iscsi_sessions import count_iscsi_sessions
+from apply.host.run_command import ProgramRunner
 from apply.options.option import Scope
 from apply.volumes import chap_file
 from apply.volumes.lvm import Lvm
-from apply.volumes.usage import HostUse, look, with_groups
-from apply.volumes.vg_health import Known, group_cell, groups_on, wanted_groups
+from apply.volumes.usage import HostUsage, scan_usage, with_groups
+from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.errors import PathmeshError, UnavailableError
-from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, content_hash, not_seen, renewed
+from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
 from store.limits import limit
 
-OPEN_SECONDS = 10.0
-OWN_SECONDS = 2.0
+OPEN_COUNT_TIMEOUT_SECONDS = 10.0
+OWN_READERS_WAIT_SECONDS = 2.0
 """How long a poll waits for the agent's own programs to close devices before it reads the open counts."""
-OLD_SECONDS = 90.0
+STORAGE_STALE_SECONDS = 90.0
 """How long after its start a poll's result is valid, but at least three intervals. A poll may have to wait for LVM."""
 
 log = structlog.get_logger("host")
 
 
-async def _no_portals() -> Allowed:
-    return Allowed()
+async def _no_portals() -> PortalPolicy:
+    return PortalPolicy()
 
 
 class StorageLoop:
@@ -59,11 +59,11 @@ class StorageLoop:
     def __init__(
         self,
         state: HostState,
-        picture: Picture,
-        programs: Programs | None,
+        view: ClusterView,
+        programs: ProgramRunner | None,
         *,
-        allowed: Callable[[], Awaitable[Allowed]] = _no_portals,
-        wanted: Callable[[], Awaitable[ConfigView | None]] | None = None,
+        allowed: Callable[[], Awaitable[PortalPolicy]] = _no_portals,
+        desired_config: Callable[[], Awaitable[ConfigView | None]] | None = None,
         root: Path = Path("/"),
         monotonic: Callable[[], float] = time.monotonic,
         wall: Callable[[], float] = time.time,
@@ -75,50 +75,50 @@ class StorageLoop:
         """
         self.lvm = Lvm(programs, root) if programs is not None else None
         self._state = state
-        self._picture = picture
+        self._view = view
         self._programs = programs
         self._allowed = allowed
-        self._wanted = wanted
+        self._desired_config = desired_config
         self._interval = state.settings.poll_interval_ms / 1000
         self._root = root
         self._monotonic = monotonic
         self._wall = wall
-        self._use = HostUse()
-        self._groups = GroupLooks(self.lvm) if self.lvm is not None else None
-        self._maps = MapsNow()
+        self._usage = HostUsage()
+        self._lvm_cache = LvmCache(self.lvm) if self.lvm is not None else None
+        self._maps = MapSummary()
         self._polled: Sequence[Cell] = ()
-        self._made: dict[tuple[str, str], Cell] = {}
-        self._made_with: object = None
+        self._annotated: dict[tuple[str, str], Cell] = {}
+        self._annotation_inputs: object = None
         """The cells of the last health poll, their annotated versions, and the uses that they were annotated with."""
-        self._used: dict[str, tuple[object, tuple[str, ...], dict[str, Any]]] = {}
+        self._detail_cache: dict[str, tuple[object, tuple[str, ...], dict[str, Any]]] = {}
         """By WWID: a detail, its uses, and the combined detail. The combined object is reused while both inputs are unchanged."""
         self._uses: dict[str, tuple[str, ...]] = {}
-        self._openers = Openers(root)
-        self._begun = monotonic()
-        self._looked = -math.inf
+        self._openers = OpenerTracker(root)
+        self._created_at = monotonic()
+        self._polled_at = -math.inf
         """The monotonic start time of the poll that produced the current cells and uses."""
         self._cells: list[Cell] = []
         self._targets: frozenset[str] | None = None
         self._logins = IscsiLogins(state.storages, monotonic, root)
-        self._discoveries = IscsiDiscoveries(monotonic, root)
+        self._discoveries = DiscoveryCredentials(monotonic, root)
 
-    def wake(self, *, anew: bool = False) -> None:
+    def wake(self, *, force: bool = False) -> None:
         """Poll immediately. With `force`, also query LVM and retry logins, regardless of recent results."""
-        if anew:
-            if self._groups is not None:
-                self._groups.anew()
-            self._logins.ask()
+        if force:
+            if self._lvm_cache is not None:
+                self._lvm_cache.invalidate()
+            self._logins.retry_now()
         self._state.storages.set()
 
     @property
-    def direct(self) -> Mapping[str, frozenset[tuple[str, str]]]:
+    def direct_disks(self) -> Mapping[str, frozenset[tuple[str, str]]]:
         """The disks that active logical volumes used without a map at the last poll, by volume group UUID."""
-        return self._use.direct
+        return self._usage.direct
 
     @property
-    def known(self) -> Known | None:
+    def lvm_state(self) -> LvmState | None:
         """The latest LVM state, or None if this host is not polled."""
-        return self._groups.known if self._groups is not None else None
+        return self._lvm_cache.state if self._lvm_cache is not None else None
 
     @property
     def targets(self) -> frozenset[str] | None:
@@ -126,9 +126,9 @@ class StorageLoop:
         return self._targets
 
     @property
-    def numbers(self) -> Mapping[str, str]:
+    def wwids_by_device_number(self) -> Mapping[str, str]:
         """The WWID of each map and partition at the last poll, by device number."""
-        return self._use.numbers()
+        return self._usage.wwids_by_device_number()
 
     @property
     def polled(self) -> bool:
@@ -136,14 +136,14 @@ class StorageLoop:
         return self._maps.polled
 
     @property
-    def hanging(self) -> bool:
+    def blocks_io(self) -> bool:
         """Whether a map is queueing without paths or is suspended, so that a read from it would hang."""
-        return self._maps.hanging
+        return self._maps.blocks_io
 
     @property
-    def unsure(self) -> bool:
+    def has_unknown_map(self) -> bool:
         """Whether there is a map whose state has never been known."""
-        return self._maps.unsure
+        return self._maps.has_unknown
 
     @property
     def readable(self) -> frozenset[str]:
@@ -151,139 +151,139 @@ class StorageLoop:
         return self._maps.readable
 
     @property
-    def old(self) -> bool:
+    def is_stale(self) -> bool:
         """Whether the result of the last poll is too old to be trusted."""
-        return self._programs is not None and self._old(max(self._looked, self._begun))
+        return self._programs is not None and self._is_too_old(max(self._polled_at, self._created_at))
 
-    def _old(self, started: float) -> bool:
-        return self._monotonic() - started > max(OLD_SECONDS, 3 * self._interval)
+    def _is_too_old(self, started: float) -> bool:
+        return self._monotonic() - started > max(STORAGE_STALE_SECONDS, 3 * self._interval)
 
     def cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a health poll with each map's users (`used_by`) added, followed by the cells of this node's storages.
 
         If a map has no `used_by`, its usage is unknown.
         """
-        before, is_current = self._maps, not self._old(self._looked)
-        fresh = renewed(self._polled, maps) if before.polled and self._made_with == (self._uses, is_current) else None
-        if fresh is None or not before.holds_with(fresh):
-            self._maps = before.then([cell for cell in maps if cell.kind == MULTIPATH_MAP])
+        before, is_current = self._maps, not self._is_too_old(self._polled_at)
+        fresh = changed_by_identity(self._polled, maps) if before.polled and self._annotation_inputs == (self._uses, is_current) else None
+        if fresh is None or not before.is_unchanged_by(fresh):
+            self._maps = before.updated([cell for cell in maps if cell.kind == MULTIPATH_MAP])
         annotated = {cell.key: self._with_uses(cell, is_current) for cell in (maps if fresh is None else fresh)}
-        self._made = annotated if fresh is None else self._made | annotated
-        self._polled, self._made_with = tuple(maps), (self._uses, is_current)
+        self._annotated = annotated if fresh is None else self._annotated | annotated
+        self._polled, self._annotation_inputs = tuple(maps), (self._uses, is_current)
         if not before.polled or self._maps.readable != before.readable:
             self._state.storages.set()  # the LVM query depends on this
-        return [*self._made.values(), *(self._not_looked_at() if self.old else self._cells)]
+        return [*self._annotated.values(), *(self._stale_cells() if self.is_stale else self._cells)]
 
     async def run(self) -> None:
         """Poll until cancelled."""
-        if self._programs is None or self._groups is None:
+        if self._programs is None or self._lvm_cache is None:
             return
         try:
             while True:
                 self._state.storages.clear()
                 try:
-                    await self._look(self._programs, self._groups)
+                    await self._poll(self._programs, self._lvm_cache)
                 except Exception as error:  # the loop must survive whatever the host's files contain
                     log.error("storages not looked at", why=str(error), exc_info=not isinstance(error, PathmeshError))
-                await woken(self._state.storages, self._interval)
+                await wait_for_event(self._state.storages, self._interval)
         finally:
             await self._logins.stop()
             await self._discoveries.stop()
 
     # -- polling ------------------------------------------------------------------------------------------------------
 
-    async def _look(self, programs: Programs, lvm_cache: GroupLooks) -> None:
-        config = (await self._wanted() if self._wanted is not None else None) or self._picture.config
-        started, model = self._monotonic(), self._picture.config.model
-        local_storages = self._here()
-        self._use = await asyncio.to_thread(look, self._root)
-        own_pids = await programs.readers(OWN_SECONDS)
-        await self._openers.look(self._use, await _open_counts(self._use, programs), own_pids)
+    async def _poll(self, programs: ProgramRunner, lvm_cache: LvmCache) -> None:
+        config = (await self._desired_config() if self._desired_config is not None else None) or self._view.config
+        started, model = self._monotonic(), self._view.config.model
+        local_storages = self._local_storages()
+        self._usage = await asyncio.to_thread(scan_usage, self._root)
+        own_pids = await programs.wait_for_readers(OWN_READERS_WAIT_SECONDS)
+        await self._openers.update(self._usage, await _open_counts(self._usage, programs), own_pids)
         lvm_storages = [storage for storage in local_storages if storage.type == Scope.LVM]
-        await lvm_cache.look(self._use, self._maps, lvm_storages, self._shared(model, lvm_storages))
-        session_counts = await asyncio.to_thread(sessions, self._root)
+        await lvm_cache.refresh(self._usage, self._maps, lvm_storages, self._shared_groups(model, lvm_storages))
+        session_counts = await asyncio.to_thread(count_iscsi_sessions, self._root)
         self._targets = frozenset(target for target, _, _ in session_counts)
         # A node that is not an active member never logs in automatically.
         login_storages = [
             candidate
             for candidate in config.model.storages.values()
-            if self._state.name in config.members and is_on(candidate, self._state.name)
+            if self._state.name in config.members and is_enabled_on(candidate, self._state.name)
         ]
-        credentials = await asyncio.to_thread(chap_file.read, self._state.settings.chap_file)
+        credentials = await asyncio.to_thread(chap_file.read_chap_file, self._state.settings.chap_file)
         allowed = await self._allowed()
-        self._logins.begin(login_storages, session_counts, programs, credentials, allowed)
-        self._discoveries.begin(targets(login_storages, allowed), programs, credentials)
-        self._take(model, local_storages, lvm_cache.known, session_counts, started)
+        self._logins.start(login_storages, session_counts, programs, credentials, allowed)
+        self._discoveries.start(login_targets(login_storages, allowed), programs, credentials)
+        self._store_result(model, local_storages, lvm_cache.state, session_counts, started)
 
-    def _here(self) -> list[Storage]:
-        return [storage for storage in self._picture.config.model.storages.values() if is_on(storage, self._state.name)]
+    def _local_storages(self) -> list[Storage]:
+        return [storage for storage in self._view.config.model.storages.values() if is_enabled_on(storage, self._state.name)]
 
-    def _shared(self, model: Model, storages: Sequence[Storage]) -> frozenset[str]:
+    def _shared_groups(self, model: Model, storages: Sequence[Storage]) -> frozenset[str]:
         """Return the volume groups of these storages that other nodes use too."""
-        others = self._picture.config.members - {self._state.name}
-        return frozenset(storage.options.get("vgname", "") for storage in storages if nodes_of(storage, model, others))
+        others = self._view.config.members - {self._state.name}
+        return frozenset(storage.options.get("vgname", "") for storage in storages if storage_nodes(storage, model, others))
 
-    def _take(
-        self, model: Model, local_storages: Sequence[Storage], known: Known, session_counts: Mapping[Way, int], started: float
+    def _store_result(
+        self, model: Model, local_storages: Sequence[Storage], lvm_state: LvmState, session_counts: Mapping[SessionKey, int], started: float
     ) -> None:
         """Store the result of the poll that began at `started`, and trigger a health poll if the result changed."""
-        groups, copies = groups_on(known, model)
-        numbers = self._use.numbers()
-        opened = {numbers[number]: uses for number, uses in self._openers.found.items() if number in numbers}
-        uses = with_groups({wwid: (*map_uses, *opened.get(wwid, ())) for wwid, map_uses in self._use.uses.items()}, groups, copies)
+        groups, copies = groups_by_lun(lvm_state, model)
+        numbers = self._usage.wwids_by_device_number()
+        opened = {numbers[number]: uses for number, uses in self._openers.uses.items() if number in numbers}
+        uses = with_groups({wwid: (*map_uses, *opened.get(wwid, ())) for wwid, map_uses in self._usage.uses.items()}, groups, copies)
         uncounted = {wwid for number, wwid in numbers.items() if number not in self._openers.counted}
         uses = {wwid: map_uses for wwid, map_uses in uses.items() if map_uses or wwid not in uncounted}
         cells = []
         for storage in local_storages:
             target = target_of(storage)
             if storage.type == Scope.LVM:
-                cells.append(group_cell(storage, model, known, self._wall(), self._elsewhere(storage, known)))
+                cells.append(group_cell(storage, model, lvm_state, self._wall(), self._remote_luns(storage, lvm_state)))
             elif target is not None:
                 cells.append(self._logins.cell(storage, target, session_counts, self._wall()))
-        inferred = wanted_groups(model, groups)
+        inferred = groups_for_inference(model, groups)
         if inferred:
-            reported = FoundGroups(dict(sorted(inferred.items())[: limit("inferred_groups")]))
-            cells.append(Cell(STORAGE_GROUPS, "groups", "healthy", (), reported.told(), {}, self._wall()))
+            reported = DiscoveredVolumeGroups(dict(sorted(inferred.items())[: limit("inferred_groups")]))
+            cells.append(Cell(STORAGE_GROUPS, "groups", "healthy", (), reported.to_plain(), {}, self._wall()))
         changed = uses != self._uses or [*map(content_hash, cells)] != [*map(content_hash, self._cells)]
-        self._uses, self._cells, self._looked = uses, cells, started
+        self._uses, self._cells, self._polled_at = uses, cells, started
         if changed:
-            self._used.clear()
+            self._detail_cache.clear()
             self._state.poll.set()
 
-    def _elsewhere(self, storage: Storage, known: Known) -> dict[str, Sequence[str]]:
+    def _remote_luns(self, storage: Storage, lvm_state: LvmState) -> dict[str, Sequence[str]]:
         """Return the other nodes that have a locally missing volume group, with its LUNs there. Empty unless the group is missing."""
-        if known.report is None or known.report.named(storage.options.get("vgname", "")):
+        if lvm_state.report is None or lvm_state.report.named(storage.options.get("vgname", "")):
             return {}
-        return {node: group.on for node, group in groups_elsewhere(self._picture, self._state.name, storage.id).items()}
+        return {node: group.on for node, group in remote_volume_groups(self._view, self._state.name, storage.id).items()}
 
-    def _not_looked_at(self) -> list[Cell]:
+    def _stale_cells(self) -> list[Cell]:
         """Return the cells to publish when polls fail or hang. Each storage is unknown, with its last known state attached."""
         cells_by_id = {cell.id: cell for cell in self._cells if cell.kind == STORAGE}
-        for storage in self._here():
+        for storage in self._local_storages():
             if storage.type == Scope.LVM or target_of(storage) is not None:
                 cells_by_id.setdefault(
-                    storage.id, Cell(STORAGE, storage.id, "unknown", (), StorageDetail(storage.type).told(), {}, self._wall())
+                    storage.id, Cell(STORAGE, storage.id, "unknown", (), StorageDetail(storage.type).to_plain(), {}, self._wall())
                 )
-        stale = (not_seen(cell, STORAGES_NOT_LOOKED_AT) for cell in cells_by_id.values())
+        stale = (mark_unknown(cell, STORAGES_NOT_LOOKED_AT) for cell in cells_by_id.values())
         return [*stale, *(cell for cell in self._cells if cell.kind != STORAGE)]
 
-    def _with_uses(self, cell: Cell, told: bool) -> Cell:
+    def _with_uses(self, cell: Cell, is_current: bool) -> Cell:
         uses = self._uses.get(cell.id) if cell.kind == MULTIPATH_MAP else None
-        if uses is None or not (uses or told):
+        if uses is None or not (uses or is_current):
             return cell
-        cached = self._used.get(cell.id)
+        cached = self._detail_cache.get(cell.id)
         if cached is None or cached[0] is not cell.detail or cached[1] != uses:
-            cached = self._used[cell.id] = (cell.detail, uses, with_uses(cell, uses).detail)
+            cached = self._detail_cache[cell.id] = (cell.detail, uses, with_uses(cell, uses).detail)
         return msgspec.structs.replace(cell, detail=cached[2])
 
 
-async def _open_counts(usage: HostUse, programs: Programs) -> dict[str, int]:
+async def _open_counts(usage: HostUsage, programs: ProgramRunner) -> dict[str, int]:
     """Return the open count of each device-mapper device by device number, or an empty dict if dmsetup fails."""
     if not usage.devices:
         return {}
     argv = ("dmsetup", "info", "--columns", "--noheadings", "--separator", " ", "-o", "major,minor,open")
     try:
-        output = await programs.run(*argv, seconds=OPEN_SECONDS)
+        output = await programs.run(*argv, seconds=OPEN_COUNT_TIMEOUT_SECONDS)
     except UnavailableError:
         return {}
     rows = (line.split() for line in output.stdout.splitlines()) if not output.status else ()

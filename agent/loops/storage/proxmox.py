@@ -10,22 +10,30 @@ import msgspec
 import structlog
 
 from agent.loops.storage.poll import StorageLoop
-from agent.loops.storage.proxmox_cfg_watch import StorageCfg, again_and_again, keep, kept
-from agent.view.cluster_view import Picture
+from agent.loops.storage.proxmox_cfg_watch import StorageCfgWatcher, load_proxmox_record, poll_periodically, save_proxmox_record
+from agent.view.cluster_view import ClusterView
 from apply.cells.node_facts import NodeFacts
-from apply.cells.storage import PROXMOX_PREFIX, ProxmoxFound, ProxmoxStorages
+from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
 from apply.config.model import Lun
 from apply.host.zfs_pools import imported_pools, pools_on
 from apply.syntax.storage_cfg import ProxmoxStorage
-from apply.volumes.proxmox import Sight, fares, is_one, is_wanted, named_lun, never_seen, nodes_needing_luns
+from apply.volumes.proxmox import (
+    LocalStorageView,
+    base_lun,
+    diagnose_proxmox_storage,
+    is_monitored,
+    is_shared_storage,
+    never_seen,
+    nodes_needing_luns,
+)
 from store.codes.host import STORAGE_CFG_OLD
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, Cell, not_seen
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, Cell, mark_unknown
 from store.kv import Records
 from store.limits import limit
 
 _LUNS = "luns"
-_ROOM = 4096
+_RESERVED_BYTES = 4096
 """The bytes reserved in a cell for everything except its list of storages."""
 
 log = structlog.get_logger("host")
@@ -35,78 +43,78 @@ class ProxmoxLoop:
     """Loop that adds the health of Proxmox VE's storages to the cells of a poll."""
 
     def __init__(
-        self, name: str, cfg: StorageCfg, storages: StorageLoop, picture: Picture, records: Records, *, root: Path = Path("/")
+        self, name: str, cfg: StorageCfgWatcher, storages: StorageLoop, view: ClusterView, records: Records, *, root: Path = Path("/")
     ) -> None:
         """Create the loop. `name` is the node's Pathmesh name. Proxmox VE uses the host name, which may differ."""
         self._names = frozenset({name, socket.gethostname().partition(".")[0]})
         self._name = name
         self._cfg = cfg
         self._storages = storages
-        self._picture = picture
+        self._view = view
         self._records = records
         self._root = root
         self._pools: Mapping[str, Collection[str]] | None = None
         self._imported: frozenset[str] = frozenset()
         self._luns: dict[str, tuple[str, ...]] = {}
         """The LUNs that last backed each storage, by row id. They are remembered because a lost LUN cannot be inspected."""
-        self._kept: dict[str, tuple[str, ...]] = {}
+        self._saved_luns: dict[str, tuple[str, ...]] = {}
         """The stored version of `_luns`."""
-        self._left_out = 0
+        self._omitted = 0
 
     async def run(self) -> None:
         """Poll until cancelled."""
-        await self.recall()
+        await self.load()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._cfg.run(), name="storage-cfg")
-            group.create_task(again_and_again(self.look), name="proxmox-storages")
+            group.create_task(poll_periodically(self.poll), name="proxmox-storages")
 
-    async def recall(self) -> None:
+    async def load(self) -> None:
         """Load the storages' LUNs that an earlier run of the agent saved."""
-        self._kept = await kept(self._records, _LUNS, dict[str, tuple[str, ...]]) or {}
-        self._luns = {**self._kept, **self._luns}
+        self._saved_luns = await load_proxmox_record(self._records, _LUNS, dict[str, tuple[str, ...]]) or {}
+        self._luns = {**self._saved_luns, **self._luns}
 
-    async def look(self) -> None:
+    async def poll(self) -> None:
         """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs if they changed."""
-        if self._storages.known is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
-            self._pools = await asyncio.to_thread(pools_on, self._storages.numbers, self._root)
+        if self._storages.lvm_state is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
+            self._pools = await asyncio.to_thread(pools_on, self._storages.wwids_by_device_number, self._root)
             self._imported = await asyncio.to_thread(imported_pools, self._root)
-        if self._luns != self._kept:
-            self._kept = dict(self._luns)
-            await keep(self._records, _LUNS, msgspec.json.encode(self._kept))
+        if self._luns != self._saved_luns:
+            self._saved_luns = dict(self._luns)
+            await save_proxmox_record(self._records, _LUNS, msgspec.json.encode(self._saved_luns))
 
     def cells(self, cells: list[Cell]) -> list[Cell]:
         """Return the cells of a poll, followed by the cells of Proxmox VE's storages."""
         if not self._cfg.storages:
             return cells
-        if self._cfg.old:
-            cells = [_with_note(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
-        model = self._picture.config.model
-        local = Sight(
+        if self._cfg.is_stale:
+            cells = [_with_stale_note(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
+        model = self._view.config.model
+        local = LocalStorageView(
             {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP},
-            self._storages.known,
+            self._storages.lvm_state,
             self._storages.targets,
             self._pools,
             self._imported,
         )
         storage_cells, reported = [], {}
         for storage in self._cfg.storages:
-            if not is_wanted(storage, model, self._names):
+            if not is_monitored(storage, model, self._names):
                 continue
             name = PROXMOX_PREFIX + storage.id
-            elsewhere = self._elsewhere(name) if is_one(storage) else {}
-            known_luns = {named_lun(storage, model), *self._remembered(storage, local)}.union(*elsewhere.values())
+            elsewhere = self._remote_luns(name) if is_shared_storage(storage) else {}
+            known_luns = {base_lun(storage, model), *self._previous_luns(storage, local)}.union(*elsewhere.values())
             known_luns = {wwid for wwid in known_luns if wwid in model.luns and self._may_have(model.luns[wwid])}
-            if health := fares(storage, model, local, known_luns, sorted(elsewhere), time.time()):
-                storage_cells.append(not_seen(health.cell, STORAGES_NOT_LOOKED_AT) if self._storages.old else health.cell)
-                reported[name] = ProxmoxFound(storage.type, sorted(health.luns), nodes_needing_luns(storage, self._names))
+            if health := diagnose_proxmox_storage(storage, model, local, known_luns, sorted(elsewhere), time.time()):
+                storage_cells.append(mark_unknown(health.cell, STORAGES_NOT_LOOKED_AT) if self._storages.is_stale else health.cell)
+                reported[name] = DiscoveredProxmoxStorage(storage.type, sorted(health.luns), nodes_needing_luns(storage, self._names))
         self._luns = {name: tuple(entry.luns) for name, entry in reported.items()}
         if reported:
             storage_cells.append(
-                Cell(PROXMOX_STORAGES, "storages", "healthy", (), ProxmoxStorages(self._bounded(reported)).told(), {}, time.time())
+                Cell(PROXMOX_STORAGES, "storages", "healthy", (), ProxmoxStorages(self._fit_in_cell(reported)).to_plain(), {}, time.time())
             )
         return [*cells, *storage_cells]
 
-    def _remembered(self, storage: ProxmoxStorage, local: Sight) -> Collection[str]:
+    def _previous_luns(self, storage: ProxmoxStorage, local: LocalStorageView) -> Collection[str]:
         """Return the LUNs that a storage was on at the last poll.
 
         A storage that is not shared drops the LUNs of other nodes. It has them from a time when it was shared, or from an older version
@@ -114,34 +122,34 @@ class ProxmoxLoop:
         """
         name = PROXMOX_PREFIX + storage.id
         luns = self._luns.get(name, ())
-        if is_one(storage):
+        if is_shared_storage(storage):
             return luns
-        remote_luns = set[str]().union(*self._elsewhere(name).values())
+        remote_luns = set[str]().union(*self._remote_luns(name).values())
         return [wwid for wwid in luns if not (wwid in remote_luns and never_seen(wwid, local))]
 
     def _may_have(self, lun: Lun) -> bool:
         """Return whether the LUN is not restricted to other nodes. One target may present a different LUN to each node."""
         return lun.nodes is None or self._name in lun.nodes
 
-    def _elsewhere(self, name: str) -> dict[str, Collection[str]]:
+    def _remote_luns(self, name: str) -> dict[str, Collection[str]]:
         """Return the LUNs that back the storage on each other node, according to its last report."""
-        return {node: luns for node, luns in self._picture.proxmox.nodes_of(name).items() if node != self._name and luns}
+        return {node: luns for node, luns in self._view.proxmox.nodes_of(name).items() if node != self._name and luns}
 
-    def _bounded(self, told: Mapping[str, ProxmoxFound]) -> dict[str, ProxmoxFound]:
+    def _fit_in_cell(self, reported: Mapping[str, DiscoveredProxmoxStorage]) -> dict[str, DiscoveredProxmoxStorage]:
         """Return as many of the storages as fit into one cell."""
-        bytes_left = limit("cell_bytes") - _ROOM
-        result: dict[str, ProxmoxFound] = {}
-        for name, entry in sorted(told.items()):
+        bytes_left = limit("cell_bytes") - _RESERVED_BYTES
+        result: dict[str, DiscoveredProxmoxStorage] = {}
+        for name, entry in sorted(reported.items()):
             bytes_left -= len(name) + len(msgspec.json.encode(entry))
             if bytes_left < 0:
                 break
             result[name] = entry
-        before, self._left_out = self._left_out, len(told) - len(result)
-        if self._left_out > before:
-            log.warning("too many storages of Proxmox VE for one report", left_out=self._left_out)
+        before, self._omitted = self._omitted, len(reported) - len(result)
+        if self._omitted > before:
+            log.warning("too many storages of Proxmox VE for one report", left_out=self._omitted)
         return result
 
 
-def _with_note(facts: Cell) -> Cell:
+def _with_stale_note(facts: Cell) -> Cell:
     node_facts = facts.read(NodeFacts)
-    return msgspec.structs.replace(facts, detail=msgspec.structs.replace(node_facts, notes=[*node_facts.notes, STORAGE_CFG_OLD]).told())
+    return msgspec.structs.replace(facts, detail=msgspec.structs.replace(node_facts, notes=[*node_facts.notes, STORAGE_CFG_OLD]).to_plain())

@@ -19,67 +19,67 @@ from typing import TypeVar
 import msgspec
 import structlog
 
-from apply.host.run_command import Programs
+from apply.host.run_command import ProgramRunner
 from apply.syntax.storage_cfg import BLOCK_TYPES, ProxmoxStorage, read_storage_cfg
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
 
-EVERY_SECONDS = 10.0
-READ_SECONDS = 5.0
-OLD_AFTER = 3
+PROXMOX_POLL_SECONDS = 10.0
+STORAGE_CFG_TIMEOUT_SECONDS = 5.0
+STALE_AFTER_FAILURES = 3
 """The number of consecutive failed reads after which the data is stale. Proxmox VE's own updates restart pmxcfs."""
-RECORDS = "proxmox"
-_READING = "storage.cfg"
+PROXMOX_RECORD_KIND = "proxmox"
+_CFG_RECORD = "storage.cfg"
 
-Form = TypeVar("Form")
+RecordValue = TypeVar("RecordValue")
 
 log = structlog.get_logger("host")
 
 
-class StorageCfg:
+class StorageCfgWatcher:
     """The last successfully read storage.cfg. It is saved across restarts, because the agent may start before pmxcfs."""
 
-    def __init__(self, file: Path, programs: Programs, records: Records, on_update: Callable[[], object]) -> None:
+    def __init__(self, file: Path, programs: ProgramRunner, records: Records, on_update: Callable[[], object]) -> None:
         """Create the watcher. `on_update()` is called when there is something new to report."""
         self.storages: tuple[ProxmoxStorage, ...] = ()
         """The storages whose data may be on a LUN."""
         self._file = file
         self._programs = programs
         self._records = records
-        self._moved = on_update
-        self._failed = 0
-        self._text: int | None = None
+        self._on_update = on_update
+        self._failures = 0
+        self._text_hash: int | None = None
         """The hash of the text that was last read. The text itself is not kept."""
 
     @property
-    def old(self) -> bool:
+    def is_stale(self) -> bool:
         """Whether the file has become unreadable, so that `storages` is from an earlier read."""
-        return self._failed >= OLD_AFTER and bool(self.storages)
+        return self._failures >= STALE_AFTER_FAILURES and bool(self.storages)
 
     async def run(self) -> None:
         """Read until cancelled."""
-        await self.recall()
-        await again_and_again(self.look)
+        await self.load()
+        await poll_periodically(self.poll)
 
-    async def recall(self) -> None:
+    async def load(self) -> None:
         """Load the storages that an earlier run of the agent saved."""
-        self.storages = await kept(self._records, _READING, tuple[ProxmoxStorage, ...]) or ()
+        self.storages = await load_proxmox_record(self._records, _CFG_RECORD, tuple[ProxmoxStorage, ...]) or ()
 
-    async def look(self) -> None:
+    async def poll(self) -> None:
         """Read the file once. If that fails, keep the previous storages."""
-        was_old = self.old
-        if not self.storages and not self._may_be_there():
+        was_old = self.is_stale
+        if not self.storages and not self._directory_exists():
             return
         text = await self._read()
         if text is None:
-            self._failed += 1
+            self._failures += 1
         else:
-            self._failed = 0
-            await self._take(text)
-        if self.old != was_old:
-            self._moved()
+            self._failures = 0
+            await self._update(text)
+        if self.is_stale != was_old:
+            self._on_update()
 
-    def _may_be_there(self) -> bool:
+    def _directory_exists(self) -> bool:
         """Return whether the file's directory exists, without accessing that directory."""
         try:
             with os.scandir(self._file.parent.parent) as entries:
@@ -89,54 +89,54 @@ class StorageCfg:
 
     async def _read(self) -> str | None:
         try:
-            output = await self._programs.run("cat", str(self._file), seconds=READ_SECONDS)
+            output = await self._programs.run("cat", str(self._file), seconds=STORAGE_CFG_TIMEOUT_SECONDS)
         except UnavailableError as error:
             reason: str = error.code
         else:
             if not output.status:
                 return output.stdout
             reason = "no-such-file" if "No such file" in output.stderr else "unreadable"
-        if not self._failed:
+        if not self._failures:
             log.info("storage.cfg not read", file=str(self._file), why=reason)
         return None
 
-    async def _take(self, text: str) -> None:
-        if hash(text) == self._text:
+    async def _update(self, text: str) -> None:
+        if hash(text) == self._text_hash:
             return
-        self._text = hash(text)
+        self._text_hash = hash(text)
         storages = tuple(storage for storage in read_storage_cfg(text).storages if storage.type in BLOCK_TYPES)
         if storages != self.storages:
             self.storages = storages
-            self._moved()
-            await keep(self._records, _READING, msgspec.json.encode(storages))
+            self._on_update()
+            await save_proxmox_record(self._records, _CFG_RECORD, msgspec.json.encode(storages))
 
 
-async def again_and_again(look: Callable[[], Awaitable[object]]) -> None:
+async def poll_periodically(poll: Callable[[], Awaitable[object]]) -> None:
     """Call `poll` every `PROXMOX_POLL_SECONDS` until cancelled. An exception ends only that call.
 
     Only the type of the exception is logged, because its message or a variable in its traceback may contain a password.
     """
     while True:
         try:
-            await look()
+            await poll()
         except Exception as error:  # the host's files can contain anything
             log.error("Proxmox VE not looked at", why=type(error).__name__)
-        await asyncio.sleep(EVERY_SECONDS)
+        await asyncio.sleep(PROXMOX_POLL_SECONDS)
 
 
-async def kept(records: Records, name: str, record_type: type[Form]) -> Form | None:
+async def load_proxmox_record(records: Records, name: str, record_type: type[RecordValue]) -> RecordValue | None:
     """Return a saved record, or None if it is missing or unreadable. Later polls recreate it."""
     try:
-        data = (await records.load(RECORDS)).get(name)
+        data = (await records.load(PROXMOX_RECORD_KIND)).get(name)
         return None if data is None else msgspec.json.decode(data, type=record_type)
     except (PathmeshError, msgspec.MsgspecError) as error:
         log.info("not recalled", what=name, why=type(error).__name__)
         return None
 
 
-async def keep(records: Records, name: str, value: bytes) -> None:
+async def save_proxmox_record(records: Records, name: str, value: bytes) -> None:
     """Save a record for the next run of the agent. A failure, such as a full disk, is only logged."""
     try:
-        await records.change(RECORDS, {name: value})
+        await records.change(PROXMOX_RECORD_KIND, {name: value})
     except PathmeshError as error:
         log.warning("not kept", what=name, code=error.code)

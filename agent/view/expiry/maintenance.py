@@ -7,7 +7,7 @@ A window is stored under `ack/maintenance/<name>`, which editors may write. Its 
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from agent.view.matrix.cell_json import iso
+from agent.view.matrix.cell_json import format_timestamp
 from store.document import Options
 
 PREFIX = "ack/maintenance/"
@@ -20,13 +20,17 @@ class Maintenance(NamedTuple):
     since: float
     expires: float | None
 
-    def holds(self, now: float) -> bool:
+    def is_active(self, now: float) -> bool:
         """Return whether the window has not expired yet."""
         return self.expires is None or now < self.expires
 
     def json(self) -> dict[str, Any]:
         """Return the form that the API shows."""
-        return {"reason": self.reason, "since": iso(self.since), "expires": None if self.expires is None else iso(self.expires)}
+        return {
+            "reason": self.reason,
+            "since": format_timestamp(self.since),
+            "expires": None if self.expires is None else format_timestamp(self.expires),
+        }
 
 
 def maintenance_value(reason: str, since: float, expires: float | None) -> dict[str, str]:
@@ -44,12 +48,12 @@ def read_maintenance(acks: Iterable[tuple[str, Options]]) -> Mapping[str, Mainte
     windows = {}
     for key, options in acks:
         if key.startswith(PREFIX):
-            since, expires = read_seconds(options.get("since", "")), read_seconds(options.get("expires", ""))
+            since, expires = parse_timestamp(options.get("since", "")), parse_timestamp(options.get("expires", ""))
             if since is not None and (expires is not None or not options.get("expires")):
                 windows[key.removeprefix(PREFIX)] = Maintenance(options.get("reason", ""), since, expires)
     return windows
 
 
-def read_seconds(text: str) -> float | None:
+def parse_timestamp(text: str) -> float | None:
     """Parse a timestamp from an `ack/` key. Return None if it is malformed."""
     return float(text) if text.isascii() and text.isdigit() and len(text) <= 12 else None

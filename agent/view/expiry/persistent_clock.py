@@ -13,11 +13,11 @@ import msgspec
 
 from gossip.runner import boottime_ms
 
-STEP_SECONDS = 1.0
+WALL_STEP_SECONDS = 1.0
 """A larger jump of the wall clock means that it was set. Smaller drift is ignored, so that displayed times stay stable."""
 
 
-class Reading(msgspec.Struct, frozen=True):
+class ClockReading(msgspec.Struct, frozen=True):
     """A reading of the host's clocks in seconds. `boot` is the boot ID that `steady` counts from, or empty if unknown."""
 
     boot: str
@@ -25,11 +25,11 @@ class Reading(msgspec.Struct, frozen=True):
     wall: float
 
 
-class Mark(msgspec.Struct, frozen=True):
+class PersistentTime(msgspec.Struct, frozen=True):
     """The stored value of the persistent clock, with the reading of the host's clocks at that moment."""
 
     seconds: float
-    at: Reading
+    at: ClockReading
 
 
 @cache
@@ -40,15 +40,15 @@ def _boot_id() -> str:
         return ""
 
 
-def read_clocks() -> Reading:
+def read_clocks() -> ClockReading:
     """Read the host's clocks."""
-    return Reading(_boot_id(), boottime_ms() / 1000, time.time())
+    return ClockReading(_boot_id(), boottime_ms() / 1000, time.time())
 
 
-class OwnTime:
+class PersistentClock:
     """A clock that resumes from the stored timestamp `last`, or starts at zero."""
 
-    def __init__(self, clocks: Callable[[], Reading], last: Mark | None = None) -> None:
+    def __init__(self, clocks: Callable[[], ClockReading], last: PersistentTime | None = None) -> None:
         self._clocks = clocks
         now, seconds = clocks(), 0.0
         if last is not None:
@@ -57,14 +57,14 @@ class OwnTime:
         self._steady_at_zero = now.steady - seconds
         self._wall_at_zero = now.wall - seconds
 
-    def mark(self) -> Mark:
+    def now(self) -> PersistentTime:
         """Return the current timestamp."""
         now = self._clocks()
-        return Mark(now.steady - self._steady_at_zero, now)
+        return PersistentTime(now.steady - self._steady_at_zero, now)
 
-    def wall(self, seconds: float) -> float:
+    def to_wall_time(self, seconds: float) -> float:
         """Convert a value of this clock to Unix seconds, according to the current setting of the wall clock."""
-        now = self.mark()
-        if abs(now.at.wall - now.seconds - self._wall_at_zero) > STEP_SECONDS:
+        now = self.now()
+        if abs(now.at.wall - now.seconds - self._wall_at_zero) > WALL_STEP_SECONDS:
             self._wall_at_zero = now.at.wall - now.seconds
         return self._wall_at_zero + seconds

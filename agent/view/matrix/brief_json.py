@@ -8,40 +8,40 @@ omitted.
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from agent.diagnosis.redundancy import WITH_PATHS
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.view.config_view import ConfigView
-from agent.view.matrix.cell_json import Since, known_last
+from agent.view.matrix.cell_json import StateSince, last_known_state
 from apply.cells.multipath_map import MapDetail
 from store.codes.table import worst_first
 from store.health.cells import MULTIPATH_MAP, CellView
-from store.health.matrix import Row, ShownCell
+from store.health.matrix import EffectiveCell, Row
 
-_COUNTED = 3
+_REQUIRED_ITEMS = 3
 """The number of leading items that are never omitted: the state and the two path counts."""
-_TOLD = ("alias", "vendor", "product", "size_bytes")
+_RESOURCE_FIELDS = ("alias", "vendor", "product", "size_bytes")
 """The attributes of the resource itself that are taken from the nodes' reports."""
 
 
-def brief_cell(shown: ShownCell) -> list[Any]:
+def brief_cell(effective: EffectiveCell) -> list[Any]:
     """Return the compact form of a cell."""
-    cell = shown.cell
+    cell = effective.cell
     usable = expected = None
     last: str | None = None
     flags: list[str] = []
     if cell is not None:
-        if cell.kind in WITH_PATHS:
+        if cell.kind in KINDS_WITH_PATHS:
             detail = cell.read(MapDetail)
             usable, expected = detail.paths["usable"], detail.paths["expected"]
             flags = sorted(detail.flags, key=worst_first)
-        if (last_known := known_last(shown)) is not None:
+        if (last_known := last_known_state(effective)) is not None:
             last = last_known.state
-    brief: list[Any] = [shown.state.value, usable, expected, list(shown.reasons), last, flags]
-    while len(brief) > _COUNTED and not brief[-1]:
+    brief: list[Any] = [effective.state.value, usable, expected, list(effective.reasons), last, flags]
+    while len(brief) > _REQUIRED_ITEMS and not brief[-1]:
         brief.pop()
     return brief
 
 
-def configured(config: ConfigView, kind: str, name: str) -> dict[str, Any]:
+def configured_fields(config: ConfigView, kind: str, name: str) -> dict[str, Any]:
     """Return the configured attributes of a LUN, or an empty dict for other kinds of row."""
     if kind != MULTIPATH_MAP:
         return {}
@@ -54,12 +54,12 @@ def configured(config: ConfigView, kind: str, name: str) -> dict[str, Any]:
     }
 
 
-def brief_row(row: Row, config: Mapping[str, Any], since: Since) -> dict[str, Any]:
+def brief_row(row: Row, config: Mapping[str, Any], since: StateSince) -> dict[str, Any]:
     """Return the compact form of a row. `config` is the result of `configured_fields`.
 
     `since_before` means that the state began at some unknown time before `since`.
     """
-    reported = _told(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in WITH_PATHS else {}
+    reported = _reported_fields(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in KINDS_WITH_PATHS else {}
     return {
         "kind": row.kind,
         "id": row.id,
@@ -71,13 +71,13 @@ def brief_row(row: Row, config: Mapping[str, Any], since: Since) -> dict[str, An
     }
 
 
-def _told(cells: Iterable[CellView | None]) -> dict[str, Any]:
+def _reported_fields(cells: Iterable[CellView | None]) -> dict[str, Any]:
     """Return the resource's attributes, each from the first node that reports it. Usually one node reports all of them."""
-    fields: dict[str, Any] = dict.fromkeys(_TOLD)
+    fields: dict[str, Any] = dict.fromkeys(_RESOURCE_FIELDS)
     for cell in cells:
         if cell is not None:
             detail = cell.read(MapDetail)
-            for name in _TOLD:
+            for name in _RESOURCE_FIELDS:
                 fields[name] = fields[name] or getattr(detail, name) or None
             if fields["vendor"] and fields["size_bytes"]:
                 break

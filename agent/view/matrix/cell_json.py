@@ -13,26 +13,26 @@ from typing import Any, NamedTuple
 from msgspec import UNSET
 
 from apply.cells.multipath_apply import APPLIED_CLOCK
-from apply.cells.multipath_map import MapDetail, MapMeasures, ToldAcceptance, listed_paths, no_paths
+from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths, no_paths
 from apply.health.classify import PathClass
 from store.codes.maps import IO_HANGS, SUSPENDED
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView, LastKnown, last_known
-from store.health.detail import read
-from store.health.matrix import CellState, Row, ShownCell
-from store.replica.audit_user import plain_name
+from store.health.detail import read_detail
+from store.health.matrix import CellState, EffectiveCell, Row
+from store.replica.audit_user import sanitize_user_name
 
 _LAST_SECOND = 253_402_300_799
 """The end of the year 9999, the latest time that RFC 3339 can express."""
 
 
 @lru_cache(maxsize=4096)
-def iso(seconds: float) -> str:
+def format_timestamp(seconds: float) -> str:
     """Format a Unix time as RFC 3339 in UTC, to the second. Out-of-range values from a peer's clock are clamped."""
     clamped = min(max(seconds, 0), _LAST_SECOND) if isfinite(seconds) else 0
     return datetime.fromtimestamp(clamped, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-class Since(NamedTuple):
+class StateSince(NamedTuple):
     """The Unix time at which a row entered its state. If `before` is set, the row was already in that state when first observed."""
 
     at: float
@@ -40,13 +40,13 @@ class Since(NamedTuple):
 
     def json(self) -> dict[str, Any]:
         """Return the row's JSON fields for this time."""
-        return {"since": iso(self.at), "since_before": self.before}
+        return {"since": format_timestamp(self.at), "since_before": self.before}
 
 
-def known_last(shown: ShownCell) -> LastKnown | None:
+def last_known_state(effective: EffectiveCell) -> LastKnown | None:
     """Return the last known state of an unknown cell, whether the node or only its multipathd is unreachable."""
-    cell = shown.cell
-    if cell is None or shown.state is not CellState.UNKNOWN:
+    cell = effective.cell
+    if cell is None or effective.state is not CellState.UNKNOWN:
         return None
     last = last_known(cell) if cell.state == CellState.UNKNOWN else LastKnown(cell.state, cell.reasons)
     return last if last is not None and last.state else None
@@ -57,7 +57,7 @@ def failed_paths(detail: MapDetail) -> list[str]:
     return [path.id for path in detail.path_list if path.cls == PathClass.FAILED and path.id] if detail.paths["failed"] else []
 
 
-def acceptance_json(acceptance: ToldAcceptance | None) -> dict[str, Any] | None:
+def acceptance_json(acceptance: ReportedAcceptance | None) -> dict[str, Any] | None:
     """Return the acceptance in force on a cell's node: its edit, author, reason and expiry time (None for never)."""
     if acceptance is None or not acceptance.id:
         return None
@@ -65,9 +65,9 @@ def acceptance_json(acceptance: ToldAcceptance | None) -> dict[str, Any] | None:
         "id": acceptance.id,
         "by": acceptance.by,
         "reason": acceptance.reason,
-        "expires": iso(acceptance.expires) if acceptance.expires > 0 else None,
+        "expires": format_timestamp(acceptance.expires) if acceptance.expires > 0 else None,
     }
-    return document | {"person": plain_name(acceptance.person)} if acceptance.person else document
+    return document | {"person": sanitize_user_name(acceptance.person)} if acceptance.person else document
 
 
 def paths_json(detail: MapDetail) -> dict[str, Any]:
@@ -82,10 +82,10 @@ def paths_json(detail: MapDetail) -> dict[str, Any]:
     }
 
 
-def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:
+def cell_json(effective: EffectiveCell, seq: int) -> dict[str, Any]:
     """Return the JSON form of a cell. The caller adds `age_seconds`, which belongs to the reporting node."""
-    cell = shown.cell
-    document: dict[str, Any] = {"state": shown.state.value, "reasons": list(shown.reasons)}
+    cell = effective.cell
+    document: dict[str, Any] = {"state": effective.state.value, "reasons": list(effective.reasons)}
     if cell is None:
         return document | {
             "redundancy": "none",
@@ -107,16 +107,16 @@ def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:
         document = {**{name: value for name, value in cell.detail.items() if name != APPLIED_CLOCK}, **document}
         if cell.kind == NVME_SUBSYSTEM:
             document["acked"] = acceptance_json(cell.read(MapDetail).acked)
-    document |= {"observed_at": iso(cell.observed_at), "seq": seq}
+    document |= {"observed_at": format_timestamp(cell.observed_at), "seq": seq}
     has_last = cell.state == CellState.UNKNOWN and "last" in document
-    if not has_last and (last := known_last(shown)) is not None:
+    if not has_last and (last := last_known_state(effective)) is not None:
         document["last"] = {"state": last.state, "reasons": list(last.reasons)}
     return document
 
 
 def map_json(cell: Cell | None) -> dict[str, Any]:
     """Return a map's device name and its path groups with their paths, as one node reported them."""
-    measures = read(cell.measures if cell is not None else {}, MapMeasures)
+    measures = read_detail(cell.measures if cell is not None else {}, MapMeasures)
     groups: dict[int, list[dict[str, Any]]] = {}
     for path, fields in listed_paths(cell.detail) if cell is not None else ():
         groups.setdefault(path.group, []).append({"dev": measures.devs.get(path.id), **fields})
@@ -136,7 +136,7 @@ def row_json(row: Row, seq: Callable[[str, str, str], int]) -> dict[str, Any]:
     }
 
 
-def lasting(seconds: float) -> str:
+def approximate_duration(seconds: float) -> str:
     """Format a duration in the largest unit that gives a value of at least two."""
     for size, unit in ((86400, "days"), (3600, "hours"), (60, "minutes")):
         if seconds >= 2 * size:
@@ -144,10 +144,10 @@ def lasting(seconds: float) -> str:
     return f"{seconds:.0f} s"
 
 
-_HANGING = frozenset({IO_HANGS, SUSPENDED})
+_BLOCKING_CODES = frozenset({IO_HANGS, SUSPENDED})
 
 
-def faults(cell: Cell | CellView) -> frozenset[str] | None:
+def map_problem_codes(cell: Cell | CellView) -> frozenset[str] | None:
     """Return the reasons and flags of a map, or the last known ones if it is unknown. Return None if it was never known."""
     detail = cell.read(MapDetail)
     if cell.state != CellState.UNKNOWN:
@@ -156,6 +156,6 @@ def faults(cell: Cell | CellView) -> frozenset[str] | None:
     return frozenset((*last.reasons, *last.flags)) if last is not UNSET and last.state else None
 
 
-def hanging(codes: frozenset[str]) -> bool:
+def blocks_io(codes: frozenset[str]) -> bool:
     """Return whether a map with these codes blocks I/O, because it is queueing without paths or is suspended."""
-    return not _HANGING.isdisjoint(codes)
+    return not _BLOCKING_CODES.isdisjoint(codes)

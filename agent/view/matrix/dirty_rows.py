@@ -3,29 +3,29 @@
 from collections.abc import Collection, Iterable, Mapping
 
 from agent.view.config_view import ConfigView
-from agent.view.matrix.row_versions import Key
-from agent.view.proxmox_storages import ProxmoxTold
-from agent.view.reported_cells import Told
+from agent.view.matrix.row_versions import RowKey
+from agent.view.proxmox_storages import ReportedProxmoxStorages
+from agent.view.reported_cells import ReportedCells
 from apply.cells.multipath_apply import ApplyDetail
-from apply.config.expected_nodes import ExpectedNodes, nodes_of
+from apply.config.expected_nodes import ExpectedNodes, storage_nodes
 from apply.config.model import Lun
-from apply.memo import ByKey
-from store.document import differing
+from apply.memo import PerKeyCache
+from store.document import changed_keys
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE
 from store.health.matrix import Expectation
-from store.health.streams import Held, changed_keys
+from store.health.streams import StoredEntry, changed_entry_keys
 
 _APPLY = (MULTIPATH_APPLY, "config")
-_shown: ByKey[Lun, tuple[str | None, bool]] = ByKey(lambda lun: (lun.alias, lun.enabled))
+_displayed_fields: PerKeyCache[Lun, tuple[str | None, bool]] = PerKeyCache(lambda lun: (lun.alias, lun.enabled))
 
 
-class Grounds:
+class DirtyRows:
     """The most recently seen cells and configuration. Each `update_…` method reads the current inputs and returns what changed."""
 
-    def __init__(self, told: Told, proxmox: ProxmoxTold) -> None:
-        self._told = told
+    def __init__(self, cells: ReportedCells, proxmox: ReportedProxmoxStorages) -> None:
+        self._cells = cells
         self._proxmox = proxmox
-        self._entries: dict[str, Mapping[Key, Held]] = {}
+        self._entries: dict[str, Mapping[RowKey, StoredEntry]] = {}
         self._applied: dict[str, str | None] = {}
         self._luns: tuple[Mapping[str, tuple[str | None, bool]], Mapping[str, ExpectedNodes]] = ({}, {})
         """All parts of the configuration that any form of a row shows."""
@@ -33,22 +33,22 @@ class Grounds:
         self.unsettled: frozenset[str] = frozenset()
         """The nodes that have not applied the current configuration."""
 
-    def take_cells(self, node: str) -> list[Key]:
+    def update_cells(self, node: str) -> list[RowKey]:
         """Return the keys of the node's added, changed and removed cells. Entries are immutable, so identity implies equality."""
-        before, now = self._entries.pop(node, {}), self._told.entries(node)
+        before, now = self._entries.pop(node, {}), self._cells.entries(node)
         if now:
             self._entries[node] = now
         if before.get(_APPLY) is not now.get(_APPLY):
             self._applied.pop(node, None)
-            if (cell := self._told.cell(node, *_APPLY)) is not None:
+            if (cell := self._cells.cell(node, *_APPLY)) is not None:
                 self._applied[node] = cell.read(ApplyDetail).applied
-        return changed_keys(before, now)
+        return changed_entry_keys(before, now)
 
-    def take_luns(self, config: ConfigView) -> list[Key]:
+    def update_luns(self, config: ConfigView) -> list[RowKey]:
         """Return the keys of the LUNs whose configuration changed."""
         expected, maps = config.expected, self.expectations[MULTIPATH_MAP]
-        (previous_luns, previous_expected), self._luns = self._luns, (_shown(config.model.luns), expected)
-        changed = [(MULTIPATH_MAP, wwid) for wwid in differing(previous_luns, self._luns[0]) | differing(previous_expected, expected)]
+        (previous_luns, previous_expected), self._luns = self._luns, (_displayed_fields(config.model.luns), expected)
+        changed = [(MULTIPATH_MAP, wwid) for wwid in changed_keys(previous_luns, self._luns[0]) | changed_keys(previous_expected, expected)]
         for _, wwid in changed:
             if (lun := config.model.luns.get(wwid)) is not None and lun.enabled:
                 expected_nodes = expected[wwid]
@@ -57,28 +57,28 @@ class Grounds:
                 maps.pop(wwid, None)
         return changed
 
-    def take_others(self, config: ConfigView) -> list[Key]:
+    def update_other_kinds(self, config: ConfigView) -> list[RowKey]:
         """Return the keys of the apply and storage rows whose expected nodes changed."""
-        now = {MULTIPATH_APPLY: {"config": Expectation(config.members, wanted=True)}, STORAGE: self._storages(config)}
-        changed = [(kind, name) for kind, expectations in now.items() for name in differing(self.expectations[kind], expectations)]
+        now = {MULTIPATH_APPLY: {"config": Expectation(config.members, wanted=True)}, STORAGE: self._storage_expectations(config)}
+        changed = [(kind, name) for kind, expectations in now.items() for name in changed_keys(self.expectations[kind], expectations)]
         self.expectations.update(now)
         return changed
 
-    def take_unsettled(self, config: ConfigView, nodes: Iterable[str]) -> Collection[str]:
+    def update_unsettled(self, config: ConfigView, nodes: Iterable[str]) -> Collection[str]:
         """Return the nodes that have caught up with the configuration or have fallen behind it."""
         before, self.unsettled = self.unsettled, frozenset(node for node in nodes if self._applied.get(node) != config.apply_digest)
         return before ^ self.unsettled
 
-    def keys(self) -> set[Key]:
+    def keys(self) -> set[RowKey]:
         """Return the keys of all rows that have a cell or an expectation."""
         return {(kind, name) for kind, expectations in self.expectations.items() for name in expectations}.union(*self._entries.values())
 
-    def _storages(self, config: ConfigView) -> dict[str, Expectation]:
+    def _storage_expectations(self, config: ConfigView) -> dict[str, Expectation]:
         """Return an expectation for each reported storage, limited to the nodes that report it and should have it."""
         expectations = {}
         for name, storage in config.model.storages.items():
-            if storage.enabled and (reporting := [n for n in config.members if self._told.cell(n, STORAGE, name) is not None]):
-                expectations[name] = Expectation(nodes_of(storage, config.model, config.members).intersection(reporting), wanted=True)
+            if storage.enabled and (reporting := [n for n in config.members if self._cells.cell(n, STORAGE, name) is not None]):
+                expectations[name] = Expectation(storage_nodes(storage, config.model, config.members).intersection(reporting), wanted=True)
         for name in self._proxmox.storages:
             expectations[name] = Expectation(config.members.intersection(self._proxmox.nodes_of(name)), wanted=True)
         return expectations

@@ -8,26 +8,26 @@ affect those LUNs. Unmanaged maps have no such exception. Sources: multipath.con
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from apply.config.host_facts import Hosts, Sighting
-from apply.options.posix_regex import Rule, compile_rule
+from apply.config.host_facts import HostFacts, ReportedLun
+from apply.options.posix_regex import Regex, try_compile_regex
 from apply.options.problems import Problem
-from apply.syntax.overrides import finding
+from apply.syntax.overrides import problem_at
 from apply.syntax.reader import Statement
 from store.codes.entry import Severity
 
 _PROPERTIES = ("DEVNAME", "DEVPATH", "DEVTYPE", "MAJOR", "MINOR", "SUBSYSTEM", "ID_SERIAL")
 """The udev properties that every path has. Nodes do not report properties."""
 
-_TYPICAL = (
-    Sighting("", "PURE", "FlashArray", ("sda",), ("scsi:fcp",)),
-    Sighting("", "IBM", "2145", ("sdm",), ("scsi:iscsi",)),
-    Sighting("", "DELL", "ME5", ("sdzz",), ("scsi:sas",)),
+_SAMPLE_LUNS = (
+    ReportedLun("", "PURE", "FlashArray", ("sda",), ("scsi:fcp",)),
+    ReportedLun("", "IBM", "2145", ("sdm",), ("scsi:iscsi",)),
+    ReportedLun("", "DELL", "ME5", ("sdzz",), ("scsi:sas",)),
 )
 """Sample LUNs. A rule that matches all of them is assumed to match any LUN that no node has seen yet."""
 
-_MAX_NAMED = 3
+_MAX_LISTED = 3
 
-Subject = tuple[str, str, str]
+MatchInput = tuple[str, str, str]
 """A criterion and the values that its rules are matched against: one text, or vendor and product."""
 
 
@@ -37,88 +37,90 @@ class FilterRule:
 
     criterion: str
     key: tuple[str, ...]
-    at: Statement
-    rules: tuple[Rule | None, Rule | None]
+    statement: Statement
+    patterns: tuple[Regex | None, Regex | None]
 
     def matches(self, first: str, second: str) -> bool:
         """Return whether the rule matches these values. A value for which the rule has no pattern always matches."""
-        pairs = zip(self.rules, (first, second), strict=True)
+        pairs = zip(self.patterns, (first, second), strict=True)
         return all(rule is None or rule.matches(text) for rule, text in pairs)
 
 
 @dataclass(frozen=True)
-class Loss:
+class BlacklistMatch:
     """One rule and the LUNs that lose paths to it, each with the text that the rule matched."""
 
     rule: FilterRule
     luns: Mapping[str, str] = field(default_factory=dict)
 
 
-def losses(statements: Sequence[Statement], wwids: Collection[str], hosts: Hosts) -> dict[tuple[str, ...], Loss]:
+def blacklisted_luns(statements: Sequence[Statement], wwids: Collection[str], hosts: HostFacts) -> dict[tuple[str, ...], BlacklistMatch]:
     """Return the rules that exclude paths of these allow-listed LUNs, by rule key."""
     filters = _Filters(statements)
-    matches: dict[tuple[str, ...], Loss] = {}
+    matches: dict[tuple[str, ...], BlacklistMatch] = {}
     if filters.empty:
         return matches
     for wwid in sorted(wwids):
-        _note(matches, wwid, filters.hit(hosts.sightings(wwid)))
+        _record_match(matches, wwid, filters.first_match(hosts.lun_reports(wwid)))
     return matches
 
 
-def hidden_maps(
-    statements: Sequence[Statement], maps: Mapping[str, Sequence[Sighting]], others: Sequence[Statement] = ()
-) -> dict[tuple[str, ...], Loss]:
+def blacklisted_unmanaged_maps(
+    statements: Sequence[Statement], maps: Mapping[str, Sequence[ReportedLun]], others: Sequence[Statement] = ()
+) -> dict[tuple[str, ...], BlacklistMatch]:
     """Return the rules that exclude paths of maps whose LUNs are not allow-listed, by rule key.
 
     `others` are the statements of other files, whose exceptions apply too. Maps without paths are skipped.
     """
     filters = _Filters(statements, others)
-    matches: dict[tuple[str, ...], Loss] = {}
+    matches: dict[tuple[str, ...], BlacklistMatch] = {}
     for wwid, reports in sorted(maps.items()) if not filters.empty else ():
         with_paths = [report for report in reports if report.devnodes or report.vendor or report.product]
         if with_paths:
-            _note(matches, wwid, filters.hit(with_paths, wwid))
+            _record_match(matches, wwid, filters.first_match(with_paths, wwid))
     return matches
 
 
-def brought_about(current: Mapping[tuple[str, ...], Loss], known: Mapping[tuple[str, ...], Loss]) -> dict[tuple[str, ...], Loss]:
+def new_matches(
+    current: Mapping[tuple[str, ...], BlacklistMatch], previous: Mapping[tuple[str, ...], BlacklistMatch]
+) -> dict[tuple[str, ...], BlacklistMatch]:
     """Return the entries of `current` whose rule is not in `previous` or now affects additional LUNs."""
-    return {key: loss for key, loss in current.items() if key not in known or loss.luns.keys() - known[key].luns.keys()}
+    return {key: loss for key, loss in current.items() if key not in previous or loss.luns.keys() - previous[key].luns.keys()}
 
 
-def _note(matches: dict[tuple[str, ...], Loss], wwid: str, hit: tuple[FilterRule, str] | None) -> None:
+def _record_match(matches: dict[tuple[str, ...], BlacklistMatch], wwid: str, hit: tuple[FilterRule, str] | None) -> None:
     if hit is not None:
         rule, matched = hit
-        matches[rule.key] = Loss(rule, {**(matches[rule.key].luns if rule.key in matches else {}), wwid: matched})
+        matches[rule.key] = BlacklistMatch(rule, {**(matches[rule.key].luns if rule.key in matches else {}), wwid: matched})
 
 
-def loss_problem(loss: Loss) -> Problem:
+def blacklisted_lun_problem(loss: BlacklistMatch) -> Problem:
     """Return the problem for a rule that excludes allow-listed LUNs."""
     hint = f"narrow it, or add a {loss.rule.criterion} rule for them to blacklist_exceptions; an exception for the WWID does not help"
-    return finding("overrides-blacklist", loss.rule.at, loss_message(loss), hint)
+    return problem_at("overrides-blacklist", loss.rule.statement, describe_blacklist_match(loss), hint)
 
 
-def hidden_problem(loss: Loss) -> Problem:
+def blacklisted_map_problem(loss: BlacklistMatch) -> Problem:
     """Return the problem for a rule that excludes unmanaged maps."""
-    message = f"{loss_message(loss)}, which nodes use without a configured LUN"
+    message = f"{describe_blacklist_match(loss)}, which nodes use without a configured LUN"
     hint = f"narrow it, or add a {loss.rule.criterion} rule for them to blacklist_exceptions"
-    return finding("overrides-blacklist", loss.rule.at, message, hint)
+    return problem_at("overrides-blacklist", loss.rule.statement, message, hint)
 
 
-def loss_message(loss: Loss) -> str:
+def describe_blacklist_match(loss: BlacklistMatch) -> str:
     """Summarize which LUNs a rule excludes."""
-    listed = [f"{wwid} ({matched})" if matched else wwid for wwid, matched in sorted(loss.luns.items())[:_MAX_NAMED]]
+    listed = [f"{wwid} ({matched})" if matched else wwid for wwid, matched in sorted(loss.luns.items())[:_MAX_LISTED]]
     more = len(loss.luns) - len(listed)
     return f"this {loss.rule.criterion} rule takes the paths of {', '.join(listed)}" + (f" and {more} more LUNs" if more else "")
 
 
-def unchecked(statements: Sequence[Statement]) -> Iterator[Problem]:
+def unverifiable_rules(statements: Sequence[Statement]) -> Iterator[Problem]:
     """Report the rules whose effect cannot be determined."""
     for rule in _rules(statements, "blacklist"):
         if rule.criterion == "property":
             message = "what a property rule takes cannot be told: nodes do not report udev properties"
             hint = "compare it with `udevadm info --query=property` of a path"
-            yield finding("overrides-unchecked", rule.at, message, hint, Severity.INFO)
+            yield problem_at("overrides-unchecked", rule.statement, message, hint, Severity.INFO)
 
 
 class _Filters:
@@ -127,8 +129,8 @@ class _Filters:
     def __init__(self, statements: Sequence[Statement], others: Sequence[Statement] = ()) -> None:
         self._blacklist = list(_rules(statements, "blacklist"))
         self._exceptions = list(_rules([*statements, *others], "blacklist_exceptions"))
-        self._known: dict[Subject, FilterRule | None] = {}
-        typical = [self._hit(report) for report in _TYPICAL]
+        self._match_cache: dict[MatchInput, FilterRule | None] = {}
+        typical = [self._match_report(report) for report in _SAMPLE_LUNS]
         self._catch_all = typical[0][0] if typical[0] and all(typical) else None
 
     @property
@@ -136,33 +138,33 @@ class _Filters:
         """Whether there are no blacklist rules."""
         return not self._blacklist
 
-    def hit(self, reports: Sequence[Sighting], wwid: str = "") -> tuple[FilterRule, str] | None:
+    def first_match(self, reports: Sequence[ReportedLun], wwid: str = "") -> tuple[FilterRule, str] | None:
         """Return the first rule that excludes a path, and the text that it matched.
 
         A LUN without reports is matched only by a catch-all rule. Pass `wwid` if Pathmesh writes no WWID exception for the LUN.
         """
         if not reports:
             return None if self._catch_all is None else (self._catch_all, "")
-        return next((hit for report in reports if (hit := self._hit(report, wwid))), None)
+        return next((hit for report in reports if (hit := self._match_report(report, wwid))), None)
 
-    def _hit(self, report: Sighting, wwid: str = "") -> tuple[FilterRule, str] | None:
-        for criterion, first, second in _subjects(report, wwid):
-            rule = self._rule(criterion, first, second)
+    def _match_report(self, report: ReportedLun, wwid: str = "") -> tuple[FilterRule, str] | None:
+        for criterion, first, second in _match_inputs(report, wwid):
+            rule = self._matching_rule(criterion, first, second)
             if rule is not None:
                 matched = "" if criterion == "wwid" else " ".join(filter(None, (first, second)))
                 return rule, f"{matched} on {report.node}" if criterion in ("devnode", "protocol") and report.node else matched
         return None
 
-    def _rule(self, *subject: str) -> FilterRule | None:
+    def _matching_rule(self, *subject: str) -> FilterRule | None:
         criterion, first, second = subject
-        if (criterion, first, second) not in self._known:
+        if (criterion, first, second) not in self._match_cache:
             excepted = any(rule.criterion == criterion and rule.matches(first, second) for rule in self._exceptions)
             matching = (rule for rule in self._blacklist if rule.criterion == criterion and rule.matches(first, second))
-            self._known[criterion, first, second] = None if excepted else next(matching, None)
-        return self._known[criterion, first, second]
+            self._match_cache[criterion, first, second] = None if excepted else next(matching, None)
+        return self._match_cache[criterion, first, second]
 
 
-def _subjects(report: Sighting, wwid: str) -> Iterator[Subject]:
+def _match_inputs(report: ReportedLun, wwid: str) -> Iterator[MatchInput]:
     """Yield the values that rules are matched against, in multipathd's order."""
     yield from (("property", name, "") for name in _PROPERTIES)
     yield from (("devnode", name, "") for name in report.devnodes)
@@ -176,10 +178,10 @@ def _subjects(report: Sighting, wwid: str) -> Iterator[Subject]:
 def _rules(statements: Sequence[Statement], section: str) -> Iterator[FilterRule]:
     """Yield the valid rules of all sections with this name. A device's `product_blacklist` also counts as a blacklist rule."""
     if section == "blacklist":
-        yield from _hidden_products(statements)
+        yield from _product_blacklist_rules(statements)
     for statement in (child for parent in statements if parent.keyword == section for child in parent.children):
         if statement.value is not None:
-            rule = compile_rule(statement.value)
+            rule = try_compile_regex(statement.value)
             if rule is not None:
                 yield FilterRule(statement.keyword, (statement.keyword, statement.value), statement, (rule, None))
         elif statement.keyword == "device":
@@ -189,14 +191,14 @@ def _rules(statements: Sequence[Statement], section: str) -> Iterator[FilterRule
 def _device_rule(statement: Statement, *names: str) -> Iterator[FilterRule]:
     """Yield the vendor and product rule formed by two keywords of a device section, unless both are missing."""
     values = statement.values(*names)
-    vendor, product = (compile_rule(values[name]) if name in values else None for name in names)
+    vendor, product = (try_compile_regex(values[name]) if name in values else None for name in names)
     if vendor or product:
         yield FilterRule("device", ("device", *(values.get(name, "") for name in names)), statement, (vendor, product))
 
 
-def _hidden_products(statements: Sequence[Statement]) -> Iterator[FilterRule]:
+def _product_blacklist_rules(statements: Sequence[Statement]) -> Iterator[FilterRule]:
     """Yield a rule for each device's `product_blacklist`, restricted to its vendor if it has one."""
     devices = (child for parent in statements if parent.keyword == "devices" for child in parent.children)
     for statement in (child for child in devices if child.keyword == "device"):
         if "product_blacklist" in statement.values("product_blacklist"):
-            yield from (rule for rule in _device_rule(statement, "vendor", "product_blacklist") if rule.rules[1] is not None)
+            yield from (rule for rule in _device_rule(statement, "vendor", "product_blacklist") if rule.patterns[1] is not None)

@@ -2,41 +2,41 @@
 
 from collections.abc import Iterator, Mapping
 
-from apply.config.host_facts import NOBODY, Hosts
+from apply.config.host_facts import NO_HOST_FACTS, HostFacts
 from apply.config.model import Lun, Model
-from apply.config.option_conflicts import DEFAULT_POLLING_INTERVAL, SAN_PATH_ERR, timeouts_fault
-from apply.config.reservations import shared_keys
-from apply.options.lookup import supported
-from apply.options.option import Scope, Version
+from apply.config.option_conflicts import DEFAULT_POLLING_INTERVAL, SAN_PATH_ERR, fast_io_fail_conflict
+from apply.config.reservations import check_shared_keys
+from apply.options.lookup import spelling_for_version
+from apply.options.option import Scope, ToolsVersion
 from apply.options.problems import Problem
-from apply.options.tables import TABLES
+from apply.options.tables import OPTION_TABLES
 from apply.options.wwid import DM_WWID_LIMIT, AliasType
 from store.codes.entry import Severity
 from store.codes.host import RESTART_REQUIRED
 from store.codes.settings import MAP_REMOVED
-from store.codes.table import advice
+from store.codes.table import hint_for
 from store.document import DEFAULTS, WWID_PREFIX
 
-_BY_KEYWORD = {scope: {option.keyword: option for option in TABLES[scope].values()} for scope in (Scope.DEFAULTS, Scope.WWID)}
+_BY_KEYWORD = {scope: {option.keyword: option for option in OPTION_TABLES[scope].values()} for scope in (Scope.DEFAULTS, Scope.WWID)}
 
 
 def lint(model: Model) -> list[Problem]:
     """Return all advice about a model. The result is deterministic, so the advice for two models can be compared."""
-    problems = [*_defaults(model)]
+    problems = [*_lint_defaults(model)]
     for lun in model.luns.values():
-        problems += _lun(lun, model)
-    return [*problems, *shared_keys(model)]
+        problems += _lint_lun(lun, model)
+    return [*problems, *check_shared_keys(model)]
 
 
-def advise_change(before: Model, after: Model, hosts: Hosts = NOBODY) -> list[Problem]:
+def advise_change(before: Model, after: Model, hosts: HostFacts = NO_HOST_FACTS) -> list[Problem]:
     """Return advice about the transition from one model to another."""
     problems: list[Problem] = []
     for wwid in sorted({*before.luns, *after.luns}):
         old, new = (model.luns.get(wwid) for model in (before, after))
         if old is not None and old.enabled:
-            problems += _renamed(old, new) if new is not None and new.enabled else _removed(old, hosts)
+            problems += _check_rename(old, new) if new is not None and new.enabled else _check_removal(old, hosts)
         elif new is not None and new.enabled:
-            problems += _taken_over(new, hosts)
+            problems += _check_adoption(new, hosts)
     uses_fpin = [model.defaults.get("marginal_pathgroups") == "fpin" for model in (before, after)]
     if uses_fpin[0] != uses_fpin[1]:
         message = "a change to or from marginal-pathgroups fpin takes effect when multipathd is restarted"
@@ -44,7 +44,7 @@ def advise_change(before: Model, after: Model, hosts: Hosts = NOBODY) -> list[Pr
     return problems
 
 
-def _renamed(old: Lun, new: Lun) -> Iterator[Problem]:
+def _check_rename(old: Lun, new: Lun) -> Iterator[Problem]:
     """Warn if a map is renamed."""
     wwid, hint = old.wwid, "use /dev/disk/by-id/dm-uuid-mpath-<WWID>, which stays"
     if old.alias != new.alias:
@@ -52,27 +52,27 @@ def _renamed(old: Lun, new: Lun) -> Iterator[Problem]:
         yield _warning("alias-changed", WWID_PREFIX + wwid, message, "alias", hint)
 
 
-def _removed(lun: Lun, hosts: Hosts) -> Iterator[Problem]:
+def _check_removal(lun: Lun, hosts: HostFacts) -> Iterator[Problem]:
     """Describe what happens to the map of a LUN that is removed or disabled, unless it has no alias and no node sees it."""
-    if lun.alias is None and not hosts.sightings(lun.wwid):
+    if lun.alias is None and not hosts.lun_reports(lun.wwid):
         return
     message = (
         f"LUN {lun.wwid}: its multipath map is removed from each node as soon as it is unused there, "
         f"together with /dev/mapper/{lun.alias or lun.wwid} and its links in /dev/disk/by-id"
     )
-    yield _warning(MAP_REMOVED, WWID_PREFIX + lun.wwid, message, hint=advice(MAP_REMOVED))
+    yield _warning(MAP_REMOVED, WWID_PREFIX + lun.wwid, message, hint=hint_for(MAP_REMOVED))
 
 
-def _taken_over(lun: Lun, hosts: Hosts) -> Iterator[Problem]:
+def _check_adoption(lun: Lun, hosts: HostFacts) -> Iterator[Problem]:
     """Warn about existing maps that are renamed because their LUN is newly configured."""
     wanted = lun.alias or lun.wwid
-    present = {report.name: report.node for report in hosts.sightings(lun.wwid) if report.name not in ("", wanted)}
+    present = {report.name: report.node for report in hosts.lun_reports(lun.wwid) if report.name not in ("", wanted)}
     for name, node in sorted(present.items()):
         message = f"LUN {lun.wwid}: node {node} has its map as {name!r}, which becomes {wanted!r}; where it is in use nothing is applied"
-        yield _warning("alias-changed", WWID_PREFIX + lun.wwid, message, "alias", keeping_name(lun.wwid, name))
+        yield _warning("alias-changed", WWID_PREFIX + lun.wwid, message, "alias", keep_name_hint(lun.wwid, name))
 
 
-def keeping_name(wwid: str, name: str) -> str:
+def keep_name_hint(wwid: str, name: str) -> str:
     """Return a hint on how to add a LUN without renaming its map. Names that multipathd generated cannot be kept."""
     if name == wwid:
         return f"add {wwid} without an alias"
@@ -82,7 +82,7 @@ def keeping_name(wwid: str, name: str) -> str:
         return f"{name!r} is one host's name and cannot be an alias: add {wwid} under another one when nothing uses the map"
 
 
-def unsupported(model: Model, hosts: Hosts) -> list[Problem]:
+def check_unsupported_options(model: Model, hosts: HostFacts) -> list[Problem]:
     """Report the options that the oldest multipath-tools in the cluster does not support. They are omitted on that node."""
     oldest = hosts.oldest_tools() if model.defaults or any(lun.options for lun in model.luns.values()) else None
     if oldest is None:
@@ -93,18 +93,18 @@ def unsupported(model: Model, hosts: Hosts) -> list[Problem]:
     problems = []
     for key, scope, options in sections:
         for option, value in ((_BY_KEYWORD[scope][keyword], value) for keyword, value in options.items()):
-            if supported(option, value, version) is None:
+            if spelling_for_version(option, value, version) is None:
                 message = f"multipath-tools {_release(version)} of node {node} knows no {option.name} {value}; it is left out there"
                 problems.append(_warning("unsupported-option", key, message, option.name))
     return problems
 
 
-def _defaults(model: Model) -> Iterator[Problem]:
+def _lint_defaults(model: Model) -> Iterator[Problem]:
     options = model.defaults
-    yield from _queueing(DEFAULTS, options.get("no_path_retry"), options.get("features"))
-    yield from _section(DEFAULTS, options, {})
+    yield from _check_queueing(DEFAULTS, options.get("no_path_retry"), options.get("features"))
+    yield from _lint_section(DEFAULTS, options, {})
     loss = options.get("dev_loss_tmo", "infinity")
-    conflict = timeouts_fault(options)
+    conflict = fast_io_fail_conflict(options)
     if conflict:
         yield _warning("fast-io-fail-tmo", DEFAULTS, conflict, "fast-io-fail-tmo")
     retry = options.get("no_path_retry", "fail")
@@ -118,10 +118,10 @@ def _defaults(model: Model) -> Iterator[Problem]:
     if options.get("recheck_wwid") == "no":
         message = "recheck-wwid no: a path that comes back with another LUN behind it goes into the old map"
         yield _info("recheck-wwid", DEFAULTS, message, "recheck-wwid")
-    yield from _too_many(DEFAULTS, model.settings.min_paths, model.settings.expected_paths)
+    yield from _check_min_paths(DEFAULTS, model.settings.min_paths, model.settings.expected_paths)
 
 
-def _lun(lun: Lun, model: Model) -> Iterator[Problem]:
+def _lint_lun(lun: Lun, model: Model) -> Iterator[Problem]:
     key = WWID_PREFIX + lun.wwid
     if len(lun.wwid) > DM_WWID_LIMIT:
         message = f"the WWID is longer than the {DM_WWID_LIMIT} characters that a device-mapper device can carry"
@@ -129,15 +129,15 @@ def _lun(lun: Lun, model: Model) -> Iterator[Problem]:
     if lun.alias is not None and lun.alias[-1].isdigit():
         message = f"alias {lun.alias!r} ends in a digit; its partitions get a 'p' before their number"
         yield _info("alias-digit", key, message, "alias")
-    yield from _queueing(key, lun.options.get("no_path_retry"), lun.options.get("features"), model.defaults.get("no_path_retry"))
-    yield from _section(key, lun.options, model.defaults)
+    yield from _check_queueing(key, lun.options.get("no_path_retry"), lun.options.get("features"), model.defaults.get("no_path_retry"))
+    yield from _lint_section(key, lun.options, model.defaults)
     if lun.min_paths is not None or lun.expected_paths != "auto":
         min_paths = model.settings.min_paths if lun.min_paths is None else lun.min_paths
         expected = model.settings.expected_paths if lun.expected_paths == "auto" else lun.expected_paths
-        yield from _too_many(key, min_paths, expected)
+        yield from _check_min_paths(key, min_paths, expected)
 
 
-def _section(key: str, own: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
+def _lint_section(key: str, own: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
     """Yield advice about options that can occur both in `defaults` and in a LUN's section."""
     if not own:
         return
@@ -156,7 +156,7 @@ def _section(key: str, own: Mapping[str, str], defaults: Mapping[str, str]) -> I
         yield _info("max-sectors-kb", key, message, "max-sectors-kb")
 
 
-def _queueing(key: str, retry: str | None, features: str | None, inherited: str | None = None) -> Iterator[Problem]:
+def _check_queueing(key: str, retry: str | None, features: str | None, inherited: str | None = None) -> Iterator[Problem]:
     """Warn about unbounded queueing. `queue_if_no_path` has no effect if no-path-retry is set here or inherited from `defaults`."""
     hint = "a number of checks bounds it"
     if retry == "queue":
@@ -167,9 +167,9 @@ def _queueing(key: str, retry: str | None, features: str | None, inherited: str 
         yield _warning("queueing", key, message, "features", "use no-path-retry with a number of checks")
 
 
-def _too_many(key: str, least: int, expected: int | str) -> Iterator[Problem]:
-    if isinstance(expected, int) and least > expected:
-        message = f"min-paths {least} is above expected-paths {expected}, so the LUN is always degraded"
+def _check_min_paths(key: str, min_paths: int, expected: int | str) -> Iterator[Problem]:
+    if isinstance(expected, int) and min_paths > expected:
+        message = f"min-paths {min_paths} is above expected-paths {expected}, so the LUN is always degraded"
         yield _warning("min-paths", key, message, "min-paths")
 
 
@@ -181,5 +181,5 @@ def _info(code: str, key: str, message: str, option: str = "", hint: str = "") -
     return Problem(code, key, message, option, hint, Severity.INFO)
 
 
-def _release(version: Version) -> str:
+def _release(version: ToolsVersion) -> str:
     return ".".join(map(str, version))

@@ -3,77 +3,77 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from apply.config.host_facts import Hosts
-from apply.config.lun_names import nearest
+from apply.config.host_facts import HostFacts
+from apply.config.lun_names import closest_name
 from apply.config.model import Model
 from apply.config.wwid_digits import WwidDigits
-from apply.memo import once_for_the_same
+from apply.memo import cache_last_call
 from apply.options.problems import Problem
 from apply.options.values import split_list
-from apply.options.wwid_notations import meaning, odd_length
+from apply.options.wwid_notations import interpret_wwid, naa_length_error
 from store.codes.entry import Severity
 from store.codes.settings import LUN_NOT_SEEN, NO_WWID
-from store.codes.table import advice
+from store.codes.table import hint_for
 from store.document import STORAGE_PREFIX, WWID_PREFIX, Document
-from store.errors import listed
+from store.errors import abbreviate_list
 
-_TOLD = 4
+_MAX_LISTED = 4
 """The maximum number of LUNs that get a warning of their own."""
 
 
-def nobody_sees(before: Document, after: Document, hosts: Hosts) -> Iterator[Problem]:
+def check_unseen_luns(before: Document, after: Document, hosts: HostFacts) -> Iterator[Problem]:
     """Warn about new LUNs that no node sees, and suggest a similar LUN. Yield nothing until a node has reported its LUNs."""
     new = [key.removeprefix(WWID_PREFIX) for key in sorted(after.keys() - before.keys()) if key.startswith(WWID_PREFIX)]
-    visible = hosts.seen() if new else None
+    visible = hosts.visible_wwids() if new else None
     if visible is None:
         return
     unseen = [wwid for wwid in new if wwid not in visible]
     unconfigured = [wwid for wwid in visible if WWID_PREFIX + wwid not in after]
     aliases = {options["alias"]: key for key, options in before.items() if key.startswith(WWID_PREFIX) and "alias" in options}
     digits = WwidDigits(visible if unseen else ())
-    for wwid in unseen[:_TOLD]:
-        similar, error = nearest(wwid, unconfigured), meaning(wwid).fault or odd_length(wwid)
-        hint = f"did you mean {similar}, which is seen and not allow-listed?" if similar else advice(LUN_NOT_SEEN)
-        if similar is None and (alias := nearest(wwid, aliases)) is not None:
+    for wwid in unseen[:_MAX_LISTED]:
+        similar, error = closest_name(wwid, unconfigured), interpret_wwid(wwid).error or naa_length_error(wwid)
+        hint = f"did you mean {similar}, which is seen and not allow-listed?" if similar else hint_for(LUN_NOT_SEEN)
+        if similar is None and (alias := closest_name(wwid, aliases)) is not None:
             hint = f"did you mean the LUN {alias} ({aliases[alias].removeprefix(WWID_PREFIX)}), which is allow-listed already?"
         if (suggestion := digits.contained_in(wwid)) is not None:
             state = "allow-listed already" if WWID_PREFIX + suggestion in after else "seen and not allow-listed"
             hint = f"did you mean {suggestion}, which is {state}?"
         suffix = f"; {error}" if error else ""
         yield Problem(LUN_NOT_SEEN, WWID_PREFIX + wwid, f"LUN {wwid}: no node sees it{suffix}", hint=hint, severity=Severity.WARNING)
-    if len(unseen) > _TOLD:
-        message = f"no node sees {len(unseen) - _TOLD} more of the new LUNs: {listed(unseen[_TOLD:], _TOLD)}"
+    if len(unseen) > _MAX_LISTED:
+        message = f"no node sees {len(unseen) - _MAX_LISTED} more of the new LUNs: {abbreviate_list(unseen[_MAX_LISTED:], _MAX_LISTED)}"
         yield Problem(LUN_NOT_SEEN, WWID_PREFIX.rstrip("/"), message, severity=Severity.WARNING)
 
 
-def with_suggestions(problems: Iterable[Problem], after: Document, hosts: Hosts) -> Iterator[Problem]:
+def with_suggestions(problems: Iterable[Problem], after: Document, hosts: HostFacts) -> Iterator[Problem]:
     """Add "did you mean" to the problems of storages whose `wwids` or `base` contain a visible LUN's digits in another notation."""
     digits: WwidDigits | None = None
     for problem in problems:
         suggestion = None
         if problem.key.startswith(STORAGE_PREFIX) and problem.code in ("unknown-wwid", "broken-base") and not problem.hint:
-            digits = digits or WwidDigits(hosts.seen() or ())
+            digits = digits or WwidDigits(hosts.visible_wwids() or ())
             value, words = after.get(problem.key, {}).get(problem.option, ""), problem.message.split()
             names = [value.partition(":")[2]] if problem.option == "base" else split_list(value)
             suggestion = next((digits.contained_in(name) for name in names if name in words), None)
         yield replace(problem, hint=f"did you mean {suggestion}?") if suggestion else problem
 
 
-def mistyped(model: Model, hosts: Hosts) -> Iterator[Problem]:
+def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Problem]:
     """Warn about stored LUNs that no node sees because their WWID is incomplete or in another notation."""
-    suspects = {wwid: meaning(wwid) for wwid in _odd(model.enabled)}
-    visible = hosts.seen() if suspects else None
+    suspects = {wwid: interpret_wwid(wwid) for wwid in _suspicious_wwids(model.enabled_wwids)}
+    visible = hosts.visible_wwids() if suspects else None
     if visible is None:
         return
     for wwid, parsed in suspects.items():
         if wwid in visible:
             continue
-        suggestions = parsed.instead or parsed.wwids
-        message = f"LUN {wwid}: no disk has this as its WWID{f': {parsed.fault}' if parsed.fault else ''}"
+        suggestions = parsed.suggestions or parsed.wwids
+        message = f"LUN {wwid}: no disk has this as its WWID{f': {parsed.error}' if parsed.error else ''}"
         add = f"it means {' or '.join(suggestions)}: add it under that, and" if suggestions else "add the LUN that is meant, and"
         yield Problem(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add} `pathmesh lun rm {wwid}`", severity=Severity.WARNING)
 
 
-@once_for_the_same
-def _odd(wwids: frozenset[str]) -> list[str]:
-    return sorted(wwid for wwid in wwids if (parsed := meaning(wwid)).fault or wwid not in parsed.wwids)
+@cache_last_call
+def _suspicious_wwids(wwids: frozenset[str]) -> list[str]:
+    return sorted(wwid for wwid in wwids if (parsed := interpret_wwid(wwid)).error or wwid not in parsed.wwids)

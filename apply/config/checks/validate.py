@@ -7,33 +7,33 @@ sections. These never block an unrelated change.
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from apply.config.affected_sections import Excerpt, excerpt
+from apply.config.affected_sections import AffectedSections, find_affected_sections
 from apply.config.checks import alua_autodetect
-from apply.config.checks.lint import advise_change, lint, unsupported
-from apply.config.checks.overrides import hiding, remarks
-from apply.config.checks.shadowed_defaults import remarks_on_defaults
-from apply.config.host_facts import NOBODY, Hosts
-from apply.config.model import Model, build
-from apply.config.model_cache import Build
+from apply.config.checks.lint import advise_change, check_unsupported_options, lint
+from apply.config.checks.overrides import advise_overrides, check_blacklist_change
+from apply.config.checks.shadowed_defaults import advise_defaults
+from apply.config.host_facts import NO_HOST_FACTS, HostFacts
+from apply.config.model import Model, build_model
+from apply.config.model_cache import ModelBuilder
 from apply.config.reservations import keyed_luns
 from apply.options.lookup import storage_scope
-from apply.options.normalize import option_name, option_value
+from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope
 from apply.options.problems import Problem
 from apply.syntax import overrides as overrides_text
-from apply.syntax.overrides import bounded
-from apply.syntax.reader import read
+from apply.syntax.overrides import limit_problems
+from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
 from store.codes.settings import OVERRIDES_ACCESS
-from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys, differing
-from store.errors import UsageError, listed
+from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, changed_keys, config_keys
+from store.errors import UsageError, abbreviate_list
 from store.section_config import MAX_CONFIG_BYTES, MAX_WWIDS, write_section
 
 # In an edit from another node, these may come from a newer version and are tolerated. In a local edit they are errors.
 _UNKNOWN = frozenset({"unknown-option", "unknown-section", "unknown-storage-type"})
 
 
-def canonical(document: Document) -> dict[str, dict[str, str]]:
+def canonical_document(document: Document) -> dict[str, dict[str, str]]:
     """Return a document in its stored form, with normalized option names and valid values in canonical spelling.
 
     Invalid values, unknown options and unknown sections are left for `check_edit` to validate. Empty values and `disable 0` are
@@ -42,90 +42,102 @@ def canonical(document: Document) -> dict[str, dict[str, str]]:
     return {key: _canonical_section(key, document[key]) for key in document}
 
 
-def check_edit(before: Document, after: Document, hosts: Hosts = NOBODY, models: Build = build) -> list[Problem]:
+def check_edit(before: Document, after: Document, hosts: HostFacts = NO_HOST_FACTS, models: ModelBuilder = build_model) -> list[Problem]:
     """Return the problems that an edit introduces. The edit must be rejected if any of them is an ERROR."""
-    if (too_many := _too_many(before, after)) is not None:
+    if (too_many := _check_lun_count(before, after)) is not None:
         return [too_many]  # the cost of all other checks grows with the number of LUNs
     # If two LUNs have the same alias, the one that was just edited gets the error.
-    order = dict.fromkeys(before, (0, b"")) | dict.fromkeys(differing(before, after), (1, b""))
-    return _brought_in(before, after, models(before, order), models(after, order), hosts, [*_limits(before, after)])
+    order = dict.fromkeys(before, (0, b"")) | dict.fromkeys(changed_keys(before, after), (1, b""))
+    return _introduced_problems(before, after, models(before, order), models(after, order), hosts, [*_check_limits(before, after)])
 
 
-def enough_to_check(model: Model, text: str, before: Document, after: Document, changed: Collection[str]) -> Excerpt | None:
+def sections_to_check(model: Model, text: str, before: Document, after: Document, changed: Collection[str]) -> AffectedSections | None:
     """Return affected sections for which `check_affected_sections` equals `check_edit` on the whole document, or None.
 
     `model` and the canonical `text` belong to `before`. Any check that counts or compares several LUNs must be accounted for here.
     """
-    affected = excerpt(model, before, after, changed)
+    affected = find_affected_sections(model, before, after, changed)
     if affected is None or keyed_luns(affected.old) or keyed_luns(affected.new):
         return None
-    for keyword in {setting.keyword for section in read(model.overrides).sections("overrides") for setting in section.children}:
+    for keyword in {setting.keyword for section in read_conf(model.overrides).sections("overrides") for setting in section.children}:
         old, new = (
             {w: lun.options[keyword] for w, lun in side.luns.items() if keyword in lun.options} for side in (affected.old, affected.new)
         )
         if old != new:  # one message counts the LUNs to which an override does not apply
             return None
-    size, unwritable = _size(affected.after)
+    size, unwritable = _text_size(affected.after)
     if unwritable or size + len(text if text.isascii() else text.encode()) > MAX_CONFIG_BYTES:
         return None
     adds = not affected.after.keys() <= affected.before.keys()
-    return None if adds and len(after) > MAX_WWIDS and _too_many(before, after) else affected
+    return None if adds and len(after) > MAX_WWIDS and _check_lun_count(before, after) else affected
 
 
-def check_excerpt(part: Excerpt, hosts: Hosts) -> list[Problem]:
+def check_affected_sections(affected: AffectedSections, hosts: HostFacts) -> list[Problem]:
     """Return the problems that an edit introduces, given the result of `sections_to_check`."""
-    return _brought_in(*part, hosts, [])
+    return _introduced_problems(*affected, hosts, [])
 
 
-def _brought_in(before: Document, after: Document, old: Model, new: Model, hosts: Hosts, beyond: list[Problem]) -> list[Problem]:
+def _introduced_problems(
+    before: Document, after: Document, old: Model, new: Model, hosts: HostFacts, size_problems: list[Problem]
+) -> list[Problem]:
     """Return the problems of `new` that `old` did not have. `size_problems` concern the size of the whole configuration."""
     globals_changed = (old.defaults, old.overrides) != (new.defaults, new.overrides)
     problems = [
-        *(_told_by_removal(problem, before, after) for problem in new.problems if problem.code != OVERRIDES_ACCESS),
-        *(overrides_text.check_new(new.overrides) if new.overrides != old.overrides else ()),
-        *_taken_away(before, after, new),
-        *_under_proxmox(before, after, hosts),
-        *beyond,
+        *(_reword_removed_base(problem, before, after) for problem in new.problems if problem.code != OVERRIDES_ACCESS),
+        *(overrides_text.check_new_overrides(new.overrides) if new.overrides != old.overrides else ()),
+        *_check_removed_luns(before, after, new),
+        *_check_proxmox_storages(before, after, hosts),
+        *size_problems,
     ]
-    problems += [*_advice(new, hosts, of_defaults=globals_changed), *advise_change(old, new, hosts), *hiding(old, new, hosts)]
+    problems += [
+        *_advice(new, hosts, of_defaults=globals_changed),
+        *advise_change(old, new, hosts),
+        *check_blacklist_change(old, new, hosts),
+    ]
     if not problems:
         return []
     existing = {*old.problems, *_advice(old, hosts, of_defaults=globals_changed)}
     return [
-        replace(problem, severity=Severity.ERROR) if problem.code in _UNKNOWN else alua_autodetect.refused(problem, before, after)
+        replace(problem, severity=Severity.ERROR)
+        if problem.code in _UNKNOWN
+        else alua_autodetect.escalate_if_newly_set(problem, before, after)
         for problem in dict.fromkeys(problems)
         if problem not in existing
     ]
 
 
-def check_overrides(document: Document, text: str, hosts: Hosts = NOBODY) -> list[Problem]:
+def check_overrides(document: Document, text: str, hosts: HostFacts = NO_HOST_FACTS) -> list[Problem]:
     """Return all problems that `text` would have as the overrides of `document`, sorted by line."""
-    problems = overrides_text.check(text)
+    problems = overrides_text.check_overrides_text(text)
     if any(problem.severity is Severity.ERROR for problem in problems):
         return list(problems)
     order = dict.fromkeys(document, (0, b""))
     rest = {key: options for key, options in document.items() if key != OVERRIDES}
-    without, model = build(rest, order), build({**rest, OVERRIDES: {"text": text}}, order)
-    return list(bounded([*overrides_text.check_new(text), *remarks(model, hosts), *hiding(without, model, hosts)]))
+    without, model = build_model(rest, order), build_model({**rest, OVERRIDES: {"text": text}}, order)
+    return list(
+        limit_problems(
+            [*overrides_text.check_new_overrides(text), *advise_overrides(model, hosts), *check_blacklist_change(without, model, hosts)]
+        )
+    )
 
 
-def _told_by_removal(problem: Problem, before: Document, after: Document) -> Problem:
+def _reword_removed_base(problem: Problem, before: Document, after: Document) -> Problem:
     """Reword a missing-base problem if it is the edit that removes the base."""
     if problem.code != "broken-base" or problem.key not in after:
         return problem
     base = after[problem.key].get("base", "").partition(":")[0]
     if STORAGE_PREFIX + base not in before or STORAGE_PREFIX + base in after:
         return problem
-    return _stands_on(problem.key.removeprefix(STORAGE_PREFIX), f"storage {base}")
+    return _base_in_use_problem(problem.key.removeprefix(STORAGE_PREFIX), f"storage {base}")
 
 
-def _stands_on(storage: str, what: str) -> Problem:
-    message = f"storage {storage} stands on the {what}, which cannot be removed under it"
+def _base_in_use_problem(storage: str, base: str) -> Problem:
+    message = f"storage {storage} stands on the {base}, which cannot be removed under it"
     hint = f"first `pathmesh storage rm {storage}`, or give it another base; or both in one edit: `pathmesh config edit`"
     return Problem("broken-base", STORAGE_PREFIX + storage, message, "base", hint)
 
 
-def _taken_away(before: Document, after: Document, new: Model) -> Iterator[Problem]:
+def _check_removed_luns(before: Document, after: Document, new: Model) -> Iterator[Problem]:
     """Report the storages whose LUN the edit removes. Disabled storages count too, as they do when a base storage is removed."""
     for storage in new.storages.values():
         if storage.base is None or not new.storages[storage.base[0]].offers_maps:
@@ -134,30 +146,30 @@ def _taken_away(before: Document, after: Document, new: Model) -> Iterator[Probl
         if key in before and key not in after:
             alias = before[key].get("alias")
             lun = f"{alias} ({storage.base[1]})" if alias else storage.base[1]
-            yield _stands_on(storage.id, f"LUN {lun}")
+            yield _base_in_use_problem(storage.id, f"LUN {lun}")
 
 
-def _under_proxmox(before: Document, after: Document, hosts: Hosts) -> Iterator[Problem]:
+def _check_proxmox_storages(before: Document, after: Document, hosts: HostFacts) -> Iterator[Problem]:
     """Report removed LUNs that have Proxmox VE storages. This is only a warning, because those storages may be gone already."""
     removed = [key for key in before if key.startswith(WWID_PREFIX) and key not in after]
     storages = hosts.proxmox_storages() if removed else {}
     for key in removed:
         wwid = key.removeprefix(WWID_PREFIX)
         if wwid in storages:
-            names = listed(sorted(storages[wwid]), 4)
+            names = abbreviate_list(sorted(storages[wwid]), 4)
             message = f"LUN {wwid} is removed while Proxmox VE has the storage {names} on it: its map goes as soon as it is free"
             yield Problem(
                 "under-proxmox", key, message, hint="remove the storage there first, or add the LUN again", severity=Severity.WARNING
             )
 
 
-def _advice(model: Model, hosts: Hosts, *, of_defaults: bool) -> list[Problem]:
+def _advice(model: Model, hosts: HostFacts, *, of_defaults: bool) -> list[Problem]:
     return [
         *lint(model),
-        *unsupported(model, hosts),
-        *remarks(model, hosts),
-        *(remarks_on_defaults(model, hosts) if of_defaults else ()),
-        *alua_autodetect.ignored(model, hosts),
+        *check_unsupported_options(model, hosts),
+        *advise_overrides(model, hosts),
+        *(advise_defaults(model, hosts) if of_defaults else ()),
+        *alua_autodetect.check_ignored_options(model, hosts),
     ]
 
 
@@ -167,13 +179,13 @@ def _canonical_section(key: str, options: Options) -> dict[str, str]:
     scope = _scope(key, options)
     result: dict[str, str] = {}
     for name, value in options.items():
-        kebab = option_name(name)
+        kebab = normalize_option_name(name)
         if kebab in result or (kebab != name and kebab in options):
             raise UsageError(f"{key}: {kebab} is given twice, in two spellings", code="duplicate-option")
         result[kebab] = value
         if scope is not None and not (kebab == "type" and key.startswith(STORAGE_PREFIX)):
             try:
-                result[kebab] = option_value(scope, kebab, value)
+                result[kebab] = normalize_option_value(scope, kebab, value)
             except UsageError:
                 continue
     return {name: value for name, value in result.items() if value and (name, value) != ("disable", "0")}
@@ -187,7 +199,7 @@ def _scope(key: str, options: Options) -> Scope | None:
     return storage_scope(options.get("type", "")) if key.startswith(STORAGE_PREFIX) else None
 
 
-def _too_many(before: Document, after: Document) -> Problem | None:
+def _check_lun_count(before: Document, after: Document) -> Problem | None:
     """Return a problem if the number of LUNs grows and exceeds the limit."""
     old, new = (sum(key.startswith(WWID_PREFIX) for key in document) for document in (before, after))
     if new <= max(MAX_WWIDS, old):
@@ -195,7 +207,7 @@ def _too_many(before: Document, after: Document) -> Problem | None:
     return Problem("too-many-luns", WWID_PREFIX.rstrip("/"), f"{new} LUNs are more than {MAX_WWIDS}")
 
 
-def _size(document: Document) -> tuple[int, list[Problem]]:
+def _text_size(document: Document) -> tuple[int, list[Problem]]:
     """Return the size of the canonical text in bytes, and a problem for each section that cannot be written as text."""
     size, problems = 0, []
     for key in config_keys(document):
@@ -206,17 +218,17 @@ def _size(document: Document) -> tuple[int, list[Problem]]:
     return size, problems
 
 
-def _limits(before: Document, after: Document) -> Iterator[Problem]:
+def _check_limits(before: Document, after: Document) -> Iterator[Problem]:
     """Report the limits that the edit exceeds, or exceeds further than before."""
-    size, problems = _size(after)
+    size, problems = _text_size(after)
     if size <= MAX_CONFIG_BYTES and not problems:
         return
-    old_size, old_problems = _size(before)
+    old_size, old_problems = _text_size(before)
     yield from (problem for problem in problems if problem not in old_problems)
     if size > max(MAX_CONFIG_BYTES, old_size):
         yield Problem("config-too-large", "config", f"the configuration has {size} bytes, more than {MAX_CONFIG_BYTES}")
 
 
-def refused(problems: list[Problem]) -> bool:
+def has_errors(problems: list[Problem]) -> bool:
     """Whether an edit with these problems must be refused."""
     return any(problem.severity is Severity.ERROR for problem in problems)

@@ -6,99 +6,99 @@ Both files keep entries for LUNs that were removed long ago. An unconfigured LUN
 import re
 from collections.abc import Iterator
 
-from apply.config.host_facts import Hosts
-from apply.config.importing.multipath_conf import Imported, Settle, Settled, settle
-from apply.config.model import build
-from apply.config.model_cache import Build
+from apply.config.host_facts import HostFacts
+from apply.config.importing.multipath_conf import ImportChanges, ImportedFile, Importer, plan_import
+from apply.config.model import build_model
+from apply.config.model_cache import ModelBuilder
 from apply.config.wwid_digits import WwidDigits
-from apply.options.normalize import option_value
+from apply.options.normalize import normalize_option_value
 from apply.options.option import Scope
-from apply.options.problems import shown
-from apply.options.wwid import read_wwid
+from apply.options.problems import quote_for_message
+from apply.options.wwid import parse_wwid
 from apply.syntax.reader import Statement
 from store.codes.entry import Severity
 from store.document import WWID_PREFIX, Document
 from store.errors import UsageError
 
-_LISTED = re.compile(r"/([^/\s]+)/")
-_GIVEN = re.compile(r"mpath[a-z]+(?:-part\d+)?")
+_WWIDS_LINE = re.compile(r"/([^/\s]+)/")
+_FRIENDLY_NAME = re.compile(r"mpath[a-z]+(?:-part\d+)?")
 
 
-def read_bindings(text: str) -> Settle:
+def read_bindings(text: str) -> Importer:
     """Return an importer that makes each name in the file the alias of its LUN. Existing aliases are kept."""
-    parsed = Imported()
-    rows = list(_named(text, parsed))
+    parsed = ImportedFile()
+    rows = list(_parse_bindings(text, parsed))
 
-    def importer(document: Document, hosts: Hosts, models: Build = build) -> Settled:
-        imported, digits = Imported(notes=list(parsed.notes)), WwidDigits(hosts.seen() or ())
+    def importer(document: Document, hosts: HostFacts, models: ModelBuilder = build_model) -> ImportChanges:
+        imported, digits = ImportedFile(notes=list(parsed.notes)), WwidDigits(hosts.visible_wwids() or ())
         for name, wwid, position in rows:
             key = WWID_PREFIX + wwid
             command = f"lun set {wwid} alias=" if key in document else f"lun add {wwid} --alias "
             present = imported.sections.get(key, document.get(key, {})).get("alias")
             if present == name:
                 continue
-            if _GIVEN.fullmatch(name):
+            if _FRIENDLY_NAME.fullmatch(name):
                 message = f"{name} is a name that multipathd gives by itself, and each node may give it to another LUN (not taken)"
                 imported.note("import-name", key, position, message, f"pathmesh {command}NAME", Severity.INFO)
             elif present:
                 imported.note(
                     "import-name", key, position, f"the LUN is named {present} already, and that holds", f"pathmesh {command}{name}"
                 )
-            elif _is_there(key, document, hosts):
+            elif _is_configured_or_visible(key, document, hosts):
                 imported.sections.setdefault(key, {})["alias"] = name
-                imported.places[key, "alias"] = position
+                imported.positions[key, "alias"] = position
             else:
-                _unseen(imported, wwid, position, f"pathmesh {command}{name}", digits)
-        return settle(imported, document, hosts, models)
+                _note_unseen(imported, wwid, position, f"pathmesh {command}{name}", digits)
+        return plan_import(imported, document, hosts, models)
 
     return importer
 
 
-def read_wwids(text: str) -> Settle:
+def read_wwids(text: str) -> Importer:
     """Return an importer that adds each LUN in the file. Lines that multipath has disabled begin with `#` and are skipped."""
-    parsed = Imported()
+    parsed = ImportedFile()
     rows = []
     for position, line in _lines(text):
-        match = _LISTED.fullmatch(line)
-        wwid = _wwid(parsed, position, match[1] if match else line)
+        match = _WWIDS_LINE.fullmatch(line)
+        wwid = _parse_wwid(parsed, position, match[1] if match else line)
         if wwid:
             rows.append((wwid, position))
 
-    def importer(document: Document, hosts: Hosts, models: Build = build) -> Settled:
-        imported, digits = Imported(notes=list(parsed.notes)), WwidDigits(hosts.seen() or ())
+    def importer(document: Document, hosts: HostFacts, models: ModelBuilder = build_model) -> ImportChanges:
+        imported, digits = ImportedFile(notes=list(parsed.notes)), WwidDigits(hosts.visible_wwids() or ())
         for wwid, position in rows:
             key = WWID_PREFIX + wwid
             if key in document:
                 continue
-            if _is_there(key, document, hosts):
+            if _is_configured_or_visible(key, document, hosts):
                 imported.sections[key] = {}
-                imported.places[key, ""] = position
+                imported.positions[key, ""] = position
             else:
-                _unseen(imported, wwid, position, f"pathmesh lun add {wwid}", digits)
-        return settle(imported, document, hosts, models)
+                _note_unseen(imported, wwid, position, f"pathmesh lun add {wwid}", digits)
+        return plan_import(imported, document, hosts, models)
 
     return importer
 
 
-def _unseen(imported: Imported, wwid: str, at: Statement, command: str, digits: WwidDigits) -> None:
+def _note_unseen(imported: ImportedFile, wwid: str, position: Statement, command: str, digits: WwidDigits) -> None:
     """Add the note for a LUN that no node sees. `command` adds the LUN anyway."""
     suggestion = digits.contained_in(wwid)
     hint = f"did you mean {suggestion}?" if suggestion else command
-    imported.note("import-unseen", WWID_PREFIX + wwid, at, f"no node sees the LUN {wwid} (not taken)", hint, Severity.INFO)
+    imported.note("import-unseen", WWID_PREFIX + wwid, position, f"no node sees the LUN {wwid} (not taken)", hint, Severity.INFO)
 
 
-def _is_there(key: str, document: Document, hosts: Hosts) -> bool:
-    return key in document or bool(hosts.sightings(key.removeprefix(WWID_PREFIX)))
+def _is_configured_or_visible(key: str, document: Document, hosts: HostFacts) -> bool:
+    return key in document or bool(hosts.lun_reports(key.removeprefix(WWID_PREFIX)))
 
 
-def _named(text: str, imported: Imported) -> Iterator[tuple[str, str, Statement]]:
+def _parse_bindings(text: str, imported: ImportedFile) -> Iterator[tuple[str, str, Statement]]:
     for position, line in _lines(text):
         name, _, rest = line.replace(" = ", " ").partition(" ")
-        wwid = _wwid(imported, position, rest.strip())
+        wwid = _parse_wwid(imported, position, rest.strip())
         if not wwid:
             continue
         try:
-            yield (name if _GIVEN.fullmatch(name) else option_value(Scope.WWID, "alias", name)), wwid, position
+            yield (name if _FRIENDLY_NAME.fullmatch(name) else normalize_option_value(Scope.WWID, "alias", name)), wwid, position
         except UsageError as error:
             imported.note(error.code, WWID_PREFIX + wwid, position, f"the name is not taken: {error.message}", error.hint)
 
@@ -110,10 +110,12 @@ def _lines(text: str) -> Iterator[tuple[Statement, str]]:
             yield Statement("", None, number), plain
 
 
-def _wwid(imported: Imported, at: Statement, text: str) -> str:
+def _parse_wwid(imported: ImportedFile, position: Statement, text: str) -> str:
     """Return the WWID in `text`. If it is invalid, add a note and return ""."""
     try:
-        return read_wwid(text)
+        return parse_wwid(text)
     except UsageError as error:
-        imported.note(error.code, "", at, f"not taken: {error.message if text else shown(text) + ' names no LUN'}", error.hint)
+        imported.note(
+            error.code, "", position, f"not taken: {error.message if text else quote_for_message(text) + ' names no LUN'}", error.hint
+        )
         return ""

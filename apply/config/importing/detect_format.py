@@ -6,22 +6,22 @@ from enum import Enum
 from functools import partial
 
 from apply.config.importing.bindings_wwids import read_bindings, read_wwids
-from apply.config.importing.multipath_conf import LOOSE, Settle, is_multipath_conf, read_multipath_conf, settle
-from apply.config.importing.own_format import Sections, read_json, read_section_config
+from apply.config.importing.multipath_conf import PARENT_SECTIONS, Importer, is_multipath_conf, plan_import, read_multipath_conf
+from apply.config.importing.own_format import ImportedSections, read_json, read_section_config
 from apply.config.importing.proxmox import read_proxmox
 from apply.config.importing.size_limits import check_sections, check_size
 from apply.options.lookup import STORAGE_TYPES, storage_scope
-from apply.options.normalize import option_name
-from apply.options.tables import TABLES
+from apply.options.normalize import normalize_option_name
+from apply.options.tables import OPTION_TABLES
 from apply.syntax import lexer
-from apply.syntax.keywords import FILE
-from apply.syntax.reader import read
-from apply.syntax.storage_cfg import TYPES as PROXMOX_TYPES
+from apply.syntax.keywords import FILE_GRAMMAR
+from apply.syntax.reader import read_conf
+from apply.syntax.storage_cfg import PROXMOX_TYPES as PROXMOX_TYPES
 from store import section_config
-from store.text_decoding import OwnWords, remark, settled
+from store.text_decoding import FreeTextLocator, finish_decoding, hash_comment_start
 
 
-class Kind(Enum):
+class FileFormat(Enum):
     """The supported formats, each with its code for API responses and its description for messages."""
 
     MULTIPATH_CONF = "multipath.conf", "a multipath.conf"
@@ -33,15 +33,15 @@ class Kind(Enum):
 
     def __init__(self, code: str, words: str) -> None:
         self.code = code
-        self.words = words
+        self.description = words
 
 
-_OWN_WORDS: Mapping[Kind, OwnWords] = {
-    Kind.MULTIPATH_CONF: lexer.own_words,
-    Kind.SECTION_CONFIG: section_config.own_words,
-    Kind.STORAGE_CFG: section_config.own_words,
+_COMMENT_FINDERS: Mapping[FileFormat, FreeTextLocator] = {
+    FileFormat.MULTIPATH_CONF: lexer.conf_comment_start,
+    FileFormat.SECTION_CONFIG: section_config.free_text_start,
+    FileFormat.STORAGE_CFG: section_config.free_text_start,
 }
-_TOP = frozenset({*FILE.sections, "devnode_blacklist", *LOOSE})
+_TOP_LEVEL_SECTIONS = frozenset({*FILE_GRAMMAR.sections, "devnode_blacklist", *PARENT_SECTIONS})
 _JSON = re.compile(r"\s*(?:\{|\[\s*[\[{\]])")
 _HEADER = re.compile(r"[ \t]*([A-Za-z][A-Za-z0-9-]*):[ \t]*([^ \t:]\S*)[ \t]*")
 _OWN_HEADER = re.compile(r"(wwid|defaults)(?:[:= \t]|$)")
@@ -51,77 +51,77 @@ _PLUGIN_HEADER = re.compile(r"[a-z][a-z0-9_-]*: +[A-Za-z][\w.-]*")
 _PROXMOX_PROPERTY = re.compile(r"[ \t]+(?:content +[a-z,]+|shared(?: +[01])?)")
 """Properties that storages of every type have. They identify a storage.cfg that contains only the storages of plugins."""
 _PROXMOX_VOLUME = re.compile(r"\.(?:scsi|dm-uuid-mpath)-")
-_OURS = frozenset(STORAGE_TYPES) | {"defaults", "wwid"}
-_LISTED = re.compile(r"#?/[^/\s]+/")
-_BOUND = re.compile(r"[^\s{}:#!/][^\s{}]*[ \t]+(?:=[ \t]+)?(?![0-9.]+$)(?:[0-9]|eui\.|uuid\.|nvme\.)[!-~]{8,}")
+_PATHMESH_TYPES = frozenset(STORAGE_TYPES) | {"defaults", "wwid"}
+_WWIDS_LINE = re.compile(r"#?/[^/\s]+/")
+_BINDINGS_LINE = re.compile(r"[^\s{}:#!/][^\s{}]*[ \t]+(?:=[ \t]+)?(?![0-9.]+$)(?:[0-9]|eui\.|uuid\.|nvme\.)[!-~]{8,}")
 
 
-def kind_of(text: str) -> Kind | None:
+def detect_file_format(text: str) -> FileFormat | None:
     """Return the format of a text, or None if the format is unknown or the text has no content."""
     if _JSON.match(text):
-        return Kind.JSON
+        return FileFormat.JSON
     rows = [line.rstrip() for line in text.split("\n")]
     content = [line for line in rows if line.strip() and not line.lstrip().startswith("#")]
-    if any(_LISTED.fullmatch(line) for line in rows) and all(_LISTED.fullmatch(line) for line in content):
-        return Kind.WWIDS
+    if any(_WWIDS_LINE.fullmatch(line) for line in rows) and all(_WWIDS_LINE.fullmatch(line) for line in content):
+        return FileFormat.WWIDS
     if is_multipath_conf(text):
-        top = list(read(text).sections())
-        known_count = sum(section.keyword in _TOP for section in top)
-        return Kind.MULTIPATH_CONF if 2 * known_count >= len(top) and known_count else None  # lvm.conf has `devices`, too
-    if (kind := _sections_of(rows)) is not None:
+        top = list(read_conf(text).sections())
+        known_count = sum(section.keyword in _TOP_LEVEL_SECTIONS for section in top)
+        return FileFormat.MULTIPATH_CONF if 2 * known_count >= len(top) and known_count else None  # lvm.conf has `devices`, too
+    if (kind := _detect_section_format(rows)) is not None:
         return kind
-    if content and 2 * sum(_BOUND.fullmatch(line.strip()) is not None for line in content) > len(content):
-        return Kind.BINDINGS
+    if content and 2 * sum(_BINDINGS_LINE.fullmatch(line.strip()) is not None for line in content) > len(content):
+        return FileFormat.BINDINGS
     return None
 
 
-def instead(text: str, wanted: Kind) -> str:
+def other_format_hint(text: str, wanted: FileFormat) -> str:
     """Return a hint for a text that is not in the `wanted` format but in another supported one, or else ""."""
-    kind = kind_of(text)
-    return "" if kind in (None, wanted) else f"this is {kind.words}: take it over with `pathmesh config import FILE`"
+    kind = detect_file_format(text)
+    return "" if kind in (None, wanted) else f"this is {kind.description}: take it over with `pathmesh config import FILE`"
 
 
-def _sections_of(rows: list[str]) -> Kind | None:
+def _detect_section_format(rows: list[str]) -> FileFormat | None:
     """Distinguish Pathmesh's SectionConfig from storage.cfg, which has the same syntax, by the types and options that occur."""
     types = {match[1].lower() for line in rows if (match := _HEADER.fullmatch(line) or _OWN_HEADER.match(line))}
-    if types & (_OURS - PROXMOX_TYPES):
-        return Kind.SECTION_CONFIG
-    if types - _OURS and types & PROXMOX_TYPES:
-        return Kind.STORAGE_CFG
-    options = {option_name(match[1]) for line in rows if (match := _PROPERTY.match(line)) and not match[1].startswith("#")}
-    if not types & _OURS:
+    if types & (_PATHMESH_TYPES - PROXMOX_TYPES):
+        return FileFormat.SECTION_CONFIG
+    if types - _PATHMESH_TYPES and types & PROXMOX_TYPES:
+        return FileFormat.STORAGE_CFG
+    options = {normalize_option_name(match[1]) for line in rows if (match := _PROPERTY.match(line)) and not match[1].startswith("#")}
+    if not types & _PATHMESH_TYPES:
         is_plugin = any(map(_PLUGIN_HEADER.fullmatch, rows)) and any(map(_PROXMOX_PROPERTY.fullmatch, rows))
-        return Kind.STORAGE_CFG if is_plugin else None
-    supported = {name for kind in types if (scope := storage_scope(kind)) for name in TABLES[scope]}
-    return Kind.STORAGE_CFG if options - supported or any(map(_PROXMOX_VOLUME.search, rows)) else Kind.SECTION_CONFIG
+        return FileFormat.STORAGE_CFG if is_plugin else None
+    supported = {name for kind in types if (scope := storage_scope(kind)) for name in OPTION_TABLES[scope]}
+    return FileFormat.STORAGE_CFG if options - supported or any(map(_PROXMOX_VOLUME.search, rows)) else FileFormat.SECTION_CONFIG
 
 
-def read_file(kind: Kind, text: str, node_count: int = 1) -> Settle | Sections:
+def read_import_file(kind: FileFormat, text: str, node_count: int = 1) -> Importer | ImportedSections:
     """Parse a file of the given format. Raise UsageError, listing all errors, if the file cannot be used.
 
-    The text may contain bytes that are not UTF-8 (see `store.text_decoding.undecided`), because only the format determines where
+    The text may contain bytes that are not UTF-8 (see `store.text_decoding.decode_partially`), because only the format determines where
     its comments are.
     """
-    text = settled(text, _OWN_WORDS.get(kind, remark))
+    text = finish_decoding(text, _COMMENT_FINDERS.get(kind, hash_comment_start))
     match kind:
-        case Kind.MULTIPATH_CONF:
+        case FileFormat.MULTIPATH_CONF:
             return _multipath_conf(text)
-        case Kind.BINDINGS:
+        case FileFormat.BINDINGS:
             return read_bindings(text)
-        case Kind.WWIDS:
+        case FileFormat.WWIDS:
             return read_wwids(text)
-        case Kind.STORAGE_CFG:
+        case FileFormat.STORAGE_CFG:
             return read_proxmox(text, node_count)
-        case Kind.JSON:
+        case FileFormat.JSON:
             parsed = read_json(text)
             if not isinstance(parsed, str):
                 return parsed
             check_size(parsed)  # in JSON, the whole text was one line
             return _multipath_conf(parsed)
-        case Kind.SECTION_CONFIG:
+        case FileFormat.SECTION_CONFIG:
             return read_section_config(text)
 
 
-def _multipath_conf(text: str) -> Settle:
+def _multipath_conf(text: str) -> Importer:
     check_sections(text)
-    return partial(settle, read_multipath_conf(text))
+    return partial(plan_import, read_multipath_conf(text))

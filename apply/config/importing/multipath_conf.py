@@ -12,89 +12,95 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from apply.config.checks.validate import check_edit
-from apply.config.host_facts import Hosts
-from apply.config.importing.merging import combined, lacking, rendered
-from apply.config.model import build
-from apply.config.model_cache import Build
-from apply.config.reservations import KEY_PER_NODE, ONE_KEY
-from apply.options.lookup import find, tool_value
-from apply.options.normalize import option_name, option_value
+from apply.config.host_facts import HostFacts
+from apply.config.importing.merging import merge_sections, missing_statements, render_statements
+from apply.config.model import build_model
+from apply.config.model_cache import ModelBuilder
+from apply.config.reservations import KEY_PER_NODE_HINT, SHARED_KEY_REASON
+from apply.options.lookup import conf_value, find_option
+from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope
 from apply.options.problems import Problem
-from apply.options.tables import PINNED, TABLES
-from apply.options.wwid import check_wwid, read_wwid
-from apply.syntax.keywords import FILE, Effect, KnownSection, nearest
-from apply.syntax.lexer import is_brace, lines, tokenise
-from apply.syntax.overrides import bounded
-from apply.syntax.overrides import check as check_text
-from apply.syntax.reader import Statement, SyntaxFault, parse
-from store.booleans import truth
+from apply.options.tables import OPTION_TABLES, PINNED
+from apply.options.wwid import check_wwid, parse_wwid
+from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, ValueEffect, closest_keyword
+from apply.syntax.lexer import is_brace, split_conf_lines, tokenise
+from apply.syntax.overrides import check_overrides_text as check_text
+from apply.syntax.overrides import limit_problems
+from apply.syntax.reader import ConfSyntaxError, Statement, parse_conf
+from store.booleans import parse_bool
 from store.codes.entry import Severity
 from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX, Document, Options
 from store.errors import UsageError
 
-FREE_SECTIONS = ("devices", "overrides", "blacklist", "blacklist_exceptions")
+OVERRIDE_SECTIONS = ("devices", "overrides", "blacklist", "blacklist_exceptions")
 """Sections that become overrides."""
-LOOSE = {"device": "devices", "multipath": "multipaths"}
+PARENT_SECTIONS = {"device": "devices", "multipath": "multipaths"}
 """Subsections that array manuals often show on their own, and the sections that they belong in."""
 _OLD_SECTIONS = {"devnode_blacklist": "blacklist"}
 
 _SECTION_CONFIG = re.compile(r"[a-z][a-z0-9-]*:")
-_TAKEN_WITH_A_WARNING = frozenset({"overrides-queueing", "overrides-duplicate", "overrides-more"})
+_TOLERATED_CODES = frozenset({"overrides-queueing", "overrides-duplicate", "overrides-more"})
 _MAX_ROUNDS = 20
-_MOST_HINTS = 1000
+_MAX_HINTS = 1000
 """The number of notes after which unknown options get no suggestions. The search is slow, and fewer notes are shown anyway."""
-_BINDINGS = "maps are named by their WWID, or by an alias: give the LUNs aliases; present names are in /etc/multipath/bindings"
+_FRIENDLY_NAMES_HINT = "maps are named by their WWID, or by an alias: give the LUNs aliases; present names are in /etc/multipath/bindings"
 
 
-Settled = tuple[dict[str, Options | None], tuple[Problem, ...]]
-Settle = Callable[[Document, Hosts, Build], Settled]
+ImportChanges = tuple[dict[str, Options | None], tuple[Problem, ...]]
+Importer = Callable[[Document, HostFacts, ModelBuilder], ImportChanges]
 """A function that returns the changes that import a file into a document, and notes on the skipped parts."""
 
 
 @dataclass
-class Imported:
+class ImportedFile:
     """The parsed contents of a file. `positions` gives the source statement of each option, by section key and option name."""
 
     sections: dict[str, dict[str, str]] = field(default_factory=dict)
-    free: list[Statement] = field(default_factory=list)
+    override_sections: list[Statement] = field(default_factory=list)
     """The sections that become overrides, one for each name."""
     notes: list[Problem] = field(default_factory=list)
-    places: dict[tuple[str, str], Statement] = field(default_factory=dict)
-    known: bool = False
+    positions: dict[tuple[str, str], Statement] = field(default_factory=dict)
+    has_known_section: bool = False
     """Whether the file contains any section that multipathd knows."""
 
     @property
     def overrides(self) -> str:
         """The text of the overrides, rendered with quotes and indentation and without comments."""
-        return "".join(f"{line}\n" for line, _ in rendered(self.free, ""))
+        return "".join(f"{line}\n" for line, _ in render_statements(self.override_sections, ""))
 
     def note(
-        self, code: str, key: str, at: Statement | SyntaxFault, message: str, hint: str = "", severity: Severity = Severity.WARNING
+        self,
+        code: str,
+        key: str,
+        position: Statement | ConfSyntaxError,
+        message: str,
+        hint: str = "",
+        severity: Severity = Severity.WARNING,
     ) -> None:
         """Add a note about a position in the file."""
-        text = f"line {at.line}, column {at.column}: {message}"
-        self.notes.append(Problem(code, key, text, hint=hint, severity=severity, line=at.line, column=at.column))
+        text = f"line {position.line}, column {position.column}: {message}"
+        self.notes.append(Problem(code, key, text, hint=hint, severity=severity, line=position.line, column=position.column))
 
 
 def is_multipath_conf(text: str) -> bool:
     """Return whether a text is in multipath.conf syntax rather than SectionConfig. The first conclusive line decides."""
-    for line in lines(text):
+    for line in split_conf_lines(text):
         tokens = tokenise(line)
         if not tokens:
             continue
         if _SECTION_CONFIG.match(line.text):
             return False
-        if (len(tokens) > 1 and is_brace(tokens[1], "{")) or (len(tokens) == 1 and tokens[0].text in FILE.sections):
+        if (len(tokens) > 1 and is_brace(tokens[1], "{")) or (len(tokens) == 1 and tokens[0].text in FILE_GRAMMAR.sections):
             return True
     return False
 
 
-def read_multipath_conf(text: str) -> Imported:
+def read_multipath_conf(text: str) -> ImportedFile:
     """Parse the parts of a multipath.conf that Pathmesh can represent. This never raises."""
-    imported = Imported()
-    root, errors = parse(text)
-    imported.known = any(root.sections(*FILE.sections))
+    imported = ImportedFile()
+    root, errors = parse_conf(text)
+    imported.has_known_section = any(root.sections(*FILE_GRAMMAR.sections))
     for error in errors:
         imported.note("overrides-syntax", "", error, error.message)
     override_sections: dict[str, list[Statement]] = {}
@@ -103,76 +109,79 @@ def read_multipath_conf(text: str) -> Imported:
         if statement.value is not None:
             imported.note("import-syntax", "", statement, f"{statement.keyword[:60]} stands outside of a section")
         elif statement.keyword == "defaults":
-            _options(imported, Scope.DEFAULTS, DEFAULTS, statement.children)
+            _import_options(imported, Scope.DEFAULTS, DEFAULTS, statement.children)
         elif statement.keyword == "multipaths":
             for block in statement.children:
-                _lun(imported, block)
-        elif statement.keyword in LOOSE:
-            outer = LOOSE[statement.keyword]
+                _import_lun(imported, block)
+        elif statement.keyword in PARENT_SECTIONS:
+            outer = PARENT_SECTIONS[statement.keyword]
             message = f"{statement.keyword} belongs into {outer} {{ }}, and is taken as if it stood there"
             imported.note("import-loose", "", statement, message, severity=Severity.INFO)
             if outer == "multipaths":
-                _lun(imported, statement)
+                _import_lun(imported, statement)
             else:
                 override_sections.setdefault(outer, []).append(replace(statement, keyword=outer, children=[statement]))
-        elif statement.keyword in FREE_SECTIONS:
+        elif statement.keyword in OVERRIDE_SECTIONS:
             override_sections.setdefault(statement.keyword, []).append(statement)
         else:
-            similar = nearest(statement.keyword, tuple(FILE.sections))
+            similar = closest_keyword(statement.keyword, tuple(FILE_GRAMMAR.sections))
             hint = f"did you mean {similar}?" if similar else ""
             imported.note(
                 "import-unknown", "", statement, f"multipathd knows no section {statement.keyword[:60]!r}; nothing of it is taken", hint
             )
-    imported.free = [
-        replace(parts[0], children=[_spelled(child, FILE.sections[name]) for part in parts for child in part.children])
+    imported.override_sections = [
+        replace(parts[0], children=[_fix_spelling(child, FILE_GRAMMAR.sections[name]) for part in parts for child in part.children])
         for name, parts in override_sections.items()
     ]
-    _take_free(imported)
-    _tell_exceptions(imported)
+    _drop_invalid_overrides(imported)
+    _note_exceptions(imported)
     imported.notes.sort(key=lambda note: (note.line, note.column))
     return imported
 
 
-def settle(imported: Imported, document: Document, hosts: Hosts, models: Build = build) -> Settled:
+def plan_import(imported: ImportedFile, document: Document, hosts: HostFacts, models: ModelBuilder = build_model) -> ImportChanges:
     """Return the changes that import a file into a document, and notes on the skipped parts.
 
     The rest of the document is kept. Imported settings that conflict with the document or with each other are skipped. Existing
     overrides are extended and never replaced.
     """
-    draft = Imported(
-        {key: dict(options) for key, options in imported.sections.items()}, imported.free, list(imported.notes), imported.places
+    draft = ImportedFile(
+        {key: dict(options) for key, options in imported.sections.items()},
+        imported.override_sections,
+        list(imported.notes),
+        imported.positions,
     )
     present = document.get(OVERRIDES, {}).get("text", "")
-    if draft.free and parse(present)[1]:
+    if draft.override_sections and parse_conf(present)[1]:
         message = "the present overrides are not in order: those of the file are not taken"
-        draft.note("import-overrides", OVERRIDES, draft.free[0], message, "pathmesh overrides check")
-        draft.free = []
-    draft.free, conflicts = lacking(draft.free, present)
+        draft.note("import-overrides", OVERRIDES, draft.override_sections[0], message, "pathmesh overrides check")
+        draft.override_sections = []
+    draft.override_sections, conflicts = missing_statements(draft.override_sections, present)
     for statement, reason in conflicts:
         draft.note("import-overrides", OVERRIDES, statement, f"{reason} (not taken)", "change it with `pathmesh overrides set`")
     for _ in range(_MAX_ROUNDS):
         changes = _changes(draft, document)
         after = {**document, **{key: value for key, value in changes.items() if value is not None}}
         errors = [problem for problem in check_edit(document, after, hosts, models) if problem.severity is Severity.ERROR]
-        if not [problem for problem in errors if _left_out(draft, document, problem)]:
+        if not [problem for problem in errors if _drop_cause(draft, document, problem)]:
             break
-    return changes, bounded(draft.notes)
+    return changes, limit_problems(draft.notes)
 
 
-def _changes(draft: Imported, document: Document) -> dict[str, Options | None]:
+def _changes(draft: ImportedFile, document: Document) -> dict[str, Options | None]:
     changes: dict[str, Options | None] = {
         key: {**document.get(key, {}), **options} for key, options in draft.sections.items() if options or key != DEFAULTS
     }
-    if draft.free:
+    if draft.override_sections:
         text = document.get(OVERRIDES, {}).get("text", "")
-        changes[OVERRIDES] = {"text": "".join(f"{line}\n" for line, _ in combined(draft.free, text))}
+        changes[OVERRIDES] = {"text": "".join(f"{line}\n" for line, _ in merge_sections(draft.override_sections, text))}
     return changes
 
 
 # -- sections that become options -------------------------------------------------------------------------------------
 
 
-def _lun(imported: Imported, block: Statement) -> None:
+def _import_lun(imported: ImportedFile, block: Statement) -> None:
     if block.value is not None or block.keyword != "multipath":
         imported.note("import-unknown", "", block, f"{block.keyword[:60]} does not belong into multipaths")
         return
@@ -190,30 +199,30 @@ def _lun(imported: Imported, block: Statement) -> None:
         imported.note("import-no-wwid", "", block, "a multipath without wwid is nothing; multipathd drops it")
         return
     try:
-        key = WWID_PREFIX + read_wwid(wwid)
+        key = WWID_PREFIX + parse_wwid(wwid)
     except UsageError as error:
         imported.note(error.code, "", block, f"the LUN is not taken: {error.message}", error.hint)
         return
     if key in imported.sections:
         message = f"LUN {wwid} is there more than once; of what is said twice the last holds"
         imported.note("import-duplicate", key, block, message, severity=Severity.INFO)
-    _options(imported, Scope.WWID, key, [child for child in block.children if child.keyword != "wwid"])
+    _import_options(imported, Scope.WWID, key, [child for child in block.children if child.keyword != "wwid"])
 
 
-def _options(imported: Imported, scope: Scope, key: str, settings: Sequence[Statement]) -> None:
+def _import_options(imported: ImportedFile, scope: Scope, key: str, settings: Sequence[Statement]) -> None:
     options = imported.sections.setdefault(key, {})
     for setting in settings:
-        unknown = len(imported.notes) > _MOST_HINTS and option_name(setting.keyword) not in TABLES[scope]
+        unknown = len(imported.notes) > _MAX_HINTS and normalize_option_name(setting.keyword) not in OPTION_TABLES[scope]
         refusal = ("unknown-option", "there is no such option here", "") if unknown else _refusal(scope, setting)
         if refusal is not None:
             code, message, hint = refusal
             imported.note(code, key, setting, f"{setting.keyword[:60]} is not taken: {message}", hint)
             continue
-        name, value = option_name(setting.keyword), setting.value or ""
+        name, value = normalize_option_name(setting.keyword), setting.value or ""
         if name in PINNED:
             continue
-        options[name] = option_value(scope, name, value)
-        imported.places[key, name] = setting
+        options[name] = normalize_option_value(scope, name, value)
+        imported.positions[key, name] = setting
 
 
 def _refusal(scope: Scope, setting: Statement) -> tuple[str, str, str] | None:
@@ -221,21 +230,21 @@ def _refusal(scope: Scope, setting: Statement) -> tuple[str, str, str] | None:
     keyword, value = setting.keyword, setting.value
     if value is None:
         return "import-unknown", "there is no such section here; is a '}' missing before it?", ""
-    name = option_name(keyword)
-    if name in PINNED and PINNED[name] in (value, "no" if truth(value) is False else ""):
+    name = normalize_option_name(keyword)
+    if name in PINNED and PINNED[name] in (value, "no" if parse_bool(value) is False else ""):
         return None
-    grammar = FILE.sections["defaults"] if scope is Scope.DEFAULTS else FILE.sections["multipaths"].sections["multipath"]
+    grammar = FILE_GRAMMAR.sections["defaults"] if scope is Scope.DEFAULTS else FILE_GRAMMAR.sections["multipaths"].sections["multipath"]
     spec = grammar.keywords.get(name.replace("-", "_"))
     if name == "reservation-key" and value != "file":
-        return "import-reservation-key", ONE_KEY, KEY_PER_NODE
+        return "import-reservation-key", SHARED_KEY_REASON, KEY_PER_NODE_HINT
     try:
-        find(scope, name)
+        find_option(scope, name)
         outcome = spec.reader.read(value) if spec else None
-        if outcome is not None and outcome.effect in (Effect.UNSET, Effect.CHANGED):
-            return "bad-value", f"{keyword} {outcome.why}", ""
-        option_value(scope, name, value)
+        if outcome is not None and outcome.effect in (ValueEffect.UNSET, ValueEffect.CHANGED):
+            return "bad-value", f"{keyword} {outcome.reason}", ""
+        normalize_option_value(scope, name, value)
     except UsageError as error:
-        return error.code, error.message, _BINDINGS if name == "user-friendly-names" else error.hint
+        return error.code, error.message, _FRIENDLY_NAMES_HINT if name == "user-friendly-names" else error.hint
     if spec is None:
         return "import-unknown", "multipathd has no such keyword in this section", ""
     return None
@@ -244,32 +253,32 @@ def _refusal(scope: Scope, setting: Statement) -> tuple[str, str, str] | None:
 # -- sections that become overrides -----------------------------------------------------------------------------------
 
 
-def _spelled(statement: Statement, grammar: KnownSection) -> Statement:
+def _fix_spelling(statement: Statement, grammar: SectionGrammar) -> Statement:
     """Correct the spelling of values that multipathd would not accept as written, for example because of a capital letter."""
     if statement.value is None:
         subgrammar = grammar.sections.get(statement.keyword)
-        return replace(statement, children=[_spelled(child, subgrammar) for child in statement.children]) if subgrammar else statement
-    spec, name = grammar.keywords.get(statement.keyword), option_name(statement.keyword)
+        return replace(statement, children=[_fix_spelling(child, subgrammar) for child in statement.children]) if subgrammar else statement
+    spec, name = grammar.keywords.get(statement.keyword), normalize_option_name(statement.keyword)
     if (
         spec is None
-        or name not in TABLES[Scope.DEFAULTS]
-        or spec.reader.read(statement.value).effect not in (Effect.IGNORED, Effect.BREAKS)
+        or name not in OPTION_TABLES[Scope.DEFAULTS]
+        or spec.reader.read(statement.value).effect not in (ValueEffect.IGNORED, ValueEffect.BREAKS)
     ):
         return statement
     try:
-        option = tool_value(find(Scope.DEFAULTS, name), option_value(Scope.DEFAULTS, name, statement.value))
+        option = conf_value(find_option(Scope.DEFAULTS, name), normalize_option_value(Scope.DEFAULTS, name, statement.value))
     except UsageError:
         return statement
-    accepted = (value for value in (statement.value.lower(), option) if spec.reader.read(value).effect is Effect.TAKEN)
+    accepted = (value for value in (statement.value.lower(), option) if spec.reader.read(value).effect is ValueEffect.ACCEPTED)
     return replace(statement, value=next(accepted, statement.value))
 
 
-def _take_free(imported: Imported) -> None:
+def _drop_invalid_overrides(imported: ImportedFile) -> None:
     """Remove the statements that would make the overrides invalid or that multipathd would ignore."""
-    imported.free = [_keep_last(imported, section) for section in imported.free]
+    imported.override_sections = [_keep_last(imported, section) for section in imported.override_sections]
     for _ in range(_MAX_ROUNDS):
-        origin = [statement for _, statement in rendered(imported.free, "") if statement]
-        bad = [problem for problem in check_text(imported.overrides) if problem.line and problem.code not in _TAKEN_WITH_A_WARNING]
+        origin = [statement for _, statement in render_statements(imported.override_sections, "") if statement]
+        bad = [problem for problem in check_text(imported.overrides) if problem.line and problem.code not in _TOLERATED_CODES]
         to_drop = {id(origin[problem.line - 1]): problem for problem in bad}
         if not to_drop:
             break
@@ -277,16 +286,18 @@ def _take_free(imported: Imported) -> None:
             problem = to_drop.pop(id(statement), None)
             if problem is not None:
                 imported.note(problem.code, OVERRIDES, statement, f"{_reason(problem)} (not taken)", problem.hint)
-        imported.free = _without(imported.free, {id(origin[problem.line - 1]) for problem in bad})
+        imported.override_sections = _without(imported.override_sections, {id(origin[problem.line - 1]) for problem in bad})
     else:
-        imported.note("overrides-more", OVERRIDES, imported.free[0], "too much of these sections is wrong: nothing of them is taken")
-        imported.free = []
-    imported.free = [section for section in imported.free if section.children]
+        imported.note(
+            "overrides-more", OVERRIDES, imported.override_sections[0], "too much of these sections is wrong: nothing of them is taken"
+        )
+        imported.override_sections = []
+    imported.override_sections = [section for section in imported.override_sections if section.children]
 
 
-def _keep_last(imported: Imported, section: Statement) -> Statement:
+def _keep_last(imported: ImportedFile, section: Statement) -> Statement:
     """Return the section without the settings that a later line in it replaces."""
-    repeats = FILE.sections[section.keyword].repeats
+    repeats = FILE_GRAMMAR.sections[section.keyword].repeats
     last = {child.keyword: child for child in section.children}
     children = []
     for child in section.children:
@@ -311,9 +322,9 @@ def _reason(problem: Problem) -> str:
     return problem.message.removeprefix(f"line {problem.line}, column {problem.column}: ")
 
 
-def _tell_exceptions(imported: Imported) -> None:
+def _note_exceptions(imported: ImportedFile) -> None:
     """Add a note for each LUN that has a blacklist exception but no section. Such exceptions are an old form of allow-list."""
-    for section in imported.free:
+    for section in imported.override_sections:
         if section.keyword != "blacklist_exceptions":
             continue
         for rule in section.children:
@@ -331,22 +342,22 @@ def _tell_exceptions(imported: Imported) -> None:
 # -- conflicts with the document --------------------------------------------------------------------------------------
 
 
-def _left_out(draft: Imported, document: Mapping[str, Options], problem: Problem) -> bool:
+def _drop_cause(draft: ImportedFile, document: Mapping[str, Options], problem: Problem) -> bool:
     """Drop the imported item that causes `problem` and add a note. Return False if the file did not cause the problem."""
     key, option = problem.key, problem.option
-    if key == OVERRIDES and problem.line and draft.free:
-        statement = combined(draft.free, document.get(OVERRIDES, {}).get("text", ""))[problem.line - 1][1]
+    if key == OVERRIDES and problem.line and draft.override_sections:
+        statement = merge_sections(draft.override_sections, document.get(OVERRIDES, {}).get("text", ""))[problem.line - 1][1]
         if statement is None:
             return False
         draft.note(problem.code, key, statement, f"{_reason(problem)} (not taken)", problem.hint)
-        draft.free = [section for section in _without(draft.free, {id(statement)}) if section.children]
+        draft.override_sections = [section for section in _without(draft.override_sections, {id(statement)}) if section.children]
         return True
     if option in draft.sections.get(key, {}):
         del draft.sections[key][option]
-        draft.note(problem.code, key, draft.places[key, option], f"{option} is not taken: {problem.message}", problem.hint)
+        draft.note(problem.code, key, draft.positions[key, option], f"{option} is not taken: {problem.message}", problem.hint)
         return True
     if key in draft.sections and key not in document:
-        position = next((source for (section, _), source in draft.places.items() if section == key), Statement("", None, 1))
+        position = next((source for (section, _), source in draft.positions.items() if section == key), Statement("", None, 1))
         del draft.sections[key]
         draft.note(problem.code, key, position, f"{key} is not taken: {problem.message}", problem.hint)
         return True

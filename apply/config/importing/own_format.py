@@ -8,36 +8,36 @@ from itertools import islice
 from typing import Any
 
 from apply.options.lookup import storage_scope
-from apply.options.normalize import option_name, option_texts, option_value
+from apply.options.normalize import normalize_option_name, normalize_option_value, option_texts
 from apply.options.option import Scope
-from apply.options.problems import Problem, shown
+from apply.options.problems import Problem, quote_for_message
 from store.codes.entry import Severity
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, config_keys
-from store.errors import UsageError, listed
-from store.section_config import DEFAULTS_ID, MAX_ISSUES, Parsed, Section, parse, to_document
+from store.errors import UsageError, abbreviate_list
+from store.section_config import DEFAULTS_ID, MAX_ISSUES, ParsedConfig, Section, parse, to_document
 from store.text_bounds import check_json_nesting
 from store.text_decoding import InvalidText, Issue
 
 
 @dataclass(frozen=True)
-class Sections:
+class ImportedSections:
     """The sections of a file. `positions` gives the lines of sections (option "") and of options, if the format has lines."""
 
     sections: Mapping[str, Mapping[str, str]]
     notes: tuple[Problem, ...] = ()
-    places: Mapping[tuple[str, str], int] = field(default_factory=dict)
+    positions: Mapping[tuple[str, str], int] = field(default_factory=dict)
 
-    def staying(self, changes: Changes, document: Document) -> Iterator[Problem]:
+    def unmentioned_notes(self, changes: Changes, document: Document) -> Iterator[Problem]:
         """Yield a note on the sections of the document that the file does not mention."""
         rest = [key.removeprefix(WWID_PREFIX) for key in config_keys(document) if key not in changes]
         if rest:
-            message = f"what the file does not name stays: {listed(rest, 3)}"
+            message = f"what the file does not name stays: {abbreviate_list(rest, 3)}"
             yield Problem(
                 "import-stays", "", message, hint="`pathmesh config apply` replaces the whole configuration", severity=Severity.INFO
             )
 
 
-def merged(sections: Document, document: Document) -> tuple[Changes, list[Problem]]:
+def merge_into_document(sections: Document, document: Document) -> tuple[Changes, list[Problem]]:
     """Return the changes that add the file's options to the existing entries, and notes on the options that the file does not mention.
 
     `sections` are a file's sections with each LUN under its WWID. A storage that changes its type is replaced, because the options
@@ -46,7 +46,7 @@ def merged(sections: Document, document: Document) -> tuple[Changes, list[Proble
     changes: dict[str, Options] = {}
     preserved, notes = [], []
     for key, options in sections.items():
-        existing, mentioned = document.get(key, {}), set(map(option_name, options))
+        existing, mentioned = document.get(key, {}), set(map(normalize_option_name, options))
         others = {name: value for name, value in existing.items() if name not in mentioned}
         if others and key.startswith(STORAGE_PREFIX) and options.get("type") != existing.get("type"):
             message = f"storage {key.removeprefix(STORAGE_PREFIX)} changes its type and loses these options: {', '.join(sorted(others))}"
@@ -56,25 +56,25 @@ def merged(sections: Document, document: Document) -> tuple[Changes, list[Proble
             preserved.append(f"{key.removeprefix(WWID_PREFIX)} ({', '.join(sorted(others))})")
         changes[key] = {**others, **options}
     if preserved:
-        message = f"options that the file does not mention are kept: {listed(preserved, 3)}"
+        message = f"options that the file does not mention are kept: {abbreviate_list(preserved, 3)}"
         hint = "To remove options, run `pathmesh config edit` on this node"
         notes.append(Problem("import-keeps", "", message, hint=hint, severity=Severity.INFO))
     return changes, notes
 
 
-def read_section_config(text: str) -> Sections:
+def read_section_config(text: str) -> ImportedSections:
     """Parse a SectionConfig text leniently. Raise InvalidText with every line that cannot be parsed."""
     parsed = parse(text, lenient=True)
     if parsed.issues:
         raise InvalidText(all_issues(parsed))
     notes = tuple(Problem("import-syntax", "", f"line {n.line}: {n.message}", severity=Severity.WARNING, line=n.line) for n in parsed.notes)
     # The parser drops `disable 0`, which in an import must enable an entry that is disabled.
-    mention_disable = {section.key for section in parsed.sections if "disable" in section.places}
+    mention_disable = {section.key for section in parsed.sections if "disable" in section.option_lines}
     sections = {key: {"disable": "0", **options} if key in mention_disable else options for key, options in to_document(parsed).items()}
-    return Sections(sections, notes, places(parsed.sections))
+    return ImportedSections(sections, notes, section_positions(parsed.sections))
 
 
-def all_issues(parsed: Parsed) -> list[Issue]:
+def all_issues(parsed: ParsedConfig) -> list[Issue]:
     """Return all issues of a rejected text: its syntax errors, and the invalid values that would be reported next."""
     return [*parsed.issues, *islice(_bad_values(parsed.sections), MAX_ISSUES - len(parsed.issues))]
 
@@ -86,77 +86,77 @@ def _bad_values(sections: tuple[Section, ...]) -> Iterator[Issue]:
             continue
         for name, value in section.options.items():
             try:
-                option_value(scope, option_name(name), value)
+                normalize_option_value(scope, normalize_option_name(name), value)
             except UsageError as error:
-                yield Issue(section.places.get(name, section.line), error.message)
+                yield Issue(section.option_lines.get(name, section.line), error.message)
 
 
-def places(sections: tuple[Section, ...]) -> dict[tuple[str, str], int]:
+def section_positions(sections: tuple[Section, ...]) -> dict[tuple[str, str], int]:
     """Return the line numbers of sections and options, for use in messages."""
     return {
         key: line
         for section in sections
         for key, line in [
             ((section.key, ""), section.line),
-            *(((section.key, option_name(name)), line) for name, line in section.places.items()),
+            *(((section.key, normalize_option_name(name)), line) for name, line in section.option_lines.items()),
         ]
     }
 
 
-def read_json(text: str) -> Sections | str:
+def read_json(text: str) -> ImportedSections | str:
     """Parse the JSON of `config export --json`, of other commands with --json, or of the API. For overrides, return their text.
 
     Raise UsageError for any other input.
     """
     check_json_nesting(text)
     try:
-        value = json.loads(text, object_pairs_hook=_once)
+        value = json.loads(text, object_pairs_hook=_unique_members)
     except json.JSONDecodeError as error:
-        raise _no_json(f"line {error.lineno}, column {error.colno}: no JSON") from None
+        raise _invalid_json(f"line {error.lineno}, column {error.colno}: no JSON") from None
     except ValueError:
-        raise _no_json("a number has too many digits") from None
+        raise _invalid_json("a number has too many digits") from None
     if isinstance(value, dict) and isinstance(value.get("text"), str):
         return str(value["text"])
     sections: dict[str, Mapping[str, str]] = {}
-    for location, section in _told(value):
+    for location, section in _json_sections(value):
         key = _key(location, section)
         if key in sections:
-            raise _no_json(f"{location}: {key} is there twice")
+            raise _invalid_json(f"{location}: {key} is there twice")
         if "options" not in section:
-            raise _no_json(f"{location}: `options` is missing")
+            raise _invalid_json(f"{location}: `options` is missing")
         options = section["options"]
         if not isinstance(options, dict) or not all(isinstance(item, str | int) for item in options.values()):
-            raise _no_json(f"{location}.options: expected an object of texts and numbers")
+            raise _invalid_json(f"{location}.options: expected an object of texts and numbers")
         kind = {"type": str(section["type"]).strip().lower()} if key.startswith(STORAGE_PREFIX) else {}
         sections[key] = kind | option_texts(options)
-    return Sections(sections)
+    return ImportedSections(sections)
 
 
-def _once(members: list[tuple[str, Any]]) -> dict[str, Any]:
+def _unique_members(members: list[tuple[str, Any]]) -> dict[str, Any]:
     """Build a JSON object and reject duplicate names, of which the `json` module would silently keep the last."""
     result = dict(members)
     if len(result) < len(members):
         counts = Counter(name for name, _ in members)
-        raise _no_json(f"{shown(next(name for name, count in counts.items() if count > 1))} is there twice in one object")
+        raise _invalid_json(f"{quote_for_message(next(name for name, count in counts.items() if count > 1))} is there twice in one object")
     return result
 
 
-def _told(value: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+def _json_sections(value: Any) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield the sections in a JSON body, each with its location for messages."""
     lists = [name for name in ("sections", "wwids", "storages") if isinstance(value, dict) and isinstance(value.get(name), list)]
     if lists:
         for name in lists:
             for number, section in enumerate(value[name]):
                 if not isinstance(section, dict):
-                    raise _no_json(f"{name}[{number}]: expected an object")
+                    raise _invalid_json(f"{name}[{number}]: expected an object")
                 yield f"{name}[{number}]", section
     elif isinstance(value, dict) and "options" in value:
         yield "the body", value
     else:
-        raise _no_json("JSON, but no configuration of Pathmesh")
+        raise _invalid_json("JSON, but no configuration of Pathmesh")
 
 
-def _key(place: str, section: Mapping[str, Any]) -> str:
+def _key(location: str, section: Mapping[str, Any]) -> str:
     kind, name = section.get("type"), section.get("id")
     kind = kind.strip().lower() if isinstance(kind, str) else kind
     if isinstance(section.get("wwid"), str):
@@ -164,9 +164,11 @@ def _key(place: str, section: Mapping[str, Any]) -> str:
     if kind == DEFAULTS or (kind is None and name is None and "digest" in section):
         return DEFAULTS
     if not isinstance(kind, str) or not isinstance(name, str) or not name or name == DEFAULTS_ID:
-        raise _no_json(f"{place}: expected `type` and `id` of an entry, not {shown(str(kind))} and {shown(str(name))}")
+        raise _invalid_json(
+            f"{location}: expected `type` and `id` of an entry, not {quote_for_message(str(kind))} and {quote_for_message(str(name))}"
+        )
     return (WWID_PREFIX if kind == "wwid" else STORAGE_PREFIX) + name
 
 
-def _no_json(message: str) -> UsageError:
+def _invalid_json(message: str) -> UsageError:
     return UsageError(message, code="invalid-text", hint="`pathmesh config export --json` writes what is taken")

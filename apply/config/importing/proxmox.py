@@ -6,11 +6,11 @@ passwords, so this module sees only the properties that `apply.syntax.storage_cf
 
 from collections.abc import Mapping
 
-from apply.config.host_facts import Hosts
-from apply.config.importing.multipath_conf import Imported, Settle, Settled, settle
-from apply.config.model import build
-from apply.config.model_cache import Build
-from apply.options.wwid import read_wwid
+from apply.config.host_facts import HostFacts
+from apply.config.importing.multipath_conf import ImportChanges, ImportedFile, Importer, plan_import
+from apply.config.model import build_model
+from apply.config.model_cache import ModelBuilder
+from apply.options.wwid import parse_wwid
 from apply.syntax.reader import Statement
 from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, read_storage_cfg
 from store.codes.entry import Severity
@@ -18,29 +18,29 @@ from store.document import STORAGE_PREFIX, Document
 from store.errors import UsageError
 
 
-def read_proxmox(text: str, node_count: int = 1) -> Settle:
+def read_proxmox(text: str, node_count: int = 1) -> Importer:
     """Return the volume groups and iSCSI targets of the file as storages, and a note with the line for each storage that is skipped.
 
     `node_count` is the number of nodes that a storage without a `nodes` line is on.
     """
     file = read_storage_cfg(text)
 
-    def importer(document: Document, hosts: Hosts, models: Build = build) -> Settled:
-        imported = Imported()
-        luns = _luns_below(file.storages)
+    def importer(document: Document, hosts: HostFacts, models: ModelBuilder = build_model) -> ImportChanges:
+        imported = ImportedFile()
+        luns = _luns_by_base(file.storages)
         for storage in file.storages:
             if _is_per_node(storage, node_count):
                 message = f"storage {storage.id} is skipped: it is not shared, so each node has its own volume group {storage.vgname}"
                 hint = "Pathmesh monitors it from each node's storage.cfg. If all nodes use the same group, mark it as shared in Proxmox VE"
                 imported.note("import-storage", "", Statement("", None, storage.line), message, hint)
             else:
-                _take(imported, storage, document, luns)
+                _import_storage(imported, storage, document, luns)
         for skipped in file.skipped:
             imported.note("import-storage", "", Statement("", None, skipped.line), skipped.message)
         for line in file.swallowed:
             message = "no empty line is before this section: Proxmox VE does not see it, and it is not taken"
             imported.note("import-syntax", "", Statement("", None, line), message)
-        return settle(imported, document, hosts, models)
+        return plan_import(imported, document, hosts, models)
 
     return importer
 
@@ -54,7 +54,7 @@ def _is_per_node(storage: ProxmoxStorage, node_count: int) -> bool:
     return storage.type == "lvm" and not storage.shared and not _wwid_of(storage.base) and nodes > 1
 
 
-def _take(imported: Imported, storage: ProxmoxStorage, document: Document, luns: Mapping[str, set[str]]) -> None:
+def _import_storage(imported: ImportedFile, storage: ProxmoxStorage, document: Document, luns: Mapping[str, set[str]]) -> None:
     key, position = STORAGE_PREFIX + storage.id, Statement("", None, storage.line)
     options = {"type": storage.type, "disable": "1" if storage.disable else ""}
     if storage.nodes:
@@ -79,10 +79,10 @@ def _take(imported: Imported, storage: ProxmoxStorage, document: Document, luns:
         imported.note("import-storage", key, position, f"storage {storage.id} is there already, with the type {present}, and that holds")
         return
     imported.sections[key] = {name: value for name, value in options.items() if value}
-    imported.places |= {(key, name): position for name in options}
+    imported.positions |= {(key, name): position for name in options}
 
 
-def _luns_below(storages: tuple[ProxmoxStorage, ...]) -> dict[str, set[str]]:
+def _luns_by_base(storages: tuple[ProxmoxStorage, ...]) -> dict[str, set[str]]:
     """Return, by base storage, the LUNs that carry volume groups."""
     luns: dict[str, set[str]] = {}
     for storage in storages:
@@ -94,6 +94,6 @@ def _luns_below(storages: tuple[ProxmoxStorage, ...]) -> dict[str, set[str]]:
 def _wwid_of(base: str) -> str:
     link = lun_link(base)
     try:
-        return read_wwid(link) if link else ""
+        return parse_wwid(link) if link else ""
     except UsageError:
         return ""

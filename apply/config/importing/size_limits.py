@@ -2,8 +2,8 @@
 
 import re
 
-from apply.options.problems import shown
-from apply.syntax.reader import Statement, read
+from apply.options.problems import quote_for_message
+from apply.syntax.reader import Statement, read_conf
 from store.errors import UsageError
 from store.limits import limit
 from store.text_decoding import InvalidText, Issue
@@ -24,7 +24,7 @@ def check_size(text: str) -> None:
             wwids.add(match[1])
             if len(wwids) > max_luns:
                 line = text.count("\n", 0, match.start(1)) + 1
-                message = f"line {line}: more than {max_luns} LUNs; {shown(match[1])} is the first that is too much"
+                message = f"line {line}: more than {max_luns} LUNs; {quote_for_message(match[1])} is the first that is too much"
                 raise UsageError(message, code="too-many-luns", hint="a host carries no more; leave out those that are gone")
     lines = text.count("\n")
     if lines > limit("import_lines"):
@@ -35,11 +35,11 @@ def check_size(text: str) -> None:
 def check_sections(text: str) -> None:
     """Raise InvalidText for a multipath.conf whose sections are nested too deeply for the import, which recurses once per level."""
     max_depth = limit("nesting_depth")
-    chains: list[tuple[Statement, ...]] = [(section,) for section in read(text).sections()]
+    chains: list[tuple[Statement, ...]] = [(section,) for section in read_conf(text).sections()]
     for _ in range(max_depth):
         chains = [(*chain, section) for chain in chains for section in chain[-1].sections()]
     if chains:
         # A valid file has two levels, so the section on the second level is the first that should have been closed.
         unclosed, too_deep = chains[0][1], chains[0][-1]
-        hint = f"Check whether the section {shown(unclosed.keyword)} in line {unclosed.line} lacks its closing brace"
+        hint = f"Check whether the section {quote_for_message(unclosed.keyword)} in line {unclosed.line} lacks its closing brace"
         raise InvalidText([Issue(too_deep.line, f"sections are nested too deeply (more than {max_depth} levels)")], hint=hint)

@@ -4,8 +4,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from apply.health.baseline import DiskRecord
-from apply.health.disk_identity import Confirmation, Mismatch, compare_disks, has_serial_per_controller, normalized
-from apply.health.maps.same_disk import Disk, DiskFaults, agreed_size
+from apply.health.disk_identity import DiskConfirmation, DiskMismatch, compare_disks, has_serial_per_controller, normalized
+from apply.health.maps.same_disk import DiskFaults, ObservedDisk, agreed_size
 from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK, MAP_NOT_RESIZED, MERGED_LUNS, MIXED_LUN_NUMBERS, PATH_SIZES_DIFFER, PRODUCT_DIFFERS
 
@@ -17,7 +17,7 @@ class DiskAcceptance(Struct, frozen=True):
     grows and later shrinks to the same size is reported again.
     """
 
-    confirmation: Confirmation = Confirmation()
+    confirmation: DiskConfirmation = DiskConfirmation()
     size: int = 0
     size_edit: str = ""
 
@@ -25,18 +25,18 @@ class DiskAcceptance(Struct, frozen=True):
 NOTHING_ACCEPTED = DiskAcceptance()
 
 
-def disk_faults(disk: Disk | None, map_size: int | None, record: DiskRecord, accepted: DiskAcceptance) -> DiskFaults:
+def disk_faults(disk: ObservedDisk | None, map_size: int | None, record: DiskRecord, accepted: DiskAcceptance) -> DiskFaults:
     """Return the problems of the disk behind a map of `map_size` bytes. `disk` is None if the map has no paths.
 
     A recorded risk continues while no path reports the facts that could show its end.
     """
     if disk is None:
         return DiskFaults(record.risks)
-    flags = (MIXED_LUN_NUMBERS,) if len(disk.told.lun_numbers) > 1 else ()
+    flags = (MIXED_LUN_NUMBERS,) if len(disk.summary.lun_numbers) > 1 else ()
     mismatch = _mismatch(disk, accepted)
-    if mismatch is Mismatch.DISKS or (MERGED_LUNS in record.risks and not (disk.seen.serials or disk.seen.products)):
+    if mismatch is DiskMismatch.DISKS or (MERGED_LUNS in record.risks and not (disk.lun_paths.serials or disk.lun_paths.products)):
         return DiskFaults((MERGED_LUNS,), flags=flags)
-    faults: tuple[Code, ...] = (PRODUCT_DIFFERS,) if mismatch is Mismatch.PRODUCT_NAME else ()
+    faults: tuple[Code, ...] = (PRODUCT_DIFFERS,) if mismatch is DiskMismatch.PRODUCT_NAME else ()
     least = max(disk.size or map_size or 0, record.min_size)
     if any(high < least for _, high in disk.sizes) or (LUN_SHRUNK in record.risks and not disk.sizes):
         return DiskFaults((LUN_SHRUNK,), faults, flags)
@@ -47,32 +47,32 @@ def disk_faults(disk: Disk | None, map_size: int | None, record: DiskRecord, acc
     return DiskFaults(faults=faults, flags=flags)
 
 
-def update_record(record: DiskRecord, disk: Disk, map_size: int | None, accepted: DiskAcceptance) -> DiskRecord:
+def update_record(record: DiskRecord, disk: ObservedDisk, map_size: int | None, accepted: DiskAcceptance) -> DiskRecord:
     """Return the record of a disk after this poll, or the same object if nothing has changed."""
     updated = record
     if agreed_size(disk.sizes, map_size) is not None:
         [(low, high)] = disk.sizes
         if low > record.min_size or (accepted.size_edit != record.size_edit and low <= accepted.size <= high):
             updated = replace(record, min_size=low, size_edit=accepted.size_edit)
-    serials = () if _serial_per_controller(disk) else tuple(disk.told.serials) or record.serials
+    serials = () if _serial_per_controller(disk) else tuple(disk.summary.serials) or record.serials
     updated = replace(updated, serials=serials, risks=disk_faults(disk, map_size, updated, accepted).unsafe)
     return record if updated == record else updated
 
 
-def pending_size(disk: Disk, record: DiskRecord, accepted: DiskAcceptance) -> int | None:
+def pending_size(disk: ObservedDisk, record: DiskRecord, accepted: DiskAcceptance) -> int | None:
     """Return the accepted size if this node has yet to adopt it. Return None if a path reports some other reduced size."""
     if accepted.size_edit == record.size_edit or not 0 < accepted.size < record.min_size:
         return None
     return accepted.size if all(high >= record.min_size or low <= accepted.size <= high for low, high in disk.sizes) else None
 
 
-def _mismatch(disk: Disk, accepted: DiskAcceptance) -> Mismatch:
-    lun = disk.seen
+def _mismatch(disk: ObservedDisk, accepted: DiskAcceptance) -> DiskMismatch:
+    lun = disk.lun_paths
     if len(lun.serials) < 2 and len(lun.products) < 2:
-        return Mismatch.NONE
+        return DiskMismatch.NONE
     vendors = [path.vendor for path in lun.paths.values()]
     return compare_disks(normalized(lun.serials), normalized(vendors), normalized(lun.products), [accepted.confirmation])
 
 
-def _serial_per_controller(disk: Disk) -> bool:
-    return has_serial_per_controller(disk.told.vendors, disk.told.products)
+def _serial_per_controller(disk: ObservedDisk) -> bool:
+    return has_serial_per_controller(disk.summary.vendors, disk.summary.products)

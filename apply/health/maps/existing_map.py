@@ -11,16 +11,16 @@ from msgspec import UNSET, UnsetType
 from apply.cells.multipath_map import ListedPath, MapDetail, MapMeasures, PathCounts
 from apply.config.expected_portals import leads_to_session
 from apply.config.model import Lun
-from apply.health.baseline import Baseline, Compared
-from apply.health.classify import SERVING, MapState, PathClass, PathExpectation, Verdict, map_verdict, queueing
+from apply.health.baseline import Baseline, PeerComparison
+from apply.health.classify import SERVING, MapDiagnosis, MapHealth, PathClass, PathExpectation, diagnose_map_paths, queueing_mode
 from apply.health.identify_paths import single_failure_domain
 from apply.health.maps.disk_risks import disk_faults, pending_size
-from apply.health.maps.expectation import compared, expectation
-from apply.health.maps.inputs import HostView
+from apply.health.maps.expectation import compare_with_peers, path_expectation
+from apply.health.maps.inputs import PollInputs
 from apply.health.maps.priorities import better_group, is_optimized
-from apply.health.maps.same_disk import Disk, DiskFaults, array_name, differs, with_disk
+from apply.health.maps.same_disk import DiskFaults, ObservedDisk, array_name, paths_disagree, with_disk
 from apply.health.observation import MapView
-from apply.multipathd.topology import clean
+from apply.multipathd.topology import sanitize
 from store.codes.entry import Code
 from store.codes.maps import (
     IO_HANGS,
@@ -40,12 +40,12 @@ from store.limits import limit
 
 MAX_PATHS_LISTED = limit("paths_per_lun")
 """The maximum number of paths that a cell lists individually. The counts include all paths."""
-_BESIDE_PEERS = {Compared.MORE: MORE_THAN_PEERS, Compared.UNLIKE: UNLIKE_PEER}
+_PEER_FLAGS = {PeerComparison.MORE: MORE_THAN_PEERS, PeerComparison.UNLIKE: UNLIKE_PEER}
 _READ_ONLY = {"ro": True, "rw": False}
 _MANAGEABLE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
 
 
-def present_cell(view: HostView, mpath: MapView, baseline: Baseline, disk: Disk | None) -> Cell:
+def existing_map_cell(view: PollInputs, mpath: MapView, baseline: Baseline, disk: ObservedDisk | None) -> Cell:
     """Build the cell of an existing map.
 
     A map that should not exist is `unexpected` regardless of its health. The exception is a map on which I/O hangs, because that
@@ -55,11 +55,11 @@ def present_cell(view: HostView, mpath: MapView, baseline: Baseline, disk: Disk 
     lun = view.model.luns.get(wwid)
     managed = lun if lun is not None and lun.enabled else None
     present = [path.id for path in mpath.paths]
-    expected = expectation(view, managed, wwid, baseline, present)
+    expected = path_expectation(view, managed, wwid, baseline, present)
     on_disk = disk_faults(disk, view.sizes.get(wwid), view.disk_record(wwid, baseline), view.disk_acceptance(wwid))
     switch_to = better_group(mpath)
     left_out = _left_out(view, wwid, expected.names.difference(present))
-    diagnosis = map_verdict(
+    diagnosis = diagnose_map_paths(
         [path.cls for path in mpath.paths],
         [
             *(path.reason for path in mpath.paths if path.reason),
@@ -87,15 +87,15 @@ def present_cell(view: HostView, mpath: MapView, baseline: Baseline, disk: Disk 
     )
     if not _MANAGEABLE.fullmatch(wwid):
         reasons = (UNMANAGEABLE_WWID, *reasons)
-    return Cell(MULTIPATH_MAP, wwid, state, reasons, detail.told(), _measures(mpath).told(), view.wall)
+    return Cell(MULTIPATH_MAP, wwid, state, reasons, detail.to_plain(), _measures(mpath).to_plain(), view.wall)
 
 
-def _is_learning(view: HostView, lun: Lun, expected: PathExpectation) -> bool:
+def _is_learning(view: PollInputs, lun: Lun, expected: PathExpectation) -> bool:
     """Return whether the LUN's expected path count is still being learned. Until then, a path that never appeared goes unnoticed."""
     return expected.source in ("none", "peers") and lun.expected_paths != "none" and view.model.settings.expected_paths != "none"
 
 
-def _left_out(view: HostView, wwid: str, missing: Collection[str]) -> list[str]:
+def _left_out(view: PollInputs, wwid: str, missing: Collection[str]) -> list[str]:
     """Return the path devices that multipathd should have added to the map.
 
     multipathd refuses a path that is larger than the map, and does not try again after the map is resized. A device of the map's size
@@ -106,13 +106,13 @@ def _left_out(view: HostView, wwid: str, missing: Collection[str]) -> list[str]:
     return sorted(dev for dev, size in outside.items() if size > map_size > 0 or (missing and size == map_size))[:MAX_PATHS_LISTED]
 
 
-def _known_priority(view: HostView, wwid: str, baseline: Baseline) -> int:
+def _known_priority(view: PollInputs, wwid: str, baseline: Baseline) -> int:
     """Return the highest known path priority of a LUN. A local acceptance takes precedence over the values of other nodes."""
     return baseline.priority if baseline.source == "accepted" else max(baseline.priority, view.peer_priorities.get(wwid, 0))
 
 
 def _flags(
-    view: HostView, mpath: MapView, expected: PathExpectation, diagnosis: Verdict, baseline: Baseline, on_disk: DiskFaults
+    view: PollInputs, mpath: MapView, expected: PathExpectation, diagnosis: MapDiagnosis, baseline: Baseline, on_disk: DiskFaults
 ) -> list[Code]:
     """Return the informational flags of a map."""
     names = {path.id for path in mpath.paths}
@@ -124,38 +124,39 @@ def _flags(
     flags.extend(on_disk.flags)
     if leads_to_session(expected.names - names, view.sessions):
         flags.append(SESSION_WITHOUT_PATH)
-    if flag := _BESIDE_PEERS.get(compared(view, mpath.map.uuid, baseline)):
+    if flag := _PEER_FLAGS.get(compare_with_peers(view, mpath.map.uuid, baseline)):
         flags.append(flag)
-    if diagnosis.state is MapState.FAILED and not mpath.count(*SERVING) and queueing(mpath.map) in ("on", "retry"):
+    if diagnosis.state is MapHealth.FAILED and not mpath.count(*SERVING) and queueing_mode(mpath.map) in ("on", "retry"):
         flags.append(IO_HANGS)
-    if view.does_otherwise(mpath.map.uuid):
+    if view.has_drifted(mpath.map.uuid):
         flags.append(MAP_DIFFERS)
     return flags
 
 
 def _detail(
-    view: HostView, mpath: MapView, expected: PathExpectation, diagnosis: Verdict, baseline: Baseline, disk: Disk | None
+    view: PollInputs, mpath: MapView, expected: PathExpectation, diagnosis: MapDiagnosis, baseline: Baseline, disk: ObservedDisk | None
 ) -> MapDetail:
     """Build the detail of a map, except for its state, its flags and whether it should exist."""
     wwid = mpath.map.uuid
-    listed = [_listed(p.id, p.cls, p.group, p.path.chk_st, p.path.dm_st, p.path.dev_st) for p in mpath.paths[:MAX_PATHS_LISTED]]
-    if disk is not None and differs(disk.told):
+    listed = [_listed_path(p.id, p.cls, p.group, p.path.chk_st, p.path.dm_st, p.path.dev_st) for p in mpath.paths[:MAX_PATHS_LISTED]]
+    if disk is not None and paths_disagree(disk.summary):
         devices = (path.path.dev for path in mpath.paths)
         listed = [
-            with_disk(path, disk.seen.paths.get(dev), disk.exact.get(dev), disk.told) for path, dev in zip(listed, devices, strict=False)
+            with_disk(path, disk.lun_paths.paths.get(dev), disk.exact.get(dev), disk.summary)
+            for path, dev in zip(listed, devices, strict=False)
         ]
     accepted = view.disk_acceptance(wwid)
     accepted_size = pending_size(disk, view.disk_record(wwid, baseline), accepted) if disk is not None else None
     count = [path.cls for path in mpath.paths].count
     # Without paths the last serial numbers still count: losing sight of a different disk does not end the risk.
     identity: dict[str, Any] = (
-        disk.told._asdict() if disk is not None else {"serials": [*view.disk_record(wwid, baseline).serials] or UNSET}
+        disk.summary._asdict() if disk is not None else {"serials": [*view.disk_record(wwid, baseline).serials] or UNSET}
     )
     return MapDetail(
-        alias=None if mpath.map.name == wwid else clean(mpath.map.name),
+        alias=None if mpath.map.name == wwid else sanitize(mpath.map.name),
         vendor=array_name(mpath.map.vend),
         product=array_name(mpath.map.prod),
-        size_bytes=view.sizes.get(wwid) or (disk.seen.size_bytes if disk else None),
+        size_bytes=view.sizes.get(wwid) or (disk.lun_paths.size_bytes if disk else None),
         redundancy=diagnosis.redundancy.value,
         paths=PathCounts(
             usable=count(PathClass.ACTIVE) + count(PathClass.STANDBY) + count(PathClass.MARGINAL),
@@ -168,7 +169,7 @@ def _detail(
             expected_source=expected.source,
         ),
         missing_paths=sorted(expected.names - {path.id for path in mpath.paths}),
-        queueing=queueing(mpath.map),
+        queueing=queueing_mode(mpath.map),
         path_list=listed,
         **identity,
         confirmed_serials=sorted(accepted.confirmation.serials) or UNSET,
@@ -177,22 +178,22 @@ def _detail(
         baseline=list(baseline.identities),
         priority=baseline.priority or UNSET,
         read_only=_READ_ONLY.get(mpath.map.write_prot, UNSET),
-        acked=baseline.told_acceptance(),
+        acked=baseline.reported_acceptance(),
     )
 
 
 @lru_cache(maxsize=256)  # the LUNs of an array share their path identities and states
-def _listed(name: str, cls: PathClass, group: int, checker: str, mapper: str, device: str) -> ListedPath:
-    return ListedPath(name, cls.value, group, clean(checker), clean(mapper), clean(device))
+def _listed_path(name: str, cls: PathClass, group: int, checker: str, mapper: str, device: str) -> ListedPath:
+    return ListedPath(name, cls.value, group, sanitize(checker), sanitize(mapper), sanitize(device))
 
 
 def _measures(mpath: MapView) -> MapMeasures:
     listed = mpath.paths[:MAX_PATHS_LISTED]
     return MapMeasures(
-        sysfs=clean(mpath.map.sysfs),
-        devs={path.id: clean(path.path.dev) for path in listed},
+        sysfs=sanitize(mpath.map.sysfs),
+        devs={path.id: sanitize(path.path.dev) for path in listed},
         priorities={path.id: path.path.pri for path in listed},
-        queueing_raw=clean(mpath.map.queueing),
+        queueing_raw=sanitize(mpath.map.queueing),
         path_faults=mpath.map.path_faults,
         switch_grp=mpath.map.switch_grp,
         map_loads=mpath.map.map_loads,

@@ -4,12 +4,12 @@ from collections.abc import Collection
 
 from apply.config.expected_portals import expected_portals, missing_portals
 from apply.config.model import Lun
-from apply.health.baseline import Baseline, Compared, compare, usual
+from apply.health.baseline import Baseline, PeerComparison, compare_path_counts, most_common_count
 from apply.health.classify import PathExpectation
-from apply.health.maps.inputs import HostView
+from apply.health.maps.inputs import PollInputs
 
 
-def expectation(view: HostView, lun: Lun | None, wwid: str, baseline: Baseline, present: Collection[str] = ()) -> PathExpectation:
+def path_expectation(view: PollInputs, lun: Lun | None, wwid: str, baseline: Baseline, present: Collection[str] = ()) -> PathExpectation:
     """Return a map's expected paths from the first source that specifies them. `present` are the identities of its current paths."""
     settings = view.model.settings
     lun_setting = lun.expected_paths if lun is not None else "none"
@@ -24,7 +24,7 @@ def expectation(view: HostView, lun: Lun | None, wwid: str, baseline: Baseline, 
     if lun_setting == "none" or settings.expected_paths == "none":
         return PathExpectation(None, "none", min_paths=minimum if lun is not None else 1)
     if not (baseline.identities or portals):
-        count = usual(view.peer_sizes.get(wwid, ()))
+        count = most_common_count(view.peer_sizes.get(wwid, ()))
         source = "none" if count is None else "peers"
         return PathExpectation(count, source, min_paths=minimum, fewer_than_peers=len(present) < (count or 0))
     missing = missing_portals(portals, identities)
@@ -35,11 +35,11 @@ def expectation(view: HostView, lun: Lun | None, wwid: str, baseline: Baseline, 
         names,
         explicit=accepted,
         min_paths=minimum,
-        fewer_than_peers=compared(view, wwid, baseline) is Compared.FEWER,
+        fewer_than_peers=compare_with_peers(view, wwid, baseline) is PeerComparison.FEWER,
     )
 
 
-def compared(view: HostView, wwid: str, baseline: Baseline) -> Compared:
+def compare_with_peers(view: PollInputs, wwid: str, baseline: Baseline) -> PeerComparison:
     """Compare the learned path count with those of the other nodes. An accepted baseline is correct by definition."""
     peers = view.peer_sizes.get(wwid, ()) if baseline.source == "learned" else ()
-    return compare(len(baseline.identities), baseline.agreed, peers)
+    return compare_path_counts(len(baseline.identities), baseline.agreed, peers)

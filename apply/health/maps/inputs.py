@@ -12,12 +12,12 @@ from apply.health.baseline import Baseline, DiskRecord
 from apply.health.maps.disk_risks import NOTHING_ACCEPTED, DiskAcceptance
 from apply.health.path_history import FLAP_FAILURES
 from apply.host.path_facts import NoFacts, PathFacts
-from apply.multipathd.topology import Seen, Topology
+from apply.multipathd.topology import LunPaths, Topology
 from store.codes.entry import MaybeCode
-from store.document import differing
+from store.document import changed_keys
 
 
-class HostView(Struct, frozen=True):
+class PollInputs(Struct, frozen=True):
     """All inputs of one poll's cells.
 
     `now` is in monotonic seconds and `wall` in unix seconds. `learning` is False during maintenance and shortly after boot.
@@ -38,7 +38,7 @@ class HostView(Struct, frozen=True):
     expected: Mapping[str, ExpectedNodes]
     topology: Topology | None
     failure: MaybeCode = ""
-    seen: Mapping[str, Seen] = {}
+    lun_paths: Mapping[str, LunPaths] = {}
     sizes: Mapping[str, int] = {}
     path_sizes: Mapping[str, Mapping[str, int]] = {}
     outside_map: Mapping[str, Mapping[str, int]] = {}
@@ -53,7 +53,7 @@ class HostView(Struct, frozen=True):
     flap_failures: int = FLAP_FAILURES
     learning: bool = True
     sessions: frozenset[tuple[str, str]] = frozenset()
-    doing: str = ""
+    daemon_status: str = ""
     answered: float = 0.0
 
     def expected_here(self, among: Iterable[str]) -> set[str]:
@@ -61,12 +61,12 @@ class HostView(Struct, frozen=True):
         luns = self.model.luns
         return {wwid for wwid in among if self.node in self.expected[wwid].nodes and wwid in luns and luns[wwid].enabled}
 
-    def by_lun(self) -> list[Mapping[str, object]]:
+    def per_lun_inputs(self) -> list[Mapping[str, object]]:
         """Return all per-LUN inputs, other than the maps themselves, on which a map's cell may depend."""
         differing = dict.fromkeys(self.outcome.differing if self.outcome else (), True)
         return [
             self.model.luns,
-            self.seen,
+            self.lun_paths,
             self.sizes,
             self.path_sizes,
             self.outside_map,
@@ -82,20 +82,20 @@ class HostView(Struct, frozen=True):
 
     def disk_record(self, wwid: str, baseline: Baseline) -> DiskRecord:
         """Return the record of a LUN's disk. The record of a LUN that is not enabled is not updated, so it does not apply."""
-        return baseline.disk if wwid in self.model.enabled else DiskRecord()
+        return baseline.disk if wwid in self.model.enabled_wwids else DiskRecord()
 
     def may_carry(self, lun: Lun) -> bool:
         """Return whether a LUN may have a map on this node."""
         return lun.enabled and (lun.nodes is None or self.node in lun.nodes)
 
-    def does_otherwise(self, wwid: str) -> bool:
+    def has_drifted(self, wwid: str) -> bool:
         """Return whether the last apply found that the map differs from its configuration."""
         return self.outcome is not None and wwid in self.outcome.differing
 
 
-def same_for_health(one: Model, other: Model) -> bool:
+def same_for_health(model: Model, other: Model) -> bool:
     """Return whether two models yield the same cells, differing at most in LUN comments and in options that only multipathd uses."""
-    if one.settings != other.settings or one.storages != other.storages:
+    if model.settings != other.settings or model.storages != other.storages:
         return False
-    pairs = ((one.luns.get(wwid), other.luns.get(wwid)) for wwid in differing(one.luns, other.luns))
+    pairs = ((model.luns.get(wwid), other.luns.get(wwid)) for wwid in changed_keys(model.luns, other.luns))
     return all(old and new and old == replace(new, comment=old.comment, options=old.options) for old, new in pairs)

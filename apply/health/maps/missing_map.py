@@ -7,9 +7,9 @@ from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_map import MapDetail, UnknownMap, no_paths
 from apply.config.expected_portals import leads_to_session
 from apply.health.baseline import Baseline
-from apply.health.holddown import Shown
-from apply.health.maps.expectation import expectation
-from apply.health.maps.inputs import HostView
+from apply.health.holddown import HoldDownState
+from apply.health.maps.expectation import path_expectation
+from apply.health.maps.inputs import PollInputs
 from apply.health.maps.same_disk import array_name
 from apply.multipathd.topology import Topology
 from store.codes.entry import Code
@@ -25,18 +25,20 @@ from store.codes.maps import (
 )
 from store.health.cells import MULTIPATH_MAP, Cell
 
-PENDING_SECONDS = 60.0
+MAP_PENDING_SECONDS = 60.0
 """The grace period for a map to appear after its LUN enters the allow-list, an apply begins, or the daemon starts."""
-_WAS_THERE = frozenset({"healthy", "degraded", "failed"})
+_EXISTING_STATES = frozenset({"healthy", "degraded", "failed"})
 
 
-def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baseline, before: Shown | None, busy_since: float | None) -> Cell:
+def missing_map_cell(
+    view: PollInputs, topology: Topology, wwid: str, baseline: Baseline, before: HoldDownState | None, busy_since: float | None
+) -> Cell:
     """Build the cell of an expected map that the reply does not list. A map that was already missing gets no grace period."""
     if wwid in topology.unreadable or not topology.complete:
-        return unknown_cell(view, wwid, DAEMON_GARBAGE, before, baseline)
+        return unknown_map_cell(view, wwid, DAEMON_GARBAGE, before, baseline)
     lun = view.model.luns.get(wwid)
-    lun_paths = view.seen.get(wwid)
-    expected, record = expectation(view, lun, wwid, baseline), view.disk_record(wwid, baseline)
+    lun_paths = view.lun_paths.get(wwid)
+    expected, record = path_expectation(view, lun, wwid, baseline), view.disk_record(wwid, baseline)
     detail = MapDetail(
         alias=lun.alias if lun else None,
         vendor=array_name(lun_paths.vendor) if lun_paths else "",
@@ -57,37 +59,37 @@ def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baselin
         serials=list(record.serials) or UNSET,
         confirmed_serials=sorted(view.disk_acceptance(wwid).confirmation.serials) or UNSET,
         baseline=list(baseline.identities),
-        acked=baseline.told_acceptance(),
-    ).told()
+        acked=baseline.reported_acceptance(),
+    ).to_plain()
     was_missing = before is not None and before.state == "missing"
-    new = _recent(view, view.allowed_since.get(wwid, float("-inf"))) and (before is None or before.state not in _WAS_THERE)
-    if (new or _applying(view)) and not was_missing:
+    new = _is_recent(view, view.allowed_since.get(wwid, float("-inf"))) and (before is None or before.state not in _EXISTING_STATES)
+    if (new or _is_applying(view)) and not was_missing:
         return Cell(MULTIPATH_MAP, wwid, "pending", (APPLY_IN_PROGRESS,), detail, {}, view.wall)
-    if busy_since is not None and view.now - busy_since < PENDING_SECONDS and not was_missing:
+    if busy_since is not None and view.now - busy_since < MAP_PENDING_SECONDS and not was_missing:
         return Cell(MULTIPATH_MAP, wwid, "pending", (DAEMON_STARTING,), detail, {}, view.wall)
     return Cell(MULTIPATH_MAP, wwid, "missing", (_missing_reason(view, wwid),), detail, {}, view.wall)
 
 
-def _recent(view: HostView, moment: float) -> bool:
-    return 0 <= view.wall - moment < PENDING_SECONDS
+def _is_recent(view: PollInputs, moment: float) -> bool:
+    return 0 <= view.wall - moment < MAP_PENDING_SECONDS
 
 
-def _applying(view: HostView) -> bool:
+def _is_applying(view: PollInputs) -> bool:
     """Return whether a running apply may still create the map. A deferred or long-running apply must not hide a missing map."""
     outcome = view.outcome
-    if outcome is None or outcome.state is not ApplyState.PENDING or not _recent(view, outcome.since):
+    if outcome is None or outcome.state is not ApplyState.PENDING or not _is_recent(view, outcome.since):
         return False
     return all(note.code != PRUNE_DEFERRED for note in outcome.notes)
 
 
-def _missing_reason(view: HostView, wwid: str) -> Code:
+def _missing_reason(view: PollInputs, wwid: str) -> Code:
     codes = {error.code for error in view.outcome.errors if error.wwid == wwid} if view.outcome else set()
-    if wwid in view.seen:
+    if wwid in view.lun_paths:
         return CREATE_FAILED if WWID_CREATE_FAILED in codes else NOT_ASSEMBLED
     return BLACKLISTED if wwid in view.attached or WWID_BLACKLISTED in codes else NOT_VISIBLE
 
 
-def unknown_cell(view: HostView, wwid: str, code: Code, before: Shown | None, baseline: Baseline) -> Cell:
+def unknown_map_cell(view: PollInputs, wwid: str, code: Code, before: HoldDownState | None, baseline: Baseline) -> Cell:
     """Build the cell of a map whose state is unknown, including its last known detail. `code` is the reason."""
     lun = view.model.luns.get(wwid)
     last = before.last if before is not None and before.last else UNSET
@@ -101,4 +103,4 @@ def unknown_cell(view: HostView, wwid: str, code: Code, before: Shown | None, ba
             serials=list(record.serials) or UNSET,
             confirmed_serials=sorted(confirmed.serials) or UNSET,
         )
-    return Cell(MULTIPATH_MAP, wwid, "unknown", (code,), detail.told(), {}, view.wall)
+    return Cell(MULTIPATH_MAP, wwid, "unknown", (code,), detail.to_plain(), {}, view.wall)

@@ -12,17 +12,17 @@ from apply.health.observation import MapView, PathView
 _PREFERRED = 80
 """The bonus for the port group that the array prefers."""
 _OPTIMIZED = frozenset({50, 50 + _PREFERRED})
-_OTHERS = frozenset({10, 5, 10 + _PREFERRED, 5 + _PREFERRED})
+_NON_OPTIMIZED = frozenset({10, 5, 10 + _PREFERRED, 5 + _PREFERRED})
 """The other ALUA priorities. Standby (1) is excluded: a ready path with that priority got it from another prioritizer."""
 
 
-def is_optimized(mpath: MapView, known: int, *, accepted: bool = False) -> bool:
+def is_optimized(mpath: MapView, highest: int, *, accepted: bool = False) -> bool:
     """Return whether I/O uses the LUN's best paths. `highest` is the LUN's highest known priority, or 0.
 
     If an admin has `accepted` non-optimized paths, only a drop in priority since then counts.
     """
     priorities = _priorities(mpath.paths)
-    return not priorities or _has_optimized(mpath, priorities, known) or (accepted and 2 * max(priorities) > known)
+    return not priorities or _has_optimized(mpath, priorities, highest) or (accepted and 2 * max(priorities) > highest)
 
 
 def better_group(mpath: MapView) -> int | None:
@@ -50,7 +50,7 @@ def _priorities(paths: Iterable[PathView]) -> set[int]:
     return {path.path.pri for path in paths if path.cls in SERVING and path.path.pri >= 0}
 
 
-def _has_optimized(mpath: MapView, priorities: set[int], known: int) -> bool:
-    if "alua" in mpath.map.hwhandler.split() and priorities <= _OPTIMIZED | _OTHERS:
+def _has_optimized(mpath: MapView, priorities: set[int], highest: int) -> bool:
+    if "alua" in mpath.map.hwhandler.split() and priorities <= _OPTIMIZED | _NON_OPTIMIZED:
         return not priorities.isdisjoint(_OPTIMIZED)
-    return not known or 2 * max(priorities) > known
+    return not highest or 2 * max(priorities) > highest

@@ -15,11 +15,21 @@ import msgspec
 from apply.cells.multipath_map import PathCounts
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, LostNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.baseline import Baseline
-from apply.health.classify import SERVING, MapState, PathClass, PathExpectation, PathMemory, Redundancy, Verdict, map_verdict, settle
+from apply.health.classify import (
+    SERVING,
+    MapDiagnosis,
+    MapHealth,
+    PathClass,
+    PathExpectation,
+    PathMemory,
+    Redundancy,
+    debounce_class,
+    diagnose_map_paths,
+)
 from apply.health.identify_paths import single_failure_domain
-from apply.health.nvme.namespaces import BASELINE_PREFIX, Losses, Present, losses
-from apply.host.path_identity import counted
-from apply.multipathd.topology import clean
+from apply.health.nvme.namespaces import BASELINE_PREFIX, PresentNamespace, SubsystemLosses, find_losses
+from apply.host.path_identity import with_count_suffix
+from apply.multipathd.topology import sanitize
 from store.codes.entry import MaybeCode
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -35,11 +45,11 @@ from store.codes.maps import (
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.limits import limit
 
-MOST_NAMESPACES = limit("nvme_namespaces")
+MAX_NAMESPACES = limit("nvme_namespaces")
 _LIVE = {"": PathClass.ACTIVE, "optimized": PathClass.ACTIVE, "non-optimized": PathClass.STANDBY, "change": PathClass.TRANSIENT}
 ANA_LOST = frozenset({"inaccessible", "persistent-loss"})
 _TRANSIENT = frozenset({"new", "connecting", "resetting"})
-_SEVERITY = (MapState.HEALTHY, MapState.PENDING, MapState.DEGRADED, MapState.FAILED)
+_SEVERITY = (MapHealth.HEALTHY, MapHealth.PENDING, MapHealth.DEGRADED, MapHealth.FAILED)
 
 
 @dataclass(frozen=True)
@@ -87,7 +97,7 @@ class NvmeObserved:
     memory: Mapping[NvmeKey, PathMemory]
 
 
-def path_class(controller: str, ana: str) -> tuple[PathClass, MaybeCode]:
+def classify_nvme_path(controller: str, ana: str) -> tuple[PathClass, MaybeCode]:
     """Classify a namespace's path by its controller state and ANA state. Return the class and the reason code, if any."""
     if controller in _TRANSIENT:
         return PathClass.TRANSIENT, ""
@@ -113,13 +123,13 @@ def observe_nvme(
     for nqn in sorted(present.keys() | known_subsystems(baselines)):
         controllers, namespaces = baselines.get(nqn, Baseline()), baselines.get(BASELINE_PREFIX + nqn, Baseline())
         if (subsystem := present.get(nqn)) is not None:
-            lost = losses(namespaces, present_namespaces(subsystem), live(subsystem))
-            cell = _judged(subsystem, controllers, lost, before, memory, now, wall)
+            lost = find_losses(namespaces, present_namespaces(subsystem), live_controllers(subsystem))
+            cell = _subsystem_cell(subsystem, controllers, lost, before, memory, now, wall)
         else:
-            lost = losses(namespaces, {}, ())
+            lost = find_losses(namespaces, {}, ())
             if not controllers.identities and not lost.namespaces:
                 continue
-            cell = _gone(nqn, controllers, wall)
+            cell = _missing_subsystem_cell(nqn, controllers, wall)
         cells.append(_with_lost_namespaces(cell, lost.namespaces))
     return NvmeObserved(cells, memory)
 
@@ -134,56 +144,56 @@ def nvme_baselines(names: Iterable[str]) -> set[str]:
     return {name for nqn in known_subsystems(names) for name in (nqn, BASELINE_PREFIX + nqn)}
 
 
-def present_namespaces(subsystem: Subsystem) -> dict[str, Present]:
+def present_namespaces(subsystem: Subsystem) -> dict[str, PresentNamespace]:
     """Return the namespaces by WWID. The WWID of a namespace that the kernel is just removing cannot be read, so it is left out."""
     ids = _identities(subsystem.controllers)
     return {
-        _wwid(namespace): Present(namespace.nsid, frozenset(ids[name] for name in namespace.ana if name in ids))
+        _wwid(namespace): PresentNamespace(namespace.nsid, frozenset(ids[name] for name in namespace.ana if name in ids))
         for namespace in subsystem.namespaces
         if _wwid(namespace)
     }
 
 
 def _wwid(namespace: Namespace) -> str:
-    return clean(namespace.wwid).replace(" ", "_")
+    return sanitize(namespace.wwid).replace(" ", "_")
 
 
-def live(subsystem: Subsystem) -> frozenset[str]:
+def live_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of the connected controllers."""
     ids = _identities(subsystem.controllers)
     return frozenset(ids[controller.name] for controller in subsystem.controllers if controller.state == "live")
 
 
-def connections(subsystem: Subsystem) -> frozenset[str]:
+def all_controllers(subsystem: Subsystem) -> frozenset[str]:
     """Return the identities of all controllers, whether connected or not."""
     return frozenset(_identities(subsystem.controllers).values())
 
 
-def _gone(nqn: str, baseline: Baseline, wall: float) -> Cell:
+def _missing_subsystem_cell(nqn: str, baseline: Baseline, wall: float) -> Cell:
     gone = Subsystem(nqn, "", "", "", "", (), ())
     expected = PathExpectation(len(baseline.identities), baseline.source, frozenset(baseline.identities))
-    detail = _detail(gone, {}, {}, expected, Verdict(MapState.FAILED, (), Redundancy.NONE), baseline)
-    return Cell(NVME_SUBSYSTEM, nqn, "failed", (CONTROLLER_LOST, ALL_PATHS_FAILED), detail.told(), {}, wall)
+    detail = _detail(gone, {}, {}, expected, MapDiagnosis(MapHealth.FAILED, (), Redundancy.NONE), baseline)
+    return Cell(NVME_SUBSYSTEM, nqn, "failed", (CONTROLLER_LOST, ALL_PATHS_FAILED), detail.to_plain(), {}, wall)
 
 
 def _with_lost_namespaces(cell: Cell, lost: Mapping[str, int]) -> Cell:
     """Mark the subsystem as failed if a namespace is lost, because all I/O to that namespace fails."""
     if not lost:
         return cell
-    listed = [LostNamespace(lost[wwid], wwid).told() for wwid in sorted(lost, key=lambda wwid: (lost[wwid], wwid))[:MOST_NAMESPACES]]
+    listed = [LostNamespace(lost[wwid], wwid).to_plain() for wwid in sorted(lost, key=lambda wwid: (lost[wwid], wwid))[:MAX_NAMESPACES]]
     detail = {**cell.detail, "lost_namespaces": listed, "lost_namespace_count": len(lost)}
-    return msgspec.structs.replace(cell, state=MapState.FAILED.value, reasons=(*cell.reasons, NAMESPACE_LOST), detail=detail)
+    return msgspec.structs.replace(cell, state=MapHealth.FAILED.value, reasons=(*cell.reasons, NAMESPACE_LOST), detail=detail)
 
 
 def _carries_io(controller: Controller, ana: str) -> bool:
-    return path_class(controller.state, ana)[0] in (PathClass.ACTIVE, PathClass.STANDBY)
+    return classify_nvme_path(controller.state, ana)[0] in (PathClass.ACTIVE, PathClass.STANDBY)
 
 
 def _paths(subsystem: Subsystem, namespace: Namespace) -> list[tuple[Controller, str]]:
     return [(controller, namespace.ana[controller.name]) for controller in subsystem.controllers if controller.name in namespace.ana]
 
 
-def _awaited(subsystem: Subsystem, *, was_connected: bool) -> set[str]:
+def _awaited_controllers(subsystem: Subsystem, *, was_connected: bool) -> set[str]:
     """Return the names of the reconnecting controllers that I/O has to wait for, because no other path can carry it.
 
     A subsystem that is connecting for the first time has no block devices yet, so nothing waits for it.
@@ -195,10 +205,10 @@ def _awaited(subsystem: Subsystem, *, was_connected: bool) -> set[str]:
     return {controller.name for paths in stalled for controller, _ in paths if controller.state in _TRANSIENT}
 
 
-def _judged(
+def _subsystem_cell(
     subsystem: Subsystem,
     baseline: Baseline,
-    lost: Losses,
+    lost: SubsystemLosses,
     before: Mapping[NvmeKey, PathMemory],
     memory: dict[NvmeKey, PathMemory],
     now: float,
@@ -207,12 +217,12 @@ def _judged(
     """Build the cell of an existing subsystem from its worst diagnosis, and record its path classes in `memory`."""
     ids = _identities(subsystem.controllers)
     remembered = (before.get((subsystem.nqn, identity, 0)) for identity in ids.values())
-    awaited = _awaited(subsystem, was_connected=any(entry is not None and entry.known is not None for entry in remembered))
+    awaited = _awaited_controllers(subsystem, was_connected=any(entry is not None and entry.last_class is not None for entry in remembered))
 
     def settled(controller: Controller, ana: str, nsid: int) -> tuple[PathClass, MaybeCode]:
-        raw, reason = (PathClass.FAILED, CONTROLLER_LOST) if controller.name in awaited else path_class(controller.state, ana)
+        raw, reason = (PathClass.FAILED, CONTROLLER_LOST) if controller.name in awaited else classify_nvme_path(controller.state, ana)
         key = (subsystem.nqn, ids[controller.name], nsid)
-        cls, memory[key] = settle(raw, before.get(key), now)
+        cls, memory[key] = debounce_class(raw, before.get(key), now)
         if not reason and cls in (PathClass.SUSPECT, PathClass.FAILED):
             return cls, ANA_INACCESSIBLE if controller.state == "live" else CONTROLLER_LOST
         return cls, reason
@@ -221,18 +231,18 @@ def _judged(
     source = baseline.source if learned else "none"
     expected = PathExpectation(len(learned) or None, source, learned, explicit=source == "accepted", min_paths=1)
     of_controllers = {ctrl.name: settled(ctrl, "", 0) for ctrl in subsystem.controllers}
-    diagnoses = [_verdict(of_controllers.values(), ids.values(), expected)]
+    diagnoses = [_diagnose_paths(of_controllers.values(), ids.values(), expected)]
     io_waits = bool(awaited)
     namespaces = []
     for namespace in subsystem.namespaces:
         paths, missing = _paths(subsystem, namespace), lost.paths.get(_wwid(namespace), [])
         path_classes = [settled(controller, ana, namespace.nsid) for controller, ana in paths]
         path_classes += [(PathClass.FAILED, ANA_INACCESSIBLE)] * len(missing)
-        diagnosis = _verdict(path_classes, (), PathExpectation(None, "none", min_paths=1), accepted=baseline.accepts_non_optimized)
+        diagnosis = _diagnose_paths(path_classes, (), PathExpectation(None, "none", min_paths=1), accepted=baseline.accepts_non_optimized)
         diagnoses.append(diagnosis)
         # The kernel queues I/O as long as a live controller has a path, even if the array reports that path as inaccessible.
-        io_waits |= diagnosis.state is MapState.FAILED and any(controller.state == "live" for controller, _ in paths)
-        states = {ids[controller.name]: clean(ana) or "none" for controller, ana in paths}
+        io_waits |= diagnosis.state is MapHealth.FAILED and any(controller.state == "live" for controller, _ in paths)
+        states = {ids[controller.name]: sanitize(ana) or "none" for controller, ana in paths}
         namespaces.append(
             ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, diagnosis.state.value, states, missing or msgspec.UNSET)
         )
@@ -246,18 +256,18 @@ def _judged(
     detail = msgspec.structs.replace(detail, namespaces=_worst_namespaces(namespaces), namespace_count=len(namespaces))
     if io_waits:
         detail = msgspec.structs.replace(detail, queueing="on", flags=[IO_HANGS, *detail.flags])
-    return Cell(NVME_SUBSYSTEM, subsystem.nqn, worst.state.value, reasons, detail.told(), _measures(subsystem, ids).told(), wall)
+    return Cell(NVME_SUBSYSTEM, subsystem.nqn, worst.state.value, reasons, detail.to_plain(), _measures(subsystem, ids).to_plain(), wall)
 
 
 def _worst_namespaces(namespaces: Collection[ListedNamespace]) -> list[ListedNamespace]:
     """Return as many namespaces as a cell lists, ordered by NSID. Those with problems take precedence."""
-    worst_first = sorted(namespaces, key=lambda entry: (-_SEVERITY.index(MapState(entry.state)), entry.nsid))
-    return sorted(worst_first[:MOST_NAMESPACES], key=lambda entry: entry.nsid)
+    worst_first = sorted(namespaces, key=lambda entry: (-_SEVERITY.index(MapHealth(entry.state)), entry.nsid))
+    return sorted(worst_first[:MAX_NAMESPACES], key=lambda entry: entry.nsid)
 
 
-def _verdict(
+def _diagnose_paths(
     paths: Iterable[tuple[PathClass, MaybeCode]], present: Iterable[str], expected: PathExpectation, *, accepted: bool = False
-) -> Verdict:
+) -> MapDiagnosis:
     """Diagnose a set of NVMe paths. Unlike a SCSI standby path, a non-optimized NVMe path serves I/O.
 
     `accepted` means that an admin has accepted having no optimized path.
@@ -266,7 +276,7 @@ def _verdict(
     optimized = accepted or any(cls in SERVING for cls, _ in pairs)
     classes = [PathClass.ACTIVE if cls is PathClass.STANDBY else cls for cls, _ in pairs]
     faults = [reason for _, reason in pairs if reason]
-    return map_verdict(classes, faults, list(present), expected, suspended=False, optimized=optimized)
+    return diagnose_map_paths(classes, faults, list(present), expected, suspended=False, optimized=optimized)
 
 
 def _identities(controllers: Sequence[Controller]) -> dict[str, str]:
@@ -275,7 +285,7 @@ def _identities(controllers: Sequence[Controller]) -> dict[str, str]:
     result = {}
     for controller in sorted(controllers, key=lambda c: (c.id, len(c.name), c.name)):
         counts[controller.id] = counts.get(controller.id, 0) + 1
-        result[controller.name] = counted(clean(controller.id), counts[controller.id])
+        result[controller.name] = with_count_suffix(sanitize(controller.id), counts[controller.id])
     return result
 
 
@@ -284,15 +294,15 @@ def _detail(
     ids: Mapping[str, str],
     classes: Mapping[str, PathClass],
     expected: PathExpectation,
-    diagnosis: Verdict,
+    diagnosis: MapDiagnosis,
     baseline: Baseline,
 ) -> SubsystemDetail:
     count = list(classes.values()).count
     names = sorted(ids.values())
     return SubsystemDetail(
-        product=clean(subsystem.model).strip(),
-        serial=clean(subsystem.serial).strip(),
-        iopolicy=clean(subsystem.iopolicy),
+        product=sanitize(subsystem.model).strip(),
+        serial=sanitize(subsystem.serial).strip(),
+        iopolicy=sanitize(subsystem.iopolicy),
         redundancy=diagnosis.redundancy.value,
         paths=PathCounts(
             usable=count(PathClass.ACTIVE) + count(PathClass.STANDBY),
@@ -307,13 +317,13 @@ def _detail(
         missing_paths=sorted(expected.names - set(names)),
         flags=[SINGLE_FAILURE_DOMAIN] if single_failure_domain(names) else [],
         path_list=[
-            ListedController(ids[controller.name], classes[controller.name].value, 0, clean(controller.state))
+            ListedController(ids[controller.name], classes[controller.name].value, 0, sanitize(controller.state))
             for controller in sorted(subsystem.controllers, key=lambda c: ids[c.name])
         ],
         baseline=list(baseline.identities),
-        acked=baseline.told_acceptance(),
+        acked=baseline.reported_acceptance(),
     )
 
 
 def _measures(subsystem: Subsystem, ids: Mapping[str, str]) -> SubsystemMeasures:
-    return SubsystemMeasures(clean(subsystem.firmware), {ids[controller.name]: controller.name for controller in subsystem.controllers})
+    return SubsystemMeasures(sanitize(subsystem.firmware), {ids[controller.name]: controller.name for controller in subsystem.controllers})

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterable, Mapping
 
-from apply.config.model import OwnDefaults
-from apply.health.baseline import Acceptance, Baseline, expire, forget, observe, rest
+from apply.config.model import PathmeshDefaults
+from apply.health.baseline import Acceptance, Baseline, expire_acceptance, forget_absent_paths, learn_paths, reset_candidates
 from apply.health.nvme import namespaces
-from apply.health.nvme.cells import Subsystem, connections, live, nvme_baselines, present_namespaces
+from apply.health.nvme.cells import Subsystem, all_controllers, live_controllers, nvme_baselines, present_namespaces
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX
 
 
@@ -13,7 +13,7 @@ def learn_nvme(
     before: Mapping[str, Baseline],
     subsystems: Iterable[Subsystem],
     acceptances: Mapping[str, Acceptance],
-    settings: OwnDefaults,
+    settings: PathmeshDefaults,
     wall: float,
     *,
     learning: bool,
@@ -27,18 +27,20 @@ def learn_nvme(
     for name, acceptance in acceptances.items():
         key = BASELINE_PREFIX + name.removeprefix(ACCEPTANCE_PREFIX)
         if name.startswith(ACCEPTANCE_PREFIX) and key in after:
-            after[key] = namespaces.give_up(after[key], acceptance, wall)
+            after[key] = namespaces.accept_losses(after[key], acceptance, wall)
     for name in nvme_baselines(after) & after.keys():
-        after[name] = expire(after[name], wall)
+        after[name] = expire_acceptance(after[name], wall)
     window = settings.learn_window_seconds
     for subsystem in subsystems:
         controllers = after.get(subsystem.nqn, Baseline())
         if learning:
-            controllers = observe(controllers, live(subsystem), wall, window)
-            controllers = forget(controllers, connections(subsystem), wall, settings.forget_after_days)
+            controllers = learn_paths(controllers, live_controllers(subsystem), wall, window)
+            controllers = forget_absent_paths(controllers, all_controllers(subsystem), wall, settings.forget_after_days)
         else:
-            controllers = rest(controllers)
+            controllers = reset_candidates(controllers)
         after[subsystem.nqn] = controllers
         key = BASELINE_PREFIX + subsystem.nqn
-        after[key] = namespaces.learn(after.get(key, Baseline()), present_namespaces(subsystem), controllers.identities, wall, window)
+        after[key] = namespaces.learn_namespaces(
+            after.get(key, Baseline()), present_namespaces(subsystem), controllers.identities, wall, window
+        )
     return after

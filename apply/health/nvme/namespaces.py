@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from apply.health.baseline import Acceptance, Baseline, accept, observe
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance, learn_paths
 
 BASELINE_PREFIX = "namespaces/"
 """With the NQN, the name under which the expected namespaces are stored."""
@@ -21,14 +21,14 @@ It lists the WWIDs and paths that are dropped, not those that remain, because a 
 """
 
 
-class Present(NamedTuple):
+class PresentNamespace(NamedTuple):
     """A namespace that the host has now, with the identities of the controllers that lead to it."""
 
     nsid: int
     controllers: frozenset[str]
 
 
-class Losses(NamedTuple):
+class SubsystemLosses(NamedTuple):
     """The NSID of each lost namespace, and the controllers that no longer present a remaining namespace. Both are keyed by WWID."""
 
     namespaces: dict[str, int]
@@ -40,7 +40,9 @@ def path_entry(wwid: str, controller: str) -> str:
     return f"{wwid} {controller}"
 
 
-def learn(baseline: Baseline, present: Mapping[str, Present], controllers: Collection[str], now: float, window: float) -> Baseline:
+def learn_namespaces(
+    baseline: Baseline, present: Mapping[str, PresentNamespace], controllers: Collection[str], now: float, window: float
+) -> Baseline:
     """Add the present namespaces to a baseline. Paths are expected only through `controllers`.
 
     A namespace is expected immediately, because it can be mounted immediately. Its paths are expected after `window` seconds.
@@ -51,10 +53,10 @@ def learn(baseline: Baseline, present: Mapping[str, Present], controllers: Colle
         if (wwid not in present) if rest.startswith("#") else (rest in controllers):
             entries.add(entry)
     paths = {path_entry(wwid, ctrl) for wwid, namespace in present.items() for ctrl in namespace.controllers if ctrl in controllers}
-    return replace(observe(replace(baseline, identities=tuple(sorted(entries))), paths, now, window), successors={})
+    return replace(learn_paths(replace(baseline, identities=tuple(sorted(entries))), paths, now, window), successors={})
 
 
-def give_up(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
+def accept_losses(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
     """Apply an acceptance once: stop expecting the namespaces and paths that it lists.
 
     A permanent acceptance does not extend to the namespaces that an earlier one dropped for a limited time.
@@ -65,15 +67,15 @@ def give_up(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
         return tuple(entry for entry in entries if entry not in listed and entry.partition(" ")[0] not in listed)
 
     if acceptance.expires:
-        return accept(baseline, replace(acceptance, identities=without_listed(baseline.identities)), now)
+        return apply_acceptance(baseline, replace(acceptance, identities=without_listed(baseline.identities)), now)
     if baseline.applied == acceptance.id:
         return baseline
     return replace(baseline, identities=without_listed(baseline.identities), before=without_listed(baseline.before), applied=acceptance.id)
 
 
-def losses(baseline: Baseline, present: Mapping[str, Present], live: Collection[str]) -> Losses:
+def find_losses(baseline: Baseline, present: Mapping[str, PresentNamespace], live: Collection[str]) -> SubsystemLosses:
     """Compare a baseline with the present namespaces. A path through a controller that is not `live` is that controller's problem."""
-    lost = Losses({}, {})
+    lost = SubsystemLosses({}, {})
     for entry in baseline.identities:
         wwid, _, rest = entry.partition(" ")
         if wwid not in present:

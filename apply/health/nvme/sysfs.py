@@ -12,10 +12,10 @@ from pathlib import Path
 
 from apply.health.nvme.cells import Controller, Namespace, Subsystem
 from apply.host.path_facts import nvme_address
-from apply.host.path_identity import of_nvme
+from apply.host.path_identity import nvme_identity
 from store.limits import limit
 
-MOST_SUBSYSTEMS = limit("nvme_subsystems")
+MAX_SUBSYSTEMS = limit("nvme_subsystems")
 _CONTROLLER = re.compile(r"nvme[0-9]+")
 _HEAD = re.compile(r"nvme[0-9]+n[0-9]+")
 _PATH = re.compile(r"nvme[0-9]+c([0-9]+)n([0-9]+)")
@@ -35,7 +35,7 @@ class NvmeSysfs:
             return ()
         subsystems = (self._subsystem(path) for path in _children(self.root / "class" / "nvme-subsystem", re.compile(r"nvme-subsys[0-9]+")))
         return tuple(sorted((subsystem for subsystem in subsystems if subsystem is not None), key=lambda subsystem: subsystem.nqn))[
-            :MOST_SUBSYSTEMS
+            :MAX_SUBSYSTEMS
         ]
 
     def _subsystem(self, path: Path) -> Subsystem | None:
@@ -60,7 +60,7 @@ class NvmeSysfs:
 
     def _controller(self, path: Path) -> Controller:
         transport = _read(path / "transport")
-        identity = of_nvme(nvme_address(transport, _read(path / "address")))
+        identity = nvme_identity(nvme_address(transport, _read(path / "address")))
         return Controller(path.name, identity.text(), transport, _read(path / "state"))
 
     def _namespace(self, path: Path, head: Path, controllers: dict[str, Controller]) -> Namespace:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from apply.multipathd.snapshot import MapState
-from apply.options.posix_regex import compile_rule
+from apply.options.posix_regex import try_compile_regex
 from apply.syntax.reader import Statement
 
 
@@ -44,7 +44,7 @@ def _setting(*layers: Mapping[str, str]) -> str:
     return features
 
 
-def not_queueing(config: Statement, maps: Mapping[str, MapState], arrays: Mapping[str, tuple[str, str]]) -> dict[str, NotQueueing]:
+def record_not_queueing(config: Statement, maps: Mapping[str, MapState], arrays: Mapping[str, tuple[str, str]]) -> dict[str, NotQueueing]:
     """Return a record for each of the maps in `arrays` whose queueing is off although its setting does not say so."""
     interval = config.merged("defaults").get("polling_interval", "")
     records = {}
@@ -55,7 +55,7 @@ def not_queueing(config: Statement, maps: Mapping[str, MapState], arrays: Mappin
     return records
 
 
-def is_off(state: MapState) -> bool:
+def is_queueing_off(state: MapState) -> bool:
     """Return whether multipathd and the kernel agree that a map does not queue."""
     return state.queueing == "off" and not state.queues
 
@@ -82,5 +82,5 @@ def _devices(config: Statement, vendor: str, product: str) -> Iterator[dict[str,
 
 
 def _matches(pattern: str | None, text: str) -> bool:
-    rule = compile_rule(pattern) if pattern else None
+    rule = try_compile_regex(pattern) if pattern else None
     return rule is None or rule.matches(text)

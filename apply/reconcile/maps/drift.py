@@ -7,26 +7,26 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, is_usable, path_classes
-from apply.memo import ByKey, found_in
-from apply.multipathd.topology import QUEUE, Live, Map
+from apply.memo import PerKeyCache, truthy_keys
+from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot, Map
 from apply.syntax.same_value import same_value
 
-_IGNORED = frozenset({QUEUE, "retain_attached_hw_handler"})
+_IGNORED_FEATURES = frozenset({QUEUE_FEATURE, "retain_attached_hw_handler"})
 """Feature words that are controlled by other options."""
-_IN_TABLE = frozenset({"path_selector", "features", "path_grouping_policy"})
-_COMPARED = _IN_TABLE | {"no_path_retry"}
-_compared: ByKey[Mapping[str, str], bool] = ByKey(lambda options: not _COMPARED.isdisjoint(options))
+_TABLE_OPTIONS = frozenset({"path_selector", "features", "path_grouping_policy"})
+_COMPARED = _TABLE_OPTIONS | {"no_path_retry"}
+_comparable_cache: PerKeyCache[Mapping[str, str], bool] = PerKeyCache(lambda options: not _COMPARED.isdisjoint(options))
 
 
-def differences(main: MainFile, live: Live) -> dict[str, str]:
+def find_drift(main: MainFile, live: DaemonSnapshot) -> dict[str, str]:
     """Return a description of each managed map that differs from its own configuration block, by WWID.
 
     Values that the daemon has not read from the managed file are reported by `verify_host` instead. Suspended maps are skipped
     because they are being reloaded.
     """
-    blocks, stale, drift = live.luns, _left_queueing(live.maps), {}
-    compared = _compared(main.luns)
-    for wwid in {*found_in(compared), *filter(main.luns.__contains__, found_in(stale))}:
+    blocks, stale, drift = live.luns, _stale_queueing_cache(live.maps), {}
+    compared = _comparable_cache(main.luns)
+    for wwid in {*truthy_keys(compared), *filter(main.luns.__contains__, truthy_keys(stale))}:
         wanted, mpath = main.luns[wwid], live.maps.get(wwid)
         if mpath is None or mpath.dm_st == "suspend" or not mpath.path_groups:
             continue
@@ -34,13 +34,13 @@ def differences(main: MainFile, live: Live) -> dict[str, str]:
         loaded = (
             wanted if wanted == effective else {key: value for key, value in wanted.items() if same_value(key, value, effective.get(key))}
         )
-        description = "; ".join(_differences(loaded, mpath))
+        description = "; ".join(_map_drift(loaded, mpath))
         if description:
             drift[wwid] = description
     return drift
 
 
-def wrong_queueing(main: MainFile, live: Live, wwids: Iterable[str]) -> list[str]:
+def wrong_queueing(main: MainFile, live: DaemonSnapshot, wwids: Iterable[str]) -> list[str]:
     """Return those of these maps whose queueing is not the `no_path_retry` that multipathd has read from our file.
 
     A map whose queueing is `off` is left out, because an admin may have disabled it.
@@ -50,39 +50,39 @@ def wrong_queueing(main: MainFile, live: Live, wwids: Iterable[str]) -> list[str
         wanted, mpath = main.luns.get(wwid, {}).get("no_path_retry"), live.maps.get(wwid)
         if wanted is None or mpath is None or mpath.queueing == "off" or mpath.dm_st == "suspend":
             continue
-        if same_value("no_path_retry", wanted, live.luns.get(wwid, {}).get("no_path_retry")) and _queueing(wanted, mpath):
+        if same_value("no_path_retry", wanted, live.luns.get(wwid, {}).get("no_path_retry")) and _queueing_drift(wanted, mpath):
             wrong.append(wwid)
     return wrong
 
 
-def left_queueing(mpath: Map) -> bool:
+def has_stale_queueing(mpath: Map) -> bool:
     """Return whether a map still queues although nothing configures that. multipathd leaves it so when the option is removed."""
     return mpath.queueing == "-" and mpath.queues
 
 
-_left_queueing = ByKey(left_queueing)
+_stale_queueing_cache = PerKeyCache(has_stale_queueing)
 
 
-def waits_for_a_path(name: str) -> str:
+def queued_io_message(name: str) -> str:
     """Return the message for a map that queues although it should not, while no path serves I/O."""
     return f"I/O waits for a path; `multipathd disablequeueing map {name}` ends that, and the I/O that waits is lost"
 
 
-def _differences(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
-    queueing = _queueing(wanted.get("no_path_retry"), mpath)
+def _map_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
+    queueing = _queueing_drift(wanted.get("no_path_retry"), mpath)
     if queueing:
         yield queueing
-    if not _IN_TABLE.isdisjoint(wanted):
-        yield from _in_table(wanted, mpath)
+    if not _TABLE_OPTIONS.isdisjoint(wanted):
+        yield from _table_drift(wanted, mpath)
 
 
-def _in_table(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
+def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
     selectors = {group.selector for group in mpath.path_groups if group.selector}
     selector = wanted.get("path_selector")
     if selector and selectors and {" ".join(selector.split())} != {" ".join(name.split()) for name in selectors}:
         yield f"path_selector is {', '.join(map(repr, sorted(selectors)))} instead of {selector!r}"
     features = mpath.features.split()[1:]
-    lacking = [word for word in wanted.get("features", "").split()[1:] if word not in _IGNORED and word not in features]
+    lacking = [word for word in wanted.get("features", "").split()[1:] if word not in _IGNORED_FEATURES and word not in features]
     if lacking:
         yield f"its features lack {' '.join(lacking)}"
     policy, groups = wanted.get("path_grouping_policy"), len(mpath.path_groups)
@@ -93,14 +93,14 @@ def _in_table(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
         yield f"its {paths} paths are in {groups} groups instead of one each (path_grouping_policy failover)"
 
 
-def _queueing(wanted: str | None, mpath: Map) -> str:
+def _queueing_drift(wanted: str | None, mpath: Map) -> str:
     """Describe how a map's queueing differs from the `wanted` value of `no_path_retry`. Return an empty string if it matches."""
     if wanted is None:
-        if not left_queueing(mpath):
+        if not has_stale_queueing(mpath):
             return ""
         if not SERVING.isdisjoint(path_classes(mpath)):
             return "it goes on queueing I/O that finds no path, though no_path_retry is not set"
-        return waits_for_a_path(mpath.name)
+        return queued_io_message(mpath.name)
     limited = mpath.queueing.endswith((" chk", " sec"))
     if mpath.queues and wanted.isdecimal() and not limited and mpath.queueing != "off":
         return f"it queues I/O without a time limit, though no_path_retry is {wanted!r}"

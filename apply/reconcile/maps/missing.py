@@ -3,11 +3,11 @@
 from collections.abc import Awaitable, Callable, Collection
 
 from apply.cells.apply_outcome import ApplyError
-from apply.multipathd.control import Daemon
+from apply.multipathd.control import DaemonControl
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.sizes import sizes_differ
 from store.codes.host import WWID_CREATE_FAILED
-from store.document import beyond
+from store.document import keys_not_in
 
 DirectUse = Callable[[Collection[str]], Awaitable[str]]
 """A function that returns what uses one of the given path devices directly, or an empty string."""
@@ -16,7 +16,7 @@ DirectUse = Callable[[Collection[str]], Awaitable[str]]
 class MissingMaps:
     """The creator of missing maps on the host whose name is `node`. A simulated host has no `direct_use`."""
 
-    def __init__(self, daemon: Daemon, guard: MapGuard, direct_use: DirectUse | None, node: str) -> None:
+    def __init__(self, daemon: DaemonControl, guard: MapGuard, direct_use: DirectUse | None, node: str) -> None:
         self._daemon = daemon
         self._guard = guard
         self._direct_use = direct_use
@@ -29,7 +29,7 @@ class MissingMaps:
         devices is used directly, because writes through the map and through the device would not see each other.
         """
         live = self._daemon.last
-        missing = sorted(wwid for wwid in beyond(configured, live.maps) if wwid in live.seen) if live is not None else []
+        missing = sorted(wwid for wwid in keys_not_in(configured, live.maps) if wwid in live.lun_paths) if live is not None else []
         if not missing:
             return False, {}
         snapshot, requested, skipped = await self._guard.snapshot(), False, {}

@@ -10,31 +10,33 @@ from dataclasses import replace
 from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, has_path, path_classes
-from apply.memo import ByKey, found_in
-from apply.multipathd.topology import Live, Map
+from apply.memo import PerKeyCache, truthy_keys
+from apply.multipathd.topology import DaemonSnapshot, Map
 from store.codes.host import WAITING_IO
-from store.codes.table import advice
+from store.codes.table import hint_for
 
 _OPTION = "no_path_retry"
 
 
-def is_waited_for(mpath: Map) -> bool:
+def may_have_queued_io(mpath: Map) -> bool:
     """Return whether I/O may be queued on a map until a path returns."""
     return mpath.queues and not has_path(mpath, SERVING) and bool(path_classes(mpath))
 
 
-_waited_for = ByKey(is_waited_for)
+_queued_io_cache = PerKeyCache(may_have_queued_io)
 
 
-def endangered(present: MainFile, wanted: MainFile, live: Live, *, writes: bool, overrides_lose: bool = False) -> dict[str, str]:
+def queued_io_at_risk(
+    present: MainFile, wanted: MainFile, live: DaemonSnapshot, *, writes: bool, overrides_lose: bool = False
+) -> dict[str, str]:
     """Return the maps whose queued I/O the `wanted` main file would fail, by WWID, each with the `no_path_retry` that preserves it.
 
     `present` is the managed file that is in effect. `writes` means that the daemon will be reconfigured anyway. `overrides_lose`
     means that the overrides no longer set the option. The map's actual behaviour decides rather than the managed file, because the
     array's own value may have taken precedence.
     """
-    at_risk, queued = {}, _waited_for(live.maps)
-    for wwid in found_in(queued):
+    at_risk, queued = {}, _queued_io_cache(live.maps)
+    for wwid in truthy_keys(queued):
         mpath = live.maps[wwid]
         before = present.options_of(wwid).get(_OPTION)
         is_dropped = before is not None or overrides_lose or (writes and mpath.queueing == "-")
@@ -43,21 +45,21 @@ def endangered(present: MainFile, wanted: MainFile, live: Live, *, writes: bool,
     return at_risk
 
 
-def overrides_lose(before: str, after: str) -> bool:
+def overrides_drop_queueing(before: str, after: str) -> bool:
     """Return whether the overrides set `no_path_retry` anywhere `before`, and nowhere `after`."""
     return _OPTION in before and _OPTION not in after
 
 
-def keeping(main: MainFile, values: Mapping[str, str]) -> MainFile:
+def with_retained_queueing(main: MainFile, values: Mapping[str, str]) -> MainFile:
     """Return the main file with these `no_path_retry` values retained. A LUN without a section does not get one."""
     retained = {wwid: {**main.luns[wwid], _OPTION: value} for wwid, value in values.items() if wwid in main.luns}
     return replace(main, luns={**main.luns, **retained})
 
 
-def refused(names: Mapping[str, str]) -> list[ApplyError]:
+def queued_io_errors(names: Mapping[str, str]) -> list[ApplyError]:
     """Return an error for each map (WWID to name) whose option cannot be retained, because the managed file has no section for it."""
     loses = "waits for a path, and would be lost if multipathd read its files now"
     return [
-        ApplyError(WAITING_IO, f"I/O on the map {name} {loses}", advice(WAITING_IO, MAP=name), wwid=wwid)
+        ApplyError(WAITING_IO, f"I/O on the map {name} {loses}", hint_for(WAITING_IO, MAP=name), wwid=wwid)
         for wwid, name in sorted(names.items())
     ]

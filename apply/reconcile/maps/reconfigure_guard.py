@@ -17,20 +17,20 @@ import msgspec
 
 from apply.cells.apply_outcome import ApplyError
 from apply.multipathd.client import DaemonTimeout
-from apply.multipathd.control import Daemon, ReconfigurePending
-from apply.multipathd.snapshot import PathState, Snapshot
-from apply.multipathd.topology import Live
+from apply.multipathd.control import DaemonControl, ReconfigurePending
+from apply.multipathd.snapshot import MapStates, PathState
+from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
-from apply.reconcile.maps.disabled_queueing import NotQueueing, is_off, must_disable_again, not_queueing, queueing_settings
+from apply.reconcile.maps.disabled_queueing import NotQueueing, is_queueing_off, must_disable_again, queueing_settings, record_not_queueing
 from apply.reconcile.maps.side_effects import side_effects
 from apply.reconcile.maps.sizes import maps_at_risk, sizes_differ
-from apply.reconcile.verify import limited
-from apply.volumes.in_use import InUse
+from apply.reconcile.verify import truncate_errors
+from apply.volumes.in_use import UsageCheck
 from store.codes.host import MAP_AT_RISK
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
 
-KIND = "apply.reconfigure"
+RECONFIGURE_KIND = "apply.reconfigure"
 _KEY = "last"
 RESUME_SECONDS = 300.0
 """How long the record of an interrupted `reconfigure` is trusted. Later, an admin may have changed the maps on purpose."""
@@ -69,7 +69,7 @@ class MapGuard:
     """The guard of one host, whose name is `node`. `clock` returns unix seconds. A simulated host has no `kernel`."""
 
     def __init__(
-        self, daemon: Daemon, records: Records, in_use: InUse, kernel: KernelSizes | None, clock: Callable[[], float], node: str
+        self, daemon: DaemonControl, records: Records, in_use: UsageCheck, kernel: KernelSizes | None, clock: Callable[[], float], node: str
     ) -> None:
         self._daemon = daemon
         self._records = records
@@ -77,7 +77,7 @@ class MapGuard:
         self._kernel = kernel
         self._clock = clock
         self._node = node
-        self._first: tuple[float, Snapshot] | None = None
+        self._first: tuple[float, MapStates] | None = None
         """The time of the first `reconfigure` since the last report, and the maps before it."""
         self._completed = False
         """Whether multipathd became idle after the last `reconfigure` of this process."""
@@ -120,12 +120,12 @@ class MapGuard:
         except PathmeshError:
             return []
         (at, before), self._first = self._first, None
-        return limited(side_effects(attempt, before, after)) if self._is_recent(at) else []
+        return truncate_errors(side_effects(attempt, before, after)) if self._is_recent(at) else []
 
     async def resume(self) -> None:
         """Make the repairs that a crash, a timeout or a delay has prevented. Raises ReconfigurePending or MultipathdError."""
         if (await self._load()).not_queueing:
-            await self._daemon.idle()
+            await self._daemon.wait_idle()
             await self._repeat_disabling()
             await self._store(msgspec.structs.replace(await self._load(), not_queueing={}))
 
@@ -133,27 +133,27 @@ class MapGuard:
         """Return the WWIDs of the maps that the last `reconfigure` rejected. Only another one gives them their settings back."""
         return (await self._load()).rejected
 
-    async def snapshot(self) -> Snapshot:
+    async def snapshot(self) -> MapStates:
         """Return the present state of all maps and paths. Raises MultipathdError."""
-        rounded = await self._daemon.snapshot()
+        rounded = await self._daemon.read_map_states()
         return rounded if self._kernel is None else await asyncio.to_thread(_with_exact_sizes, rounded, self._kernel)
 
-    async def _risks(self, attempt: Attempt, snapshot: Snapshot) -> list[ApplyError]:
+    async def _risks(self, attempt: Attempt, snapshot: MapStates) -> list[ApplyError]:
         errors = []
         for wwid, error in sorted(maps_at_risk(snapshot, self._node).items()):
-            removed = wwid in attempt.ready and not await self._in_use.reason(wwid, snapshot.maps[wwid].name)
+            removed = wwid in attempt.prunable and not await self._in_use.reason(wwid, snapshot.maps[wwid].name)
             if attempt.desired.may_harm:
                 attempt.sacrificed |= {wwid}
             elif not removed:
                 errors.append(error)
-        return limited(errors)
+        return truncate_errors(errors)
 
     async def _repeat_disabling(self) -> None:
         last = await self._load()
         if not last.not_queueing or not self._is_recent(last.at):
             return
-        maps = (await self._daemon.snapshot()).maps
-        changed = {wwid: maps[wwid] for wwid in last.not_queueing if wwid in maps and not is_off(maps[wwid])}
+        maps = (await self._daemon.read_map_states()).maps
+        changed = {wwid: maps[wwid] for wwid in last.not_queueing if wwid in maps and not is_queueing_off(maps[wwid])}
         if not changed:
             return
         settings = queueing_settings(await self._daemon.config(), {wwid: last.not_queueing[wwid].array for wwid in changed})
@@ -163,31 +163,31 @@ class MapGuard:
         remaining = {wwid: entry for wwid, entry in last.not_queueing.items() if wwid not in changed}
         await self._store(msgspec.structs.replace(last, not_queueing=remaining))
 
-    async def _maps_not_queueing(self, snapshot: Snapshot) -> dict[str, NotQueueing]:
-        arrays = {wwid: _array(self._daemon.last, wwid) for wwid, state in snapshot.maps.items() if is_off(state)}
-        return not_queueing(await self._daemon.config(), snapshot.maps, arrays) if arrays else {}
+    async def _maps_not_queueing(self, snapshot: MapStates) -> dict[str, NotQueueing]:
+        arrays = {wwid: _array(self._daemon.last, wwid) for wwid, state in snapshot.maps.items() if is_queueing_off(state)}
+        return record_not_queueing(await self._daemon.config(), snapshot.maps, arrays) if arrays else {}
 
     def _is_recent(self, at: float) -> bool:
         return abs(self._clock() - at) <= RESUME_SECONDS
 
     async def _load(self) -> LastReconfigure:
         try:
-            return msgspec.msgpack.decode((await self._records.load(KIND)).get(_KEY, b"\x80"), type=LastReconfigure)
+            return msgspec.msgpack.decode((await self._records.load(RECONFIGURE_KIND)).get(_KEY, b"\x80"), type=LastReconfigure)
         except msgspec.MsgspecError:
             return LastReconfigure()
 
     async def _store(self, last: LastReconfigure) -> None:
         if last.not_queueing or last.rejected:
-            await self._records.change(KIND, {_KEY: msgspec.msgpack.encode(last, order="deterministic")})
-        elif await self._records.load(KIND):
-            await self._records.change(KIND, {}, [_KEY])
+            await self._records.change(RECONFIGURE_KIND, {_KEY: msgspec.msgpack.encode(last, order="deterministic")})
+        elif await self._records.load(RECONFIGURE_KIND):
+            await self._records.change(RECONFIGURE_KIND, {}, [_KEY])
 
 
-def _array(live: Live | None, wwid: str) -> tuple[str, str]:
+def _array(live: DaemonSnapshot | None, wwid: str) -> tuple[str, str]:
     return live.maps[wwid].device if live is not None and wwid in live.maps else ("", "")
 
 
-def _with_exact_sizes(snapshot: Snapshot, kernel: KernelSizes) -> Snapshot:
+def _with_exact_sizes(snapshot: MapStates, kernel: KernelSizes) -> MapStates:
     """Return the snapshot with the kernel's sizes, and with the paths that multipathd has refused: `reconfigure` finds them again."""
     sizes = kernel.map_sizes({wwid: state.device for wwid, state in snapshot.maps.items()})
     paths = {wwid: dict(snapshot.paths.get(wwid, {})) for wwid in sizes}
@@ -197,4 +197,4 @@ def _with_exact_sizes(snapshot: Snapshot, kernel: KernelSizes) -> Snapshot:
     for devices in paths.values():
         devices.update({device: path._replace(size=kernel.path_size(device) or 0) for device, path in devices.items()})
     maps = {wwid: state._replace(size=sizes[wwid]) if wwid in sizes else state for wwid, state in snapshot.maps.items()}
-    return Snapshot(maps, {**snapshot.paths, **paths})
+    return MapStates(maps, {**snapshot.paths, **paths})

@@ -10,52 +10,54 @@ from typing import NamedTuple
 
 from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
-from apply.memo import ByKey, found_in
+from apply.memo import PerKeyCache, truthy_keys
 from apply.multipathd.client import CommandFailed
-from apply.multipathd.topology import Live
+from apply.multipathd.topology import DaemonSnapshot
 from apply.syntax.same_value import same_value
 from store.codes.host import KEY_REGISTERED
-from store.codes.table import advice
+from store.codes.table import hint_for
 
-Ask = Callable[[str], Awaitable[str]]
+SendCommand = Callable[[str], Awaitable[str]]
 _KEY = "reservation_key"
 _NOT_REGISTERED = frozenset({"0", "unset"})
 
-_keyed: ByKey[Mapping[str, str], bool] = ByKey(lambda options: _KEY in options)
+_has_key_cache: PerKeyCache[Mapping[str, str], bool] = PerKeyCache(lambda options: _KEY in options)
 
 
-class Keys(NamedTuple):
+class ReservationKeys(NamedTuple):
     """The sources of reservation keys in the managed files: the main file, and the `defaults` section of the free-form overrides."""
 
     main: MainFile = MainFile()
     defaults: Mapping[str, str] = MappingProxyType({})
 
-    def of(self, wwid: str) -> str | None:
+    def key_for(self, wwid: str) -> str | None:
         """Return the key of a map, or None if the managed files set none."""
         return self.main.luns.get(wwid, {}).get(_KEY) or self.defaults.get(_KEY) or self.main.defaults.get(_KEY)
 
 
-async def keys_in_use(before: Keys, after: Keys, live: Live, ask: Ask) -> list[ApplyError]:
+async def check_reservation_keys(
+    before: ReservationKeys, after: ReservationKeys, live: DaemonSnapshot, ask: SendCommand
+) -> list[ApplyError]:
     """Return an error for each map whose key would change and that is registered, or whose registration status is unavailable."""
     blocks, defaults = live.luns, live.config.merged("defaults").get(_KEY)
-    errors, keyed = [], _keyed(blocks)
-    for wwid in sorted(live.maps if defaults else filter(live.maps.__contains__, found_in(keyed))):
-        mpath, wanted, present = live.maps[wwid], after.of(wwid), blocks.get(wwid, {}).get(_KEY, defaults)
-        if before.of(wwid) == wanted or not present or same_value(_KEY, wanted or "", present):
+    errors, keyed = [], _has_key_cache(blocks)
+    for wwid in sorted(live.maps if defaults else filter(live.maps.__contains__, truthy_keys(keyed))):
+        mpath, wanted, present = live.maps[wwid], after.key_for(wwid), blocks.get(wwid, {}).get(_KEY, defaults)
+        if before.key_for(wwid) == wanted or not present or same_value(_KEY, wanted or "", present):
             continue
         if "file" in (wanted, present):
-            file_key = await _answer(ask, f"getprkey map {mpath.name}")
+            file_key = await _query(ask, f"getprkey map {mpath.name}")
             wanted, present = (file_key if key == "file" else key for key in (wanted, present))
             if wanted and present and same_value(_KEY, wanted, present):
                 continue
-        if await _answer(ask, f"getprstatus map {mpath.name}") not in _NOT_REGISTERED:
+        if await _query(ask, f"getprstatus map {mpath.name}") not in _NOT_REGISTERED:
             becomes = "none" if wanted is None else "another"
             message = f"the map {mpath.name!r} is registered with its reservation key, which would become {becomes}"
-            errors.append(ApplyError(KEY_REGISTERED, message, advice(KEY_REGISTERED, MAP=mpath.name), wwid=wwid))
+            errors.append(ApplyError(KEY_REGISTERED, message, hint_for(KEY_REGISTERED, MAP=mpath.name), wwid=wwid))
     return errors
 
 
-async def _answer(ask: Ask, command: str) -> str:
+async def _query(ask: SendCommand, command: str) -> str:
     """Return the daemon's one-word reply, or an empty string if the command fails."""
     try:
         return (await ask(command)).strip()

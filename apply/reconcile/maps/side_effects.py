@@ -6,19 +6,19 @@ Path groups are not compared here: `apply.reconcile.maps.tables` repairs them, a
 from collections.abc import Iterator, Mapping
 
 from apply.cells.apply_outcome import ApplyError
-from apply.files.render import OVERRIDES, text_of
-from apply.multipathd.snapshot import MapState, PathState, Snapshot
-from apply.multipathd.topology import QUEUE
+from apply.files.render import OVERRIDES_DROP_IN, rendered_text
+from apply.multipathd.snapshot import MapState, MapStates, PathState
+from apply.multipathd.topology import QUEUE_FEATURE
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.maps.sizes import map_title
-from apply.reconcile.plan import sorted_names
+from apply.reconcile.plan import abbreviate_names
 from store.codes.entry import Code
 from store.codes.host import MAP_CHANGED, MAP_HARMED
 
-Change = tuple[Code, str]
+SideEffect = tuple[Code, str]
 
 
-def side_effects(attempt: Attempt, before: Snapshot, after: Snapshot) -> list[ApplyError]:
+def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[ApplyError]:
     """Return a note for each unrequested difference between the two snapshots."""
     notes = []
     for wwid, old in sorted(before.maps.items()):
@@ -39,11 +39,11 @@ def side_effects(attempt: Attempt, before: Snapshot, after: Snapshot) -> list[Ap
 
 
 def _is_leaving(attempt: Attempt, wwid: str) -> bool:
-    was_configured = wwid in attempt.remembered.owned or wwid in attempt.saved_main.luns
+    was_configured = wwid in attempt.records.owned or wwid in attempt.saved_main.luns
     return was_configured and wwid not in attempt.desired.allow_list
 
 
-def _map_changes(attempt: Attempt, wwid: str, old: MapState, new: MapState) -> Iterator[Change]:
+def _map_changes(attempt: Attempt, wwid: str, old: MapState, new: MapState) -> Iterator[SideEffect]:
     if 0 < new.size < old.size:
         yield MAP_HARMED, f"the map was shrunk from {old.size} to {new.size} bytes"
     elif new.size > old.size > 0:
@@ -57,8 +57,8 @@ def _map_changes(attempt: Attempt, wwid: str, old: MapState, new: MapState) -> I
 
 
 def _edits_queueing(attempt: Attempt, wwid: str) -> bool:
-    texts = [text_of(files.get(OVERRIDES)) for files in (attempt.saved, attempt.desired.rendered.files)]
-    if texts[0] != texts[1] and any(word in text for text in texts for word in ("no_path_retry", QUEUE)):
+    texts = [rendered_text(files.get(OVERRIDES_DROP_IN)) for files in (attempt.saved, attempt.desired.rendered.files)]
+    if texts[0] != texts[1] and any(word in text for text in texts for word in ("no_path_retry", QUEUE_FEATURE)):
         return True
     old, new = attempt.saved_main.options_of(wwid), attempt.desired.rendered.main.options_of(wwid)
     return any(old.get(keyword) != new.get(keyword) for keyword in ("no_path_retry", "features"))
@@ -70,7 +70,7 @@ def _restores_queueing(attempt: Attempt, wwid: str, old: MapState, new: MapState
     return old.queueing != "off" and new.queueing == {"queue": "on", "fail": "off"}.get(wanted or "", f"{wanted} chk")
 
 
-def _queueing_changes(old: MapState, new: MapState) -> Iterator[Change]:
+def _queueing_changes(old: MapState, new: MapState) -> Iterator[SideEffect]:
     """Yield the change of the queueing, unless multipathd made it because retries ran out or paths came or went."""
     counting = old.queueing.endswith(" sec") or new.queueing.endswith(" sec")
     if old.queues and not new.queues:
@@ -85,11 +85,11 @@ def _queueing_changes(old: MapState, new: MapState) -> Iterator[Change]:
         yield MAP_HARMED, f"its queueing changed from `{old.queueing}` to `{new.queueing}`"
 
 
-def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) -> Iterator[Change]:
+def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) -> Iterator[SideEffect]:
     old, new = ({device: path for device, path in paths.items() if path.listed} for paths in (old, new))
     if reinstated := [device for device, path in old.items() if path.marginal and device in new and not new[device].marginal]:
-        yield MAP_CHANGED, f"multipathd no longer treats {sorted_names(reinstated)} as marginal"
+        yield MAP_CHANGED, f"multipathd no longer treats {abbreviate_names(reinstated)} as marginal"
     if lost := old.keys() - new.keys():
-        yield MAP_CHANGED, f"multipathd no longer uses {sorted_names(lost)}"
+        yield MAP_CHANGED, f"multipathd no longer uses {abbreviate_names(lost)}"
     if gained := new.keys() - old.keys():
-        yield MAP_CHANGED, f"multipathd now also uses {sorted_names(gained)}"
+        yield MAP_CHANGED, f"multipathd now also uses {abbreviate_names(gained)}"

@@ -8,8 +8,8 @@ import shlex
 from collections.abc import Iterable, Mapping
 
 from apply.cells.apply_outcome import ApplyError
-from apply.multipathd.snapshot import MapState, PathState, Snapshot
-from apply.reconcile.plan import sorted_names
+from apply.multipathd.snapshot import MapState, MapStates, PathState
+from apply.reconcile.plan import abbreviate_names
 from store.codes.host import MAP_AT_RISK
 
 
@@ -18,7 +18,7 @@ def sizes_differ(paths: Mapping[str, PathState]) -> bool:
     return len({path.size for path in paths.values()} - {0}) > 1
 
 
-def maps_at_risk(snapshot: Snapshot, node: str) -> dict[str, ApplyError]:
+def maps_at_risk(snapshot: MapStates, node: str) -> dict[str, ApplyError]:
     """Return an error for each map that a `reconfigure` would damage, by WWID. `node` is the name of this host, for the hints."""
     errors = {}
     for wwid, state in snapshot.maps.items():
@@ -61,14 +61,14 @@ def _partly_smaller(wwid: str, state: MapState, paths: Mapping[str, PathState], 
 
 
 def _smaller(state: MapState, paths: Mapping[str, PathState]) -> str:
-    return sorted_names(device for device, path in paths.items() if 0 < path.size < state.size)
+    return abbreviate_names(device for device, path in paths.items() if 0 < path.size < state.size)
 
 
 def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:
     largest = max(path.size for path in paths.values())
     stale = [device for device, path in paths.items() if 0 < path.size < largest]
     message = (
-        f"The apply is waiting for {map_title(wwid, state)}: its paths differ in size (old size on {sorted_names(stale)}). "
+        f"The apply is waiting for {map_title(wwid, state)}: its paths differ in size (old size on {abbreviate_names(stale)}). "
         "Applying would remove the map or disable its queueing."
     )
     hint = (

@@ -3,8 +3,8 @@
 import subprocess
 import time
 
-from scripts.benchmarks.support.harness import scratch
-from scripts.benchmarks.support.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import scratch_directory
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import PATHMESH, Cluster, running
 from scripts.cluster.sample import write_luns
 from scripts.cluster.scenario import load_sample
@@ -14,10 +14,10 @@ WARM_UP = 3
 RUNS = 20
 
 
-def measure(quick: bool) -> list[Row]:
+def measure(quick: bool) -> list[ResultRow]:
     """Measure against the sample cluster. `python -c pass` is timed too, to show the interpreter's startup cost."""
     runs = RUNS if not quick else RUNS // 2
-    with scratch() as directory:
+    with scratch_directory() as directory:
         cluster = Cluster(directory, NODES)
         for node in cluster.nodes:
             write_luns(node)
@@ -34,9 +34,9 @@ def measure(quick: bool) -> list[Row]:
                     python_times.append(python_ms)
                     with_file_times.append(_run(with_file))
     return [
-        Row("cli: pathmesh status, whole process", "ms", tuple(status_times), Target(Judged.MEDIAN, 60)),
-        Row("cli: the same, with the socket from a settings file", "ms", tuple(with_file_times)),
-        Row("cli: python -c pass", "ms", tuple(python_times)),
+        ResultRow("cli: pathmesh status, whole process", "ms", tuple(status_times), Target(Statistic.MEDIAN, 60)),
+        ResultRow("cli: the same, with the socket from a settings file", "ms", tuple(with_file_times)),
+        ResultRow("cli: python -c pass", "ms", tuple(python_times)),
     ]
 
 

@@ -9,9 +9,9 @@ from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 
 from scripts.benchmarks.interfaces.status import status_rows
-from scripts.benchmarks.support.harness import PATIENCE_SECONDS, Reply, Wire, rss_mb, say, scratch
-from scripts.benchmarks.support.many_engines import crowd
-from scripts.benchmarks.support.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TimedReply, log_progress, rss_mb, scratch_directory
+from scripts.benchmarks.support.many_engines import run_members
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, Node, free_ports, running, wait_for
 
 LUNS = 1_000
@@ -22,36 +22,36 @@ WARM_UP = 5
 PAUSE_SECONDS = 0.3
 
 
-def measure(quick: bool) -> list[Row]:
+def measure(quick: bool) -> list[ResultRow]:
     """Run the benchmark with 16 nodes and 1,000 LUNs."""
     return _rounds(LUNS, NODES, 20 if quick else 80, WARM_UP)
 
 
-def attempt() -> list[Row]:
+def attempt() -> list[ResultRow]:
     """Run a single round with 3 nodes and 10 LUNs, as a smoke test."""
     return _rounds(10, 3, 1, 0)
 
 
-def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[Row]:
+def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[ResultRow]:
     """Measure one real agent with a simulated host. Each other member reports the same number of LUNs over the network."""
     settings = {"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}}
-    with scratch() as directory:
+    with scratch_directory() as directory:
         cluster = Cluster(directory, 1, settings=settings)
         node = cluster.nodes[0]
-        write_luns(node, luns)
+        write_many_luns(node, luns)
         with running(cluster):
-            allow(node, luns)
-            with others(node, luns, nodes - 1) as change:
-                wire = Wire(node.socket)
-                whole = _whole(wire, luns, nodes)
+            allow_luns(node, luns)
+            with other_members(node, luns, nodes - 1) as change:
+                wire = TimedClient(node.socket)
+                whole = _wait_for_full_matrix(wire, luns, nodes)
                 unchanged, changed, full = [], [], []
                 for number in range(warm_up + rounds):
                     change(number % (nodes - 1), number * 7 % luns)
-                    fresh = _when_moved(wire, whole.etag)
-                    again = wire.ask("GET", "/v1/matrix", headers={"if-none-match": fresh.etag})
+                    fresh = _wait_for_change(wire, whole.etag)
+                    again = wire.request("GET", "/v1/matrix", headers={"if-none-match": fresh.etag})
                     while again.status != 304:
-                        fresh, again = again, wire.ask("GET", "/v1/matrix", headers={"if-none-match": again.etag})
-                    body = wire.ask("GET", "/v1/matrix")
+                        fresh, again = again, wire.request("GET", "/v1/matrix", headers={"if-none-match": again.etag})
+                    body = wire.request("GET", "/v1/matrix")
                     if number >= warm_up:
                         changed.append(fresh.milliseconds)
                         unchanged.append(again.milliseconds)
@@ -63,40 +63,40 @@ def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[Row]:
                 wire.close()
                 status = status_rows(f"status {luns:,} x {nodes}", node, wwid(0), lambda n: change(n % (nodes - 1), n * 11 % luns), rounds)
     return [
-        Row(f"matrix {luns:,} x {nodes}: unchanged since last asked (304)", "ms", tuple(unchanged), Target(Judged.MEDIAN, 0.3)),
-        Row(f"matrix {luns:,} x {nodes}: changed, whole body", "ms", tuple(changed), Target(Judged.MEDIAN, 15), note=note),
-        Row(f"matrix {luns:,} x {nodes}: unchanged, whole body", "ms", tuple(full)),
+        ResultRow(f"matrix {luns:,} x {nodes}: unchanged since last asked (304)", "ms", tuple(unchanged), Target(Statistic.MEDIAN, 0.3)),
+        ResultRow(f"matrix {luns:,} x {nodes}: changed, whole body", "ms", tuple(changed), Target(Statistic.MEDIAN, 15), note=note),
+        ResultRow(f"matrix {luns:,} x {nodes}: unchanged, whole body", "ms", tuple(full)),
         *status,
     ]
 
 
-def _when_moved(wire: Wire, etag: str) -> Reply:
+def _wait_for_change(wire: TimedClient, etag: str) -> TimedReply:
     """Return the first response that is not 304. That request bears the cost of updating the matrix."""
-    end = time.monotonic() + PATIENCE_SECONDS
+    end = time.monotonic() + WAIT_SECONDS
     while time.monotonic() < end:
-        reply = wire.ask("GET", "/v1/matrix", headers={"if-none-match": etag})
+        reply = wire.request("GET", "/v1/matrix", headers={"if-none-match": etag})
         if reply.status == 200:
             return reply
         time.sleep(0.02)
     raise AssertionError("a changed cell did not come to the agent")
 
 
-def _whole(wire: Wire, luns: int, nodes: int) -> Reply:
+def _wait_for_full_matrix(wire: TimedClient, luns: int, nodes: int) -> TimedReply:
     """Wait until the matrix contains all cells of all nodes, and return that response."""
 
-    replies: list[Reply] = []
+    replies: list[TimedReply] = []
 
     def complete() -> bool:
-        replies[:] = [wire.ask("GET", "/v1/matrix")]
+        replies[:] = [wire.request("GET", "/v1/matrix")]
         rows = [row for row in json.loads(replies[0].body)["resources"] if row["kind"] == "multipath.map"]
         cells = sum(cell["state"] == "healthy" for row in rows for cell in row["nodes"].values())
         return len(rows) == luns and cells == luns * nodes
 
-    wait_for("the matrix is complete", complete, PATIENCE_SECONDS, every=1.0)
+    wait_for("the matrix is complete", complete, WAIT_SECONDS, every=1.0)
     return replies[0]
 
 
-def allow(node: Node, luns: int) -> None:
+def allow_luns(node: Node, luns: int) -> None:
     """Allow-list all LUNs in one edit, and wait until they are applied and reported as healthy."""
     sections = [{"type": "wwid", "id": wwid(number), "options": {"alias": f"lun-{number:04}"}} for number in range(luns)]
     sections.append({"type": "multipath", "id": "san", "options": {}})
@@ -104,25 +104,25 @@ def allow(node: Node, luns: int) -> None:
     answer = node.ask("PUT", "/v1/config", {"sections": sections}, if_match=digest)
     if answer.status != 200:
         raise AssertionError(f"the LUNs were refused: {answer.status} {answer.body[:300]!r}")
-    wait_for("the host is in sync", lambda: node.get("/v1/apply")["apply"]["state"] == "in-sync", PATIENCE_SECONDS, every=1.0)
-    wait_for("all LUNs are healthy", lambda: node.get("/v1/nodes/n1")["cells"].get("healthy") == luns, PATIENCE_SECONDS, every=1.0)
-    say(f"{luns} LUNs on the agent's own host")
+    wait_for("the host is in sync", lambda: node.get("/v1/apply")["apply"]["state"] == "in-sync", WAIT_SECONDS, every=1.0)
+    wait_for("all LUNs are healthy", lambda: node.get("/v1/nodes/n1")["cells"].get("healthy") == luns, WAIT_SECONDS, every=1.0)
+    log_progress(f"{luns} LUNs on the agent's own host")
 
 
 @contextlib.contextmanager
-def others(node: Node, luns: int, members: int) -> Iterator[Callable[[int, int], None]]:
+def other_members(node: Node, luns: int, members: int) -> Iterator[Callable[[int, int], None]]:
     """Start other members and wait until they have each other's cells. Yield a function that changes one cell of one member."""
     token_json = node.run("token", "create", "--uses", str(members), "--json").stdout
     listens = [f"tcp://127.0.0.1:{port}" for port in free_ports(members)]
     spawn = multiprocessing.get_context("spawn")
     parent_end, child_end = spawn.Pipe()
-    process = spawn.Process(target=crowd, args=(child_end, json.loads(token_json)["token"], listens, node.name, luns), daemon=True)
+    process = spawn.Process(target=run_members, args=(child_end, json.loads(token_json)["token"], listens, node.name, luns), daemon=True)
     process.start()
     child_end.close()  # The pipe then reports EOF when the child exits.
     try:
         began = time.monotonic()
-        _come_together(parent_end, process)
-        say(f"{members} members hold {luns * (members + 1)} cells after {time.monotonic() - began:.0f} s")
+        _wait_until_ready(parent_end, process)
+        log_progress(f"{members} members hold {luns * (members + 1)} cells after {time.monotonic() - began:.0f} s")
         yield lambda member, index: parent_end.send((member, index))
         parent_end.send(None)
         process.join(10)
@@ -132,12 +132,12 @@ def others(node: Node, luns: int, members: int) -> Iterator[Callable[[int, int],
             process.join(10)
 
 
-def _come_together(pipe: Connection, process: BaseProcess) -> None:
+def _wait_until_ready(pipe: Connection, process: BaseProcess) -> None:
     """Wait until the other members are ready, for as long as they make progress."""
     progress: int | str = 0
     while progress != "ready":
-        if not pipe.poll(PATIENCE_SECONDS):
-            raise AssertionError(f"the other members do not come together: for {PATIENCE_SECONDS:.0f} s they have held {progress} cells")
+        if not pipe.poll(WAIT_SECONDS):
+            raise AssertionError(f"the other members do not come together: for {WAIT_SECONDS:.0f} s they have held {progress} cells")
         try:
             progress = pipe.recv()
         except EOFError:
@@ -150,7 +150,7 @@ def wwid(number: int) -> str:
     return f"3600140500000000d{number:016x}"
 
 
-def write_luns(node: Node, luns: int) -> None:
+def write_many_luns(node: Node, luns: int) -> None:
     """Write the LUN file of the agent's host, with two paths per LUN."""
     lines = []
     for number in range(luns):

@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from scripts.benchmarks.support.harness import PATIENCE_SECONDS, Reply, Traces, Wire
-from scripts.benchmarks.support.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TimedReply, TraceReader
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Node, wait_for
 
 POLLERS = 30
@@ -19,19 +19,19 @@ QUIET_MS = 1_000
 PROBE_SECONDS = 0.001
 
 
-def status_rows(title: str, node: Node, lun: str, change: Callable[[int], None], rounds: int) -> list[Row]:
+def status_rows(title: str, node: Node, lun: str, change: Callable[[int], None], rounds: int) -> list[ResultRow]:
     """Return the result rows. `change(number)` changes one cell of another node, and `lun` is a configured WWID."""
-    traces = Traces([node])
-    with contextlib.closing(Wire(node.socket)) as wire:
+    traces = TraceReader([node])
+    with contextlib.closing(TimedClient(node.socket)) as wire:
 
-        def after_change(number: int) -> Reply:
+        def after_change(number: int) -> TimedReply:
             time.sleep(PAUSE_SECONDS)
-            traces.grown()
+            traces.read_new()
             change(number)
-            wait_for("the changed cell has come", lambda: traces.grown()[node.name], PATIENCE_SECONDS, every=0.01)
-            return _answered(wire.ask("GET", "/v1/status"))
+            wait_for("the changed cell has come", lambda: traces.read_new()[node.name], WAIT_SECONDS, every=0.01)
+            return _require_ok(wire.request("GET", "/v1/status"))
 
-        first = _answered(wire.ask("GET", "/v1/status"))
+        first = _require_ok(wire.request("GET", "/v1/status"))
         changed = tuple(after_change(number).milliseconds for number in range(rounds))
         stalls: list[float] = []
         with _clients(node.socket, "/healthz", 1, PROBE_SECONDS) as polling:
@@ -50,19 +50,19 @@ def status_rows(title: str, node: Node, lun: str, change: Callable[[int], None],
     note = f"{len(first.body) / 1e6:.1f} MB of JSON; the very first took {first.milliseconds:.0f} ms"
     waited = f"the limit is a write without them; a client waited {max(waits):.0f} ms at most"
     return [
-        Row(f"{title}: one cell changed", "ms", changed, Target(Judged.MEDIAN, 20), note=note),
-        Row(f"{title}: the loop stands still", "ms", tuple(stalls), Target(Judged.WORST, 20)),
-        Row(f"{title}: a write while {POLLERS} poll", "ms", tuple(polled), Target(Judged.RATIO, 3), tuple(alone), waited),
+        ResultRow(f"{title}: one cell changed", "ms", changed, Target(Statistic.MEDIAN, 20), note=note),
+        ResultRow(f"{title}: the loop stands still", "ms", tuple(stalls), Target(Statistic.WORST, 20)),
+        ResultRow(f"{title}: a write while {POLLERS} poll", "ms", tuple(polled), Target(Statistic.RATIO, 3), tuple(alone), waited),
     ]
 
 
-def _write(wire: Wire, lun: str, comment: str) -> float:
-    digest = wire.ask("GET", "/readyz").etag
+def _write(wire: TimedClient, lun: str, comment: str) -> float:
+    digest = wire.request("GET", "/readyz").etag
     edit = {"changes": [{"key": f"wwid/{lun}", "set": {"comment": comment}}]}
-    return _answered(wire.ask("POST", "/v1/config/edits", edit, {"if-match": digest})).milliseconds
+    return _require_ok(wire.request("POST", "/v1/config/edits", edit, {"if-match": digest})).milliseconds
 
 
-def _answered(reply: Reply) -> Reply:
+def _require_ok(reply: TimedReply) -> TimedReply:
     if reply.status != 200:
         raise AssertionError(f"a request was refused: {reply.status} {reply.body[:300]!r}")
     return reply
@@ -78,7 +78,7 @@ def _clients(
     """
     spawn = multiprocessing.get_context("spawn")
     parent_end, child_end = spawn.Pipe()
-    process = spawn.Process(target=_ask_when_told, args=(child_end, socket, path, count, pause), daemon=True)
+    process = spawn.Process(target=_run_clients, args=(child_end, socket, path, count, pause), daemon=True)
     process.start()
     child_end.close()  # The pipe then reports EOF when the child exits.
 
@@ -97,17 +97,17 @@ def _clients(
         process.join(10)
 
 
-def _ask_when_told(pipe: Connection, socket: Path, path: str, count: int, pause: float) -> None:
+def _run_clients(pipe: Connection, socket: Path, path: str, count: int, pause: float) -> None:
     """Run the clients. Signal once each has received a response, and finally send the highest latency."""
-    wires, end, served = [Wire(socket) for _ in range(count)], threading.Event(), threading.Semaphore(0)
+    wires, end, served = [TimedClient(socket) for _ in range(count)], threading.Event(), threading.Semaphore(0)
 
-    def ask(wire: Wire) -> float:
+    def ask(wire: TimedClient) -> float:
         try:
-            slowest = _answered(wire.ask("GET", path)).milliseconds
+            slowest = _require_ok(wire.request("GET", path)).milliseconds
         finally:
             served.release()
         while not end.wait(pause):
-            slowest = max(slowest, _answered(wire.ask("GET", path)).milliseconds)
+            slowest = max(slowest, _require_ok(wire.request("GET", path)).milliseconds)
         return slowest
 
     with ThreadPoolExecutor(count) as pool:

@@ -13,25 +13,25 @@ from typing import Any
 
 from playwright.sync_api import Browser, Page, Route, sync_playwright
 
-from scripts.benchmarks.interfaces.matrix import NEVER_MS, allow, others, write_luns, wwid
-from scripts.benchmarks.support.fake_members import plant
-from scripts.benchmarks.support.harness import Traces, say, scratch
-from scripts.benchmarks.support.table import Judged, Row, Target
+from scripts.benchmarks.interfaces.matrix import NEVER_MS, allow_luns, other_members, write_many_luns, wwid
+from scripts.benchmarks.support.fake_members import add_fake_members
+from scripts.benchmarks.support.harness import TraceReader, log_progress, scratch_directory
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
 ARGUMENTS = ("--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking")
 FRAME_MS = 1000 / 60
-CELLS_A_ROW = 5
+CELLS_PER_ROW = 5
 PAUSE_SECONDS = 0.4
 WINDOW_SECONDS = 1.0
 """The time allowed for the browser to finish setting up a new window."""
-VIEW = {"width": 1440, "height": 900}
+VIEWPORT = {"width": 1440, "height": 900}
 
 MARKS = "() => performance.getEntriesByType('mark').map(({name, startTime, detail}) => ({name, at: startTime, detail}))"
 ORIGIN = "() => performance.timeOrigin"
 MEASURES = "() => performance.getEntriesByName('matrix-update').map(({duration}) => duration)"
 CLEAR = "() => { performance.clearMarks(); performance.clearMeasures(); }"
-SCROLL = """async () => {
+SCROLL_TO_END = """async () => {
   const grid = document.querySelector(".grid");
   const times = [];
   let last = await new Promise(requestAnimationFrame);
@@ -45,7 +45,7 @@ SCROLL = """async () => {
 }"""
 
 
-def measure(quick: bool) -> list[Row]:
+def measure(quick: bool) -> list[ResultRow]:
     """Measure a real agent's page with cells from simulated members: 200 LUNs on 16 nodes, and 1,000 LUNs on 32 nodes."""
     with chromium() as browser:
         return [*_small(browser, 15 if quick else 60, 5 if quick else 15), *_large(browser, 3 if quick else 8)]
@@ -65,21 +65,21 @@ def chromium() -> Iterator[Browser]:
 
 
 @contextlib.contextmanager
-def reported(luns: int, nodes: int) -> Iterator[tuple[Node, Callable[[int, int], None]]]:
+def agent_with_peers(luns: int, nodes: int) -> Iterator[tuple[Node, Callable[[int, int], None]]]:
     """Yield an agent that receives other members' health over the network, and a function that changes one of their cells."""
-    with scratch() as directory:
+    with scratch_directory() as directory:
         cluster = Cluster(directory, 1, web=True, settings={"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}})
         node = cluster.nodes[0]
-        write_luns(node, luns)
+        write_many_luns(node, luns)
         with running(cluster):
-            allow(node, luns)
-            with others(node, luns, nodes - 1) as change:
+            allow_luns(node, luns)
+            with other_members(node, luns, nodes - 1) as change:
                 yield node, change
 
 
-def _small(browser: Browser, rounds: int, loads: int) -> list[Row]:
+def _small(browser: Browser, rounds: int, loads: int) -> list[ResultRow]:
     luns, nodes = 200, 16
-    with reported(luns, nodes) as (node, change):
+    with agent_with_peers(luns, nodes) as (node, change):
         first = _first_paints(browser, node, luns, loads)
         rested = _first_paints(browser, node, luns, loads // 2, WINDOW_SECONDS)
         page = open_page(browser, node, luns)
@@ -87,42 +87,42 @@ def _small(browser: Browser, rounds: int, loads: int) -> list[Row]:
         bursts = _bursts(page, change, rounds)
         page.context.close()
     return [
-        Row("web 200 x 16: a cell changed, from the agent's store to the frame", "ms", latencies, Target(Judged.MEDIAN, 150)),
-        Row("web 200 x 16: first paint", "ms", first, Target(Judged.MEDIAN, 300)),
-        Row("web 200 x 16: first paint in a window that was open before", "ms", rested),
-        Row("web 200 x 16: the frame in which 1,000 cells change", "ms", bursts, Target(Judged.MEDIAN, round(FRAME_MS, 1))),
+        ResultRow("web 200 x 16: a cell changed, from the agent's store to the frame", "ms", latencies, Target(Statistic.MEDIAN, 150)),
+        ResultRow("web 200 x 16: first paint", "ms", first, Target(Statistic.MEDIAN, 300)),
+        ResultRow("web 200 x 16: first paint in a window that was open before", "ms", rested),
+        ResultRow("web 200 x 16: the frame in which 1,000 cells change", "ms", bursts, Target(Statistic.MEDIAN, round(FRAME_MS, 1))),
     ]
 
 
-def _large(browser: Browser, loads: int) -> list[Row]:
+def _large(browser: Browser, loads: int) -> list[ResultRow]:
     """Measure a large cluster whose other members exist only as stored health in the agent's database."""
     luns, nodes = 1000, 32
-    with scratch() as directory:
+    with scratch_directory() as directory:
         cluster = Cluster(directory, 1, web=True, settings={"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}})
         node = cluster.nodes[0]
-        write_luns(node, luns)
+        write_many_luns(node, luns)
         try:
             node.run("init")
-            plant(node, nodes - 1, [wwid(number) for number in range(luns)])
+            add_fake_members(node, nodes - 1, [wwid(number) for number in range(luns)])
             node.start_host()
             node.start_agent()
-            allow(node, luns)
+            allow_luns(node, luns)
             cold, *warm = _first_paints(browser, node, luns, loads + 1)
             page = open_page(browser, node, luns)
-            frames = page.evaluate(SCROLL)
+            frames = page.evaluate(SCROLL_TO_END)
             page.context.close()
         finally:
             cluster.stop()
     return [
-        Row("web 1,000 x 32: first paint", "ms", tuple(warm), Target(Judged.MEDIAN, 1000)),
-        Row("web 1,000 x 32: first paint after the agent's start", "ms", (cold,)),
-        Row("web 1,000 x 32: a frame while scrolling 14,400 pixels a second", "ms", tuple(frames)),
+        ResultRow("web 1,000 x 32: first paint", "ms", tuple(warm), Target(Statistic.MEDIAN, 1000)),
+        ResultRow("web 1,000 x 32: first paint after the agent's start", "ms", (cold,)),
+        ResultRow("web 1,000 x 32: a frame while scrolling 14,400 pixels a second", "ms", tuple(frames)),
     ]
 
 
 def open_page(browser: Browser, node: Node, luns: int) -> Page:
     """Return a page that is logged in and has loaded its rows."""
-    context = browser.new_context(viewport=VIEW)
+    context = browser.new_context(viewport=VIEWPORT)
     page = context.new_page()
     page.goto(str(node.ask("POST", "/v1/web/links").json["url"]))
     page.wait_for_selector("#connection[data-state=live]")
@@ -137,7 +137,7 @@ def _first_paints(browser: Browser, node: Node, luns: int, loads: int, rest: flo
     page.context.close()
     times = []
     for _ in range(loads):
-        context = browser.new_context(viewport=VIEW)
+        context = browser.new_context(viewport=VIEWPORT)
         context.add_cookies(cookies)  # type: ignore[arg-type]
         page = context.new_page()
         time.sleep(rest)
@@ -153,21 +153,23 @@ def _mark(page: Page, name: str) -> Any:
 
 def _changes(page: Page, node: Node, change: Callable[[int, int], None], rounds: int, members: int, luns: int) -> tuple[float, ...]:
     """Change one visible cell at a time, and return the latencies from the agent's trace entry to the painted frame."""
-    traces = Traces([node])
+    traces = TraceReader([node])
     shift = time.time_ns() - time.monotonic_ns()
     origin = float(page.evaluate(ORIGIN))
     latencies: list[float] = []
     for number in range(rounds):
-        traces.grown()
+        traces.read_new()
         page.evaluate(CLEAR)
         change(number % members, number * 7 % luns)
         painted = _mark(page, "matrix-painted")
-        entries = [ns for kind, name, ns in traces.grown()[node.name] if kind == "health" and name.startswith(f"m{number % members + 1}:")]
+        entries = [
+            ns for kind, name, ns in traces.read_new()[node.name] if kind == "health" and name.startswith(f"m{number % members + 1}:")
+        ]
         if not entries:
             continue  # Another member's change arrived in between.
         latencies.append(origin + painted["at"] - (entries[0] + shift) / 1e6)
         time.sleep(PAUSE_SECONDS)
-    say(f"web: {len(latencies)} of {rounds} changes timed, median {median(latencies):.0f} ms")
+    log_progress(f"web: {len(latencies)} of {rounds} changes timed, median {median(latencies):.0f} ms")
     return tuple(latencies)
 
 
@@ -176,12 +178,12 @@ def _bursts(page: Page, change: Callable[[int, int], None], rounds: int) -> tupl
     degraded = False
 
     def altered(route: Route) -> None:
-        answer = route.fetch()
+        answer = route.on_fetch()
         body = answer.json()
-        whole = route.fetch(url=route.request.url.partition("&changed_since")[0]).json()
+        whole = route.on_fetch(url=route.request.url.partition("&changed_since")[0]).json()
         body["resources"] = [row for row in whole["resources"] if row["kind"] == "multipath.map"]
         for row in body["resources"]:
-            for name in list(row["cells"])[:CELLS_A_ROW]:
+            for name in list(row["cells"])[:CELLS_PER_ROW]:
                 row["cells"][name] = ["degraded", 1, 2, ["path-failed"]] if degraded else ["healthy", 2, 2]
         route.fulfill(response=answer, json=body)
 

@@ -13,14 +13,14 @@ from statistics import median
 
 from playwright.sync_api import CDPSession, Page
 
-from scripts.benchmarks.interfaces.web import chromium, open_page, reported
-from scripts.benchmarks.support.table import Judged, Row, Target
+from scripts.benchmarks.interfaces.web import agent_with_peers, chromium, open_page
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 
-CELLS_A_SECOND = 30
+CELLS_PER_SECOND = 30
 ROUND_SECONDS = 3
 SETTLE_MS = 1500
 SAMPLES = 10
-SCROLL = """async (milliseconds) => {
+SCROLL_UP_AND_DOWN = """async (milliseconds) => {
   const grid = document.querySelector(".grid");
   let frames = 0;
   for (const end = performance.now() + milliseconds; performance.now() < end; frames++) {
@@ -31,17 +31,17 @@ SCROLL = """async (milliseconds) => {
   return frames;
 }"""
 """A script that scrolls one row per frame, up and down over the first screens, which contain the changing rows."""
-SHOWN = "() => performance.getEntriesByName('matrix-received').at(-1)?.detail"
+LAST_RECEIVED = "() => performance.getEntriesByName('matrix-received').at(-1)?.detail"
 
 
-def measure(quick: bool) -> list[Row]:
+def measure(quick: bool) -> list[ResultRow]:
     """Run the benchmark with 1,000 LUNs on 16 nodes."""
     luns, nodes = 1000, 16
-    with chromium() as browser, reported(luns, nodes) as (node, change):
+    with chromium() as browser, agent_with_peers(luns, nodes) as (node, change):
         return _rows(open_page(browser, node, luns), change, luns, nodes, quick)
 
 
-def _rows(page: Page, change: Callable[[int, int], None], luns: int, nodes: int, quick: bool) -> list[Row]:
+def _rows(page: Page, change: Callable[[int, int], None], luns: int, nodes: int, quick: bool) -> list[ResultRow]:
     """Return the result rows for an open page. `change(member, lun)` toggles one cell."""
     session = page.context.new_cdp_session(page)
     session.send("Performance.enable")
@@ -66,14 +66,16 @@ def _rows(page: Page, change: Callable[[int, int], None], luns: int, nodes: int,
             page.wait_for_timeout(1000 * seconds / SAMPLES)
             after = _metrics(session)
             resting.append(1000 * (after["ThreadTime"] - before["ThreadTime"]) / (after["Timestamp"] - before["Timestamp"]))
-            heap.append(_held_mb(session))
-    name = f"web {luns:,} x {nodes}, {CELLS_A_SECOND} cells a second"
+            heap.append(_heap_mb(session))
+    name = f"web {luns:,} x {nodes}, {CELLS_PER_SECOND} cells a second"
     first, last = tuple(heap[:3]), tuple(heap[-3:])
     grown = f"the limit is the same at the beginning; {median(last) - median(first):+.2f} MB"
     return [
-        Row(f"{name}: CPU of a scrolling frame", "ms", tuple(busy), Target(Judged.RATIO, 1.2), tuple(calm), "the limit has no changes"),
-        Row(f"{name}: CPU a second at rest", "ms", tuple(resting)),
-        Row(f"{name}: the tab's heaps after {seconds} s", "MB", last, Target(Judged.RATIO, 1.1), first, grown),
+        ResultRow(
+            f"{name}: CPU of a scrolling frame", "ms", tuple(busy), Target(Statistic.RATIO, 1.2), tuple(calm), "the limit has no changes"
+        ),
+        ResultRow(f"{name}: CPU a second at rest", "ms", tuple(resting)),
+        ResultRow(f"{name}: the tab's heaps after {seconds} s", "MB", last, Target(Statistic.RATIO, 1.1), first, grown),
     ]
 
 
@@ -83,12 +85,12 @@ def _changing(page: Page, step: Callable[[], None]) -> Iterator[None]:
     done = threading.Event()
 
     def run() -> None:
-        for due in itertools.count(time.monotonic(), 1 / CELLS_A_SECOND):
+        for due in itertools.count(time.monotonic(), 1 / CELLS_PER_SECOND):
             if done.wait(due - time.monotonic()):
                 return
             step()
 
-    shown = page.evaluate(SHOWN)
+    shown = page.evaluate(LAST_RECEIVED)
     thread = threading.Thread(target=run, daemon=True)
     thread.start()
     try:
@@ -96,7 +98,7 @@ def _changing(page: Page, step: Callable[[], None]) -> Iterator[None]:
     finally:
         done.set()
         thread.join()
-    assert page.evaluate(SHOWN) != shown, "no change came to the page"
+    assert page.evaluate(LAST_RECEIVED) != shown, "no change came to the page"
 
 
 def _metrics(session: CDPSession) -> dict[str, float]:
@@ -105,11 +107,11 @@ def _metrics(session: CDPSession) -> dict[str, float]:
 
 def _frame_ms(page: Page, session: CDPSession) -> float:
     before = _metrics(session)["ThreadTime"]
-    frames = int(page.evaluate(SCROLL, 1000 * ROUND_SECONDS))
+    frames = int(page.evaluate(SCROLL_UP_AND_DOWN, 1000 * ROUND_SECONDS))
     return 1000 * (_metrics(session)["ThreadTime"] - before) / frames
 
 
-def _held_mb(session: CDPSession) -> float:
+def _heap_mb(session: CDPSession) -> float:
     """Return the MB used by scripts and DOM elements after garbage collection."""
     session.send("HeapProfiler.collectGarbage")
     usage = session.send("Runtime.getHeapUsage")

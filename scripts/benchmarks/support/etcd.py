@@ -11,7 +11,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 
-from scripts.benchmarks.support.harness import PATIENCE_SECONDS, scratch
+from scripts.benchmarks.support.harness import WAIT_SECONDS, scratch_directory
 from scripts.cluster.nodes import free_ports, wait_for
 
 _MARK = base64.b64encode(b"mark").decode()
@@ -41,7 +41,7 @@ class Etcd:
         waiting, began = set(self._watches), time.monotonic_ns()
         client.request("POST", "/v3/kv/txn", body)
         while waiting:
-            ready = select.select(waiting, [], [], PATIENCE_SECONDS)[0]
+            ready = select.select(waiting, [], [], WAIT_SECONDS)[0]
             if not ready:
                 raise AssertionError(f"{len(waiting)} members of etcd told of no put")
             waiting.difference_update(ready)
@@ -61,7 +61,7 @@ def etcd_cluster(count: int) -> Iterator[Etcd | None]:
         return
     ports = free_ports(2 * count)
     urls = [f"http://127.0.0.1:{port}" for port in ports]
-    with scratch() as directory, contextlib.ExitStack() as stack:
+    with scratch_directory() as directory, contextlib.ExitStack() as stack:
         for n in range(count):
             options = {
                 "name": f"e{n}",
@@ -74,12 +74,12 @@ def etcd_cluster(count: int) -> Iterator[Etcd | None]:
             stack.callback(
                 stack.enter_context(subprocess.Popen(command, env={}, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)).kill
             )
-        wait_for("etcd is healthy", lambda: all(map(_healthy, ports[:count])), PATIENCE_SECONDS)
+        wait_for("etcd is healthy", lambda: all(map(_healthy, ports[:count])), WAIT_SECONDS)
         yield Etcd(ports[:count], stack)
 
 
 def _connection(port: int) -> contextlib.closing[http.client.HTTPConnection]:
-    return contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_SECONDS))
+    return contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_SECONDS))
 
 
 def _healthy(port: int) -> bool:

@@ -4,26 +4,26 @@ import asyncio
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from agent.settings.file import load
+from agent.settings.file import load_settings
 from apply.cells.multipath_map import ListedPath, MapDetail, PathCounts
 from apply.host.path_identity import PathIdentity, PathKind
 from gossip.runner import boottime_ms
 from scripts.cluster.nodes import Node
-from scripts.cluster.seed_database import planting
+from scripts.cluster.seed_database import seed_database
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.storage_format import encode_stream
 from store.health.streams import OwnStream
 from store.replica.auth.members import Role
 
 
-def plant(node: Node, count: int, wwids: list[str]) -> None:
+def add_fake_members(node: Node, count: int, wwids: list[str]) -> None:
     """Register `count` members on a node that was initialized but never started. Each has a healthy two-path map per WWID."""
     with ThreadPoolExecutor(1) as thread:  # The caller's thread may already run an event loop.
-        thread.submit(lambda: asyncio.run(_plant(node, count, wwids))).result()
+        thread.submit(lambda: asyncio.run(_add_fake_members(node, count, wwids))).result()
 
 
-async def _plant(node: Node, count: int, wwids: list[str]) -> None:
-    async with planting(load(node.directory / "pathmesh.toml"), time.time()) as seeder:
+async def _add_fake_members(node: Node, count: int, wwids: list[str]) -> None:
+    async with seed_database(load_settings(node.directory / "pathmesh.toml"), time.time()) as seeder:
         streams: dict[str, bytes] = {}
         for number in range(1, count + 1):
             name = f"m{number}"
@@ -49,4 +49,4 @@ def _cell(member: int, wwid: str) -> Cell:
         path_list=[ListedPath(path, "active", 1, "ready", "active", "running") for path in paths],
         baseline=paths,
     )
-    return Cell(MULTIPATH_MAP, wwid, "healthy", (), detail.told(), {}, time.time())
+    return Cell(MULTIPATH_MAP, wwid, "healthy", (), detail.to_plain(), {}, time.time())

@@ -17,19 +17,19 @@ from typing import Any
 
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
-PATIENCE_SECONDS = 120.0
+WAIT_SECONDS = 120.0
 """The timeout of all waits. It is generous so that other load on the machine does not abort a measurement."""
-Entry = tuple[str, str, int]
+BenchTraceEntry = tuple[str, str, int]
 """One entry of a node's trace: kind, name and CLOCK_MONOTONIC time in nanoseconds."""
 
 
-def say(text: str) -> None:
+def log_progress(text: str) -> None:
     """Print a progress message to stderr."""
     print(f"bench: {text}", file=sys.stderr, flush=True)
 
 
 @contextlib.contextmanager
-def scratch() -> Iterator[Path]:
+def scratch_directory() -> Iterator[Path]:
     """Yield a temporary directory and remove it afterwards. The path is short because Unix socket paths are limited to 107 bytes."""
     directory = Path(tempfile.mkdtemp(prefix="pathmesh-bench-"))
     try:
@@ -39,10 +39,10 @@ def scratch() -> Iterator[Path]:
 
 
 @contextlib.contextmanager
-def hostless(count: int, *, relayed: bool = False) -> Iterator[Cluster]:
+def hostless_cluster(count: int, *, relayed: bool = False) -> Iterator[Cluster]:
     """Yield a running cluster of agents that have no multipathd and use the default intervals."""
     own = {"multipath": {"poll_interval_ms": 10_000, "debounce_ms": 2_000}}
-    with scratch() as directory, running(Cluster(directory, count, relayed=relayed, settings=own), hosts=False) as cluster:
+    with scratch_directory() as directory, running(Cluster(directory, count, relayed=relayed, settings=own), hosts=False) as cluster:
         yield cluster
 
 
@@ -50,7 +50,7 @@ def hostless(count: int, *, relayed: bool = False) -> Iterator[Cluster]:
 
 
 @dataclass(frozen=True, slots=True)
-class Reply:
+class TimedReply:
     """An HTTP response, with the times at which the request was sent and the last byte was read (CLOCK_MONOTONIC nanoseconds)."""
 
     status: int
@@ -64,7 +64,7 @@ class Reply:
         return (self.ended_ns - self.began_ns) / 1e6
 
 
-class Wire:
+class TimedClient:
     """A persistent HTTP connection to a node's local socket, opened by the first request.
 
     Each request is a single `sendall`, to minimize client overhead. Send a request before timing starts, because connecting takes time too.
@@ -75,7 +75,7 @@ class Wire:
         self._socket: socket.socket | None = None
         self._buffer = bytearray(1 << 20)
 
-    def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Reply:
+    def request(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> TimedReply:
         """Send one request and return the response. The request is encoded before the clock starts."""
         data = json.dumps(body).encode() if body is not None else b""
         lines = [f"{method} {path} HTTP/1.1", "host: localhost", *(f"{k}: {v}" for k, v in (headers or {}).items())]
@@ -99,12 +99,12 @@ class Wire:
                 if not separator:
                     chunks, head = [head], b""
                     continue
-                chunks, length = [], _length(head)
+                chunks, length = [], _content_length(head)
             chunks.append(chunk)
             received += len(chunk)
         ended = time.monotonic_ns()
         fields = dict(line.split(": ", 1) for line in head.decode().lower().split("\r\n")[1:])
-        return Reply(int(head[9:12]), fields.get("etag", ""), b"".join(chunks), began, ended)
+        return TimedReply(int(head[9:12]), fields.get("etag", ""), b"".join(chunks), began, ended)
 
     def close(self) -> None:
         if self._socket is not None:
@@ -113,35 +113,35 @@ class Wire:
 
     def _connected(self) -> socket.socket:
         """Return the connection, reconnecting if the agent has closed it. The agent closes connections that are idle for a minute."""
-        if self._socket is not None and _ended(self._socket):
+        if self._socket is not None and _is_closed(self._socket):
             self.close()
         if self._socket is None:
             self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-            self._socket.settimeout(PATIENCE_SECONDS)
+            self._socket.settimeout(WAIT_SECONDS)
             self._socket.connect(str(self._path))
         return self._socket
 
 
-def _ended(connection: socket.socket) -> bool:
+def _is_closed(connection: socket.socket) -> bool:
     """Return whether the peer has closed the connection. Between requests, only EOF can make the socket readable."""
     return bool(select.select([connection], [], [], 0)[0])
 
 
-def _length(head: bytes) -> int:
+def _content_length(head: bytes) -> int:
     for line in head.split(b"\r\n"):
         if line[:15].lower() == b"content-length:":
             return int(line[15:])
     return 0
 
 
-class Traces:
+class TraceReader:
     """An incremental reader of the nodes' traces. Use it only between measurements."""
 
     def __init__(self, nodes: list[Node]) -> None:
         self._nodes = nodes
         self._cursors = dict.fromkeys((n.name for n in nodes), 0)
 
-    def grown(self) -> dict[str, list[Entry]]:
+    def read_new(self) -> dict[str, list[BenchTraceEntry]]:
         """Return the new entries of each node, oldest first."""
         new_entries = {}
         for node in self._nodes:
@@ -151,32 +151,32 @@ class Traces:
             new_entries[node.name] = [(e["what"], e["name"], e["monotonic_ns"]) for e in entries]
         return new_entries
 
-    def wait_quiet(self, milliseconds: int) -> dict[str, list[Entry]]:
+    def wait_quiet(self, milliseconds: int) -> dict[str, list[BenchTraceEntry]]:
         """Wait until no trace has grown for `milliseconds`, and return the entries read until then."""
-        collected: dict[str, list[Entry]] = {node.name: [] for node in self._nodes}
+        collected: dict[str, list[BenchTraceEntry]] = {node.name: [] for node in self._nodes}
 
         def quiet() -> bool:
             self._add(collected)
             time.sleep(milliseconds / 1000)
             return not self._add(collected)
 
-        wait_for("the cluster is quiet", quiet, PATIENCE_SECONDS, every=0)
+        wait_for("the cluster is quiet", quiet, WAIT_SECONDS, every=0)
         return collected
 
     def wait_stamps(self, what: str, name: str) -> dict[str, int]:
         """Wait until all nodes have traced the entry, and return each node's timestamp in nanoseconds."""
-        collected: dict[str, list[Entry]] = {node.name: [] for node in self._nodes}
+        collected: dict[str, list[BenchTraceEntry]] = {node.name: [] for node in self._nodes}
 
         def stamps() -> dict[str, int]:
             self._add(collected)
             return {node: at for node, entries in collected.items() for kind, entry, at in entries if (kind, entry) == (what, name)}
 
-        wait_for(f"{what} {name} is on all nodes", lambda: len(stamps()) == len(collected), PATIENCE_SECONDS)
+        wait_for(f"{what} {name} is on all nodes", lambda: len(stamps()) == len(collected), WAIT_SECONDS)
         return stamps()
 
-    def _add(self, collected: dict[str, list[Entry]]) -> bool:
+    def _add(self, collected: dict[str, list[BenchTraceEntry]]) -> bool:
         """Append the new entries to the given lists, and return whether there were any."""
-        new_entries = self.grown()
+        new_entries = self.read_new()
         for node, entries in new_entries.items():
             collected[node] += entries
         return any(new_entries.values())

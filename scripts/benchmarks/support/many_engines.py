@@ -12,13 +12,14 @@ from typing import Any
 
 import msgspec
 
-from agent.statedir.bootstrap import advertised
+from agent.statedir.bootstrap import advertised_endpoint
 from gossip.engine import Engine
-from gossip.join.client import request_join, request_of
+from gossip.join.client import build_join_request, request_join
 from gossip.join.tokens import JoinToken
 from gossip.runner import Runner, boottime_ms
-from gossip.state import Identity
-from gossip.wire.keys import NodeKeys, verify
+from gossip.state import EngineIdentity
+from gossip.wire.ed25519 import verify_signature
+from gossip.wire.keys import NodeKeys
 from gossip.wire.transport import TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from store.health.cells import MULTIPATH_MAP, Cell
@@ -28,10 +29,10 @@ from store.replica.edits import SignedEdit
 from store.replica.replica import Replica
 
 JOIN_SECONDS = 120.0
-TELL_SECONDS = 1.0
+PROGRESS_SECONDS = 1.0
 
 
-class Memory:
+class NullEditLog:
     """An edit log that stores nothing, for a member that is never restarted."""
 
     async def commit_edits(self, batch: Iterable[SignedEdit]) -> int:
@@ -39,7 +40,7 @@ class Memory:
 
 
 @dataclass
-class CrowdMember:
+class EngineMember:
     """One member and the cells that it reports."""
 
     runner: Runner
@@ -62,30 +63,30 @@ class CrowdMember:
         self.runner.observe(self.cells)
 
 
-def crowd(pipe: Connection, token: str, listens: list[str], pattern: str, maps: int) -> None:
+def run_members(pipe: Connection, token: str, listens: list[str], pattern: str, maps: int) -> None:
     """Run members named `m1`, `m2`, …, each reporting a copy of the maps of the node `pattern`, once that node reports `maps` maps.
 
     The process sends the members' total cell count whenever it grows, and "ready" once all members have each other's cells. After
     that, each received (member, index) pair changes one cell, and None stops the process.
     """
     try:
-        asyncio.run(_crowd(pipe, JoinToken.parse(token), listens, pattern, maps))
+        asyncio.run(_run_members(pipe, JoinToken.parse(token), listens, pattern, maps))
     except (TimeoutError, KeyboardInterrupt) as error:
         sys.exit(f"crowd: {error!r}")
 
 
-async def _crowd(pipe: Connection, token: JoinToken, listens: list[str], pattern: str, maps: int) -> None:
+async def _run_members(pipe: Connection, token: JoinToken, listens: list[str], pattern: str, maps: int) -> None:
     members = [await _join(token, f"m{number}", listen) for number, listen in enumerate(listens, 1)]
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(member.runner.run()) for member in members]
-        progress_task = group.create_task(_tell(pipe, members))
+        progress_task = group.create_task(_report_progress(pipe, members))
         for member in members:
-            member.cells = await _maps(member, pattern, maps)
+            member.cells = await _wait_for_maps(member, pattern, maps)
         for member in members:
             member.runner.observe(member.cells)
         for member in members:
             for number in range(1, len(members) + 1):
-                await _maps(member, f"m{number}", maps)
+                await _wait_for_maps(member, f"m{number}", maps)
         progress_task.cancel()
         pipe.send("ready")
         done = asyncio.Event()
@@ -107,37 +108,37 @@ async def _crowd(pipe: Connection, token: JoinToken, listens: list[str], pattern
         member.transport.close()
 
 
-async def _tell(pipe: Connection, members: list[CrowdMember]) -> None:
+async def _report_progress(pipe: Connection, members: list[EngineMember]) -> None:
     """Report the cell count whenever it grows, so that the parent can distinguish a slow machine from a stall."""
     reported = 0
     while True:
-        cell_count = sum(len(stream.entries) for member in members for stream in member.runner.engine.exchange.streams.values())
+        cell_count = sum(len(stream.entries) for member in members for stream in member.runner.engine.health.streams.values())
         if cell_count > reported:
             pipe.send(cell_count)
             reported = cell_count
-        await asyncio.sleep(TELL_SECONDS)
+        await asyncio.sleep(PROGRESS_SECONDS)
 
 
-async def _maps(member: CrowdMember, node: str, least: int) -> list[Cell]:
+async def _wait_for_maps(member: EngineMember, node: str, least: int) -> list[Cell]:
     """Wait until the member knows at least `least` healthy maps of `node`, and return them."""
     while True:
         member.moved.clear()
-        stream = member.runner.engine.exchange.streams.get(node)
+        stream = member.runner.engine.health.streams.get(node)
         if stream is not None and len(stream.entries) >= least:
-            cells = [cell.whole() for cell in stream.cells() if cell.kind == MULTIPATH_MAP and cell.state == "healthy"]
+            cells = [cell.decoded() for cell in stream.cells() if cell.kind == MULTIPATH_MAP and cell.state == "healthy"]
             if len(cells) >= least:
                 return cells
         await member.moved.wait()
 
 
-async def _join(token: JoinToken, name: str, listen: str) -> CrowdMember:
+async def _join(token: JoinToken, name: str, listen: str) -> EngineMember:
     keys, actor = NodeKeys.generate(), secrets.token_bytes(ACTOR_BYTES)
-    request = request_of(token, name, actor, keys, advertised(listen, None))
+    request = build_join_request(token, name, actor, keys, advertised_endpoint(listen, None))
     reply = await request_join(token, request, JOIN_SECONDS)
     peers = tuple(Member(m.name, m.actor, m.curve_key, m.signing_key, m.endpoint, Role.OBSERVER, MemberState.JOINED) for m in reply.members)
     engine = Engine(
-        Identity(name, actor, 1, secrets.token_bytes(16), keys.sign, verify, peers),
-        Replica(reply.cluster, verify, ()),
+        EngineIdentity(name, actor, 1, secrets.token_bytes(16), keys.sign, verify_signature, peers),
+        Replica(reply.cluster, verify_signature, ()),
         {},
         random.Random(secrets.randbits(64)),
         boottime_ms(),
@@ -148,5 +149,5 @@ async def _join(token: JoinToken, name: str, listen: str) -> CrowdMember:
 
     transport = ZeroMQTransport(keys, listen, engine.allowed, received)
     moved = asyncio.Event()
-    runner = Runner(engine, transport, Memory(), published=lambda _: moved.set(), alarmed=lambda alarm: print(alarm, file=sys.stderr))
-    return CrowdMember(runner, transport, moved)
+    runner = Runner(engine, transport, NullEditLog(), published=lambda _: moved.set(), alarmed=lambda alarm: print(alarm, file=sys.stderr))
+    return EngineMember(runner, transport, moved)

@@ -7,7 +7,7 @@ from statistics import median
 from typing import Any
 
 
-class Judged(Enum):
+class Statistic(Enum):
     """The statistic of a row that is compared with its target."""
 
     RATIO = "median / limit"
@@ -21,12 +21,12 @@ class Judged(Enum):
 class Target:
     """A bound on a statistic. It is a lower bound for `SHARE` and an upper bound otherwise."""
 
-    judged: Judged = Judged.NOTHING
+    statistic: Statistic = Statistic.NOTHING
     bound: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class ResultRow:
     """One measurement. `values` are in `unit`. `limit` optionally holds the raw limit's rounds from the same run, in the same unit."""
 
     name: str
@@ -46,27 +46,27 @@ class Row:
         return self.median / median(self.limit) if self.limit else None
 
     @property
-    def judged(self) -> float | None:
+    def compared_value(self) -> float | None:
         """The value that is compared with the target, or None if there is no target."""
-        match self.target.judged:
-            case Judged.RATIO:
+        match self.target.statistic:
+            case Statistic.RATIO:
                 return self.ratio
-            case Judged.MEDIAN:
+            case Statistic.MEDIAN:
                 return self.median
-            case Judged.WORST:
+            case Statistic.WORST:
                 return max(self.values)
-            case Judged.SHARE:
+            case Statistic.SHARE:
                 return self.median
-            case Judged.NOTHING:
+            case Statistic.NOTHING:
                 return None
 
     @property
-    def holds(self) -> bool | None:
+    def meets_target(self) -> bool | None:
         """Whether the target is met, or None if there is no target."""
-        figure = self.judged
+        figure = self.compared_value
         if figure is None:
             return None
-        return figure >= self.target.bound if self.target.judged is Judged.SHARE else figure <= self.target.bound
+        return figure >= self.target.bound if self.target.statistic is Statistic.SHARE else figure <= self.target.bound
 
 
 def percentile(values: Iterable[float], share: float) -> float:
@@ -75,23 +75,23 @@ def percentile(values: Iterable[float], share: float) -> float:
     return ordered[min(len(ordered) - 1, int(len(ordered) * share))]
 
 
-def target_text(row: Row) -> str:
+def target_text(row: ResultRow) -> str:
     """Format the row's target for display."""
     bound = _number(row.target.bound)
-    match row.target.judged:
-        case Judged.RATIO:
+    match row.target.statistic:
+        case Statistic.RATIO:
             return f"<= {bound} x limit"
-        case Judged.MEDIAN:
+        case Statistic.MEDIAN:
             return f"<= {bound} {row.unit}"
-        case Judged.WORST:
+        case Statistic.WORST:
             return f"<= {bound} {row.unit} (worst)"
-        case Judged.SHARE:
+        case Statistic.SHARE:
             return f">= {bound} {row.unit}"
-        case Judged.NOTHING:
+        case Statistic.NOTHING:
             return "-"
 
 
-def table(rows: Sequence[Row]) -> str:
+def table(rows: Sequence[ResultRow]) -> str:
     """Format the rows as an aligned text table, followed by their notes."""
     head = ("what", "n", "median", "p99", "max", "limit", "ratio", "target", "")
     lines = [head, *(_cells(row) for row in rows)]
@@ -108,7 +108,7 @@ def table(rows: Sequence[Row]) -> str:
     return "".join(f"{line.rstrip()}\n" for line in text)
 
 
-def rows_json(rows: Iterable[Row]) -> list[dict[str, Any]]:
+def rows_json(rows: Iterable[ResultRow]) -> list[dict[str, Any]]:
     """Return the rows as JSON-compatible data."""
     return [
         {
@@ -121,16 +121,16 @@ def rows_json(rows: Iterable[Row]) -> list[dict[str, Any]]:
             "limit_median": median(row.limit) if row.limit else None,
             "limit_p99": percentile(row.limit, 0.99) if row.limit else None,
             "ratio": row.ratio,
-            "judged": row.target.judged.value,
-            "target": row.target.bound if row.holds is not None else None,
-            "holds": row.holds,
+            "judged": row.target.statistic.value,
+            "target": row.target.bound if row.meets_target is not None else None,
+            "holds": row.meets_target,
             "note": row.note,
         }
         for row in rows
     ]
 
 
-def _cells(row: Row) -> tuple[str, ...]:
+def _cells(row: ResultRow) -> tuple[str, ...]:
     single = len(row.values) == 1
     return (
         row.name,
@@ -141,7 +141,7 @@ def _cells(row: Row) -> tuple[str, ...]:
         _number(median(row.limit)) if row.limit else "-",
         f"{row.ratio:.1f}" if row.ratio is not None else "-",
         target_text(row),
-        {True: "ok", False: "OVER", None: ""}[row.holds],
+        {True: "ok", False: "OVER", None: ""}[row.meets_target],
     )
 
 

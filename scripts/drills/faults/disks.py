@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from scripts.cluster.sample import LUN_A, LUN_B
-from scripts.drills.acknowledged_edits import PATIENCE
+from scripts.drills.acknowledged_edits import DRILL_WAIT_SECONDS
 from scripts.drills.drill import drill
-from scripts.drills.files import contents
-from scripts.drills.harness import Rig
-from scripts.drills.machine import Need
-from scripts.drills.waits import has_maps, refused, until
+from scripts.drills.files import read_tree
+from scripts.drills.harness import DrillHarness
+from scripts.drills.machine import Requirement
+from scripts.drills.waits import assert_refused, until, wait_for_maps
 
 
 def _small_disk(directory: Path) -> Path:
@@ -37,59 +37,59 @@ def _read_only(disk: Path) -> Iterator[None]:
     subprocess.run(["umount", "--lazy", disk], check=True)
 
 
-@drill(30, "on a full state disk, writes are rejected and reads still work", need=Need.MOUNTS)
-def state_disk_full(rig: Rig) -> str:
+@drill(30, "on a full state disk, writes are rejected and reads still work", need=Requirement.MOUNTS)
+def state_disk_full(rig: DrillHarness) -> str:
     n1, n2 = rig.prepare(2)
     disk = _small_disk(n2.directory / "state")
-    rig.found("editor")
+    rig.create_cluster("editor")
     with _full(disk):
-        detail = until("a write is refused", lambda: rig.ledger.offer(n2).json.get("detail"))
+        detail = until("a write is refused", lambda: rig.edits.try_write(n2).json.get("detail"))
         assert "disk is full" in detail or "No space left" in detail, detail
-        rig.ledger.write(n1)
+        rig.edits.write(n1)
         n2.get("/v1/status")
-    with rig.healing():
-        rig.writes_again(n2)
+    with rig.timed_recovery():
+        rig.wait_writable(n2)
     return "the error mentions the full disk; status worked; the peer's edit arrived once space was freed"
 
 
 @drill(
     31,
     "the agent refuses to start on a full or read-only disk, and loses nothing if the disk turns read-only",
-    need=Need.MOUNTS,
+    need=Requirement.MOUNTS,
     how="a read-only mount is laid over the running agent's directory; files that are open stay writable",
 )
-def state_disk_unusable(rig: Rig) -> str:
+def state_disk_unusable(rig: DrillHarness) -> str:
     [node] = rig.prepare(1)
     disk = _small_disk(node.directory / "state")
-    rig.found()
-    node.stop(seconds=PATIENCE)
+    rig.create_cluster()
+    node.stop(seconds=DRILL_WAIT_SECONDS)
     for fault, cause in ((_full, "full"), (_read_only, "-only")):
         with fault(disk):
-            refused(node, "agent", naming=cause)
+            assert_refused(node, "agent", naming=cause)
     node.start_agent()
     with _read_only(disk):
-        response = rig.ledger.offer(node)
+        response = rig.edits.try_write(node)
         node.get("/v1/status")
-        node.stop(seconds=PATIENCE)
-    rig.bring_back(node)
+        node.stop(seconds=DRILL_WAIT_SECONDS)
+    rig.recover(node)
     return f"both starts refused with the cause; while it ran a write got {response.status} {response.json.get('code', '')}"
 
 
-@drill(32, "apply is all or nothing where multipath's directory is full or read-only", need=Need.MOUNTS, long=True)
-def host_disk_unusable(rig: Rig) -> str:
+@drill(32, "apply is all or nothing where multipath's directory is full or read-only", need=Requirement.MOUNTS, long=True)
+def host_disk_unusable(rig: DrillHarness) -> str:
     [node] = rig.prepare(1)
     (_small_disk(node.etc) / "conf.d").mkdir()
     node.start_host()
-    rig.found()
+    rig.create_cluster()
     node.run("config", "rollout", "--wait", "50")
     aliases, codes = [], []
     for fault, wwid, alias in ((_full, LUN_A, "first"), (_read_only, LUN_B, "second")):
         with fault(node.etc):
-            before = contents(node.etc)
-            rig.ledger.write(node, wwid, alias=alias)
+            before = read_tree(node.etc)
+            rig.edits.write(node, wwid, alias=alias)
             codes.append(until("apply fails", lambda: node.get("/v1/apply")["apply"]["errors"])[0]["code"])
-            assert contents(node.etc) == before, "the host's files changed"
+            assert read_tree(node.etc) == before, "the host's files changed"
         aliases.append(alias)
-        with rig.healing():
-            has_maps(node, *aliases)
+        with rig.timed_recovery():
+            wait_for_maps(node, *aliases)
     return f"{', '.join(codes)}; no file changed; applied automatically later"

@@ -13,10 +13,10 @@ from collections.abc import Iterator
 from scripts.cluster.client import Answer
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.sample import LUN_A
-from scripts.drills.acknowledged_edits import PATIENCE, edit, sections
+from scripts.drills.acknowledged_edits import DRILL_WAIT_SECONDS, config_sections, send_edit
 from scripts.drills.drill import drill
-from scripts.drills.harness import Rig
-from scripts.drills.waits import has_maps, peak_mib, until
+from scripts.drills.harness import DrillHarness
+from scripts.drills.waits import peak_mib, until, wait_for_maps
 
 
 @contextlib.contextmanager
@@ -45,14 +45,14 @@ def _bad_daemon(node: Node, pieces: list[bytes]) -> Iterator[None]:
 
 
 @drill(34, "a multipathd that hangs or sends garbage is reported, and the agent keeps running", long=True)
-def bad_daemon(rig: Rig) -> str:
+def bad_daemon(rig: DrillHarness) -> str:
     [node] = rig.prepare(1)
     node.settings = {"multipath": {"query_timeout_ms": 1000}}
     node.prepare()
     node.start_host()
-    rig.found()
-    rig.ledger.write(node, LUN_A, alias="first", nodes="n1")
-    has_maps(node, "first")
+    rig.create_cluster()
+    rig.edits.write(node, LUN_A, alias="first", nodes="n1")
+    wait_for_maps(node, "first")
 
     def wait_for_states(daemon: str, state: str) -> None:
         until(f"the daemon reads {daemon}", lambda: node.get("/v1/nodes/n1")["daemon"] == daemon)
@@ -62,20 +62,20 @@ def bad_daemon(rig: Rig) -> str:
     behaviours = {
         "hung": ([], "timeout"),
         "dripping": ([length, *[b"x"] * 4096], "timeout"),
-        "random bytes": ([length + rig.chance.randbytes(4096)], "garbage"),
+        "random bytes": ([length + rig.random.randbytes(4096)], "garbage"),
         "announces 4 GiB": ([(2**32).to_bytes(8, sys.byteorder)], "garbage"),
     }
     for pieces, expected in behaviours.values():
         with _bad_daemon(node, pieces):
             wait_for_states(expected, "unknown")
-            rig.ledger.write(node)
-        with rig.healing():
+            rig.edits.write(node)
+        with rig.timed_recovery():
             node.start_host()
             wait_for_states("running", "healthy")
     return ", ".join(f"{behaviour}: {expected}" for behaviour, (_, expected) in behaviours.items()) + "; the LUN was shown as unknown"
 
 
-def _show_luns(node: Node, wwids: list[str], paths: int) -> None:
+def _write_lun_file(node: Node, wwids: list[str], paths: int) -> None:
     names = map("".join, itertools.product(string.ascii_lowercase, repeat=3))
     lines = []
     for number, wwid in enumerate(wwids):
@@ -92,49 +92,49 @@ def _show_luns(node: Node, wwids: list[str], paths: int) -> None:
     how="one of three nodes has the paths; each section counts as an edit",
     long=True,
 )
-def many_luns(rig: Rig) -> str:
+def many_luns(rig: DrillHarness) -> str:
     n1, n2, n3 = nodes = rig.prepare(3)
     wwids = [f"36001405e{number:024x}" for number in range(4200)]
     for node in nodes:
         node.settings = {"multipath": {"poll_interval_ms": 10_000, "query_timeout_ms": 60_000}}
         node.prepare()
-    _show_luns(n1, wwids[:1000], 8)
+    _write_lun_file(n1, wwids[:1000], 8)
     n1.start_host()
-    rig.found("editor", "editor")
+    rig.create_cluster("editor", "editor")
 
     def configure(count: int, status: int) -> Answer:
-        wanted = rig.ledger.acknowledged | {wwid: {"comment": "one of many"} for wwid in wwids[:count]}
-        response = edit(
+        wanted = rig.edits.acknowledged | {wwid: {"comment": "one of many"} for wwid in wwids[:count]}
+        response = send_edit(
             n2, "PUT", "/v1/config", "".join(f"wwid: {wwid}\n\tcomment {options['comment']}\n\n" for wwid, options in wanted.items())
         )
         assert response.status // 100 == status // 100, f"{count} sections: {response.body[:300]!r}"
         if response.status == 200:
-            rig.ledger.acknowledged = wanted
+            rig.edits.acknowledged = wanted
         return response
 
     configure(1000, 200)
-    wait_for("a peer sees the maps", lambda: n3.get("/v1/nodes/n1")["cells"].get("healthy", 0) >= 1000, 3 * PATIENCE, 1)
+    wait_for("a peer sees the maps", lambda: n3.get("/v1/nodes/n1")["cells"].get("healthy", 0) >= 1000, 3 * DRILL_WAIT_SECONDS, 1)
     configure(4000, 200)
     code = configure(4200, 400).json["code"]
-    rig.settle()
+    rig.wait_converged()
     return f"a peer saw all maps healthy; 4,200: {code}; at most {max(map(peak_mib, nodes))} MiB an agent"
 
 
 @drill(40, "quotes, newlines, braces and NUL in values cannot break a host's files")
-def odd_values(rig: Rig) -> str:
+def odd_values(rig: DrillHarness) -> str:
     [node] = rig.start()
     node.start_host()
     values = ('odd" stray "', "odd\nstray yes", "odd } stray {", "odd\0stray", "odd # stray", "odd\\ stray")
     statuses = Counter(
-        rig.ledger.offer(node, **{option: value}).status for option in ("alias", "path-selector", "comment") for value in values
+        rig.edits.try_write(node, **{option: value}).status for option in ("alias", "path-selector", "comment") for value in values
     )
     assert max(statuses) < 500, statuses
-    rig.ledger.write(node, LUN_A, alias="plain")
-    has_maps(node, "plain")
+    rig.edits.write(node, LUN_A, alias="plain")
+    wait_for_maps(node, "plain")
     for line in (node.etc / "conf.d" / "90-pathmesh.conf").read_text().splitlines():
         assert "stray" not in line or line.lstrip().startswith("#"), line
-    before, file = sections(node), rig.directory / "exported.cfg"
+    before, file = config_sections(node), rig.directory / "exported.cfg"
     file.write_text(node.run("config", "export").stdout)
     node.run("config", "apply", str(file))
-    assert sections(node) == before, "export and apply changed something"
+    assert config_sections(node) == before, "export and apply changed something"
     return f"{statuses.total() - statuses[200]} refused, {statuses[200]} accepted but not rendered; export and apply round-tripped"

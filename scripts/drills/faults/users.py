@@ -5,15 +5,20 @@ import os
 from collections import Counter
 
 from scripts.cluster.client import Client
-from scripts.drills.acknowledged_edits import PATIENCE
+from scripts.drills.acknowledged_edits import DRILL_WAIT_SECONDS
 from scripts.drills.drill import drill
-from scripts.drills.harness import Rig
-from scripts.drills.local_users import nobody_in, node_with_groups
-from scripts.drills.machine import Need
+from scripts.drills.harness import DrillHarness
+from scripts.drills.local_users import as_nobody, node_with_groups
+from scripts.drills.machine import Requirement
 
 
-@drill(16, "groups decide who reads and writes; keys and state are closed to all", need=Need.ROOT, how="by the API, not the command line")
-def local_users(rig: Rig) -> str:
+@drill(
+    16,
+    "groups decide who reads and writes; keys and state are closed to all",
+    need=Requirement.ROOT,
+    how="by the API, not the command line",
+)
+def local_users(rig: DrillHarness) -> str:
     node, readers, writers = node_with_groups(rig)
     secrets = [*(node.directory / "keys").iterdir(), *(node.directory / "state").iterdir()]
     users = {
@@ -23,10 +28,10 @@ def local_users(rig: Rig) -> str:
         "admin group alone": ((writers,), "shut out"),
     }
     for name, (groups, expected) in users.items():
-        with nobody_in(*groups), contextlib.closing(Client(node.socket, PATIENCE)) as client:
+        with as_nobody(*groups), contextlib.closing(Client(node.socket, DRILL_WAIT_SECONDS)) as client:
             try:
                 assert client.ask("GET", "/v1/status").status == 200, f"{name} cannot read"
-                observed = str(rig.ledger.offer(node).status)
+                observed = str(rig.edits.try_write(node).status)
             except PermissionError:
                 observed = "shut out"
             assert observed == expected, f"{name}: {observed}"
@@ -34,13 +39,13 @@ def local_users(rig: Rig) -> str:
     return "writes of " + ", ".join(f"{name}: {observed}" for name, (_, observed) in users.items()) + f"; {len(secrets)} files closed"
 
 
-@drill(18, "a reader who exhausts its connection quota does not lock out root", need=Need.ROOT)
-def greedy_reader(rig: Rig) -> str:
+@drill(18, "a reader who exhausts its connection quota does not lock out root", need=Requirement.ROOT)
+def greedy_reader(rig: DrillHarness) -> str:
     node, readers, _ = node_with_groups(rig)
     with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(contextlib.closing(Client(node.socket, PATIENCE))) for _ in range(120)]
-        with nobody_in(readers):
+        clients = [stack.enter_context(contextlib.closing(Client(node.socket, DRILL_WAIT_SECONDS))) for _ in range(120)]
+        with as_nobody(readers):
             statuses = Counter(client.ask("GET", "/v1/whoami").status for client in clients)
         assert statuses.keys() == {200, 503}, statuses
-        rig.ledger.write(node)
+        rig.edits.write(node)
     return f"the reader got {statuses[200]} of {len(clients)} connections; root could still write"

@@ -5,25 +5,25 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from scripts.cluster.acceptance import Acceptance
+from scripts.cluster.acceptance import AcceptanceScenario
 from scripts.hostlab.lab import running
 from scripts.hostlab.network import Net
 from scripts.hostlab.node import CONF_DIR, Node, each, make_cluster
 from scripts.hostlab.san import lun
 
-LUNS = 3
+LUN_COUNT = 3
 MOUNT = "/mnt/san"
 PROGRAM = "/usr/sbin/multipathd"
 
 
-class Volume:
+class MountedVolume:
     """A volume group on LUN A with a mounted file system, in every guest. Each check writes a file and reads back all files."""
 
     def __init__(self, wwid: str) -> None:
         self._wwid = wwid
         self._written: list[str] = []
 
-    def make(self, node: Node) -> None:
+    def create(self, node: Node) -> None:
         """Wait for the map, then create the volume and mount it."""
         device = node.disk(self._wwid)
         node.guest.run(f"pvcreate -q {device} && vgcreate -q vg_san {device}")
@@ -48,12 +48,12 @@ class Volume:
 
         each(nodes, use)
 
-    def give_up(self, node: Node) -> None:
+    def release(self, node: Node) -> None:
         """Unmount the file system and deactivate the volume group, so that the LUN is unused."""
         node.guest.run(f"umount {MOUNT} && vgchange -q -an vg_san && udevadm settle")
 
 
-class Scenario(Acceptance[Node]):
+class LabScenario(AcceptanceScenario[Node]):
     """The ten steps, with faults injected in the kernel and partitions made in the neighbour tables."""
 
     lun_a, lun_b, hand_made = lun(1), lun(2), lun(3)
@@ -62,9 +62,9 @@ class Scenario(Acceptance[Node]):
 
     def __init__(self, nodes: list[Node]) -> None:
         super().__init__(nodes)
-        self._volume = Volume(self.lun_a)
-        self._parted: list[tuple[Node, str]] = []
-        self._failed = ""
+        self._volume = MountedVolume(self.lun_a)
+        self._blocked_addresses: list[tuple[Node, str]] = []
+        self._failed_device = ""
 
     def run(self, node: Node, *words: str, status: int = 0) -> str:
         result = node.run(*words, check=False)
@@ -84,11 +84,11 @@ class Scenario(Acceptance[Node]):
             return None
 
     def fail_path(self, node: Node) -> None:
-        self._failed = node.san.paths(self.lun_a)[0].device
-        node.san.offline(self._failed)
+        self._failed_device = node.san.paths(self.lun_a)[0].device
+        node.san.offline(self._failed_device)
 
     def mend_path(self, node: Node) -> None:
-        node.san.online(self._failed)
+        node.san.online(self._failed_device)
 
     def remove_path(self, node: Node) -> None:
         node.san.delete(node.san.paths(self.lun_b)[1].device)
@@ -112,21 +112,21 @@ class Scenario(Acceptance[Node]):
         """Direct traffic for the other sides to an unused MAC address, so that it is dropped silently."""
         for side in sides:
             blocked = [node for node in self.nodes if node not in side]
-            self._parted += [(node, Net.MANAGEMENT.address(other.guest.number)) for node in side for other in blocked]
-        for node, address in self._parted:
+            self._blocked_addresses += [(node, Net.MANAGEMENT.address(other.guest.number)) for node in side for other in blocked]
+        for node, address in self._blocked_addresses:
             node.guest.run(f"ip neighbour replace {address} dev vec0 lladdr 02:00:00:00:00:00 nud permanent")
 
     def heal(self) -> None:
-        for node, address in self._parted:
+        for node, address in self._blocked_addresses:
             node.guest.run(f"ip neighbour del {address} dev vec0")
-        self._parted = []
+        self._blocked_addresses = []
 
     def look_at_host(self, node: Node) -> None:
         """Verify the map names and that the parser reports no warnings, then create a volume group on LUN A."""
         assert {self.lun_a: "vmpool-a", self.lun_b: "vmpool-b"}.items() <= node.maps().items(), f"{node.name}: {node.maps()}"
         warnings = node.guest.run("multipath -t 2>&1 >/dev/null").out
         assert warnings == "", f"{node.name}: multipath -t: {warnings}"
-        self._volume.make(node)
+        self._volume.create(node)
 
     def look_at_data(self, moment: str) -> None:
         self._volume.check(self.nodes, moment)
@@ -145,16 +145,16 @@ class Scenario(Acceptance[Node]):
 
         self.wait(f"{node.name} defers", deferred)
         assert self.lun_a in node.allowed(), f"{node.name} has pruned a LUN in use"
-        self._volume.give_up(node)
+        self._volume.release(node)
         self.run(node, "apply", "--now")
 
 
-def play(say: Callable[[str], None]) -> bool:
+def run_lab_scenario(say: Callable[[str], None]) -> bool:
     """Boot three guests, run the steps, and return whether all passed."""
     began = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="pathmesh-lab-") as directory, running(Path(directory) / "lab", ["n1", "n2", "n3"]) as lab:
         nodes = [Node(guest) for guest in lab.guests]
-        each(nodes, lambda node: node.san.up(LUNS))
+        each(nodes, lambda node: node.san.up(LUN_COUNT))
         make_cluster(nodes)
         say(f"   three guests joined into one cluster  ({time.monotonic() - began:.0f} s)")
-        return Scenario(nodes).play(say)
+        return LabScenario(nodes).play(say)

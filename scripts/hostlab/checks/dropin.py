@@ -22,9 +22,9 @@ from scripts.hostlab.packages import Archive, release, sources
 
 REQUIRE = "PATHMESH_REQUIRE_LAB"
 _SECONDS, _SECONDS_EACH = 20.0, 0.5
-_STAMP = re.compile(r"^[0-9]+\.[0-9]+ \| ", re.MULTILINE)
+_TIMESTAMP = re.compile(r"^[0-9]+\.[0-9]+ \| ", re.MULTILINE)
 _ACCOUNTS = (Path("/etc/passwd"), Path("/etc/group"), Path("/etc/nsswitch.conf"))  # The parser looks up owner names.
-_INSIDE = """
+_PARSE_SCRIPT = """
 mount --bind "$1" /etc || exit
 for each in /etc/sets/*; do
     ln -sfn "$each" /etc/current || exit
@@ -38,7 +38,7 @@ _RELEASE = re.compile(r"multipath-tools v([0-9]+)\.([0-9]+)\.([0-9]+)")
 
 
 @dataclass(frozen=True)
-class Verdict:
+class ParserResult:
     """The parser's warnings, each with a file name and line number, and the effective configuration."""
 
     warnings: tuple[str, ...]
@@ -47,8 +47,8 @@ class Verdict:
 
 def tools() -> Path:
     """Return the directory of the unpacked tools, downloading them if needed. Raises LabError if they are unavailable."""
-    target = cache.entry("multipath", release(), [path.read_text() for path in sources()])
-    return cache.build(target, _unpack)
+    target = cache.entry_path("multipath", release(), [path.read_text() for path in sources()])
+    return cache.build_entry(target, _unpack)
 
 
 def _unpack(directory: Path) -> None:
@@ -60,7 +60,7 @@ def _unpack(directory: Path) -> None:
         shutil.rmtree(directory / unneeded, ignore_errors=True)
 
 
-def check_directory(directory: Path) -> Verdict:
+def check_directory(directory: Path) -> ParserResult:
     """Parse DIR/multipath.conf and DIR/conf.d, whichever exist. Raises LabError if the parser cannot run."""
     files: dict[str, bytes] = {}
     for path in (directory / "multipath.conf", *sorted((directory / "conf.d").glob("*"))):
@@ -68,15 +68,15 @@ def check_directory(directory: Path) -> Verdict:
             files[str(path.relative_to(directory))] = path.read_bytes()
     if not files:
         raise LabError(f"{directory}: neither multipath.conf nor conf.d with files in it")
-    return check(files, shown=str(directory))
+    return check_files(files, shown=str(directory))
 
 
-def check(files: Mapping[str, bytes], shown: str = "") -> Verdict:
+def check_files(files: Mapping[str, bytes], shown: str = "") -> ParserResult:
     """Parse files given by name (`multipath.conf`, `conf.d/NAME`). Warnings refer to them as `shown`/NAME."""
     return check_each([files], shown)[0]
 
 
-def check_each(sets: Sequence[Mapping[str, bytes]], shown: str = "") -> list[Verdict]:
+def check_each(sets: Sequence[Mapping[str, bytes]], shown: str = "") -> list[ParserResult]:
     """Parse several independent sets of files. They share one namespace, so a set takes only a few hundredths of a second."""
     with tempfile.TemporaryDirectory(prefix="pathmesh-dropin-") as directory:
         etc = Path(directory) / "etc"
@@ -91,25 +91,25 @@ def check_each(sets: Sequence[Mapping[str, bytes]], shown: str = "") -> list[Ver
             (set_dir / "multipath" / "conf.d").mkdir(parents=True)
             for name, content in files.items():
                 (set_dir / name if name == "multipath.conf" else set_dir / "multipath" / name).write_bytes(content)
-        result = _run(["sh", "-c", _INSIDE, "sh", str(etc), str(_program(tools()))], _SECONDS + _SECONDS_EACH * len(sets))
+        result = _run(["sh", "-c", _PARSE_SCRIPT, "sh", str(etc), str(_program(tools()))], _SECONDS + _SECONDS_EACH * len(sets))
         outputs = [tuple(_read(set_dir / name) for name in ("status", "err", "out")) for set_dir in set_dirs]
     failure = next((f"exit {status.strip()}: {err}" for status, err, _ in outputs if status.strip() in _NO_PROGRAM), "")
     if result.returncode or failure:
         lines = (failure or result.stderr).strip().splitlines() or [f"exit {result.returncode}"]
         raise LabError(f"the parser cannot be run: {lines[-1][:300]}", "it needs a mount namespace: root, or unprivileged user namespaces")
-    return [_verdict(status.strip(), err, out, f"{shown}/" if shown else "") for status, err, out in outputs]
+    return [_parser_result(status.strip(), err, out, f"{shown}/" if shown else "") for status, err, out in outputs]
 
 
 def _read(path: Path) -> str:
     return path.read_text(errors="replace") if path.is_file() else ""
 
 
-def _verdict(status: str, errors: str, effective: str, prefix: str) -> Verdict:
-    text = _STAMP.sub("", errors)
+def _parser_result(status: str, errors: str, effective: str, prefix: str) -> ParserResult:
+    text = _TIMESTAMP.sub("", errors)
     text = text.replace("/etc/multipath/conf.d", f"{prefix}conf.d").replace("/etc/multipath.conf", f"{prefix}multipath.conf")
     warnings = [line for line in text.splitlines() if line.strip()]
     crashed = [] if status == "0" else [f"the parser ended with exit status {status}"]
-    return Verdict((*warnings, *crashed), effective)
+    return ParserResult((*warnings, *crashed), effective)
 
 
 @lru_cache(maxsize=1)
@@ -126,10 +126,10 @@ def version() -> tuple[int, int, int]:
 def why_not() -> str:
     """Return the reason why the parser cannot run, or an empty string. Downloads it only if `PATHMESH_REQUIRE_LAB` is set."""
     try:
-        target = cache.entry("multipath", release(), [path.read_text() for path in sources()])
+        target = cache.entry_path("multipath", release(), [path.read_text() for path in sources()])
         if not target.is_dir() and not os.environ.get(REQUIRE):
             return "multipath-tools are not unpacked: ./scripts/check-dropin --fetch"
-        check({"multipath.conf": b"defaults {\n}\n"})
+        check_files({"multipath.conf": b"defaults {\n}\n"})
     except LabError as error:
         return error.message
     return ""
@@ -147,7 +147,7 @@ def _run(command: Sequence[str], seconds: float) -> "subprocess.CompletedProcess
     root = tools()
     libraries = [str(path) for path in (root / "lib", *root.glob("lib/*-linux-gnu"), *root.glob("usr/lib/*-linux-gnu")) if path.is_dir()]
     private = ["unshare", "--mount"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--mount"]
-    cache.need(["unshare", "mount"], "the parser's mount namespace")
+    cache.require_tools(["unshare", "mount"], "the parser's mount namespace")
     environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LD_LIBRARY_PATH": ":".join(libraries), "LC_ALL": "C"}
     try:
         return subprocess.run(
@@ -157,16 +157,16 @@ def _run(command: Sequence[str], seconds: float) -> "subprocess.CompletedProcess
         raise LabError(f"the parser takes longer than {seconds:g} s") from error
 
 
-def main(words: list[str]) -> int:
+def main(args: list[str]) -> int:
     """Print the parser's warnings. Return 0 if there are none, 1 if there are any, and 2 if the parser could not run."""
-    if len(words) != 1 or words[0] in ("-h", "--help"):
+    if len(args) != 1 or args[0] in ("-h", "--help"):
         print("usage: scripts/check-dropin DIR | --fetch\n  DIR holds multipath.conf, conf.d, or both", file=sys.stderr)
         return 2
     try:
-        if words[0] == "--fetch":
+        if args[0] == "--fetch":
             print(tools())
             return 0
-        verdict = check_directory(Path(words[0]))
+        verdict = check_directory(Path(args[0]))
     except (LabError, OSError) as error:
         print(f"check-dropin: {error}", file=sys.stderr)
         return 2

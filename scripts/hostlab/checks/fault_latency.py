@@ -11,12 +11,12 @@ from typing import Any
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import Node
 
-LISTENER = "/lab/guest/log_uevents.py"
-HEARD = "/run/lab-heard"
+UEVENT_LOGGER = "/lab/guest/log_uevents.py"
+UEVENT_LOG = "/run/lab-heard"
 
 
 @dataclass(frozen=True)
-class Spread:
+class FaultTiming:
     """The times of one fault, in this host's CLOCK_MONOTONIC nanoseconds: injection, first kernel event, and arrival at each node."""
 
     made: int
@@ -54,19 +54,19 @@ class Stopwatch:
         self._nodes = nodes
         self._victim = victim
         self._wwid = wwid
-        victim.guest.run(["rm", "-f", HEARD])
-        self._listener = victim.guest.start(["python3", LISTENER], HEARD)
+        victim.guest.run(["rm", "-f", UEVENT_LOG])
+        self._listener = victim.guest.start(["python3", UEVENT_LOGGER], UEVENT_LOG)
 
     def close(self) -> None:
         """Stop the uevent logger."""
         self._victim.guest.run(["kill", str(self._listener)], check=False)
 
-    def measure(self, fault: Callable[[], None], state: str = "degraded", seconds: float = 60.0) -> Spread:
+    def measure(self, fault: Callable[[], None], state: str = "degraded", seconds: float = 60.0) -> FaultTiming:
         """Inject the fault and wait until every node shows the LUN in `state` on the victim. Raises NotReached on timeout."""
         self.wait_quiet()
         offsets = {node.name: node.guest.clock_offset() for node in self._nodes}
-        cursors, offset = {node.name: _newest(node) for node in self._nodes}, offsets[self._victim.name][0]
-        skip = len(self._heard())
+        cursors, offset = {node.name: _trace_cursor(node) for node in self._nodes}, offsets[self._victim.name][0]
+        skip = len(self._uevents())
         injected = time.monotonic_ns()
         fault()
         shown = {}
@@ -78,22 +78,22 @@ class Stopwatch:
 
             shown[node.name] = wait_for(f"{node.name} shows {self._victim.name} {state}", reads, seconds, 0.2)["seq"]
         arrived = {node.name: self._arrival(node, cursors[node.name], shown[node.name]) + offsets[node.name][0] for node in self._nodes}
-        event_times = [at + offset for at, line in self._heard()[skip:] if _is_fault(line)]
-        assert event_times, f"the kernel of {self._victim.name} reported no fault: {self._heard()[skip:]}"
-        return Spread(injected, event_times[0], arrived, self._victim.name, sum(off for _, off in offsets.values()))
+        event_times = [at + offset for at, line in self._uevents()[skip:] if _is_fault(line)]
+        assert event_times, f"the kernel of {self._victim.name} reported no fault: {self._uevents()[skip:]}"
+        return FaultTiming(injected, event_times[0], arrived, self._victim.name, sum(off for _, off in offsets.values()))
 
     def wait_quiet(self, seconds: float = 1.5) -> None:
         """Wait until no node has added a trace entry for `seconds`, so that the victim's health stream is idle."""
 
         def quiet() -> bool:
-            before = {node.name: _newest(node) for node in self._nodes}
+            before = {node.name: _trace_cursor(node) for node in self._nodes}
             time.sleep(seconds)
-            return all(_newest(node) == before[node.name] for node in self._nodes)
+            return all(_trace_cursor(node) == before[node.name] for node in self._nodes)
 
         wait_for("the traces are idle", quiet, 60, 0)
 
-    def _heard(self) -> list[tuple[int, list[str]]]:
-        lines = [line.split() for line in self._victim.guest.read(HEARD).splitlines()]
+    def _uevents(self) -> list[tuple[int, list[str]]]:
+        lines = [line.split() for line in self._victim.guest.read(UEVENT_LOG).splitlines()]
         return [(int(words[0]), words[1:]) for words in lines if len(words) == 5]
 
     def _arrival(self, node: Node, after: int, seq: int) -> int:
@@ -105,7 +105,7 @@ class Stopwatch:
         raise AssertionError(f"{node.name} shows number {seq} of {self._victim.name}, but its trace has no arrival time")
 
 
-def _newest(node: Node) -> int:
+def _trace_cursor(node: Node) -> int:
     entries = node.get("/v1/trace")["entries"]
     return entries[-1]["cursor"] if entries else 0
 

@@ -20,167 +20,167 @@ from gossip.events import (
     Alarm,
     Commit,
     Committed,
-    Effect,
-    Event,
+    EngineEffect,
+    EngineEvent,
     LocalEdit,
     Publish,
     Rebase,
     Rebased,
     Rejected,
 )
-from gossip.wire.messages import Chunk, Delta, Digest, Early, Fetch, Message
-from scripts.simulation.checks.base import BaseChecks
+from gossip.wire.messages import Chunk, Delta, Digest, Early, Fetch, WireMessage
+from scripts.simulation.checks.base import CheckpointChecks
 from scripts.simulation.checks.health import HealthChecks
-from scripts.simulation.checks.tracked_edit import Made
+from scripts.simulation.checks.tracked_edit import TrackedEdit
 from scripts.simulation.world import product_hooks
-from scripts.simulation.world.disk import Disk
+from scripts.simulation.world.disk import SimulatedDisk
 from scripts.simulation.world.machine import Machine
-from scripts.simulation.world.network import Ages, Frame
+from scripts.simulation.world.network import AgeErrors, Frame
 from scripts.simulation.world.world import World
 from store.document import in_document
 from store.limits import limit
 
 
-class Checker(BaseChecks):
+class Checker(CheckpointChecks):
     """All checks for one world, from its start. A small world is checked after each event, a large one by sampling and once a second."""
 
     def __init__(self, world: World) -> None:
         super().__init__(world)
-        self.everything = world.small
+        self.exhaustive = world.small
         self.health = HealthChecks(world)
         self._dirty: dict[str, set[str]] = {}
         self._fetched: defaultdict[Machine, set[tuple[bytes, int]]] = defaultdict(set)
         """The snapshot chunks that each machine has requested."""
-        self._set_back: set[Machine] = set()
+        self._rolled_back: set[Machine] = set()
         world.observer = self
-        world.at(world.now + 1_000, self._second)
+        world.at(world.now + 1_000, self._every_second)
 
-    def started(self, machine: Machine) -> None:
+    def on_start(self, machine: Machine) -> None:
         """Reset the expectations for a new process, and check the state that it loaded from disk."""
-        process = self.notes[machine]
-        process.unasked, process.asked = [], {}
-        self._holds(machine, machine.disk.known)
-        if self.everything:
-            self.whole_state(machine)
+        process = self.processes[machine]
+        process.unprompted, process.requests = [], {}
+        self._record_stored(machine, machine.disk.edit_set)
+        if self.exhaustive:
+            self.check_state(machine)
         else:
-            process.state = self.oracle.state(machine.disk.known)
+            process.state = self.oracle.state(machine.disk.edit_set)
         self.health.started(machine)
 
-    def hearing(self, machine: Machine, event: Event, frame: Frame | None) -> None:
+    def before_event(self, machine: Machine, event: EngineEvent, frame: Frame | None) -> None:
         """Record the causal past of a user's write, or the health streams before a frame is handled."""
         if isinstance(event, LocalEdit):
-            self.asking(machine, event)
+            self.record_request(machine, event)
         elif frame is not None:
-            self.health.arriving(machine, frame)
+            self.health.before_frame(machine, frame)
 
-    def heard(self, machine: Machine, event: Event, frame: Frame | None) -> None:
+    def after_event(self, machine: Machine, event: EngineEvent, frame: Frame | None) -> None:
         """After a commit, check that the engine's state matches the edits that are now durable."""
         if isinstance(event, Committed):
             keys = self.committed(machine, event.batch)
-            if self.everything:
+            if self.exhaustive:
                 for key in sorted(keys):
-                    self.compare(machine, key)
-                self._bounded(machine)
+                    self.check_key(machine, key)
+                self._check_holdback_bounds(machine)
             else:
                 self._dirty.setdefault(machine.label, set()).update(keys)
         elif isinstance(event, Rebased):
-            self.notes[machine].unasked = []
-            self.whole_state(machine)
-        self.health.stepped(machine)
+            self.processes[machine].unprompted = []
+            self.check_state(machine)
+        self.health.record_own_stream(machine)
         if frame is not None:
-            self.health.arrived(machine, frame)
+            self.health.after_frame(machine, frame)
 
-    def asked(self, machine: Machine, effect: Effect) -> None:
+    def before_effect(self, machine: Machine, effect: EngineEffect) -> None:
         """Check an effect of the engine."""
         match effect:
             case Commit():
-                self.committing(machine, effect.batch)
+                self.check_commit(machine, effect.batch)
             case Rebase():
-                self.rebasing(machine, effect)
+                self.check_checkpoint(machine, effect)
             case Accepted():
-                self.accepted(machine, effect)
+                self.check_accepted(machine, effect)
             case Rejected():
-                request = self.notes[machine].asked.pop(effect.request, None)
-                if request and request.made and request.made.bit & self.early:
-                    self.world.happened["commit failed after the push"] += 1
+                request = self.processes[machine].requests.pop(effect.request, None)
+                if request and request.edit and request.edit.bit & self.early:
+                    self.world.coverage["commit failed after the push"] += 1
                     if effect.code != "outcome-unknown":
                         self.fail(1, machine, f"request {effect.request} is rejected, but peers may have its edit")
             case Alarm():
-                self._alarmed(machine, effect)
+                self._check_alarm(machine, effect)
             case Publish():
                 self.health.published(machine, effect)
 
-    def writing(self, machine: Machine, effect: Commit | Rebase) -> int:
+    def on_write(self, machine: Machine, effect: Commit | Rebase) -> int:
         """Return the set of edits on the disk after this transaction."""
         if isinstance(effect, Commit):
-            return self.persisting(machine, effect.batch)
-        return self.rebased_to(machine, effect)
+            return self.record_commit(machine, effect.batch)
+        return self.record_checkpoint(machine, effect)
 
-    def replaced(self, machine: Machine, before: Disk) -> None:
+    def on_disk_replaced(self, machine: Machine, before: SimulatedDisk) -> None:
         """Record that the machine was rolled back, so it may reuse sequence numbers."""
-        self.health.double(machine)
-        self._set_back.add(machine)
-        super().replaced(machine, before)
+        self.health.allow_fork(machine)
+        self._rolled_back.add(machine)
+        super().on_disk_replaced(machine, before)
 
-    def cloned(self, machine: Machine) -> None:
+    def on_clone(self, machine: Machine) -> None:
         """Record that the machine was cloned, so it may reuse sequence numbers."""
-        self.health.double(machine)
+        self.health.allow_fork(machine)
 
-    def sending(self, machine: Machine, message: Message) -> Ages:
+    def on_send(self, machine: Machine, message: WireMessage) -> AgeErrors:
         """Check that a message reveals nothing that is not durable."""
         if isinstance(message, Delta):
-            for raw in message.edits if self.everything else message.edits[:1]:
+            for raw in message.edits if self.exhaustive else message.edits[:1]:
                 edit = self.oracle.by_raw.get(raw)
                 # A large cluster forwards an edit while committing it. That is safe because the edit is durable at its author.
-                forwarded = edit is not None and not self.everything and message.push and edit.author != machine.label
-                durable = self.durable if forwarded else machine.disk.known
+                forwarded = edit is not None and not self.exhaustive and message.push and edit.author != machine.label
+                durable = self.durable if forwarded else machine.disk.edit_set
                 if edit is None or not durable & edit.bit:
                     self.fail(1, machine, "an edit is sent before it is durable")
             if message.health or message.beats:
-                return self.health.claims(machine, message)
+                return self.health.age_errors(machine, message)
         elif isinstance(message, Early):
-            self._left_early(machine, self.oracle.by_raw[message.edit])
-        elif isinstance(message, Digest) and self.everything and message.clock:
-            state = self.notes[machine].state
+            self._check_early_edit(machine, self.oracle.by_raw[message.edit])
+        elif isinstance(message, Digest) and self.exhaustive and message.clock:
+            state = self.processes[machine].state
             if state is None or dict(message.clock) != self.oracle.clock_of(state):
                 self.fail(1, machine, "a digest tells of more or less than is durable")
         elif isinstance(message, Fetch) and message.id:
             chunk = (message.id, message.offset)
             if chunk in self._fetched[machine]:
-                self.world.happened["bulk transfer resumed"] += 1
+                self.world.coverage["bulk transfer resumed"] += 1
             self._fetched[machine].add(chunk)
         elif isinstance(message, Chunk) and message.wait_ms:
-            self.world.happened["bulk transfer put off"] += 1
+            self.world.coverage["bulk transfer put off"] += 1
         return ()
 
-    def _left_early(self, machine: Machine, made: Made) -> None:
+    def _check_early_edit(self, machine: Machine, edit: TrackedEdit) -> None:
         """Check an edit that is sent before its commit. It must only change the documents, and its causal past must be durable."""
-        if made.past & ~machine.disk.known or not all(map(in_document, made.changes)):
+        if edit.past & ~machine.disk.edit_set or not all(map(in_document, edit.changes)):
             self.fail(1, machine, "an edit is sent before it is durable")
-        self.early |= made.bit
+        self.early |= edit.bit
 
-    def _alarmed(self, machine: Machine, alarm: Alarm) -> None:
+    def _check_alarm(self, machine: Machine, alarm: Alarm) -> None:
         """Check for false clone and restore alarms. A peer whose hello is corrupted cannot be identified, so that is tolerated."""
-        clone_plausible = self.world.happened["garbage sent"] or any(m.clone for m in self.world.machines.values())
+        clone_plausible = self.world.coverage["garbage sent"] or any(m.clone for m in self.world.machines.values())
         if alarm.code in ("clone", "cloned") and not clone_plausible:
             self.fail(4, machine, f"a false alarm: {alarm.message}")
-        lost = self.ever.get(machine.member.actor, 0) & ~machine.disk.known
-        if alarm.code == "restored" and "has edits of this node" in alarm.message and not lost and machine not in self._set_back:
+        lost = self.ever_stored.get(machine.member.actor, 0) & ~machine.disk.edit_set
+        if alarm.code == "restored" and "has edits of this node" in alarm.message and not lost and machine not in self._rolled_back:
             self.fail(4, machine, f"a false alarm: {alarm.message}")
 
-    def _second(self) -> None:
+    def _every_second(self) -> None:
         """Run the periodic checks, once per simulated second."""
-        self.world.at(self.world.now + 1_000, self._second)
+        self.world.at(self.world.now + 1_000, self._every_second)
         for label, keys in self._dirty.items():
             machine = self.world.machines[label]
             if machine.engine is not None:
                 for key in sorted(keys):
-                    self.compare(machine, key)
-                self._bounded(machine)
+                    self.check_key(machine, key)
+                self._check_holdback_bounds(machine)
         self._dirty.clear()
-        self.health.second()
+        self.health.every_second()
 
-    def _bounded(self, machine: Machine) -> None:
-        edits, size = product_hooks.held_back(machine.running)
+    def _check_holdback_bounds(self, machine: Machine) -> None:
+        edits, size = product_hooks.holdback_size(machine.running)
         if edits > limit("hold_back_edits") or size > limit("hold_back_bytes"):
             self.fail(7, machine, f"{edits} edits of {size} bytes in the hold-back")

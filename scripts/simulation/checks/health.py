@@ -6,29 +6,29 @@ from dataclasses import dataclass, field
 from gossip.events import Publish
 from gossip.peers.heartbeats import STALE_MS
 from gossip.wire.messages import Delta
-from scripts.simulation.checks.sometimes import glance
+from scripts.simulation.checks.sometimes import sample_coverage
 from scripts.simulation.world.machine import Machine
-from scripts.simulation.world.network import Ages, Frame
+from scripts.simulation.world.network import AgeErrors, Frame
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.world import World
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 
-Life = tuple[bytes, int, int]
-Position = tuple[bytes, int, int]
+HeartbeatId = tuple[bytes, int, int]
+ContentVersion = tuple[bytes, int, int]
 Content = Mapping[tuple[str, str], str]
-SAMPLE = 16
+SAMPLE_EVERY = 16
 """In a large simulation, only one in this many messages and publications is checked."""
 STEADY_MS = 20_000
 """This long after the last fault, no node may consider a running node offline."""
 
 
 @dataclass(slots=True)
-class Shown:
+class ObservedHealth:
     """The health state that a machine's current process last published or received."""
 
     own: object = None
     """The head of the machine's own stream."""
-    standing: dict[str, Reporter] = field(default_factory=dict)
+    freshness: dict[str, Freshness] = field(default_factory=dict)
     positions: dict[str, tuple[bytes, tuple[int, int]]] = field(default_factory=dict)
     lag: dict[str, int] = field(default_factory=dict)
     """The maximum amount by which this machine underestimates the age of each stream, in milliseconds."""
@@ -41,31 +41,31 @@ class HealthChecks:
 
     def __init__(self, world: World) -> None:
         self.world = world
-        self.everything = world.small
-        self._shown: dict[Machine, Shown] = {}
+        self.exhaustive = world.small
+        self._observed: dict[Machine, ObservedHealth] = {}
         self.steady_since: int | None = None
         self.strict_liveness = False
         """If set, no node may ever consider a running node offline."""
-        self.doubled: frozenset[bytes] = frozenset()
+        self.forked: frozenset[bytes] = frozenset()
         """The identities that were restored or cloned, and whose streams may therefore have forked."""
-        self._beats: dict[Life, int] = {}
-        self._contents: dict[Position, list[Content]] = {}
+        self._heartbeat_times: dict[HeartbeatId, int] = {}
+        self._contents: dict[ContentVersion, list[Content]] = {}
         self._sampled = 0
 
     def fail(self, machine: Machine, text: str) -> None:
         """Raise a `Violation` of invariant 6."""
         raise Violation(6, machine.label, text, self.world.now)
 
-    def double(self, machine: Machine) -> None:
+    def allow_fork(self, machine: Machine) -> None:
         """Allow this identity to reuse sequence numbers from now on."""
-        self.doubled |= {machine.member.actor}
+        self.forked |= {machine.member.actor}
 
-    def claims(self, machine: Machine, message: Delta) -> Ages:
+    def age_errors(self, machine: Machine, message: Delta) -> AgeErrors:
         """Return, for each stream whose age is in the message, by how much that age is too low."""
         self._sampled += 1
-        if not self.everything and self._sampled % SAMPLE:
+        if not self.exhaustive and self._sampled % SAMPLE_EVERY:
             return ()
-        streams = machine.running.exchange.streams
+        streams = machine.running.health.streams
         claims = []
         ages = {delta.node: delta.age_ms for delta in message.health}
         ages.update({name: beat.age_ms for name, beat in message.beats.items()})
@@ -74,50 +74,50 @@ class HealthChecks:
             if stream is None:
                 continue
             heartbeat = (stream.head.actor, stream.head.epoch, stream.head.beat)
-            sent_at = self._beats.get(heartbeat)
+            sent_at = self._heartbeat_times.get(heartbeat)
             if sent_at is not None:
                 claims.append((name, heartbeat, self.world.now - sent_at - age))
         return tuple(claims)
 
     def started(self, machine: Machine) -> None:
         """Reset the record for a new process."""
-        self._shown[machine] = Shown()
-        self.stepped(machine)
+        self._observed[machine] = ObservedHealth()
+        self.record_own_stream(machine)
 
-    def arriving(self, machine: Machine, frame: Frame) -> None:
+    def before_frame(self, machine: Machine, frame: Frame) -> None:
         """Record the stream heads before the engine handles the frame."""
         if frame.ages:
-            streams = machine.running.exchange.streams
-            self._shown[machine].before = {name: streams[name].head for name, _, _ in frame.ages if name in streams}
+            streams = machine.running.health.streams
+            self._observed[machine].before = {name: streams[name].head for name, _, _ in frame.ages if name in streams}
 
-    def arrived(self, machine: Machine, frame: Frame) -> None:
+    def after_frame(self, machine: Machine, frame: Frame) -> None:
         """Check the ages that a frame updated. An age may only be too low by the frame's transit time plus the sender's own error."""
         if not frame.ages:
             return
-        streams, now, observed = machine.running.exchange.streams, self.world.now, self._shown[machine]
+        streams, now, observed = machine.running.health.streams, self.world.now, self._observed[machine]
         for name, heartbeat, sender_error in frame.ages:
             stream = streams.get(name)
             if stream is None or stream.head is observed.before.get(name) or not stream.fresh:
                 continue
             if (stream.head.actor, stream.head.epoch, stream.head.beat) != heartbeat:
                 continue
-            lag = now - self._beats[heartbeat] - stream.age_ms(machine.now(now))
+            lag = now - self._heartbeat_times[heartbeat] - stream.age_ms(machine.now(now))
             allowed = max(0, sender_error) + now - frame.sent_ms
             if lag > allowed + 1:
                 self.fail(machine, f"the health of {name} appears {lag - allowed} ms more recent than is possible")
             observed.lag[name] = max(lag, 0)
 
-    def stepped(self, machine: Machine) -> None:
+    def record_own_stream(self, machine: Machine) -> None:
         """Record any change to the machine's own stream. This is called after each event."""
-        stream = machine.running.exchange.own.stream
+        stream = machine.running.health.own.stream
         head = stream.head
-        if head is self._shown[machine].own:
+        if head is self._observed[machine].own:
             return
-        self._shown[machine].own = head
+        self._observed[machine].own = head
         heartbeat = (head.actor, head.epoch, head.beat)
-        self._beats[heartbeat] = self.world.now
+        self._heartbeat_times[heartbeat] = self.world.now
         position = (head.actor, head.epoch, head.seq)
-        if position not in self._contents or machine.member.actor in self.doubled:
+        if position not in self._contents or machine.member.actor in self.forked:
             content = {key: entry.cell.state for key, entry in stream.entries.items()}
             versions = self._contents.setdefault(position, [])
             if content not in versions:
@@ -127,15 +127,15 @@ class HealthChecks:
         """Check the health and the peer statuses that the engine published."""
         if effect.health:
             self._sampled += 1
-            if self.everything or self._sampled % SAMPLE == 0:
+            if self.exhaustive or self._sampled % SAMPLE_EVERY == 0:
                 for name in sorted(effect.health):
-                    self._health(machine, name)
+                    self._check_cells(machine, name)
         if effect.standing:
             for name in sorted(effect.standing):
-                self._standing(machine, name)
+                self._check_peer_status(machine, name)
 
-    def _health(self, machine: Machine, name: str) -> None:
-        stream = machine.running.exchange.streams.get(name)
+    def _check_cells(self, machine: Machine, name: str) -> None:
+        stream = machine.running.health.streams.get(name)
         if stream is None or name == machine.name:
             return
         head = stream.head
@@ -143,20 +143,20 @@ class HealthChecks:
         cells = {key: entry.cell.state for key, entry in stream.entries.items()}
         if not any(cells == content for content in versions):
             self.fail(machine, f"the cells of {name} at {head.epoch}.{head.seq} were never reported by that node")
-        positions = self._shown[machine].positions
+        positions = self._observed[machine].positions
         before = positions.get(name)
-        if before is not None and before[0] == head.actor and head.content < before[1] and head.actor not in self.doubled:
+        if before is not None and before[0] == head.actor and head.content < before[1] and head.actor not in self.forked:
             self.fail(machine, f"the cells of {name} go back from {before[1]} to {head.content}")
         positions[name] = (head.actor, head.content)
 
-    def _standing(self, machine: Machine, name: str) -> None:
+    def _check_peer_status(self, machine: Machine, name: str) -> None:
         engine, now = machine.running, self.world.now
-        freshness = engine.reporter(name, machine.now(now))
-        before = self._shown[machine].standing.get(name)
-        self._shown[machine].standing[name] = freshness
-        if freshness is not Reporter.OFFLINE or before in (None, Reporter.OFFLINE, Reporter.UNHEARD, Reporter.LEFT):
+        freshness = engine.freshness(name, machine.now(now))
+        before = self._observed[machine].freshness.get(name)
+        self._observed[machine].freshness[name] = freshness
+        if freshness is not Freshness.OFFLINE or before in (None, Freshness.OFFLINE, Freshness.UNHEARD, Freshness.LEFT):
             return
-        self.world.happened["called offline"] += 1
+        self.world.coverage["called offline"] += 1
         target = self.world.machines.get(name)
         if target is None or not target.up:
             return
@@ -164,18 +164,18 @@ class HealthChecks:
         if steady or (self.strict_liveness and now - target.since_ms > 1_000):
             self.fail(machine, f"{name} is shown as offline, but is running")
 
-    def second(self) -> None:
+    def every_second(self) -> None:
         """Check, once per simulated second, that no node is shown as fresh whose last heartbeat is too old."""
         now = self.world.now
         observers = [m for m in self.world.machines.values() if m.up]
-        if not self.everything and observers:
+        if not self.exhaustive and observers:
             observers = [observers[now // 1_000 % len(observers)]]
         for machine in observers:
-            glance(self.world, machine)
+            sample_coverage(self.world, machine)
             engine, local_now = machine.running, machine.now(now)
-            for name, stream in engine.exchange.streams.items():
-                if name == machine.name or engine.reporter(name, local_now) is not Reporter.FRESH:
+            for name, stream in engine.health.streams.items():
+                if name == machine.name or engine.freshness(name, local_now) is not Freshness.FRESH:
                     continue
-                sent_at = self._beats.get((stream.head.actor, stream.head.epoch, stream.head.beat))
-                if sent_at is not None and now - sent_at > STALE_MS + self._shown[machine].lag.get(name, 0) + 5 and self.everything:
+                sent_at = self._heartbeat_times.get((stream.head.actor, stream.head.epoch, stream.head.beat))
+                if sent_at is not None and now - sent_at > STALE_MS + self._observed[machine].lag.get(name, 0) + 5 and self.exhaustive:
                     self.fail(machine, f"{name} is shown as fresh {now - sent_at} ms after its last heartbeat")

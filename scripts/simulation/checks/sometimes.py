@@ -57,8 +57,8 @@ OBSERVED = (
     "admins evict each other", "edit fell", "edit stands again", "fallen section kept", "fall confirmed", "stored edit damaged",
     "foreign key refused", "commit failed after the push", "crash after the push",
 )  # fmt: skip
-ALL = tuple(sorted({*FROM_COUNTERS.values(), *FROM_ALARMS.values(), *OBSERVED}))
-ELSEWHERE = {
+COVERAGE_EVENTS = tuple(sorted({*FROM_COUNTERS.values(), *FROM_ALARMS.values(), *OBSERVED}))
+COVERED_ELSEWHERE = {
     "guest": "only in clusters beyond a full mesh",
     "clone passive": "all peers must reach the clone for several seconds: see tests/simulation",
     "keys frozen": "damage on a disk is found by its signature first: tests/gossip/repair/test_divergence.py",
@@ -67,37 +67,37 @@ ELSEWHERE = {
 """The events that random runs of a small cluster never reach, each with the reason."""
 
 
-def glance(world: World, machine: Machine) -> None:
+def sample_coverage(world: World, machine: Machine) -> None:
     """Count the transient conditions that can only be observed while they last."""
     engine, now = machine.running, machine.now(world.now)
-    coverage, detector = world.happened, engine.liveness
-    coverage["suspicion withheld"] += product_hooks.doubts_itself(engine)
-    coverage["member flapping"] += any(detector.flapping(name, now) for name in engine.mesh.watched)
+    coverage, detector = world.coverage, engine.failure_detector
+    coverage["suspicion withheld"] += product_hooks.suspects_itself(engine)
+    coverage["member flapping"] += any(detector.flapping(name, now) for name in engine.mesh.other_members)
     coverage["guest"] += not engine.mesh.view.full_mesh and any(peer.guest for peer in engine.peers.values())
 
 
-def observed(world: World, oracle: Oracle) -> Counter[str]:
+def collect_coverage(world: World, oracle: Oracle) -> Counter[str]:
     """Return how often each event occurred in this world, according to its counters and the oracle."""
-    coverage: Counter[str] = Counter({name: world.happened[name] for name in OBSERVED})
+    coverage: Counter[str] = Counter({name: world.coverage[name] for name in OBSERVED})
     for machine in world.machines.values():
         counters = Counter(machine.counters)
         if machine.engine is not None:
             counters += machine.engine.counters
-            coverage["suspect refuted"] += machine.engine.liveness.refuted
+            coverage["suspect refuted"] += machine.engine.failure_detector.refuted
         for counter, name in FROM_COUNTERS.items():
             coverage[name] += counters[counter]
     for code, name in FROM_ALARMS.items():
-        coverage[name] += world.happened[f"alarm {code}"]
+        coverage[name] += world.coverage[f"alarm {code}"]
     coverage["conflict resolved"] += sum(1 for edit in oracle.edits if edit.kind == "resolve")
     return +coverage
 
 
-def table(coverage: Mapping[str, int]) -> str:
+def coverage_table(coverage: Mapping[str, int]) -> str:
     """Format the count of every event, marking those that never occurred."""
-    width = max(map(len, ALL))
-    return "\n".join(f"{name:<{width}}  {coverage.get(name, 0) or 'never'}" for name in ALL)
+    width = max(map(len, COVERAGE_EVENTS))
+    return "\n".join(f"{name:<{width}}  {coverage.get(name, 0) or 'never'}" for name in COVERAGE_EVENTS)
 
 
-def missing(coverage: Mapping[str, int]) -> list[str]:
+def uncovered_events(coverage: Mapping[str, int]) -> list[str]:
     """Return the events that could have occurred but never did."""
-    return [name for name in ALL if name not in ELSEWHERE and not coverage.get(name)]
+    return [name for name in COVERAGE_EVENTS if name not in COVERED_ELSEWHERE and not coverage.get(name)]

@@ -2,43 +2,43 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from scripts.simulation.checks.edit_history import Books, edit_name, vector
-from scripts.simulation.checks.oracle import LEVEL
-from scripts.simulation.checks.tracked_edit import Known
+from scripts.simulation.checks.edit_history import EditTracker, edit_name, format_clock
+from scripts.simulation.checks.oracle import MODEL_LEVEL_KEY
+from scripts.simulation.checks.tracked_edit import EditSet
 from scripts.simulation.world.machine import Machine
 from store.replica.auth.members import MEMBER_PREFIX, MemberState
 from store.replica.edits import SignedEdit
 
 
-class StateChecks(Books):
+class StateChecks(EditTracker):
     """Checks of each key after it changes, and of the whole state at a start, after a snapshot and at the end of a run."""
 
-    collected: Known = 0
+    compacted: EditSet = 0
     """The deletions that some node has compacted because all members had them."""
 
     def committed(self, machine: Machine, batch: Sequence[SignedEdit]) -> set[str]:
         """Advance the expected state by a committed batch, and return the keys that it affects."""
-        process = self.notes[machine]
+        process = self.processes[machine]
         state = process.state
         assert state is not None
         keys: set[str] = set()
         for signed in batch:
             edit = self.oracle.by_raw[signed.raw]
-            if edit.past & ~state.known:
+            if edit.past & ~state.edits:
                 self.fail(3, machine, f"{edit_name(signed)} is applied before its dependencies")
-            before, state = state.fallen, self.oracle.after(state, edit)
-            for moved in self.oracle.members(before ^ state.fallen):
+            before, state = state.revoked, self.oracle.after(state, edit)
+            for moved in self.oracle.edits_in(before ^ state.revoked):
                 keys.update(moved.changes)
-                self.world.happened["edit fell" if moved.bit & state.fallen else "edit stands again"] += 1
+                self.world.coverage["edit fell" if moved.bit & state.revoked else "edit stands again"] += 1
             keys.update(edit.changes)
-            if LEVEL in keys:  # another sibling may win now
+            if MODEL_LEVEL_KEY in keys:  # another sibling may win now
                 keys.update(key for key, numbers in state.siblings.items() if len(numbers) > 1)
         process.state = state
         return keys
 
-    def compare(self, machine: Machine, key: str) -> None:
+    def check_key(self, machine: Machine, key: str) -> None:
         """Check the engine's register for a key against the state that its edits require."""
-        registers, state, oracle = machine.running.replica.fold, self.notes[machine].state, self.oracle
+        registers, state, oracle = machine.running.replica.registers, self.processes[machine].state, self.oracle
         assert state is not None
         if any(key in oracle.by_dot[dot].changes for dot in machine.disk.damaged):
             return  # the engine cannot know the value, and other checks ensure that it neither applies nor sends the edit
@@ -48,52 +48,57 @@ class StateChecks(Books):
         present = {s.dot for s in siblings}
         if expected.keys() != present:
             absent = [edit for dot, edit in expected.items() if dot not in present]
-            if revoked := [edit for edit in oracle.members(state.fallen) if edit.dot in present]:
+            if revoked := [edit for edit in oracle.edits_in(state.revoked) if edit.dot in present]:
                 self.fail(5, machine, f"{key} shows {revoked[0].dot}, which fell with its author")
             if present - expected.keys():
                 extra = ", ".join(str(d)[-12:] for d in sorted(present - expected.keys()))
-                removed = any(_ends(key, edit.changes[key]) for edit in absent)
+                removed = any(_is_removal(key, edit.changes[key]) for edit in absent)
                 self.fail(5 if removed else 1, machine, f"{key} shows what was replaced: {extra}")
             for edit in absent:
-                if edit.changes[key] is not None or not edit.bit & self.collected:
+                if edit.changes[key] is not None or not edit.bit & self.compacted:
                     self.fail(1, machine, f"{key} is missing the value of {edit.dot}")
                 del expected[edit.dot]
-        winner = oracle.winner(key, [edit.number for edit in expected.values()], state.known & ~state.fallen)
+        winner = oracle.winner(key, [edit.number for edit in expected.values()], state.edits & ~state.revoked)
         actual = registers.winner(key)
         if (winner.dot if winner else None) != (actual.dot if actual else None):
-            self.fail(2, machine, f"{key}: the wrong sibling wins at level {oracle.level(state.known)}")
+            self.fail(2, machine, f"{key}: the wrong sibling wins at level {oracle.level(state.edits)}")
         if winner is not None and actual is not None and actual.value != winner.changes[key]:
             self.fail(2, machine, f"{key}: the winner's value is not what was written")
         distinct = {_frozen(edit.changes[key]) for edit in expected.values()}
-        self.world.happened["conflict"] += len(distinct) > 1
+        self.world.coverage["conflict"] += len(distinct) > 1
         if winner is not None and winner is not max(expected.values(), key=lambda edit: edit.rank):
-            self.world.happened["value kept"] += 1
+            self.world.coverage["value kept"] += 1
         if (len(distinct) > 1) is not registers.in_conflict(key):
             self.fail(3, machine, f"{key}: {len(distinct)} values, but the engine reports conflict: {registers.in_conflict(key)}")
         if key.startswith(MEMBER_PREFIX):
-            self._member(machine, key.removeprefix(MEMBER_PREFIX))
+            self._check_member(machine, key.removeprefix(MEMBER_PREFIX))
 
-    def _member(self, machine: Machine, name: str) -> None:
+    def _check_member(self, machine: Machine, name: str) -> None:
         member = machine.running.replica.registry.by_name.get(name)
-        state = self.notes[machine].state
+        state = self.processes[machine].state
         joined = member is not None and member.state is MemberState.JOINED
-        if member is not None and state is not None and joined and self.oracle.endings.out(member.actor, state.known, state.fallen):
+        if (
+            member is not None
+            and state is not None
+            and joined
+            and self.oracle.removals.is_removed(member.actor, state.edits, state.revoked)
+        ):
             self.fail(5, machine, f"{name} was retired or has left, but is still a member")
 
-    def whole_state(self, machine: Machine) -> None:
+    def check_state(self, machine: Machine) -> None:
         """Check the engine's clock and all of its keys against the oracle."""
         engine = machine.running
-        self.notes[machine].state = state = self.oracle.state(machine.disk.known)
-        clock = self.oracle.clock(state.known)
-        if dict(engine.replica.fold.clock) != clock:
-            self.fail(2, machine, f"its clock is {vector(engine.replica.fold.clock)}, not {vector(clock)}")
-        for key in sorted({*state.siblings, *engine.replica.fold}):
-            self.compare(machine, key)
+        self.processes[machine].state = state = self.oracle.state(machine.disk.edit_set)
+        clock = self.oracle.clock(state.edits)
+        if dict(engine.replica.registers.clock) != clock:
+            self.fail(2, machine, f"its clock is {format_clock(engine.replica.registers.clock)}, not {format_clock(clock)}")
+        for key in sorted({*state.siblings, *engine.replica.registers}):
+            self.check_key(machine, key)
 
     def accepted_by(self, machine: Machine) -> set[bytes]:
         """Return the actors that a machine accepts as members, according to its disk or, until it is registered, its bootstrap list."""
         accepted = set()
-        edits = machine.disk.known
+        edits = machine.disk.edit_set
         siblings = self.oracle.state(edits).siblings
         for key, numbers in siblings.items():
             if key.startswith(MEMBER_PREFIX) and (winner := self.oracle.winner(key, numbers, edits)) is not None:
@@ -106,64 +111,64 @@ class StateChecks(Books):
 
     def departed(self) -> list[Machine]:
         """Return the machines that are no longer members, according to the union of all disks."""
-        edits = self._held()
-        revoked = self.oracle.fallen(edits)
-        return [machine for machine in self.world.members if self.oracle.endings.out(machine.member.actor, edits, revoked)]
+        edits = self._edits_on_all_disks()
+        revoked = self.oracle.revoked(edits)
+        return [machine for machine in self.world.members if self.oracle.removals.is_removed(machine.member.actor, edits, revoked)]
 
-    def applying(self, machine: Machine, kept: Collection[str]) -> None:
+    def before_apply(self, machine: Machine, kept: Collection[str]) -> None:
         """Check that a damaged log is never applied, and that an unconfirmed revocation does not change the host."""
-        state = self.notes[machine].state
+        state = self.processes[machine].state
         assert state is not None
         if any(dot in machine.disk.dots for dot in machine.disk.damaged):
             self.fail(8, machine, "a log with a damaged edit is applied")
         if wrong := sorted(self.oracle.unconfirmed(state).difference(kept)):
             self.fail(8, machine, f"{wrong[0]} has an unconfirmed revocation, but the host does not keep it")
-        if wrong := sorted(key for key in kept if not self._writes(state.fallen, key)):
+        if wrong := sorted(key for key in kept if not self._writes(state.revoked, key)):
             self.fail(2, machine, f"{wrong[0]} is not applied, but has no revoked edit")
-        self.world.happened["fallen section kept"] += bool(kept)
+        self.world.coverage["fallen section kept"] += bool(kept)
 
-    def removing(self, machine: Machine, key: str) -> None:
+    def before_removal(self, machine: Machine, key: str) -> None:
         """Check that a committed deletion justifies removing the section from the host."""
-        state = self.notes[machine].state
+        state = self.processes[machine].state
         assert state is not None
-        if not self.oracle.deleted_by(state.known, key) and not self._writes(state.fallen, key) and self._written_somewhere(key):
+        if not self.oracle.deleted_by(state.edits, key) and not self._writes(state.revoked, key) and self._written_somewhere(key):
             self.fail(9, machine, f"{key} is removed from the host, but was never deleted")
-        winner = self.oracle.winner(key, state.siblings.get(key, ()), state.known & ~state.fallen)
+        winner = self.oracle.winner(key, state.siblings.get(key, ()), state.edits & ~state.revoked)
         if winner is not None and winner.changes[key] is not None:
             self.fail(8, machine, f"{key} is removed from the host, but has a value")
 
     def _written_somewhere(self, key: str) -> bool:
         """Return whether any member still has an edit of the key. If not, the section was lost with a disk and cannot be recovered."""
         departed = {machine.name for machine in self.departed()}
-        return any(self._writes(m.disk.known, key) for m in self.world.machines.values() if not m.gone and m.name not in departed)
+        return any(self._writes(m.disk.edit_set, key) for m in self.world.machines.values() if not m.gone and m.name not in departed)
 
-    def _writes(self, known: Known, key: str) -> bool:
-        return any(known >> number & 1 for number in self.oracle.writers.get(key, ()))
+    def _writes(self, edits: EditSet, key: str) -> bool:
+        return any(edits >> number & 1 for number in self.oracle.writers.get(key, ()))
 
-    def _held(self) -> Known:
+    def _edits_on_all_disks(self) -> EditSet:
         edits = 0
         for machine in self.world.machines.values():
             if not machine.gone:
-                edits |= machine.disk.known
+                edits |= machine.disk.edit_set
         return edits
 
-    def final(self) -> None:
+    def check_final(self) -> None:
         """Check that no acknowledged edit is missing. This is called after convergence."""
         running = self.world.participants
         for machine in running:
-            self.whole_state(machine)
+            self.check_state(machine)
         if not running:
             return
-        edits = running[0].disk.known
+        edits = running[0].disk.edit_set
         for machine in self.world.machines.values():
             if machine.retired and not machine.gone:
-                edits |= machine.disk.known  # it still has time to hand its edits over
+                edits |= machine.disk.edit_set  # it still has time to hand its edits over
         for edit in self.acknowledged.values():
             if not (edits | self.excused | self.orphaned) & edit.bit:
                 self.fail(1, None, f"request {edit.request} was acknowledged by {edit.author}, and its edit {edit.dot} is gone")
 
 
-def _ends(key: str, value: Mapping[str, str] | None) -> bool:
+def _is_removal(key: str, value: Mapping[str, str] | None) -> bool:
     """Return whether the value deletes the key or ends a membership."""
     return value is None or (key.startswith(MEMBER_PREFIX) and value["state"] != MemberState.JOINED.value)
 

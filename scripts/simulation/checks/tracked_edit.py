@@ -7,12 +7,12 @@ from store.document import Options
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, RESOLVE
 
-Known = int
+EditSet = int
 """A set of edits, as a bit mask of their numbers."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Made:
+class TrackedEdit:
     """An edit as the oracle tracks it.
 
     `lamport` is its Lamport timestamp, which must exceed every timestamp in its past. `covers` lists the dots that it explicitly replaces.
@@ -22,18 +22,18 @@ class Made:
     dot: Dot
     raw: bytes
     author: str
-    past: Known
+    past: EditSet
     lamport: int
     kind: str
     changes: Mapping[str, Options | None]
-    named: Mapping[str, frozenset[Dot]]
+    covers: Mapping[str, frozenset[Dot]]
     request: int
     owner: bytes
-    succession: bool = False
+    rotates_keys: bool = False
     """Whether the edit rotates its owner's keys."""
 
     @property
-    def bit(self) -> Known:
+    def bit(self) -> EditSet:
         return 1 << self.number
 
     @property
@@ -41,12 +41,12 @@ class Made:
         """The sort key that picks the winner among concurrent edits of a key."""
         return (self.lamport, self.dot.actor)
 
-    def replaces(self, earlier: "Made", key: str) -> bool:
+    def replaces(self, earlier: "TrackedEdit", key: str) -> bool:
         """Return whether this edit overwrites the earlier edit's value of the key."""
         if not self.past >> earlier.number & 1:
             return False
         if self.kind == CHANGE:
             return True
-        if self.kind == RESOLVE and key not in self.named:
+        if self.kind == RESOLVE and key not in self.covers:
             return True
-        return earlier.dot in self.named.get(key, ())
+        return earlier.dot in self.covers.get(key, ())

@@ -6,13 +6,13 @@ can see each removal.
 
 from collections.abc import Mapping
 
-from scripts.simulation.world.disk import has
+from scripts.simulation.world.disk import clock_includes
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.observer import Observer
 from store.document import OVERRIDES, is_config_key
 
 
-def apply_config(machine: Machine, observer: Observer, *, told: bool = False) -> bool:
+def apply_config(machine: Machine, observer: Observer, *, accept_loss: bool = False) -> bool:
     """Reconcile the host with its node's configuration, and return whether nothing is left to do.
 
     `accept_loss` means that an admin has confirmed that the edits which the node is missing are lost.
@@ -20,46 +20,46 @@ def apply_config(machine: Machine, observer: Observer, *, told: bool = False) ->
     engine = machine.running
     if engine.damaged:
         return False
-    observer.applying(machine, _kept(machine))
-    wanted = in_effect(machine)
+    observer.before_apply(machine, _unconfirmed_keys(machine))
+    wanted = desired_host_config(machine)
     host = machine.host
     for key, value in wanted.items():
         if host.get(key) != value:
             host[key] = value
     surplus = sorted(host.keys() - wanted.keys())
-    clock = engine.replica.fold.clock
+    clock = engine.replica.registers.clock
     remembered = engine.identity.bootstrap if engine.identity.restored else ()
     alone = len(engine.replica.registry.active) <= 1 and all(member.name == machine.name for member in remembered)
     synced = engine.member is not None and (alone or engine.caught_up)
-    if synced and told:
-        machine.guard.settle(clock, clock.get(machine.member.actor, 0))
-    may_remove = synced and has(clock, machine.disk.applied) and has(clock, machine.guard.applied)
+    if synced and accept_loss:
+        machine.watermark.settle(clock, clock.get(machine.member.actor, 0))
+    may_remove = synced and clock_includes(clock, machine.disk.applied) and clock_includes(clock, machine.watermark.applied)
     if may_remove:
         for key in surplus:
-            observer.removing(machine, key)
+            observer.before_removal(machine, key)
             del host[key]
-        machine.disk.applied, machine.guard.applied = dict(clock), dict(clock)
+        machine.disk.applied, machine.watermark.applied = dict(clock), dict(clock)
     return may_remove or not surplus
 
 
-def _kept(machine: Machine) -> set[str]:
+def _unconfirmed_keys(machine: Machine) -> set[str]:
     return {key for keys in machine.running.replica.unconfirmed.values() for key in keys}
 
 
-def in_effect(machine: Machine) -> dict[str, Mapping[str, str]]:
+def desired_host_config(machine: Machine) -> dict[str, Mapping[str, str]]:
     """Return the configuration that the host must have. Sections with unconfirmed revocations keep their current values."""
-    frozen = _kept(machine)
-    wanted = {key: value for key, value in document(machine).items() if key not in frozen}
+    frozen = _unconfirmed_keys(machine)
+    wanted = {key: value for key, value in config_document(machine).items() if key not in frozen}
     return wanted | {key: value for key, value in machine.host.items() if key in frozen}
 
 
-def document(machine: Machine) -> dict[str, Mapping[str, str]]:
+def config_document(machine: Machine) -> dict[str, Mapping[str, str]]:
     """Return the configuration as the machine's version of Pathmesh interprets it, sorted by key."""
-    registers = machine.running.replica.fold
+    registers = machine.running.replica.registers
     sections = {}
     for key in sorted(registers):
         winner = (
-            registers.winner(key) if machine.speaks > 1 else max(registers.siblings(key), key=lambda s: s.rank)
+            registers.winner(key) if machine.max_level > 1 else max(registers.siblings(key), key=lambda s: s.rank)
         )  # as the first version does
         if (is_config_key(key) or key == OVERRIDES) and winner is not None and winner.value is not None:
             sections[key] = winner.value

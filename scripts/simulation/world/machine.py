@@ -5,24 +5,24 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from gossip.engine import Engine
-from gossip.events import Alarm, Commit, Event, Rebase, Rejected
-from scripts.simulation.world.disk import Copy, Disk, Guard
-from scripts.simulation.world.network import Frame, Link
+from gossip.events import Alarm, Commit, EngineEvent, Rebase, Rejected
+from scripts.simulation.world.disk import MachineImage, SimulatedDisk, SimulatedWatermark
+from scripts.simulation.world.network import Frame, SimulatedLink
 from store.replica.auth.members import Member
 from store.replica.clocks import Dot
-from store.replica.feature_level import TRUST
+from store.replica.feature_level import TRUST_LEVEL
 
-PROTOCOL_LEVEL = TRUST
+PROTOCOL_LEVEL = TRUST_LEVEL
 """The last feature level that changed the protocol. Later levels change nothing that the simulator runs."""
 
 
 @dataclass(slots=True)
-class Arrived:
+class InboundEvent:
     """An event for an engine, which is queued while the process is paused. `frame` arrived on this `generation` of `link`."""
 
-    event: Event
+    event: EngineEvent
     frame: Frame | None = None
-    link: Link | None = None
+    link: SimulatedLink | None = None
     generation: int = 0
 
 
@@ -33,12 +33,12 @@ class Machine:
     index: int
     label: str
     member: Member
-    disk: Disk = field(default_factory=Disk)
-    guard: Guard = field(default_factory=Guard)
-    guard_block: int = 1
+    disk: SimulatedDisk = field(default_factory=SimulatedDisk)
+    watermark: SimulatedWatermark = field(default_factory=SimulatedWatermark)
+    reservation_size: int = 1
     host: dict[str, Mapping[str, str]] = field(default_factory=dict)
     bootstrap: tuple[Member, ...] = ()
-    copy: Copy | None = None
+    backup: MachineImage | None = None
     clone: bool = False
     retired: bool = False
     """Whether its removal has been announced to the cluster."""
@@ -46,15 +46,15 @@ class Machine:
     """Whether it is permanently off: it was retired, has left, or is a destroyed clone."""
 
     booted_ms: int = 0
-    wall_ms: int = 0
+    wall_offset_ms: int = 0
     """The offset of its wall clock."""
     full_until: int = -1
     slow_until: int = -1
     version_shift: int = 0
     """The offset that is added to the protocol versions that it announces."""
-    speaks: int = PROTOCOL_LEVEL
+    max_level: int = PROTOCOL_LEVEL
     """The highest feature level that its version of Pathmesh supports."""
-    condition: dict[str, str] = field(default_factory=dict)
+    map_states: dict[str, str] = field(default_factory=dict)
     """The state of each map on the host."""
 
     # Responses and alarms, accumulated over all incarnations.
@@ -66,15 +66,15 @@ class Machine:
     """The sum of the engine counters of earlier incarnations."""
 
     # The process.
-    life: int = 0
+    incarnation: int = 0
     engine: Engine | None = None
     paused: bool = False
     suspended: bool = False
     """Whether the kernel is paused as well. This is only meaningful while `paused` is set."""
     since_ms: int = 0
     """When it was last started or resumed."""
-    links: dict[str, Link] = field(default_factory=dict)
-    inbox: list[Arrived] = field(default_factory=list)
+    links: dict[str, SimulatedLink] = field(default_factory=dict)
+    inbox: list[InboundEvent] = field(default_factory=list)
     writing: Commit | Rebase | None = None
     due_ms: int = 0
     events: int = 0

@@ -5,11 +5,11 @@ An observer never changes the world or draws a random number, so a run is the sa
 
 from collections.abc import Collection
 
-from gossip.events import Commit, Effect, Event, Rebase
-from gossip.wire.messages import Message
-from scripts.simulation.world.disk import Disk
+from gossip.events import Commit, EngineEffect, EngineEvent, Rebase
+from gossip.wire.messages import WireMessage
+from scripts.simulation.world.disk import SimulatedDisk
 from scripts.simulation.world.machine import Machine
-from scripts.simulation.world.network import Ages, Frame
+from scripts.simulation.world.network import AgeErrors, Frame
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
 
@@ -27,54 +27,54 @@ class Observer:
 
     # -- engines ------------------------------------------------------------------------------------------------------
 
-    def started(self, machine: Machine) -> None:
+    def on_start(self, machine: Machine) -> None:
         """Handle the creation of an engine from the machine's disk."""
 
-    def hearing(self, machine: Machine, event: Event, frame: Frame | None) -> None:
+    def before_event(self, machine: Machine, event: EngineEvent, frame: Frame | None) -> None:
         """Inspect an event before the engine handles it. `frame` is set if the event is a message."""
 
-    def heard(self, machine: Machine, event: Event, frame: Frame | None) -> None:
+    def after_event(self, machine: Machine, event: EngineEvent, frame: Frame | None) -> None:
         """Inspect the engine after it has handled an event, and before any of the effects are performed."""
 
-    def asked(self, machine: Machine, effect: Effect) -> None:
+    def before_effect(self, machine: Machine, effect: EngineEffect) -> None:
         """Inspect an effect before it is performed."""
 
-    def sending(self, machine: Machine, message: Message) -> Ages:
+    def on_send(self, machine: Machine, message: WireMessage) -> AgeErrors:
         """Inspect an outgoing message. The result is attached to its frame, for `after_event`."""
         return ()
 
-    def crashed(self, machine: Machine) -> None:
+    def on_crash(self, machine: Machine) -> None:
         """Handle the crash of the machine's process."""
 
     # -- disks --------------------------------------------------------------------------------------------------------
 
-    def writing(self, machine: Machine, effect: Commit | Rebase) -> int:
+    def on_write(self, machine: Machine, effect: Commit | Rebase) -> int:
         """Handle a transaction that becomes durable. The result is stored in `SimulatedDisk.edit_set`."""
         return 0
 
-    def lost(self, machine: Machine, effect: Commit | Rebase) -> None:
+    def on_write_lost(self, machine: Machine, effect: Commit | Rebase) -> None:
         """Handle a transaction that failed or was lost in a crash."""
 
-    def replaced(self, machine: Machine, before: Disk) -> None:
+    def on_disk_replaced(self, machine: Machine, before: SimulatedDisk) -> None:
         """Handle the replacement of the disk by an older or an empty one. The machine may then reuse sequence numbers."""
 
-    def cloned(self, machine: Machine) -> None:
+    def on_clone(self, machine: Machine) -> None:
         """Handle the cloning of a machine. The two copies may then use the same sequence numbers."""
 
-    def smuggled(self, machine: Machine, signed: SignedEdit, seen: Disk) -> int:
+    def on_edit_injected(self, machine: Machine, signed: SignedEdit, seen: SimulatedDisk) -> int:
         """Handle a forged edit that is injected into the disk, based on `seen`. The result is used as in `on_write`."""
         return 0
 
-    def forgot(self, dot: Dot) -> None:
+    def on_tombstone_dropped(self, dot: Dot) -> None:
         """Handle a deletion that fault injection removed from a disk."""
 
     # -- the cluster --------------------------------------------------------------------------------------------------
 
-    def shut_out(self, machine: Machine) -> None:
+    def on_excluded(self, machine: Machine) -> None:
         """Handle a machine that was retired, has left or was destroyed. Edits that only this machine has may be lost."""
 
-    def applying(self, machine: Machine, kept: Collection[str]) -> None:
+    def before_apply(self, machine: Machine, kept: Collection[str]) -> None:
         """Inspect an apply before it changes the host. The sections in `kept` keep their current values."""
 
-    def removing(self, machine: Machine, key: str) -> None:
+    def before_removal(self, machine: Machine, key: str) -> None:
         """Inspect the removal of a section from the host before it happens."""

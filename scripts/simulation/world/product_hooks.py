@@ -9,36 +9,36 @@ import msgspec
 
 import gossip.repair.maintenance
 from agent.statedir import recovery
-from agent.statedir.node_identity import Birth
+from agent.statedir.node_identity import NodeIdentity
 from gossip.engine import Engine
-from gossip.state import Identity
+from gossip.state import EngineIdentity
 from gossip.wire import codec
 from gossip.wire.keys import NodeKeys
-from gossip.wire.messages import Message
+from gossip.wire.messages import WireMessage
 from gossip.wire.transport import Frames
-from scripts.simulation.world.fake_keys import sign, verify
+from scripts.simulation.world.fake_keys import fake_sign, fake_verify
 from store.errors import UsageError
 from store.health.streams import HealthStream
 from store.limits import LIMITS
 from store.replica.auth.members import Member
-from store.replica.checkpoint import Base, decode_base, encode_base
+from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_checkpoint
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit, decode_edit
 from store.replica.replica import Replica
 
 
-def make_replica(cluster: str, rows: Sequence[bytes], base: bytes | None) -> Replica:
+def make_replica(cluster: str, rows: Sequence[bytes], checkpoint: bytes | None) -> Replica:
     """Build a replica from the contents of a disk."""
-    decoded: Base | None = None if base is None else decode_base(base)
-    return Replica(cluster, verify, [decode_edit(raw) for raw in rows], decoded)
+    decoded: Checkpoint | None = None if checkpoint is None else decode_checkpoint(checkpoint)
+    return Replica(cluster, fake_verify, [decode_edit(raw) for raw in rows], decoded)
 
 
-def keys_pass(member: Member, replica: Replica, bootstrap: tuple[Member, ...]) -> bool:
+def keys_are_valid(member: Member, replica: Replica, bootstrap: tuple[Member, ...]) -> bool:
     """Return whether the agent's startup check accepts the keys of `member`."""
-    identity = Birth(member.name, member.actor, replica.cluster_id, "", bootstrap)
+    identity = NodeIdentity(member.name, member.actor, replica.cluster_id, "", bootstrap)
     keys = NodeKeys(member.curve_key, "", "", "", member.signing_key, member.signing_key)
     try:
-        recovery.check_keys(keys, identity, (*recovery._admitted(replica, identity), *bootstrap), Path("keys"))
+        recovery.check_keys(keys, identity, (*recovery._admission_records(replica, identity), *bootstrap), Path("keys"))
     except UsageError:
         return False
     return True
@@ -50,13 +50,13 @@ def make_engine(
 ) -> Engine:  # fmt: skip
     """Build an engine as the agent does, but with fake signatures."""
     key = member.signing_key
-    identity = Identity(member.name, member.actor, epoch, nonce, lambda body: sign(key, body), verify, bootstrap, restored)
-    return Engine(identity, replica, streams, random, now_ms, collect_edits=collect_edits)
+    identity = EngineIdentity(member.name, member.actor, epoch, nonce, lambda body: fake_sign(key, body), fake_verify, bootstrap, restored)
+    return Engine(identity, replica, streams, random, now_ms, compact_after_edits=collect_edits)
 
 
-def encode(engine: Engine, message: Message) -> Frames:
+def encode_frames(engine: Engine, message: WireMessage) -> Frames:
     """Encode a message in this engine's session."""
-    return codec.encode(message, engine.identity.session)
+    return codec.encode_message(message, engine.identity.session)
 
 
 def owner(signed: SignedEdit) -> bytes:
@@ -64,56 +64,56 @@ def owner(signed: SignedEdit) -> bytes:
     return signed.edit.owner
 
 
-def base_clock(base: bytes) -> Mapping[bytes, int]:
+def checkpoint_clock(checkpoint: bytes) -> Mapping[bytes, int]:
     """Return the vector clock of an encoded checkpoint."""
-    return decode_base(base).clock
+    return decode_checkpoint(checkpoint).clock
 
 
-def base_keys(base: bytes) -> Collection[str]:
+def checkpoint_keys(checkpoint: bytes) -> Collection[str]:
     """Return the keys that have siblings in an encoded checkpoint."""
-    return decode_base(base).siblings.keys()
+    return decode_checkpoint(checkpoint).siblings.keys()
 
 
-def without_a_deletion(base: bytes | None, rows: Sequence[bytes]) -> tuple[bytes, Dot] | None:
+def without_a_deletion(checkpoint: bytes | None, rows: Sequence[bytes]) -> tuple[bytes, Dot] | None:
     """Remove one deletion that conflicts with a value from a checkpoint. Return the result and the deletion's dot, or None."""
-    if base is None:
+    if checkpoint is None:
         return None
-    decoded = decode_base(base)
+    decoded = decode_checkpoint(checkpoint)
     edits = {signed.dot: signed.edit for signed in map(decode_edit, rows)}
     for key, dots in sorted(decoded.siblings.items()):
         deletions = [dot for dot in dots if edits[dot].changes[key] is None and decoded.floor.get(dot.actor, 0) >= dot.counter]
         if deletions and len(dots) > len(deletions):
             siblings = {**decoded.siblings, key: tuple(dot for dot in dots if dot != deletions[0])}
-            return encode_base(msgspec.structs.replace(decoded, siblings=siblings)), deletions[0]
+            return encode_checkpoint(msgspec.structs.replace(decoded, siblings=siblings)), deletions[0]
     return None
 
 
-def held_back(engine: Engine) -> tuple[int, int]:
+def holdback_size(engine: Engine) -> tuple[int, int]:
     """Return the number and the total size of the edits in the holdback queue."""
-    queue = engine._intake
-    return len(queue._held), queue._held_bytes
+    queue = engine._holdback
+    return len(queue._queue), queue._queue_bytes
 
 
-def doubts_itself(engine: Engine) -> bool:
+def suspects_itself(engine: Engine) -> bool:
     """Return whether the engine reaches no peer and therefore suspects itself."""
-    return engine.liveness._alone
+    return engine.failure_detector._isolated
 
 
-def flip(engine: Engine, bit: int) -> None:
+def corrupt_state_hash(engine: Engine, bit: int) -> None:
     """Flip a bit of the engine's state hash, so that it no longer matches the state."""
-    engine.replica.fold._hash ^= 1 << bit
+    engine.replica.registers._hash ^= 1 << bit
 
 
 @contextmanager
-def tightened(limits: Mapping[str, int], *, look_ms: int | None = None) -> Iterator[None]:
+def override_limits(limits: Mapping[str, int], *, compaction_check_ms: int | None = None) -> Iterator[None]:
     """Temporarily override product limits, so that a small run reaches them. `compaction_check_ms` overrides the compaction interval."""
-    before, interval = dict(LIMITS), gossip.repair.maintenance.LOOK_EVERY_MS
+    before, interval = dict(LIMITS), gossip.repair.maintenance.COMPACTION_CHECK_MS
     for name, value in limits.items():
         old = LIMITS[name]
         LIMITS[name] = type(old)(value, old.unit, old.reason, old.effect, old.counter)
-    gossip.repair.maintenance.LOOK_EVERY_MS = interval if look_ms is None else look_ms
+    gossip.repair.maintenance.COMPACTION_CHECK_MS = interval if compaction_check_ms is None else compaction_check_ms
     try:
         yield
     finally:
         LIMITS.update(before)
-        gossip.repair.maintenance.LOOK_EVERY_MS = interval
+        gossip.repair.maintenance.COMPACTION_CHECK_MS = interval

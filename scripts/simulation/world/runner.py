@@ -9,8 +9,8 @@ from gossip.events import (
     Commit,
     Connect,
     Disconnect,
-    Effect,
-    Event,
+    EngineEffect,
+    EngineEvent,
     Publish,
     Rebase,
     Rejected,
@@ -19,32 +19,32 @@ from gossip.events import (
     SetEpoch,
     Tick,
 )
-from scripts.simulation.world.connections import Wires
+from scripts.simulation.world.connections import SimulatedConnections
 from scripts.simulation.world.hosts import apply_config
-from scripts.simulation.world.machine import Arrived, Machine
-from scripts.simulation.world.network import Link
+from scripts.simulation.world.machine import InboundEvent, Machine
+from scripts.simulation.world.network import SimulatedLink
 from scripts.simulation.world.observer import Violation
-from scripts.simulation.world.shared_state import Ground
-from scripts.simulation.world.storage import Storage
+from scripts.simulation.world.shared_state import WorldState
+from scripts.simulation.world.storage import SimulatedStorage
 
 _NEVER = 2**62
 
 
-class Pump:
+class SimulatedRunner:
     """The runner of all engines. It owns the simulated connections and storage."""
 
-    def __init__(self, world: Ground, crash: Callable[[Machine], None]) -> None:
+    def __init__(self, world: WorldState, crash: Callable[[Machine], None]) -> None:
         """`crash` kills a machine's process immediately."""
-        self.wires = Wires(world, self.hear)
-        self.storage = Storage(world, self.hear)
-        self._ground = world
+        self.wires = SimulatedConnections(world, self.deliver)
+        self.storage = SimulatedStorage(world, self.deliver)
+        self._world = world
         self._crash = crash
 
-    def dispatch(self, machine: Machine, event: Event) -> None:
+    def dispatch(self, machine: Machine, event: EngineEvent) -> None:
         """Pass an event to a machine's engine."""
-        self.hear(machine, Arrived(event))
+        self.deliver(machine, InboundEvent(event))
 
-    def hear(self, machine: Machine, inbound: Arrived) -> None:
+    def deliver(self, machine: Machine, inbound: InboundEvent) -> None:
         """Pass an event that may have a frame. The event is queued if the process is paused, and dropped if it is down."""
         if machine.engine is None:
             return
@@ -52,22 +52,22 @@ class Pump:
             machine.inbox.append(inbound)
             return
         if inbound.link is not None and inbound.link.generation == inbound.generation:
-            inbound.link.under_way -= 1
+            inbound.link.in_flight -= 1
         self._handle(machine, inbound)
 
-    def _handle(self, machine: Machine, inbound: Arrived) -> None:
-        world, engine, event, frame = self._ground, machine.running, inbound.event, inbound.frame
+    def _handle(self, machine: Machine, inbound: InboundEvent) -> None:
+        world, engine, event, frame = self._world, machine.running, inbound.event, inbound.frame
         world.trace.event(world.now, machine.index, machine.label, event, b"" if frame is None else frame.digest)
         machine.events += 1
-        world.observer.hearing(machine, event, frame)
+        world.observer.before_event(machine, event, frame)
         try:
             effects = engine.handle(event, machine.now(world.now))
         except Exception as error:
             message = f"the engine fails at {type(event).__name__}: {type(error).__name__}: {error}"
             raise Violation(7, machine.label, message, world.now) from error
-        world.observer.heard(machine, event, frame)
+        world.observer.after_event(machine, event, frame)
         if machine.events == machine.crash_at:
-            world.happened["crash amid effects"] += 1
+            world.coverage["crash amid effects"] += 1
             self.perform(machine, effects[: machine.crash_after])
             if machine.engine is engine:
                 self._crash(machine)
@@ -78,14 +78,14 @@ class Pump:
             if next_tick < machine.due_ms:
                 self.tick_at(machine, next_tick)
 
-    def perform(self, machine: Machine, effects: Sequence[Effect]) -> None:
+    def perform(self, machine: Machine, effects: Sequence[EngineEffect]) -> None:
         """Perform the engine's effects, stopping if its process crashes."""
-        world = self._ground
-        queue: deque[Effect] = deque(effects)
-        incarnation = machine.life
-        while queue and machine.life == incarnation:
+        world = self._world
+        queue: deque[EngineEffect] = deque(effects)
+        incarnation = machine.incarnation
+        while queue and machine.incarnation == incarnation:
             effect = queue.popleft()
-            world.observer.asked(machine, effect)
+            world.observer.before_effect(machine, effect)
             match effect:
                 case Send():
                     queue.extend(self.wires.send(machine, effect))
@@ -95,7 +95,7 @@ class Pump:
                     old = machine.links.get(effect.key)
                     if old is not None:
                         old.reset()
-                    link = machine.links[effect.key] = Link(effect.key, generation=old.generation + 1 if old else 0)
+                    link = machine.links[effect.key] = SimulatedLink(effect.key, generation=old.generation + 1 if old else 0)
                     world.later(world.random.randint(1, 20), machine, self.wires.connect, machine, link, link.generation)
                 case Disconnect():
                     machine.links.pop(effect.key).reset()
@@ -109,46 +109,46 @@ class Pump:
                     machine.rejected[effect.request] = effect
                 case Alarm():
                     machine.alarms.append(effect)
-                    world.happened[f"alarm {effect.code}"] += 1
+                    world.coverage[f"alarm {effect.code}"] += 1
                     world.trace.note(world.now, machine.label, "!", f"{effect.code}: {effect.message}")
                 case Publish():
                     self._published(machine, effect)
 
     def _published(self, machine: Machine, effect: Publish) -> None:
         if effect.keys or effect.settled:
-            self.plan_apply(machine)
-        if effect.settled and machine.guard.restored:
+            self.schedule_apply(machine)
+        if effect.settled and machine.watermark.restored:
             replica = machine.running.replica
-            if all(replica.knows(member.actor) for member in machine.bootstrap):
-                machine.guard.settle(replica.fold.clock, replica.fold.clock.get(machine.member.actor, 0))
+            if all(replica.was_admitted(member.actor) for member in machine.bootstrap):
+                machine.watermark.settle(replica.registers.clock, replica.registers.clock.get(machine.member.actor, 0))
 
     # -- timers -------------------------------------------------------------------------------------------------------
 
     def tick_at(self, machine: Machine, time: int) -> None:
         """Schedule the engine's next tick."""
         machine.due_ms = time
-        self._ground.at(time, self._tick, machine, machine.life, time)
+        self._world.at(time, self._tick, machine, machine.incarnation, time)
 
-    def _tick(self, machine: Machine, life: int, time: int) -> None:
-        if machine.life != life or machine.due_ms != time:
+    def _tick(self, machine: Machine, incarnation: int, time: int) -> None:
+        if machine.incarnation != incarnation or machine.due_ms != time:
             return  # an earlier tick has replaced this one
         if not machine.paused:
             machine.due_ms = _NEVER
-            self._handle(machine, Arrived(Tick()))
-        if machine.engine is not None and machine.life == life:
-            next_tick = self._ground.now + machine.engine.tick_ms
+            self._handle(machine, InboundEvent(Tick()))
+        if machine.engine is not None and machine.incarnation == incarnation:
+            next_tick = self._world.now + machine.engine.tick_ms
             if next_tick < machine.due_ms or machine.due_ms == time:
                 self.tick_at(machine, next_tick)
 
-    def plan_apply(self, machine: Machine) -> None:
+    def schedule_apply(self, machine: Machine) -> None:
         """Schedule an apply after a short delay. It is repeated until nothing is left to do."""
-        world = self._ground
+        world = self._world
         if machine.apply_due <= world.now:
             machine.apply_due = world.now + world.random.randint(10, 300)
             world.later(machine.apply_due - world.now, machine, self._apply, machine)
 
     def _apply(self, machine: Machine) -> None:
-        world = self._ground
+        world = self._world
         if machine.paused:
             world.later(500, machine, self._apply, machine)
         elif not apply_config(machine, world.observer):

@@ -4,7 +4,7 @@ from random import Random
 
 from store.document import Options
 
-KEYS = (
+SECTION_KEYS = (
     *(f"wwid/36005076801810523800000000000{n:04x}" for n in range(8)),
     "storage/san-a",
     "storage/san-b",
@@ -14,7 +14,7 @@ KEYS = (
 _WORDS = ("first", "second", "third", "fourth")
 
 
-def some_value(random: Random, key: str, *, large: bool = False) -> Options:
+def random_value(random: Random, key: str, *, large: bool = False) -> Options:
     """Return a random valid value for the section."""
     number = random.randrange(10_000)
     padding = {"comment": "x" * random.randrange(200, 4_000)} if large else {}

@@ -3,11 +3,11 @@
 from collections.abc import Callable
 
 from gossip.events import Commit, CommitFailed, Committed, EpochSet, Rebase, Rebased, RebaseFailed, SetEpoch
-from scripts.simulation.world.disk import lowered
-from scripts.simulation.world.machine import Arrived, Machine
+from scripts.simulation.world.disk import clock_minimum
+from scripts.simulation.world.machine import InboundEvent, Machine
 from scripts.simulation.world.observer import Violation
-from scripts.simulation.world.product_hooks import base_clock
-from scripts.simulation.world.shared_state import Ground
+from scripts.simulation.world.product_hooks import checkpoint_clock
+from scripts.simulation.world.shared_state import WorldState
 from store.health.storage_format import encode_stream
 from store.replica.edits import decode_edit
 
@@ -15,77 +15,77 @@ HEALTH_ROWS_MS = 4_000
 """The interval between unsynced writes of the health rows."""
 
 
-class Storage:
+class SimulatedStorage:
     """The executor of the transactions on all machines' disks."""
 
-    def __init__(self, world: Ground, deliver: Callable[[Machine, Arrived], None]) -> None:
+    def __init__(self, world: WorldState, deliver: Callable[[Machine, InboundEvent], None]) -> None:
         """`deliver` passes an event to a machine's engine."""
-        self._ground = world
-        self._hear = deliver
+        self._world = world
+        self._deliver = deliver
 
     def write(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
-        world = self._ground
+        world = self._world
         if not isinstance(effect, SetEpoch):
             if machine.writing is not None:
                 raise Violation(7, machine.label, "two concurrent transactions", world.now)
             machine.writing = effect
         if isinstance(effect, Commit):
             own = [s.edit.counter for s in effect.batch if s.edit.actor == machine.member.actor]
-            if own and max(own) > machine.guard.ceiling:
-                machine.guard.least, machine.guard.ceiling = min(own) - 1, max(own) + machine.guard_block - 1
+            if own and max(own) > machine.watermark.ceiling:
+                machine.watermark.least, machine.watermark.ceiling = min(own) - 1, max(own) + machine.reservation_size - 1
         low, high = world.commit_ms
         ms = world.disks.randint(low, high) if world.now >= machine.slow_until else world.disks.randint(200, 3_000)
-        world.later(ms, machine, self._written, machine, effect)
+        world.later(ms, machine, self._complete, machine, effect)
 
-    def _written(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
-        world = self._ground
+    def _complete(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
+        world = self._world
         failed = world.now < machine.full_until or (world.commit_failure > 0 and world.disks.random() < world.commit_failure)
         if isinstance(effect, SetEpoch):
             if failed:
-                world.later(500, machine, self._written, machine, effect)
+                world.later(500, machine, self._complete, machine, effect)
                 return
             self.persist(machine, effect)
-            self._hear(machine, Arrived(EpochSet(effect.epoch)))
+            self._deliver(machine, InboundEvent(EpochSet(effect.epoch)))
             return
         machine.writing = None
         if failed:
-            world.happened["commit failed"] += 1
-            world.observer.lost(machine, effect)
+            world.coverage["commit failed"] += 1
+            world.observer.on_write_lost(machine, effect)
             reason = "disk full"
-            self._hear(machine, Arrived(CommitFailed(effect.batch, reason) if isinstance(effect, Commit) else RebaseFailed(reason)))
+            self._deliver(machine, InboundEvent(CommitFailed(effect.batch, reason) if isinstance(effect, Commit) else RebaseFailed(reason)))
             return
         self.persist(machine, effect)
-        self._hear(machine, Arrived(Committed(effect.batch) if isinstance(effect, Commit) else Rebased()))
+        self._deliver(machine, InboundEvent(Committed(effect.batch) if isinstance(effect, Commit) else Rebased()))
 
     def persist(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
-        world = self._ground
+        world = self._world
         disk = machine.disk
         match effect:
             case Commit():
                 raws = {signed.dot: signed.raw for signed in effect.batch}
-                disk.known = world.observer.writing(machine, effect)
+                disk.edit_set = world.observer.on_write(machine, effect)
                 disk.append(raws)
-                if world.heard_edit is not None:
+                if world.on_durable is not None:
                     for dot in raws:
-                        world.heard_edit(machine, dot)
+                        world.on_durable(machine, dot)
             case Rebase():
                 log = None if effect.log is None else {decode_edit(raw).dot: raw for raw in effect.log}
-                disk.known = world.observer.writing(machine, effect)
-                disk.rebase(effect.base, effect.gone, log)
+                disk.edit_set = world.observer.on_write(machine, effect)
+                disk.install_checkpoint(effect.base, effect.gone, log)
                 if log is not None:
-                    clock = dict(base_clock(effect.base))
+                    clock = dict(checkpoint_clock(effect.base))
                     for dot in log:
                         clock[dot.actor] = max(clock.get(dot.actor, 0), dot.counter)
-                    machine.guard.lower(clock, had=disk.applied)
-                    disk.applied = lowered(disk.applied, clock)
+                    machine.watermark.lower(clock, had=disk.applied)
+                    disk.applied = clock_minimum(disk.applied, clock)
                     counter = clock.get(machine.member.actor, 0)
-                    machine.guard.ceiling = max(machine.guard.ceiling, counter)
+                    machine.watermark.ceiling = max(machine.watermark.ceiling, counter)
             case SetEpoch():
                 disk.epoch = max(disk.epoch, effect.epoch)
-                machine.guard.epoch = max(machine.guard.epoch, effect.epoch)
+                machine.watermark.epoch = max(machine.watermark.epoch, effect.epoch)
 
     def save_health(self, machine: Machine, *, again: bool = True) -> None:
         engine = machine.running
-        machine.disk.save_health({name: encode_stream(stream) for name, stream in engine.exchange.streams.items()})
+        machine.disk.save_health({name: encode_stream(stream) for name, stream in engine.health.streams.items()})
         if again:
-            self._ground.later(HEALTH_ROWS_MS, machine, self.save_health, machine)
+            self._world.later(HEALTH_ROWS_MS, machine, self.save_health, machine)

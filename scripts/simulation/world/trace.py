@@ -11,7 +11,7 @@ from struct import Struct
 import msgspec
 
 from gossip import events as ev
-from gossip.wire.messages import TYPES
+from gossip.wire.messages import MESSAGE_TYPES
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 
 LEGEND = (
@@ -19,9 +19,9 @@ LEGEND = (
     "   B checkpoint   b checkpoint failed   E epoch set   ? refused key knocked   @ located   ! alarm   * fault or repair"
 )
 _head = Struct(">QIB")
-_packed = msgspec.msgpack.Encoder()
+_encoder = msgspec.msgpack.Encoder()
 
-TracedEvent = ev.Event
+TracedEvent = ev.EngineEvent
 
 
 def frame_digest(header: bytes, body: bytes) -> bytes:
@@ -29,7 +29,7 @@ def frame_digest(header: bytes, body: bytes) -> bytes:
     return hashlib.sha256(header + body).digest()
 
 
-class Trace:
+class RunTrace:
     """A running hash of engine events. If `line` is given, it receives one log line per event."""
 
     def __init__(self, line: Callable[[str], None] | None = None) -> None:
@@ -49,7 +49,7 @@ class Trace:
         self._hash.update(_head.pack(now_ms, index, number))
         self._hash.update(content)
         if self._line is not None:
-            self._line(f"{now_ms:>9} {label:<6} {describe(event)}")
+            self._line(f"{now_ms:>9} {label:<6} {describe_traced_event(event)}")
 
     def note(self, now_ms: int, label: str, mark: str, text: str) -> None:
         """Log something that is not an engine event. It does not affect the hash."""
@@ -68,11 +68,11 @@ def _content(event: TracedEvent, digest: bytes) -> tuple[int, bytes]:
         case ev.CommitFailed():
             return 4, b"".join(signed.raw for signed in event.batch)
         case ev.LocalEdit():
-            return 5, _packed.encode(
+            return 5, _encoder.encode(
                 (event.request, dict(event.changes), event.wall, event.reason, event.kind, {k: list(v) for k, v in event.covers.items()})
             )
         case ev.LocalSnapshot():
-            return 6, _packed.encode(event.cells)
+            return 6, _encoder.encode(event.cells)
         case ev.SendRefused():
             return 7, event.key.encode() + bytes((event.message.CLASS,))
         case PeerUp():
@@ -88,13 +88,13 @@ def _content(event: TracedEvent, digest: bytes) -> tuple[int, bytes]:
         case Knocked():
             return 13, event.key.encode()
         case ev.Located():
-            return 14, _packed.encode((event.name, event.endpoint))
+            return 14, _encoder.encode((event.name, event.endpoint))
 
 
-_CLASS_NAMES = {number: kind.__name__.lower() for number, kind in TYPES.items()}
+_CLASS_NAMES = {number: kind.__name__.lower() for number, kind in MESSAGE_TYPES.items()}
 
 
-def describe(event: TracedEvent) -> str:
+def describe_traced_event(event: TracedEvent) -> str:
     """Return a one-line description of an event, using the marks in `LEGEND`."""
     match event:
         case MessageReceived():
@@ -103,9 +103,9 @@ def describe(event: TracedEvent) -> str:
         case ev.Tick():
             return "."
         case ev.Committed():
-            return "C " + " ".join(_short(signed) for signed in event.batch)
+            return "C " + " ".join(_short_dot(signed) for signed in event.batch)
         case ev.CommitFailed():
-            return f"F {event.why}: " + " ".join(_short(signed) for signed in event.batch)
+            return f"F {event.why}: " + " ".join(_short_dot(signed) for signed in event.batch)
         case ev.LocalEdit():
             return f"e {event.kind} " + " ".join(
                 f"{key}{'' if value is not None else ' (deleted)'}" for key, value in event.changes.items()
@@ -130,6 +130,6 @@ def describe(event: TracedEvent) -> str:
             return f"@ {event.name} {event.endpoint}"
 
 
-def _short(signed: object) -> str:
+def _short_dot(signed: object) -> str:
     edit = getattr(signed, "edit", None)
     return f"{edit.actor.hex()[:6]}:{edit.counter}" if edit is not None else "?"

@@ -38,7 +38,7 @@ def curve_key_of(edwards: bytes) -> str:
     return "".join(_Z85[word // 85**place % 85] for word in words for place in (4, 3, 2, 1, 0))
 
 
-def possession(former: Actor, actor: Actor) -> bytes:
+def possession_message(former: Actor, actor: Actor) -> bytes:
     """Return the message that is signed to prove possession of a CURVE key."""
     return b"pathmesh-possession" + former + actor
 
@@ -48,7 +48,7 @@ def ballot(candidate: Actor, members: Iterable[Actor]) -> bytes:
     return b"pathmesh-vote" + candidate + b"".join(sorted(members))
 
 
-def succession_value(member: Member, former: Actor, proof: bytes, votes: Iterable[bytes] = ()) -> dict[str, str]:
+def rotation_value(member: Member, former: Actor, proof: bytes, votes: Iterable[bytes] = ()) -> dict[str, str]:
     """Return the registration that rotates `former` to `member`.
 
     `proof` is the public Ed25519 key followed by its signature of `possession_message`.
@@ -64,10 +64,10 @@ def replacement_value(member: Member, former: Actor) -> dict[str, str]:
 
 def predecessor(value: Options) -> Actor:
     """Return the actor that a registration replaces, or empty bytes if there is none."""
-    return _bytes(value, SUCCEEDS)
+    return _hex_option(value, SUCCEEDS)
 
 
-def successor(name: str, edit: Edit) -> Member | None:
+def claimed_successor(name: str, edit: Edit) -> Member | None:
     """Return the successor that the edit claims for its owner, the member `name`. Return None if the edit is not a key rotation."""
     value = edit.changes.get(MEMBER_PREFIX + name)
     if value is None or len(edit.changes) != 1 or predecessor(value) != edit.owner or EVICTED in value:
@@ -76,15 +76,15 @@ def successor(name: str, edit: Edit) -> Member | None:
     return member if member and member.active and member.actor == successor_actor(name, member.signing_key, member.curve_key) else None
 
 
-def possesses(member: Member, edit: Edit, verify: Verify) -> bool:
+def proves_possession(member: Member, edit: Edit, verify: Verify) -> bool:
     """Return whether the edit proves that the successor holds its CURVE key."""
-    proof = _bytes(edit.changes[MEMBER_PREFIX + member.name] or {}, CURVE_PROOF)
-    return curve_key_of(proof[:32]) == member.curve_key and verify(proof[:32], possession(edit.owner, member.actor), proof[32:])
+    proof = _hex_option(edit.changes[MEMBER_PREFIX + member.name] or {}, CURVE_PROOF)
+    return curve_key_of(proof[:32]) == member.curve_key and verify(proof[:32], possession_message(edit.owner, member.actor), proof[32:])
 
 
 def votes_in(value: Options) -> list[bytes]:
     """Return the votes that a registration contains."""
-    packed = _bytes(value, VOTES)
+    packed = _hex_option(value, VOTES)
     return [packed[offset : offset + VOTE_BYTES] for offset in range(0, len(packed), VOTE_BYTES)]
 
 
@@ -104,7 +104,7 @@ def majority(members: Mapping[Actor, Member]) -> int:
     return count // 2 + 1 if count >= 3 else 3
 
 
-def _bytes(value: Options, option: str) -> bytes:
+def _hex_option(value: Options, option: str) -> bytes:
     try:
         return bytes.fromhex(value.get(option, ""))
     except ValueError:

@@ -16,20 +16,20 @@ import msgspec
 from store.document import Options
 from store.limits import limit
 from store.replica.clocks import ACTOR_BYTES, Actor, Dot
-from store.replica.registers import Fold, Sibling
+from store.replica.registers import RegisterMap, Sibling
 
 MEMBER_PREFIX = "member/"
 EVICTED, SUCCEEDS, CURVE_PROOF, VOTES = "evicted", "succeeds", "curve-proof", "votes"
 """Options that describe the effect of one edit on a member. The next edit of the registration does not copy them."""
-ENDPOINT_CHARS = 300
-NAME_CHARS = 64
+MAX_ENDPOINT_CHARS = 300
+MAX_NAME_CHARS = 64
 """The maximum length of a node name, bounded because a digest lists every node. A host name label has up to 63 characters."""
-NODE_NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?")
+MEMBER_NAME_PATTERN = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?")
 
 
 def is_node_name(text: str) -> bool:
     """Return whether the text is a valid node name: up to 63 letters, digits and inner hyphens, as in host names (RFC 1123)."""
-    return NODE_NAME.fullmatch(text) is not None
+    return MEMBER_NAME_PATTERN.fullmatch(text) is not None
 
 
 class Role(StrEnum):
@@ -51,7 +51,7 @@ class MemberState(StrEnum):
     RETIRED = "retired"
 
 
-class Ending(NamedTuple):
+class RemovalRecord(NamedTuple):
     """The final state of a removed actor, and the edit that removed it."""
 
     state: MemberState
@@ -96,9 +96,9 @@ def member_value(member: Member) -> dict[str, str]:
     }
 
 
-def ended_value(member: Member, *, evicted: bool) -> dict[str, str]:
+def retirement_value(member: Member, *, evicted: bool) -> dict[str, str]:
     """Return the registration that retires a member. Oversized fields are cut, so that the member cannot make this edit too large."""
-    retired = msgspec.structs.replace(member, state=MemberState.RETIRED, endpoint=member.endpoint[:ENDPOINT_CHARS])
+    retired = msgspec.structs.replace(member, state=MemberState.RETIRED, endpoint=member.endpoint[:MAX_ENDPOINT_CHARS])
     if value_size(dict(member.more)) > limit("registration_bytes"):
         retired = msgspec.structs.replace(retired, more=())
     return member_value(retired) | ({EVICTED: "yes"} if evicted else {})
@@ -127,12 +127,17 @@ def read_member(name: str, value: Options) -> Member | None:
         )
     except (KeyError, ValueError):
         return None
-    if len(member.actor) != ACTOR_BYTES or len(member.curve_key) != 40 or len(member.signing_key) != 32 or not 1 <= len(name) <= NAME_CHARS:
+    if (
+        len(member.actor) != ACTOR_BYTES
+        or len(member.curve_key) != 40
+        or len(member.signing_key) != 32
+        or not 1 <= len(name) <= MAX_NAME_CHARS
+    ):
         return None
     return member
 
 
-def registered(changes: Mapping[str, Options | None]) -> list[Member]:
+def registered_members(changes: Mapping[str, Options | None]) -> list[Member]:
     """Return the members that the changes register, in any state."""
     members = []
     for key, value in changes.items():
@@ -141,11 +146,11 @@ def registered(changes: Mapping[str, Options | None]) -> list[Member]:
     return members
 
 
-def fold_member(
+def resolve_member(
     name: str,
     siblings: Iterable[Sibling],
     admitted: Mapping[Actor, int] | None = None,
-    removed: Mapping[Actor, Ending] | None = None,
+    removed: Mapping[Actor, RemovalRecord] | None = None,
 ) -> Member | None:
     """Decide which member holds a name, given the siblings of `member/<name>`.
 
@@ -185,19 +190,23 @@ class Registry:
         self.active = [m for m in self.by_name.values() if m.active]
         """The joined members, sorted by name."""
 
-    def showing(self, members: Iterable[Member]) -> "Registry":
+    def with_members(self, members: Iterable[Member]) -> "Registry":
         """Return a registry in which the given members hold their names."""
         overrides = {member.name: member for member in members}
         return Registry(self.by_name | overrides, self._contested) if overrides else self
 
-    def reread(
-        self, registers: Fold, names: Iterable[str], removed: Mapping[Actor, Ending], admitted: Mapping[Actor, int] | None = None
+    def refreshed(
+        self,
+        registers: RegisterMap,
+        names: Iterable[str],
+        removed: Mapping[Actor, RemovalRecord],
+        admitted: Mapping[Actor, int] | None = None,
     ) -> "Registry":
         """Return a registry with the given names read again from the registers. See `read_registry`."""
         members, contested = dict(self.by_name), dict(self._contested)
         for name in names:
             siblings = registers.siblings(MEMBER_PREFIX + name)
-            holder = fold_member(name, siblings, admitted, removed)
+            holder = resolve_member(name, siblings, admitted, removed)
             members.pop(name, None)
             contested.pop(name, None)
             if holder is None:
@@ -208,13 +217,15 @@ class Registry:
         return Registry(members, contested)
 
 
-def read_registry(registers: Fold, removed: Mapping[Actor, Ending] | None = None, admitted: Mapping[Actor, int] | None = None) -> Registry:
+def read_registry(
+    registers: RegisterMap, removed: Mapping[Actor, RemovalRecord] | None = None, admitted: Mapping[Actor, int] | None = None
+) -> Registry:
     """Build the registry from the registers.
 
     Actors in `removed` are shown in their removal state, regardless of later edits. For `admitted`, see `resolve_member`.
     """
     names = (key.removeprefix(MEMBER_PREFIX) for key in registers if key.startswith(MEMBER_PREFIX))
-    return Registry({}).reread(registers, names, removed or {}, admitted)
+    return Registry({}).refreshed(registers, names, removed or {}, admitted)
 
 
 def may_author(role: Role, keys: Iterable[str]) -> bool:

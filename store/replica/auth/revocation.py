@@ -31,168 +31,181 @@ give another member a higher one than its own.
 """
 
 
-class Deed(NamedTuple):
+class EditRef(NamedTuple):
     """The parts of an edit that revocation needs. `enrolment` admitted its author, and is None for the cluster's first edit."""
 
     dot: Dot
     context: Vector
-    under: "Entrance | None"
-    succession: bool = False
+    enrolment: "Enrolment | None"
+    is_rotation: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Entrance:
+class Enrolment:
     """One admission of an actor. `lineage` is the member's first actor, before any key rotation."""
 
     member: Member
-    deed: Deed = field(repr=False)
-    line: Actor
+    edit: EditRef = field(repr=False)
+    lineage: Actor
     seniority: Seniority
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class End:
+class Revocation:
     """One removal of an actor. It revokes edits only if it is `strict`, which means that it has `TRUST_LEVEL` in its past."""
 
-    of: Entrance
-    deed: Deed
+    target: Enrolment
+    edit: EditRef
     state: MemberState
     strict: bool
     evicts: bool
 
     @property
-    def cuts(self) -> bool:
+    def revokes_concurrent(self) -> bool:
         """Whether edits that are concurrent with this removal are revoked too."""
-        return self.evicts or self.deed.succession
+        return self.evicts or self.edit.is_rotation
 
-    def concerns(self, enrolment: Entrance) -> bool:
+    def applies_to(self, enrolment: Enrolment) -> bool:
         """Return whether this removal applies to the enrolled actor."""
-        return enrolment.member.actor == self.of.member.actor or (self.state is MemberState.RETIRED and enrolment.line == self.of.line)
+        return enrolment.member.actor == self.target.member.actor or (
+            self.state is MemberState.RETIRED and enrolment.lineage == self.target.lineage
+        )
 
-    def fells(self, edit: Deed) -> bool:
+    def revokes(self, edit: EditRef) -> bool:
         """Return whether this removal, if effective, revokes the given edit of the removed member."""
-        if not self.strict or edit.dot == self.deed.dot:
+        if not self.strict or edit.dot == self.edit.dot:
             return False
-        revokes_unseen = self.evicts or (self.cuts and not edit.succession)
-        return covers(edit.context, self.deed.dot) or (revokes_unseen and not covers(self.deed.context, edit.dot))
+        revokes_unseen = self.evicts or (self.revokes_concurrent and not edit.is_rotation)
+        return covers(edit.context, self.edit.dot) or (revokes_unseen and not covers(self.edit.context, edit.dot))
 
 
-class Trust:
+class Revocations:
     """All known revocations, and the decision on which of them are effective."""
 
-    def __init__(self, revocations: Iterable[End] = ()) -> None:
-        self.ends: list[End] = []
+    def __init__(self, revocations: Iterable[Revocation] = ()) -> None:
+        self.entries: list[Revocation] = []
         self.strict = False
         """Whether any revocation is strict. If not, no edit can be revoked."""
-        self._against: dict[Actor, list[End]] = {}
+        self._by_target: dict[Actor, list[Revocation]] = {}
         """The revocations by target actor. Retirements are also indexed by lineage."""
-        self._decided: dict[Dot, End | None] | None = None
+        self._cached_verdicts: dict[Dot, Revocation | None] | None = None
         """For each removal edit, the revocation that revokes it, or None if it is effective. Computed on demand."""
         for revocation in revocations:
             self.add(revocation)
 
-    def add(self, end: End) -> None:
+    def add(self, removal: Revocation) -> None:
         """Add a revocation. Those in its causal past must have been added before."""
-        if end.cuts:
-            self._decided = None
-        elif self._decided is not None:  # no known removal has it in its past, so it cannot affect the others
-            self._decided[end.deed.dot] = self.cause(end.deed)
-        self.ends.append(end)
-        self.strict |= end.strict
-        for actor in {end.of.member.actor, end.of.line if end.state is MemberState.RETIRED else end.of.member.actor}:
-            self._against.setdefault(actor, []).append(end)
+        if removal.revokes_concurrent:
+            self._cached_verdicts = None
+        elif self._cached_verdicts is not None:  # no known removal has it in its past, so it cannot affect the others
+            self._cached_verdicts[removal.edit.dot] = self.revoked_by(removal.edit)
+        self.entries.append(removal)
+        self.strict |= removal.strict
+        for actor in {
+            removal.target.member.actor,
+            removal.target.lineage if removal.state is MemberState.RETIRED else removal.target.member.actor,
+        }:
+            self._by_target.setdefault(actor, []).append(removal)
 
-    def at(self, clock: Vector) -> "Trust":
+    def at(self, clock: Vector) -> "Revocations":
         """Return the revocations that `clock` covers."""
-        return Trust(revocation for revocation in self.ends if covers(clock, revocation.deed.dot))
+        return Revocations(revocation for revocation in self.entries if covers(clock, revocation.edit.dot))
 
-    def cause(self, edit: Deed) -> End | None:
+    def revoked_by(self, edit: EditRef) -> Revocation | None:
         """Return the revocation that revokes the edit, preferring evictions, or None if the edit is effective."""
         if not self.strict:
             return None
-        if self._decided is None:
-            self._decided = self._decide()
-        if edit.dot in self._decided:
-            return self._decided[edit.dot]
-        return min((threat for threat in self._threats(edit) if self._decided[threat.deed.dot] is None), key=_gravest_first, default=None)
+        if self._cached_verdicts is None:
+            self._cached_verdicts = self._decide()
+        if edit.dot in self._cached_verdicts:
+            return self._cached_verdicts[edit.dot]
+        return min(
+            (threat for threat in self._threats(edit) if self._cached_verdicts[threat.edit.dot] is None),
+            key=_most_severe_first,
+            default=None,
+        )
 
-    def holding(self) -> list[End]:
+    def effective(self) -> list[Revocation]:
         """Return the revocations that are not themselves revoked."""
-        return [revocation for revocation in self.ends if self.cause(revocation.deed) is None]
+        return [revocation for revocation in self.entries if self.revoked_by(revocation.edit) is None]
 
-    def ending(self, enrolment: Entrance) -> End | None:
+    def removal_of(self, enrolment: Enrolment) -> Revocation | None:
         """Return the most severe effective revocation of the enrolled actor, or None."""
-        return min((removal for removal in self.against(enrolment) if self.cause(removal.deed) is None), key=_gravest_first, default=None)
+        return min(
+            (removal for removal in self.against(enrolment) if self.revoked_by(removal.edit) is None), key=_most_severe_first, default=None
+        )
 
-    def against(self, enrolment: Entrance) -> Iterator[End]:
+    def against(self, enrolment: Enrolment) -> Iterator[Revocation]:
         """Yield all revocations of the enrolled actor, whether or not they are effective."""
-        for actor in dict.fromkeys((enrolment.member.actor, enrolment.line)):
-            yield from (revocation for revocation in self._against.get(actor, ()) if revocation.concerns(enrolment))
+        for actor in dict.fromkeys((enrolment.member.actor, enrolment.lineage)):
+            yield from (revocation for revocation in self._by_target.get(actor, ()) if revocation.applies_to(enrolment))
 
-    def _threats(self, edit: Deed) -> Iterator[End]:
+    def _threats(self, edit: EditRef) -> Iterator[Revocation]:
         """Yield the revocations that would revoke the edit, or an admission that it depends on, if they were effective."""
-        while edit.under is not None:
-            yield from (threat for threat in self.against(edit.under) if threat.fells(edit) and not self._spared(edit, threat))
-            edit = edit.under.deed
+        while edit.enrolment is not None:
+            yield from (threat for threat in self.against(edit.enrolment) if threat.revokes(edit) and not self._is_spared(edit, threat))
+            edit = edit.enrolment.edit
 
-    def _spared(self, edit: Deed, end: End) -> bool:
+    def _is_spared(self, edit: EditRef, revocation: Revocation) -> bool:
         """Return whether a competing key rotation protects the edit from `revocation`.
 
         That is the case if `revocation` is a rotation concurrent with the edit, and another, unthreatened rotation of the same key
         has the edit in its causal past.
         """
-        if not end.deed.succession or covers(edit.context, end.deed.dot):
+        if not revocation.edit.is_rotation or covers(edit.context, revocation.edit.dot):
             return False
-        removals = list(self.against(end.of))
-        rotations = (other.deed for other in removals if other.deed.succession and covers(other.deed.context, edit.dot))
-        return any(not any(other.fells(rotation) for other in removals) for rotation in rotations)
+        removals = list(self.against(revocation.target))
+        rotations = (other.edit for other in removals if other.edit.is_rotation and covers(other.edit.context, edit.dot))
+        return any(not any(other.revokes(rotation) for other in removals) for rotation in rotations)
 
-    def _decide(self) -> dict[Dot, End | None]:
+    def _decide(self) -> dict[Dot, Revocation | None]:
         """Decide for each removal edit whether it is effective (None) or which revocation revokes it.
 
         Each round accepts the removals that no undecided removal threatens, and revokes those that they threaten. If there is no
         such removal, the most senior one in a cycle is accepted.
         """
-        removals = {removal.deed.dot: removal for removal in sorted(self.ends, key=_gravest_first, reverse=True)}
-        threats = {dot: {other.deed.dot for other in self._threats(removal.deed)} for dot, removal in removals.items()}
-        decided: dict[Dot, End | None] = {dot: removals[dot] for dot in removals if dot in threats[dot]}  # it revokes its own author
+        removals = {removal.edit.dot: removal for removal in sorted(self.entries, key=_most_severe_first, reverse=True)}
+        threats = {dot: {other.edit.dot for other in self._threats(removal.edit)} for dot, removal in removals.items()}
+        decided: dict[Dot, Revocation | None] = {dot: removals[dot] for dot in removals if dot in threats[dot]}  # it revokes its own author
         while undecided := {dot: pending - decided.keys() for dot, pending in threats.items() if dot not in decided}:
             accepted = {dot for dot, pending in undecided.items() if not pending}
             if not accepted:
                 most_senior = next(
-                    dot for dot in sorted(undecided, key=lambda dot: _oldest_first(removals[dot])) if _circles(dot, undecided)
+                    dot
+                    for dot in sorted(undecided, key=lambda dot: _most_senior_first(removals[dot]))
+                    if _is_in_closed_cycle(dot, undecided)
                 )
                 decided.update(dict.fromkeys(undecided[most_senior], removals[most_senior]))
                 accepted = {most_senior}
             for dot, pending in undecided.items():
                 if revokers := pending & accepted:
-                    decided[dot] = min((removals[other] for other in revokers), key=_gravest_first)
+                    decided[dot] = min((removals[other] for other in revokers), key=_most_severe_first)
             decided.update(dict.fromkeys(accepted))
         return decided
 
 
-def _gravest_first(end: End) -> tuple[bool, bool, Dot]:
-    return (not end.evicts, end.state is not MemberState.RETIRED, end.deed.dot)
+def _most_severe_first(revocation: Revocation) -> tuple[bool, bool, Dot]:
+    return (not revocation.evicts, revocation.state is not MemberState.RETIRED, revocation.edit.dot)
 
 
-def _oldest_first(end: End) -> tuple[Seniority, bool, Dot]:
-    return (end.deed.under.seniority if end.deed.under is not None else (), not end.deed.succession, end.deed.dot)
+def _most_senior_first(removal: Revocation) -> tuple[Seniority, bool, Dot]:
+    return (removal.edit.enrolment.seniority if removal.edit.enrolment is not None else (), not removal.edit.is_rotation, removal.edit.dot)
 
 
-def _circles(dot: Dot, threats: Mapping[Dot, set[Dot]]) -> bool:
+def _is_in_closed_cycle(dot: Dot, threats: Mapping[Dot, set[Dot]]) -> bool:
     """Return whether every removal that this one transitively depends on also depends on it."""
-    dependencies = _reached(dot, threats)
+    dependencies = _reachable(dot, threats)
     threatened: dict[Dot, set[Dot]] = {other: set() for other in dependencies}
     for other in dependencies:
         for threat in threats[other]:
             threatened[threat].add(other)
-    return _reached(dot, threatened) == dependencies
+    return _reachable(dot, threatened) == dependencies
 
 
-def _reached(start: Dot, steps: Mapping[Dot, set[Dot]]) -> set[Dot]:
+def _reachable(start: Dot, edges: Mapping[Dot, set[Dot]]) -> set[Dot]:
     reached, todo = {start}, [start]
     while todo:
-        new = steps[todo.pop()] - reached
+        new = edges[todo.pop()] - reached
         reached |= new
         todo += new
     return reached

@@ -15,11 +15,11 @@ from typing import Any
 
 import pytest
 
-from agent.access.clients import Client, client_of, may_write
-from agent.access.name_service import MEMBERSHIP_SECONDS, NameService
+from agent.access.clients import Client, may_write, peer_credentials
+from agent.access.name_service import LOOKUP_CACHE_SECONDS, NameService
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import free_ports
 
 NOBODY = 65534
@@ -58,7 +58,7 @@ def open_node(live_node: Any, settings_in: Any) -> Iterator[Any]:
     directory.chmod(0o755)
     api = {"mode": 0o666, "group": ADMINS, "admin_group": ADMINS}
     settings = settings_in(directory, api=api, web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     try:
         with live_node(settings) as node:
             yield node
@@ -109,7 +109,7 @@ def test_the_mode_of_the_socket_says_who_may_read(open_node: Any) -> None:
 def test_the_kernel_tells_pid_uid_and_groups() -> None:
     here, there = socket.socketpair()
     with here, there:
-        assert client_of(here) == Client(os.getpid(), os.getuid(), frozenset({os.getgid(), *os.getgroups()}))
+        assert peer_credentials(here) == Client(os.getpid(), os.getuid(), frozenset({os.getgid(), *os.getgroups()}))
 
 
 @pytest.mark.anyio
@@ -117,11 +117,11 @@ async def test_a_name_service_that_hangs_stops_web_sessions_and_nobody_on_the_so
     hanging: Any, unavailable: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = 0.0
-    monkeypatch.setattr("agent.access.name_service.names", NameService(lambda: now))
+    monkeypatch.setattr("agent.access.name_service.host_name_service", NameService(lambda: now))
     member, other = Client(1, NOBODY, frozenset({1})), Client(1, NOBODY, frozenset({2}))
     assert await may_write(member, ADMINS) and not await may_write(other, ADMINS)
-    now += MEMBERSHIP_SECONDS
-    monkeypatch.setattr("agent.access.name_service.LOOKUP_SECONDS", 0.05)
+    now += LOOKUP_CACHE_SECONDS
+    monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 0.05)
     for name in ("group_id", "groups_of"):
         monkeypatch.setattr(f"agent.access.name_service.{name}", hanging)
     assert await may_write(member, ADMINS) and not await may_write(other, ADMINS), "by the id that was known last"
@@ -131,8 +131,8 @@ async def test_a_name_service_that_hangs_stops_web_sessions_and_nobody_on_the_so
 
 
 def test_a_node_whose_name_service_hangs_answers(open_node: Any, hanging: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.access.name_service.names", NameService())
-    monkeypatch.setattr("agent.access.name_service.LOOKUP_SECONDS", 0.05)
+    monkeypatch.setattr("agent.access.name_service.host_name_service", NameService())
+    monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 0.05)
     for name in ("user_name", "group_id", "groups_of"):
         monkeypatch.setattr(f"agent.access.name_service.{name}", hanging)
     me, write = ask_as(open_node, NOBODY, [1], ("GET", "/v1/whoami"), ("POST", "/v1/members/tokens"))

@@ -16,7 +16,7 @@ ROOT = Client(1, 0, frozenset({0}))
 
 @pytest.mark.parametrize("listen", ["localhost:7980", "LocalHost:7980", "127.0.0.1:7980"])
 def test_a_link_names_the_very_address_that_is_served(listen: str) -> None:
-    assert Logins(listen, "x").offer(ROOT).startswith("http://127.0.0.1:7980/login#")
+    assert Logins(listen, "x").issue_link(ROOT).startswith("http://127.0.0.1:7980/login#")
 
 
 def test_a_node_without_a_page_says_so(lone: Any) -> None:
@@ -31,7 +31,7 @@ async def following(logins: Logins, *sessions: Any) -> AsyncIterator[list[str]]:
 
     async def follow(session: Any) -> None:
         with contextlib.suppress(TimeoutError):
-            async with logins.using(session):
+            async with logins.while_valid(session):
                 await asyncio.Event().wait()
         ended.append(session.label)
 
@@ -53,9 +53,9 @@ async def until(condition: Callable[[], bool]) -> None:
 async def test_a_session_that_ends_for_a_new_one_ends_what_it_follows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.access.web_sessions.limit", lambda name: {"web_sessions": 1}.get(name, 100))
     logins = Logins("127.0.0.1:7980", "x")
-    first = logins.redeem(logins.offer(ROOT).partition("#")[2])
+    first = logins.redeem(logins.issue_link(ROOT).partition("#")[2])
     async with following(logins, first.session) as ended:
-        second = logins.redeem(logins.offer(ROOT).partition("#")[2])
+        second = logins.redeem(logins.issue_link(ROOT).partition("#")[2])
         await until(lambda: ended == [first.session.label])
     assert logins.find(first.secret) is None and logins.sessions() == (second.session,)
 
@@ -63,8 +63,8 @@ async def test_a_session_that_ends_for_a_new_one_ends_what_it_follows(monkeypatc
 @pytest.mark.anyio
 async def test_one_session_is_ended_or_all() -> None:
     logins = Logins("127.0.0.1:7980", "x")
-    opened = [logins.redeem(logins.offer(ROOT).partition("#")[2]) for _ in range(3)]
-    link = logins.offer(ROOT).partition("#")[2]
+    opened = [logins.redeem(logins.issue_link(ROOT).partition("#")[2]) for _ in range(3)]
+    link = logins.issue_link(ROOT).partition("#")[2]
     sessions = [each.session for each in opened]
     async with following(logins, *sessions) as ended:
         logins.end(sessions[1])
@@ -79,7 +79,7 @@ async def test_one_session_is_ended_or_all() -> None:
 
 def test_a_web_session_gets_no_link() -> None:
     with pytest.raises(PathmeshError) as caught:
-        Logins("127.0.0.1:7980", "x").offer(Client(1, 0, frozenset(), "abc"))
+        Logins("127.0.0.1:7980", "x").issue_link(Client(1, 0, frozenset(), "abc"))
     assert caught.value.code == "forbidden"
 
 
@@ -87,7 +87,7 @@ def test_a_web_session_gets_no_link() -> None:
 async def test_a_session_that_a_clock_put_back_has_ended_stays_ended() -> None:
     now = 1_700_000_000.0
     logins = Logins("127.0.0.1:7980", "x", lambda: now)
-    opened = logins.redeem(logins.offer(ROOT).partition("#")[2])
+    opened = logins.redeem(logins.issue_link(ROOT).partition("#")[2])
     async with following(logins, opened.session) as ended:
         now -= 3600
         assert logins.sessions() == ()

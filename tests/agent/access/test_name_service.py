@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from agent.access.name_service import MEMBERSHIP_SECONDS, NameService, group_id, groups_of, user_name
+from agent.access.name_service import LOOKUP_CACHE_SECONDS, NameService, group_id, groups_of, user_name
 
 NOBODY = 65534
 ADMINS = grp.getgrgid(1).gr_name
@@ -67,18 +67,18 @@ async def test_the_name_service_is_asked_once_in_a_few_seconds() -> None:
         return frozenset({uid + len(asked)})
 
     service = NameService(lambda: now)
-    assert await service.ask(lookup, 10) == await service.ask(lookup, 10) == {11}
-    assert await service.ask(lookup, 20) == {22}
-    now += MEMBERSHIP_SECONDS - 0.1
-    assert await service.ask(lookup, 10) == {11} and asked == [10, 20]
+    assert await service.query(lookup, 10) == await service.query(lookup, 10) == {11}
+    assert await service.query(lookup, 20) == {22}
+    now += LOOKUP_CACHE_SECONDS - 0.1
+    assert await service.query(lookup, 10) == {11} and asked == [10, 20]
     now += 0.1
-    assert await service.ask(lookup, 10) == {13} and asked == [10, 20, 10]
+    assert await service.query(lookup, 10) == {13} and asked == [10, 20, 10]
 
 
 @pytest.mark.anyio
 async def test_those_who_ask_at_once_for_the_same_wait_for_one_answer(hanging: Any) -> None:
     service = NameService()
-    asking = [asyncio.create_task(service.ask(hanging, 10)) for _ in range(5)]
+    asking = [asyncio.create_task(service.query(hanging, 10)) for _ in range(5)]
     asking[0].cancel()
     await asyncio.gather(asking[0], return_exceptions=True)
     hanging.go.set()
@@ -87,15 +87,15 @@ async def test_those_who_ask_at_once_for_the_same_wait_for_one_answer(hanging: A
 
 @pytest.mark.anyio
 async def test_a_name_service_that_hangs_holds_up_nobody_for_long(hanging: Any, unavailable: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.access.name_service.LOOKUP_SECONDS", 0.05)
+    monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 0.05)
     service, before = NameService(), threading.active_count()
     for _ in range(3):
         for key in range(20):
-            assert str(key) in (await unavailable(service.ask(hanging, key))).message
+            assert str(key) in (await unavailable(service.query(hanging, key))).message
     assert threading.active_count() <= before + 2 and len(hanging.asked) == 2, "the others are never begun"
-    monkeypatch.setattr("agent.access.name_service.LOOKUP_SECONDS", 30)
+    monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 30)
     hanging.go.set()
-    assert await asyncio.gather(*(service.ask(hanging, key) for key in range(20))) == [7] * 20
+    assert await asyncio.gather(*(service.query(hanging, key) for key in range(20))) == [7] * 20
     assert sorted(hanging.asked) == list(range(20)), "what was asked in vain is not asked anew"
 
 
@@ -105,14 +105,14 @@ async def test_a_lookup_that_fails_is_an_answer_that_is_missing(unavailable: Any
         raise OSError("no")
 
     service = NameService()
-    await unavailable(service.ask(failing, 1))
-    assert await service.ask(lambda uid: uid + 1, 1) == 2, "the thread goes on"
+    await unavailable(service.query(failing, 1))
+    assert await service.query(lambda uid: uid + 1, 1) == 2, "the thread goes on"
 
 
 @pytest.mark.anyio
 async def test_while_no_name_is_told_a_user_is_a_number(hanging: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     service = NameService()
     assert await service.name(0) == "root" and await service.name(4_000_000_000) == "4000000000"
-    monkeypatch.setattr("agent.access.name_service.LOOKUP_SECONDS", 0.05)
+    monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 0.05)
     monkeypatch.setattr("agent.access.name_service.user_name", hanging)
     assert await service.name(0) == "0"

@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from agent.access import name_service
-from agent.access.usernames import NAME_SECONDS, People, acting_for
+from agent.access.usernames import USERNAME_CACHE_SECONDS, UsernameCache, acting_for
 from scripts.cluster.nodes import wait_for
-from store.replica.audit_user import person_of
+from store.replica.audit_user import audit_user_of
 
 
 def test_a_hanging_lookup_holds_up_no_write_and_no_other_name(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    answers, people, me, asked = threading.Event(), People(), os.geteuid(), []
+    answers, people, me, asked = threading.Event(), UsernameCache(), os.geteuid(), []
 
     def user_name(uid: int) -> str:
         asked.append(uid)
@@ -42,11 +42,11 @@ def test_a_hanging_lookup_holds_up_no_write_and_no_other_name(lone: Any, monkeyp
 def test_the_last_name_stays_until_another_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
     now, said, names = 0.0, ["alice", "7", "b\udcffb"], []
     monkeypatch.setattr(name_service, "user_name", lambda _: said.pop(0))
-    people = People(lambda: now)
+    people = UsernameCache(lambda: now)
     while said:
-        now += NAME_SECONDS
-        people.expect(7)
-        wait_for("the answer", lambda: people._users[7].due)
+        now += USERNAME_CACHE_SECONDS
+        people.prefetch(7)
+        wait_for("the answer", lambda: people._users[7].refresh_at)
         names.append(people.name(7))
     assert names == ["alice", "alice", "b?b"]
 
@@ -58,4 +58,4 @@ async def test_what_a_request_started_names_nobody(memory_cluster: Any) -> None:
         own = await node.writer.record({"ack/n1/a": {}})
         started = await asyncio.create_task(node.writer.record({"ack/n1/b": {}}))
     later = await node.writer.record({"ack/n1/c": {}})
-    assert [person_of(node.engine.replica.signed(dot)) for dot in (own, started, later)] == ["alice", None, None]
+    assert [audit_user_of(node.engine.replica.signed(dot)) for dot in (own, started, later)] == ["alice", None, None]

@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.access.web_sessions import CLOCK_STEP_SECONDS, SECRET_CHARS, OpenedSession, WebSession, WebSessions, Who, hashed
+from agent.access.web_sessions import CLOCK_STEP_SECONDS, SECRET_CHARS, OpenedSession, SessionOwner, WebSession, WebSessions, hash_secret
 from store.errors import UsageError
 from store.limits import limit
 
-WHO = Who(1000, (4, 27), 77)
+WHO = SessionOwner(1000, (4, 27), 77)
 NOW = 1_700_000_000.0
 LINK, SESSION = limit("web_link_seconds"), limit("web_session_seconds")
 
@@ -35,16 +35,16 @@ def refusal(sessions: WebSessions, secret: str, now: float) -> str:
     return caught.value.code
 
 
-def logged_in(sessions: WebSessions, now: float = NOW, who: Who = WHO) -> OpenedSession:
-    return sessions.redeem(sessions.offer(who, now), now)
+def logged_in(sessions: WebSessions, now: float = NOW, who: SessionOwner = WHO) -> OpenedSession:
+    return sessions.redeem(sessions.issue_link(who, now), now)
 
 
 def test_a_link_opens_one_session() -> None:
     sessions = WebSessions(source())
-    secret = sessions.offer(WHO, NOW)
+    secret = sessions.issue_link(WHO, NOW)
     opened = sessions.redeem(secret, NOW + 1)
     assert len(secret) == len(opened.secret) == SECRET_CHARS and secret != opened.secret
-    assert opened.session == WebSession(hashed(opened.secret), WHO, NOW + 1, NOW + 1 + SESSION)
+    assert opened.session == WebSession(hash_secret(opened.secret), WHO, NOW + 1, NOW + 1 + SESSION)
     assert sessions.find(opened.secret, NOW + 2) == opened.session
     assert refusal(sessions, secret, NOW + 2) == "link-used"
     assert len(sessions) == 1
@@ -52,10 +52,10 @@ def test_a_link_opens_one_session() -> None:
 
 def test_a_link_is_for_minutes() -> None:
     sessions = WebSessions(source())
-    secret, other = sessions.offer(WHO, NOW), sessions.offer(WHO, NOW)
+    secret, other = sessions.issue_link(WHO, NOW), sessions.issue_link(WHO, NOW)
     sessions.redeem(other, NOW + LINK - 1)
     assert refusal(sessions, secret, NOW + LINK) == "link-expired"
-    sessions.offer(WHO, NOW + LINK)
+    sessions.issue_link(WHO, NOW + LINK)
     assert refusal(sessions, secret, NOW + LINK) == "link-unknown", "forgotten with the next one"
 
 
@@ -64,7 +64,7 @@ def test_what_was_never_given_out() -> None:
     cookie = logged_in(sessions).secret
     for secret in ("", "x" * SECRET_CHARS, cookie, "\udcff"):
         assert refusal(sessions, secret, NOW) == "link-unknown"
-    link = sessions.offer(WHO, NOW)
+    link = sessions.issue_link(WHO, NOW)
     assert sessions.find(link, NOW) is None, "a link is no session"
 
 
@@ -74,7 +74,7 @@ def test_a_session_ends_at_its_time_or_when_it_is_ended() -> None:
     assert sessions.find(first.secret, NOW + SESSION - 1) and not sessions.find(first.secret, NOW + SESSION)
     assert sessions.end(second.session.id) and not sessions.end(second.session.id)
     assert sessions.find(second.secret, NOW + 11) is None
-    assert sessions.held(NOW + 11) == (first.session,) and sessions.held(NOW + SESSION) == ()
+    assert sessions.active(NOW + 11) == (first.session,) and sessions.active(NOW + SESSION) == ()
     assert sessions.expire(NOW + SESSION) == (first.session.id,) and len(sessions) == 0
 
 
@@ -82,14 +82,14 @@ def test_a_clock_that_was_put_back_lets_no_session_live_longer() -> None:
     sessions = WebSessions(source())
     opened = logged_in(sessions)
     early = NOW - CLOCK_STEP_SECONDS
-    assert sessions.find(opened.secret, early) and sessions.held(early) == (opened.session,) and not sessions.expire(early)
-    assert sessions.find(opened.secret, early - 1) is None and sessions.held(early - 1) == ()
+    assert sessions.find(opened.secret, early) and sessions.active(early) == (opened.session,) and not sessions.expire(early)
+    assert sessions.find(opened.secret, early - 1) is None and sessions.active(early - 1) == ()
     assert sessions.expire(early - 1) == (opened.session.id,) and sessions.find(opened.secret, NOW) is None
 
 
 def test_links_are_bounded() -> None:
     sessions = WebSessions(source())
-    secrets = [sessions.offer(WHO, NOW) for _ in range(limit("web_links") + 1)]
+    secrets = [sessions.issue_link(WHO, NOW) for _ in range(limit("web_links") + 1)]
     assert refusal(sessions, secrets[0], NOW) == "link-unknown"
     for secret in (secrets[1], secrets[-1]):
         assert sessions.find(sessions.redeem(secret, NOW).secret, NOW)
@@ -108,8 +108,8 @@ def test_sessions_are_bounded() -> None:
 
 @pytest.mark.parametrize("more", [1, 100])
 def test_whoever_asks_for_many_takes_nothing_from_others(more: int) -> None:
-    sessions, greedy = WebSessions(source()), Who(2000, (), 5)
-    link, session = sessions.offer(WHO, NOW), logged_in(sessions)
+    sessions, greedy = WebSessions(source()), SessionOwner(2000, (), 5)
+    link, session = sessions.issue_link(WHO, NOW), logged_in(sessions)
     for n in range(limit("web_sessions") + more):
         logged_in(sessions, NOW + 1 + n, greedy)
     assert sessions.find(session.secret, NOW + 100) and sessions.redeem(link, NOW + 100)
@@ -118,15 +118,15 @@ def test_whoever_asks_for_many_takes_nothing_from_others(more: int) -> None:
 
 def test_links_that_were_given_out_are_forgotten() -> None:
     sessions = WebSessions(source())
-    link, session = sessions.offer(WHO, NOW), logged_in(sessions)
+    link, session = sessions.issue_link(WHO, NOW), logged_in(sessions)
     sessions.forget_links()
     assert refusal(sessions, link, NOW) == "link-unknown" and sessions.find(session.secret, NOW)
-    assert sessions.redeem(sessions.offer(WHO, NOW), NOW)
+    assert sessions.redeem(sessions.issue_link(WHO, NOW), NOW)
 
 
 def test_no_secret_is_kept() -> None:
     sessions = WebSessions(source())
-    link = sessions.offer(WHO, NOW)
+    link = sessions.issue_link(WHO, NOW)
     opened = sessions.redeem(link, NOW)
     kept = repr(vars(sessions)) + repr(opened.session)
     assert link not in kept and opened.secret not in kept
@@ -145,7 +145,7 @@ def test_whatever_happens_each_link_opens_one_session_at_most(steps: list[tuple[
     redeemed: list[str] = []
     for what, index, seconds in steps:
         if what == "offer":
-            links.append(sessions.offer(WHO, now))
+            links.append(sessions.issue_link(WHO, now))
         elif what == "redeem" and links:
             link = links[index % len(links)]
             try:

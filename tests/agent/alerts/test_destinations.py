@@ -16,21 +16,21 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from agent.alerts.destinations import NotSent, destinations
+from agent.alerts.destinations import DeliveryError, configured_destinations
 from agent.alerts.host_name import full_host_name
-from agent.settings.file import AlertsSettings, check, effective
+from agent.settings.file import AlertsSettings, check_settings, effective_settings
 
 MESSAGE = {"subject": "größer", "text": "ä\n.\nend\n"}
 
 
 async def tried(seconds: float = 15, **settings: Any) -> str:
     """Why it failed; empty if it did not."""
-    [destination] = destinations(AlertsSettings(**settings), "c", seconds)
+    [destination] = configured_destinations(AlertsSettings(**settings), "c", seconds)
     try:
         await destination.send(MESSAGE)
-    except NotSent as fault:
-        assert "s3cret" not in fault.why + destination.id + destination.label
-        return fault.why
+    except DeliveryError as fault:
+        assert "s3cret" not in fault.reason + destination.id + destination.label
+        return fault.reason
     return ""
 
 
@@ -135,7 +135,7 @@ async def test_webhook(hook: Any, tmp_path: Path) -> None:
     assert "holds no http" in await tried(webhook=str(written(file, "s3cret")))
     assert "chmod 600" in await tried(webhook=str(written(file, server.url, 0o644)))
     assert not await tried(webhook=str(written(file, server.url + "\n"))) and server.got == [MESSAGE]
-    ids = [destinations(AlertsSettings(webhook=each), "c", 1)[0].id for each in (str(file), server.url, server.url + "1")]
+    ids = [configured_destinations(AlertsSettings(webhook=each), "c", 1)[0].id for each in (str(file), server.url, server.url + "1")]
     assert ids[0] == ids[1] != ids[2]
     for server.status in (302, 500):
         assert f"status {server.status}" in await tried(webhook=server.url)
@@ -176,6 +176,6 @@ async def test_program(tmp_path: Path) -> None:
     ],
 )
 def test_settings_are_checked_and_show_no_secret(tmp_path: Path, lines: str, key: str | None) -> None:
-    settings, faults = check(written(tmp_path / "settings", f"[alerts]\n{lines}\n"))
+    settings, faults = check_settings(written(tmp_path / "settings", f"[alerts]\n{lines}\n"))
     assert [fault.key for fault in faults] == ([f"alerts.{key}"] if key else [])
-    assert "s3cret" not in f"{settings.alerts} {effective(settings)} {faults}"
+    assert "s3cret" not in f"{settings.alerts} {effective_settings(settings)} {faults}"

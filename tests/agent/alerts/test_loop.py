@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from agent.alerts.delivery_state import DESTINATION
+from agent.alerts.delivery_state import DESTINATION_KIND
 from agent.alerts.loop import Alerts
-from agent.alerts.schedule import Due, Occasion
+from agent.alerts.schedule import AlertKind, DueAlert
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
@@ -115,13 +115,13 @@ def test_a_sent_alert_is_stored_although_the_agent_stops_while_the_database_is_b
     async def send_and_stop() -> dict[str, bytes]:
         records = BusyRecords()
         alerts = Alerts(node, records, asyncio.Event())
-        sending = asyncio.create_task(alerts._send(alerts._outlets[0], Due(Occasion.RESOLVED, {})))
+        sending = asyncio.create_task(alerts._send(alerts._channels[0], DueAlert(AlertKind.RESOLVED, {})))
         await records.queued.wait()
         sending.cancel()
         await asyncio.wait([sending])
         records.free.set()
         await asyncio.wait_for(records.written.wait(), 5)
-        return await records.load(DESTINATION)
+        return await records.load(DESTINATION_KIND)
 
     assert len(lone.run(send_and_stop())) == len(posts.got) == 1
 

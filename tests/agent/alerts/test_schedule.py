@@ -5,13 +5,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.alerts.delivery_state import Report, Sent, decode_sent
-from agent.alerts.message import Message, Origin, compose
-from agent.alerts.problem_tracker import Paths, Trouble, Watch
-from agent.alerts.schedule import Due, Occasion, Schedule
+from agent.alerts.delivery_state import DeliveryReport, SentAlert, decode_sent
+from agent.alerts.message import AlertMessage, Origin, compose
+from agent.alerts.problem_tracker import AlertProblem, PathSummary, ProblemTracker
+from agent.alerts.schedule import AlertKind, DueAlert, Schedule
 from scripts.golden.alerts import alert_files
 from store.codes.entry import Code
-from store.codes.finding import About, finding
+from store.codes.finding import Subject, finding
 from store.codes.host import DAEMON_DOWN, WRITE_FAILED
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -23,53 +23,55 @@ from store.codes.maps import (
     SINGLE_PATH,
     STANDBY_ONLY,
 )
-from store.health.detail import read
+from store.health.detail import read_detail
 from store.limits import limit
 
 NAMES = ("n1", "n2", "n3")
 
 
-def lun(name: str, usable: int = 1, node: str = "n3", code: Code = PATH_FAILED) -> Trouble:
-    return Trouble(finding(code, about=About.LUN, ids=[name], nodes=[node]), Paths(usable, 4, ("fc:1>2",)))
+def lun(name: str, usable: int = 1, node: str = "n3", code: Code = PATH_FAILED) -> AlertProblem:
+    return AlertProblem(finding(code, about=Subject.LUN, ids=[name], nodes=[node]), PathSummary(usable, 4, ("fc:1>2",)))
 
 
 class World:
     def __init__(self) -> None:
         self.now = 0
-        self.nodes = {name: (Watch(30), Schedule(name, 120, 86_400)) for name in NAMES}
+        self.nodes = {name: (ProblemTracker(30), Schedule(name, 120, 86_400)) for name in NAMES}
         self.sides: list[tuple[str, ...]] = [NAMES]
         self.broken: set[str] = set()
         self.healthy = True
         self.maintenance: set[str] = set()
-        self.last: Message = {}
+        self.last: AlertMessage = {}
 
-    def run(self, seconds: int, *troubles: Trouble, step: int = 1) -> list[tuple[int, str, str]]:
+    def run(self, seconds: int, *troubles: AlertProblem, step: int = 1) -> list[tuple[int, str, str]]:
         """The tries: after how many seconds, by whom, and what for."""
         tries = []
         for passed in range(0, seconds, step):
-            told = {name: read(schedule.report.told(), Report) for name, (_, schedule) in self.nodes.items()}
+            told = {name: read_detail(schedule.report.to_plain(), DeliveryReport) for name, (_, schedule) in self.nodes.items()}
             for side in self.sides:
                 tries += [(passed, name, what) for name in side if (what := self._look(name, {n: told[n] for n in side}, troubles))]
             self.now += step
         return tries
 
-    def _look(self, name: str, reports: dict[str, Report], troubles: tuple[Trouble, ...]) -> str:
+    def _look(self, name: str, reports: dict[str, DeliveryReport], troubles: tuple[AlertProblem, ...]) -> str:
         watch, schedule = self.nodes[name]
         away = [each for each in NAMES if each not in reports]
-        seen = [each for each in troubles if each.node not in away] + [Trouble(finding(REPORTER_OFFLINE, nodes=[each])) for each in away]
+        seen = [each for each in troubles if each.node not in away] + [
+            AlertProblem(finding(REPORTER_OFFLINE, nodes=[each])) for each in away
+        ]
         seen = [each for each in seen if each.node not in self.maintenance]
         lives = {each: None if each in away else 1 for each in NAMES if each not in self.maintenance}
-        situation = watch.look(seen, lives, self.now, healthy=self.healthy, maintenance=self.maintenance)
+        situation = watch.update(seen, lives, self.now, healthy=self.healthy, maintenance=self.maintenance)
         for report in reports.values():
-            schedule.learn(report.sent, self.now - report.sent.at, self.now)
+            schedule.merge_sent(report.sent, self.now - report.sent.at, self.now)
         if (due := schedule.due(situation, reports, reports, self.now)) is None:
             return ""
         if name in self.broken:
-            schedule.failed(self.now)
+            schedule.record_failure(self.now)
             return "failed"
-        schedule.worked(due, self.now, self.now)
+        schedule.record_success(due, self.now, self.now)
         self.last = compose(due, Origin("c", name, away, sorted(self.maintenance)), self.now)
-        return due.occasion
+        return due.kind
 
     def failing(self) -> list[str]:
         """Return the nodes that show `alert-failed`."""
@@ -131,16 +133,16 @@ def test_where_all_fail_they_take_turns_and_nothing_is_lost(world: World) -> Non
 
 @pytest.mark.parametrize("name", ["n1", "n3"])
 def test_a_quick_restart_raises_ends_and_repeats_nothing(world: World, name: str) -> None:
-    faults = (lun("a"), Trouble(finding(WRITE_FAILED, nodes=[name])))
+    faults = (lun("a"), AlertProblem(finding(WRITE_FAILED, nodes=[name])))
     world.run(200, *faults)
     world.sides = [tuple(each for each in NAMES if each != name)]
     assert world.run(25, *faults) == []
-    world.sides, world.nodes[name] = [NAMES], (Watch(30), Schedule(name, 120, 86_400))
+    world.sides, world.nodes[name] = [NAMES], (ProblemTracker(30), Schedule(name, 120, 86_400))
     assert world.run(10, faults[0]) + world.run(300, *faults) == []
 
 
 def test_what_a_start_brings_about_must_last_but_a_path_does_not_wait(world: World) -> None:
-    stopped, unwritten = Trouble(finding(DAEMON_DOWN, nodes=["n2"])), Trouble(finding(WRITE_FAILED, nodes=["n2"]))
+    stopped, unwritten = AlertProblem(finding(DAEMON_DOWN, nodes=["n2"])), AlertProblem(finding(WRITE_FAILED, nodes=["n2"]))
     assert world.run(20, stopped) + world.run(5) + world.run(40, stopped) == [(32, "n1", "problem")]
     assert World().run(40, unwritten) == [(32, "n1", "problem")]
     assert World().run(40, lun("a")) == [(2, "n1", "problem")]
@@ -165,21 +167,21 @@ def test_the_fewest_usable_paths_come_first_and_all_is_bounded(world: World) -> 
 
 
 def test_nonsense_is_read_as_nothing_sent() -> None:
-    assert read({"sent": {"number": 2**64 - 1, "at": "x", "marks": {"a": 1}}, "failed": -1}, Report) == Report()
-    assert decode_sent(b"\xff") == decode_sent(b"[]") == Sent()
+    assert read_detail({"sent": {"number": 2**64 - 1, "at": "x", "marks": {"a": 1}}, "failed": -1}, DeliveryReport) == DeliveryReport()
+    assert decode_sent(b"\xff") == decode_sent(b"[]") == SentAlert()
 
 
 def test_what_was_released_reads_and_hashes_the_same() -> None:
     golden, made = Path(__file__).parents[2] / "data/golden/alerts-1", dict(alert_files())
     sent = decode_sent((golden / "record.json").read_bytes())
     assert sent.number == 7 and sent == decode_sent(made["record.json"])
-    assert read(msgspec.json.decode((golden / "report.json").read_bytes()), Report) == Report(sent, 2)
+    assert read_detail(msgspec.json.decode((golden / "report.json").read_bytes()), DeliveryReport) == DeliveryReport(sent, 2)
 
 
 def test_the_end_of_a_partition_is_one_message_though_reports_come_before_their_nodes_count(world: World) -> None:
     world.sides, fault = [("n1",), ("n2", "n3")], lun("a", node="n1")
     world.run(600, fault, lun("b"))
-    world.nodes["n1"][1].learn(world.nodes["n2"][1].report.sent, 480, world.now)
+    world.nodes["n1"][1].merge_sent(world.nodes["n2"][1].report.sent, 480, world.now)
     assert world.run(2, fault, lun("b")) == []
     world.sides = [NAMES]
     assert world.run(600, fault, lun("b")) == [(30, "n1", "change")]
@@ -188,11 +190,11 @@ def test_the_end_of_a_partition_is_one_message_though_reports_come_before_their_
 # -- one thing after another ------------------------------------------------------------------------------------------
 
 
-def down(name: str = "a", node: str = "n3") -> Trouble:
+def down(name: str = "a", node: str = "n3") -> AlertProblem:
     return lun(name, 0, node, ALL_PATHS_FAILED)
 
 
-def flapping(usable: int) -> list[Trouble]:
+def flapping(usable: int) -> list[AlertProblem]:
     return [lun("a", usable, code=FLAPPING), *([lun("a", usable)] if usable < 4 else [])]
 
 
@@ -220,7 +222,9 @@ def test_a_flapping_lun_that_stays_better_is_reported_in_the_end(world: World) -
 
 def test_another_failed_path_in_place_of_the_reported_one_is_reported(world: World) -> None:
     world.run(200, lun("a", 3))
-    assert len(world.run(200, lun("a")._replace(paths=Paths(3, 4, ("fc:3>4",))))) == 1 and world.last["luns"][0]["gone"] == ("fc:3>4",)
+    assert len(world.run(200, lun("a")._replace(paths=PathSummary(3, 4, ("fc:3>4",))))) == 1 and world.last["luns"][0]["gone"] == (
+        "fc:3>4",
+    )
 
 
 def test_a_short_loss_of_one_more_path_is_reported(world: World) -> None:
@@ -263,7 +267,7 @@ def test_a_sender_that_takes_over_tells_better_from_worse(world: World) -> None:
 
 
 @pytest.mark.parametrize(("afterwards", "sent"), [((), ["resolved"]), ((lun("a"),), [])])
-def test_maintenance_ends_no_problem(world: World, afterwards: tuple[Trouble, ...], sent: list[str]) -> None:
+def test_maintenance_ends_no_problem(world: World, afterwards: tuple[AlertProblem, ...], sent: list[str]) -> None:
     world.run(10, lun("a"))
     world.run(10, lun("a"), lun("b"))
     world.maintenance = {"n3"}
@@ -297,7 +301,7 @@ def test_a_failure_ends_on_all_nodes_once_the_destination_works_again(world: Wor
     assert world.failing() == list(NAMES)
     world.broken = set()
     if by_test:
-        world.nodes["n3"][1].worked(Due(Occasion.TEST, {}), world.now, world.now)
+        world.nodes["n3"][1].record_success(DueAlert(AlertKind.TEST, {}), world.now, world.now)
     assert [each[2] for each in world.run(60, lun("a"))] == ["problem"] and world.failing() == []
     world.broken = {"n1"}
     assert [each[1:] for each in world.run(200)] == [("n1", "failed"), ("n2", "resolved")] and world.failing() == ["n1"]
@@ -317,13 +321,13 @@ def test_a_failure_after_a_restart_is_not_ended_by_an_earlier_success(world: Wor
     world.run(10, lun("a"))
     world.broken = set()
     world.run(200, lun("a"))
-    world.nodes["n1"], world.broken = (Watch(30), Schedule("n1", 120, 86_400)), {"n1"}
+    world.nodes["n1"], world.broken = (ProblemTracker(30), Schedule("n1", 120, 86_400)), {"n1"}
     world.run(200)
     assert world.failing() == ["n1"]
 
 
 def test_the_subject_names_a_problem_of_the_severity_that_it_claims(world: World) -> None:
-    world.run(10, lun("a"), Trouble(finding(LUN_SHRUNK, about=About.LUN, ids=["b"], nodes=["n1"])))
+    world.run(10, lun("a"), AlertProblem(finding(LUN_SHRUNK, about=Subject.LUN, ids=["b"], nodes=["n1"])))
     assert "ERROR: b on n1: data at risk" in world.last["subject"] and world.last["subject"].endswith("(and 1 more)")
 
 
@@ -340,7 +344,7 @@ def test_standby_paths_that_return_after_an_outage_are_a_recovery(world: World) 
 
 
 def test_each_further_lost_namespace_is_a_new_error(world: World) -> None:
-    def lost(*wwids: str) -> Trouble:
+    def lost(*wwids: str) -> AlertProblem:
         return lun("nqn.a", 4, code=NAMESPACE_LOST)._replace(namespaces=frozenset(wwids))
 
     world.run(20, lost("eui.1"))

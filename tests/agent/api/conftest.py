@@ -13,7 +13,7 @@ NOW = 1_700_000_000.0
 @pytest.fixture(autouse=True)
 def no_wait_for_peers(monkeypatch: pytest.MonkeyPatch) -> None:
     """Planted members never answer."""
-    monkeypatch.setattr("agent.api.startup_gate.WAIT_SECONDS", 0)
+    monkeypatch.setattr("agent.api.startup_gate.MAX_CATCH_UP_SECONDS", 0)
 
 
 @pytest.fixture

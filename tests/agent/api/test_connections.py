@@ -12,7 +12,7 @@ import pytest
 
 from agent.access import clients
 from agent.api import connections
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.client import Client
 from scripts.cluster.nodes import wait_for
 from store.limits import limit
@@ -51,7 +51,7 @@ class Users:
 @pytest.fixture(scope="module")
 def node(live_node: Any, settings_in: Any, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
     settings = settings_in(tmp_path_factory.mktemp("users"), api={"admin_group": grp.getgrgid(1).gr_name})
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as running:
         yield running
 
@@ -59,10 +59,10 @@ def node(live_node: Any, settings_in: Any, tmp_path_factory: pytest.TempPathFact
 @pytest.fixture
 def users(node: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Users]:
     made = Users(node)
-    monkeypatch.setattr(connections, "client_of", lambda _: made.now)
+    monkeypatch.setattr(connections, "peer_credentials", lambda _: made.now)
     with made.held:
         yield made
-    wait_for("all places are free", lambda: not node.call(lambda: made.door.shares.taken or made.door.refused or node.node.events.streams))
+    wait_for("all places are free", lambda: not node.call(lambda: made.door.quota.in_use or made.door.refused or node.node.events.streams))
 
 
 @pytest.mark.parametrize(
@@ -98,6 +98,6 @@ def test_a_request_holds_its_place_when_its_client_has_gone(users: Users, monkey
     wait_for("it is being answered", lambda: len(state.tasks))
     client.close()
     wait_for("it has gone", lambda: not state.connections)
-    taken = users.node.call(lambda: users.door.shares.taken)
+    taken = users.node.call(lambda: users.door.quota.in_use)
     users.node.call(done.set)
     assert taken == 1

@@ -7,8 +7,8 @@ from typing import Any, NamedTuple
 import pytest
 
 from agent.api.app import OPERATIONS
-from agent.api.routes import ParameterKind, Query
-from agent.statedir.bootstrap import init
+from agent.api.routes import ParameterKind, QueryParam
+from agent.statedir.bootstrap import init_cluster
 from gossip.sync import actor_choice
 from store.limits import LIMITS, Limit
 from store.replica import feature_level
@@ -67,7 +67,7 @@ CASES = [
     Case("POST /v1/history/{edit}/revert", "/v1/history/{edit}/revert", {}, "/v1/overrides"),
     Case("PUT /v1/config", "/v1/config", {"sections": [{"type": "wwid", "id": WWID, "options": {}}]}),
     Case("DELETE /v1/members/{name}", "/v1/members/n2", None, None),
-    Case("PUT /v1/cluster/level", "/v1/cluster/level", {"level": feature_level.LEVEL + 1}, None),
+    Case("PUT /v1/cluster/level", "/v1/cluster/level", {"level": feature_level.MAX_LEVEL + 1}, None),
     Case("POST /v1/leave", "/v1/leave", {"wait_seconds": 1}, None),
 ]
 
@@ -97,7 +97,7 @@ def check(node: Any, case: Case, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_every_operation_with_a_dry_run_is_here() -> None:
-    flagged = {f"{o.method} {o.path}" for o in OPERATIONS if Query("dry_run", ParameterKind.FLAG) in o.query}
+    flagged = {f"{o.method} {o.path}" for o in OPERATIONS if QueryParam("dry_run", ParameterKind.FLAG) in o.query}
     assert flagged == {case.operation for case in CASES} | ON_THE_HOST | WITH_PEERS | WITH_PATHS | {"POST /v1/conflicts/{key:path}/resolve"}
 
 
@@ -105,13 +105,13 @@ def test_a_dry_run_says_what_the_write_does(
     tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any, map_cell: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     plant_edits(
         settings,
         {"n1": {f"wwid/{WWID}": {"alias": "start"}}},
         {"n1": {f"wwid/{WWID}": {"alias": "one"}}, "n2": {f"wwid/{WWID}": {"alias": "two"}}},
     )
-    monkeypatch.setattr(feature_level, "LEVEL", feature_level.LEVEL + 1)  # a new cluster is at the highest
+    monkeypatch.setattr(feature_level, "MAX_LEVEL", feature_level.MAX_LEVEL + 1)  # a new cluster is at the highest
     with live_node(settings) as node:
         at_risk = map_cell(WWID, "failed", usable=1, reasons=("merged-luns", "lun-shrunk"))
         at_risk.detail.update(serials=["A", "B"], path_sizes=[2**29])

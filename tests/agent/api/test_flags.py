@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from agent.api.app import OPERATIONS
-from agent.api.routes import Access, Operation, ParameterKind, Query
-from agent.statedir.bootstrap import init
+from agent.api.routes import Access, Operation, ParameterKind, QueryParam
+from agent.statedir.bootstrap import init_cluster
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 BODIES: dict[str, Any] = {
@@ -39,7 +39,7 @@ TEXT = "overrides {\n\tno_path_retry 5\n}\n"
 FLAGGED = [
     pytest.param(o, name, id=f"{o.method} {o.path} {name}") for o in OPERATIONS for name, kind in o.query if kind is ParameterKind.FLAG
 ]
-DRY_RUN = Query("dry_run", ParameterKind.FLAG)
+DRY_RUN = QueryParam("dry_run", ParameterKind.FLAG)
 VOLATILE = ("version", "reporters", "events", "next", "newest", "gap")
 
 
@@ -49,7 +49,7 @@ def filled(
 ) -> Iterator[Any]:
     """A node with something to lose: another member, a LUN that lost a path, a storage, overrides."""
     settings = settings_in(tmp_path_factory.mktemp("filled"))
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     plant_edits(settings, {"n2": {f"wwid/{WWID}": {"comment": "mine"}}})
     with live_node(settings) as node:
         assert node.write("POST", "/v1/config/storages", {"id": "san", "type": "multipath"}).status == 200

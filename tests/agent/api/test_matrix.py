@@ -177,7 +177,7 @@ def test_who_does_not_ask_is_not_told(api: Any, map_cell: Any) -> None:
     with followed(api, "") as stream:
         wait_for("it follows", lambda: api.node.events.streams == 1)
         api.observe(map_cell(A))
-        api.call(lambda: api.node.events.note("alarm", "end", code="test"))
+        api.call(lambda: api.node.events.append("alarm", "end", code="test"))
         kinds = []
         for line in stream._file:
             if line.startswith("event: "):

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from agent.api.app import OPERATIONS
-from agent.api.errors import CODES
+from agent.api.errors import API_ERROR_CODES
 from agent.api.routes import Operation
 from store.limits import limit
 
@@ -214,7 +214,7 @@ def test_head_is_get_without_a_body(lone: Any, operation: Operation) -> None:
 )
 def test_a_client_that_never_finishes_its_request_is_shown_out(lone: Any, monkeypatch: pytest.MonkeyPatch, start: bytes) -> None:
     monkeypatch.setattr(lone.server.config, "timeout_keep_alive", 0.2)
-    monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", 0.2)
+    monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", 0.2)
     head = start.replace(b"\r\n\r\n", f"\r\nIf-Match: {lone.digest('/v1/overrides')}\r\n\r\n".encode())
     lone.client.close()
     with socket.socket(socket.AF_UNIX) as connection:
@@ -231,13 +231,13 @@ def test_a_later_head_must_be_whole_in_time_too(lone: Any, monkeypatch: pytest.M
         connection.connect(str(lone.settings.api.socket))
         connection.sendall(b"HEAD /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
         assert connection.recv(4096).endswith(b"\r\n\r\n")
-        monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", 0.05)
+        monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", 0.05)
         connection.sendall(b"GET /healthz HT")
         assert connection.recv(1) == b""
 
 
 def test_every_code_has_a_meaning() -> None:
-    assert all(meaning and status.value >= 400 for status, meaning in CODES.values())
+    assert all(meaning and status.value >= 400 for status, meaning in API_ERROR_CODES.values())
 
 
 @pytest.mark.parametrize("reason", ["K%C3%B6ln%201%2B1", "K%F6ln+1%2B1"], ids=["UTF-8", "Windows-1252"])

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from agent.api import startup_gate
-from agent.api.startup_gate import CatchingUp
-from agent.statedir.bootstrap import init
+from agent.api.startup_gate import StartupGate
+from agent.statedir.bootstrap import init_cluster
 from gossip.engine import Engine
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.nodes import wait_for
@@ -21,9 +21,9 @@ A = "3624a9370e92ace0b12e941bf000cb4d5"
 @pytest.mark.anyio
 @pytest.mark.parametrize("end", [{"caught_up": True}, {"now": 2.0}])
 async def test_it_ends_once_and_for_all(end: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(startup_gate, "WAIT_SECONDS", 2)
+    monkeypatch.setattr(startup_gate, "MAX_CATCH_UP_SECONDS", 2)
     state: dict[str, Any] = {"caught_up": False, "now": 0.0}
-    start = CatchingUp(lambda: state["caught_up"], lambda: state["now"])
+    start = StartupGate(lambda: state["caught_up"], lambda: state["now"])
     state["now"] = 1.9
     waiting = asyncio.create_task(start.wait())
     await asyncio.sleep(0)
@@ -43,9 +43,9 @@ def test_readiness_digests_and_writes_wait_and_the_status_does_not(
     live_node: Any, settings_in: Any, plant_edits: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, heard: bool
 ) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     plant_edits(settings, {"n2": {f"wwid/{A}": {}}})
-    monkeypatch.setattr(startup_gate, "WAIT_SECONDS", 600)
+    monkeypatch.setattr(startup_gate, "MAX_CATCH_UP_SECONDS", 600)
 
     def ask(*request: Any) -> Answer:
         with closing(Client(settings.api.socket)) as client:
@@ -61,6 +61,6 @@ def test_readiness_digests_and_writes_wait_and_the_status_does_not(
         if heard:
             monkeypatch.setattr(Engine, "caught_up", True)
         else:
-            monkeypatch.setattr(startup_gate, "WAIT_SECONDS", 0)
+            monkeypatch.setattr(startup_gate, "MAX_CATCH_UP_SECONDS", 0)
         assert ready.result().status == 200 and ready.result().json == {"ready": True, "node": "n1", "caught_up": heard}
         assert read.result().digest == node.digest() and written.result().json["edit"]

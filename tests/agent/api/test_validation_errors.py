@@ -11,7 +11,7 @@ from agent.api.app import OPERATIONS
 from agent.api.operations.config import EditBody
 from agent.api.operations.conflicts import ResolveBody
 from agent.api.operations.membership import LevelBody, MaintenanceBody
-from agent.api.validation_errors import fault_of
+from agent.api.validation_errors import describe_body_error
 
 KINDS = sorted({operation.body for operation in OPERATIONS if operation.body}, key=lambda kind: kind.__name__)
 NAMES = sorted({name for kind in KINDS for name in kind.__annotations__} | {"x"})
@@ -40,7 +40,7 @@ VALUES = st.recursive(
     ],
 )
 def test_a_fault_names_its_place(kind, body, told):
-    assert fault_of(json.dumps(body).encode(), kind).startswith(told)
+    assert describe_body_error(json.dumps(body).encode(), kind).startswith(told)
 
 
 @given(kind=st.sampled_from(KINDS), data=VALUES.map(lambda value: json.dumps(value).encode()) | st.binary(max_size=20))
@@ -48,7 +48,7 @@ def test_whatever_the_decoder_refuses_has_a_cause_on_one_line(kind, data):
     try:
         msgspec.json.decode(data, type=kind)
     except (msgspec.MsgspecError, UnicodeDecodeError):
-        told = fault_of(data, kind)
+        told = describe_body_error(data, kind)
         assert told.isprintable() and told != "not what this operation takes", told
     else:
-        assert fault_of(data, kind) == "not what this operation takes"
+        assert describe_body_error(data, kind) == "not what this operation takes"

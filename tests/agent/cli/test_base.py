@@ -14,7 +14,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from agent.cli import console
-from agent.cli.base import Group
+from agent.cli.base import CommandGroup
 from agent.cli.root import root
 from agent.settings import file as settings
 
@@ -51,7 +51,7 @@ config history/config revert/config rollout/events/web-login/web-sessions"""
 
 
 def test_no_released_command_is_gone() -> None:
-    there = {path.removeprefix("pathmesh ") for path, command in all_commands() if not isinstance(command, Group)}
+    there = {path.removeprefix("pathmesh ") for path, command in all_commands() if not isinstance(command, CommandGroup)}
     assert set(RELEASED.replace("\n", "/").split("/")) <= there
 
 

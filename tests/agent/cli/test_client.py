@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.cli.client import AgentClient, Response, quoted
+from agent.cli.client import AgentClient, Response, percent_encode
 from agent.cli.errors import AgentUnreachable, ApiError, default_hint, exit_status
 
 
@@ -227,6 +227,6 @@ def test_quoting_is_what_the_standard_library_undoes(text: str) -> None:
         text.encode()
     except UnicodeEncodeError:
         return
-    word = quoted(text)
+    word = percent_encode(text)
     assert unquote(word) == text
     assert set(word) <= set("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~%")

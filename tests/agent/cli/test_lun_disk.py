@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -50,7 +50,7 @@ class Agent:
 def started(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> Callable[[str], contextlib.AbstractContextManager[Agent]]:
     """Start the same node again and again, each time on a host with the given LUN file."""
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
 
     @contextlib.contextmanager
     def start(lun_file: str) -> Iterator[Agent]:
@@ -86,7 +86,7 @@ def test_a_confirmed_disk_is_healthy_until_it_reports_a_new_serial_number(starte
         other = {"shown": {"serials": ["A"], "products": ["DISK"]}}
         assert agent.node.ask("POST", "/v1/luns/pool/confirm-disk", other).json["code"] == "accept-changed"
         with monkeypatch.context() as patch:
-            patch.setattr(agent.node.node.picture.config, "level", 3)
+            patch.setattr(agent.node.node.view.config, "level", 3)
             assert "requires level 4" in agent.run("lun confirm-disk pool", status=1)
         assert agent.node.get("/v1/dump")["acks"] == {}
         agent.run("lun confirm-disk pool")

@@ -17,9 +17,9 @@ import pytest
 from click.testing import Result
 
 from agent.cli.console import problem_text
-from agent.cli.screens.status import paths_text
+from agent.cli.screens.status import format_paths
 from store.codes.host import MODULE_MISSING
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 
 Run = Callable[..., Result]
 
@@ -89,7 +89,7 @@ def test_what_a_node_said_before_it_was_lost_reads_as_old(run: Run, fake_agent: 
 def test_a_note_that_is_a_code_is_told_in_words(run: Run, fake_agent: Any) -> None:
     fake_agent.status["nodes"][0]["notes"] = [MODULE_MISSING]
     lines = run("status").stdout.splitlines()
-    assert f"  note: n1: module-missing: {TABLE[MODULE_MISSING].words}" in lines and "    hint: `modprobe dm_multipath`" in lines
+    assert f"  note: n1: module-missing: {CODE_TABLE[MODULE_MISSING].description}" in lines and "    hint: `modprobe dm_multipath`" in lines
 
 
 def test_failed_paths_are_named_as_lost_ones_are(run: Run, fake_agent: Any) -> None:
@@ -273,7 +273,9 @@ def test_what_to_do_about_a_lun_is_told_once(run: Run, fake_agent: Any) -> None:
     fake_agent.status["luns"][1]["findings"] = [found]
     lines = run("lun", "show", LUN_A).stdout.splitlines()
     assert lines[-2:] == ["error: io-hangs: n2: I/O hangs", "  hint: bring a path back"]
-    assert [line for line in lines if line.startswith("!")] == [f"! on n2: single-failure-domain: {TABLE['single-failure-domain'].words}"]
+    assert [line for line in lines if line.startswith("!")] == [
+        f"! on n2: single-failure-domain: {CODE_TABLE['single-failure-domain'].description}"
+    ]
 
 
 def test_the_matrix_says_why_a_cell_is_not_well_although_its_paths_are(run: Run, fake_agent: Any) -> None:
@@ -405,7 +407,7 @@ def test_a_problem_names_its_place_once(key: str, option: str, message: str, pri
 
 def test_a_number_of_paths_that_is_being_learned_is_no_plain_number() -> None:
     cell = {"state": "healthy", "paths": {"usable": 2, "visible": 2, "expected": None}}
-    assert (paths_text(cell), paths_text(cell | {"reasons": ["paths-not-learned"]})) == ("2", "2/?")
+    assert (format_paths(cell), format_paths(cell | {"reasons": ["paths-not-learned"]})) == ("2", "2/?")
 
 
 def test_a_state_that_is_not_known_shows_what_it_was_and_claims_no_paths(run: Run, fake_agent: Any) -> None:

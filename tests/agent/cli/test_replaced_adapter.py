@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 from store.health.cells import MULTIPATH_MAP
 
@@ -31,7 +31,7 @@ def wait_paths(node: Any, *wanted: tuple[int, int]) -> None:
 
 def test_from_the_loss_to_the_acceptance(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
 
     def pathmesh(line: str) -> Any:
         done = run("--socket", str(settings.api.socket), *line.split())
@@ -46,10 +46,10 @@ def test_from_the_loss_to_the_acceptance(tmp_path: Path, settings_in: Any, live_
         for dev in ("sdaa", "sdba"):
             node.ask_host(f"del path {dev}")
         wait_paths(node, (1, 2), (1, 2))
-        since = node.node.picture.since(MULTIPATH_MAP, B)
+        since = node.node.view.state_since(MULTIPATH_MAP, B)
     with live_node(settings, luns=luns("bc", "b")) as node:
         wait_paths(node, (2, 3), (1, 2))
-        assert node.node.picture.since(MULTIPATH_MAP, B) == since and not since.before
+        assert node.node.view.state_since(MULTIPATH_MAP, B) == since and not since.before
         first, second = (line for line in pathmesh("lun ls").stdout.splitlines() if line.startswith("36"))
         assert first.startswith(B) and "one path left on n1" in first and "one path" not in second
         assert pathmesh("lun ls -o tsv").stdout.count("\tdegraded\t") == 2
@@ -67,7 +67,7 @@ def test_from_the_loss_to_the_acceptance(tmp_path: Path, settings_in: Any, live_
 
 def test_a_lun_that_never_had_a_second_path_does_not_turn_healthy(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     socket = ("--socket", str(settings.api.socket))
     with live_node(settings, luns=luns("a", "a")) as node:
         run(*socket, "defaults", "set", "learn-window=0")

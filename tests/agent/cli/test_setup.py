@@ -10,13 +10,13 @@ from ipaddress import ip_address
 
 import pytest
 
-from agent.cli.setup.maps import outlook
+from agent.cli.setup.maps import preview_map_changes
 from agent.cli.setup.terminal import Terminal
-from agent.settings.append import adding
-from agent.settings.file import load
-from agent.settings.own_addresses import Address
-from agent.statedir.bootstrap import advertised
-from agent.statedir.watermark import read_guard
+from agent.settings.append import adding_settings
+from agent.settings.file import load_settings
+from agent.settings.own_addresses import InterfaceAddress
+from agent.statedir.bootstrap import advertised_endpoint
+from agent.statedir.watermark import read_watermark
 from store.errors import UnavailableError
 
 ONE = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001:db8::1": "vmbr0", "10.0.0.1": "vmbr0"}
@@ -26,7 +26,7 @@ ONE = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001
 def addresses(monkeypatch):
     has = dict(ONE)
     for module in ("agent.cli.setup.address", "agent.settings.own_addresses"):
-        monkeypatch.setattr(f"{module}.present", lambda: [Address(ip_address(ip), name) for ip, name in has.items()])
+        monkeypatch.setattr(f"{module}.present", lambda: [InterfaceAddress(ip_address(ip), name) for ip, name in has.items()])
     monkeypatch.setattr("agent.statedir.bootstrap._routed_address", lambda: None)
     return has
 
@@ -47,7 +47,7 @@ def systemctl(tmp_path, monkeypatch):
     program.chmod(0o755)
     (log := tmp_path / "systemctl.log").touch()
     monkeypatch.setenv("PATH", str(tmp_path))
-    monkeypatch.setattr("agent.cli.setup.service.BOOTED", tmp_path)
+    monkeypatch.setattr("agent.cli.setup.service.SYSTEMD_RUNTIME_DIR", tmp_path)
     monkeypatch.setattr("agent.cli.setup.service.geteuid", lambda: 0)
     return log.read_text
 
@@ -66,7 +66,7 @@ def person(monkeypatch, systemctl):
                 return super().ask(question, seconds if answer else seconds / 1000)
 
         os.write(keyboard, ahead)
-        monkeypatch.setattr("agent.cli.setup.steps.opened", lambda **_: contextlib.nullcontext(Attended(line)))
+        monkeypatch.setattr("agent.cli.setup.steps.open_terminal", lambda **_: contextlib.nullcontext(Attended(line)))
 
     yield seat
     os.close(keyboard)
@@ -75,9 +75,9 @@ def person(monkeypatch, systemctl):
 
 def registered(file):
     """Where the node is registered, which must be what its agent will find too."""
-    settings = load(file)
-    endpoint = read_guard(settings.node.state_dir).members[0].endpoint
-    assert endpoint == advertised(settings.gossip.listen, settings.gossip.advertise)
+    settings = load_settings(file)
+    endpoint = read_watermark(settings.node.state_dir).members[0].endpoint
+    assert endpoint == advertised_endpoint(settings.gossip.listen, settings.gossip.advertise)
     return endpoint
 
 
@@ -94,7 +94,7 @@ def test_with_several_a_script_must_name_one(run, file, addresses):
     assert "token" in run("join", "nonsense").stderr
     assert run("init", "--address", "10.0.0.1", "--name", "no name").exit_code == 1
     assert run("init", "--address", "10.0.1.1").exit_code == 0
-    assert (registered(file), load(file).gossip.join_advertise) == ("tcp://10.0.1.1:7946", "tcp://10.0.1.1:7947")
+    assert (registered(file), load_settings(file).gossip.join_advertise) == ("tcp://10.0.1.1:7946", "tcp://10.0.1.1:7947")
     assert "set up before" in run("init", "--address", "10.0.0.1").stderr
 
 
@@ -145,14 +145,14 @@ def test_maps_are_named_with_what_happens_to_them(file, monkeypatch):
         return "".join(f"36{letter}|mpath{letter}\n" for letter in letters) or "ok\n"
 
     letters = ""
-    settings = load(file).multipath
-    assert "not known" in next(outlook(settings, joined=True))
+    settings = load_settings(file).multipath
+    assert "not known" in next(preview_map_changes(settings, joined=True))
     monkeypatch.setattr("apply.multipathd.client.MultipathdClient.ask", ask)
-    assert "has no maps" in next(outlook(settings, joined=True))
+    assert "has no maps" in next(preview_map_changes(settings, joined=True))
     letters = "abcdefghij"
-    said = "\n".join(outlook(settings, joined=True))
+    said = "\n".join(preview_map_changes(settings, joined=True))
     assert "mpathh and 2 more\nas soon as the agent starts" in said and "not renamed" in said
-    assert "not renamed" not in "\n".join(outlook(replace(settings, accept_renames=True), joined=True))
+    assert "not renamed" not in "\n".join(preview_map_changes(replace(settings, accept_renames=True), joined=True))
 
 
 @pytest.mark.parametrize("marked", ['[t] # mine<\na = "1">\n#a = 2\n[u]\n', '[ t ]<\r\na = "1">\r\n', '#[t]<\n[t]\na = "1"\n>'])
@@ -161,17 +161,17 @@ def test_a_file_keeps_its_text_its_mode_and_its_link(file, marked):
     file.write_bytes(head + tail)
     file.chmod(0o640)
     (link := file.with_name("link")).symlink_to(file)
-    with adding(link, "t", {"a": "1"}):
+    with adding_settings(link, "t", {"a": "1"}):
         pass
     assert (file.read_bytes(), file.stat().st_mode & 0o777) == (head + new + tail, 0o640)
 
 
 def test_a_file_is_made_if_there_is_none_and_only_on_success(tmp_path):
     file = tmp_path / "etc/new.toml"
-    with pytest.raises(KeyError), adding(file, "t", {"a": "1"}):
+    with pytest.raises(KeyError), adding_settings(file, "t", {"a": "1"}):
         raise KeyError
     assert list(file.parent.iterdir()) == []
-    with adding(file, "t", {"a": "1"}):
+    with adding_settings(file, "t", {"a": "1"}):
         pass
     assert file.read_text() == '[t]\na = "1"\n'
 
@@ -179,7 +179,7 @@ def test_a_file_is_made_if_there_is_none_and_only_on_success(tmp_path):
 @pytest.mark.parametrize("text", ["t = { b = 1 }\n", 'x = """\n[t]\n"""\n'])
 def test_a_file_that_would_be_spoilt_is_refused_first(file, text):
     file.write_text(text)
-    with pytest.raises(UnavailableError, match="another form"), adding(file, "t", {"a": "1"}):
+    with pytest.raises(UnavailableError, match="another form"), adding_settings(file, "t", {"a": "1"}):
         pytest.fail("it went on")
 
 

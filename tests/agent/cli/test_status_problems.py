@@ -1,12 +1,12 @@
 """The notes and the problems on the status screen."""
 
 from agent.cli.console import Console
-from agent.cli.screens.filters import EVERYTHING
-from agent.cli.screens.status import FINDINGS_SHOWN, screen
+from agent.cli.screens.filters import NO_FILTER
+from agent.cli.screens.status import FINDINGS_SHOWN, status_screen
 
 
 def status_text(**document):
-    return "\n".join(screen(Console(), EVERYTHING, document))
+    return "\n".join(status_screen(Console(), NO_FILTER, document))
 
 
 def test_luns_whose_paths_are_being_learned_are_named():

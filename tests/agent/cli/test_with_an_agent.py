@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from apply.cells.node_facts import NodeFacts
 from scripts.cluster.nodes import wait_for
-from store.replica.feature_level import LEVEL
+from store.replica.feature_level import MAX_LEVEL
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 
@@ -17,11 +17,11 @@ A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, settings_in: Any, live_node: Any, plant_edits: Any) -> Iterator[Any]:
     settings = settings_in(tmp_path_factory.mktemp("whole"))
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     sections = ({f"wwid/{A}": {"alias": "pool", "comment": "x"}}, {"storage/san": {"type": "multipath"}}, {"defaults": {"verbosity": "3"}})
     plant_edits(settings, dict(zip(("n2", "n3", "n4"), sections, strict=True)))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("agent.api.startup_gate.WAIT_SECONDS", 0)
+        patch.setattr("agent.api.startup_gate.MAX_CATCH_UP_SECONDS", 0)
         with live_node(settings, luns=(A, B)) as running:
             wait_for("the map", lambda: running.get(f"/v1/luns/{A}")["nodes"]["n1"].get("paths", {}).get("usable"), 20)
             yield running
@@ -46,7 +46,7 @@ def pathmesh(run: Any, node: Any) -> Any:
         "member maintenance n2 on --reason HBA",
         "member retire n3",
         "member evict n4",
-        f"cluster level --raise {LEVEL}",
+        f"cluster level --raise {MAX_LEVEL}",
     ],
 )
 def test_the_same_write_again_changes_nothing(pathmesh: Any, node: Any, line: str) -> None:
@@ -74,7 +74,7 @@ def test_the_files_of_another_node_are_for_its_tools(pathmesh: Any, node: Any, m
     assert pathmesh("defaults set recheck-wwid=yes").exit_code == 0
     newest = pathmesh("render --node n2")
     assert "recheck_wwid" in newest.stdout and "the newest multipath-tools" in newest.stderr
-    monkeypatch.setattr(node.node.picture, "node_facts", lambda name: NodeFacts(tools_version="0.7.9" if name == "n2" else "0.9.4"))
+    monkeypatch.setattr(node.node.view, "node_facts", lambda name: NodeFacts(tools_version="0.7.9" if name == "n2" else "0.9.4"))
     old = pathmesh("render --node n2")
     assert A in old.stdout and "recheck_wwid" not in old.stdout and "0.7.9 knows no recheck-wwid" in old.stderr
     diff = pathmesh("render --node n2 --diff")

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.cli.console import Console
-from agent.cli.writes import Duration, assignments, tell_luns
+from agent.cli.writes import Duration, parse_assignments, print_affected_luns
 
 Run = Callable[..., Result]
 
@@ -135,21 +135,21 @@ def test_warnings_are_shown_and_do_not_refuse(run: Run, two_luns: Any) -> None:
 def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.CaptureFixture[str]) -> None:
     alike = [{"code": "alias-digit", "severity": "info", "message": f"LUN {number}"} for number in range(4000)]
     console = Console()
-    console.remarks([*alike, {"code": "in-use", "message": "something stands on it"}])
+    console.print_warnings([*alike, {"code": "in-use", "message": "something stands on it"}])
     told = capsys.readouterr().err.splitlines()
     assert told == ["warning: something stands on it", "info: LUN 0 (and 3999 more like it; --verbose tells all)"]
-    console.remarks({"code": "alias-changed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(30))
+    console.print_warnings({"code": "alias-changed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(30))
     assert capsys.readouterr().err == "warning: 30 maps are renamed: 0, 1, 2, 3, 4 and 25 more (--verbose tells all); the first: LUN 0\n"
-    console.remarks({"code": "map-removed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(2))
+    console.print_warnings({"code": "map-removed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(2))
     assert capsys.readouterr().err.startswith("warning: 2 maps are removed: 0, 1")
     console.verbose = True
-    console.remarks(alike)
+    console.print_warnings(alike)
     assert len(capsys.readouterr().err.splitlines()) == 4000
 
 
 def test_luns_by_the_thousand_leave_their_count_on_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
     luns = [{"wwid": f"36001405{number:025x}", "becomes": "removed"} for number in range(4000)]
-    tell_luns(Console(), {"luns": luns})
+    print_affected_luns(Console(), {"luns": luns})
     told = capsys.readouterr().err
     assert told.startswith("removes 4000 LUNs: ") and told.endswith(" more\n") and len(told) < 4000
 
@@ -385,7 +385,7 @@ def test_a_duration_is_positive_or_refused(text: str) -> None:
 @given(st.lists(st.text(max_size=10), max_size=4))
 def test_assignments_are_canonical_or_refused(words: list[str]) -> None:
     try:
-        options = assignments(tuple(words))
+        options = parse_assignments(tuple(words))
     except click.UsageError:
         return
     assert len(options) == len(words)
@@ -393,13 +393,13 @@ def test_assignments_are_canonical_or_refused(words: list[str]) -> None:
 
 
 def test_blanks_around_the_equals_sign_belong_to_neither_side() -> None:
-    assert assignments(("comment = x", "alias=b")) == {"comment": "x", "alias": "b"}
-    assert assignments(("comment= x",)) == {"comment": " x"}
+    assert parse_assignments(("comment = x", "alias=b")) == {"comment": "x", "alias": "b"}
+    assert parse_assignments(("comment= x",)) == {"comment": " x"}
 
 
 def test_two_of_a_kind_are_one_line_that_names_both(capsys: pytest.CaptureFixture[str]) -> None:
     alike = [{"code": "in-use", "key": f"wwid/{name}", "message": f"LUN {name} is used"} for name in "ab"]
-    Console().remarks([*alike, {"message": "one thing"}, {"message": "another"}])
+    Console().print_warnings([*alike, {"message": "one thing"}, {"message": "another"}])
     assert capsys.readouterr().err.splitlines() == [
         "warning: LUN a is used (and 1 more like it: b; --verbose tells all)",
         "warning: one thing",

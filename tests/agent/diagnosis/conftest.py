@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from agent.diagnosis.rows import judged_rows
+from agent.diagnosis.rows import diagnosed_rows
 from store.health.cells import Cell, pack
-from store.health.matrix import Expectation, Reporter, Row, Sources
+from store.health.matrix import Expectation, Freshness, Row, RowInputs
 
 
 @pytest.fixture
@@ -18,14 +18,14 @@ def judged() -> Callable[..., Row]:
         cells: dict[str, Cell],
         *,
         expected: Iterable[str] = (),
-        away: dict[str, Reporter] | None = None,
+        away: dict[str, Freshness] | None = None,
         resting: Iterable[str] = (),
     ) -> Row:
         first = next(iter(cells.values()))
-        reporters: dict[str, Any] = dict.fromkeys({*cells, *expected}, Reporter.FRESH) | (away or {})
+        reporters: dict[str, Any] = dict.fromkeys({*cells, *expected}, Freshness.FRESH) | (away or {})
         told = {name: {cell.id: pack(cell)} for name, cell in cells.items()}
         wanted = {first.id: Expectation(frozenset(expected), wanted=True)} if expected else {}
-        [row] = judged_rows(first.kind, Sources(told, reporters, (), frozenset(resting)), wanted)
+        [row] = diagnosed_rows(first.kind, RowInputs(told, reporters, (), frozenset(resting)), wanted)
         return row
 
     return judge

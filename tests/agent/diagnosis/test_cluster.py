@@ -4,23 +4,23 @@ from typing import Any
 
 import pytest
 
-from agent.diagnosis.cluster import Evidence, Judgement, judge
-from agent.diagnosis.rows import JUDGES
+from agent.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
+from agent.diagnosis.rows import DIAGNOSERS
 from apply.options.problems import Problem
 from store.codes.cluster import FROZEN, STORAGE_FAILED
 from store.codes.entry import Code, Severity
 from store.codes.finding import finding
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE, Cell
-from store.health.matrix import Reporter, RollUp, Row
+from store.health.matrix import Freshness, RollUp, Row
 
 FAULT = {"code": "write-failed", "message": "the disk is full", "hint": "make room", "since": "", "count": 1}
 
 
-def cluster(*rows: Row, reporters: dict[str, Reporter] | None = None, **more: Any) -> Judgement:
-    kinds: dict[str, dict[str, Row]] = {kind: {} for kind in JUDGES}
+def cluster(*rows: Row, reporters: dict[str, Freshness] | None = None, **more: Any) -> ClusterDiagnosis:
+    kinds: dict[str, dict[str, Row]] = {kind: {} for kind in DIAGNOSERS}
     for row in rows:
         kinds[row.kind][row.id] = row
-    return judge(Evidence(kinds, reporters or {"n1": Reporter.FRESH, "n2": Reporter.FRESH}, **more))
+    return diagnose_cluster(Evidence(kinds, reporters or {"n1": Freshness.FRESH, "n2": Freshness.FRESH}, **more))
 
 
 def outcome(state: str, *reasons: str, cell: str = "failed", **detail: Any) -> Cell:
@@ -31,14 +31,14 @@ def lun(wwid: str, state: str = "healthy", *reasons: str, **detail: Any) -> Cell
     return Cell(MULTIPATH_MAP, wwid, state, tuple(map(Code, reasons)), detail)
 
 
-def said(found: Judgement) -> list[tuple[str, tuple[str, ...]]]:
+def said(found: ClusterDiagnosis) -> list[tuple[str, tuple[str, ...]]]:
     return [(each.code, each.nodes) for each in found.findings]
 
 
 def test_an_empty_cluster_and_a_healthy_one(judged: Any) -> None:
-    assert cluster() == Judgement(RollUp.UNUSED, ())
+    assert cluster() == ClusterDiagnosis(RollUp.UNUSED, ())
     good = judged({"n1": outcome("in-sync", cell="healthy")}, expected=("n1",))
-    assert cluster(good, judged({"n1": lun("361")}, expected=("n1",))) == Judgement(RollUp.HEALTHY, ())
+    assert cluster(good, judged({"n1": lun("361")}, expected=("n1",))) == ClusterDiagnosis(RollUp.HEALTHY, ())
 
 
 def test_a_storage_counts_as_a_lun_does(judged: Any) -> None:
@@ -65,11 +65,11 @@ def test_a_cluster_whose_hosts_have_not_the_configuration_is_not_healthy(judged:
     assert found.state is RollUp.DEGRADED and said(found) == [("apply-behind", ("n1",))]
     assert found.findings[0].message.endswith(": multipathd is busy") and found.findings[0].hint == "look"
     pending = judged({"n1": outcome("pending", cell="pending")})
-    assert cluster(well, pending) == Judgement(RollUp.HEALTHY, ()), "a moment is no alarm"
+    assert cluster(well, pending) == ClusterDiagnosis(RollUp.HEALTHY, ()), "a moment is no alarm"
     passing = {"code": "prune-deferred", "message": "in use", "hint": ""}
     assert cluster(well, judged({"n1": outcome("in-sync", cell="healthy", errors=[passing])})).findings == ()
     resting = judged({"n1": outcome("failed", "write-failed", errors=[FAULT])}, resting=("n1",))
-    assert cluster(well, resting) == Judgement(RollUp.HEALTHY, ())
+    assert cluster(well, resting) == ClusterDiagnosis(RollUp.HEALTHY, ())
 
 
 def test_a_daemon_that_is_down_is_said_once_and_leaves_the_state_unknown(judged: Any) -> None:
@@ -79,10 +79,10 @@ def test_a_daemon_that_is_down_is_said_once_and_leaves_the_state_unknown(judged:
     assert found.state is RollUp.UNKNOWN and said(found) == [("daemon-down", ("n1",))]
 
 
-@pytest.mark.parametrize("reporter", [Reporter.OFFLINE, Reporter.STALE, Reporter.UNHEARD])
-def test_a_node_that_is_not_heard_is_said_once(judged: Any, reporter: Reporter) -> None:
+@pytest.mark.parametrize("reporter", [Freshness.OFFLINE, Freshness.STALE, Freshness.UNHEARD])
+def test_a_node_that_is_not_heard_is_said_once(judged: Any, reporter: Freshness) -> None:
     rows = [judged({"n1": lun(f"36{n}"), "n2": lun(f"36{n}")}, expected=("n1", "n2"), away={"n2": reporter}) for n in range(3)]
-    found = cluster(*rows, reporters={"n1": Reporter.FRESH, "n2": reporter})
+    found = cluster(*rows, reporters={"n1": Freshness.FRESH, "n2": reporter})
     assert found.state is RollUp.UNKNOWN and said(found) == [(f"reporter-{reporter.value}", ("n2",))]
 
 
@@ -100,7 +100,7 @@ def test_what_the_asked_node_finds_of_itself_counts_and_its_past_does_not(judged
     well = judged({"n1": lun("361")}, expected=("n1",))
     own, past = finding(FROZEN, nodes=("n1",)), finding(STORAGE_FAILED, nodes=("n1",))
     found = cluster(well, own=[own], recent=[past])
-    assert found.state is RollUp.DEGRADED and set(found.findings) == {own, past} == set(found.of_agent)
+    assert found.state is RollUp.DEGRADED and set(found.findings) == {own, past} == set(found.local_findings)
     assert cluster(well, recent=[past]).state is RollUp.HEALTHY
 
 

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from store.codes.entry import Code, Severity
-from store.health.cells import MULTIPATH_MAP, Cell, not_seen
-from store.health.matrix import Reporter, RollUp
+from store.health.cells import MULTIPATH_MAP, Cell, mark_unknown
+from store.health.matrix import Freshness, RollUp
 from tests.agent.diagnosis.test_maps import MIB, A, seen
 
 BOTH = ("n1", "n2")
@@ -24,8 +24,8 @@ def errors(row: Any) -> list[str]:
 
 
 @pytest.mark.parametrize(("cell", "code"), RISKS)
-@pytest.mark.parametrize("reporter", [Reporter.STALE, Reporter.SUSPECT, Reporter.OFFLINE, Reporter.UNHEARD])
-def test_a_risk_continues_when_the_agent_that_saw_it_stops(judged: Any, cell: Cell, code: str, reporter: Reporter) -> None:
+@pytest.mark.parametrize("reporter", [Freshness.STALE, Freshness.SUSPECT, Freshness.OFFLINE, Freshness.UNHEARD])
+def test_a_risk_continues_when_the_agent_that_saw_it_stops(judged: Any, cell: Cell, code: str, reporter: Freshness) -> None:
     for expected in (BOTH, ("n1",)):
         row = judged({"n1": seen(), "n2": cell}, expected=expected, away={"n2": reporter})
         assert (row.state, errors(row), row.nodes["n2"].state) == (RollUp.FAILED, [code], "unknown")
@@ -34,7 +34,7 @@ def test_a_risk_continues_when_the_agent_that_saw_it_stops(judged: Any, cell: Ce
 @pytest.mark.parametrize(("cell", "code"), RISKS)
 def test_a_risk_continues_when_multipathd_stops(judged: Any, cell: Cell, code: str) -> None:
     last = {"state": cell.state, "reasons": list(cell.reasons), **cell.detail}
-    for unknown in (Cell(MULTIPATH_MAP, A, "unknown", (Code("daemon-down"),), {"last": last}), not_seen(cell, "daemon-down")):
+    for unknown in (Cell(MULTIPATH_MAP, A, "unknown", (Code("daemon-down"),), {"last": last}), mark_unknown(cell, "daemon-down")):
         row = judged({"n1": seen(), "n2": unknown}, expected=BOTH)
         assert (row.state, errors(row)) == (RollUp.FAILED, [code])
 
@@ -47,7 +47,7 @@ def test_a_risk_continues_when_the_map_disappears(judged: Any) -> None:
 
 @pytest.mark.parametrize("cell", [cell for cell, _ in RISKS])
 def test_the_last_report_of_a_node_that_left_does_not_count(judged: Any, cell: Cell) -> None:
-    assert errors(judged({"n1": seen(), "n2": cell}, expected=("n1",), away={"n2": Reporter.LEFT})) == []
+    assert errors(judged({"n1": seen(), "n2": cell}, expected=("n1",), away={"n2": Freshness.LEFT})) == []
 
 
 @pytest.mark.parametrize("detail", [E_SERIES, {"vendor": "NEXENTA", "product": "COMSTAR"}, CONFIRMED])
@@ -68,7 +68,7 @@ def test_a_serial_number_that_was_not_confirmed_is_an_error(judged: Any) -> None
 
 @pytest.mark.parametrize("cell", [cell for cell, code in RISKS if code == "merged-luns"])
 def test_a_confirmation_also_covers_the_last_report_of_an_offline_node(judged: Any, cell: Cell) -> None:
-    assert errors(judged({"n1": seen(**CONFIRMED), "n2": cell}, expected=BOTH, away={"n2": Reporter.OFFLINE})) == []
+    assert errors(judged({"n1": seen(**CONFIRMED), "n2": cell}, expected=BOTH, away={"n2": Freshness.OFFLINE})) == []
 
 
 def test_a_differing_product_name_alone_is_a_warning(judged: Any) -> None:

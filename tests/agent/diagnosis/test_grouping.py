@@ -6,50 +6,50 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.diagnosis.grouping import in_brief
-from scripts.reference.situations import lun
-from store.codes.finding import About, finding
+from agent.diagnosis.grouping import group_findings
+from scripts.reference.situations import lun_cell
+from store.codes.finding import Subject, finding
 from store.codes.maps import PATH_FAILED
 
 
 def failed(wwid, *nodes):
-    return finding(PATH_FAILED, about=About.LUN, ids=[wwid], nodes=nodes)
+    return finding(PATH_FAILED, about=Subject.LUN, ids=[wwid], nodes=nodes)
 
 
 @given(st.sets(st.tuples(st.sampled_from("abcde"), st.sampled_from(["n1", "n2", "n3"]))))
 def test_the_groups_contain_exactly_the_affected_pairs(pairs):
-    grouped = in_brief([failed(wwid, node) for wwid, node in sorted(pairs)], str)
+    grouped = group_findings([failed(wwid, node) for wwid, node in sorted(pairs)], str)
     assert sorted(pair for each in grouped for pair in product(each.ids, each.nodes)) == sorted(pairs)
     assert len(grouped) <= min(len({wwid for wwid, _ in pairs}), len({node for _, node in pairs}))
 
 
 def test_an_unrelated_fault_does_not_disappear_in_a_large_one():
-    grouped = in_brief([*(failed(wwid, "n1") for wwid in "abcd"), failed("e", "n1", "n2")], str)
+    grouped = group_findings([*(failed(wwid, "n1") for wwid in "abcd"), failed("e", "n1", "n2")], str)
     assert [each.message.partition(":")[0] for each in grouped] == ["a, b, c and 2 more on n1", "e on n2"]
 
 
 def test_dead_maps_are_one_finding_whose_command_is_for_the_first(judged):
-    dead = [lun("failed", "all-paths-failed", alias=f"mpath{number}", flags=["io-hangs"], health="failed") for number in range(30)]
+    dead = [lun_cell("failed", "all-paths-failed", alias=f"mpath{number}", flags=["io-hangs"], health="failed") for number in range(30)]
     rows = [judged({"n1": msgspec.structs.replace(cell, id=f"36{number:02}")}) for number, cell in enumerate(dead)]
-    [hangs] = [each for each in in_brief((each for row in rows for each in row.findings), str) if each.code == "io-hangs"]
+    [hangs] = [each for each in group_findings((each for row in rows for each in row.findings), str) if each.code == "io-hangs"]
     assert len(hangs.ids) == 30
     assert "`multipathd disablequeueing map mpath0` on n1" in hangs.instructions()
     assert hangs.instructions().endswith("Do the same for the other LUNs")
 
 
 def test_a_command_uses_the_name_that_the_map_has_on_its_node(judged):
-    row = judged({name: lun("degraded", "map-not-resized", alias=f"mpath-{name}") for name in ("n1", "n2")}, expected=("n1", "n2"))
-    [both] = in_brief(row.findings, str)
+    row = judged({name: lun_cell("degraded", "map-not-resized", alias=f"mpath-{name}") for name in ("n1", "n2")}, expected=("n1", "n2"))
+    [both] = group_findings(row.findings, str)
     assert both.instructions() == "Run `multipathd resize map mpath-n1` on n1. Do the same for the other nodes"
     assert both._replace(nodes=("n2",)).instructions() == "Run `multipathd resize map mpath-n2` on n2"
 
 
 def test_no_hint_lacks_its_arguments_while_a_map_recovers(judged):
-    row = judged({"n1": lun("degraded", "path-left-out", "non-optimized-group", "path-lost", "recovering")}, expected=("n1",))
+    row = judged({"n1": lun_cell("degraded", "path-left-out", "non-optimized-group", "path-lost", "recovering")}, expected=("n1",))
     assert [each.code for each in row.findings] == ["path-lost"]
 
 
 def test_a_command_that_applies_to_all_nodes_is_not_to_be_repeated(judged):
-    row = judged({name: lun("degraded", "single-path") for name in ("n1", "n2")}, expected=("n1", "n2"))
-    [both] = in_brief(row.findings, str)
+    row = judged({name: lun_cell("degraded", "single-path") for name in ("n1", "n2")}, expected=("n1", "n2"))
+    [both] = group_findings(row.findings, str)
     assert both.instructions().endswith("min-paths=1`")

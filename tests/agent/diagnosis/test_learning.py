@@ -3,20 +3,20 @@
 import pytest
 
 from agent.diagnosis.cluster import Evidence
-from agent.diagnosis.nagios import Status, verdict
-from agent.diagnosis.rows import JUDGES
+from agent.diagnosis.nagios import PluginStatus, check_cluster
+from agent.diagnosis.rows import DIAGNOSERS
 from apply.cells.multipath_map import no_paths
-from scripts.reference.situations import LUN, lun
-from store.health.matrix import Reporter
+from scripts.reference.situations import LUN, lun_cell
+from store.health.matrix import Freshness
 
 
 def learning(count, *, learned=False):
-    return lun("healthy", *([] if learned else ["paths-not-learned"]), paths=no_paths() | {"usable": count, "visible": count})
+    return lun_cell("healthy", *([] if learned else ["paths-not-learned"]), paths=no_paths() | {"usable": count, "visible": count})
 
 
 def check(row):
-    rows = {kind: {row.id: row} if kind == row.kind else {} for kind in JUDGES}
-    return verdict(Evidence(rows, dict.fromkeys(row.nodes, Reporter.FRESH)))
+    rows = {kind: {row.id: row} if kind == row.kind else {} for kind in DIAGNOSERS}
+    return check_cluster(Evidence(rows, dict.fromkeys(row.nodes, Freshness.FRESH)))
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,7 @@ def test_a_node_with_fewer_paths_than_most_peers_is_named_while_learning(judged,
     row = judged(cells, expected=tuple(cells))
     assert [(each.code, each.nodes) for each in row.findings] == ([("fewer-than-peers", named)] if named else [])
     result = check(row)
-    assert result.status is (Status.WARNING if named else Status.OK)
+    assert result.status is (PluginStatus.WARNING if named else PluginStatus.OK)
     assert f"expected paths not learned yet: {LUN}" in result.summary
 
 

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from agent.diagnosis.maps import size_words
+from agent.diagnosis.maps import format_precise_size
 from store.codes.entry import Code, Severity
-from store.codes.maps import FLAGS
-from store.codes.table import TABLE
+from store.codes.maps import FLAG_CODES
+from store.codes.table import CODE_TABLE
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.matrix import CellState, Reporter, RollUp
+from store.health.matrix import CellState, Freshness, RollUp
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 MIB = 2**20
@@ -49,7 +49,7 @@ def test_two_disks_on_one_node_are_a_fault_of_the_lun(judged: Any, other: dict[s
 def test_a_node_in_maintenance_is_not_compared_and_neither_is_the_size_of_an_offline_node(judged: Any) -> None:
     other = seen(serials=["S2"], size_bytes=MIB)
     assert judged({"n1": seen(), "n2": other}, expected=("n1", "n2"), resting=("n2",)).state is RollUp.HEALTHY
-    row = judged({"n1": seen(), "n2": seen(size_bytes=MIB)}, expected=("n1", "n2"), away={"n2": Reporter.OFFLINE})
+    row = judged({"n1": seen(), "n2": seen(size_bytes=MIB)}, expected=("n1", "n2"), away={"n2": Freshness.OFFLINE})
     assert row.state is RollUp.UNKNOWN and states(row) == {"n1": "healthy", "n2": "unknown"}
 
 
@@ -87,7 +87,7 @@ def test_a_map_that_nobody_configured_is_as_well_as_its_paths_if_somebody_uses_i
 
 
 def test_a_map_that_somebody_used_is_not_unused_while_its_node_is_away(judged: Any) -> None:
-    away = {"n1": Reporter.OFFLINE}
+    away = {"n1": Freshness.OFFLINE}
     assert judged({"n1": seen("unexpected", health="healthy", used_by=["mount /srv"])}, away=away).state is RollUp.UNKNOWN
     assert judged({"n1": seen("unexpected", health="healthy", used_by=[])}, away=away).state is RollUp.UNUSED
     assert judged({"n1": seen("unexpected", used_by=["mount /srv"])}, away=away, resting=("n1",)).state is RollUp.UNUSED
@@ -101,10 +101,10 @@ def test_a_hanging_lun_that_is_configured_no_more_stays_failed_and_can_be_ended(
     assert "`multipathd disablequeueing map pool` on n1" in hint and "lost" in hint and "`multipath -f pool`" in hint
 
 
-@pytest.mark.parametrize("flag", FLAGS.entries)
+@pytest.mark.parametrize("flag", FLAG_CODES.entries)
 def test_every_flag_is_told_in_the_words_of_the_table(judged: Any, flag: Code) -> None:
     [found] = judged({"n1": seen(flags=[flag])}, expected=("n1",)).findings
-    assert (found.code, found.message) == (flag, TABLE[flag].words) and found.ids == (A,) and found.nodes == ("n1",)
+    assert (found.code, found.message) == (flag, CODE_TABLE[flag].description) and found.ids == (A,) and found.nodes == ("n1",)
 
 
 def test_why_it_is_not_well_is_told_worst_first_with_where(judged: Any) -> None:
@@ -137,7 +137,12 @@ def test_a_detail_that_makes_no_sense_spoils_nothing(judged: Any, nonsense: Any)
 
 
 def test_sizes_are_told_as_exactly_as_a_difference_needs() -> None:
-    assert [size_words(size) for size in (512, 128 * MIB, 1536 * MIB, 2**40 + 2**33)] == ["512 B", "128 MiB", "1.5 GiB", "1.01 TiB"]
+    assert [format_precise_size(size) for size in (512, 128 * MIB, 1536 * MIB, 2**40 + 2**33)] == [
+        "512 B",
+        "128 MiB",
+        "1.5 GiB",
+        "1.01 TiB",
+    ]
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 from typing import Any
 
 from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, NAMESPACE_LOST
-from store.codes.table import advice
+from store.codes.table import hint_for
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import RollUp
 
@@ -16,8 +16,8 @@ def test_who_lost_all_connections_is_told_how_to_bring_them_back(judged: Any) ->
     assert row.state is RollUp.PARTIAL
     found = {each.code: each for each in row.findings}
     assert found.keys() == {CONTROLLER_LOST, ALL_PATHS_FAILED} and "nvme:a, nvme:b" in found[CONTROLLER_LOST].message
-    assert {each.hint for each in found.values()} == {advice(CONTROLLER_LOST)}
-    assert "nvme connect-all" in advice(CONTROLLER_LOST)
+    assert {each.hint for each in found.values()} == {hint_for(CONTROLLER_LOST)}
+    assert "nvme connect-all" in hint_for(CONTROLLER_LOST)
 
 
 def test_each_node_is_named_only_with_the_namespaces_that_it_lost(judged: Any) -> None:
@@ -35,4 +35,4 @@ def test_each_node_is_named_only_with_the_namespaces_that_it_lost(judged: Any) -
 def test_a_flapping_controller_is_named(judged: Any) -> None:
     row = judged({"n1": Cell(NVME_SUBSYSTEM, NQN, "degraded", (FLAPPING,), {"flapping_paths": ["nvme:a"]})})
     [found] = row.findings
-    assert found.message.endswith(": nvme:a") and found.hint == advice(FLAPPING)
+    assert found.message.endswith(": nvme:a") and found.hint == hint_for(FLAPPING)

@@ -13,11 +13,11 @@ from store.codes.storages import (
     LOGIN_REFUSED,
     LVM_IGNORES_MAP,
     SHARED_AUTOACTIVATION,
-    STORAGES,
+    STORAGE_CODES,
     VG_ELSEWHERE,
     VG_MISSING,
 )
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
 from store.health.matrix import RollUp
 
@@ -38,18 +38,20 @@ def test_a_group_that_one_node_lacks_is_not_made_anew(judged: Any) -> None:
     row = judged(cells, expected=("n1", "n2"))
     [found] = row.findings
     assert (
-        row.state is RollUp.PARTIAL and found.nodes == ("n2",) and found.message == f"volume group data: {TABLE[VG_ELSEWHERE].words} (n1)"
+        row.state is RollUp.PARTIAL
+        and found.nodes == ("n2",)
+        and found.message == f"volume group data: {CODE_TABLE[VG_ELSEWHERE].description} (n1)"
     )
     assert found.hint and "create-vg" not in found.hint
     [found] = judged({"n1": cells["n2"]}, expected=("n1",)).findings
     assert "`pathmesh storage create-vg vm`" in found.hint, "nobody has it"
 
 
-@pytest.mark.parametrize("reason", [*STORAGES.entries, PROGRAM_MISSING, IO_HANGS])
+@pytest.mark.parametrize("reason", [*STORAGE_CODES.entries, PROGRAM_MISSING, IO_HANGS])
 def test_each_fault_of_a_group_is_told_with_what_to_do(judged: Any, reason: Code) -> None:
     row = judged({"n1": told("degraded", reason, vg="data")}, expected=("n1",))
     assert [(each.code, each.severity) for each in row.findings] == (
-        [] if TABLE[reason].severity is Severity.INFO else [(reason, TABLE[reason].severity)]
+        [] if CODE_TABLE[reason].severity is Severity.INFO else [(reason, CODE_TABLE[reason].severity)]
     )
     assert all(each.hint and " ID" not in each.hint for each in row.findings)
 

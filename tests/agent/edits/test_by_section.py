@@ -9,20 +9,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from agent.edits import writer
-from agent.edits.draft import Known, draft, outcome, small_draft
-from agent.edits.writer import Expected
-from agent.view.config_text_cache import SharedTexts
+from agent.edits.draft import ValidationContext, make_draft, make_small_draft, summarize_draft
+from agent.edits.writer import ExpectedDigests
+from agent.view.config_text_cache import ConfigTextCache
 from agent.view.config_view import ConfigView
 from apply.config.checks import validate
-from apply.config.host_facts import Array, NoHosts, Sighting
-from apply.config.model import build
-from apply.config.model_cache import SharedModels
-from apply.files.line_diff import Piece, unified
+from apply.config.host_facts import ArrayModel, NoHostFacts, ReportedLun
+from apply.config.model import build_model
+from apply.config.model_cache import ModelCache
+from apply.files.line_diff import DiffChunk, unified_chunk_diff
 from store.document import config_keys
 from store.replica.edits import Edit
 from store.replica.feature_level import LEVEL_KEY, level_value
-from store.replica.registers import Fold
-from store.section_config import config_digest, for_people, write
+from store.replica.registers import RegisterMap
+from store.section_config import config_digest, to_display_text, write
 
 WWIDS = [*(f"36001405a{n:024x}" for n in range(12)), f"36001405A{0:024x}", "disk", "b\tad"]
 LUNS = [f"wwid/{wwid}" for wwid in WWIDS]
@@ -58,94 +58,94 @@ def some(random: Random, count: int, keys: list[str] = KEYS) -> dict[str, Any]:
     return {key: section(random, key) if random.random() < 0.7 else None for key in random.sample(keys, count)}
 
 
-def write_into(fold: Fold, changes: Any, actor: bytes = b"a", *, seen: bool = True) -> None:
+def write_into(fold: RegisterMap, changes: Any, actor: bytes = b"a", *, seen: bool = True) -> None:
     fold.apply(Edit(actor, fold.clock.get(actor, 0) + 1, dict(fold.clock) if seen else {}, fold.lamport + 1, "n1", 0.0, changes))
 
 
 @settings(max_examples=2 * settings().max_examples)
 @given(seeds)
 def test_the_next_view_is_the_one_that_is_made_anew(random: Random) -> None:
-    fold, texts = Fold(), SharedTexts()
-    models = SharedModels(lambda: fold.level)
+    fold, texts = RegisterMap(), ConfigTextCache()
+    models = ModelCache(lambda: fold.level)
     write_into(fold, some(random, 15))
     for step in range(12):
         changes = some(random, random.choice([1, 1, 3]), [*KEYS, LUNS[-1], "ack/n1/x"])
         write_into(fold, {LEVEL_KEY: level_value(3)} if step == 8 else changes, random.choice([b"a", b"b"]), seen=random.random() < 0.7)
         fold = fold.copy() if step == 4 else fold
         view = ConfigView(fold, ["n1"], {}, models, texts=texts)
-        anew = ConfigView(Fold(fold.clock, {key: fold.siblings(key) for key in fold}, level=fold.level), ["n1"], {})
+        anew = ConfigView(RegisterMap(fold.clock, {key: fold.siblings(key) for key in fold}, level=fold.level), ["n1"], {})
         assert (view.document, view.order, view.acks) == (anew.document, anew.order, anew.acks)
         assert view.model == anew.model and [*view.model.luns] == [*anew.model.luns]
         assert view.digest == config_digest(anew.document)
 
 
 def test_luns_that_do_not_change_stay_the_same_objects() -> None:
-    models, document = SharedModels(), {key: {"comment": "x"} for key in LUNS[:4]}
+    models, document = ModelCache(), {key: {"comment": "x"} for key in LUNS[:4]}
     first = models(document, {}).luns[WWIDS[0]]
     for key in (LUNS[1], LUNS[5], "defaults", "overrides", "storage/san"):
         models({}, {})  # a draft that is not made
         document = {**document, key: section(Random(1), key)}
-        assert models(document, {}).luns[WWIDS[0]] is first and models(document, {}) == build(document, {})
+        assert models(document, {}).luns[WWIDS[0]] is first and models(document, {}) == build_model(document, {})
 
 
-class Telling(NoHosts):
+class Telling(NoHostFacts):
     """Hosts that have something to say of every LUN."""
 
     def oldest_tools(self) -> Any:
         return (0, 7, 0), "n1"
 
-    def sightings(self, wwid: str) -> Any:
-        return [Sighting("n1", "V", "P", ("sda",), name="old")]
+    def lun_reports(self, wwid: str) -> Any:
+        return [ReportedLun("n1", "V", "P", ("sda",), name="old")]
 
-    def seen(self) -> Any:
+    def visible_wwids(self) -> Any:
         return WWIDS[:5]
 
     def proxmox_storages(self) -> Any:
         return dict.fromkeys(WWIDS, ("pve",))
 
     def array_of(self, wwid: str) -> Any:
-        return Array("V", "P", {}, alua=True)
+        return ArrayModel("V", "P", {}, alua=True)
 
 
-def pieces(document: Any) -> list[Piece]:
-    return [Piece(key, for_people(write({key: document[key]})).splitlines()) for key in config_keys(document)]
+def pieces(document: Any) -> list[DiffChunk]:
+    return [DiffChunk(key, to_display_text(write({key: document[key]})).splitlines()) for key in config_keys(document)]
 
 
 @settings(max_examples=2 * settings().max_examples)
 @given(seeds, st.booleans())
 def test_an_edit_of_a_few_sections_is_judged_as_by_the_whole(random: Random, stored: bool) -> None:
     before = {key: value for key, value in some(random, len(KEYS)).items() if value is not None}
-    known = Known(Telling(), build, SharedTexts(), ["n1", "n2"])
+    known = ValidationContext(Telling(), build_model, ConfigTextCache(), ["n1", "n2"])
     for _ in range(10):
         changes = some(random, random.choice([1, 1, 2, 4]), [*LUNS, *KEYS[-3:]])
-        small = small_draft(before, {}, changes, known, stored=stored)
+        small = make_small_draft(before, {}, changes, known, stored=stored)
         if small is not None:
-            whole, told = draft(before, changes, known, 10**6, stored=stored), outcome(before, small, known)
-            assert replace(small, excerpt=None) == whole and told == outcome(before, whole, known)
-            assert told.diff.splitlines() == [*unified(pieces(before), pieces(whole.after), "config (now)", "config (after)")]
+            whole, told = make_draft(before, changes, known, 10**6, stored=stored), summarize_draft(before, small, known)
+            assert replace(small, excerpt=None) == whole and told == summarize_draft(before, whole, known)
+            assert told.diff.splitlines() == [*unified_chunk_diff(pieces(before), pieces(whole.after), "config (now)", "config (after)")]
 
 
 @pytest.mark.parametrize(("bound", "value"), [("MAX_WWIDS", 3), ("MAX_CONFIG_BYTES", 150)])
 def test_the_bounds_of_the_whole_are_not_judged_by_a_part(monkeypatch: pytest.MonkeyPatch, bound: str, value: int) -> None:
-    edit = ({key: {} for key in LUNS[:3]}, {}, {LUNS[3]: {}}, Known(NoHosts(), build, SharedTexts(), []))
-    assert small_draft(*edit) is not None
+    edit = ({key: {} for key in LUNS[:3]}, {}, {LUNS[3]: {}}, ValidationContext(NoHostFacts(), build_model, ConfigTextCache(), []))
+    assert make_small_draft(*edit) is not None
     monkeypatch.setattr(validate, bound, value)
-    assert small_draft(*edit) is None
+    assert make_small_draft(*edit) is None
 
 
 @pytest.mark.anyio
 async def test_one_lun_among_many_is_written_without_judging_all(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
-    await node.writer.replace({f"wwid/36001405b{n:024x}": {} for n in range(300)}, Expected())
-    monkeypatch.delattr(writer, "draft")
+    await node.writer.replace({f"wwid/36001405b{n:024x}": {} for n in range(300)}, ExpectedDigests())
+    monkeypatch.delattr(writer, "make_draft")
     for value in ({}, {"comment": "x" * 10_000}, {"alias": "other"}, None):
-        written = await node.writer.change({LUNS[0]: value}, Expected())
-        assert written.edit is not None and written.digest == config_digest(node.picture.config.document)
+        written = await node.writer.change({LUNS[0]: value}, ExpectedDigests())
+        assert written.edit is not None and written.digest == config_digest(node.view.config.document)
 
 
 def test_a_storage_that_goes_makes_no_room_for_a_lun(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(validate, "MAX_WWIDS", 3)
     before = {**{key: {} for key in LUNS[:3]}, "storage/san": {"type": "multipath"}}
-    changes, known = {LUNS[3]: {}, "storage/san": None}, Known(NoHosts(), build, SharedTexts(), [])
-    made = small_draft(before, {}, changes, known) or draft(before, changes, known, 10**6)
+    changes, known = {LUNS[3]: {}, "storage/san": None}, ValidationContext(NoHostFacts(), build_model, ConfigTextCache(), [])
+    made = make_small_draft(before, {}, changes, known) or make_draft(before, changes, known, 10**6)
     assert [problem.code for problem in made.errors] == ["too-many-luns"]

@@ -7,13 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.edits import diff as module
-from agent.view.config_text_cache import Text
-from store.document import OVERRIDES, WWID_PREFIX, Document, differing
+from agent.view.config_text_cache import ConfigText
+from store.document import OVERRIDES, WWID_PREFIX, Document, changed_keys
 from store.section_config import write
 
 
 def difference(before: Document, after: Document) -> str:
-    return module.difference(Text({}).of(before), Text({}).of(after), differing(before, after))
+    return module.edit_diff(ConfigText({}).updated_for(before), ConfigText({}).updated_for(after), changed_keys(before, after))
 
 
 _HUNK = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")

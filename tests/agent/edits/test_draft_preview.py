@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from agent.edits.draft_preview import preview_of
+from agent.edits.draft_preview import prepare_preview
 from apply.cells.node_facts import NodeFacts
-from apply.config.model import build
+from apply.config.model import build_model
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -16,13 +16,13 @@ NOW = {"defaults": {"polling-interval": "5"}, f"wwid/{A}": {"alias": "a"}}
 
 def picture(document: Any, **versions: object) -> Any:
     """A picture of a configuration, and of members with these releases of the tools."""
-    config = SimpleNamespace(members=frozenset(versions), order={}, model=build(document, {}))
-    return SimpleNamespace(config=config, models=build, node_facts=lambda name: NodeFacts(tools_version=versions[name]))
+    config = SimpleNamespace(members=frozenset(versions), order={}, model=build_model(document, {}))
+    return SimpleNamespace(config=config, models=build_model, node_facts=lambda name: NodeFacts(tools_version=versions[name]))
 
 
 def test_nodes_with_the_same_release_have_one_preview() -> None:
     after = NOW | {"defaults": {"polling-interval": "5", "max-retries": "3"}}
-    found = preview_of(picture(NOW, n3="0.9.4", n1="0.10.0", n2="0.9.4", n4=None), after)()
+    found = prepare_preview(picture(NOW, n3="0.9.4", n1="0.10.0", n2="0.9.4", n4=None), after)()
     assert [(group["nodes"], group["tools_version"]) for group in found["nodes"]] == [
         (["n1"], "0.10.0"),
         (["n2", "n3"], "0.9.4"),
@@ -34,7 +34,7 @@ def test_nodes_with_the_same_release_have_one_preview() -> None:
 
 
 def test_nothing_differs_where_nothing_is_changed() -> None:
-    found = preview_of(picture(NOW, n1="0.9.4"), NOW)()
+    found = prepare_preview(picture(NOW, n1="0.9.4"), NOW)()
     assert found["nodes"][0]["diff"] == "" and found["allow_list"] == {"append": [], "disable": []}
 
 
@@ -48,11 +48,11 @@ def test_nothing_differs_where_nothing_is_changed() -> None:
     ],
 )
 def test_the_lines_of_the_allow_list(after: Any, append: list[str], disable: list[str]) -> None:
-    assert preview_of(picture(NOW, n1="0.9.4"), after)()["allow_list"] == {"append": append, "disable": disable}
+    assert prepare_preview(picture(NOW, n1="0.9.4"), after)()["allow_list"] == {"append": append, "disable": disable}
 
 
 def test_files_come_and_go_whole() -> None:
-    gone = preview_of(picture(NOW, n1="0.9.4"), {})()["nodes"][0]["diff"]
+    gone = prepare_preview(picture(NOW, n1="0.9.4"), {})()["nodes"][0]["diff"]
     assert gone.startswith("--- /etc/multipath/conf.d/90-pathmesh.conf\n+++ /dev/null\n")
-    come = preview_of(picture({}, n1="0.9.4"), NOW | {"overrides": {"text": "# x\n"}})()["nodes"][0]["diff"]
+    come = prepare_preview(picture({}, n1="0.9.4"), NOW | {"overrides": {"text": "# x\n"}})()["nodes"][0]["diff"]
     assert "+++ /etc/multipath/conf.d/90-pathmesh.conf\n" in come and "+++ /etc/multipath/conf.d/95-pathmesh-overrides.conf\n" in come

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from agent.edits.host_facts import HostsSeen
+from agent.edits.host_facts import ReportedHostFacts
 from apply.cells.node_facts import NodeFacts, VisibleLun
-from apply.config.host_facts import Sighting
-from apply.multipathd.topology import Live, Map, Topology
-from apply.syntax.reader import read
+from apply.config.host_facts import ReportedLun
+from apply.multipathd.topology import DaemonSnapshot, Map, Topology
+from apply.syntax.reader import read_conf
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -61,24 +61,24 @@ def facts(version: object, visible: object = ()) -> Cell:
 )
 def test_the_oldest_tools(versions: list[object], oldest: object) -> None:
     told: Any = Told(*((f"n{n}", facts(version)) for n, version in enumerate(versions)))
-    assert HostsSeen(told).oldest_tools() == oldest
+    assert ReportedHostFacts(told).oldest_tools() == oldest
 
 
 def test_sightings() -> None:
     seen = Cell(MULTIPATH_MAP, A, "healthy", (), {"vendor": "PURE", "product": "FlashArray"}, {"devs": DEVS})
     strange = Cell(MULTIPATH_MAP, A, "healthy", (), {"vendor": None, "product": 7}, {"devs": ["x"]})
     told: Any = Told(("n1", seen), ("n2", strange), ("n3", facts("0.9.4")))
-    assert HostsSeen(told).sightings(A) == [
-        Sighting("n1", "PURE", "FlashArray", ("nvme0n1", "sda", "sdb", "sdc"), ("nvme:tcp", "scsi:fcp", "scsi:iscsi")),
-        Sighting("n2"),
+    assert ReportedHostFacts(told).lun_reports(A) == [
+        ReportedLun("n1", "PURE", "FlashArray", ("nvme0n1", "sda", "sdb", "sdc"), ("nvme:tcp", "scsi:fcp", "scsi:iscsi")),
+        ReportedLun("n2"),
     ]
-    assert HostsSeen(told).sightings("360") == []
+    assert ReportedHostFacts(told).lun_reports("360") == []
 
 
 def test_a_lun_without_a_map_is_seen_by_what_its_paths_say() -> None:
     rows = [{"wwid": "360", "vendor": "X"}, 7, {"wwid": A, "vendor": "PURE", "product": "FlashArray", "paths": 4}]
     told: Any = Told(("n1", facts("0.9.4", rows)), ("n2", facts("0.9.4", "strange")), ("n3", facts("0.9.4", [{"vendor": "Y"}])))
-    assert HostsSeen(told).sightings(A) == [Sighting("n1", "PURE", "FlashArray")]
+    assert ReportedHostFacts(told).lun_reports(A) == [ReportedLun("n1", "PURE", "FlashArray")]
 
 
 def test_the_maps_of_other_luns_and_their_names() -> None:
@@ -91,21 +91,21 @@ def test_the_maps_of_other_luns_and_their_names() -> None:
         ("n2", cell("360", "unexpected")),
         ("n2", cell("361", "missing", "x")),
     )
-    assert HostsSeen(told).maps_besides({A}) == {"360": [Sighting("n1", "V", name="boot"), Sighting("n2", "V", name="360")]}
-    assert [sighting.name for sighting in HostsSeen(told).sightings(A)] == ["a"]
-    assert [sighting.name for sighting in HostsSeen(told).sightings("361")] == [""], "there is no map"
+    assert ReportedHostFacts(told).maps_except({A}) == {"360": [ReportedLun("n1", "V", name="boot"), ReportedLun("n2", "V", name="360")]}
+    assert [sighting.name for sighting in ReportedHostFacts(told).lun_reports(A)] == ["a"]
+    assert [sighting.name for sighting in ReportedHostFacts(told).lun_reports("361")] == [""], "there is no map"
 
 
 def test_of_very_many_nodes_some_are_asked() -> None:
     told: Any = Told(*((f"n{n:03}", Cell(MULTIPATH_MAP, A, "healthy", (), {})) for n in range(100)))
-    assert len(HostsSeen(told).sightings(A)) == 32
+    assert len(ReportedHostFacts(told).lun_reports(A)) == 32
 
 
 def test_a_lun_of_another_node_is_of_a_kind_that_this_one_knows() -> None:
     told: Any = Told(("n2", Cell(MULTIPATH_MAP, A, "healthy", (), {"vendor": "PURE", "product": "FlashArray"})))
-    config = read('devices {\n\tdevice {\n\t\tvendor "PURE"\n\t\tproduct "Flash"\n\t\tprio "alua"\n\t}\n}\n')
-    told.multipathd = Live(1, config, Topology((Map(uuid="360", vend="PURE", prod="FlashArray"),)), {})
-    hosts = HostsSeen(told)
+    config = read_conf('devices {\n\tdevice {\n\t\tvendor "PURE"\n\t\tproduct "Flash"\n\t\tprio "alua"\n\t}\n}\n')
+    told.multipathd = DaemonSnapshot(1, config, Topology((Map(uuid="360", vend="PURE", prod="FlashArray"),)), {})
+    hosts = ReportedHostFacts(told)
     array = hosts.array_of(A)
     assert array is not None and array.settings == {"prio": "alua"} and hosts.in_effect(A) is None
     assert hosts.array_of("361") is None

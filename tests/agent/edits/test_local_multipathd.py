@@ -1,8 +1,8 @@
 """What the node's own multipathd goes by for a LUN: its own section, `overrides`, `devices`, then `defaults`."""
 
-from agent.edits.local_multipathd import OwnDaemon
-from apply.multipathd.topology import Live, Map, Seen, Topology
-from apply.syntax.reader import read
+from agent.edits.local_multipathd import LocalMultipathd
+from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
+from apply.syntax.reader import read_conf
 
 A = "3600a098038314353763f505349676e35"
 B = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -46,16 +46,16 @@ multipaths {{
 
 def test_what_holds_for_a_lun_and_for_its_kind_of_array() -> None:
     maps = (Map(uuid=A, vend="NETAPP", prod="LUN", hwhandler="1 alua"), Map(uuid=C, vend="##", prod="##"))
-    seen = {B: Seen(B, {}, False, "PURE", "FlashArray", None), "local": Seen("local", {}, False, "", "", None)}
-    daemon = OwnDaemon(Live(7, read(CONFIG), Topology(maps), seen))
+    seen = {B: LunPaths(B, {}, False, "PURE", "FlashArray", None), "local": LunPaths("local", {}, False, "", "", None)}
+    daemon = LocalMultipathd(DaemonSnapshot(7, read_conf(CONFIG), Topology(maps), seen))
     netapp, pure = daemon.arrays
     assert (netapp.name, netapp.alua) == ("NETAPP LUN", True) and (pure.name, pure.alua) == ("PURE FlashArray", False)
     assert netapp.settings == {"path_checker": "tur", "no_path_retry": "12", "prio": "ontap"}
-    assert daemon.in_effect(A) == {"failback": "7", "no_path_retry": "12", "path_checker": "tur", "prio": "random", "wwid": A}
-    assert daemon.in_effect(B) == {"failback": "7", "no_path_retry": "fail", "prio": "alua"}
-    assert daemon.in_effect(C) is None and daemon.in_effect("local") is None
+    assert daemon.effective_settings(A) == {"failback": "7", "no_path_retry": "12", "path_checker": "tur", "prio": "random", "wwid": A}
+    assert daemon.effective_settings(B) == {"failback": "7", "no_path_retry": "fail", "prio": "alua"}
+    assert daemon.effective_settings(C) is None and daemon.effective_settings("local") is None
 
 
 def test_a_daemon_that_was_not_asked_yet_says_nothing() -> None:
-    daemon = OwnDaemon(None)
-    assert daemon.arrays == [] and daemon.in_effect(A) is None and daemon.kind_of(A) is None
+    daemon = LocalMultipathd(None)
+    assert daemon.arrays == [] and daemon.effective_settings(A) is None and daemon.array_model_of(A) is None

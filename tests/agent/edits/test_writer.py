@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from agent.edits.empty_input_check import NoSection
-from agent.edits.writer import ConflictOpen, Expected, Refused, StaleDigest
-from apply.config.host_facts import Array
-from apply.config.model import Model, build
+from agent.edits.writer import ConflictOpen, EditRejected, ExpectedDigests, StaleDigest
+from apply.config.host_facts import ArrayModel
+from apply.config.model import Model, build_model
 from store.document import OVERRIDES, WWID_PREFIX
 from store.errors import ConflictError, PathmeshError, UsageError
 from store.health.cells import MULTIPATH_MAP
@@ -29,8 +29,8 @@ async def torn(memory_cluster: Any) -> Any:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
-    await cluster["n1"].writer.change({KEY: {"alias": "one"}}, Expected(), reason="here")
-    await cluster["n2"].writer.change({KEY: {"alias": "two"}}, Expected(), reason="there")
+    await cluster["n1"].writer.change({KEY: {"alias": "one"}}, ExpectedDigests(), reason="here")
+    await cluster["n2"].writer.change({KEY: {"alias": "two"}}, ExpectedDigests(), reason="there")
     cluster.network.heal_all()
     await cluster.converged()
     return cluster
@@ -38,26 +38,26 @@ async def torn(memory_cluster: Any) -> Any:
 
 async def test_a_write_is_one_durable_edit(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    written = await node.writer.change({KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}}, Expected(), reason="both")
+    written = await node.writer.change({KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}}, ExpectedDigests(), reason="both")
     [edit] = [signed.edit for signed in node.log.edits]
     assert edit.dot == written.edit and edit.changes == {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}}
     assert edit.reason == "both" and edit.author == "n1"
     assert written.changed == ("defaults", KEY)
-    assert written.digest == node.picture.config.digest == config_digest(edit.changes)
+    assert written.digest == node.view.config.digest == config_digest(edit.changes)
     assert written.overrides_digest == text_digest("")
 
 
 async def test_what_is_stored_is_canonical(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    await node.writer.change({KEY: {"no_path_retry": "012", "alias": "a", "comment": "", "disable": "0"}}, Expected())
-    assert dict(node.picture.config.document[KEY]) == {"alias": "a", "no-path-retry": "12"}
+    await node.writer.change({KEY: {"no_path_retry": "012", "alias": "a", "comment": "", "disable": "0"}}, ExpectedDigests())
+    assert dict(node.view.config.document[KEY]) == {"alias": "a", "no-path-retry": "12"}
 
 
 @pytest.mark.parametrize("dry_run", [True, False])
 async def test_a_dry_run_is_refused_as_the_write_would_be(memory_cluster: Any, dry_run: bool) -> None:
     node = memory_cluster("n1", "n2", roles={"n2": Role.OBSERVER})["n2"]
     with pytest.raises(PathmeshError) as caught:
-        await node.writer.change({KEY: {"alias": "a"}}, Expected(), dry_run=dry_run)
+        await node.writer.change({KEY: {"alias": "a"}}, ExpectedDigests(), dry_run=dry_run)
     assert caught.value.code == "forbidden" and "role" in caught.value.message
     assert not node.log.edits
 
@@ -65,60 +65,60 @@ async def test_a_dry_run_is_refused_as_the_write_would_be(memory_cluster: Any, d
 async def test_the_answer_waits_for_the_disk(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.log.gate.clear()
-    write = asyncio.ensure_future(node.writer.change({KEY: {}}, Expected()))
+    write = asyncio.ensure_future(node.writer.change({KEY: {}}, ExpectedDigests()))
     for _ in range(10):
         await asyncio.sleep(0)
-    assert not write.done() and KEY not in node.picture.config.document
+    assert not write.done() and KEY not in node.view.config.document
     node.log.gate.set()
     await write
-    assert KEY in node.picture.config.document
+    assert KEY in node.view.config.document
 
 
 async def test_taking_back_an_edit_of_unknown_outcome_is_no_empty_success(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
-    assert (await node.writer.change({KEY: None}, Expected())).edit is None
+    assert (await node.writer.change({KEY: None}, ExpectedDigests())).edit is None
     monkeypatch.setattr("gossip.engine.Engine.outcome_unknown", True)
     with pytest.raises(PathmeshError, match="other nodes may have an edit"):
-        await node.writer.change({KEY: None}, Expected())
+        await node.writer.change({KEY: None}, ExpectedDigests())
 
 
 async def test_a_disk_that_refuses_is_told_and_the_next_write_may_work(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.log.broken = "the disk is full"
     with pytest.raises(PathmeshError, match="the disk is full") as caught:
-        await node.writer.change({KEY: {}}, Expected())
+        await node.writer.change({KEY: {}}, ExpectedDigests())
     assert caught.value.code == "storage-failed"
-    assert KEY not in node.picture.config.document
+    assert KEY not in node.view.config.document
     node.log.broken = ""
-    await node.writer.change({KEY: {}}, Expected())
+    await node.writer.change({KEY: {}}, ExpectedDigests())
     assert [signed.edit.counter for signed in node.log.edits] == [1], "the number of the one that was lost"
 
 
 async def test_writes_are_taken_one_at_a_time(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    digest = node.picture.config.digest
-    writes = [node.writer.change({WWID_PREFIX + B[:-1] + str(n): {}}, Expected(config=digest)) for n in range(5)]
+    digest = node.view.config.digest
+    writes = [node.writer.change({WWID_PREFIX + B[:-1] + str(n): {}}, ExpectedDigests(config=digest)) for n in range(5)]
     results = await asyncio.gather(*writes, return_exceptions=True)
     assert [type(r).__name__ for r in results] == ["Written"] + ["StaleDigest"] * 4
 
 
 async def test_each_document_has_its_own_digest(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    config, overrides = node.picture.config.digest, node.picture.config.overrides_digest
-    await node.writer.change({KEY: {}}, Expected(config=config))
-    await node.writer.change({OVERRIDES: {"text": "devices {\n}\n"}}, Expected(overrides=overrides))
+    config, overrides = node.view.config.digest, node.view.config.overrides_digest
+    await node.writer.change({KEY: {}}, ExpectedDigests(config=config))
+    await node.writer.change({OVERRIDES: {"text": "devices {\n}\n"}}, ExpectedDigests(overrides=overrides))
     with pytest.raises(StaleDigest) as stale:
-        await node.writer.change({KEY: None}, Expected(config=config))
-    assert stale.value.current == node.picture.config.digest
+        await node.writer.change({KEY: None}, ExpectedDigests(config=config))
+    assert stale.value.current == node.view.config.digest
     with pytest.raises(StaleDigest) as stale:
-        await node.writer.change({OVERRIDES: None}, Expected(overrides=overrides))
-    assert stale.value.current == node.picture.config.overrides_digest == text_digest("devices {\n}\n")
+        await node.writer.change({OVERRIDES: None}, ExpectedDigests(overrides=overrides))
+    assert stale.value.current == node.view.config.overrides_digest == text_digest("devices {\n}\n")
 
 
 async def test_a_refusal_names_every_fault_and_writes_nothing(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    with pytest.raises(Refused) as caught:
-        await node.writer.change({KEY: {"alias": "a b", "no-path-retry": "never"}, "defaults": {"nonsense": "1"}}, Expected())
+    with pytest.raises(EditRejected) as caught:
+        await node.writer.change({KEY: {"alias": "a b", "no-path-retry": "never"}, "defaults": {"nonsense": "1"}}, ExpectedDigests())
     assert len(caught.value.problems) == 3 and "and 2 more" in caught.value.message
     assert not node.log.edits
 
@@ -126,40 +126,42 @@ async def test_a_refusal_names_every_fault_and_writes_nothing(memory_cluster: An
 async def test_an_option_without_effect_is_refused_unless_it_was_stored_once(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """Else a configuration that was saved with an older version could not be brought back."""
     node = memory_cluster("n1")["n1"]
-    alua = Array("NETAPP", "LUN", {}, alua=True)
+    alua = ArrayModel("NETAPP", "LUN", {}, alua=True)
     monkeypatch.setattr(node.writer.hosts, "array_of", lambda wwid: alua)
     document = {KEY: {"prio": "const"}}
     for write in (node.writer.change, node.writer.replace):
-        with pytest.raises(Refused) as caught:
-            await write(document, Expected())
+        with pytest.raises(EditRejected) as caught:
+            await write(document, ExpectedDigests())
         assert caught.value.code == "detected-instead"
-        written = await write(document, Expected(), known=True)
+        written = await write(document, ExpectedDigests(), known=True)
         assert [(p.code, p.severity) for p in written.warnings if p.option == "prio"] == [("detected-instead", "warning")]
-        assert node.picture.config.document[KEY] == {"prio": "const"}
-        await node.writer.change({KEY: None}, Expected())
+        assert node.view.config.document[KEY] == {"prio": "const"}
+        await node.writer.change({KEY: None}, ExpectedDigests())
 
 
 async def test_an_edit_that_can_not_travel_is_refused(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     text = "".join(f"# {n:090}\n" for n in range(limit("edit_bytes") // 90))
     with pytest.raises(PathmeshError) as caught:
-        await node.writer.change({OVERRIDES: {"text": text}}, Expected())
+        await node.writer.change({OVERRIDES: {"text": text}}, ExpectedDigests())
     assert caught.value.code in ("edit-too-large", "overrides-too-large"), caught.value
     assert not node.log.edits
 
 
 async def test_replacing_removes_what_is_not_there(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    await node.writer.change({KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}, OVERRIDES: {"text": "# mine\n"}}, Expected())
-    written = await node.writer.replace({WWID_PREFIX + B: {}}, Expected())
+    await node.writer.change(
+        {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}, OVERRIDES: {"text": "# mine\n"}}, ExpectedDigests()
+    )
+    written = await node.writer.replace({WWID_PREFIX + B: {}}, ExpectedDigests())
     assert written.changed == ("defaults", WWID_PREFIX + A, WWID_PREFIX + B) or set(written.changed) == {"defaults", KEY, WWID_PREFIX + B}
-    assert set(node.picture.config.document) == {WWID_PREFIX + B, OVERRIDES}
+    assert set(node.view.config.document) == {WWID_PREFIX + B, OVERRIDES}
     assert len(node.log.edits) == 2
 
 
 async def test_the_difference_shows_both_documents(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    dry = await node.writer.change({KEY: {"alias": "a"}, OVERRIDES: {"text": "# mine\n"}}, Expected(), dry_run=True)
+    dry = await node.writer.change({KEY: {"alias": "a"}, OVERRIDES: {"text": "# mine\n"}}, ExpectedDigests(), dry_run=True)
     assert f"+wwid: {A}\n" in dry.diff and "+\talias a\n" in dry.diff and "+# mine\n" in dry.diff
     assert dry.edit is None and dry.dry_run and not node.log.edits
     assert dry.json()["changed"] == sorted([KEY, OVERRIDES])
@@ -167,35 +169,35 @@ async def test_the_difference_shows_both_documents(memory_cluster: Any) -> None:
 
 async def test_an_unchanged_section_is_left_out_of_the_edit(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    await node.writer.change({KEY: {"alias": "a"}}, Expected())
-    assert (await node.writer.change({KEY: {"alias": "a"}, "defaults": None}, Expected())).edit is None
-    written = await node.writer.change({KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}}, Expected())
+    await node.writer.change({KEY: {"alias": "a"}}, ExpectedDigests())
+    assert (await node.writer.change({KEY: {"alias": "a"}, "defaults": None}, ExpectedDigests())).edit is None
+    written = await node.writer.change({KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}}, ExpectedDigests())
     assert written.changed == ("defaults",)
 
 
 async def test_a_key_in_conflict_is_for_resolve_alone(memory_cluster: Any) -> None:
     cluster = await torn(memory_cluster)
     node = cluster["n1"]
-    assert node.picture.config.conflicts == (KEY,)
+    assert node.view.config.conflicts == (KEY,)
     with pytest.raises(ConflictOpen) as caught:
-        await node.writer.change({KEY: {"alias": "three"}, "defaults": {"polling-interval": "5"}}, Expected())
+        await node.writer.change({KEY: {"alias": "three"}, "defaults": {"polling-interval": "5"}}, ExpectedDigests())
     assert caught.value.key == KEY and caught.value.code == "conflict-open" and f"resolve {KEY}" in caught.value.hint
     with pytest.raises(ConflictOpen):
-        await node.writer.replace({}, Expected(), may_empty=True)
-    assert "defaults" not in node.picture.config.document
-    await node.writer.change({"defaults": {"polling-interval": "5"}}, Expected())
+        await node.writer.replace({}, ExpectedDigests(), may_empty=True)
+    assert "defaults" not in node.view.config.document
+    await node.writer.change({"defaults": {"polling-interval": "5"}}, ExpectedDigests())
 
 
 async def test_both_sides_show_one_winner_and_a_resolution_clears_both(memory_cluster: Any) -> None:
     cluster = await torn(memory_cluster)
-    documents = {str(cluster[n].picture.config.document) for n in ("n1", "n2")}
+    documents = {str(cluster[n].view.config.document) for n in ("n1", "n2")}
     assert len(documents) == 1
-    dots = [str(s.dot) for s in cluster["n2"].engine.replica.fold.siblings(KEY)]
+    dots = [str(s.dot) for s in cluster["n2"].engine.replica.registers.siblings(KEY)]
     await cluster["n2"].writer.resolve(KEY, dots, take=None, value={"alias": "both"}, reason="talked")
     await cluster.converged()
     for name in ("n1", "n2"):
-        assert cluster[name].picture.config.conflicts == ()
-        assert cluster[name].picture.config.document[KEY] == {"alias": "both"}
+        assert cluster[name].view.config.conflicts == ()
+        assert cluster[name].view.config.document[KEY] == {"alias": "both"}
 
 
 async def test_a_conflict_of_overrides_does_not_end_in_a_text_that_says_nothing(memory_cluster: Any) -> None:
@@ -204,36 +206,36 @@ async def test_a_conflict_of_overrides_does_not_end_in_a_text_that_says_nothing(
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
     for name in ("n1", "n2"):
         text = f"# {name}\ndevices {{\n}}\n"
-        await cluster[name].writer.change({"overrides": {"text": text}}, Expected())
+        await cluster[name].writer.change({"overrides": {"text": text}}, ExpectedDigests())
     cluster.network.heal_all()
     await cluster.converged()
     node = cluster["n1"]
-    dots = [str(s.dot) for s in node.engine.replica.fold.siblings("overrides")]
+    dots = [str(s.dot) for s in node.engine.replica.registers.siblings("overrides")]
     assert len(dots) == 2
     for value in ({"text": ""}, {"text": "# nothing\n"}, {}):
         with pytest.raises(NoSection):
             await node.writer.resolve("overrides", dots, take=None, value=value, reason="")
-    assert node.picture.config.conflicts == ("overrides",)
+    assert node.view.config.conflicts == ("overrides",)
     await node.writer.resolve("overrides", dots, take=None, value=None, reason="")
-    assert node.picture.config.conflicts == () and node.picture.config.overrides == ""
+    assert node.view.config.conflicts == () and node.view.config.overrides == ""
 
 
 async def test_concurrent_acceptances_can_be_resolved_too(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
-    key, before = f"ack/n1/{A}", cluster["n1"].picture.config.digest
+    key, before = f"ack/n1/{A}", cluster["n1"].view.config.digest
     for name in ("n1", "n2"):
         await cluster[name].writer.record({key: {"paths": f"of {name}", "reason": "", "by": name, "expires": ""}})
     cluster.network.heal_all()
     await cluster.converged()
     node = cluster["n1"]
-    siblings = node.engine.replica.fold.siblings(key)
+    siblings = node.engine.replica.registers.siblings(key)
     number = next(n for n, s in enumerate(siblings, 1) if s.author == "n2")
     written = await node.writer.resolve(key, [str(s.dot) for s in siblings], take=number, value=None, reason="")
-    assert written.changed == (key,) and not node.engine.replica.fold.in_conflict(key)
-    assert node.engine.replica.fold.value(key) == siblings[number - 1].value
-    assert node.picture.config.digest == before == written.digest
+    assert written.changed == (key,) and not node.engine.replica.registers.in_conflict(key)
+    assert node.engine.replica.registers.value(key) == siblings[number - 1].value
+    assert node.view.config.digest == before == written.digest
 
 
 async def test_a_resolution_of_an_older_picture_leaves_the_newcomer(memory_cluster: Any) -> None:
@@ -243,21 +245,21 @@ async def test_a_resolution_of_an_older_picture_leaves_the_newcomer(memory_clust
     for a, b in (("n1", "n2"), ("n1", "n3"), ("n2", "n3")):
         cluster.network.cut(keys[a], keys[b])
     for name in keys:
-        await cluster[name].writer.change({KEY: {"alias": name}}, Expected())
+        await cluster[name].writer.change({KEY: {"alias": name}}, ExpectedDigests())
     cluster.network.heal_all()
     await cluster.converged()
-    siblings = cluster["n1"].engine.replica.fold.siblings(KEY)
+    siblings = cluster["n1"].engine.replica.registers.siblings(KEY)
     shown = [str(s.dot) for s in siblings if s.author != "n3"]
     await cluster["n1"].writer.resolve(KEY, shown, take=1, value=None, reason="")
     await cluster.converged()
     for name in keys:
-        left = cluster[name].engine.replica.fold.siblings(KEY)
-        assert {s.author for s in left} == {"n1", "n3"} and cluster[name].picture.config.conflicts == (KEY,)
+        left = cluster[name].engine.replica.registers.siblings(KEY)
+        assert {s.author for s in left} == {"n1", "n3"} and cluster[name].view.config.conflicts == (KEY,)
 
 
 async def test_a_resolution_has_to_name_what_is_there(memory_cluster: Any) -> None:
     node = (await torn(memory_cluster))["n1"]
-    dots = [str(s.dot) for s in node.engine.replica.fold.siblings(KEY)]
+    dots = [str(s.dot) for s in node.engine.replica.registers.siblings(KEY)]
     for bad, kind, code in (
         ([], UsageError, "bad-dots"),
         ([dots[0], dots[0]], UsageError, "bad-dots"),
@@ -276,14 +278,14 @@ async def test_a_resolution_has_to_name_what_is_there(memory_cluster: Any) -> No
 async def test_a_node_without_the_right_is_refused(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.OBSERVER})
     with pytest.raises(PathmeshError) as caught:
-        await cluster["n2"].writer.change({KEY: {}}, Expected())
+        await cluster["n2"].writer.change({KEY: {}}, ExpectedDigests())
     assert caught.value.code == "forbidden" and not cluster["n2"].log.edits
 
 
 async def test_after_the_stop_nothing_is_taken(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.log.gate.clear()
-    held = asyncio.ensure_future(node.writer.change({KEY: {}}, Expected()))
+    held = asyncio.ensure_future(node.writer.change({KEY: {}}, ExpectedDigests()))
     await asyncio.sleep(0)
     stopping = asyncio.ensure_future(node.runner.stop())
     await asyncio.sleep(0)
@@ -291,7 +293,7 @@ async def test_after_the_stop_nothing_is_taken(memory_cluster: Any) -> None:
     await stopping
     assert (await held).edit is not None, "the commit in flight is waited for"
     with pytest.raises(PathmeshError, match="stopping"):
-        await node.writer.change({"defaults": {}}, Expected())
+        await node.writer.change({"defaults": {}}, ExpectedDigests())
 
 
 async def test_a_conflict_of_acknowledgements_is_refused_and_resolved_like_any_other(memory_cluster: Any) -> None:
@@ -304,30 +306,30 @@ async def test_a_conflict_of_acknowledgements_is_refused_and_resolved_like_any_o
     cluster.network.heal_all()
     await cluster.converged()
     node = cluster["n2"]
-    assert node.picture.config.conflicts == (key,)
+    assert node.view.config.conflicts == (key,)
     with pytest.raises(ConflictOpen):
         await node.writer.record({key: {"paths": "three"}})
-    dots = [str(s.dot) for s in node.runner.engine.replica.fold.siblings(key)]
+    dots = [str(s.dot) for s in node.runner.engine.replica.registers.siblings(key)]
     with pytest.raises(UsageError):
         await node.writer.resolve(key, dots, take=None, value={"paths": "made up"}, reason="")
     await node.writer.resolve(key, dots, take=1, value=None, reason="")
     await cluster.converged()
-    assert all(cluster[name].picture.config.conflicts == () for name in ("n1", "n2"))
+    assert all(cluster[name].view.config.conflicts == () for name in ("n1", "n2"))
 
 
 async def test_a_change_is_made_from_the_document_as_it_is_then(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    first = asyncio.ensure_future(node.writer.change({KEY: {"alias": "a"}}, Expected()))
-    second = asyncio.ensure_future(node.writer.change(lambda document: {KEY: {**document[KEY], "comment": "b"}}, Expected()))
+    first = asyncio.ensure_future(node.writer.change({KEY: {"alias": "a"}}, ExpectedDigests()))
+    second = asyncio.ensure_future(node.writer.change(lambda document: {KEY: {**document[KEY], "comment": "b"}}, ExpectedDigests()))
     await asyncio.gather(first, second)
-    assert node.picture.config.document[KEY] == {"alias": "a", "comment": "b"}
+    assert node.view.config.document[KEY] == {"alias": "a", "comment": "b"}
 
 
 async def test_a_storage_on_a_node_that_nobody_knows_is_warned_of(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    written = await node.writer.change({"storage/san": {"type": "multipath", "nodes": "n1,nX"}}, Expected())
+    written = await node.writer.change({"storage/san": {"type": "multipath", "nodes": "n1,nX"}}, ExpectedDigests())
     assert ["nX" in warning.message for warning in written.warnings] == [True]
-    unrelated = await node.writer.change({KEY: {"alias": "a"}}, Expected())
+    unrelated = await node.writer.change({KEY: {"alias": "a"}}, ExpectedDigests())
     assert unrelated.warnings == ()
 
 
@@ -338,10 +340,10 @@ async def test_no_node_builds_a_lun_again_that_an_edit_leaves_alone(memory_clust
 
     def count(document: Any, *more: Any) -> Model:
         built.extend(document)
-        return build(document, *more)
+        return build_model(document, *more)
 
     for module in [module for name, module in sys.modules.items() if name.startswith(("agent.", "apply."))]:
-        if getattr(module, "build", None) is build:
+        if getattr(module, "build", None) is build_model:
             monkeypatch.setattr(module, "build", count)
     cluster = memory_cluster("n1", "n2")
     n1, n2 = cluster["n1"], cluster["n2"]
@@ -351,12 +353,12 @@ async def test_no_node_builds_a_lun_again_that_an_edit_leaves_alone(memory_clust
         """How often these writes have the other LUN built, all that is shown and applied after them included."""
         built.clear()
         for change in changes:
-            await n1.writer.change(change, Expected(), **more)
+            await n1.writer.change(change, ExpectedDigests(), **more)
         await cluster.converged()
         for node in (n1, n2):
-            node.picture.rows(MULTIPATH_MAP)
-            config = node.picture.config
-            assert config.model == build(config.document, config.order)
+            node.view.rows(MULTIPATH_MAP)
+            config = node.view.config
+            assert config.model == build_model(config.document, config.order)
         return built.count(other)
 
     assert await cost({other: {}}) > 0
@@ -372,29 +374,29 @@ async def test_a_model_is_made_anew_if_another_edit_came_between(memory_cluster:
     n1, n2 = cluster["n1"], cluster["n2"]
     await cluster.converged()
     n1.log.gate.clear()
-    write = asyncio.ensure_future(n1.writer.change({KEY: {"alias": "a"}}, Expected()))
+    write = asyncio.ensure_future(n1.writer.change({KEY: {"alias": "a"}}, ExpectedDigests()))
     await asyncio.sleep(0)
-    await n2.writer.change({WWID_PREFIX + B: {"alias": "b"}}, Expected())
+    await n2.writer.change({WWID_PREFIX + B: {"alias": "b"}}, ExpectedDigests())
     n1.log.gate.set()
     await write
     await cluster.converged()
-    assert {wwid: lun.alias for wwid, lun in n1.picture.config.model.luns.items()} == {A: "a", B: "b"}
-    assert n1.picture.config.model == n2.picture.config.model
+    assert {wwid: lun.alias for wwid, lun in n1.view.config.model.luns.items()} == {A: "a", B: "b"}
+    assert n1.view.config.model == n2.view.config.model
 
 
 async def test_no_way_of_writing_takes_a_lun_from_under_a_storage(memory_cluster: Any) -> None:
     cluster = await torn(memory_cluster)
     writer = cluster["n1"].writer
     above = {"storage/san": {"type": "multipath"}, "storage/vm": {"type": "lvm", "vgname": "vg", "base": f"san:{A}"}}
-    await writer.change(above, Expected())
-    dots = [str(sibling.dot) for sibling in cluster["n1"].runner.engine.replica.fold.siblings(KEY)]
+    await writer.change(above, ExpectedDigests())
+    dots = [str(sibling.dot) for sibling in cluster["n1"].runner.engine.replica.registers.siblings(KEY)]
     under = "storage vm stands on the LUN"
-    with pytest.raises(Refused, match=under):
+    with pytest.raises(EditRejected, match=under):
         await writer.resolve(KEY, dots, take=None, value=None, reason="")
     await writer.resolve(KEY, dots, take=1, value=None, reason="")
-    with pytest.raises(Refused, match=under):
-        await writer.change({KEY: None}, Expected())
-    with pytest.raises(Refused, match=under):
-        await writer.replace(above, Expected())
-    await writer.change({KEY: None, "storage/vm": None}, Expected())
-    assert KEY not in cluster["n1"].picture.config.document
+    with pytest.raises(EditRejected, match=under):
+        await writer.change({KEY: None}, ExpectedDigests())
+    with pytest.raises(EditRejected, match=under):
+        await writer.replace(above, ExpectedDigests())
+    await writer.change({KEY: None, "storage/vm": None}, ExpectedDigests())
+    assert KEY not in cluster["n1"].view.config.document

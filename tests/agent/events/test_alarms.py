@@ -2,9 +2,9 @@
 
 import pytest
 
-from agent.events.alarms import KEPT, SHOWN_SECONDS, Alarms
+from agent.events.alarms import ALARM_VISIBLE_SECONDS, MAX_ALARM_CODES, Alarms
 from store.codes.cluster import BAD_PEER, DIVERGED
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 
 
 @pytest.fixture
@@ -18,7 +18,7 @@ def test_an_alarm_is_a_finding_as_the_table_has_it(now: list[float]) -> None:
     alarms = Alarms()
     alarms.raise_alarm(DIVERGED, "n1 and n2 differ")
     alarms.raise_alarm(BAD_PEER, "n3 sent x", "look")
-    hint = TABLE[DIVERGED].hint
+    hint = CODE_TABLE[DIVERGED].hint
     assert [found[:4] for found in alarms.findings()] == [
         ("diverged", "error", "n1 and n2 differ", hint),
         ("bad-peer", "warning", "n3 sent x", "look"),
@@ -36,7 +36,7 @@ def test_the_same_one_is_counted_and_shows_its_last_text(now: list[float]) -> No
 def test_old_ones_are_not_shown(now: list[float]) -> None:
     alarms = Alarms()
     alarms.raise_alarm(BAD_PEER, "x")
-    now[0] += SHOWN_SECONDS - 1
+    now[0] += ALARM_VISIBLE_SECONDS - 1
     alarms.raise_alarm(DIVERGED, "y")
     assert [found.code for found in alarms.findings()] == [BAD_PEER, DIVERGED]
     now[0] += 1
@@ -44,7 +44,7 @@ def test_old_ones_are_not_shown(now: list[float]) -> None:
 
 
 def test_the_oldest_is_forgotten_beyond_the_bound(now: list[float]) -> None:
-    alarms, codes = Alarms(), [*TABLE][: KEPT + 2]
+    alarms, codes = Alarms(), [*CODE_TABLE][: MAX_ALARM_CODES + 2]
     for code in codes:
         alarms.raise_alarm(code, "x")
     alarms.raise_alarm(codes[2], "again")

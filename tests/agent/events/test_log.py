@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.events.kinds import AGENT_STOPPED
-from agent.events.log import EventLog, Page
+from agent.events.log import EventLog, EventPage
 from store.errors import UnavailableError
 from store.limits import limit
 
@@ -54,13 +54,13 @@ def small(monkeypatch: pytest.MonkeyPatch, **limits: int) -> None:
     monkeypatch.setattr("agent.events.log.limit", lambda name: limits.get(name) or limit(name))
 
 
-def cursors(page: Page) -> list[int]:
+def cursors(page: EventPage) -> list[int]:
     return [event.cursor for event in page.events]
 
 
 async def test_an_event_is_read_as_it_was_noted() -> None:
     events = await opened(Journal())
-    events.note("alarm", "something is wrong", code="storage-failed", detail={"a": [1, None]})
+    events.append("alarm", "something is wrong", code="storage-failed", detail={"a": [1, None]})
     [event] = (await events.read(None, 10)).events
     assert event.kind == "alarm" and event.cursor == events.newest == 1
     assert msgspec.json.decode(event.json()) == {
@@ -78,11 +78,11 @@ async def test_cursors_go_on_after_an_orderly_stop_and_leave_room_after_any_othe
     for expected in (0, 2, 4):
         events = await opened(journal)
         assert events.newest == expected
-        events.note("agent-started", "x")
-        events.note(AGENT_STOPPED, "x")
+        events.append("agent-started", "x")
+        events.append(AGENT_STOPPED, "x")
         await events.close()
     events = await opened(journal)
-    events.note("agent-started", "x")
+    events.append("agent-started", "x")
     await events.close()
     after = await opened(journal)
     assert after.newest == 7 + limit("events"), "what the last process showed and did not write is never another event's cursor"
@@ -96,11 +96,11 @@ async def test_events_are_written_together_and_not_more_often_than_once_in_a_whi
     events = await opened(journal)
     writer = asyncio.create_task(events.run())
     for n in range(50):
-        events.note("edit", str(n))
+        events.append("edit", str(n))
     await eventually("all are written", lambda: len(journal.rows) == 50)
     assert journal.writes == 1
     for n in range(50):
-        events.note("edit", str(n))
+        events.append("edit", str(n))
     for _ in range(20):
         await asyncio.sleep(0)
     assert journal.writes == 1, "the next write waits its time"
@@ -121,13 +121,13 @@ async def test_a_database_that_fails_loses_nothing_but_the_oldest_beyond_the_bou
     monkeypatch: pytest.MonkeyPatch, eventually: Any
 ) -> None:
     small(monkeypatch, events_in_memory=10)
-    monkeypatch.setattr("agent.events.log.AGAIN_SECONDS", 0.01)
+    monkeypatch.setattr("agent.events.log.EVENT_RETRY_SECONDS", 0.01)
     journal = Journal()
     events = await opened(journal)
     journal.broken = "the disk is full"
     writer = asyncio.create_task(events.run())
     for n in range(25):
-        events.note("edit", str(n))
+        events.append("edit", str(n))
         await asyncio.sleep(0)
     assert events.unsaved == 15 and journal.rows == []
     assert cursors(await events.read(None, 100)) == list(range(16, 26)), "readers are served from memory"
@@ -136,7 +136,7 @@ async def test_a_database_that_fails_loses_nothing_but_the_oldest_beyond_the_bou
     writer.cancel()
     await asyncio.wait([writer])
     journal.broken = "again"
-    events.note("edit", "last")
+    events.append("edit", "last")
     await events.close()  # told in the log, and the agent stops even so
 
 
@@ -145,7 +145,7 @@ async def test_a_reader_of_a_cursor_that_is_gone_is_told(monkeypatch: pytest.Mon
     journal = Journal(kept=8)
     events = await opened(journal)
     for n in range(12):
-        events.note("edit", str(n))
+        events.append("edit", str(n))
         await events._flush()
     for since, gap in ((0, True), (3, True), (4, False), (5, False), (11, False), (12, False)):
         page = await events.read(since, 100)
@@ -171,7 +171,7 @@ async def test_a_failing_database_answers_for_what_is_not_in_memory(monkeypatch:
     journal = Journal()
     events = await opened(journal)
     for n in range(9):
-        events.note("edit", str(n))
+        events.append("edit", str(n))
         await events._flush()
 
     async def broken(after: int, limit: int) -> list[tuple[int, float, bytes]]:
@@ -188,7 +188,7 @@ async def test_a_failing_database_answers_for_what_is_not_in_memory(monkeypatch:
 
 async def test_a_follower_gets_what_was_and_what_comes(eventually: Any) -> None:
     events = await opened(Journal())
-    events.note("edit", "1")
+    events.append("edit", "1")
     got: list[int] = []
 
     async def follow(since: int | None) -> None:
@@ -197,10 +197,10 @@ async def test_a_follower_gets_what_was_and_what_comes(eventually: Any) -> None:
 
     tasks = [asyncio.create_task(follow(since)) for since in (0, None)]
     await eventually("the first is there", lambda: got == [1])
-    events.note("edit", "2")
-    events.note("edit", "3")
+    events.append("edit", "2")
+    events.append("edit", "3")
     await eventually("both have both", lambda: sorted(got) == [1, 2, 2, 3, 3])
-    events.note("edit", "4")
+    events.append("edit", "4")
     await eventually("and the next", lambda: sorted(got) == [1, 2, 2, 3, 3, 4, 4])
     events.end_streams()
     await asyncio.wait_for(asyncio.gather(*tasks), 5)
@@ -212,7 +212,7 @@ async def test_a_follower_that_waits_costs_nothing() -> None:
     reads = 0
     whole = events.read
 
-    async def counted(since: int | None, most: int) -> Page:
+    async def counted(since: int | None, most: int) -> EventPage:
         nonlocal reads
         reads += 1
         return await whole(since, most)
@@ -222,7 +222,7 @@ async def test_a_follower_that_waits_costs_nothing() -> None:
     for _ in range(100):
         await asyncio.sleep(0)
     assert reads <= 2
-    events.note("edit", "x")
+    events.append("edit", "x")
     assert cursors(await asyncio.wait_for(follower, 5)) == [1]
 
 
@@ -234,25 +234,25 @@ async def test_a_follower_after_a_leap_of_cursors_waits_at_the_end() -> None:
     for _ in range(100):
         await asyncio.sleep(0)
     assert not follower.done()
-    events.note("edit", "x")
+    events.append("edit", "x")
     assert cursors(await asyncio.wait_for(follower, 5)) == [1 + limit("events") + 1]
 
 
 async def test_who_follows_is_stirred_without_an_event(eventually: Any) -> None:
     events = await opened(Journal())
-    pages: list[list[Page]] = [[], []]
+    pages: list[list[EventPage]] = [[], []]
 
-    async def follow(found: list[Page]) -> None:
+    async def follow(found: list[EventPage]) -> None:
         async for page in events.follow(None):
             found.append(page)
 
     tasks = [asyncio.create_task(follow(found)) for found in pages]
     await asyncio.sleep(0)
     for count in (1, 2):
-        events.stir()
+        events.wake_followers()
         await eventually("both look up", lambda count=count: [len(found) for found in pages] == [count, count])
-    events.stir()
-    events.note("edit", "x")
+    events.wake_followers()
+    events.append("edit", "x")
     await eventually("both have the event", lambda: all(cursors(found[-1]) == [1] for found in pages))
     assert [len(found) for found in pages] == [3, 3], "one page tells both"
     events.end_streams()
@@ -272,12 +272,12 @@ async def test_a_stop_in_the_middle_of_a_write_loses_nothing_and_is_no_crash() -
 
     journal = Slow()
     events = await opened(journal)
-    events.note("alarm", "first")
+    events.append("alarm", "first")
     writer = asyncio.create_task(events.run())
     await written.wait()
     writer.cancel()
     await asyncio.wait([writer])
-    events.note(AGENT_STOPPED, "stopped")
+    events.append(AGENT_STOPPED, "stopped")
     returns.set()
     await events.close()
     assert [row[0] for row in journal.rows] == [1, 2] and (await opened(journal)).newest == 2
@@ -303,7 +303,7 @@ async def test_who_reads_on_gets_every_event_once_or_is_told_of_the_gap(steps: l
             return events
 
         def note(events: EventLog, kind: str) -> None:
-            events.note(kind, "x")
+            events.append(kind, "x")
             assert events.newest not in used, "a cursor is never used twice"
             used.add(events.newest)
             noted.append(events.newest)

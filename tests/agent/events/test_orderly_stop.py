@@ -6,19 +6,19 @@ from typing import Any
 
 import pytest
 
-from agent.main import opened
-from agent.statedir.bootstrap import init
+from agent.main import open_agent
+from agent.statedir.bootstrap import init_cluster
 
 
 @pytest.mark.anyio
 async def test_an_edit_on_its_way_to_the_disk_does_not_make_a_stop_a_crash(settings_in: Any, tmp_path: Path) -> None:
     settings = settings_in(tmp_path)
-    await asyncio.to_thread(init, settings, "n1", "san")
-    async with opened(settings) as agent:
+    await asyncio.to_thread(init_cluster, settings, "n1", "san")
+    async with open_agent(settings) as agent:
         writing = asyncio.create_task(agent.node.runner.submit({"defaults": {"polling-interval": "7"}}))
         await asyncio.sleep(0)
     await writing
-    async with opened(settings) as agent:
+    async with open_agent(settings) as agent:
         events = (await agent.node.events.read(0, 100)).events
     kinds = [event.kind for event in events]
     assert "edit" in kinds and kinds[-2:] == ["agent-stopped", "agent-started"]

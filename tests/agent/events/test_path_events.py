@@ -16,7 +16,7 @@ def cell(baseline: Any = (), missing: Any = (), state: str = "healthy", source: 
 
 
 def told(was: Cell | None, now: Cell | None) -> list[tuple[str, str]]:
-    return [(found.kind, found.what) for found in path_events(was, pack(now) if now is not None else None)]
+    return [(found.kind, found.text) for found in path_events(was, pack(now) if now is not None else None)]
 
 
 @pytest.mark.parametrize(
@@ -47,8 +47,8 @@ def test_what_moved_is_told(was: Cell | None, now: Cell | None, expected: list[t
 def test_very_many_paths_are_counted() -> None:
     names = [f"fc:{n:02}>x" for n in range(20)]
     [found] = path_events(cell(names), cell(names, names, "missing"))
-    assert found.more == {"paths": names[:8], "count": 20}
-    assert found.what.endswith(" and 12 more")
+    assert found.fields == {"paths": names[:8], "count": 20}
+    assert found.text.endswith(" and 12 more")
 
 
 def with_paths(first: str, second: str) -> Cell:

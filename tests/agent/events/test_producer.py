@@ -11,20 +11,20 @@ import msgspec
 import pytest
 
 from agent.access.usernames import acting_for
-from agent.edits.writer import Expected
+from agent.edits.writer import ExpectedDigests
 from agent.events import producer as event_sources
-from agent.events.kinds import AGENT_STOPPED, KINDS
+from agent.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.events.log import EventLog
-from agent.events.producer import EventSources
+from agent.events.producer import EventProducer
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from gossip.events import Alarm, Publish
-from gossip.peers.failure_detector import Liveness
+from gossip.peers.failure_detector import FailureDetector
 from store.document import WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
-from store.replica.feature_level import LEVEL_KEY, VALUES_STAY, level_value
+from store.replica.feature_level import LEVEL_KEY, VALUE_BEATS_DELETION_LEVEL, level_value
 
 pytestmark = pytest.mark.anyio
 
@@ -51,18 +51,18 @@ class Watched:
     def __init__(self, node: Any) -> None:
         self.node = node
         self.events = EventLog(Journal())
-        self.sources = EventSources(node.engine, node.picture, self.events, node.members.standing)
+        self.sources = EventProducer(node.engine, node.view, self.events, node.members.status_of)
         self._fed = len(node.published)
         self._read = 0
-        self.sources.started()
+        self.sources.on_start()
         self.take()
 
     def take(self, *, look: bool = True) -> list[dict[str, Any]]:
         fresh, self._fed = self.node.published[self._fed :], len(self.node.published)
         for change in fresh:
-            self.sources.news(change)
+            self.sources.on_change(change)
         if look:
-            self.sources._look()
+            self.sources._log_matrix_changes()
         found = [msgspec.json.decode(event.json()) for event in self.events._recent if event.cursor > self._read]
         self._read = self.events.newest
         return found
@@ -76,14 +76,14 @@ def cell(state: str = "healthy", wwid: str = A, *reasons: str) -> Cell:
 
 
 async def write(node: Any, changes: Any, reason: str = "") -> str:
-    return str((await node.writer.change(changes, Expected(), reason=reason)).edit)
+    return str((await node.writer.change(changes, ExpectedDigests(), reason=reason)).edit)
 
 
 async def heard(cluster: Any, eventually: Any) -> None:
     def fresh() -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        return all(set(node.picture.reporters().values()) == {Reporter.FRESH} for node in cluster.nodes.values())
+        return all(set(node.view.freshness_by_node().values()) == {Freshness.FRESH} for node in cluster.nodes.values())
 
     await eventually("everybody is heard", fresh)
 
@@ -94,7 +94,7 @@ async def arrived(cluster: Any, eventually: Any, reasons: tuple[str, ...]) -> No
     def here() -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        found = cluster["n1"].picture.cell("n2", MULTIPATH_MAP, A)
+        found = cluster["n1"].view.cell("n2", MULTIPATH_MAP, A)
         return found is not None and found.reasons == reasons
 
     await eventually("the cell is there", here)
@@ -105,10 +105,10 @@ async def test_a_start_and_a_stop_are_told_and_what_is_there_is_no_news(memory_c
     await write(node, {KEY: {"alias": "a"}})
     node.runner.observe([cell()])
     events = EventLog(Journal())
-    sources = EventSources(node.engine, node.picture, events, node.members.standing)
-    sources.started()
-    sources.news(Publish(keys=frozenset({KEY}), health=frozenset({"n1"}), standing=frozenset({"n1", "n2"})))
-    sources.stopped()
+    sources = EventProducer(node.engine, node.view, events, node.members.status_of)
+    sources.on_start()
+    sources.on_change(Publish(keys=frozenset({KEY}), health=frozenset({"n1"}), standing=frozenset({"n1", "n2"})))
+    sources.on_stop()
     told = [msgspec.json.decode(event.json()) for event in (await events.read(None, 100)).events]
     assert [event["kind"] for event in told] == ["agent-started", AGENT_STOPPED]
     assert told[0]["node"] == "n1" and told[0]["epoch"] == 1 and told[0]["version"]
@@ -158,7 +158,7 @@ async def test_a_conflict_is_told_when_it_opens_and_when_it_is_resolved(memory_c
     assert opened["key"] == KEY and set(opened["edits"]) == edits and "alice@n1, alice@n2" in opened["message"]
     assert opened["writers"] == ["alice@n1", "alice@n2"]
     assert opened["applied"] in edits and "the last in the order" in opened["message"]
-    siblings = cluster["n2"].engine.replica.fold.siblings(KEY)
+    siblings = cluster["n2"].engine.replica.registers.siblings(KEY)
     written = await cluster["n2"].writer.resolve(KEY, [str(s.dot) for s in siblings], take=1, value=None, reason="")
     await cluster.converged()
     [ended] = watched.of("conflict-opened", "conflict-resolved")
@@ -178,13 +178,13 @@ async def test_it_is_told_when_a_raised_level_puts_a_value_in_force_again(memory
     cluster.network.heal_all()
     await cluster.converged()
     [opened] = watched.of("conflict-opened", "conflict-changed")
-    assert "the removal of n2 is applied" in opened["message"] and KEY not in cluster["n1"].picture.config.document
-    await write(cluster["n2"], {LEVEL_KEY: level_value(VALUES_STAY)})
+    assert "the removal of n2 is applied" in opened["message"] and KEY not in cluster["n1"].view.config.document
+    await write(cluster["n2"], {LEVEL_KEY: level_value(VALUE_BEATS_DELETION_LEVEL)})
     await cluster.converged()
     [changed] = watched.of("conflict-opened", "conflict-changed")
     assert changed["applied"] == value
     assert "the value of n1 is applied instead, because a value stays in force beside a removal" in changed["message"]
-    assert cluster["n1"].picture.config.document[KEY] == {"alias": "b"}
+    assert cluster["n1"].view.config.document[KEY] == {"alias": "b"}
 
 
 async def test_maintenance_is_told_in_words(memory_cluster: Any) -> None:
@@ -203,16 +203,16 @@ async def test_a_member_that_left_neither_comes_nor_goes(memory_cluster: Any, mo
     node = cluster["n1"]
     watched = Watched(node)
     flapping = {"n2"}
-    monkeypatch.setattr(Liveness, "flapping", lambda _, name, now: name in flapping)
+    monkeypatch.setattr(FailureDetector, "flapping", lambda _, name, now: name in flapping)
     news = Publish(standing=frozenset({"n2"}))
-    watched.sources.news(news)
+    watched.sources.on_change(news)
     assert [event["flapping"] for event in watched.of("node-flapping")] == [True]
     left = msgspec.structs.replace(node.engine.replica.registry.by_name["n2"], state=MemberState.LEFT)
     await node.writer.record({MEMBER_PREFIX + "n2": member_value(left)})
     watched.take()
     for still in (True, False):
         flapping = {"n2"} if still else set()
-        watched.sources.news(news)
+        watched.sources.on_change(news)
         assert watched.of("node-flapping") == []
 
 
@@ -245,7 +245,7 @@ async def test_a_node_that_is_lost_is_told_and_its_cells_in_one_event(memory_clu
     def gone() -> bool:
         cluster["n1"].tick()
         told.extend(watched.take())
-        return cluster["n1"].picture.reporters()["n2"] is Reporter.OFFLINE
+        return cluster["n1"].view.freshness_by_node()["n2"] is Freshness.OFFLINE
 
     await eventually("n2 is lost", gone, 20)
     told += watched.take()
@@ -365,16 +365,16 @@ async def test_an_apply_is_told_when_its_state_or_its_faults_change(memory_clust
 async def test_an_alarm_is_told_once_in_a_while(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     watched = Watched(memory_cluster("n1")["n1"])
     for _ in range(5):
-        watched.sources.alarmed(Alarm("bad-peer", "peer n2 sent garbage"))
-    watched.sources.alarmed(Alarm("bad-peer", "peer n3 sent garbage"))
+        watched.sources.on_alarm(Alarm("bad-peer", "peer n2 sent garbage"))
+    watched.sources.on_alarm(Alarm("bad-peer", "peer n3 sent garbage"))
     told = watched.of("alarm")
     assert [(e["code"], e["message"]) for e in told] == [("bad-peer", "peer n2 sent garbage"), ("bad-peer", "peer n3 sent garbage")]
-    monkeypatch.setattr("agent.events.producer.ALARM_AGAIN_SECONDS", 0.0)
-    watched.sources.alarmed(Alarm("bad-peer", "peer n2 sent garbage"))
+    monkeypatch.setattr("agent.events.producer.ALARM_REPEAT_SECONDS", 0.0)
+    watched.sources.on_alarm(Alarm("bad-peer", "peer n2 sent garbage"))
     assert len(watched.of("alarm")) == 1
     monkeypatch.undo()
     for n in range(500):
-        watched.sources.alarmed(Alarm("flood", str(n)))
+        watched.sources.on_alarm(Alarm("flood", str(n)))
     assert len(watched.take()) <= limit("events_at_once")
 
 
@@ -394,13 +394,13 @@ async def test_flapping_is_told_when_it_begins_and_when_it_ends(memory_cluster: 
     cluster = memory_cluster("n1", "n2")
     watched = Watched(cluster["n1"])
     flaps = {"n2"}
-    monkeypatch.setattr(cluster["n1"].engine.liveness, "flapping", lambda name, now: name in flaps, raising=True)
+    monkeypatch.setattr(cluster["n1"].engine.failure_detector, "flapping", lambda name, now: name in flaps, raising=True)
     for _ in range(2):
-        watched.sources.news(Publish(standing=frozenset({"n2"})))
+        watched.sources.on_change(Publish(standing=frozenset({"n2"})))
     [begins] = watched.of("node-flapping")
     assert begins["node"] == "n2" and begins["flapping"] is True
     flaps.clear()
-    watched.sources._note_flapping(tuple(watched.sources._flapping))
+    watched.sources._log_flapping(tuple(watched.sources._flapping))
     assert [e["flapping"] for e in watched.of("node-flapping")] == [False]
 
 
@@ -410,15 +410,15 @@ async def test_how_a_node_stands_that_comes_and_goes_is_told_when_it_is_worse_an
     cluster = memory_cluster("n1", "n2")
     watched = Watched(cluster["n1"])
     flaps, stands = {"n2"}, ["online"]
-    monkeypatch.setattr(cluster["n1"].engine.liveness, "flapping", lambda name, now: name in flaps, raising=True)
-    monkeypatch.setattr(watched.sources, "_standing_of", lambda name, now: stands[0])
+    monkeypatch.setattr(cluster["n1"].engine.failure_detector, "flapping", lambda name, now: name in flaps, raising=True)
+    monkeypatch.setattr(watched.sources, "_member_status", lambda name, now: stands[0])
     told = []
     for stands[0] in ("online", "suspect", "offline", *("online", "suspect", "offline") * 20, "online"):
-        watched.sources.news(Publish(standing=frozenset({"n2"})))
+        watched.sources.on_change(Publish(standing=frozenset({"n2"})))
         told += [event["after"] for event in watched.of("node")]
     assert told == ["online", "suspect", "offline"]
     flaps.clear()
-    watched.sources.news(Publish(standing=frozenset({"n2"})))
+    watched.sources.on_change(Publish(standing=frozenset({"n2"})))
     assert [(e["kind"], e.get("after")) for e in watched.of("node", "node-flapping")] == [("node-flapping", None), ("node", "online")]
 
 
@@ -426,11 +426,11 @@ async def test_a_collection_and_a_snapshot_are_told(memory_cluster: Any) -> None
     node = memory_cluster("n1")["n1"]
     watched = Watched(node)
     node.engine.counters["edits_collected"] += 300
-    watched.sources.news(Publish())
+    watched.sources.on_change(Publish())
     [collected] = watched.of("log-collected")
     assert collected["edits"] == 300 and collected["kept"] == len(node.engine.replica)
     node.engine.counters["snapshots_taken"] += 1
-    watched.sources.news(Publish())
+    watched.sources.on_change(Publish())
     [taken] = watched.of("snapshot-taken")
     assert taken["edits"] == 0
     assert watched.take() == []
@@ -441,16 +441,16 @@ async def test_the_loop_looks_after_news_and_rests_otherwise(memory_cluster: Any
     node.runner.observe([cell()])
     watched = Watched(node)
     looks = 0
-    look = watched.sources._look
+    look = watched.sources._log_matrix_changes
 
     def counted() -> None:
         nonlocal looks
         looks += 1
         look()
 
-    monkeypatch.setattr(watched.sources, "_look", counted)
-    monkeypatch.setattr("agent.events.producer.SETTLE_SECONDS", 0.01)
-    monkeypatch.setattr("agent.events.producer.LEAST_REST_SECONDS", 0.01)
+    monkeypatch.setattr(watched.sources, "_log_matrix_changes", counted)
+    monkeypatch.setattr("agent.events.producer.COMPARE_DELAY_SECONDS", 0.01)
+    monkeypatch.setattr("agent.events.producer.MIN_COMPARE_PAUSE_SECONDS", 0.01)
     running = asyncio.create_task(watched.sources.run())
     for state in ("degraded", "healthy", "failed"):
         node.runner.observe([cell(state, A, "x")])
@@ -478,10 +478,10 @@ async def test_a_short_failure_is_told_among_news_of_nothing(memory_cluster: Any
             raise EOFError
 
     await sleep(0.05)
-    monkeypatch.setattr(event_sources, "REST", 0)
+    monkeypatch.setattr(event_sources, "COMPARE_PAUSE_FACTOR", 0)
     monkeypatch.setattr(asyncio, "sleep", sleep)
     with pytest.raises(EOFError):
-        await watched.sources._look_forever()
+        await watched.sources._compare_forever()
     assert "failed" in [event.get("after") for event in told]
 
 
@@ -513,7 +513,7 @@ async def test_a_loss_after_a_change_that_nobody_looked_at_is_one_event(memory_c
     node.runner.observe([cell()])
     watched = Watched(node)
     node.runner.observe([msgspec.structs.replace(cell(), detail={"priority": 50})])
-    monkeypatch.setattr(node.engine, "published_reporter", lambda _: Reporter.STALE)
+    monkeypatch.setattr(node.engine, "published_freshness", lambda _: Freshness.STALE)
     assert [event["kind"] for event in watched.of("cell", "cells")] == ["cells"]
 
 
@@ -521,7 +521,7 @@ def test_every_kind_that_is_told_is_listed_and_every_listed_one_is_told() -> Non
     source = Path(event_sources.__file__).read_text()
     told = set(re.findall(r'(?:note|_tell)\(\s*"([a-z-]+)"', source)) | set(re.findall(r'"(late-edit)" if late else "(?:edit)"', source))
     told |= {"edit", AGENT_STOPPED, *(f"member-{state.value}" for state in MemberState)}
-    assert told == set(KINDS)
+    assert told == set(EVENT_KINDS)
 
 
 async def test_edits_that_are_told_together_stand_in_their_order(memory_cluster: Any, eventually: Any) -> None:
@@ -530,5 +530,7 @@ async def test_edits_that_are_told_together_stand_in_their_order(memory_cluster:
     watched, edits = Watched(cluster["n1"]), []
     for number, name in enumerate(("n1", "n2", "n1")):
         edits.append(await write(cluster[name], {KEY: {"comment": str(number)}}))
-        await eventually("both have it", lambda: cluster["n1"].engine.replica.fold.clock == cluster["n2"].engine.replica.fold.clock)
+        await eventually(
+            "both have it", lambda: cluster["n1"].engine.replica.registers.clock == cluster["n2"].engine.replica.registers.clock
+        )
     assert [event["edit"] for event in watched.of("edit")] == edits

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from agent.loops.apply_loop import CHECK_SECONDS, ApplyLoop
+from agent.loops.apply_loop import DRIFT_CHECK_SECONDS, ApplyLoop
 from agent.loops.shared_state import HostState
 from agent.settings.file import MultipathSettings
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
-from apply.reconcile.backoff import FIRST_SECONDS, LONGEST_SECONDS
+from apply.reconcile.backoff import INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS
 from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
@@ -27,7 +27,7 @@ class Loop(ApplyLoop):
 
         config: Any = SimpleNamespace(apply_digest="d1", clock={}, document={})
         parts: list[Any] = [
-            SimpleNamespace(converge=converge, live=None, awaited=frozenset()),
+            SimpleNamespace(converge=converge, live=None, awaited_maps=frozenset()),
             MemoryRecords(), SimpleNamespace(reached=reached),
             SimpleNamespace(multipathd=None, config=config), SimpleNamespace(replica=SimpleNamespace(unconfirmed_keys=set())),
             SimpleNamespace(held=lambda: None),
@@ -42,7 +42,7 @@ class Loop(ApplyLoop):
             retell=lambda _config: None, tools_version=version, host_files=tuple,
         )  # fmt: skip
 
-    async def _desired(self, config: Any, *, told: bool) -> Any:
+    async def _desired_state(self, config: Any, *, explicit: bool) -> Any:
         return None
 
     async def waits(self, times: int) -> list[float]:
@@ -51,9 +51,14 @@ class Loop(ApplyLoop):
 
 
 async def test_a_failure_is_tried_again_ever_more_rarely() -> None:
-    assert await Loop(ApplyState.FAILED).waits(7) == [FIRST_SECONDS * 2**n for n in range(5)] + [LONGEST_SECONDS] * 2
+    assert await Loop(ApplyState.FAILED).waits(7) == [INITIAL_BACKOFF_SECONDS * 2**n for n in range(5)] + [MAX_BACKOFF_SECONDS] * 2
 
 
 async def test_what_is_in_use_is_looked_at_as_often_as_a_host_in_sync() -> None:
-    assert await Loop(ApplyState.IN_SYNC).waits(2) == [CHECK_SECONDS] * 2
-    assert await Loop(ApplyState.TEARDOWN).waits(6) == [FIRST_SECONDS, 2 * FIRST_SECONDS, 4 * FIRST_SECONDS, *[CHECK_SECONDS] * 3]
+    assert await Loop(ApplyState.IN_SYNC).waits(2) == [DRIFT_CHECK_SECONDS] * 2
+    assert await Loop(ApplyState.TEARDOWN).waits(6) == [
+        INITIAL_BACKOFF_SECONDS,
+        2 * INITIAL_BACKOFF_SECONDS,
+        4 * INITIAL_BACKOFF_SECONDS,
+        *[DRIFT_CHECK_SECONDS] * 3,
+    ]

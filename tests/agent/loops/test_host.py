@@ -9,12 +9,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from gossip.engine import Engine
 from scripts.cluster.nodes import wait_for
 from store.health.cells import GOSSIP_REACH, NODE_FACTS
 from store.replica.auth.members import Member, MemberState, Role
-from store.replica.feature_level import LEVEL
+from store.replica.feature_level import MAX_LEVEL
 
 WWID = "360014050000000100004000800000000"
 OTHER = "360014050000000100004000800000001"
@@ -24,7 +24,7 @@ _numbers = itertools.count(1)
 @pytest.fixture(scope="module")
 def module_node(tmp_path_factory: pytest.TempPathFactory, settings_in: Any, live_node: Any) -> Iterator[Any]:
     settings = settings_in(tmp_path_factory.mktemp("host"))
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings, luns=(WWID, OTHER)) as node:
         yield node
 
@@ -97,7 +97,7 @@ def test_a_purge_takes_everything_off_and_can_be_taken_back(node: Any) -> None:
     assert node.write("POST", "/v1/config/wwids", {"wwid": OTHER}).status == 200
     node.ask("POST", "/v1/apply")
     assert main(node) == "", "whatever the configuration says"
-    node.run(node.node.host.keep())
+    node.run(node.node.host.cancel_purge())
     wait_for("what is configured is back", lambda: node.applied() and OTHER in main(node) and f"\n/{WWID}/" in allowed(node))
 
 
@@ -117,26 +117,26 @@ def test_it_tells_its_level_and_whom_it_does_not_reach(node: Any) -> None:
     engine = node.node.runner.engine
 
     def cells() -> dict[tuple[str, str], Any]:
-        found: dict[tuple[str, str], Any] = node.call(lambda: {cell.key: cell for cell in engine.exchange.streams["n1"].cells()})
+        found: dict[tuple[str, str], Any] = node.call(lambda: {cell.key: cell for cell in engine.health.streams["n1"].cells()})
         return found
 
     told = wait_for("it tells", lambda: found if (GOSSIP_REACH, "reach") in (found := cells()) else None)
     assert told[(GOSSIP_REACH, "reach")].detail == {"unheard": [], "unreached": []}
-    assert told[(NODE_FACTS, "node")].detail["level"] == LEVEL
+    assert told[(NODE_FACTS, "node")].detail["level"] == MAX_LEVEL
     assert {row["kind"] for row in node.get("/v1/matrix")["resources"]} == {"multipath.map", "multipath.apply"}, "neither is a row"
 
 
 def test_who_knows_less_than_was_in_effect_removes_nothing(node: Any) -> None:
     """A database that was put back brings an older clock; the guard has the true one. Alone it waits until somebody says so."""
-    loop = node.node.host._applying
-    config = node.node.picture.config
+    loop = node.node.host._apply_loop
+    config = node.node.view.config
 
     async def may_remove(told: bool) -> bool:
-        found: bool = await node.node.host._knowledge.suffices(config, told=told)
+        found: bool = await node.node.host._removal_gate.may_remove(config, explicit=told)
         return found
 
     assert node.run(may_remove(False))
-    node.run(loop._in_effect._keeper.applied({**config.clock, b"lost".ljust(16): 1}))
+    node.run(loop._in_effect._watermark_file.advance_applied({**config.clock, b"lost".ljust(16): 1}))
     assert not node.run(may_remove(False)) and not node.run(may_remove(False))
     assert node.run(may_remove(True)) and node.run(may_remove(False))
     assert node.run(loop._in_effect.read()) == dict(config.clock)
@@ -149,7 +149,7 @@ def test_a_database_that_knows_nobody_any_more_removes_nothing(node: Any) -> Non
     other = Member("n2", b"2" * 16, "k" * 40, b"s" * 32, "tcp://n2:7946", Role.ADMIN, MemberState.JOINED)
 
     async def may_remove() -> bool:
-        found: bool = await host._knowledge.suffices(node.node.picture.config)
+        found: bool = await host._removal_gate.may_remove(node.node.view.config)
         return found
 
     identity = engine.identity
@@ -159,11 +159,11 @@ def test_a_database_that_knows_nobody_any_more_removes_nothing(node: Any) -> Non
             engine._state.identity = dataclasses.replace(identity, restored=restored, bootstrap=remembered)
             assert node.run(may_remove()) is expected
         engine._state.identity = identity
-        engine._upkeep.diverged.add("n2")
+        engine._maintenance.diverged.add("n2")
         assert not node.run(may_remove()), "another has the same edits and another state, and nobody says which is right"
-        engine._upkeep._agreed.add("n3")
+        engine._maintenance._agreed.add("n3")
         assert node.run(may_remove()), "a third one has this state"
     finally:
-        engine._upkeep.diverged.clear()
-        engine._upkeep._agreed.clear()
+        engine._maintenance.diverged.clear()
+        engine._maintenance._agreed.clear()
         engine._state.identity = identity

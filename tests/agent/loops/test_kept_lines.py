@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from agent.loops.apply_loop import _kept
+from agent.loops.apply_loop import _retained_wwids
 from agent.view.config_view import ConfigView
 
 pytestmark = pytest.mark.anyio
@@ -15,7 +15,7 @@ A, B = "3624a9370e92ace0b12e941bf000cb4d5", "360014050000000100004000800000000"
 async def kept(memory_cluster: Any, sections: dict[str, dict[str, str]], groups: dict[str, frozenset[str]] | None = None) -> dict[str, str]:
     node = memory_cluster("n1")["n1"]
     await node.writer.record(sections)
-    return _kept(ConfigView(node.engine.replica.fold, ["n1"], groups or {}))
+    return _retained_wwids(ConfigView(node.engine.replica.registers, ["n1"], groups or {}))
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 
 WWID = "360014050000000100004000800000000"
@@ -25,7 +25,7 @@ def no_collector() -> Iterator[None]:
 @pytest.mark.parametrize("host", ["no-tools", "daemon-down", "works"])
 def test_replaced_configurations_are_freed(tmp_path: Path, settings_in: Any, live_node: Any, host: str) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     if host == "daemon-down":
         settings.multipath.program.touch(0o755)
     views = []
@@ -33,8 +33,8 @@ def test_replaced_configurations_are_freed(tmp_path: Path, settings_in: Any, liv
         for number in range(8):
             change = {"key": f"wwid/{WWID}", "set": {"alias": f"lun-{number}", "nodes": "n1"}}
             assert node.write("POST", "/v1/config/edits", {"changes": [change]}).status == 200
-            wanted = node.call(lambda: node.node.picture.config.apply_digest)
+            wanted = node.call(lambda: node.node.view.config.apply_digest)
             wait_for("it is tried", lambda wanted=wanted: (told := node.apply()).get("desired") == wanted and told["state"] != "pending")
-            views.append(node.call(lambda: weakref.ref(node.node.picture.config)))
+            views.append(node.call(lambda: weakref.ref(node.node.view.config)))
         assert node.apply()["state"] == ("in-sync" if host == "works" else "failed")
         assert [view() for view in views[:5]] == [None] * 5

@@ -9,8 +9,8 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.loops.last_applied import SectionsInEffect
-from agent.loops.records_cache import HeldRecords
+from agent.loops.last_applied import LastAppliedSections
+from agent.loops.records_cache import CachedRecords
 from store.kv import MemoryRecords
 
 NAMES = st.sampled_from("abc")
@@ -31,7 +31,7 @@ class Disk(MemoryRecords):
 def test_held_records(changes: list[Any]) -> None:
     async def run() -> None:
         disk = Disk()
-        held = HeldRecords(disk)
+        held = CachedRecords(disk)
         for put, gone, disk.fails in changes:
             (await held.load("k")).clear()
             with contextlib.suppress(OSError):
@@ -45,16 +45,16 @@ def test_held_records(changes: list[Any]) -> None:
 def test_sections_in_effect(steps: list[Any]) -> None:
     async def run() -> None:
         disk = Disk()
-        noting = SectionsInEffect(disk)
+        noting = LastAppliedSections(disk)
         for sections, disk.fails in steps:
             config: Any = SimpleNamespace(
                 document={key: {"comment": text} for key, (text, _) in sections.items()},
                 order={key: (rank, b"") for key, (_, rank) in sections.items()},
                 apply_digest=str(sections),
             )
-            await SectionsInEffect(anew := Disk()).note(config)
+            await LastAppliedSections(anew := Disk()).record(config)
             with contextlib.suppress(OSError):
-                await noting.note(config)
+                await noting.record(config)
                 assert await disk.load("in-effect") == await anew.load("in-effect")
 
     asyncio.run(run())
@@ -62,7 +62,7 @@ def test_sections_in_effect(steps: list[Any]) -> None:
 
 def test_what_the_disk_has_is_not_written_again() -> None:
     async def run() -> None:
-        held = HeldRecords(disk := Disk())
+        held = CachedRecords(disk := Disk())
         await held.load("k")
         await held.change("k", {"a": b"1"})
         disk.fails = "before"

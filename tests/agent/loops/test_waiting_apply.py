@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from agent.loops import apply_loop
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 
 SHRUNK, EDITED = "360014050000000100004000800000000", "360014050000000100004000800000001"
@@ -19,9 +19,9 @@ SHRUNK, EDITED = "360014050000000100004000800000000", "3600140500000001000040008
 @pytest.fixture
 def waiting(tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     """A node on which one LUN has shrunk before another one was added."""
-    monkeypatch.setattr(apply_loop, "AT_RISK_SECONDS", 0.1)
+    monkeypatch.setattr(apply_loop, "AT_RISK_RECHECK_SECONDS", 0.1)
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings, luns=(SHRUNK, EDITED)) as node:
         assert node.write("POST", "/v1/config/wwids", {"wwid": SHRUNK, "options": {"alias": "data"}}).status == 200
         wait_for("the first LUN is applied", lambda: node.applied() and sizes(node) == ["64M"])

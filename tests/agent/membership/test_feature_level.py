@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from agent.membership.feature_level import Levels
+from agent.membership.feature_level import FeatureLevels
 from store.errors import PathmeshError, UsageError
 from store.health.cells import NODE_FACTS, Cell
 from store.replica import feature_level
@@ -13,8 +13,8 @@ from store.replica.auth.members import Role
 pytestmark = pytest.mark.anyio
 
 
-def levels(node: Any) -> Levels:
-    return Levels(node.engine, node.writer, node.picture)
+def levels(node: Any) -> FeatureLevels:
+    return FeatureLevels(node.engine, node.writer, node.view)
 
 
 def reports(node: Any, highest: object) -> None:
@@ -26,12 +26,12 @@ async def test_a_level_is_raised_when_all_speak_it(memory_cluster: Any, eventual
     cluster = memory_cluster("n1", "n2", "n3")
     first = levels(cluster["n1"])
     assert first.describe()["level"] == 1
-    monkeypatch.setattr(feature_level, "LEVEL", 3)
+    monkeypatch.setattr(feature_level, "MAX_LEVEL", 3)
 
     def known(**expected: object) -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        return first.spoken() == expected
+        return first.supported_levels() == expected
 
     await eventually("nothing is known", lambda: known(n1=3, n2=None, n3=None))
     with pytest.raises(UsageError) as unknown:
@@ -47,10 +47,10 @@ async def test_a_level_is_raised_when_all_speak_it(memory_cluster: Any, eventual
     }
     with pytest.raises(UsageError, match="n3"):
         await first.raise_to(2)
-    await cluster["n1"].endings.end("n3", evict=False)
-    assert (await first.raise_to(2, dry_run=True))[0] is None and first.present() == 1
-    assert (await first.raise_to(2, reason="all new"))[0] is not None and first.present() == 2
-    await eventually("the other has it", lambda: known(n1=3, n2=2) and levels(cluster["n2"]).present() == 2)
+    await cluster["n1"].endings.remove("n3", evict=False)
+    assert (await first.raise_to(2, dry_run=True))[0] is None and first.current() == 1
+    assert (await first.raise_to(2, reason="all new"))[0] is not None and first.current() == 2
+    await eventually("the other has it", lambda: known(n1=3, n2=2) and levels(cluster["n2"]).current() == 2)
     for wanted, code in ((2, "exists"), (1, "bad-level")):
         with pytest.raises(UsageError) as caught:
             await first.raise_to(wanted)
@@ -64,10 +64,10 @@ async def test_what_is_no_level_counts_as_none(memory_cluster: Any, eventually: 
     def heard() -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        return bool(cluster["n1"].picture.node_facts("n2"))
+        return bool(cluster["n1"].view.node_facts("n2"))
 
     await eventually("it is heard", heard)
-    assert levels(cluster["n1"]).spoken() == {"n1": feature_level.LEVEL, "n2": None}
+    assert levels(cluster["n1"]).supported_levels() == {"n1": feature_level.MAX_LEVEL, "n2": None}
 
 
 async def test_only_admins_raise_it(memory_cluster: Any) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.membership.leave import META, Departure
+from agent.membership.leave import DEPARTED_META_KEY, Departure
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role
 
@@ -43,7 +43,7 @@ class Leaver:
         while not asked.done():
             for change in self.node.published[seen:]:
                 seen += 1
-                self.departure.news(change)
+                self.departure.on_change(change)
             await asyncio.sleep(0.01)
         return await asked
 
@@ -77,7 +77,7 @@ async def three(memory_cluster: Any, eventually: Any) -> Any:
     cluster = memory_cluster("n1", "n2", "n3", roles={"n2": Role.EDITOR, "n3": Role.OBSERVER})
     task = asyncio.create_task(ticking(cluster))
     nodes = cluster.nodes.values()
-    await eventually("all talk", lambda: all(p.open and p.floor is not None for n in nodes for p in n.engine.peers.values()))
+    await eventually("all talk", lambda: all(p.open and p.stable_clock is not None for n in nodes for p in n.engine.peers.values()))
     yield cluster
     task.cancel()
     await asyncio.wait([task])
@@ -91,19 +91,19 @@ async def test_any_role_may_leave_and_waits_until_it_is_known(three: Any, leaver
     assert answer["left"] == name and set(answer["known_by"]) <= others and answer["known_by"]
     assert bool(answer["warnings"]) is (name == "n1"), "it was the only admin"
     for other in others:
-        await eventually("the others know", lambda other=other: three[other].members.standing(name, 0) == "left")
-    assert leaving.meta == {META: b"1"} and leaving.node.log.edits[-1].edit.reason == "sold"
+        await eventually("the others know", lambda other=other: three[other].members.status_of(name, 0) == "left")
+    assert leaving.meta == {DEPARTED_META_KEY: b"1"} and leaving.node.log.edits[-1].edit.reason == "sold"
     with pytest.raises(PathmeshError) as caught:
         await three[name].runner.submit({"ack/x": {"n": "1"}})
     assert caught.value.code == "left"
 
 
 async def test_leaving_keeps_what_a_later_version_registered(three: Any, leaver: Any, eventually: Any) -> None:
-    before = dict(three["n2"].engine.replica.fold.value(MEMBER_PREFIX + "n2"))
+    before = dict(three["n2"].engine.replica.registers.value(MEMBER_PREFIX + "n2"))
     await three["n1"].writer.record({MEMBER_PREFIX + "n2": before | {"rack": "b2"}})
     await eventually("n2 knows", lambda: three["n2"].engine.member.more == (("rack", "b2"),))
     await leaver(three["n2"]).leave()
-    assert three["n2"].engine.replica.fold.value(MEMBER_PREFIX + "n2") == before | {"rack": "b2", "state": "left"}
+    assert three["n2"].engine.replica.registers.value(MEMBER_PREFIX + "n2") == before | {"rack": "b2", "state": "left"}
 
 
 async def test_a_dry_run_writes_nothing(three: Any, leaver: Any) -> None:

@@ -9,13 +9,13 @@ import pytest
 from gossip.join.messages import JoinCode, JoinRequest
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken
-from gossip.peers.failure_detector import Opinion
+from gossip.peers.failure_detector import PeerStatus
 from gossip.runner import boottime_ms
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from gossip.wire.keys import NodeKeys
 from store.errors import PathmeshError, UsageError
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role
-from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 
 pytestmark = pytest.mark.anyio
 
@@ -42,20 +42,20 @@ def request(token: JoinToken, name: str = "n9", **more: Any) -> JoinRequest:
 
 
 async def refused(node: Any, asked: JoinRequest) -> PathmeshError:
-    before = dict(node.engine.replica.fold.clock)
+    before = dict(node.engine.replica.registers.clock)
     with pytest.raises(PathmeshError) as caught:
         await node.members.sponsor(asked)
-    assert node.engine.replica.fold.clock == before
+    assert node.engine.replica.registers.clock == before
     return caught.value
 
 
 async def test_a_joiner_that_speaks_less_than_the_clusters_level_is_refused(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     made = await token(node)
-    await node.writer.record({LEVEL_KEY: level_value(LEVEL + 1)})
-    fault = await refused(node, request(made, level=LEVEL))
-    assert fault.code == JoinCode.VERSION_MISMATCH and f"level {LEVEL + 1}" in fault.message
-    assert (await node.members.sponsor(request(made, level=LEVEL + 1))).ok, "and its token is not used up"
+    await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL + 1)})
+    fault = await refused(node, request(made, level=MAX_LEVEL))
+    assert fault.code == JoinCode.VERSION_MISMATCH and f"level {MAX_LEVEL + 1}" in fault.message
+    assert (await node.members.sponsor(request(made, level=MAX_LEVEL + 1))).ok, "and its token is not used up"
 
 
 async def test_a_joiner_with_a_token_becomes_a_member(memory_cluster: Any) -> None:
@@ -93,7 +93,7 @@ async def test_a_name_that_is_taken_costs_no_use_of_the_token(memory_cluster: An
 async def test_a_retired_name_is_free_again(memory_cluster: Any) -> None:
     node = memory_cluster("n1", "n2")["n1"]
     before = node.engine.replica.registry.by_name["n2"].actor
-    await node.endings.end("n2", evict=False)
+    await node.endings.remove("n2", evict=False)
     asked = request(await token(node), "n2")
     assert (await node.members.sponsor(asked)).ok
     member = node.engine.replica.registry.by_name["n2"]
@@ -106,7 +106,7 @@ async def test_a_name_in_another_case_is_the_same_name(memory_cluster: Any) -> N
     for name, held in (("N1", "n1"), ("dB2", "Db2")):
         fault = await refused(node, request(made, name))
         assert fault.code == JoinCode.NAME_TAKEN and repr(held) in fault.message and repr(name) in fault.message
-    await node.endings.end("Db2", evict=False)
+    await node.endings.remove("Db2", evict=False)
     assert (await node.members.sponsor(request(made, "db2"))).ok
 
 
@@ -114,18 +114,18 @@ async def test_the_advice_for_a_taken_name_goes_by_who_holds_it(memory_cluster: 
     node = memory_cluster("n1", "n2")["n1"]
     made = await token(node)
     assert "retire" not in (await refused(node, request(made, "n1"))).hint, "the sponsor itself was not installed anew"
-    for opinion in Opinion:
-        monkeypatch.setattr(type(node.engine.liveness), "opinion", lambda *_, opinion=opinion: opinion)
+    for opinion in PeerStatus:
+        monkeypatch.setattr(type(node.engine.failure_detector), "status", lambda *_, opinion=opinion: opinion)
         fault = await refused(node, request(made, "n2"))
         assert opinion in fault.message and "pathmesh member retire n2" in fault.hint
-        assert ("another name" in fault.hint) == (opinion is Opinion.ONLINE)
+        assert ("another name" in fault.hint) == (opinion is PeerStatus.ONLINE)
 
 
 async def test_a_retired_node_that_asks_again_is_told_nothing_of_the_cluster(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     asked = request(await token(node))
     await node.members.sponsor(asked)
-    await node.endings.end("n9", evict=False)
+    await node.endings.remove("n9", evict=False)
     assert (await refused(node, asked)).code == JoinCode.RETIRED
     await node.members.sponsor(request(await token(node)))  # another one has its name now
     assert (await refused(node, msgspec.structs.replace(asked, name="n8"))).code == JoinCode.RETIRED
@@ -165,7 +165,7 @@ async def test_an_expired_token_lets_nobody_in(memory_cluster: Any, monkeypatch:
 
 async def test_only_admins_manage_members(memory_cluster: Any) -> None:
     node = memory_cluster("n1", "n2", roles={"n2": Role.EDITOR})["n2"]
-    for attempt in (node.members.create_token("editor", 1, 60), node.endings.end("n1", evict=False)):
+    for attempt in (node.members.create_token("editor", 1, 60), node.endings.remove("n1", evict=False)):
         with pytest.raises(PathmeshError) as caught:
             await attempt
         assert caught.value.code == "forbidden" and "admin" in caught.value.hint
@@ -175,22 +175,22 @@ async def test_retiring_is_final_and_refuses_nonsense(memory_cluster: Any) -> No
     node = memory_cluster("n1", "n2")["n1"]
     for name, code in (("n9", "not-found"), ("n1", "not-self")):
         with pytest.raises(UsageError) as caught:
-            await node.endings.end(name, evict=False)
+            await node.endings.remove(name, evict=False)
         assert caught.value.code == code
-    await node.endings.end("n2", evict=False, dry_run=True)
+    await node.endings.remove("n2", evict=False, dry_run=True)
     assert node.engine.replica.registry.by_name["n2"].active
-    await node.endings.end("n2", evict=False, reason="sold")
-    assert node.members.standing("n2", boottime_ms()) == "retired" and node.log.edits[-1].edit.reason == "sold"
+    await node.endings.remove("n2", evict=False, reason="sold")
+    assert node.members.status_of("n2", boottime_ms()) == "retired" and node.log.edits[-1].edit.reason == "sold"
     with pytest.raises(UsageError, match="already"):
-        await node.endings.end("n2", evict=False)
+        await node.endings.remove("n2", evict=False)
 
 
 async def test_retiring_keeps_what_a_later_version_registered(memory_cluster: Any) -> None:
     node = memory_cluster("n1", "n2")["n1"]
-    value = dict(node.engine.replica.fold.value(MEMBER_PREFIX + "n2")) | {"rack": "b2", "zone": "x"}
+    value = dict(node.engine.replica.registers.value(MEMBER_PREFIX + "n2")) | {"rack": "b2", "zone": "x"}
     await node.writer.record({MEMBER_PREFIX + "n2": value})
-    await node.endings.end("n2", evict=False)
-    assert node.engine.replica.fold.value(MEMBER_PREFIX + "n2") == value | {"state": "retired"}
+    await node.endings.remove("n2", evict=False)
+    assert node.engine.replica.registers.value(MEMBER_PREFIX + "n2") == value | {"state": "retired"}
 
 
 async def test_a_role_that_there_is_not(memory_cluster: Any) -> None:
@@ -202,7 +202,7 @@ async def test_a_role_that_there_is_not(memory_cluster: Any) -> None:
 async def test_the_description_tells_liveness_and_age(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     node = cluster["n1"]
-    assert node.members.standing("n9", boottime_ms()) == "left"
+    assert node.members.status_of("n9", boottime_ms()) == "left"
 
     def online() -> bool:
         for each in cluster.nodes.values():

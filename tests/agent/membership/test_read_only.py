@@ -10,12 +10,12 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from agent.membership.restored_copy import take_over
+from agent.membership.restored_copy import replace_original
 from agent.settings.file import Settings
 from agent.statedir import key_change
-from agent.statedir.backup import back_up
-from agent.statedir.bootstrap import init, join
-from agent.statedir.restore import restore
+from agent.statedir.backup import create_backup
+from agent.statedir.bootstrap import init_cluster, join_cluster
+from agent.statedir.restore import restore_node
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A
 from store.errors import PathmeshError
@@ -34,12 +34,12 @@ class Pair(NamedTuple):
 @pytest.fixture
 def pair(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[Pair]:
     settings, second = settings_in(tmp_path / "n1"), settings_in(tmp_path / "n2")
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as first:
-        join(second, first.ask("POST", "/v1/members/tokens", {}).json["token"], "n2")
+        join_cluster(second, first.ask("POST", "/v1/members/tokens", {}).json["token"], "n2")
         with live_node(second) as node:
             wait_for("n2 has joined", lambda: node.node.runner.engine.caught_up)
-        back_up(second, tmp_path / "backup")
+        create_backup(second, tmp_path / "backup")
         yield Pair(first, second, tmp_path / "backup")
 
 
@@ -57,21 +57,21 @@ def rotate(node: Any) -> None:
 
 def test_a_copy_stays_read_only_and_disconnected_until_it_takes_over(pair: Pair, tmp_path: Path, settings_in: Any, live_node: Any) -> None:
     spare = settings_in(tmp_path / "spare")
-    restore(spare, pair.backup)
+    restore_node(spare, pair.backup)
     with live_node(pair.second):
         with live_node(spare) as copy:
             assert write(copy).json["code"] == "cloned"
         with pytest.raises(PathmeshError, match="still running"):
-            asyncio.run(take_over(spare))
-    restore(spare, pair.backup)
+            asyncio.run(replace_original(spare))
+    restore_node(spare, pair.backup)
     with live_node(spare) as copy:
         for answer in (write(copy), copy.ask("POST", "/v1/keys/rotate", {"leaked": True}), copy.ask("POST", "/v1/leave", {})):
             assert (answer.status, answer.json["code"]) == (403, "cloned") and "member take-over" in answer.json["hint"]
         assert "cloned" in findings(copy) and not {"not-connected", "endpoint-differs"} & findings(copy).keys()
         assert not copy.node.runner._transport._links
         with pytest.raises(PathmeshError, match="another pathmesh process"):
-            asyncio.run(take_over(spare))
-    assert [asyncio.run(take_over(spare)) for _ in range(2)] == [("n2", True), ("n2", False)]
+            asyncio.run(replace_original(spare))
+    assert [asyncio.run(replace_original(spare)) for _ in range(2)] == [("n2", True), ("n2", False)]
     with live_node(spare) as copy:
         assert write(copy).status == 200
         pair.first.ask("PUT", "/v1/members/n2/address", {"endpoint": spare.gossip.listen})
@@ -85,7 +85,7 @@ def test_a_node_restored_with_replaced_keys_is_told_how_to_join_again(pair: Pair
         wait_for("n1 has the new keys", lambda: pair.first.get("/v1/members")["members"][1]["public_key"] != old)
     for directory in (pair.second.node.state_dir, pair.second.node.keys_dir):
         shutil.rmtree(directory)
-    restore(pair.second, pair.backup)
+    restore_node(pair.second, pair.backup)
     with live_node(pair.second) as node:
         hint = wait_for("n2 is told", lambda: findings(node).get("key-replaced"), 60)["hint"]
         assert "`pathmesh member retire n2` on n1" in hint and "pathmesh join - --name n2" in hint
@@ -106,8 +106,8 @@ def test_unsigned_keys_are_not_reported_as_a_taken_name(pair: Pair, live_node: A
 def test_a_database_that_is_older_than_the_keys_is_not_reported_as_a_taken_name(pair: Pair, live_node: Any) -> None:
     with live_node(pair.second) as node:
         rotate(node)
-    key_change.install(pair.second.node.keys_dir)
-    restore(pair.second, pair.backup)
+    key_change.install_decided_keys(pair.second.node.keys_dir)
+    restore_node(pair.second, pair.backup)
     pair.first.call(pair.first.node.runner.withdraw)
     with live_node(pair.second) as node:
         assert write(node).json["code"] == "joining" and "name-taken" not in findings(node)
@@ -115,11 +115,11 @@ def test_a_database_that_is_older_than_the_keys_is_not_reported_as_a_taken_name(
 
 def test_the_hinted_command_sets_the_node_aside_when_pasted(tmp_path: Path, settings_in: Any) -> None:
     settings = settings_in(tmp_path / "a b")
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with pytest.raises(PathmeshError) as caught:
-        init(settings, "n1", "san")
+        init_cluster(settings, "n1", "san")
     command = caught.value.hint.split("`")[-2]
     fake_systemctl = "systemctl() { :; }; "
     subprocess.run(["/bin/sh", "-c", fake_systemctl + command], env={"HOME": str(tmp_path), "PATH": os.defpath}, check=True)
     assert {path.name for path in tmp_path.glob("pathmesh-old.*/*")} == {"state", "keys"}
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")

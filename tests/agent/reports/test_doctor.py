@@ -9,31 +9,31 @@ import msgspec
 import pytest
 
 from agent.edits import host_facts
-from agent.edits.local_multipathd import OwnDaemon
+from agent.edits.local_multipathd import LocalMultipathd
 from agent.reports import doctor
-from agent.reports.diagnose import judgement
-from agent.reports.doctor import diagnose
-from agent.reports.node_findings import standing
-from agent.view.connectivity import Reach, reach_cell
+from agent.reports.diagnose import current_diagnosis
+from agent.reports.doctor import doctor_findings
+from agent.reports.node_findings import persistent_findings
+from agent.view.connectivity import Connectivity, connectivity_cell
 from agent.view.expiry.maintenance import PREFIX, maintenance_value
-from apply.multipathd.topology import Live, Topology
-from apply.syntax.reader import NOTHING
+from apply.multipathd.topology import DaemonSnapshot, Topology
+from apply.syntax.reader import EMPTY_CONF
 from gossip.causal_stability import Stability
 from gossip.engine import Engine
-from gossip.peers.failure_detector import Liveness
+from gossip.peers.failure_detector import FailureDetector
 from gossip.sync.actor_choice import Continuity
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE, Cell
 from store.replica.auth.members import MemberState, member_value
-from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 
 pytestmark = pytest.mark.anyio
 
 
 def patient(node: Any, settings: Any) -> Any:
     """A node in memory, as the doctor sees it."""
-    return node.shown(settings=settings, host=SimpleNamespace(reach=Reach()), skew=SimpleNamespace(known=dict))
+    return node.shown(settings=settings, host=SimpleNamespace(connectivity=Connectivity()), skew=SimpleNamespace(known=dict))
 
 
 @pytest.fixture
@@ -44,7 +44,7 @@ async def cluster(memory_cluster: Any, eventually: Any) -> Any:
     def met() -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        return all(n.engine.liveness.opinion(o) == "online" for n in cluster.nodes.values() for o in cluster.nodes if o != n.name)
+        return all(n.engine.failure_detector.status(o) == "online" for n in cluster.nodes.values() for o in cluster.nodes if o != n.name)
 
     await eventually("they hear each other", met)
     return cluster
@@ -60,7 +60,7 @@ def first(cluster: Any, tmp_path: Any, settings_in: Any) -> Any:
 
 def problems(node: Any) -> list[dict[str, Any]]:
     """What the status says of the node that is asked."""
-    return [each.problem() for each in judgement(node).of_agent]
+    return [each.problem() for each in current_diagnosis(node).local_findings]
 
 
 def codes(findings: list[Finding]) -> list[str]:
@@ -71,19 +71,19 @@ def codes(findings: list[Finding]) -> list[str]:
 
 
 async def test_nothing_is_wrong_with_two_that_hear_each_other(first: Any) -> None:
-    assert diagnose(first) == [] and standing(first) == [] and problems(first) == []
+    assert doctor_findings(first) == [] and persistent_findings(first) == [] and problems(first) == []
 
 
 async def test_the_flags_of_this_nodes_maps_are_findings(first: Any) -> None:
     first.runner.observe([Cell(MULTIPATH_MAP, "361", "healthy", (), {"flags": ["merged-luns"]})])
-    assert codes(diagnose(first)) == ["merged-luns"]
+    assert codes(doctor_findings(first)) == ["merged-luns"]
     assert problems(first) == [], "the status shows it at the map"
 
 
 async def test_the_daemons_table_is_worked_out_once_for_all_who_ask(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    asked: list[Live | None] = []
-    monkeypatch.setattr(host_facts, "OwnDaemon", lambda live: asked.append(live) or OwnDaemon(live))
-    first.picture.multipathd = live = Live(1, NOTHING, Topology(()), {})
+    asked: list[DaemonSnapshot | None] = []
+    monkeypatch.setattr(host_facts, "LocalMultipathd", lambda live: asked.append(live) or LocalMultipathd(live))
+    first.view.multipathd = live = DaemonSnapshot(1, EMPTY_CONF, Topology(()), {})
     await first.writer.record({"defaults": {"no-path-retry": "5"}})
     assert problems(first) == problems(first) == [] and asked == [live]
 
@@ -91,7 +91,7 @@ async def test_the_daemons_table_is_worked_out_once_for_all_who_ask(first: Any, 
 async def test_whoever_repairs_a_node_is_told_what_is_left_to_do(first: Any, cluster: Any) -> None:
     first.runner.observe([Cell(MULTIPATH_MAP, "361", "failed", ("no-paths",), {"health": "failed"})])
     await cluster["n1"].writer.record({PREFIX + "n1": maintenance_value("new HBA", 0.0, None)})
-    assert codes(diagnose(first)) == ["no-paths"] and judgement(first).findings == (), "it counts for nobody else"
+    assert codes(doctor_findings(first)) == ["no-paths"] and current_diagnosis(first).findings == (), "it counts for nobody else"
 
 
 async def test_a_host_without_its_daemon_is_not_well(first: Any) -> None:
@@ -99,7 +99,7 @@ async def test_a_host_without_its_daemon_is_not_well(first: Any) -> None:
     outcome = {"state": "failed", "errors": [fault], "notes": [{"code": "frozen", "message": "x", "hint": "y"}]}
     lun = Cell(MULTIPATH_MAP, "361", "failed", ("daemon-down",))
     first.runner.observe([Cell(MULTIPATH_APPLY, "config", "failed", ("daemon-down",), outcome), lun])
-    assert codes(diagnose(first)) == ["daemon-down", "frozen"], "each fault once"
+    assert codes(doctor_findings(first)) == ["daemon-down", "frozen"], "each fault once"
 
 
 def shows(monkeypatch: pytest.MonkeyPatch, name: str, value: Any) -> None:
@@ -124,32 +124,32 @@ async def test_what_the_engine_says_of_itself(
     first: Any, monkeypatch: pytest.MonkeyPatch, attribute: str, value: object, code: str
 ) -> None:
     shows(monkeypatch, attribute, value)
-    assert codes(standing(first)) == [code] and code in codes(diagnose(first))
+    assert codes(persistent_findings(first)) == [code] and code in codes(doctor_findings(first))
     assert [p["code"] for p in problems(first)] == [code], "it stands in the status"
     first.alarms.raise_alarm(code, "the same as an alarm")
     assert [p["code"] for p in problems(first)] == [code], "and only once"
-    assert codes(diagnose(first)).count(code) == 1
+    assert codes(doctor_findings(first)).count(code) == 1
 
 
 @pytest.mark.parametrize(("state", "code"), [(MemberState.LEFT, "left"), (MemberState.RETIRED, "retired")])
 async def test_a_node_that_is_out(first: Any, monkeypatch: pytest.MonkeyPatch, state: MemberState, code: str) -> None:
     shows(monkeypatch, "member", msgspec.structs.replace(first.runner.engine.member, state=state))
-    assert codes(diagnose(first)) == [code], "who else is there does not matter to it"
+    assert codes(doctor_findings(first)) == [code], "who else is there does not matter to it"
 
 
 async def test_alarms_of_the_last_hour_are_told_too(first: Any) -> None:
     first.alarms.raise_alarm("equivocation", "twice", "stop one")
-    assert codes(diagnose(first)) == ["equivocation"] == [p["code"] for p in problems(first)]
+    assert codes(doctor_findings(first)) == ["equivocation"] == [p["code"] for p in problems(first)]
 
 
 async def test_a_database_that_came_back_is_one_finding(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     shows(monkeypatch, "continuity", Continuity.RESTORED)
     first.alarms.raise_alarm("restored", "its database is an older copy")
-    assert codes(diagnose(first)) == ["restored"] == [p["code"] for p in problems(first)]
+    assert codes(doctor_findings(first)) == ["restored"] == [p["code"] for p in problems(first)]
     first.alarms.raise_alarm("database-lost", "the database is gone: a new one was made", "it goes on by itself")
-    assert codes(diagnose(first)) == ["database-lost"] == [p["code"] for p in problems(first)]
+    assert codes(doctor_findings(first)) == ["database-lost"] == [p["code"] for p in problems(first)]
     shows(monkeypatch, "member", msgspec.structs.replace(first.runner.engine.member, state=MemberState.LEFT))
-    assert codes(diagnose(first)) == ["left"] == [p["code"] for p in problems(first)]
+    assert codes(doctor_findings(first)) == ["left"] == [p["code"] for p in problems(first)]
 
 
 async def test_a_member_that_nobody_knows_any_more_is_named(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -158,12 +158,12 @@ async def test_a_member_that_nobody_knows_any_more_is_named(first: Any, monkeypa
     identity = dataclasses.replace(engine.identity, restored=True, bootstrap=(engine.member, ghost))
     shows(monkeypatch, "identity", identity)
     shows(monkeypatch, "caught_up", False)
-    assert "member-forgotten" not in codes(diagnose(first)), "others may tell of it yet"
+    assert "member-forgotten" not in codes(doctor_findings(first)), "others may tell of it yet"
     shows(monkeypatch, "caught_up", True)
-    [finding] = [each for each in diagnose(first) if each.code == "member-forgotten"]
+    [finding] = [each for each in doctor_findings(first) if each.code == "member-forgotten"]
     assert "n9" in finding.message and "n1" not in finding.message and "apply --now" in finding.hint
     shows(monkeypatch, "identity", dataclasses.replace(identity, bootstrap=(engine.member,)))
-    assert "member-forgotten" not in codes(diagnose(first))
+    assert "member-forgotten" not in codes(doctor_findings(first))
 
 
 async def test_a_member_that_is_lost_is_named_with_since_when(first: Any, cluster: Any, eventually: Any) -> None:
@@ -171,15 +171,15 @@ async def test_a_member_that_is_lost_is_named_with_since_when(first: Any, cluste
 
     def lost() -> bool:
         cluster["n1"].tick()
-        return bool(cluster["n1"].engine.liveness.opinion("n2") == "offline")
+        return bool(cluster["n1"].engine.failure_detector.status("n2") == "offline")
 
     await eventually("it is lost", lost)
-    [finding] = diagnose(first)
+    [finding] = doctor_findings(first)
     assert finding.code == "not-connected" and finding.severity == "warning" and "n2 (offline)" in finding.message
     assert "for " in finding.message and "tcp://n2:7946" in finding.hint
     assert problems(first) == []
     await cluster["n1"].writer.record({PREFIX + "n2": maintenance_value("", 0.0, None)})
-    [finding] = diagnose(first)
+    [finding] = doctor_findings(first)
     assert finding.severity == "info", "it is meant to be away"
 
 
@@ -192,56 +192,56 @@ async def test_a_member_that_is_lost_is_named_with_since_when(first: Any, cluste
     ],
 )
 async def test_which_way_nothing_passes_is_said(first: Any, unheard: bool, unreached: bool, what: str, hint: str) -> None:
-    first.host.reach = Reach(frozenset({"n2"} if unheard else ()), frozenset({"n2"} if unreached else ()))
-    [finding] = diagnose(first)
+    first.host.connectivity = Connectivity(frozenset({"n2"} if unheard else ()), frozenset({"n2"} if unreached else ()))
+    [finding] = doctor_findings(first)
     assert finding.code == "not-connected" and finding.message.startswith(what) and hint in finding.hint
 
 
 async def test_one_way_partitions_and_flapping_are_named(
     first: Any, cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    first.host.reach = Reach(frozenset({"n2"}), frozenset())
-    cluster["n2"].runner.observe([reach_cell(Reach(), 1.0)])
+    first.host.connectivity = Connectivity(frozenset({"n2"}), frozenset())
+    cluster["n2"].runner.observe([connectivity_cell(Connectivity(), 1.0)])
 
     def found() -> list[str]:
         for node in cluster.nodes.values():
             node.tick()
-        return codes(diagnose(first))
+        return codes(doctor_findings(first))
 
     await eventually("both have told", lambda: "reach" in found())
     assert found() == ["not-connected", "reach"]
-    assert "n2 hears n1, n1 does not hear n2" in [finding.message for finding in diagnose(first)]
-    monkeypatch.setattr(Liveness, "flapping", lambda *_: True)
+    assert "n2 hears n1, n1 does not hear n2" in [finding.message for finding in doctor_findings(first)]
+    monkeypatch.setattr(FailureDetector, "flapping", lambda *_: True)
     assert "flapping" in found()
 
 
 async def test_who_keeps_the_log_from_shrinking(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Engine, "stability", lambda _: Stability({}, ("n2",)))
-    assert standing(first) == [], "while there is room nobody has to know"
+    assert persistent_findings(first) == [], "while there is room nobody has to know"
     bounds = {"unstable_edits": 10, "unstable_bytes": 10**9}
     monkeypatch.setattr("gossip.sync.quotas.limit", bounds.__getitem__)
-    [finding] = standing(first)
+    [finding] = persistent_findings(first)
     assert finding.code == "floor-blocked" and finding.severity == "warning" and "n2 " in finding.message and "20%" in finding.message
     assert "member retire n2" in finding.hint
     bounds["unstable_edits"] = 2
-    assert standing(first)[0].severity == "error"
+    assert persistent_findings(first)[0].severity == "error"
     bounds |= {"unstable_edits": 10**9, "unstable_bytes": 1}
-    assert codes(standing(first)) == ["floor-blocked"], "bytes count as well"
+    assert codes(persistent_findings(first)) == ["floor-blocked"], "bytes count as well"
 
 
 async def test_clocks_that_are_off_are_only_mentioned(first: Any) -> None:
-    first.skew.known = lambda: {"n2": -7300.0, "n1": 5.0, "n9": 1e6}
-    [finding] = diagnose(first)
+    first.clock_skew.offsets = lambda: {"n2": -7300.0, "n1": 5.0, "n9": 1e6}
+    [finding] = doctor_findings(first)
     assert finding.code == "clock-skew" and finding.severity == "info" and "n2 is 2 hours behind" in finding.message
 
 
 async def test_the_disk_and_the_open_files(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     usage = shutil.disk_usage("/")
     monkeypatch.setattr(doctor.shutil, "disk_usage", lambda _: usage._replace(free=10 * 2**20))
-    assert codes(diagnose(first)) == ["disk-low"]
+    assert codes(doctor_findings(first)) == ["disk-low"]
     monkeypatch.undo()
     monkeypatch.setattr("gossip.wire.sockets.resource.getrlimit", lambda _: (64, 64))
-    assert codes(diagnose(first)) == ["file-limit"]
+    assert codes(doctor_findings(first)) == ["file-limit"]
 
 
 async def test_open_conflicts_are_counted(first: Any, cluster: Any, eventually: Any) -> None:
@@ -251,34 +251,34 @@ async def test_open_conflicts_are_counted(first: Any, cluster: Any, eventually: 
     def conflict() -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        return bool(first.picture.config.conflicts)
+        return bool(first.view.config.conflicts)
 
     await eventually("the conflict is here", conflict)
-    assert codes(diagnose(first)) == ["conflicts"]
+    assert codes(doctor_findings(first)) == ["conflicts"]
 
 
 async def test_settings_that_contradict_the_registry(first: Any, cluster: Any) -> None:
     me = first.runner.engine.member
     loopback = msgspec.structs.replace(me, endpoint="tcp://127.0.0.1:7946")
     await cluster["n1"].writer.record({"member/n1": member_value(loopback)})
-    found = {finding.code: finding for finding in diagnose(first)}
+    found = {finding.code: finding for finding in doctor_findings(first)}
     assert {"endpoint-differs", "advertises-loopback"} <= found.keys()
     assert "n2" in found["advertises-loopback"].message and "gossip.advertise" in found["advertises-loopback"].hint
 
 
 async def test_a_level_that_this_version_does_not_speak(first: Any, cluster: Any) -> None:
-    await cluster["n1"].writer.record({LEVEL_KEY: level_value(LEVEL)})
-    assert standing(first) == []
-    await cluster["n1"].writer.record({LEVEL_KEY: level_value(LEVEL + 2)})
-    [finding] = standing(first)
-    assert finding.code == "level-above" and f"level {LEVEL + 2}" in finding.message and finding.severity == "error"
+    await cluster["n1"].writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
+    assert persistent_findings(first) == []
+    await cluster["n1"].writer.record({LEVEL_KEY: level_value(MAX_LEVEL + 2)})
+    [finding] = persistent_findings(first)
+    assert finding.code == "level-above" and f"level {MAX_LEVEL + 2}" in finding.message and finding.severity == "error"
 
 
 async def test_the_worst_comes_first(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    first.skew.known = lambda: {"n2": 1e6}
+    first.clock_skew.offsets = lambda: {"n2": 1e6}
     first.alarms.raise_alarm("edits-void", "void", "versions")
     shows(monkeypatch, "config_behind", True)
-    assert [finding.severity for finding in diagnose(first)] == ["error", "warning", "info"]
+    assert [finding.severity for finding in doctor_findings(first)] == ["error", "warning", "info"]
 
 
 async def test_a_storage_that_this_node_shares_is_its_matter_too(first: Any, cluster: Any, eventually: Any) -> None:
@@ -288,6 +288,6 @@ async def test_a_storage_that_this_node_shares_is_its_matter_too(first: Any, clu
     group = {"type": "lvm", "vg": "vg"}
     cluster["n1"].runner.observe([Cell(STORAGE, "vm", "healthy", (), group | {"size_bytes": 1})])
     cluster["n2"].runner.observe([Cell(STORAGE, name, "missing", ("lvm-ignores-map",), group | {"vg": name}) for name in ("vm", "other")])
-    await eventually("n2's word is there", lambda: "n2" in cluster["n1"].picture.rows(STORAGE).get("vm", SimpleNamespace(nodes=())).nodes)
-    [found] = [each for each in diagnose(first) if each.code == "lvm-ignores-map"]
+    await eventually("n2's word is there", lambda: "n2" in cluster["n1"].view.rows(STORAGE).get("vm", SimpleNamespace(nodes=())).nodes)
+    [found] = [each for each in doctor_findings(first) if each.code == "lvm-ignores-map"]
     assert (found.ids, found.nodes) == (("vm",), ("n2",))

@@ -7,7 +7,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from agent.reports.metrics import METRICS
 from apply.cells.multipath_map import no_paths
-from scripts.reference.situations import GROUP, SUBSYSTEM, group, lun, sessions, subsystem
+from scripts.reference.situations import GROUP, SUBSYSTEM, iscsi_cell, lun_cell, subsystem_cell, vg_cell
 from store.health.cells import NODE_FACTS, Cell
 
 FACTS = Cell(NODE_FACTS, "node", "healthy")
@@ -26,13 +26,13 @@ def test_a_host_that_was_not_looked_at_is_unknown(lone: Any) -> None:
 
 
 def test_paths_that_are_not_known_have_no_sample(lone: Any) -> None:
-    assert values(lone, FACTS, lun(paths=PATHS, alias='a"\\\nb'))["lun_paths_usable"] == 1
-    found = values(lone, FACTS, lun("unknown", "daemon-down", paths=PATHS))
+    assert values(lone, FACTS, lun_cell(paths=PATHS, alias='a"\\\nb'))["lun_paths_usable"] == 1
+    found = values(lone, FACTS, lun_cell("unknown", "daemon-down", paths=PATHS))
     assert "lun_paths_usable" not in found and found["lun_status"] == 3
 
 
 def test_a_subsystem(lone: Any) -> None:
-    found = values(lone, FACTS, subsystem("degraded", "controller-lost", paths=PATHS))
+    found = values(lone, FACTS, subsystem_cell("degraded", "controller-lost", paths=PATHS))
     assert (found["subsystem_status"], found["subsystem_paths_expected"]) == (1, 2)
     assert "1 of 2 paths (controller-lost)" in lone.get(f"/v1/check?lun={SUBSYSTEM}")["summary"]
 
@@ -40,9 +40,9 @@ def test_a_subsystem(lone: Any) -> None:
 def test_a_storage(lone: Any) -> None:
     assert lone.write("POST", "/v1/config/storages", {"id": GROUP, "type": "lvm", "options": {"vgname": "data"}}).status == 200
     assert (values(lone, FACTS)["storage_status"], lone.get(f"/v1/check?storage={GROUP}")["status"]) == (3, "UNKNOWN")
-    found = values(lone, FACTS, group(size_bytes=9, free_bytes=4))
+    found = values(lone, FACTS, vg_cell(size_bytes=9, free_bytes=4))
     assert (found["storage_status"], found["storage_size_bytes"], found["storage_free_bytes"]) == (0, 9, 4)
-    found = values(lone, FACTS, sessions("degraded", "session-missing", sessions=1, expected=2))
+    found = values(lone, FACTS, iscsi_cell("degraded", "session-missing", sessions=1, expected=2))
     assert (found["storage_status"], found["storage_sessions"], found["storage_sessions_expected"]) == (1, 1, 2)
     lone.clear()
 

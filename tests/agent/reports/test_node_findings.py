@@ -1,11 +1,11 @@
 """What holds of the members until somebody acts."""
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 
 
 def test_names_that_differ_only_in_case_are_told_until_one_is_retired(tmp_path, settings_in, plant_edits, live_node):
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     plant_edits(settings, *({name: {"overrides": {"text": f"# {name}\n"}}} for name in ("n2", "N2", "n3")))
     with live_node(settings) as node:
 

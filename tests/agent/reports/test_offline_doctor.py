@@ -10,23 +10,23 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.reports.offline_doctor import examine
-from agent.statedir.bootstrap import init
-from agent.statedir.watermark import read_guard, write_guard
-from store.database.sqlite import FILE_NAME, Database
+from agent.reports.offline_doctor import check_offline
+from agent.statedir.bootstrap import init_cluster
+from agent.statedir.watermark import read_watermark, write_watermark
+from store.database.sqlite import DATABASE_FILE_NAME, Database
 
 
 @pytest.fixture
 def settings(tmp_path: Path, settings_in: Any) -> Any:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     return settings
 
 
 def codes(settings: Any) -> list[str]:
     """What is found; everything stays as it is."""
     kept = {p: p.read_bytes() for p in settings.source.parent.rglob("*") if p.is_file() and not p.name.endswith(("-wal", "-shm"))}
-    found = examine(settings.source)
+    found = check_offline(settings.source)
     assert {p: p.read_bytes() for p in kept} == kept
     assert all(finding.message and "\n" not in finding.message and finding.hint for finding in found), found
     return [finding.code for finding in found]
@@ -46,11 +46,11 @@ def test_a_node_that_was_never_made(tmp_path: Path, settings_in: Any) -> None:
 def test_settings_that_are_wrong_or_absent(settings: Any, tmp_path: Path) -> None:
     settings.source.write_text(settings.source.read_text() + '[web]\nlistenn = "x"\n')
     assert "settings-invalid" in codes(settings)
-    assert [finding.code for finding in examine(tmp_path / "absent.toml")] == ["settings-missing"]
+    assert [finding.code for finding in check_offline(tmp_path / "absent.toml")] == ["settings-missing"]
 
 
 def database(settings: Any) -> Path:
-    return Path(settings.node.state_dir / FILE_NAME)
+    return Path(settings.node.state_dir / DATABASE_FILE_NAME)
 
 
 def wide_open(settings: Any) -> None:
@@ -70,19 +70,19 @@ def bad_guard(settings: Any) -> None:
 
 
 def newer_guard(settings: Any) -> None:
-    guard = read_guard(settings.node.state_dir)
+    guard = read_watermark(settings.node.state_dir)
     assert guard is not None
-    write_guard(settings.node.state_dir, msgspec.structs.replace(guard, epoch=9))
+    write_watermark(settings.node.state_dir, msgspec.structs.replace(guard, epoch=9))
 
 
 def other_guard(settings: Any) -> None:
-    guard = read_guard(settings.node.state_dir)
+    guard = read_watermark(settings.node.state_dir)
     assert guard is not None
-    write_guard(settings.node.state_dir, msgspec.structs.replace(guard, birth=msgspec.structs.replace(guard.birth, actor=b"x" * 16)))
+    write_watermark(settings.node.state_dir, msgspec.structs.replace(guard, birth=msgspec.structs.replace(guard.birth, actor=b"x" * 16)))
 
 
 def lost(settings: Any) -> None:
-    for path in settings.node.state_dir.glob(f"{FILE_NAME}*"):
+    for path in settings.node.state_dir.glob(f"{DATABASE_FILE_NAME}*"):
         path.unlink()
 
 
@@ -126,7 +126,7 @@ def test_what_is_wrong_is_found(settings: Any, harm: Callable[[Any], None], code
 
 def test_a_damaged_record_of_the_node(settings: Any) -> None:
     record(settings)
-    assert [finding.code for finding in examine(settings.source)] == ["database-corrupt"]
+    assert [finding.code for finding in check_offline(settings.source)] == ["database-corrupt"]
 
 
 def test_a_base_counts_as_much_as_the_log(settings: Any, tmp_path: Path) -> None:
@@ -141,6 +141,6 @@ def test_a_base_counts_as_much_as_the_log(settings: Any, tmp_path: Path) -> None
 async def test_a_database_in_use_is_left_alone(settings: Any) -> None:
     held = await Database.open(settings.node.state_dir)
     try:
-        assert [finding.code for finding in examine(settings.source)] == ["already-running"]
+        assert [finding.code for finding in check_offline(settings.source)] == ["already-running"]
     finally:
         await held.close()

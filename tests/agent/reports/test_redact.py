@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from agent.reports.redact import without_keys
+from agent.reports.redact import redact_reservation_keys
 
 
 @pytest.mark.parametrize("key", ["0x1", "0XFEED", "123abc"])
@@ -20,4 +20,4 @@ from agent.reports.redact import without_keys
 )
 def test_the_key_goes_and_nothing_else(text: str, key: str) -> None:
     document = msgspec.json.encode([text.replace("KEY", key), "0x7"])
-    assert msgspec.json.decode(without_keys(document)) == [text.replace("KEY", "(hidden)"), "0x7"]
+    assert msgspec.json.decode(redact_reservation_keys(document)) == [text.replace("KEY", "(hidden)"), "0x7"]

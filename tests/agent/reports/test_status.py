@@ -7,14 +7,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.edits.writer import Expected
+from agent.edits.writer import ExpectedDigests
 from agent.reports.status import node_json, status_body
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from agent.view.expiry.maintenance import maintenance_value
 from gossip.events import Publish
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
-from store.health.matrix import Reporter
-from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.health.matrix import Freshness
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 
@@ -46,7 +46,7 @@ async def everybody(cluster: Any, eventually: Any) -> None:
 async def test_a_node_that_was_set_back_below_the_clusters_level_is_named_by_all(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await everybody(cluster, eventually)
-    await cluster["n1"].writer.record({LEVEL_KEY: level_value(LEVEL)})
+    await cluster["n1"].writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     await cluster.converged()
     assert cluster["n1"].status()["findings"] == []
     cells = healthy()
@@ -66,7 +66,7 @@ async def test_a_node_that_was_set_back_below_the_clusters_level_is_named_by_all
 async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     await everybody(cluster, eventually)
-    await cluster["n1"].writer.change({f"wwid/{A}": {"alias": "vm"}}, Expected())
+    await cluster["n1"].writer.change({f"wwid/{A}": {"alias": "vm"}}, ExpectedDigests())
     await cluster.converged()
     documents = {name: node.status() for name, node in cluster.nodes.items()}
     for name, document in documents.items():
@@ -82,7 +82,7 @@ async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually
 async def test_what_a_lost_node_said_is_kept_beside_unknown(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await everybody(cluster, eventually)
-    await cluster["n1"].writer.change({f"wwid/{A}": {"nodes": "n1,n2"}}, Expected())
+    await cluster["n1"].writer.change({f"wwid/{A}": {"nodes": "n1,n2"}}, ExpectedDigests())
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
     viewer = cluster["n1"].shown()
 
@@ -113,9 +113,9 @@ async def test_a_node_that_was_never_heard(memory_cluster: Any) -> None:
 async def test_retired_nodes_are_left_out(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     await everybody(cluster, eventually)
-    await cluster["n1"].endings.end("n2", evict=False)
+    await cluster["n1"].endings.remove("n2", evict=False)
     document = cluster["n1"].status()
-    assert cluster["n1"].shown().picture.node_names() == ["n1", "n3"] == [n["node"] for n in document["nodes"]]
+    assert cluster["n1"].shown().view.node_names() == ["n1", "n3"] == [n["node"] for n in document["nodes"]]
     assert set(document["luns"][0]["nodes"]) == {"n1", "n3"}
 
 
@@ -154,52 +154,52 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
     monkeypatch.setattr("time.time", lambda: 1.8e9)
     cluster, chance = memory_cluster("n1", "n2"), Random(seed)
     await everybody(cluster, eventually)
-    node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Reporter.FRESH)
+    node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Freshness.FRESH)
     ages: dict[str, float | None] = {}
-    monkeypatch.setattr("agent.view.cluster_view.AT_ONCE", 2)
-    monkeypatch.setattr("agent.view.single_flight.BYTES_A_TURN", 1000)
-    monkeypatch.setattr(Picture, "age_seconds", lambda _, name: ages[name])
-    monkeypatch.setattr(node.engine, "published_reporter", word.get)
+    monkeypatch.setattr("agent.view.cluster_view.VIEW_BATCH_SIZE", 2)
+    monkeypatch.setattr("agent.view.single_flight.BYTES_PER_YIELD", 1000)
+    monkeypatch.setattr(ClusterView, "age_seconds", lambda _, name: ages[name])
+    monkeypatch.setattr(node.engine, "published_freshness", word.get)
     for _ in range(80):
         ages.update(n1=chance.random(), n2=chance.choice([None, 77.0]))
         if (what := chance.random()) < 0.45:
             await node.runner.submit(some_edit(chance))
         elif what < 0.9:
-            node.runner.observe(some_cells(chance, node.picture.config.apply_digest))
+            node.runner.observe(some_cells(chance, node.view.config.apply_digest))
         else:
-            word["n2"] = chance.choice([Reporter.FRESH, Reporter.OFFLINE])
-            node.picture.news(Publish(standing=frozenset({"n2"})))
+            word["n2"] = chance.choice([Freshness.FRESH, Freshness.OFFLINE])
+            node.view.on_change(Publish(standing=frozenset({"n2"})))
         if chance.random() < 0.3:
             continue
-        body, anew = await status_body(node.shown()), Picture(node.engine)
-        monkeypatch.setattr(anew, "since", node.picture.since)  # who begins anew has seen nothing begin
+        body, anew = await status_body(node.shown()), ClusterView(node.engine)
+        monkeypatch.setattr(anew, "state_since", node.view.state_since)  # who begins anew has seen nothing begin
         assert body == msgspec.json.encode(node.status(picture=anew))
-        keys = node.picture.row_keys()
+        keys = node.view.row_keys()
         assert keys == anew.row_keys()
-        assert node.picture.encoded_rows(keys) == anew.encoded_rows(keys)
-        assert node.picture.brief_rows(keys) == anew.brief_rows(keys)
+        assert node.view.encoded_rows(keys) == anew.encoded_rows(keys)
+        assert node.view.brief_rows(keys) == anew.brief_rows(keys)
 
 
 async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     await node.runner.submit({f"wwid/{wwid}": {"nodes": "n1"} for wwid in LUNS})
-    applied = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"applied": node.picture.config.apply_digest})
+    applied = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"applied": node.view.config.apply_digest})
     node.runner.observe([applied, *(Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS[1:])])
     await status_body(node.shown())
     await node.runner.submit({f"wwid/{LUNS[1]}": {"alias": "other"}})
-    node.picture._mark()
-    assert {name for _, name in node.picture._dirty} == set(LUNS[:2]), "its own, and the one that is pending instead of missing"
-    node.picture.row_keys()
-    assert set(node.picture.lun_texts) == set(LUNS[2:])
+    node.view._mark_dirty()
+    assert {name for _, name in node.view._dirty} == set(LUNS[:2]), "its own, and the one that is pending instead of missing"
+    node.view.row_keys()
+    assert set(node.view.lun_status_cache) == set(LUNS[2:])
 
 
 async def test_what_changes_between_the_turns_is_in_the_answer(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.view.cluster_view.AT_ONCE", 1)
+    monkeypatch.setattr("agent.view.cluster_view.VIEW_BATCH_SIZE", 1)
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
-    node.picture.row_keys()
+    node.view.row_keys()
     asked = asyncio.create_task(status_body(node.shown()))
     await asyncio.sleep(0)
-    [done] = node.picture.lun_texts
+    [done] = node.view.lun_status_cache
     node.runner.observe([Cell(MULTIPATH_MAP, done, "failed")])
     assert [(lun["wwid"], lun["state"]) for lun in msgspec.json.decode(await asked)["luns"]] == [(done, "failed")]

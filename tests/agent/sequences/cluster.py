@@ -15,32 +15,32 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
-from agent.alerts.destinations import Destination, NotSent
+from agent.alerts.destinations import DeliveryError, Destination
 from agent.alerts.loop import Alerts
-from agent.alerts.message import Message
-from agent.edits.writer import Expected, Writer
+from agent.alerts.message import AlertMessage
+from agent.edits.writer import EditWriter, ExpectedDigests
 from agent.events.alarms import Alarms
 from agent.loops.health.poll import PollLoop
 from agent.loops.host import Host
 from agent.loops.shared_state import HostState
-from agent.membership.members import Members
+from agent.membership.members import MemberAdmin
 from agent.settings.file import GossipSettings, MultipathSettings, NodeSettings, Settings
-from agent.statedir.node_identity import Birth
-from agent.view.cluster_view import Picture
+from agent.statedir.node_identity import NodeIdentity
+from agent.view.cluster_view import ClusterView
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.health.collect import HealthCollector
 from apply.host.path_facts import NoFacts
-from apply.simulated.commands import answer
-from apply.simulated.multipathd import Daemon
+from apply.simulated.commands import execute_command
+from apply.simulated.multipathd import SimulatedDaemon
 from gossip.engine import TICK_MS, Engine
 from gossip.events import Publish, Tick
-from gossip.join.tokens import TokenBook
+from gossip.join.tokens import TokenStore
 from gossip.runner import Runner, boottime_ms
-from gossip.state import Identity
-from scripts.simulation.memory_transport import MemoryTransport, Network
+from gossip.state import EngineIdentity
+from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.health.storage_format import decode_stream, encode_stream
 from store.kv import MemoryRecords
-from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.conftest import MemoryLog
 from tests.agent.sequences.truth import LUNS, NODES, PATHS, HostLun, PathState, Truth
 
@@ -86,7 +86,7 @@ class SimulatedHost(NoFacts):
         self.boot()
 
     def boot(self) -> None:
-        self._daemon = Daemon(self.root, self.root / "luns.toml", self._clock.monotonic)
+        self._daemon = SimulatedDaemon(self.root, self.root / "luns.toml", self._clock.monotonic)
 
     def update(self) -> None:
         """Show the current true state."""
@@ -94,7 +94,7 @@ class SimulatedHost(NoFacts):
         self._daemon.refresh()
 
     def run(self, command: str) -> str:
-        return answer(self._daemon, command, root=True)
+        return execute_command(self._daemon, command, root=True)
 
     async def ask(self, command: str) -> str:
         return self.run(command)
@@ -127,37 +127,37 @@ class Disk:
 class Agent:
     """One run of an agent, wired as in `agent.main`. It stands in for `Node` and for `Host`."""
 
-    tell_also = Host.tell_also
+    set_extra_health = Host.set_extra_health
 
     def __init__(self, cluster: "Cluster", name: str) -> None:
         scribe, disk, host = cluster.scribe, cluster.disks[name], cluster.hosts[name]
         disk.epoch += 1
         nonce = f"{name} {disk.epoch}".encode().ljust(16, b".")
-        identity = Identity(name, scribe.actor(name), disk.epoch, nonce, partial(scribe.sign, name), scribe.verify)
+        identity = EngineIdentity(name, scribe.actor(name), disk.epoch, nonce, partial(scribe.sign, name), scribe.verify)
         streams = {node: decode_stream(row, boottime_ms()) for node, row in disk.streams.items()}
         self.engine = engine = Engine(identity, scribe.replica(*disk.log.edits), streams, Random(nonce), boottime_ms())
         member = engine.replica.registry.by_name[name]
         self.settings = Settings(node=NodeSettings(name=name, state_dir=host.root), gossip=GossipSettings(advertise=member.endpoint))
-        self.birth, self.picture, self.alarms = Birth(name, identity.actor, scribe.cluster, "san"), Picture(engine), Alarms()
+        self.birth, self.view, self.alarms = NodeIdentity(name, identity.actor, scribe.cluster, "san"), ClusterView(engine), Alarms()
         self.transport = MemoryTransport(cluster.network, member.curve_key, member.endpoint, engine.allowed, self._received)
         self.runner = Runner(engine, self.transport, disk.log, published=self._published, alarmed=lambda _: None)
-        self.writer = Writer(engine, self.runner, self.picture)
-        self.members = Members(engine, self.writer, self.picture, TokenBook(disk.records), self.birth)
+        self.writer = EditWriter(engine, self.runner, self.view)
+        self.members = MemberAdmin(engine, self.writer, self.view, TokenStore(disk.records), self.birth)
         self._state = HostState(name, MultipathSettings(udev="off"))
-        self._polling = PollLoop(self._state, host, host, disk.records, self.picture, engine, storages=list, uptime=lambda: 86_400)
+        self._polling = PollLoop(self._state, host, host, disk.records, self.view, engine, storages=list, uptime=lambda: 86_400)
         self._polling.attach(self.runner)
-        self.host, self.skew, self.unserved = self, SimpleNamespace(known=dict), {}
-        self.logins, self.keys = SimpleNamespace(fault=""), SimpleNamespace(unsigned=False)
-        with patch("agent.alerts.loop.destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
+        self.host, self.clock_skew, self.port_errors = self, SimpleNamespace(known=dict), {}
+        self.logins, self.keys = SimpleNamespace(fault=""), SimpleNamespace(awaits_signature=False)
+        with patch("agent.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
             self.alerts = Alerts(self, disk.records, asyncio.Event())
         self.runner._perform(engine.start(boottime_ms()))
 
     @property
     def reach(self) -> Any:
-        return self._polling.reach
+        return self._polling.connectivity
 
     async def poll(self) -> None:
-        digest = self.picture.config.apply_digest
+        digest = self.view.config.apply_digest
         if self._state.outcome is None or self._state.outcome.applied != digest:
             self._state.outcome = ApplyOutcome(ApplyState.IN_SYNC, digest, digest, time.time())
         self._state.poll.clear()
@@ -166,7 +166,7 @@ class Agent:
 
     async def check_alerts(self) -> None:
         async with asyncio.TaskGroup() as group:
-            await self.alerts._look(group)
+            await self.alerts._check(group)
         if self._state.poll.is_set():  # the other nodes learn from the next poll what was sent
             await self.poll()
 
@@ -174,24 +174,24 @@ class Agent:
         self.runner.dispatch(event)
 
     def _published(self, change: Publish) -> None:
-        self.picture.news(change)
-        self._polling.news(change)
+        self.view.on_change(change)
+        self._polling.on_change(change)
 
 
 class Cluster:
     """The agents and their hosts. `inbox` has every alert, in order."""
 
     def __init__(self, scribe: Any, directory: Path, truth: Truth, clock: Clock) -> None:
-        self.scribe, self.clock, self.network = scribe, clock, Network()
+        self.scribe, self.clock, self.network = scribe, clock, MemoryNetwork()
         first = NODES[0]
         edits = [scribe.founding(first)]
         for name in NODES[1:]:
             edits.append(scribe.registration(first, scribe.member(name), {scribe.actor(first): len(edits)}))
-        edits.append(scribe.edit(first, {LEVEL_KEY: level_value(LEVEL)}, {scribe.actor(first): len(edits)}))
+        edits.append(scribe.edit(first, {LEVEL_KEY: level_value(MAX_LEVEL)}, {scribe.actor(first): len(edits)}))
         self.disks = {name: Disk(edits) for name in NODES}
         self.hosts = {name: SimulatedHost(directory, name, truth, clock) for name in NODES}
         self.agents: dict[str, Agent] = {}
-        self.inbox: list[Message] = []
+        self.inbox: list[AlertMessage] = []
         self.inbox_is_down = False
 
     async def set_up(self) -> None:
@@ -200,7 +200,7 @@ class Cluster:
             await self.start(name)
         await self.round(1)
         luns = {f"wwid/{wwid}": {"alias": f"vm-{number}", "nodes": ",".join(NODES)} for number, wwid in enumerate(LUNS)}
-        await self.agents[NODES[0]].writer.change(luns, Expected())
+        await self.agents[NODES[0]].writer.change(luns, ExpectedDigests())
         for seconds in (1, 1, 601, 1):
             await self.round(seconds)
 
@@ -212,7 +212,7 @@ class Cluster:
         agent = self.agents.pop(name)
         await agent.runner.stop()
         agent.transport.close()
-        self.disks[name].streams = {node: encode_stream(each) for node, each in agent.engine.exchange.streams.items() if node != name}
+        self.disks[name].streams = {node: encode_stream(each) for node, each in agent.engine.health.streams.items() if node != name}
 
     async def round(self, seconds: float) -> None:
         """Let time pass. Then each agent polls its host, shares the result, and sends the alerts that are due."""
@@ -225,9 +225,9 @@ class Cluster:
             await agent.check_alerts()
         await self._gossip()
 
-    async def deliver(self, message: Message) -> None:
+    async def deliver(self, message: AlertMessage) -> None:
         if self.inbox_is_down:
-            raise NotSent("connection refused")
+            raise DeliveryError("connection refused")
         self.inbox.append(message)
 
     async def _gossip(self) -> None:
@@ -235,5 +235,5 @@ class Cluster:
         self.network.retry()
         for agent in self.agents.values():
             agent.runner.dispatch(Tick())
-        while self.network.run() or any(agent.runner._commits for agent in self.agents.values()):
+        while self.network.run() or any(agent.runner._pending_writes for agent in self.agents.values()):
             await asyncio.sleep(0)

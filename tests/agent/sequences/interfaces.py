@@ -8,7 +8,7 @@ from starlette.requests import Request
 
 from agent.api.operations.matrix import get_matrix
 from agent.reports.check import check_document
-from agent.reports.doctor import diagnose
+from agent.reports.doctor import doctor_findings
 from agent.reports.metrics import metrics_text
 from agent.reports.status import status_body
 from tests.agent.sequences.truth import LUNS, Level
@@ -67,8 +67,8 @@ async def ask(agent: Any) -> Answers:
     """Ask an agent for status, matrix, check, doctor and metrics."""
     status = json.loads(await status_body(agent))
     matrix = json.loads(bytes((await get_matrix(agent, Request({"type": "http", "headers": [], "query_string": b""}))).body))
-    check = await check_document(agent, lun=None, on=None, storage=None, each=False)
-    own_check = await check_document(agent, lun=None, on=agent.birth.name, storage=None, each=True)
+    check = await check_document(agent, lun=None, on=None, storage=None, per_lun=False)
+    own_check = await check_document(agent, lun=None, on=agent.birth.name, storage=None, per_lun=True)
     families = text_string_to_metric_families((await metrics_text(agent)).decode())
     metrics = {family.name: {sample.labels.get("wwid", ""): int(sample.value) for sample in family.samples} for family in families}
     return Answers(
@@ -77,7 +77,7 @@ async def ask(agent: Any) -> Answers:
         matrix_cells={(node, row["id"]): cell for row in matrix["resources"] if row["id"] in LUNS for node, cell in row["nodes"].items()},
         check=_STATUSES[check["status"]],
         own_checks={lun["id"]: _STATUSES[lun["status"]] for lun in own_check["luns"]},
-        doctor=problems([finding.json() for finding in diagnose(agent)]),
+        doctor=problems([finding.json() for finding in doctor_findings(agent)]),
         cluster_metric=metrics["pathmesh_cluster_status"][""],
         own_status_metrics=metrics["pathmesh_lun_status"],
         own_usable_metrics=metrics.get("pathmesh_lun_paths_usable", {}),

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 
-from agent.alerts.message import Message
+from agent.alerts.message import AlertMessage
 from tests.agent.sequences.interfaces import UNKNOWN, Answers, Problem, cell_level, problems, worst
 from tests.agent.sequences.truth import LUNS, Level, Truth
 
@@ -76,13 +76,13 @@ def _of(found: set[Problem], place: tuple[str, str]) -> set[Problem]:
 # -- alerts -----------------------------------------------------------------------------------------------------------
 
 
-def _last(inbox: Sequence[Message]) -> tuple[set[Problem], dict[tuple[str, str], int]]:
+def _last(inbox: Sequence[AlertMessage]) -> tuple[set[Problem], dict[tuple[str, str], int]]:
     """Return the problems and the numbers of usable paths in the last alert."""
     last = inbox[-1] if inbox else {"findings": [], "luns": []}
     return problems(last["findings"]), {(lun["node"], lun["wwid"]): lun["usable"] for lun in last["luns"]}
 
 
-def every_error_is_alerted(truth: Truth, now: float, inbox: Sequence[Message]) -> None:
+def every_error_is_alerted(truth: Truth, now: float, inbox: Sequence[AlertMessage]) -> None:
     """This holds within seconds, regardless of the gathering time. Only a missing map may wait, for 30 s after its agent has started."""
     alerted, _ = _last(inbox)
     for place in truth.counted():
@@ -90,7 +90,7 @@ def every_error_is_alerted(truth: Truth, now: float, inbox: Sequence[Message]) -
             _no_better("the last alert", worst(alerted, *place), Level.CRITICAL, place)
 
 
-def every_worsening_is_alerted(truth: Truth, now: float, inbox: Sequence[Message]) -> None:
+def every_worsening_is_alerted(truth: Truth, now: float, inbox: Sequence[AlertMessage]) -> None:
     """This holds after the grace time and the gathering time, also for a flapping LUN."""
     alerted, usable = _last(inbox)
     _no_better("the last alert", worst(alerted), truth.cluster_at_least(now), "the cluster")
@@ -100,7 +100,7 @@ def every_worsening_is_alerted(truth: Truth, now: float, inbox: Sequence[Message
         assert least is Level.OK or usable[place] <= paths, f"better than the truth: the last alert has {usable}, {place} has {paths}"
 
 
-def the_last_alert_describes_the_present(truth: Truth, inbox: Sequence[Message], answers: Answers, *, exactly: bool) -> None:
+def the_last_alert_describes_the_present(truth: Truth, inbox: Sequence[AlertMessage], answers: Answers, *, exactly: bool) -> None:
     """The alert may be worse than the present for a node in maintenance, and unless `exactly` for a flapping LUN."""
     alerted, usable = _last(inbox)
     for place in truth.counted():
@@ -112,7 +112,7 @@ def the_last_alert_describes_the_present(truth: Truth, inbox: Sequence[Message],
     assert silent == truth.stopped - truth.maintenance, f"outdated alert: it reports {silent} as unreachable"
 
 
-def a_new_alert_is_true(truth: Truth, now: float, alert: Message, before: Sequence[Message], *, only_recovery: bool) -> None:
+def a_new_alert_is_true(truth: Truth, now: float, alert: AlertMessage, before: Sequence[AlertMessage], *, only_recovery: bool) -> None:
     """Check an alert as it is sent. `only_recovery` means that nothing has got worse since the alert before it."""
     if alert["kind"] == "resolved":
         _no_better("a resolved alert", Level.OK, truth.cluster_at_least(now), "the cluster")

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule
 
 from agent.edits.accept.disks import accept_size, confirm_disk
-from agent.edits.accept.paths import accept
+from agent.edits.accept.paths import accept_paths
 from store.errors import UsageError
 from tests.agent.sequences import invariants
 from tests.agent.sequences.cluster import Agent, Clock, Cluster, device
@@ -124,7 +124,7 @@ class Sequences(RuleBasedStateMachine):
         agent, lun = self._admin(), self.truth.luns[node, wwid]
         options: dict[str, Any] = {"by": agent.birth.name, "reason": "", "expires_seconds": None, "dry_run": False}
         try:
-            self._run(accept(agent.picture, agent.writer, wwid, [node], **options))
+            self._run(accept_paths(agent.view, agent.writer, wwid, [node], **options))
         except UsageError:
             assert node in self.truth.stopped or not lun.usable
         else:
@@ -137,7 +137,7 @@ class Sequences(RuleBasedStateMachine):
     def size_is_accepted(self, wwid: str) -> None:
         agent = self._admin()
         with contextlib.suppress(UsageError):  # a refusal changes nothing
-            size = self._run(accept_size(agent.picture, agent.writer, wwid, shown=None, reason="", dry_run=False)).size // 2**30
+            size = self._run(accept_size(agent.view, agent.writer, wwid, shown=None, reason="", dry_run=False)).size // 2**30
             luns = [self.truth.luns[node, wwid] for node in NODES]
             assert any(size in (lun.size, lun.accepted_size) for lun in luns)
             for lun in luns:
@@ -149,7 +149,7 @@ class Sequences(RuleBasedStateMachine):
     def disk_is_confirmed(self, wwid: str) -> None:
         agent = self._admin()
         with contextlib.suppress(UsageError):  # a refusal changes nothing
-            self._run(confirm_disk(agent.picture, agent.writer, wwid, shown=None, reason="", dry_run=False))
+            self._run(confirm_disk(agent.view, agent.writer, wwid, shown=None, reason="", dry_run=False))
             self.truth.confirmed_serials[wwid] = self.truth.serials(wwid)
         self._after_step(rounds=2)
 

@@ -10,7 +10,7 @@ import agent.alerts.pending
 import agent.diagnosis.maps
 import apply.health.holddown
 import apply.health.maps.derive
-from agent.alerts.problem_tracker import Watch
+from agent.alerts.problem_tracker import ProblemTracker
 from agent.alerts.schedule import Schedule
 from store.codes.entry import Severity
 from store.codes.maps import FLAPPING
@@ -21,16 +21,18 @@ Patch = pytest.MonkeyPatch
 
 def flapping_hides_warnings(patch: Patch) -> None:
     """Alerts drop the other warnings of a flapping LUN."""
-    look = Watch.look
+    look = ProblemTracker.update
 
-    def mutant(watch: Watch, found: Any, *rest: Any, **options: Any) -> Any:
-        flapping = {each.place for each in found if each.finding.code == FLAPPING}
+    def mutant(watch: ProblemTracker, found: Any, *rest: Any, **options: Any) -> Any:
+        flapping = {each.location for each in found if each.finding.code == FLAPPING}
         kept = [
-            each for each in found if each.place not in flapping or each.finding.code == FLAPPING or each.finding.severity is Severity.ERROR
+            each
+            for each in found
+            if each.location not in flapping or each.finding.code == FLAPPING or each.finding.severity is Severity.ERROR
         ]
         return look(watch, kept, *rest, **options)
 
-    patch.setattr(Watch, "look", mutant)
+    patch.setattr(ProblemTracker, "update", mutant)
 
 
 def flapping_reads_healthy(patch: Patch) -> None:
@@ -50,12 +52,12 @@ def errors_wait_for_the_gathering_time(patch: Patch) -> None:
 
 def every_change_is_sent_immediately(patch: Patch) -> None:
     """Alerts do not wait for a recovery to finish."""
-    patch.setattr(Schedule, "_is_time", lambda schedule, *_: schedule.waiting or schedule._pending.unconfirmed)
+    patch.setattr(Schedule, "_is_due", lambda schedule, *_: schedule.waiting or schedule._pending.unconfirmed)
 
 
 def maintenance_resolves_problems(patch: Patch) -> None:
-    look = Watch.look
-    patch.setattr(Watch, "look", lambda *arguments, healthy, maintenance: look(*arguments, healthy=healthy))
+    look = ProblemTracker.update
+    patch.setattr(ProblemTracker, "update", lambda *arguments, healthy, maintenance: look(*arguments, healthy=healthy))
 
 
 def risk_ends_with_the_agent(patch: Patch) -> None:

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from agent.reports.diagnose import judgement
+from agent.reports.diagnose import current_diagnosis
 from tests.agent.sequences.machine import Sequences
 from tests.agent.sequences.scenarios import LUN, SCENARIOS, Scenario, play
 from tests.agent.sequences.truth import NODES
@@ -28,7 +28,7 @@ def test_alert_failed_ends_on_all_nodes_when_the_destination_works_again(scribe:
     def scenario(steps: Sequences) -> None:
         def failing_nodes() -> list[str]:
             with steps.clock.installed():
-                findings = judgement(steps.cluster.agents["n1"]).findings
+                findings = current_diagnosis(steps.cluster.agents["n1"]).findings
             return [node for each in findings if each.code == "alert-failed" for node in each.nodes]
 
         steps.cluster.inbox_is_down = True

@@ -20,13 +20,13 @@ def written(tmp_path: Path, text: str) -> Path:
 
 def refusal(tmp_path: Path, text: str) -> UsageError:
     with pytest.raises(UsageError) as caught:
-        settings.load(written(tmp_path, text))
+        settings.load_settings(written(tmp_path, text))
     return caught.value
 
 
 def test_without_the_default_file_every_value_is_its_default(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(settings, "DEFAULT_PATH", tmp_path / "absent.toml")
-    loaded = settings.load()
+    loaded = settings.load_settings()
     assert loaded == settings.Settings()
     assert loaded.source is None
     assert loaded.api.socket == Path("/run/pathmesh/pathmesh.sock")
@@ -37,18 +37,18 @@ def test_without_the_default_file_every_value_is_its_default(monkeypatch: pytest
 
 def test_a_file_that_was_asked_for_must_exist(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError) as caught:
-        settings.load(tmp_path / "absent.toml")
+        settings.load_settings(tmp_path / "absent.toml")
     assert caught.value.code == "settings-missing"
     assert "absent.toml" in caught.value.message
 
 
 def test_an_unreadable_file_is_no_traceback(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError, match="Is a directory"):
-        settings.load(tmp_path)
+        settings.load_settings(tmp_path)
 
 
 def test_values_of_every_kind_arrive_typed(tmp_path: Path) -> None:
-    loaded = settings.load(
+    loaded = settings.load_settings(
         written(
             tmp_path,
             """
@@ -133,7 +133,7 @@ def test_a_bad_value_is_refused_with_file_key_and_what_was_expected(tmp_path: Pa
 
 @pytest.mark.parametrize("address", ["127.0.0.1:7980", "127.1.2.254:1", "localhost:80", "LocalHost:80", "[::1]:65535"])
 def test_the_page_is_served_on_any_address_of_the_loopback(tmp_path: Path, address: str) -> None:
-    assert settings.load(written(tmp_path, f'[web]\nlisten = "{address}"')).web.listen == address
+    assert settings.load_settings(written(tmp_path, f'[web]\nlisten = "{address}"')).web.listen == address
 
 
 @pytest.mark.parametrize(
@@ -151,11 +151,11 @@ def test_an_unknown_name_is_refused_with_the_nearest(tmp_path: Path, line: str, 
 
 def test_check_lists_every_fault(tmp_path: Path) -> None:
     path = written(tmp_path, "[node]\nname = 1\nfoo = 2\n[nope]\n[log]\nlevel = 'x'\n")
-    loaded, faults = settings.check(path)
+    loaded, faults = settings.check_settings(path)
     assert [fault.key for fault in faults] == ["node.name", "node.foo", "nope", "log.level"]
     assert loaded.log.level == "info"
     with pytest.raises(UsageError, match="and 3 more"):
-        settings.load(path)
+        settings.load_settings(path)
 
 
 def test_a_syntax_error_names_file_and_line(tmp_path: Path) -> None:
@@ -176,14 +176,14 @@ def test_text_that_is_not_utf8_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "pathmesh.toml"
     path.write_bytes(b"[node]\nname = '\xff'\n")
     with pytest.raises(UsageError, match="line 2, column 9: byte 0xff is not UTF-8"):
-        settings.load(path)
+        settings.load_settings(path)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
 def test_a_file_of_windows_says_the_same(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "pathmesh.toml"
     path.write_bytes("# Köln\r\n[node]\r\nname = 'n7'\r\n".encode(encoding))
-    assert settings.load(path).node.name == "n7"
+    assert settings.load_settings(path).node.name == "n7"
 
 
 @pytest.mark.parametrize(("host", "name"), [("pve1.example.org", "pve1"), ("my_host", "my-host"), ("-.x", "node"), ("a" * 80, "a" * 63)])
@@ -214,12 +214,12 @@ _values = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=20),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=5), inner, max_size=3),
 )
-_rows = [(table, row.name) for table, cls in settings.TABLES.items() for row in dataclasses.fields(cls)]
+_rows = [(table, row.name) for table, cls in settings.SETTINGS_TABLES.items() for row in dataclasses.fields(cls)]
 
 
 @given(st.sampled_from(_rows), _values)
 def test_every_kind_returns_its_type_or_refuses(row: tuple[str, str], value: object) -> None:
-    table = settings.TABLES[row[0]]
+    table = settings.SETTINGS_TABLES[row[0]]
     kind = next(field for field in dataclasses.fields(table) if field.name == row[1]).metadata["kind"]
     try:
         parsed = kind.parse(value)
@@ -229,8 +229,8 @@ def test_every_kind_returns_its_type_or_refuses(row: tuple[str, str], value: obj
 
 
 def test_every_default_is_accepted_by_its_own_kind() -> None:
-    for name, values in settings.effective(settings.Settings()).items():
-        for row in dataclasses.fields(settings.TABLES[name]):
+    for name, values in settings.effective_settings(settings.Settings()).items():
+        for row in dataclasses.fields(settings.SETTINGS_TABLES[name]):
             value = values[row.name]
             if value is not None:
                 assert row.metadata["kind"].parse(value) == getattr(getattr(settings.Settings(), name), row.name)
@@ -249,14 +249,14 @@ def test_settings_are_immutable() -> None:
 
 @pytest.mark.parametrize(("value", "path"), [("", None), ("/srv/pve/storage.cfg", Path("/srv/pve/storage.cfg"))])
 def test_a_file_that_may_be_none(tmp_path: Path, value: str, path: Path | None) -> None:
-    loaded = settings.load(written(tmp_path, f'[proxmox]\nstorage_cfg = "{value}"'))
-    assert loaded.proxmox.storage_cfg == path and settings.effective(loaded)["proxmox"] == {"storage_cfg": value or None}
+    loaded = settings.load_settings(written(tmp_path, f'[proxmox]\nstorage_cfg = "{value}"'))
+    assert loaded.proxmox.storage_cfg == path and settings.effective_settings(loaded)["proxmox"] == {"storage_cfg": value or None}
     assert 'or "" for none' in refusal(tmp_path, '[proxmox]\nstorage_cfg = "storage.cfg"').message
 
 
 def test_words_are_read_as_everywhere(tmp_path: Path) -> None:
     text = '[multipath]\naccept_renames = "No"\nudev = "Off"\n[log]\nlevel = "INFO"\n[api]\nmode = 432\n'
-    loaded = settings.load(written(tmp_path, text))
+    loaded = settings.load_settings(written(tmp_path, text))
     assert (loaded.multipath.accept_renames, loaded.multipath.udev, loaded.log.level, loaded.api.mode) == (False, "off", "info", 0o660)
 
 
@@ -270,12 +270,12 @@ def test_words_are_read_as_everywhere(tmp_path: Path) -> None:
     ],
 )
 def test_a_simulated_host_never_reads_the_real_storages(tmp_path: Path, text: str, path: str | None) -> None:
-    assert settings.load(written(tmp_path, text)).storage_cfg == (Path(path) if path else None)
+    assert settings.load_settings(written(tmp_path, text)).storage_cfg == (Path(path) if path else None)
 
 
 @pytest.mark.parametrize("mode", ["0o620", "0o670", "0o674", "0o764", '"0620"', '"670"', "0o660"])
 def test_a_mode_in_octal_is_taken_whatever_number_it_is(tmp_path: Path, mode: str) -> None:
-    loaded = settings.load(written(tmp_path, f"[api]\nmode = {mode}  # of the group"))
+    loaded = settings.load_settings(written(tmp_path, f"[api]\nmode = {mode}  # of the group"))
     assert loaded.api.mode == int(mode.strip('"').removeprefix("0o"), 8)
 
 
@@ -290,4 +290,4 @@ def test_deep_nesting_and_endless_numbers_are_refused_with_the_line(tmp_path: Pa
 
 def test_an_endless_file_is_refused() -> None:
     with pytest.raises(UsageError, match="/dev/zero: line 1: the file is longer than"):
-        settings.load(Path("/dev/zero"))
+        settings.load_settings(Path("/dev/zero"))

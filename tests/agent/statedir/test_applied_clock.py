@@ -10,11 +10,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.statedir.applied_clock import AppliedClock
-from agent.statedir.node_identity import Birth
-from agent.statedir.watermark import Guard, Keeper, read_guard
+from agent.statedir.node_identity import NodeIdentity
+from agent.statedir.watermark import Watermark, WatermarkFile, read_watermark
 from store.errors import UnavailableError
 from store.kv import MemoryRecords
-from store.replica.clocks import Vector, dominates, join, meet
+from store.replica.clocks import Vector, dominates, join_clocks, meet_clocks
 
 pytestmark = pytest.mark.anyio
 A, B = b"a" * 16, b"b" * 16
@@ -28,18 +28,18 @@ class Bench:
         self.start()
 
     def start(self) -> None:
-        self.keeper = Keeper(self.directory, read_guard(self.directory) or Guard(Birth("n1", A, "c1", "san")))
+        self.keeper = WatermarkFile(self.directory, read_watermark(self.directory) or Watermark(NodeIdentity("n1", A, "c1", "san")))
         self.clock = AppliedClock(self.records, self.keeper)
 
     async def reached(self, clock: Vector) -> None:
-        await self.clock.reached(clock, lambda: clock)
+        await self.clock.advance(clock, lambda: clock)
 
     async def replaced(self, clock: Vector) -> None:
-        async with self.clock.replaced(clock):
+        async with self.clock.replacing_log(clock):
             pass
 
     async def give_up(self, clock: Vector) -> None:
-        await self.clock.give_up(clock)
+        await self.clock.accept_loss(clock)
 
 
 @pytest.fixture
@@ -74,7 +74,7 @@ async def test_it_is_lowered_in_both_places(bench: Bench, how: str) -> None:
     await bench.reached({A: 3, B: 2})
     await getattr(bench, how)({A: 1})
     assert await bench.clock.read() == {A: 1}
-    guard = read_guard(bench.directory)
+    guard = read_watermark(bench.directory)
     assert guard is not None and guard.applied == {A: 1}
 
 
@@ -87,7 +87,7 @@ async def test_what_the_database_never_had_is_not_lost_with_its_log(bench: Bench
     bench.start()
     await bench.replaced({A: 1, B: 3})
     assert await bench.clock.read() == {A: 1, B: 4}
-    await bench.clock.give_up({A: 1, B: 3})
+    await bench.clock.accept_loss({A: 1, B: 3})
     assert await bench.clock.read() == {A: 1, B: 3}
 
 
@@ -95,13 +95,13 @@ async def test_an_apply_during_which_the_log_was_replaced_notes_nothing_that_is_
     """It waits for the replacement, for until then the log seems to have all of it."""
     await bench.reached({A: 2})
     known = {A: 3}
-    async with bench.clock.replaced({A: 1, B: 5}):
-        noting = asyncio.create_task(bench.clock.reached({A: 3}, lambda: known))
+    async with bench.clock.replacing_log({A: 1, B: 5}):
+        noting = asyncio.create_task(bench.clock.advance({A: 3}, lambda: known))
         await asyncio.sleep(0)
         known = {A: 1, B: 5}
     await noting
     assert await bench.clock.read() == {A: 1}
-    await bench.clock.reached({A: 1, B: 5}, lambda: known)
+    await bench.clock.advance({A: 1, B: 5}, lambda: known)
     assert await bench.clock.read() == {A: 1, B: 5}
 
 
@@ -112,7 +112,7 @@ async def test_without_the_guard_nothing_is_noted(bench: Bench, monkeypatch: pyt
         raise UnavailableError("full", code="guard-not-written")
 
     with monkeypatch.context() as broken:
-        broken.setattr("agent.statedir.watermark.write_guard", full)
+        broken.setattr("agent.statedir.watermark.write_watermark", full)
         with pytest.raises(UnavailableError):
             await bench.reached({A: 2})
     assert await bench.clock.read() == {A: 1}
@@ -129,7 +129,7 @@ async def test_it_has_all_that_was_reached_and_not_lowered(
     bench = Bench(tmp_path_factory.mktemp("node"))
     expected: dict[bytes, int] = {}
     for grows, clock in steps:
-        expected = join(expected, clock) if grows else meet(expected, clock)
+        expected = join_clocks(expected, clock) if grows else meet_clocks(expected, clock)
         await (bench.reached if grows else bench.replaced)(clock)
         bench.start()
         assert await bench.clock.read() == expected

@@ -13,11 +13,11 @@ from typing import Any
 
 import pytest
 
-from agent.main import opened
-from agent.statedir.bootstrap import advertised, check_names, init, join
-from agent.statedir.node_identity import decode_birth
-from agent.statedir.watermark import read_guard
-from gossip.join.client import request_join, request_of
+from agent.main import open_agent
+from agent.statedir.bootstrap import advertised_endpoint, check_names, init_cluster, join_cluster
+from agent.statedir.node_identity import decode_node_identity
+from agent.statedir.watermark import read_watermark
+from gossip.join.client import build_join_request, request_join
 from gossip.join.messages import JoinRequest
 from gossip.join.tokens import JoinToken
 from gossip.wire.keys import NodeKeys
@@ -26,7 +26,7 @@ from store.errors import PathmeshError, UnavailableError, UsageError
 from store.failpoints import FAILPOINTS
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.edits import decode_edit
-from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 
 
 def loaded(settings: Any) -> Any:
@@ -51,7 +51,7 @@ def refusal(settings: Any, token: str, name: str = "n2") -> PathmeshError:
     directory = settings.node.state_dir.parent
     before = files(directory)
     with pytest.raises(PathmeshError) as caught:
-        join(settings, token, name)
+        join_cluster(settings, token, name)
     assert files(directory) == before
     assert "\n" not in caught.value.message
     return caught.value
@@ -62,13 +62,13 @@ def refusal(settings: Any, token: str, name: str = "n2") -> PathmeshError:
 
 def test_the_first_node_is_the_admin_of_a_new_cluster(tmp_path: Path, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     found = loaded(settings)
-    birth = decode_birth(found.meta["node"], settings)
+    birth = decode_node_identity(found.meta["node"], settings)
     assert (birth.name, birth.cluster_name, len(birth.actor), len(birth.cluster_id)) == ("n1", "san", 16, 32)
     [edit] = [decode_edit(raw).edit for raw in found.log]
     assert edit.changes[CLUSTER_KEY] == {"id": birth.cluster_id, "name": "san"}
-    assert edit.changes[LEVEL_KEY] == level_value(LEVEL)
+    assert edit.changes[LEVEL_KEY] == level_value(MAX_LEVEL)
     member = edit.changes["member/n1"]
     mesh_public = NodeKeys.load(settings.node.keys_dir).mesh_public
     assert member["role"] == "admin" and member["curve-key"] == mesh_public and member["endpoint"] == settings.gossip.listen
@@ -80,16 +80,16 @@ def test_two_clusters_are_never_the_same(tmp_path: Path, settings_in: Any) -> No
     births = []
     for name in ("a", "b"):
         settings = settings_in(tmp_path / name)
-        init(settings, "n1", "san")
-        births.append(decode_birth(loaded(settings).meta["node"], settings))
+        init_cluster(settings, "n1", "san")
+        births.append(decode_node_identity(loaded(settings).meta["node"], settings))
     assert births[0].cluster_id != births[1].cluster_id and births[0].actor != births[1].actor
 
 
 def test_a_node_is_made_once(tmp_path: Path, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     before = files(tmp_path)
-    for attempt in (lambda: init(settings, "n1", "san"), lambda: join(settings, some_token(), "n1")):
+    for attempt in (lambda: init_cluster(settings, "n1", "san"), lambda: join_cluster(settings, some_token(), "n1")):
         with pytest.raises(UsageError) as caught:
             attempt()
         assert caught.value.code == "already-member" and str(tmp_path) in caught.value.message
@@ -98,8 +98,8 @@ def test_a_node_is_made_once(tmp_path: Path, settings_in: Any) -> None:
 
 def test_a_node_that_was_made_after_the_first_check_is_kept(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
-    monkeypatch.setattr("agent.statedir.bootstrap.check_new", lambda *_: None)
+    init_cluster(settings, "n1", "san")
+    monkeypatch.setattr("agent.statedir.bootstrap.check_not_set_up", lambda *_: None)
     assert refusal(settings, some_token()).code == "already-member"
 
 
@@ -107,7 +107,7 @@ def test_an_agent_that_was_started_too_early_is_in_nobodys_way(tmp_path: Path, s
     settings = settings_in(tmp_path)
 
     async def start() -> None:
-        async with opened(settings):
+        async with open_agent(settings):
             pytest.fail("it belongs to no cluster")
 
     with pytest.raises(UsageError) as caught:
@@ -116,15 +116,15 @@ def test_an_agent_that_was_started_too_early_is_in_nobodys_way(tmp_path: Path, s
     assert not settings.node.state_dir.exists()
     settings.node.state_dir.mkdir()
     (settings.node.state_dir / "pathmesh.db").touch()
-    init(settings, "n1", "san")
-    assert decode_birth(loaded(settings).meta["node"], settings).name == "n1"
+    init_cluster(settings, "n1", "san")
+    assert decode_node_identity(loaded(settings).meta["node"], settings).name == "n1"
 
 
 def test_keys_alone_are_enough_to_refuse(tmp_path: Path, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
     NodeKeys.generate().save(settings.node.keys_dir)
     with pytest.raises(UsageError, match=r"mesh\.key"):
-        init(settings, "n1", "san")
+        init_cluster(settings, "n1", "san")
     assert not settings.node.state_dir.exists()
 
 
@@ -132,7 +132,7 @@ def test_keys_alone_are_enough_to_refuse(tmp_path: Path, settings_in: Any) -> No
 def test_a_name_that_no_node_can_have(tmp_path: Path, settings_in: Any, name: str) -> None:
     settings = settings_in(tmp_path)
     with pytest.raises(UsageError) as caught:
-        init(settings, name, "san")
+        init_cluster(settings, name, "san")
     assert caught.value.code == "bad-name" and not files(tmp_path)
 
 
@@ -146,11 +146,11 @@ def test_what_cannot_be_written_leaves_nothing(tmp_path: Path, settings_in: Any)
     (tmp_path / "state").write_text("a file where the directory should be")
     settings = settings_in(tmp_path)
     with pytest.raises(UnavailableError) as caught:
-        init(settings, "n1", "san")
+        init_cluster(settings, "n1", "san")
     assert caught.value.code == "state-dir" and str(settings.node.state_dir) in caught.value.message
     assert set(files(tmp_path)) == {tmp_path / "state"}
     (tmp_path / "state").unlink()
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
 
 
 def test_a_directory_that_another_process_holds_is_left_as_it_is(tmp_path: Path, settings_in: Any) -> None:
@@ -159,7 +159,7 @@ def test_a_directory_that_another_process_holds_is_left_as_it_is(tmp_path: Path,
         (settings.node.state_dir / "pathmesh.db").rename(tmp_path / "aside")  # as if it were only about to make it
         try:
             with pytest.raises(UnavailableError) as caught:
-                await asyncio.to_thread(init, settings, "n1", "san")
+                await asyncio.to_thread(init_cluster, settings, "n1", "san")
             assert caught.value.code == "already-running"
             assert (settings.node.state_dir / "lock").exists() and not list(settings.node.keys_dir.iterdir())
         finally:
@@ -181,12 +181,12 @@ def test_a_directory_that_another_process_holds_is_left_as_it_is(tmp_path: Path,
     ],
 )
 def test_peers_are_told_where_to_connect(listen: str, advertise: str | None, told: str) -> None:
-    assert advertised(listen, advertise) == told
+    assert advertised_endpoint(listen, advertise) == told
 
 
 @pytest.mark.parametrize("listen", ["tcp://0.0.0.0:7946", "tcp://*:7946", "tcp://[::]:7946"])
 def test_nobody_is_told_a_wildcard(listen: str) -> None:
-    told = advertised(listen, None)
+    told = advertised_endpoint(listen, None)
     assert told.endswith(":7946") and told != listen and "0.0.0.0" not in told and "*" not in told
 
 
@@ -202,7 +202,7 @@ def some_token() -> str:
 @pytest.fixture(scope="module")
 def sponsor(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
     settings = settings_in(tmp_path_factory.mktemp("sponsor"))
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
         yield node
 
@@ -216,11 +216,11 @@ def made(sponsor: Any, **body: Any) -> str:
 def test_a_node_joins_and_keeps_what_it_was_told(tmp_path: Path, settings_in: Any, sponsor: Any) -> None:
     settings = settings_in(tmp_path / "first")
     token = made(sponsor, uses=2, role="observer")
-    join(settings, f" {token[:30]}\n  {token[30:]}\n", "n2")
+    join_cluster(settings, f" {token[:30]}\n  {token[30:]}\n", "n2")
     found = loaded(settings)
-    birth = decode_birth(found.meta["node"], settings)
+    birth = decode_node_identity(found.meta["node"], settings)
     assert birth.name == "n2" and birth.cluster_name == "san" and found.log == ()
-    assert birth.cluster_id == sponsor.node.birth.cluster_id
+    assert birth.cluster_id == sponsor.node.identity.cluster_id
     assert {m.name: m.endpoint for m in birth.bootstrap} == {"n1": sponsor.settings.gossip.listen, "n2": settings.gossip.listen}
     members = {m["name"]: m for m in sponsor.get("/v1/members")["members"]}
     assert members["n2"]["role"] == "observer" and members["n2"]["public_key"] == NodeKeys.load(settings.node.keys_dir).mesh_public
@@ -229,7 +229,7 @@ def test_a_node_joins_and_keeps_what_it_was_told(tmp_path: Path, settings_in: An
     assert "belongs to the cluster 'san';" in again.message and "'san', and the token is of another one;" in elsewhere.message
     other = settings_in(tmp_path / "other")
     assert refusal(other, token, "n2").code == "name-taken"
-    join(other, token, "n3")
+    join_cluster(other, token, "n3")
     assert refusal(settings_in(tmp_path / "third"), token, "n4").code == "token-used"
 
 
@@ -246,7 +246,7 @@ def test_tokens_that_let_nobody_in(tmp_path: Path, settings_in: Any, sponsor: An
     assert refusal(settings, other_key.text()).code == "join-bad-key"
     for text, code in (("", "token-malformed"), ("pmj9.abc", "token-version"), (real.text()[:-9], "token-truncated")):
         assert refusal(settings, text).code == code
-    join(settings, real.text(), "n9")
+    join_cluster(settings, real.text(), "n9")
 
 
 def test_a_lost_answer_is_asked_for_again(tmp_path: Path, settings_in: Any, sponsor: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -255,30 +255,30 @@ def test_a_lost_answer_is_asked_for_again(tmp_path: Path, settings_in: Any, spon
     token = made(sponsor)
 
     async def lost(*arguments: Any) -> Any:
-        assert arguments[1].level == LEVEL
+        assert arguments[1].level == MAX_LEVEL
         await request_join(*arguments)
         raise UnavailableError("no answer", code="join-timeout")
 
     with monkeypatch.context() as patched:
         patched.setattr("agent.statedir.bootstrap.request_join", lost)
         with pytest.raises(UnavailableError):
-            join(settings, token, "late")
+            join_cluster(settings, token, "late")
     with pytest.raises(UsageError) as caught:
-        init(settings, "late", "other")
+        init_cluster(settings, "late", "other")
     assert caught.value.code == "already-member"
     assert refusal(settings, some_token(), "late").code == "join-unreachable", "and nothing of it is lost by another failure"
-    join(settings, token, "late")
-    birth = decode_birth(loaded(settings).meta["node"], settings)
+    join_cluster(settings, token, "late")
+    birth = decode_node_identity(loaded(settings).meta["node"], settings)
     (member,) = [m for m in sponsor.get("/v1/members")["members"] if m["name"] == "late"]
     assert member["actor"] == birth.actor.hex()
 
 
 def test_a_host_that_was_installed_anew_is_told_the_way_back(tmp_path: Path, settings_in: Any, sponsor: Any) -> None:
-    join(settings_in(tmp_path / "old"), made(sponsor), "anew")
+    join_cluster(settings_in(tmp_path / "old"), made(sponsor), "anew")
     settings, token = settings_in(tmp_path / "new"), made(sponsor)
     assert "pathmesh member retire anew" in refusal(settings, token, "anew").hint
-    sponsor.run(sponsor.node.endings.end("anew", evict=False))
-    assert join(settings, token, "anew").cluster_name == "san"
+    sponsor.run(sponsor.node.endings.remove("anew", evict=False))
+    assert join_cluster(settings, token, "anew").cluster_name == "san"
 
 
 def test_a_node_that_was_retired_before_its_answer_came_begins_anew(
@@ -293,13 +293,13 @@ def test_a_node_that_was_retired_before_its_answer_came_begins_anew(
     with monkeypatch.context() as patched:
         patched.setattr("agent.statedir.bootstrap.request_join", lost)
         with pytest.raises(UnavailableError):
-            join(settings, token, "ended")
-    sponsor.run(sponsor.node.endings.end("ended", evict=False))
+            join_cluster(settings, token, "ended")
+    sponsor.run(sponsor.node.endings.remove("ended", evict=False))
     with pytest.raises(UsageError) as caught:
-        join(settings, token, "ended")
+        join_cluster(settings, token, "ended")
     assert caught.value.code == "retired" and not files(tmp_path)
     assert refusal(settings, token, "ended").code == "token-used"
-    join(settings, made(sponsor), "ended")
+    join_cluster(settings, made(sponsor), "ended")
 
 
 def test_a_token_from_standard_input_is_in_no_process_list(tmp_path: Path, settings_in: Any, sponsor: Any) -> None:
@@ -318,14 +318,14 @@ def killed(settings: Any, failpoint: str, *words: str) -> None:
 def assert_registered(settings: Any, sponsor: Any, name: str) -> None:
     (member,) = [m for m in sponsor.get("/v1/members")["members"] if m["name"] == name]
     assert member["public_key"] == NodeKeys.load(settings.node.keys_dir).mesh_public
-    assert member["actor"] == read_guard(settings.node.state_dir).birth.actor.hex()
+    assert member["actor"] == read_watermark(settings.node.state_dir).birth.actor.hex()
 
 
 @pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("setup.")])
 def test_a_killed_join_can_be_repeated_with_the_same_token(tmp_path: Path, settings_in: Any, sponsor: Any, failpoint: str) -> None:
     settings, token, name = settings_in(tmp_path), made(sponsor), failpoint.replace(".", "-")
     killed(settings, failpoint, "join", token, "--name", name)
-    join(settings, token, name)
+    join_cluster(settings, token, name)
     assert_registered(settings, sponsor, name)
 
 
@@ -333,8 +333,8 @@ def test_a_killed_init_can_be_repeated_with_incomplete_keys(tmp_path: Path, sett
     settings = settings_in(tmp_path)
     killed(settings, "setup.keys", "init", "--name", "n1")
     (settings.node.keys_dir / "signing.key").rename(settings.node.keys_dir / "signing.key.tmp")
-    init(settings, "n1", "san")
-    assert read_guard(settings.node.state_dir).members[0].signing_key == NodeKeys.load(settings.node.keys_dir).signing_public
+    init_cluster(settings, "n1", "san")
+    assert read_watermark(settings.node.state_dir).members[0].signing_key == NodeKeys.load(settings.node.keys_dir).signing_public
 
 
 def test_the_released_mark_of_an_interrupted_setup_is_read(tmp_path: Path, settings_in: Any) -> None:
@@ -347,7 +347,7 @@ def test_the_released_mark_of_an_interrupted_setup_is_read(tmp_path: Path, setti
 
     asyncio.run(interrupted_setup())
     NodeKeys.generate().save(settings.node.keys_dir)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     assert "begun" not in loaded(settings).meta
 
 
@@ -363,17 +363,17 @@ def test_a_failed_repetition_keeps_the_keys_that_the_sponsor_registered(
     with monkeypatch.context() as patched:
         patched.setattr("agent.statedir.bootstrap.request_join", interrupted)
         with pytest.raises(asyncio.CancelledError):
-            join(settings, token, "again")
+            join_cluster(settings, token, "again")
     (settings.node.keys_dir / "mesh.key").chmod(0o644)
     assert refusal(settings, token, "again").code == "key-mode"
     (settings.node.keys_dir / "mesh.key").chmod(0o600)
-    join(settings, token, "again")
+    join_cluster(settings, token, "again")
     assert_registered(settings, sponsor, "again")
 
 
 async def _asked_at_once(token: JoinToken, name: str, count: int) -> list[Any]:
     def request() -> JoinRequest:
-        return request_of(token, name, secrets.token_bytes(16), NodeKeys.generate(), "tcp://127.0.0.1:9")
+        return build_join_request(token, name, secrets.token_bytes(16), NodeKeys.generate(), "tcp://127.0.0.1:9")
 
     return await asyncio.gather(*(request_join(token, request(), 15) for _ in range(count)), return_exceptions=True)
 

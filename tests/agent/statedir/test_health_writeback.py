@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 
 from agent import main
 from agent.statedir import health_writeback
-from agent.statedir.health_writeback import HealthKeeper
+from agent.statedir.health_writeback import HealthWriteback
 from gossip.events import Publish
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.storage_format import SINCE, decode_stream
+from store.health.storage_format import DELTA_ROW_SUFFIX, decode_stream
 from store.health.streams import OwnStream
 
 pytestmark = pytest.mark.anyio
@@ -33,21 +33,21 @@ class Disk:
         if self.broken:
             raise UnavailableError("the disk is full", code="disk-full")
         assert saved_at > 0
-        self.writes.append((rows, {name for name in gone if not name.endswith(SINCE)}))
+        self.writes.append((rows, {name for name in gone if not name.endswith(DELTA_ROW_SUFFIX)}))
         self.rows = {name: row for name, row in (self.rows | rows).items() if name not in gone}
 
 
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health_writeback, "EVERY_SECONDS", 0.02)
+    monkeypatch.setattr(health_writeback, "MIN_WRITE_INTERVAL_SECONDS", 0.02)
 
 
-async def keeping(memory_cluster: Any, eventually: Any) -> tuple[Any, Disk, HealthKeeper, "asyncio.Task[None]"]:
+async def keeping(memory_cluster: Any, eventually: Any) -> tuple[Any, Disk, HealthWriteback, "asyncio.Task[None]"]:
     cluster = memory_cluster("n1", "n2")
     disk = Disk()
-    keeper = HealthKeeper(disk, cluster["n1"].engine)  # type: ignore[arg-type]
+    keeper = HealthWriteback(disk, cluster["n1"].engine)  # type: ignore[arg-type]
     cluster["n2"].runner.observe([Cell(MULTIPATH_MAP, A, "healthy")])
-    await eventually("n2 was heard", lambda: cluster["n1"].picture.cells_of("n2", MULTIPATH_MAP))
+    await eventually("n2 was heard", lambda: cluster["n1"].view.cells_of("n2", MULTIPATH_MAP))
     return cluster, disk, keeper, asyncio.ensure_future(keeper.run())
 
 
@@ -59,9 +59,9 @@ async def stopped(task: "asyncio.Task[None]") -> None:
 
 async def test_only_others_are_written_and_can_be_read_back(memory_cluster: Any, eventually: Any, quick: None) -> None:
     _, disk, keeper, task = await keeping(memory_cluster, eventually)
-    keeper.news(Publish(health=frozenset({"n1"})))
-    keeper.news(Publish(keys=frozenset({"defaults"})))
-    keeper.news(Publish(health=frozenset({"n1", "n2"})))
+    keeper.on_change(Publish(health=frozenset({"n1"})))
+    keeper.on_change(Publish(keys=frozenset({"defaults"})))
+    keeper.on_change(Publish(health=frozenset({"n1", "n2"})))
     await eventually("n2 is written", lambda: disk.writes)
     [(rows, gone)] = disk.writes
     assert set(rows) == {"n2"} and not gone
@@ -73,7 +73,7 @@ async def test_only_others_are_written_and_can_be_read_back(memory_cluster: Any,
 async def test_many_changes_are_one_write(memory_cluster: Any, eventually: Any, quick: None) -> None:
     _, disk, keeper, task = await keeping(memory_cluster, eventually)
     for _ in range(50):
-        keeper.news(Publish(health=frozenset({"n2"})))
+        keeper.on_change(Publish(health=frozenset({"n2"})))
     await eventually("n2 is written", lambda: disk.writes)
     await asyncio.sleep(0.06)
     assert len(disk.writes) == 1
@@ -82,7 +82,7 @@ async def test_many_changes_are_one_write(memory_cluster: Any, eventually: Any, 
 
 async def test_a_node_without_a_stream_loses_its_row(memory_cluster: Any, eventually: Any, quick: None) -> None:
     _, disk, keeper, task = await keeping(memory_cluster, eventually)
-    keeper.news(Publish(health=frozenset({"n9"})))
+    keeper.on_change(Publish(health=frozenset({"n9"})))
     await eventually("n9 is dropped", lambda: disk.writes)
     assert disk.writes == [({}, {"n9"})]
     await stopped(task)
@@ -91,10 +91,10 @@ async def test_a_node_without_a_stream_loses_its_row(memory_cluster: Any, eventu
 async def test_what_the_disk_refused_goes_with_the_next_change(memory_cluster: Any, eventually: Any, quick: None) -> None:
     _, disk, keeper, task = await keeping(memory_cluster, eventually)
     disk.broken = True
-    keeper.news(Publish(health=frozenset({"n2", "n9"})))
+    keeper.on_change(Publish(health=frozenset({"n2", "n9"})))
     await asyncio.sleep(0.06)
     disk.broken = False
-    keeper.news(Publish(health=frozenset({"n8"})))
+    keeper.on_change(Publish(health=frozenset({"n8"})))
     await eventually("it is written after all", lambda: disk.writes)
     rows, gone = disk.writes[0]
     assert set(rows) == {"n2"} and gone == {"n8", "n9"}
@@ -103,29 +103,29 @@ async def test_what_the_disk_refused_goes_with_the_next_change(memory_cluster: A
 
 async def test_a_clean_stop_writes_what_came_last(memory_cluster: Any, eventually: Any) -> None:
     _, disk, keeper, task = await keeping(memory_cluster, eventually)
-    keeper.news(Publish(health=frozenset({"n2"})))
+    keeper.on_change(Publish(health=frozenset({"n2"})))
     await eventually("the first is written", lambda: disk.writes)
-    keeper.news(Publish(health=frozenset({"n2", "n9"})))
+    keeper.on_change(Publish(health=frozenset({"n2", "n9"})))
     await stopped(task)
     assert [(set(rows), gone) for rows, gone in disk.writes] == [({"n2"}, set()), ({"n2"}, {"n9"})]
 
 
 async def test_health_that_keeps_changing_is_written_ever_less_often(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    keeper = HealthKeeper(Disk(), memory_cluster("n1", "n2")["n1"].engine)  # type: ignore[arg-type]
+    keeper = HealthWriteback(Disk(), memory_cluster("n1", "n2")["n1"].engine)  # type: ignore[arg-type]
     change = Publish(health=frozenset({"n2"}))
     rests: list[float] = []
 
     async def rest(seconds: float) -> None:
         rests.append(seconds)
         if len(rests) < 6:
-            keeper.news(change)
+            keeper.on_change(change)
         elif len(rests) == 6:
-            asyncio.get_running_loop().call_soon(keeper.news, change)  # after a rest without any
+            asyncio.get_running_loop().call_soon(keeper.on_change, change)  # after a rest without any
         else:
             raise asyncio.CancelledError
 
     monkeypatch.setattr(health_writeback, "asyncio", SimpleNamespace(sleep=rest))
-    keeper.news(change)
+    keeper.on_change(change)
     with pytest.raises(asyncio.CancelledError):
         await keeper.run()
     assert rests == [1, 2, 4, 8, 16, 16, 1]
@@ -133,8 +133,8 @@ async def test_health_that_keeps_changing_is_written_ever_less_often(memory_clus
 
 @pytest.mark.parametrize(("size", "seconds"), [(100, 1), (200_000, 3), (2_000_000, 16)])
 async def test_the_rest_is_longer_after_a_large_row(monkeypatch: pytest.MonkeyPatch, size: int, seconds: int) -> None:
-    engine = SimpleNamespace(identity=SimpleNamespace(name="n1"), exchange=SimpleNamespace(streams={"n2": SimpleNamespace(size=0)}))
-    keeper = HealthKeeper(Disk(), engine)  # type: ignore[arg-type]
+    engine = SimpleNamespace(identity=SimpleNamespace(name="n1"), health=SimpleNamespace(streams={"n2": SimpleNamespace(size=0)}))
+    keeper = HealthWriteback(Disk(), engine)  # type: ignore[arg-type]
 
     async def rest(length: float) -> None:
         if length:
@@ -142,8 +142,8 @@ async def test_the_rest_is_longer_after_a_large_row(monkeypatch: pytest.MonkeyPa
             raise asyncio.CancelledError
 
     monkeypatch.setattr(health_writeback, "asyncio", SimpleNamespace(sleep=rest))
-    monkeypatch.setattr(health_writeback, "encode_stream_in_turns", lambda *_: [bytes(size)])
-    keeper.news(Publish(health=frozenset({"n2"})))
+    monkeypatch.setattr(health_writeback, "encode_stream_incrementally", lambda *_: [bytes(size)])
+    keeper.on_change(Publish(health=frozenset({"n2"})))
     with pytest.raises(asyncio.CancelledError):
         await keeper.run()
 
@@ -152,13 +152,13 @@ def large(states: dict[int, str]) -> list[Cell]:
     return [Cell(MULTIPATH_MAP, str(number), states.get(number, "healthy"), (), {"x": 1000 * "x"}) for number in range(40)]
 
 
-def keeper_of(source: OwnStream, disk: Disk) -> HealthKeeper:
-    engine = SimpleNamespace(identity=SimpleNamespace(name="n1"), exchange=SimpleNamespace(streams={"n2": source.stream}))
-    return HealthKeeper(disk, engine)  # type: ignore[arg-type]
+def keeper_of(source: OwnStream, disk: Disk) -> HealthWriteback:
+    engine = SimpleNamespace(identity=SimpleNamespace(name="n1"), health=SimpleNamespace(streams={"n2": source.stream}))
+    return HealthWriteback(disk, engine)  # type: ignore[arg-type]
 
 
-async def written(keeper: HealthKeeper) -> int:
-    keeper.news(Publish(health=frozenset({"n2"})))
+async def written(keeper: HealthWriteback) -> int:
+    keeper.on_change(Publish(health=frozenset({"n2"})))
     return await keeper._write()
 
 
@@ -170,9 +170,9 @@ async def test_one_changed_cell_of_a_large_stream_is_written_alone() -> None:
     first = source.stream.head
     source.report(large({7: "failed"}), 0)
     assert await written(keeper) < 2_000
-    assert main._streams(disk.rows)["n2"].head == source.stream.head
+    assert main._decode_streams(disk.rows)["n2"].head == source.stream.head
     assert decode_stream(disk.rows["n2"], 0).head == first, "what an older version reads"
-    for damaged in (b"", disk.rows["n2" + SINCE].replace(b"failed", b"fooled")):
+    for damaged in (b"", disk.rows["n2" + DELTA_ROW_SUFFIX].replace(b"failed", b"fooled")):
         assert decode_stream(disk.rows["n2"], 0, damaged).head == first
 
 
@@ -186,7 +186,7 @@ def test_the_rows_hold_what_was_last_written(steps: list[Any]) -> None:
     keeper = keeper_of(source, disk)
     for step in [{}, *steps]:
         if step == "epoch":
-            source.begin(source.stream.head.epoch + 1, 0)
+            source.begin_epoch(source.stream.head.epoch + 1, 0)
         elif step == "restart":
             keeper = keeper_of(source, disk)
         elif step == "broken":
@@ -196,4 +196,4 @@ def test_the_rows_hold_what_was_last_written(steps: list[Any]) -> None:
         asyncio.run(written(keeper))
         if not disk.broken:
             expected = (source.stream.head, source.stream.map_hash)
-        assert {node: (stream.head, stream.map_hash) for node, stream in main._streams(disk.rows).items()} == {"n2": expected}
+        assert {node: (stream.head, stream.map_hash) for node, stream in main._decode_streams(disk.rows).items()} == {"n2": expected}

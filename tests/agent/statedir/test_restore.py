@@ -20,16 +20,16 @@ import pytest
 from agent.loops import apply_loop, last_applied
 from agent.settings.file import Settings
 from agent.statedir import applied_clock, backup_format, key_change
-from agent.statedir.backup import back_up
-from agent.statedir.backup_format import packed, unpacked
-from agent.statedir.bootstrap import init
+from agent.statedir.backup import create_backup
+from agent.statedir.backup_format import pack_backup, unpack_backup
+from agent.statedir.bootstrap import init_cluster
 from agent.statedir.recovery import OpenedState, open_state
-from agent.statedir.restore import restore
-from agent.statedir.restore_swap import key_files, put_key_files
+from agent.statedir.restore import restore_node
+from agent.statedir.restore_swap import read_key_files, write_key_files
 from apply.reconcile import journal_store
 from apply.reconcile.maps import repair
 from gossip.join import tokens
-from store.database.export import snapshot
+from store.database.export import open_snapshot
 from store.errors import PathmeshError
 from store.failpoints import FAILPOINTS
 
@@ -39,13 +39,13 @@ GOLDEN = Path(__file__).parents[2] / "data" / "golden"
 @pytest.fixture
 def node(tmp_path: Path, settings_in: Any) -> Settings:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     return settings
 
 
 @pytest.fixture
 def file(node: Settings, tmp_path: Path) -> Path:
-    back_up(node, tmp_path / "backup")
+    create_backup(node, tmp_path / "backup")
     return tmp_path / "backup"
 
 
@@ -69,7 +69,7 @@ def refusal(node: Settings, file: Path) -> str:
 
     before = files()
     with pytest.raises(PathmeshError) as caught:
-        restore(node, file)
+        restore_node(node, file)
     assert files() == before and caught.value.hint
     return caught.value.code
 
@@ -78,7 +78,7 @@ def test_a_backup_is_private_and_replaces_nothing(node: Settings, file: Path) ->
     assert file.stat().st_mode & 0o777 == 0o600
     for target, words in ((file, "exists"), (file / "below", "cannot be written")):
         with pytest.raises(PathmeshError, match=words):
-            back_up(node, target)
+            create_backup(node, target)
 
 
 def test_a_damaged_database_leaves_no_backup(node: Settings, tmp_path: Path) -> None:
@@ -87,25 +87,25 @@ def test_a_damaged_database_leaves_no_backup(node: Settings, tmp_path: Path) -> 
         database.seek((page - 1) * 4096)
         database.write(b"\xff" * 64)
     with pytest.raises(PathmeshError, match="nothing was written"):
-        back_up(node, tmp_path / "backup")
+        create_backup(node, tmp_path / "backup")
     assert not list(tmp_path.glob("*backup*"))
 
 
 def test_rows_are_of_one_moment_and_hold_up_no_writer(node: Settings) -> None:
-    with snapshot(node.node.state_dir / "pathmesh.db") as found:
+    with open_snapshot(node.node.state_dir / "pathmesh.db") as found:
         sql(node.node.state_dir, "INSERT INTO history SELECT * FROM edits")
         assert {table for table, _ in found.rows()} == {"edits", "meta"}
 
 
 def test_memory_does_not_grow_with_the_database(node: Settings, file: Path, tmp_path: Path) -> None:
-    restore(node, file)  # what is loaded once does not count
+    restore_node(node, file)  # what is loaded once does not count
     file.unlink()
     numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 200)"
     sql(node.node.state_dir, f"{numbers} INSERT INTO events SELECT i, 0, zeroblob(100000) FROM n")
     tracemalloc.start()
     try:
-        back_up(node, tmp_path / "backup")
-        restore(node, tmp_path / "backup")
+        create_backup(node, tmp_path / "backup")
+        restore_node(node, tmp_path / "backup")
         assert tracemalloc.get_traced_memory()[1] < 10_000_000
     finally:
         tracemalloc.stop()
@@ -119,14 +119,14 @@ def test_every_cut_and_every_changed_byte_is_refused(node: Settings, file: Path)
             file.unlink()
             file.write_bytes(data)
             with pytest.raises(PathmeshError, match=r"cut off or damaged|not a backup"):
-                restore(node, file)
+                restore_node(node, file)
     assert refusal(node, file) == "backup-damaged"
     assert refusal(node, file.parent) == refusal(node, file.with_name("none")) == "file-unreadable"
 
 
 def test_a_right_checksum_is_not_enough(node: Settings, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with file.open("rb") as opened:
-        label, keys, stream = unpacked(opened)
+        label, keys, stream = unpack_backup(opened)
         rows = list(stream)
     for parts in (
         (label, {}, rows),
@@ -138,13 +138,13 @@ def test_a_right_checksum_is_not_enough(node: Settings, file: Path, monkeypatch:
         (label, keys, [*rows, ("base", {"id": 1, "body": b"x"})]),
         (msgspec.structs.replace(label, revision="0000"), keys, rows),
     ):
-        file.write_bytes(b"".join(packed(*parts)))
+        file.write_bytes(b"".join(pack_backup(*parts)))
         assert refusal(node, file) == "backup-damaged"
-    file.write_bytes(b"".join(packed(msgspec.structs.replace(label, revision="9999"), keys, rows)))
+    file.write_bytes(b"".join(pack_backup(msgspec.structs.replace(label, revision="9999"), keys, rows)))
     assert refusal(node, file) == "backup-newer"
     with monkeypatch.context() as later:
-        later.setattr(backup_format, "FORMAT", 99)
-        file.write_bytes(b"".join(packed(label, keys, rows)))
+        later.setattr(backup_format, "BACKUP_FORMAT_VERSION", 99)
+        file.write_bytes(b"".join(pack_backup(label, keys, rows)))
     assert refusal(node, file) == "backup-newer"
 
 
@@ -156,30 +156,37 @@ def test_another_node_is_not_replaced(node: Settings, lost: str) -> None:
 
 
 def test_damaged_files_are_replaced_and_kept(node: Settings, file: Path) -> None:
-    state, keys = node.node.state_dir, key_files(node.node.keys_dir)
+    state, keys = node.node.state_dir, read_key_files(node.node.keys_dir)
     for path in (state / "pathmesh.db", state / "pathmesh.db-wal", state / "guard", node.node.keys_dir / "mesh.key"):
         path.write_text("damaged")
-    _, kept = restore(node, file)
-    assert restore(node, file)[1] != kept
+    _, kept = restore_node(node, file)
+    assert restore_node(node, file)[1] != kept
     assert {(kept / name).read_text() for name in ("pathmesh.db", "pathmesh.db-wal", "guard", "keys/mesh.key")} == {"damaged"}
     assert started(node).keys.files() == keys
 
 
 def test_neither_keys_nor_epoch_go_back(node: Settings, file: Path) -> None:
     first = started(node)
-    key_change.write_change(node.node.keys_dir, key_change.prepared(first.birth, first.keys, leaked=True))
+    key_change.write_key_change(node.node.keys_dir, key_change.prepare_key_change(first.identity, first.keys, leaked=True))
     before = started(node)
-    restore(node, file)
+    restore_node(node, file)
     after = started(node)
-    assert after.keys == before.keys != first.keys and after.birth.actor == before.birth.actor and after.epoch > before.epoch
+    assert after.keys == before.keys != first.keys and after.identity.actor == before.identity.actor and after.epoch > before.epoch
 
 
 def test_tokens_and_what_was_under_way_on_the_host_do_not_come_back(node: Settings, tmp_path: Path) -> None:
-    of_host = (journal_store.KIND, journal_store.OWNED, repair.KIND, apply_loop._HOST, last_applied._KIND, applied_clock.RECORD_KIND)
-    for kind in (*of_host, tokens.RECORD_KIND, "terms"):
+    of_host = (
+        journal_store.JOURNAL_KIND,
+        journal_store.OWNERSHIP_KIND,
+        repair.REPAIRS_KIND,
+        apply_loop._HOST,
+        last_applied._KIND,
+        applied_clock.APPLIED_RECORD_KIND,
+    )
+    for kind in (*of_host, tokens.TOKEN_RECORD_KIND, "terms"):
         sql(node.node.state_dir, "INSERT INTO records VALUES (?, 'x', x'00')", kind)
-    back_up(node, tmp_path / "backup")
-    restore(node, tmp_path / "backup")
+    create_backup(node, tmp_path / "backup")
+    restore_node(node, tmp_path / "backup")
     assert sql(node.node.state_dir, "SELECT kind FROM records WHERE id = 'x'") == [("terms",)]
 
 
@@ -196,14 +203,14 @@ def test_a_crash_leaves_the_former_node_or_the_restored_one(node: Settings, file
     assert opened.restored == ("later" not in opened.meta) == (failpoint != "restore.prepared")
     shutil.rmtree(state)
     crashed.rename(state)
-    restore(node, file)
+    restore_node(node, file)
     assert "later" not in started(node).meta and not list(state.glob("restoring*"))
     assert sql(state / "before-restore-1", "SELECT 1 FROM meta WHERE name = 'later'")
 
 
 def files_with_keys(settings: Settings, original: Settings) -> set[str]:
     """Return the files of a node that contain a secret key of `original`."""
-    secrets = [content.rpartition(b"secret = ")[2].strip() for content in key_files(original.node.keys_dir).values()]
+    secrets = [content.rpartition(b"secret = ")[2].strip() for content in read_key_files(original.node.keys_dir).values()]
     top = settings.node.state_dir.parent
     return {str(path.relative_to(top)) for path in top.rglob("*") if path.is_file() and any(key in path.read_bytes() for key in secrets)}
 
@@ -224,10 +231,10 @@ def test_a_killed_restore_leaves_keys_only_once_it_is_committed(
     assert files_with_keys(spare, node) == left
     if left:
         with pytest.raises(PathmeshError, match="set up before"):
-            init(spare, "other", "other")
+            init_cluster(spare, "other", "other")
     else:
-        init(spare, "other", "other")
-    assert started(spare).birth.name == ("n1" if left else "other")
+        init_cluster(spare, "other", "other")
+    assert started(spare).identity.name == ("n1" if left else "other")
     assert files_with_keys(spare, node) == (INSTALLED if left else set()) and not list(spare.node.state_dir.glob("*restor*"))
 
 
@@ -251,7 +258,7 @@ def test_a_restore_that_fails_at_any_sync_is_complete_or_undone(
         with monkeypatch.context() as patched:
             patched.setattr(os, "fsync", fsync)
             try:
-                restore(host, file)
+                restore_node(host, file)
                 break
             except (PathmeshError, KeyboardInterrupt):
                 pass
@@ -272,9 +279,9 @@ def test_the_leftovers_of_an_earlier_version_are_finished_or_removed(
     node: Settings, file: Path, tmp_path: Path, settings_in: Any, folder: str
 ) -> None:
     spare = settings_in(tmp_path / "spare")
-    put_key_files(shutil.copytree(node.node.state_dir, spare.node.state_dir / folder) / "keys", key_files(node.node.keys_dir))
+    write_key_files(shutil.copytree(node.node.state_dir, spare.node.state_dir / folder) / "keys", read_key_files(node.node.keys_dir))
     if folder == "restoring":
-        assert started(spare).birth.name == "n1"
+        assert started(spare).identity.name == "n1"
     else:
         with pytest.raises(PathmeshError, match="no cluster"):
             started(spare)
@@ -283,22 +290,22 @@ def test_the_leftovers_of_an_earlier_version_are_finished_or_removed(
 
 @pytest.mark.parametrize("golden", sorted(GOLDEN.glob("backups-*/*")), ids=lambda path: path.name)
 def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.wire.clone_probe.answers", lambda *_: False)  # its port is not this test's
+    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", lambda *_: False)  # its port is not this test's
     settings = settings_in(tmp_path)
-    label, kept = restore(settings, golden)
+    label, kept = restore_node(settings, golden)
     state = started(settings)
     assert (label.node, label.cluster, kept) == ("n1", "golden", None)
-    assert state.replica.fold.value("wwid/3600a") == {"alias": "vmpool"}
+    assert state.replica.registers.value("wwid/3600a") == {"alias": "vmpool"}
     assert [notice.code for notice in state.notices] == ["database-restored"]
     assert sql(settings.node.state_dir, "SELECT cursor, at, body FROM events") == [(1, 1_700_000_000.5, b"{}")]
 
 
 def test_the_released_files_of_a_restore_are_read(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.wire.clone_probe.answers", lambda *_: False)  # The backup's port does not belong to this test.
+    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", lambda *_: False)  # The backup's port does not belong to this test.
     source, spare = settings_in(tmp_path / "source"), settings_in(tmp_path / "spare")
-    restore(source, GOLDEN / "backups-1/0002.backup")
+    restore_node(source, GOLDEN / "backups-1/0002.backup")
     committed = shutil.copytree(source.node.state_dir, spare.node.state_dir / "restoring")
     shutil.copy(GOLDEN / "restores-1/keys.backup", committed)
     shutil.copy(GOLDEN / "restores-1/restored-copy", spare.node.state_dir)
-    assert started(spare).copy and not started(source).copy
-    assert key_files(spare.node.keys_dir) == key_files(source.node.keys_dir)
+    assert started(spare).is_copy and not started(source).is_copy
+    assert read_key_files(spare.node.keys_dir) == read_key_files(source.node.keys_dir)

@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 
 from agent.statedir.applied_clock import AppliedClock
-from agent.statedir.node_identity import Birth
-from agent.statedir.watermark import Guard, Keeper, read_guard, write_guard
-from agent.statedir.watermarked_log import GuardedLog
+from agent.statedir.node_identity import NodeIdentity
+from agent.statedir.watermark import Watermark, WatermarkFile, read_watermark, write_watermark
+from agent.statedir.watermarked_log import WatermarkedLog
 from store.errors import UnavailableError
 from store.kv import MemoryRecords
-from store.replica.checkpoint import Base, encode_base
+from store.replica.checkpoint import Checkpoint, encode_checkpoint
 from store.replica.clocks import Dot
 
 pytestmark = pytest.mark.anyio
@@ -24,14 +24,14 @@ class Disk:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.guards: list[Guard | None] = []
+        self.guards: list[Watermark | None] = []
         self.broken = False
         self.records = MemoryRecords()
 
     def _note(self) -> None:
         if self.broken:
             raise UnavailableError("full", code="disk-full")
-        self.guards.append(read_guard(self.directory))
+        self.guards.append(read_watermark(self.directory))
 
     async def commit_edits(self, batch: Iterable[Any]) -> int:
         self._note()
@@ -52,11 +52,11 @@ class Disk:
 
 class Bench:
     def __init__(self, directory: Path, actor: bytes) -> None:
-        guard = Guard(Birth("n1", actor, "c1", "san"), epoch=1, least=1, ceiling=1)
-        write_guard(directory, guard)
-        self.disk, self.keeper = Disk(directory), Keeper(directory, guard)
+        guard = Watermark(NodeIdentity("n1", actor, "c1", "san"), epoch=1, least=1, ceiling=1)
+        write_watermark(directory, guard)
+        self.disk, self.keeper = Disk(directory), WatermarkFile(directory, guard)
         self.applied = AppliedClock(self.disk.records, self.keeper)
-        self.log = GuardedLog(self.disk, self.keeper, self.applied)  # type: ignore[arg-type]
+        self.log = WatermarkedLog(self.disk, self.keeper, self.applied)  # type: ignore[arg-type]
 
 
 @pytest.fixture
@@ -68,34 +68,36 @@ async def test_own_edits_have_room_before_they_are_written(bench: Bench, scribe:
     founding, actor = scribe.founding("n1"), scribe.actor("n1")
     second = scribe.registration("n1", scribe.member("n2"), {scribe.actor("n1"): 1})
     assert await bench.log.commit_edits([founding]) == 5
-    assert bench.disk.guards[-1] == bench.keeper.guard and bench.keeper.guard.ceiling == 1, "there was room"
+    assert bench.disk.guards[-1] == bench.keeper.watermark and bench.keeper.watermark.ceiling == 1, "there was room"
     await bench.log.commit_edits([second])
     [_, during] = bench.disk.guards
-    assert during is not None and during.fits(1, {actor: 1}) and during.fits(1, {actor: 2}), "whether or not the commit will be done"
+    assert during is not None and during.is_consistent_with(1, {actor: 1}) and during.is_consistent_with(1, {actor: 2}), (
+        "whether or not the commit will be done"
+    )
 
 
 async def test_edits_of_others_and_of_sessions_cost_no_write(bench: Bench, scribe: Any) -> None:
     await bench.log.commit_edits([scribe.founding("n9")])
-    assert bench.disk.guards == [bench.keeper.guard] and bench.keeper.guard.ceiling == 1
+    assert bench.disk.guards == [bench.keeper.watermark] and bench.keeper.watermark.ceiling == 1
 
 
 async def test_a_log_that_is_replaced_may_bring_own_edits_back(bench: Bench, scribe: Any) -> None:
     actor = scribe.actor("n1")
-    base = encode_base(Base(clock={actor: 500}))
+    base = encode_checkpoint(Checkpoint(clock={actor: 500}))
     await bench.log.rebase(base, ())
-    assert bench.keeper.guard.ceiling == 1, "a collection moves no clock"
+    assert bench.keeper.watermark.ceiling == 1, "a collection moves no clock"
     await bench.log.rebase(base, (), (scribe.founding("n1").raw,))
     during = bench.disk.guards[-1]
-    assert during is not None and during.fits(1, {actor: 1}) and during.fits(1, {actor: 500})
+    assert during is not None and during.is_consistent_with(1, {actor: 1}) and during.is_consistent_with(1, {actor: 500})
 
 
 async def test_what_a_replaced_log_has_not_is_waited_for_by_nobody(bench: Bench, scribe: Any) -> None:
     mine, theirs = scribe.actor("n1"), scribe.actor("n2")
     applied = bench.applied
-    await applied.reached({mine: 7, theirs: 3}, lambda: {mine: 7, theirs: 3})
-    await bench.log.rebase(encode_base(Base(clock={mine: 4, theirs: 9})), ())
+    await applied.advance({mine: 7, theirs: 3}, lambda: {mine: 7, theirs: 3})
+    await bench.log.rebase(encode_checkpoint(Checkpoint(clock={mine: 4, theirs: 9})), ())
     assert await applied.read() == {mine: 7, theirs: 3}, "a collection loses nothing"
-    await bench.log.rebase(encode_base(Base(clock={mine: 4, theirs: 9})), (), ())
+    await bench.log.rebase(encode_checkpoint(Checkpoint(clock={mine: 4, theirs: 9})), (), ())
     assert await applied.read() == {mine: 4, theirs: 3}
     during = bench.disk.guards[-1]
     assert during is not None and during.applied == {mine: 4, theirs: 3}, (
@@ -105,17 +107,17 @@ async def test_what_a_replaced_log_has_not_is_waited_for_by_nobody(bench: Bench,
 
 async def test_an_epoch_is_in_the_database_first(bench: Bench) -> None:
     await bench.log.set_epoch(7)
-    during, after = bench.disk.guards[-1], read_guard(bench.disk.directory)
+    during, after = bench.disk.guards[-1], read_watermark(bench.disk.directory)
     assert during is not None and after is not None and (during.epoch, after.epoch) == (1, 7)
     bench.disk.broken = True
     with pytest.raises(UnavailableError):
         await bench.log.set_epoch(9)
-    assert read_guard(bench.disk.directory) == after, "a guard that is ahead would mean an older database"
+    assert read_watermark(bench.disk.directory) == after, "a guard that is ahead would mean an older database"
 
 
 async def test_room_is_made_before_an_edit_has_to_wait_for_it(bench: Bench, scribe: Any) -> None:
     await bench.log.commit_edits([scribe.founding("n1")])
     async with asyncio.timeout(20):
-        while bench.keeper.guard.ceiling == 1:
+        while bench.keeper.watermark.ceiling == 1:
             await asyncio.sleep(0.005)
-    assert read_guard(bench.disk.directory) == bench.keeper.guard and bench.keeper.guard.least == 1
+    assert read_watermark(bench.disk.directory) == bench.keeper.watermark and bench.keeper.watermark.least == 1

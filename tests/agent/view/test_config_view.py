@@ -12,7 +12,7 @@ B = "360014050000000100004000800000000"
 
 
 def view(scribe: Any, *edits: Any, members: tuple[str, ...] = ("n1", "n2")) -> ConfigView:
-    return ConfigView(scribe.replica(*edits).fold, members, {})
+    return ConfigView(scribe.replica(*edits).registers, members, {})
 
 
 def edits_of(scribe: Any, *changes: Any) -> list[Any]:
@@ -73,7 +73,7 @@ def test_expected_nodes_follow_the_storages(scribe: Any) -> None:
 
 def test_a_view_is_of_one_moment(scribe: Any) -> None:
     replica = scribe.replica(*edits_of(scribe, {f"wwid/{A}": {"alias": "a"}}))
-    config = ConfigView(replica.fold, ["n1"], {})
+    config = ConfigView(replica.registers, ["n1"], {})
     clock = dict(config.clock)
     replica.commit(scribe.edit("n1", {f"wwid/{A}": None}, {scribe.actor("n1"): 2}))
     assert config.clock == clock and f"wwid/{A}" in config.document and A in config.text

@@ -49,4 +49,4 @@ def test_what_was_told_is_kept_as_it_was(path: Path) -> None:
     line = path.read_bytes().splitlines()[0]
     cell = msgspec.json.decode(line, type=Cell)
     assert msgspec.json.encode(cell) == line
-    assert content_hash(pack(cell).whole()) == content_hash(cell)
+    assert content_hash(pack(cell).decoded()) == content_hash(cell)

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from agent.view.proxmox_storages import ProxmoxTold
+from agent.view.proxmox_storages import ReportedProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES, STORAGE, Cell
 
@@ -29,9 +29,10 @@ async def heard(cluster: Any, eventually: Any, name: str, at: str, *cells: Cell)
 
     def arrived() -> bool:
         cluster[name].tick()
-        stream = cluster[at].engine.exchange.streams.get(name)
+        stream = cluster[at].engine.health.streams.get(name)
         return (
-            stream is not None and [c for c in cells if stream.entries.get(c.key) is None or stream.entries[c.key].cell.whole() != c] == []
+            stream is not None
+            and [c for c in cells if stream.entries.get(c.key) is None or stream.entries[c.key].cell.decoded() != c] == []
         )
 
     await eventually(f"{at} hears {name}", arrived)
@@ -41,29 +42,29 @@ async def test_luns_and_rows_follow_what_nodes_tell(memory_cluster: Any, eventua
     cluster = memory_cluster("n1", "n2", "n3")
     node = cluster["n1"]
     await node.runner.submit({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}})
-    assert node.picture.config.expected[A].source == "fallback"
+    assert node.view.config.expected[A].source == "fallback"
     await heard(cluster, eventually, "n2", "n1", told(["n1", "n2"], vmdata=[A]), fares("healthy"))
-    await eventually("the LUN's nodes follow", lambda: node.picture.config.expected[A].nodes == {"n1", "n2"})
+    await eventually("the LUN's nodes follow", lambda: node.view.config.expected[A].nodes == {"n1", "n2"})
     node.runner.observe([told(["n1", "n2"], vmdata=[A]), fares("missing", "proxmox-missing")])
-    await eventually("n1 tells of it too", lambda: node.picture.proxmox.nodes_of(VM).keys() == {"n1", "n2"})
-    expected = node.picture.config.expected[A]
+    await eventually("n1 tells of it too", lambda: node.view.proxmox.nodes_of(VM).keys() == {"n1", "n2"})
+    expected = node.view.config.expected[A]
     assert (expected.source, expected.consumers) == ("proxmox", (Consumer(VM, "lvm", ""),))
-    assert node.picture.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1", "n2"}
-    assert node.writer.hosts.at_present().proxmox_storages() == node.writer.hosts.proxmox_storages() == {A: {"vmdata"}}
-    row = node.picture.rows(STORAGE)[VM]
+    assert node.view.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1", "n2"}
+    assert node.writer.hosts.snapshot().proxmox_storages() == node.writer.hosts.proxmox_storages() == {A: {"vmdata"}}
+    row = node.view.rows(STORAGE)[VM]
     [found] = row.findings
     assert (row.state, found.code, found.nodes) == ("partial", "proxmox-missing", ("n1",))
     assert "vmpool" in found.message and "`pvesm status --storage vmdata`" in found.hint
     await node.runner.submit({f"wwid/{A}": {"nodes": "n3"}})
-    assert node.picture.config.expected[A].source == "explicit"
+    assert node.view.config.expected[A].source == "explicit"
 
 
 async def test_only_what_says_something_else_moves_anything(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    streams, found = cluster["n1"].engine.exchange.streams, ProxmoxTold()
-    assert not found.look(streams) and found.users == {}
+    streams, found = cluster["n1"].engine.health.streams, ReportedProxmoxStorages()
+    assert not found.update(streams) and found.users == {}
     await heard(cluster, eventually, "n2", "n1", told(vmdata=[A]))
-    assert found.look(streams) and found.users == {A: {Consumer(VM, "lvm", ""): ProxmoxNodes(frozenset({"n2"}))}}
-    assert not found.look(streams) and found.nodes_of(VM) == {"n2": [A]}
+    assert found.update(streams) and found.users == {A: {Consumer(VM, "lvm", ""): ProxmoxNodes(frozenset({"n2"}))}}
+    assert not found.update(streams) and found.nodes_of(VM) == {"n2": [A]}
     cluster["n1"].runner.observe([Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {VM: 5, "x": {"luns": "y"}}})])
-    assert found.look(streams) and found.nodes_of(VM) == {"n2": [A]}, "what another version says in another form is left out"
+    assert found.update(streams) and found.nodes_of(VM) == {"n2": [A]}, "what another version says in another form is left out"

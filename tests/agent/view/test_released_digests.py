@@ -1,6 +1,6 @@
 """Nodes compare digests and scripts keep them: a text that is written by section has those of commit 048aaa6, which made these."""
 
-from agent.view.config_text_cache import SharedTexts
+from agent.view.config_text_cache import ConfigTextCache
 from store.section_config import apply_digest, config_digest, text_digest
 
 LUN = "wwid/360014050000000100004000800000000"
@@ -17,7 +17,7 @@ APPLY_DIGEST = "ffccf80b64d478c37da8cb0b749521013cde72800bde1e51cd4fe783be8da2ad
 
 
 def test_the_digests_are_the_released_ones_whatever_was_written_before() -> None:
-    texts = SharedTexts()
+    texts = ConfigTextCache()
     texts({LUN: {"alias": "other"}, "defaults": DOCUMENT["defaults"], "wwid/36001405000000010000400080000000f": {}})
     assert text_digest(texts(DOCUMENT)) == config_digest(DOCUMENT) == CONFIG_DIGEST
     assert apply_digest(CONFIG_DIGEST, text_digest(OVERRIDES)) == APPLY_DIGEST

@@ -5,20 +5,20 @@ from typing import Any
 
 import pytest
 
-from agent.view.remote_usage import group_elsewhere, users_elsewhere
+from agent.view.remote_usage import node_with_volume_group, remote_users
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell, pack
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 
 
-def picture(reporter: Reporter, cell: Cell | None, kind: str = MULTIPATH_MAP) -> Any:
+def picture(reporter: Freshness, cell: Cell | None, kind: str = MULTIPATH_MAP) -> Any:
     """n1 is this node; n2 says this."""
     packed = pack(cell) if cell is not None else None
     mine = Cell(kind, A, "healthy", (), {"used_by": ["mount:/own"], "size_bytes": 5})
     told = {"n1": mine, "n2": packed}
     return SimpleNamespace(
-        reporters=lambda: {"n1": Reporter.FRESH, "n2": reporter}, cell=lambda node, of, _: told[node] if of == kind else None
+        freshness=lambda: {"n1": Freshness.FRESH, "n2": reporter}, cell=lambda node, of, _: told[node] if of == kind else None
     )
 
 
@@ -31,7 +31,7 @@ FREE, USED = a_map(used_by=[]), a_map(used_by=["mount:/srv", "dm:x"])
 
 @pytest.mark.parametrize("cell", [FREE, a_map("unknown", "daemon-down", used_by=[]), a_map("missing", "not-visible")])
 def test_a_node_that_says_now_that_nothing_uses_it(cell: Cell) -> None:
-    assert users_elsewhere(picture(Reporter.FRESH, cell), "n1", A) == ({}, {})
+    assert remote_users(picture(Freshness.FRESH, cell), "n1", A) == ({}, {})
 
 
 @pytest.mark.parametrize(
@@ -44,25 +44,25 @@ def test_a_node_that_says_now_that_nothing_uses_it(cell: Cell) -> None:
     ],
 )
 def test_only_a_disk_that_the_kernel_would_name_is_known_to_be_out_of_sight(cell: Cell, wwid: str) -> None:
-    assert users_elsewhere(picture(Reporter.FRESH, cell), "n1", wwid).unknown.keys() == {"n2"}
+    assert remote_users(picture(Freshness.FRESH, cell), "n1", wwid).unknown.keys() == {"n2"}
 
 
 @pytest.mark.parametrize("wwid", [A, "2001b4d0a3f1c2e55"])
 def test_a_disk_out_of_sight_is_not_used_there(wwid: str) -> None:
-    assert users_elsewhere(picture(Reporter.FRESH, a_map("missing", "not-visible")), "n1", wwid) == ({}, {})
+    assert remote_users(picture(Freshness.FRESH, a_map("missing", "not-visible")), "n1", wwid) == ({}, {})
 
 
-@pytest.mark.parametrize("reporter", list(Reporter))
+@pytest.mark.parametrize("reporter", list(Freshness))
 @pytest.mark.parametrize("state", ["healthy", "unknown", "failed"])
-def test_what_is_in_use_is_so_also_if_that_is_old(reporter: Reporter, state: str) -> None:
-    found = users_elsewhere(picture(reporter, a_map(state, used_by=["mount:/srv"])), "n1", A)
+def test_what_is_in_use_is_so_also_if_that_is_old(reporter: Freshness, state: str) -> None:
+    found = remote_users(picture(reporter, a_map(state, used_by=["mount:/srv"])), "n1", A)
     assert found.used == {"n2": ("mount:/srv",)}
 
 
-@pytest.mark.parametrize("reporter", sorted(set(Reporter) - {Reporter.FRESH}))
+@pytest.mark.parametrize("reporter", sorted(set(Freshness) - {Freshness.FRESH}))
 @pytest.mark.parametrize("cell", [None, FREE, a_map("missing", "not-visible")])
-def test_a_node_that_is_not_heard_may_use_it(reporter: Reporter, cell: Cell | None) -> None:
-    found = users_elsewhere(picture(reporter, cell), "n1", A)
+def test_a_node_that_is_not_heard_may_use_it(reporter: Freshness, cell: Cell | None) -> None:
+    found = remote_users(picture(reporter, cell), "n1", A)
     assert found.used == {} and found.unknown.keys() == {"n2"} and found.unknown["n2"]
 
 
@@ -79,27 +79,27 @@ def test_a_node_that_is_not_heard_may_use_it(reporter: Reporter, cell: Cell | No
     ],
 )
 def test_a_node_that_does_not_tell_who_uses_it_may_use_it(cell: Cell | None) -> None:
-    assert users_elsewhere(picture(Reporter.FRESH, cell), "n1", A).unknown.keys() == {"n2"}
+    assert remote_users(picture(Freshness.FRESH, cell), "n1", A).unknown.keys() == {"n2"}
 
 
 def test_of_an_ignored_node_counts_only_that_it_uses_it_now() -> None:
-    for reporter in Reporter:
+    for reporter in Freshness:
         for cell in (None, a_map(), FREE):
-            assert users_elsewhere(picture(reporter, cell), "n1", A, ["n2"]) == ({}, {})
-    assert users_elsewhere(picture(Reporter.OFFLINE, USED), "n1", A, ["n2"]) == ({}, {})
-    assert users_elsewhere(picture(Reporter.FRESH, USED), "n1", A, ["n2"]).used.keys() == {"n2"}
+            assert remote_users(picture(reporter, cell), "n1", A, ["n2"]) == ({}, {})
+    assert remote_users(picture(Freshness.OFFLINE, USED), "n1", A, ["n2"]) == ({}, {})
+    assert remote_users(picture(Freshness.FRESH, USED), "n1", A, ["n2"]).used.keys() == {"n2"}
 
 
 @pytest.mark.parametrize(
     ("reporter", "detail", "ignored", "found"),
     [
-        (Reporter.FRESH, {"size_bytes": 5}, (), "n2"),
-        (Reporter.OFFLINE, {"size_bytes": 5}, (), "n2"),
-        (Reporter.FRESH, {"size_bytes": 5}, ("n2",), "n2"),
-        (Reporter.OFFLINE, {"size_bytes": 5}, ("n2",), ""),
-        (Reporter.FRESH, {}, (), ""),
-        (Reporter.FRESH, {"size_bytes": "x"}, (), ""),
+        (Freshness.FRESH, {"size_bytes": 5}, (), "n2"),
+        (Freshness.OFFLINE, {"size_bytes": 5}, (), "n2"),
+        (Freshness.FRESH, {"size_bytes": 5}, ("n2",), "n2"),
+        (Freshness.OFFLINE, {"size_bytes": 5}, ("n2",), ""),
+        (Freshness.FRESH, {}, (), ""),
+        (Freshness.FRESH, {"size_bytes": "x"}, (), ""),
     ],
 )
-def test_a_group_that_is_there_already(reporter: Reporter, detail: dict[str, Any], ignored: tuple[str, ...], found: str) -> None:
-    assert group_elsewhere(picture(reporter, Cell(STORAGE, A, "healthy", (), detail), STORAGE), "n1", A, ignored) == found
+def test_a_group_that_is_there_already(reporter: Freshness, detail: dict[str, Any], ignored: tuple[str, ...], found: str) -> None:
+    assert node_with_volume_group(picture(reporter, Cell(STORAGE, A, "healthy", (), detail), STORAGE), "n1", A, ignored) == found

@@ -4,43 +4,43 @@ from typing import Any
 
 import pytest
 
-from agent.edits.writer import Expected
+from agent.edits.writer import ExpectedDigests
 from agent.view import cluster_view as module
-from agent.view.cluster_view import Picture
+from agent.view.cluster_view import ClusterView
 from store.health.cells import MULTIPATH_MAP, Cell
 
 pytestmark = pytest.mark.anyio
 LUNS = {f"wwid/3600{number:02}": {"alias": f"l{number}x"} for number in range(12)}
 
 
-def rows(picture: Picture) -> Any:
+def rows(picture: ClusterView) -> Any:
     return picture.row_keys(), {key: picture.rows(key[0])[key[1]] for key in picture.row_keys()}
 
 
 async def test_rows_that_were_worked_out_in_turns_are_the_same(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "AT_ONCE", 3)
+    monkeypatch.setattr(module, "VIEW_BATCH_SIZE", 3)
     node = memory_cluster("n1")["n1"]
-    node.picture.watch()
-    await node.writer.change(LUNS, Expected())
+    node.view.track_row_changes()
+    await node.writer.change(LUNS, ExpectedDigests())
     node.runner.observe([Cell(MULTIPATH_MAP, f"3600{number:02}", "unexpected") for number in range(8, 16)])
-    await node.picture.ready()
-    node.picture._refresh(3)
-    assert node.picture._dirty, "only a part is done"
-    version = node.picture.version
-    assert rows(node.picture) == rows(Picture(node.engine)), "who reads meanwhile reads all"
-    await node.writer.change({min(LUNS): None}, Expected())
-    await node.picture.refreshed()
-    assert len(node.picture._dirty) <= 3
-    assert rows(node.picture) == rows(Picture(node.engine))
-    changes = node.picture.changes(version)
-    assert changes is not None and (MULTIPATH_MAP, "360000") in changes.gone
-    assert (MULTIPATH_MAP, "360001") in node.picture.moves()
+    await node.view.prepare_config()
+    node.view._refresh(3)
+    assert node.view._dirty, "only a part is done"
+    version = node.view.version
+    assert rows(node.view) == rows(ClusterView(node.engine)), "who reads meanwhile reads all"
+    await node.writer.change({min(LUNS): None}, ExpectedDigests())
+    await node.view.refresh_in_batches()
+    assert len(node.view._dirty) <= 3
+    assert rows(node.view) == rows(ClusterView(node.engine))
+    changes = node.view.changes_since(version)
+    assert changes is not None and (MULTIPATH_MAP, "360000") in changes.removed
+    assert (MULTIPATH_MAP, "360001") in node.view.pop_row_changes()
 
 
 async def test_what_a_configuration_means_is_worked_out_before_it_is_asked(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "AT_ONCE", 3)
+    monkeypatch.setattr(module, "VIEW_BATCH_SIZE", 3)
     node = memory_cluster("n1")["n1"]
     await node.runner.submit(LUNS)
-    await node.picture.ready()
-    model, text = node.picture.models(LUNS, {}), node.picture.texts(LUNS)
-    assert node.picture.config.model is model and node.picture.config.text is text
+    await node.view.prepare_config()
+    model, text = node.view.model_cache(LUNS, {}), node.view.text_cache(LUNS)
+    assert node.view.config.model is model and node.view.config.text is text

@@ -18,7 +18,7 @@ import pytest
 from agent.access.clients import Client
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from agent.web.headers import SECURITY_HEADERS
 from scripts.cluster.nodes import free_ports, wait_for
 from store.limits import limit
@@ -76,7 +76,7 @@ def web_node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_
     settings = settings_in(
         tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}"}, api={"admin_group": grp.getgrgid(ADMINS).gr_name}
     )
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
         wait_for("the page is served", lambda: connects(settings.web.listen))
         yield node
@@ -159,7 +159,7 @@ def test_a_session_reads_and_writes_as_who_asked_for_it(browser: Browser, web_no
 def acting_for(node: Any, uid: int, *groups: int) -> Browser:
     """A browser with a session of this user, who was in these groups when the link was asked for."""
     browser = Browser(node.settings.web.listen)
-    browser.log_in(node.call(lambda: node.node.logins.offer(Client(4242, uid, frozenset(groups)))))
+    browser.log_in(node.call(lambda: node.node.logins.issue_link(Client(4242, uid, frozenset(groups)))))
     return browser
 
 
@@ -181,7 +181,7 @@ def test_a_session_of_who_may_only_read_only_reads(web_node: Any) -> None:
 
 def test_a_session_loses_what_its_user_lost(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """A group counts that was there when the link was asked for, and is there at the write."""
-    monkeypatch.setattr("agent.access.name_service.MEMBERSHIP_SECONDS", 0)
+    monkeypatch.setattr("agent.access.name_service.LOOKUP_CACHE_SECONDS", 0)
     groups = {pwd.getpwuid(STRANGER).pw_name: [STRANGER, ADMINS]}
     monkeypatch.setattr(os, "getgrouplist", lambda name, primary: groups.get(name, [primary]))
     member, late = acting_for(web_node, STRANGER, ADMINS), acting_for(web_node, STRANGER, STRANGER)
@@ -245,7 +245,7 @@ def test_a_session_ends_in_the_middle_of_an_answer_at_its_time(browser: Browser,
     session = web.sessions()[-1]
 
     async def soon() -> None:
-        for timeout in web._uses[session.id]:
+        for timeout in web._refcount[session.id]:
             timeout.reschedule(web_node._loop.time() + 0.05)
 
     with following(browser) as stream:
@@ -308,7 +308,7 @@ def _seconds(text: str) -> float:
 def test_no_session_outlives_the_agent(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     """Whoever takes the port while the agent is down gathers the cookies of the pages that are open."""
     settings = settings_in(tmp_path, web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     browser = Browser(settings.web.listen)
     with live_node(settings) as node:
         wait_for("the page is served", lambda: connects(settings.web.listen))

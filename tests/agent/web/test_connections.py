@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from agent.web.connections import PageProtocol
 from scripts.cluster.nodes import free_ports, wait_for
 from store.limits import limit
@@ -27,7 +27,7 @@ WAIT = 10
 def web_node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
     """A node that serves its page."""
     settings = settings_in(tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
         wait_for("the page is served", lambda: served(node))
         yield node
@@ -104,7 +104,7 @@ def trickled(connection: socket.socket, data: bytes) -> float:
     ("begun", "more"), [("", "\r\n"), ("GET /", "x"), ("GET / HTTP/1.1\r\nX: ", "x")], ids=["before", "address", "header"]
 )
 def test_a_head_must_be_whole_in_time_however_its_bytes_come(web_node: Any, monkeypatch: pytest.MonkeyPatch, begun: str, more: str) -> None:
-    monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", SOON)
+    monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", SOON)
     with connected(web_node) as connection:
         connection.sendall(begun.encode())
         assert trickled(connection, more.encode()) >= SOON / 2
@@ -114,13 +114,13 @@ def test_so_must_the_next_one(web_node: Any, monkeypatch: pytest.MonkeyPatch) ->
     with connected(web_node) as connection:
         connection.sendall(head(web_node, "GET /login"))
         assert status(connection) == 200
-        monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", SOON)
+        monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", SOON)
         connection.sendall(b"GET /")
         assert trickled(connection, b"x") >= SOON / 2
 
 
 def test_a_body_that_nobody_waits_for_must_end_too(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", SOON)
+    monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", SOON)
     with connected(web_node) as connection:
         connection.sendall(head(web_node, "POST /v1/apply", "Content-Length: 100000"))
         assert status(connection) == 401
@@ -128,7 +128,7 @@ def test_a_body_that_nobody_waits_for_must_end_too(web_node: Any, monkeypatch: p
 
 
 def test_a_login_must_be_sent_in_time(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", SOON)
+    monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", SOON)
     monkeypatch.setattr("agent.web.app.limit", lambda name: SOON if name == "request_head_seconds" else limit(name))
     with connected(web_node) as connection:
         connection.sendall(head(web_node, "POST /login", "Content-Length: 4000"))
@@ -137,7 +137,7 @@ def test_a_login_must_be_sent_in_time(web_node: Any, monkeypatch: pytest.MonkeyP
 
 def test_a_body_in_time_is_taken_and_the_connection_goes_on(web_node: Any, cookie: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """What is refused before its body came does not end the connection, and idling is no head that is owed."""
-    monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", LATER)
+    monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", LATER)
     with connected(web_node) as connection:
         connection.sendall(head(web_node, "POST /v1/apply", "Content-Length: 3"))
         assert status(connection) == 401
@@ -277,12 +277,12 @@ def test_a_connection_that_was_shown_out_shows_out_nobody(session: str, monkeypa
         each.connections, each.loop, each.transport = open_now, loop, SimpleNamespace(abort=lambda: None)
         made.append(each)
         open_now.add(each)
-        each.meet(session)
+        each.assign_session(session)
     assert open_now == set(made[1:])
-    made[0].meet("y")
-    made[0].meet(session)
+    made[0].assign_session("y")
+    made[0].assign_session(session)
     assert open_now == set(made[1:]) and made[0].session == session
-    made[2].meet("y")
+    made[2].assign_session("y")
     open_now.add(made[0])
-    made[2].meet(session)
+    made[2].assign_session(session)
     assert open_now == {made[1], made[2]}

@@ -6,24 +6,24 @@ from pathlib import Path
 
 import pytest
 
-from agent.events.kinds import KINDS
-from agent.web.bundler import JOINED, join_modules
-from agent.web.files import STATIC, TYPES, load_files, read_sources
-from agent.web.icons import counting_icons
+from agent.events.kinds import EVENT_KINDS
+from agent.web.bundler import BUNDLE, bundle_modules
+from agent.web.files import MEDIA_TYPES, STATIC, load_files, read_sources
+from agent.web.icons import badge_icons
 from agent.web.page import CODES, EVENTS, page_files
-from store.codes.table import TABLE
+from store.codes.table import CODE_TABLE
 
 FILES = page_files()
-TEXT = {name: file.data.decode() for name, file in FILES.items() if name != JOINED} | read_sources()
+TEXT = {name: file.data.decode() for name, file in FILES.items() if name != BUNDLE} | read_sources()
 SCRIPTS = [name for name in TEXT if name.endswith(".js")]
 PAGES = [name for name in FILES if name.endswith(".html")]
 
 
 def test_every_file_is_served() -> None:
-    made = {CODES, EVENTS, JOINED, *counting_icons()}
+    made = {CODES, EVENTS, BUNDLE, *badge_icons()}
     assert {path.relative_to(STATIC).as_posix() for path in STATIC.rglob("*") if path.is_file()} == set(FILES) - made
     assert {"index.html", "login.html", "main.js", "style.css"} <= set(FILES)
-    assert all(file.etag.startswith('"') and file.media_type in TYPES.values() for file in FILES.values())
+    assert all(file.etag.startswith('"') and file.media_type in MEDIA_TYPES.values() for file in FILES.values())
 
 
 def test_the_first_paint_asks_at_once_for_what_it_needs_and_for_no_more() -> None:
@@ -43,12 +43,12 @@ def test_the_first_paint_asks_at_once_for_what_it_needs_and_for_no_more() -> Non
 )
 def test_what_would_mean_something_else_when_joined_is_refused(line: str) -> None:
     with pytest.raises(ValueError, match=r"a/b\.js: cannot be joined"):
-        join_modules({"main.js": 'import { a } from "./a/b.js";', "a/b.js": line})
+        bundle_modules({"main.js": 'import { a } from "./a/b.js";', "a/b.js": line})
 
 
 def test_modules_that_import_each_other_are_not_joined() -> None:
     with pytest.raises(ValueError, match="cycle"):
-        join_modules({"main.js": 'import { a } from "./a.js";', "a.js": 'import { b } from "./main.js";'})
+        bundle_modules({"main.js": 'import { a } from "./a.js";', "a.js": 'import { b } from "./main.js";'})
 
 
 def test_nothing_that_is_no_file_of_the_page_is_served(tmp_path: Path) -> None:
@@ -100,17 +100,17 @@ def test_both_languages_say_the_same_things() -> None:
 
 def test_the_page_has_the_words_and_the_severity_of_every_code() -> None:
     found = json.loads(TEXT[CODES].partition("export default ")[2].rstrip(";\n"))
-    assert found == {code: {"severity": entry.severity, "en": entry.words, "de": entry.german} for code, entry in TABLE.items()}
+    assert found == {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CODE_TABLE.items()}
 
 
 def test_the_page_has_the_words_of_every_kind_of_event() -> None:
     found = json.loads(TEXT[EVENTS].partition("export default ")[2].rstrip(";\n"))
-    assert list(found) == list(KINDS)
-    for name, kind in KINDS.items():
+    assert list(found) == list(EVENT_KINDS)
+    for name, kind in EVENT_KINDS.items():
         assert found[name]["en"]["name"] == kind.english and found[name]["de"]["name"] == kind.german
-        members = [set(re.findall(r"{(\w+)}", said.text)) for said in kind.says or ()]
+        members = [set(re.findall(r"{(\w+)}", said.text)) for said in kind.templates or ()]
         assert not members or members[0] == members[1] <= set(re.findall(r"`(\w+)`", kind.about)) | {"node", "wwid", "paths", "count"}, name
-        assert all(bool(said.one) is bool(kind.number) for said in kind.says or ()), name
+        assert all(bool(said.singular) is bool(kind.count_field) for said in kind.templates or ()), name
 
 
 def test_every_text_that_is_asked_for_is_there_and_every_one_is_used() -> None:

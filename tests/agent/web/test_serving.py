@@ -6,24 +6,24 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import free_ports, wait_for
 
 
 def test_a_port_that_is_taken_is_told_and_tried_again(
     tmp_path: Path, live_node: Any, settings_in: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("agent.web.serving.AGAIN_SECONDS", 0.05)
+    monkeypatch.setattr("agent.web.serving.BIND_RETRY_SECONDS", 0.05)
     port = free_ports(1)[0]
     settings = settings_in(tmp_path, web={"listen": f"127.0.0.1:{port}"})
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with socket.create_server(("127.0.0.1", port)) as busy, live_node(settings) as node:
-        wait_for("it is told", lambda: node.node.logins.fault)
+        wait_for("it is told", lambda: node.node.logins.server_error)
         problems = {p["code"]: p for p in node.get("/v1/status")["config"]["problems"]}
         assert str(port) in problems["web-failed"]["message"] and problems["web-failed"]["hint"]
         assert node.ask("POST", "/v1/web/links").json["code"] == "web-failed"
         busy.close()
-        wait_for("the port is taken", lambda: not node.node.logins.fault)
+        wait_for("the port is taken", lambda: not node.node.logins.server_error)
         assert "web-failed" not in {p["code"] for p in node.get("/v1/status")["config"]["problems"]}
         assert node.ask("POST", "/v1/web/links").status == 200
 
@@ -31,14 +31,14 @@ def test_a_port_that_is_taken_is_told_and_tried_again(
 def test_an_agent_that_still_tries_stops_at_once(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     port = free_ports(1)[0]
     settings = settings_in(tmp_path, web={"listen": f"localhost:{port}"})
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with socket.create_server(("127.0.0.1", port)), live_node(settings) as node:
-        wait_for("it is told", lambda: node.node.logins.fault)
+        wait_for("it is told", lambda: node.node.logins.server_error)
 
 
 def test_an_ipv6_address(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     settings = settings_in(tmp_path, web={"listen": f"[::1]:{free_ports(1)[0]}"})
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
     except OSError:

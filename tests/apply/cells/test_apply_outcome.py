@@ -1,6 +1,6 @@
 """Outcomes, their cell, and the wait after a failure."""
 
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, awaiting, carry_on, told_clock
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, mark_pending, merge_error_history, reported_clock
 from apply.cells.multipath_apply import APPLIED_CLOCK
 from apply.reconcile.backoff import Backoff
 from store.health.cells import content_hash
@@ -75,39 +75,39 @@ def test_a_lun_that_was_just_allowed_may_have_its_map_in_a_moment() -> None:
 
 def test_the_cell_tells_up_to_which_edits_it_applied_unless_those_are_of_too_many_authors() -> None:
     clock = {bytes([n]) * 16: n for n in (2, 1)}
-    told = told_clock(clock)
+    told = reported_clock(clock)
     assert told == {"01" * 16: 1, "02" * 16: 2}
     outcome = ApplyOutcome(ApplyState.IN_SYNC, "d", "d", applied_clock=told)
     assert apply_cell(outcome, 0.0).detail[APPLIED_CLOCK] == told
-    assert awaiting(outcome, "d2", 1.0).applied_clock == told, "it stays told while something newer waits"
+    assert mark_pending(outcome, "d2", 1.0).applied_clock == told, "it stays told while something newer waits"
     assert APPLIED_CLOCK not in apply_cell(ApplyOutcome(ApplyState.IN_SYNC, "d", "d"), 0.0).detail
     most = {n.to_bytes(16): 1 for n in range(limit("applied_clock"))}
-    assert len(told_clock(most)) == len(most) and told_clock({**most, b"x" * 16: 1}) == {}
+    assert len(reported_clock(most)) == len(most) and reported_clock({**most, b"x" * 16: 1}) == {}
 
 
 def test_the_same_fault_keeps_its_time_and_is_counted() -> None:
-    first = carry_on([ApplyError("a", "m"), ApplyError("a", "m"), ApplyError("b", "m")], (), 10.0, counted=True)
+    first = merge_error_history([ApplyError("a", "m"), ApplyError("a", "m"), ApplyError("b", "m")], (), 10.0, counted=True)
     assert first == (ApplyError("a", "m", "", 10.0, 1), ApplyError("b", "m", "", 10.0, 1))
-    second = carry_on([ApplyError("b", "m", "new hint"), ApplyError("a", "other")], first, 20.0, counted=True)
+    second = merge_error_history([ApplyError("b", "m", "new hint"), ApplyError("a", "other")], first, 20.0, counted=True)
     assert second == (ApplyError("b", "m", "new hint", 10.0, 2), ApplyError("a", "other", "", 20.0, 1))
-    assert carry_on([ApplyError("b", "m")], second, 30.0, counted=False)[0].count == 2
+    assert merge_error_history([ApplyError("b", "m")], second, 30.0, counted=False)[0].count == 2
 
 
 def test_a_row_of_edits_does_not_make_pending_young_again() -> None:
-    first = awaiting(ApplyOutcome(ApplyState.IN_SYNC, "d1", "d1", since=5.0), "d2", 10.0)
+    first = mark_pending(ApplyOutcome(ApplyState.IN_SYNC, "d1", "d1", since=5.0), "d2", 10.0)
     assert (first.state, first.desired, first.applied, first.since) == (ApplyState.PENDING, "d2", "d1", 10.0)
-    assert awaiting(first, "d3", 50.0) == ApplyOutcome(ApplyState.PENDING, "d3", "d1", since=10.0)
+    assert mark_pending(first, "d3", 50.0) == ApplyOutcome(ApplyState.PENDING, "d3", "d1", since=10.0)
 
 
 def test_backoff() -> None:
-    backoff = Backoff().wanted("d1")
+    backoff = Backoff().for_digest("d1")
     assert backoff.seconds == 0
     waits = []
     for _ in range(8):
         backoff = backoff.failed("d1")
         waits.append(backoff.seconds)
     assert waits == [10, 20, 40, 80, 160, 300, 300, 300]
-    assert backoff.wanted("d1") == backoff
-    assert backoff.wanted("d2").seconds == 0
+    assert backoff.for_digest("d1") == backoff
+    assert backoff.for_digest("d2").seconds == 0
     assert backoff.failed("d2").seconds == 10
     assert backoff.succeeded("d1").seconds == 0

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from apply.config.checks.validate import canonical, check_edit, check_overrides
+from apply.config.checks.validate import canonical_document, check_edit, check_overrides
 from store.codes.entry import Severity
 from store.section_config import parse
 
@@ -180,7 +180,7 @@ def test_what_broke_the_daemon_is_refused(case: str) -> None:
 @pytest.mark.parametrize("case", HARMLESS_OF_THE_DAEMON)
 def test_what_did_not_break_the_daemon_is_taken(case: str) -> None:
     change, reason = HARMLESS_OF_THE_DAEMON[case]
-    assert errors(canonical(change)) == [] and reason
+    assert errors(canonical_document(change)) == [] and reason
 
 
 def test_two_sections_of_one_lun_are_no_document() -> None:

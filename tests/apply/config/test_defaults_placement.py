@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.model import build
-from apply.files.header import body
+from apply.config.model import build_model
+from apply.files.header import strip_header
 from apply.files.main_file import MainFile
-from apply.files.render import MAIN, render
+from apply.files.render import MAIN_DROP_IN, render_drop_ins
 from apply.options.option import Scope
-from apply.options.precedence import Reach, reach_of
-from apply.options.tables import PINNED, TABLES
+from apply.options.precedence import Precedence, precedence_of
+from apply.options.tables import OPTION_TABLES, PINNED
 
 A = "3600a098038314353763f505349676e35"
 B = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -87,16 +87,16 @@ overrides {{
 
 
 def main(document: Mapping[str, Mapping[str, str]], level: int) -> MainFile:
-    return render(build(document, {}, level), digest="d", tools_version=None).main
+    return render_drop_ins(build_model(document, {}, level), digest="d", tools_version=None).main
 
 
 @pytest.mark.parametrize(("level", "text"), [(1, LEVEL_1), (2, LEVEL_2), (3, LEVEL_2)])
 def test_the_file_at_each_level(level: int, text: str) -> None:
-    files = render(build(DOCUMENT, {}, level), digest="d", tools_version=None).files
-    assert body(files[MAIN].content).decode() == text
+    files = render_drop_ins(build_model(DOCUMENT, {}, level), digest="d", tools_version=None).files
+    assert strip_header(files[MAIN_DROP_IN].content).decode() == text
 
 
-RENDERED = [option for option in TABLES[Scope.DEFAULTS].values() if option.rendered]
+RENDERED = [option for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered]
 
 
 @given(st.dictionaries(st.sampled_from([option.name for option in RENDERED]), st.just("")), st.booleans())
@@ -108,16 +108,16 @@ def test_each_option_stands_where_it_reaches_and_nowhere_else(names: Mapping[str
     assert first.overrides == {} and first.luns[A] == ({"no_path_retry": "77"} if own else {}) | {"wwid": A}, "as it was released"
     for keyword, value in asked.items():
         places = {
-            Reach.LUNS: second.luns[A].get(keyword) if keyword != "no_path_retry" or not own else value,
-            Reach.PORTS: second.overrides.get(keyword),
+            Precedence.LUNS: second.luns[A].get(keyword) if keyword != "no_path_retry" or not own else value,
+            Precedence.PORTS: second.overrides.get(keyword),
         }
-        assert places.get(reach_of(keyword), second.defaults.get(keyword)) == value
+        assert places.get(precedence_of(keyword), second.defaults.get(keyword)) == value
         assert sum(keyword in place for place in (second.defaults, second.overrides, second.luns[A])) == 1
     assert not own or second.luns[A]["no_path_retry"] == "77", "a LUN's own value goes first"
 
 
 def _some_value(name: str) -> str:
-    kind = TABLES[Scope.DEFAULTS][name].type
+    kind = OPTION_TABLES[Scope.DEFAULTS][name].type
     for text in ("yes", "4", "4000", "120", "0x1", "once", "never", "multibus", "service-time", "const", "tur", "off", "0", "1024", "a"):
         try:
             return kind.parse(text)

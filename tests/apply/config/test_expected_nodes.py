@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.config.expected_nodes import Consumer, ExpectedNodes, ProxmoxNodes, expected_nodes
-from apply.config.model import build
+from apply.config.model import build_model
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
@@ -19,7 +19,7 @@ def lvm(base=None, **options):
 
 
 def expect(document, inferred=None, wwid=A):
-    model = build({f"wwid/{A}": {}, f"wwid/{B}": {}} | document, {})
+    model = build_model({f"wwid/{A}": {}, f"wwid/{B}": {}} | document, {})
     found, problems = expected_nodes(model, ALL, inferred or {})
     assert found.keys() == model.luns.keys()
     return found[wwid], [(problem.code, problem.key) for problem in problems]
@@ -115,7 +115,7 @@ def test_names_of_nodes_that_are_no_members():
 
 def test_an_iscsi_storage_whose_volumes_are_no_maps_is_no_base():
     document = {f"wwid/{A}": {}, "storage/tgt": TGT, "storage/data": lvm(f"tgt:{A}")}
-    model = build(document, {})
+    model = build_model(document, {})
     assert [(p.code, p.key) for p in model.problems] == [("broken-base", "storage/data")]
     assert "multipath 1" in model.problems[0].message
     assert expect(document)[0].source == "none"
@@ -148,7 +148,7 @@ storages = st.dictionaries(
 @given(storages, st.sets(st.sampled_from(sorted(ALL))), st.dictionaries(st.sampled_from([A, B]), st.just(frozenset({"vg"}))))
 def test_any_storages_give_members_only_and_a_source_that_fits(sections, members, inferred):
     document = {f"wwid/{A}": {}, f"wwid/{B}": {}} | {f"storage/{name}": section for name, section in sections.items()}
-    model = build(document, {})
+    model = build_model(document, {})
     found, _ = expected_nodes(model, members, inferred)
     for expected in found.values():
         assert expected.nodes <= members
@@ -172,5 +172,5 @@ def test_proxmox_says_who_needs_a_lun(document, named, nodes):
     """n2 tells of the storage; the others may run an older version."""
     user = Consumer("proxmox:vm", "lvm", "")
     users = {A: {user: ProxmoxNodes(frozenset({"n2", "gone"}), None if named is None else frozenset(named))}}
-    found, _ = expected_nodes(build({f"wwid/{A}": {}} | document, {}), ALL, proxmox=users)
+    found, _ = expected_nodes(build_model({f"wwid/{A}": {}} | document, {}), ALL, proxmox=users)
     assert found[A] == ExpectedNodes(frozenset(nodes), "proxmox", (user,))

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.expected_portals import Target, expected_portals, missing_portals, target_of
-from apply.config.model import build
+from apply.config.expected_portals import IscsiTarget, expected_portals, missing_portals, target_of
+from apply.config.model import build_model
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 IQN = "iqn.2001-05.com.example:a"
@@ -20,16 +20,16 @@ def path(portal: str, host: str = "10.0.1.5", iqn: str = IQN) -> str:
 
 
 def expected(storages: Mapping[str, Mapping[str, str]], *known: str, node: str = "n1") -> dict[str, tuple[str, ...]]:
-    model = build({f"wwid/{A}": {}} | {f"storage/{name}": options for name, options in storages.items()}, {})
+    model = build_model({f"wwid/{A}": {}} | {f"storage/{name}": options for name, options in storages.items()}, {})
     assert not [p for p in model.problems if p.severity.value == "error"], model.problems
     return dict(expected_portals(model, node, A, known))
 
 
 def test_the_target_of_a_storage() -> None:
-    model = build({"storage/tgt": TGT | {"ifaces": "bond0,bond1"}, "storage/san": {"type": "multipath"}}, {})
+    model = build_model({"storage/tgt": TGT | {"ifaces": "bond0,bond1"}, "storage/san": {"type": "multipath"}}, {})
     target = target_of(model.storages["tgt"])
-    assert target == Target(IQN, (P1, P2), ("bond0", "bond1"))
-    assert target.ways == ((P1, "bond0"), (P1, "bond1"), (P2, "bond0"), (P2, "bond1"))
+    assert target == IscsiTarget(IQN, (P1, P2), ("bond0", "bond1"))
+    assert target.portal_interfaces == ((P1, "bond0"), (P1, "bond1"), (P2, "bond0"), (P2, "bond1"))
     assert target_of(model.storages["san"]) is None
 
 

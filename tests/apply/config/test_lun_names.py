@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.lun_names import LunNames, nearest
+from apply.config.lun_names import LunNames, closest_name
 from apply.options.wwid import device_path
 from store.errors import UsageError
 
@@ -45,40 +45,46 @@ def names(
 )
 def test_a_lun_is_found_by_any_of_its_names(text: str) -> None:
     known = names(A, B, aliases={"data1": A, "data2": B})
-    assert known.find(text) == known.find(text, writing=True) == known.new(text) == known.existing(text) == A
+    assert known.find(text) == known.find(text, writing=True) == known.resolve_new(text) == known.resolve_existing(text) == A
 
 
 def test_what_is_stored_under_these_letters_goes_first() -> None:
     """Released versions stored such keys: they must be shown and removed, also where the LUN itself is there."""
     known = names(COLONS, A, f"0X{B[1:]}", A[:-1])
     for literal in (COLONS, f"0X{B[1:]}", A[:-1]):
-        assert known.find(literal, writing=True) == known.in_document(literal) == literal
+        assert known.find(literal, writing=True) == known.resolve_header(literal) == literal
     assert known.find(COLONS.upper()) == A
 
 
 @given(st.text(min_size=1, max_size=60), st.lists(st.sampled_from([A, B, C, COLONS, "mpatha"]), unique=True))
 def test_a_stored_key_wins_whatever_it_is(literal: str, others: list[str]) -> None:
     known = names(literal, *others, aliases={literal: A}, seen=(A, literal), hosts={"n1": {literal: B}, "n2": {literal: C}})
-    assert known.find(literal, writing=True) == known.existing(literal) == known.new(literal) == known.in_document(literal) == literal
+    assert (
+        known.find(literal, writing=True)
+        == known.resolve_existing(literal)
+        == known.resolve_new(literal)
+        == known.resolve_header(literal)
+        == literal
+    )
 
 
 @given(st.one_of(st.text(max_size=140), st.sampled_from([A[:-1], EUI, f"0x{EUI}", "sdb", "/dev/mapper/x", "wwid=", "naa."])))
 def test_whatever_is_typed_has_an_answer_or_a_clear_refusal(text: str) -> None:
     known = names(A, aliases={"data1": A}, seen=(B,), hosts={"n1": {"sdb": A}, "n2": {"sdb": B}})
-    assert isinstance(known.existing(text), str) and isinstance(known.in_document(text), str)
-    assert known.missing(text).hint
+    assert isinstance(known.resolve_existing(text), str) and isinstance(known.resolve_header(text), str)
+    assert known.not_found_error(text).hint
     try:
-        known.new(text)
+        known.resolve_new(text)
     except UsageError as fault:
         assert fault.code in ("bad-wwid", "ambiguous-name") and fault.hint and "\n" not in fault.message
 
 
 def test_an_eui_64_is_the_disk_that_is_known() -> None:
-    assert names(seen=(f"2{EUI}",)).new(f"0x{EUI}") == names(f"2{EUI}").new(f"eui.{EUI}") == f"2{EUI}"
-    assert names(seen=(f"eui.{EUI}",)).new(EUI.upper()) == names().new(f"eui.{EUI}") == f"eui.{EUI}"
-    assert names(f"eui.{EUI}", seen=(f"2{EUI}",)).new(EUI) == f"eui.{EUI}"
+    assert names(seen=(f"2{EUI}",)).resolve_new(f"0x{EUI}") == names(f"2{EUI}").resolve_new(f"eui.{EUI}") == f"2{EUI}"
+    assert names(seen=(f"eui.{EUI}",)).resolve_new(EUI.upper()) == names().resolve_new(f"eui.{EUI}") == f"eui.{EUI}"
+    assert names(f"eui.{EUI}", seen=(f"2{EUI}",)).resolve_new(EUI) == f"eui.{EUI}"
     with pytest.raises(UsageError, match="does not say whether"):
-        names(seen=(f"eui.{EUI}", f"2{EUI}")).new(EUI)
+        names(seen=(f"eui.{EUI}", f"2{EUI}")).resolve_new(EUI)
 
 
 def test_a_hosts_own_name_is_that_of_the_asked_node() -> None:
@@ -86,9 +92,9 @@ def test_a_hosts_own_name_is_that_of_the_asked_node() -> None:
     known = names(hosts=hosts)
     for name in ("sdb", "/dev/sdb", "mpatha", "/dev/mapper/mpatha", "dm-3", "/dev/dm-3"):
         assert known.find(name) == A
-    assert known.new("/dev/mapper/mpatha") == known.new("dm-3") == A
+    assert known.resolve_new("/dev/mapper/mpatha") == known.resolve_new("dm-3") == A
     with pytest.raises(UsageError) as caught:
-        known.new("/dev/sdb")
+        known.resolve_new("/dev/sdb")
     assert caught.value.code == "ambiguous-name" and f"{A} on n1, {B} on n2" in caught.value.message and A in caught.value.hint
     assert known.find("sdc") is None and known.hint("/dev/sdc") == f"on n2 that is {C}"
 
@@ -114,27 +120,27 @@ def test_an_alias_that_edits_gave_twice_writes_nothing() -> None:
     ],
 )
 def test_a_name_of_nothing_comes_with_what_was_probably_meant(text: str, hint: str) -> None:
-    assert names(A, aliases={"data1": A}, seen=(B,)).missing(text).hint == hint
+    assert names(A, aliases={"data1": A}, seen=(B,)).not_found_error(text).hint == hint
 
 
 def test_a_lun_that_is_only_seen_is_not_called_missing() -> None:
     known = names(A, seen=(B,), hosts={"n1": {"sdb": B}})
     for name in (B, B[1:], "/dev/sdb"):
-        refusal = known.missing(name)
+        refusal = known.not_found_error(name)
         assert refusal.message.startswith(f"LUN {B}: it is seen, but not allow-listed") and f"lun add {B}" in refusal.hint
 
 
 def test_a_new_lun_with_a_slip_in_it_comes_with_the_one_that_is_seen() -> None:
     with pytest.raises(UsageError) as caught:
-        names(A, seen=(B,)).new(f"{B[:-1]}O")
+        names(A, seen=(B,)).resolve_new(f"{B[:-1]}O")
     assert caught.value.code == "bad-wwid" and caught.value.hint == f"did you mean {B}?"
 
 
 def test_a_new_lun_of_an_odd_length_is_taken_as_it_stands() -> None:
     short = f"{B[:20]}{B[21:]}"
-    assert names(A, seen=(B,)).new(short) == short
+    assert names(A, seen=(B,)).resolve_new(short) == short
 
 
 def test_the_nearest_name() -> None:
-    assert nearest("vmpool-a", ["vmpool-b", "vmpool-A", "vm"]) == "vmpool-A"
-    assert nearest("a", ["b"]) is None and nearest("", ["b"]) is None and nearest("data1", []) is None
+    assert closest_name("vmpool-a", ["vmpool-b", "vmpool-A", "vm"]) == "vmpool-A"
+    assert closest_name("a", ["b"]) is None and closest_name("", ["b"]) is None and closest_name("data1", []) is None

@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from apply.config.model import Lun, OwnDefaults, Storage, build
+from apply.config.model import Lun, PathmeshDefaults, Storage, build_model
 from apply.options.option import Scope
-from apply.options.tables import TABLES
+from apply.options.tables import OPTION_TABLES
 from store.codes.entry import Severity
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -19,8 +19,8 @@ def codes(model):
 
 
 def test_an_empty_document_asks_for_nothing():
-    model = build({}, {})
-    assert model.empty and model.settings == OwnDefaults() and (model.luns, model.storages, model.problems) == ({}, {}, ())
+    model = build_model({}, {})
+    assert model.empty and model.settings == PathmeshDefaults() and (model.luns, model.storages, model.problems) == ({}, {}, ())
 
 
 @pytest.mark.parametrize(
@@ -35,11 +35,11 @@ def test_an_empty_document_asks_for_nothing():
     ],
 )
 def test_what_is_empty(document, empty):
-    assert build(document, {}).empty is empty
+    assert build_model(document, {}).empty is empty
 
 
 def test_a_full_document():
-    model = build(
+    model = build_model(
         {
             "defaults": {"no-path-retry": "0", "path-selector": "queue-length", "min-paths": "4", "expected-paths": "8"}
             | {"learn-window": "0", "forget-after": "30", "comment": "SAN"},
@@ -53,7 +53,7 @@ def test_a_full_document():
         {},
     )
     assert model.defaults == {"no_path_retry": "fail", "path_selector": "queue-length 0"}
-    assert model.settings == OwnDefaults(4, 8, 0, 30, "SAN")
+    assert model.settings == PathmeshDefaults(4, 8, 0, 30, "SAN")
     assert model.luns == {
         A: Lun(A, "a", True, {"features": "1 queue_if_no_path"}, frozenset({"n1", "n2"}), "none", 1, "pool\nA"),
         B: Lun(B, enabled=False),
@@ -66,7 +66,7 @@ def test_a_full_document():
 
 
 def test_each_bad_option_is_left_out_alone():
-    model = build({"defaults": {"prio": "alua", "verbosity": "9", "nosuch": "1", "rr-weight": "uniform"}}, {})
+    model = build_model({"defaults": {"prio": "alua", "verbosity": "9", "nosuch": "1", "rr-weight": "uniform"}}, {})
     assert model.defaults == {"prio": "alua"}
     assert codes(model) == [
         ("unknown-option", "defaults", "nosuch"),
@@ -77,7 +77,7 @@ def test_each_bad_option_is_left_out_alone():
 
 
 def test_a_snake_case_name_in_a_document_is_unknown():
-    model = build({"defaults": {"no_path_retry": "5"}}, {})
+    model = build_model({"defaults": {"no_path_retry": "5"}}, {})
     assert model.defaults == {} and codes(model) == [("unknown-option", "defaults", "no_path_retry")]
 
 
@@ -95,7 +95,7 @@ class TestAliases:
         ],
     )
     def test_the_earlier_one_keeps_it(self, order, keeps):
-        model = build(TWINS, order)
+        model = build_model(TWINS, order)
         assert {wwid: lun.alias for wwid, lun in model.luns.items()} == {A: None, B: None} | {keeps: "x"}
         loser = A if keeps == B else B
         assert codes(model) == [("duplicate-alias", f"wwid/{loser}", "alias")]
@@ -103,26 +103,26 @@ class TestAliases:
 
     def test_a_disabled_lun_never_takes_it_from_an_enabled_one(self):
         document = {f"wwid/{A}": {"alias": "x"}, f"wwid/{B}": {"alias": "x", "disable": "1"}}
-        model = build(document, {f"wwid/{A}": (9, b""), f"wwid/{B}": (1, b"")})
+        model = build_model(document, {f"wwid/{A}": (9, b""), f"wwid/{B}": (1, b"")})
         assert model.luns[A].alias == "x" and model.luns[B].alias is None
 
     def test_an_alias_that_is_another_lun_s_wwid_is_left_out(self):
-        model = build({f"wwid/{A}": {"alias": B}, f"wwid/{B}": {"alias": B}}, {})
+        model = build_model({f"wwid/{A}": {"alias": B}, f"wwid/{B}": {"alias": B}}, {})
         assert model.luns[A].alias is None and model.luns[B].alias == B
         assert codes(model) == [("alias-is-wwid", f"wwid/{A}", "alias")]
 
     def test_case_makes_two_aliases(self):
-        assert not build({f"wwid/{A}": {"alias": "x"}, f"wwid/{B}": {"alias": "X"}}, {}).problems
+        assert not build_model({f"wwid/{A}": {"alias": "x"}, f"wwid/{B}": {"alias": "X"}}, {}).problems
 
 
 def test_wwids_that_differ_by_case_only_are_not_both_used():
     keys = ["wwid/1VENDOR_x", "wwid/1VENDOR_X"]
-    model = build({key: {} for key in keys}, {keys[0]: (2, b""), keys[1]: (1, b"")})
+    model = build_model({key: {} for key in keys}, {keys[0]: (2, b""), keys[1]: (1, b"")})
     assert list(model.luns) == ["1VENDOR_X"] and codes(model) == [("wwid-case", keys[0], "")]
 
 
 def test_a_key_that_is_no_wwid_is_left_out():
-    model = build({"wwid/sda": {}, "wwid/": {}, "nosuch/x": {}, "nosuch": {}}, {})
+    model = build_model({"wwid/sda": {}, "wwid/": {}, "nosuch/x": {}, "nosuch": {}}, {})
     assert model.luns == {} and model.empty
     assert [code for code, *_ in codes(model)] == ["unknown-section", "unknown-section", "bad-wwid", "bad-wwid"]
 
@@ -155,31 +155,31 @@ class TestGroups:
         ],
     )
     def test_what_cannot_stand_together_in_defaults(self, options, left, code):
-        model = build({"defaults": dict(options)}, {})
+        model = build_model({"defaults": dict(options)}, {})
         assert model.defaults.keys() == left
         assert {problem.code for problem in model.problems} == ({code} if code else set())
 
     def test_a_lun_completes_or_switches_off_what_defaults_have(self):
         off = {"marginal-path-err-sample-time": "no"}
         longer = {"marginal-path-err-sample-time": "240"}
-        model = build({"defaults": MARGINAL, f"wwid/{A}": off, f"wwid/{B}": longer}, {})
+        model = build_model({"defaults": MARGINAL, f"wwid/{A}": off, f"wwid/{B}": longer}, {})
         assert not model.problems
         assert model.luns[A].options == {"marginal_path_err_sample_time": "no"}
         assert model.luns[B].options == {"marginal_path_err_sample_time": "240"}
 
     def test_a_part_of_a_group_in_a_lun_is_left_out(self):
-        model = build({f"wwid/{A}": {"marginal-path-err-sample-time": "240", "prio-args": "x", "skip-kpartx": "yes"}}, {})
+        model = build_model({f"wwid/{A}": {"marginal-path-err-sample-time": "240", "prio-args": "x", "skip-kpartx": "yes"}}, {})
         assert model.luns[A].options == {"skip_kpartx": "yes"}
         assert {code for code, *_ in codes(model)} == {"marginal-path-incomplete", "prio-args"}
 
     def test_fpin_in_defaults_takes_a_lun_s_thresholds_away(self):
-        model = build({"defaults": {"marginal-pathgroups": "fpin"}, f"wwid/{A}": MARGINAL}, {})
+        model = build_model({"defaults": {"marginal-pathgroups": "fpin"}, f"wwid/{A}": MARGINAL}, {})
         assert model.luns[A].options == {}
 
 
 class TestStorages:
     def bases(self, document):
-        model = build(document, {})
+        model = build_model(document, {})
         return {name: storage.base for name, storage in model.storages.items()}, codes(model)
 
     def test_a_base_that_is_gone(self):
@@ -215,40 +215,40 @@ class TestStorages:
             "storage/san": {"type": "multipath"} | san,
             "storage/data": {"type": "lvm", "vgname": "v", "base": f"san:{A}"} | data,
         }
-        model = build(document, {})
+        model = build_model(document, {})
         assert [(p.code, p.severity) for p in model.problems] == ([(code, Severity.WARNING)] if code else [])
         assert model.storages["data"].base is not None
 
     def test_a_type_of_a_newer_version_is_kept_as_a_user(self):
         document = {f"wwid/{A}": {}, "storage/san": {"type": "multipath"}, "storage/new": {"type": "zfs", "x": "y", "base": f"san:{A}"}}
-        model = build(document, {})
+        model = build_model(document, {})
         assert model.storages["new"] == Storage("new", "zfs", base=("san", A), options={"x": "y", "base": f"san:{A}"})
         assert [(p.code, p.severity) for p in model.problems] == [("unknown-storage-type", Severity.WARNING)]
 
     def test_a_bad_id_and_what_a_type_requires(self):
-        assert codes(build({"storage/1x": {"type": "lvm", "vgname": "v"}, "storage/data": {"type": "lvm"}}, {})) == [
+        assert codes(build_model({"storage/1x": {"type": "lvm", "vgname": "v"}, "storage/data": {"type": "lvm"}}, {})) == [
             ("bad-storage-id", "storage/1x", ""),
             ("missing-option", "storage/data", "vgname"),
         ]
 
 
 def test_settings_without_a_word_about_them():
-    settings = build({}, {}).settings
+    settings = build_model({}, {}).settings
     assert (settings.min_paths, settings.expected_paths, settings.learn_window_seconds, settings.forget_after_days) == (2, "auto", 600, 0)
-    assert build({"defaults": {}}, {}).settings == settings
+    assert build_model({"defaults": {}}, {}).settings == settings
 
 
 def test_advice_about_the_overrides_is_no_problem_of_the_document():
-    model = build({"overrides": {"text": "overrides {\n\tno_path_retry queue\n}\n"}}, {})
+    model = build_model({"overrides": {"text": "overrides {\n\tno_path_retry queue\n}\n"}}, {})
     assert model.overrides and model.problems == ()
 
 
 def test_overrides_with_an_error_are_left_out_whole():
-    model = build({"overrides": {"text": "multipaths {\n}\n"}}, {})
+    model = build_model({"overrides": {"text": "multipaths {\n}\n"}}, {})
     assert model.overrides == "" and [p.code for p in model.problems] == ["overrides-multipaths"]
 
 
-option_names = st.sampled_from(sorted({name for table in TABLES.values() for name in table} | {"type", "nosuch", "rr-weight", ""}))
+option_names = st.sampled_from(sorted({name for table in OPTION_TABLES.values() for name in table} | {"type", "nosuch", "rr-weight", ""}))
 option_values = st.one_of(
     st.sampled_from(["1", "0", "5", "120", "yes", "x", A, B, "fpin", "off", "infinity", "lvm", "multipath", "zfs", "auto"]),
     st.sampled_from([f"san:{A}", "data:x", "n1,n2", "weightedpath", ""]),
@@ -268,10 +268,10 @@ orders = st.dictionaries(keys, st.tuples(st.integers(0, 3), st.binary(max_size=2
 @settings(max_examples=2 * settings().max_examples)
 @given(documents, orders, st.randoms(use_true_random=False))
 def test_any_document_has_one_model(document, order, random):
-    model = build(document, order)
+    model = build_model(document, order)
     shuffled = list(document.items())
     random.shuffle(shuffled)
-    again = build({key: dict(reversed(options.items())) for key, options in shuffled}, order)
+    again = build_model({key: dict(reversed(options.items())) for key, options in shuffled}, order)
     assert again == model
     aliases = [lun.alias for lun in model.luns.values() if lun.alias is not None]
     assert len(set(aliases)) == len(aliases)
@@ -288,31 +288,31 @@ def test_any_document_has_one_model(document, order, random):
 @settings(max_examples=2 * settings().max_examples)
 @given(documents, orders, orders)
 def test_a_model_tells_whether_another_order_may_make_another(document, order, other):
-    model = build(document, order)
-    if not model.by_order:
-        assert build(document, other) == model
+    model = build_model(document, order)
+    if not model.order_dependent:
+        assert build_model(document, other) == model
 
 
 @settings(max_examples=2 * settings().max_examples)
 @given(documents, orders)
 def test_what_the_model_left_out_is_all_that_was_wrong(document, order):
     """A document of only what a model renders has no problem, and renders the same."""
-    model = build(document, order)
+    model = build_model(document, order)
     kept = {"defaults": model.defaults}
     for lun in model.luns.values():
         alias = {} if lun.alias is None else {"alias": lun.alias}
         kept[f"wwid/{lun.wwid}"] = {**lun.options, **alias, **({} if lun.enabled else {"disable": "1"})}
     kept = {key: {name.replace("_", "-"): value for name, value in options.items()} for key, options in kept.items()}
-    again = build(kept, order)
+    again = build_model(kept, order)
     assert again.problems == () and again.defaults == model.defaults
     assert again.luns == {lun.wwid: Lun(lun.wwid, alias=lun.alias, enabled=lun.enabled, options=lun.options) for lun in model.luns.values()}
 
 
 def test_the_largest_document_is_built_quickly_enough_to_be_tested():
     document = {f"wwid/36{n:031x}": {"alias": f"lun-{n}"} for n in range(4096)}
-    model = build(document, {})
+    model = build_model(document, {})
     assert len(model.luns) == 4096 and not model.problems
 
 
 def test_scopes_of_the_tables_are_the_section_kinds():
-    assert set(TABLES) == set(Scope)
+    assert set(OPTION_TABLES) == set(Scope)

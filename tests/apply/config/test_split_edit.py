@@ -6,9 +6,9 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from apply.config.checks.validate import canonical, check_edit, refused
+from apply.config.checks.validate import canonical_document, check_edit, has_errors
 from apply.config.option_conflicts import MARGINAL
-from apply.config.split_edit import Indivisible, edit_bytes, in_parts
+from apply.config.split_edit import IndivisibleEditError, edit_bytes, split_changes
 from store.codes.entry import Severity
 from store.document import OVERRIDES, WWID_PREFIX, Document, Options
 from store.limits import limit
@@ -20,7 +20,7 @@ def made(before: Document, after: Document, most: int) -> list[Document]:
     """The documents after each part, from the one before on."""
     changes: dict[str, Options | None] = {key: after.get(key) for key in {*before, *after} if before.get(key) != after.get(key)}
     documents = [before]
-    for part in in_parts(before, changes, most):
+    for part in split_changes(before, changes, most):
         assert edit_bytes(part) <= most and part
         documents.append({key: value for key, value in {**documents[-1], **part}.items() if value is not None})
     return documents
@@ -55,7 +55,7 @@ def documents(draw: st.DrawFn) -> Document:
         kept = {key: value for key, value in options.items() if options["type"] == "lvm" or key == "type"}
         document["storage/" + name] = kept | ({"vgname": name} if options["type"] == "lvm" else {})
     chosen = draw(defaults)
-    return valid(canonical(document | ({"defaults": chosen} if chosen else {})))
+    return valid(canonical_document(document | ({"defaults": chosen} if chosen else {})))
 
 
 def valid(document: dict[str, dict[str, str]]) -> Document:
@@ -70,20 +70,20 @@ def valid(document: dict[str, dict[str, str]]) -> Document:
 
 @given(documents(), documents(), st.integers(30, 400))
 def test_each_part_is_valid_and_the_last_one_makes_the_whole(before: Document, after: Document, most: int) -> None:
-    assume(before != after and not refused(check_edit({}, before)) and not refused(check_edit(before, after)))
+    assume(before != after and not has_errors(check_edit({}, before)) and not has_errors(check_edit(before, after)))
     try:
         steps = made(before, after, most)
-    except Indivisible as fault:
+    except IndivisibleEditError as fault:
         assert fault.code == "edit-too-large" and fault.hint
         return
     assert steps[-1] == after
     for old, new in pairwise(steps):
-        assert not refused(check_edit(old, new)), (old, new, check_edit(old, new))
+        assert not has_errors(check_edit(old, new)), (old, new, check_edit(old, new))
 
 
 def test_what_is_small_goes_in_one_edit() -> None:
     changes = {WWID_PREFIX + "3600a": {"alias": "a"}, WWID_PREFIX + "3600b": None}
-    assert in_parts({}, changes, edit_bytes(changes)) == [changes]
+    assert split_changes({}, changes, edit_bytes(changes)) == [changes]
 
 
 def test_what_is_removed_goes_last() -> None:
@@ -99,7 +99,7 @@ def test_names_that_go_round_change_together_and_a_row_of_them_one_after_the_oth
     row = {key: {"alias": f"l{n + 1}x"} for n, key in enumerate(before)}
     assert len(made(before, row, 60)) > 3
     ring = {key: {"alias": f"l{(n + 1) % 6}x"} for n, key in enumerate(before)}
-    with pytest.raises(Indivisible, match="5 more entries that can only change together"):
+    with pytest.raises(IndivisibleEditError, match="5 more entries that can only change together"):
         made(before, ring, 60)
 
 

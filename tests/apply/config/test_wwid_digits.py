@@ -6,9 +6,9 @@ from hypothesis import strategies as st
 
 from apply.config.checks.unseen_luns import with_suggestions
 from apply.config.importing.bindings_wwids import read_bindings, read_wwids
-from apply.config.model import build
+from apply.config.model import build_model
 from apply.config.wwid_digits import WwidDigits
-from apply.options.wwid import read_wwid
+from apply.options.wwid import parse_wwid
 from store.errors import UsageError
 from tests.apply.config.checks.test_unseen_luns import Seeing, hints
 from tests.apply.config.test_lun_names import names
@@ -38,14 +38,14 @@ def test_every_place_that_takes_a_wwid_suggests_the_visible_lun(text: str) -> No
     suggestion = f"did you mean {A}?"
     assert names(seen=(A, SIBLING)).hint(text) == names(A).hint(text) == suggestion
     for importing in (read_wwids(f"/{text}/\n"), read_bindings(f"data {text}\n")):
-        assert [note.hint for note in importing({}, Seeing(A), build)[1]] == [suggestion]
+        assert [note.hint for note in importing({}, Seeing(A), build_model)[1]] == [suggestion]
     document = {"storage/san": {"type": "multipath", "wwids": text}, "storage/vg": {"type": "lvm", "vgname": "vg", "base": f"san:{text}"}}
-    assert [problem.hint for problem in with_suggestions(build(document, {}).problems, document, Seeing(A))] == [suggestion] * 2
+    assert [problem.hint for problem in with_suggestions(build_model(document, {}).problems, document, Seeing(A))] == [suggestion] * 2
 
 
 def test_a_text_that_cannot_be_a_wwid_is_refused_with_the_suggestion() -> None:
     with pytest.raises(UsageError) as typed:
-        names(seen=(A,)).new(f"LUN id/{A[1:]}")
+        names(seen=(A,)).resolve_new(f"LUN id/{A[1:]}")
     with pytest.raises(UsageError) as imported:
-        read_wwid(f"san/{A}")
+        parse_wwid(f"san/{A}")
     assert typed.value.hint == imported.value.hint == f"did you mean {A}?"

@@ -15,19 +15,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.files.allow_list import HEADER, Addition, AllowList, with_marks
-from apply.files.allow_list_file import WwidsChanged, WwidsError, append, cut, disable, read
+from apply.files.allow_list import WWIDS_FILE_HEADER, Addition, AllowList, with_marks
+from apply.files.allow_list_file import WwidsChanged, WwidsError, append_to_allow_list, disable, read_allow_list, truncate_allow_list
 
 pytestmark = pytest.mark.anyio
 
-HAND_MADE = HEADER + b"/3600hand/\n#3600gone/\n/has space/\n  /3600indented/\n/3600comment/  # text\n3600bare\n/3600noslash\n"
+HAND_MADE = WWIDS_FILE_HEADER + b"/3600hand/\n#3600gone/\n/has space/\n  /3600indented/\n/3600comment/  # text\n3600bare\n/3600noslash\n"
 
 
 async def test_an_absent_file_is_made_as_the_tools_make_it(tmp_path: Path) -> None:
     path = tmp_path / "multipath" / "wwids"
-    assert read(path).active == frozenset()
-    await append(path, read(path), {"361", "360"})
-    assert path.read_bytes() == HEADER + b"/360/\n/361/\n"
+    assert read_allow_list(path).active == frozenset()
+    await append_to_allow_list(path, read_allow_list(path), {"361", "360"})
+    assert path.read_bytes() == WWIDS_FILE_HEADER + b"/360/\n/361/\n"
     assert path.stat().st_mode & 0o777 == 0o600
 
 
@@ -40,7 +40,7 @@ async def test_appending_changes_nothing_else(tmp_path: Path) -> None:
     path.write_bytes(HAND_MADE)
     path.chmod(0o640)
     inode = path.stat().st_ino
-    assert await append(path, read(path), {"3600hand", "36new"}) == Addition(b"/36new/\n")
+    assert await append_to_allow_list(path, read_allow_list(path), {"3600hand", "36new"}) == Addition(b"/36new/\n")
     assert path.read_bytes() == HAND_MADE + b"/36new/\n"
     assert (path.stat().st_ino, path.stat().st_mode & 0o777) == (inode, 0o640)
 
@@ -48,7 +48,7 @@ async def test_appending_changes_nothing_else(tmp_path: Path) -> None:
 async def test_a_file_without_a_final_newline(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(b"/3600hand/")
-    await append(path, read(path), {"36new"})
+    await append_to_allow_list(path, read_allow_list(path), {"36new"})
     assert path.read_bytes() == b"/3600hand/\n/36new/\n"
 
 
@@ -56,16 +56,16 @@ async def test_nothing_missing_is_nothing_written(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE)
     path.chmod(0o400)
-    assert await append(path, read(path), {"3600hand"}) == Addition()
+    assert await append_to_allow_list(path, read_allow_list(path), {"3600hand"}) == Addition()
 
 
 async def test_a_file_that_changed_meanwhile_is_not_written(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE)
-    before = read(path)
+    before = read_allow_list(path)
     path.write_bytes(HAND_MADE + b"/36other/\n")
     with pytest.raises(WwidsChanged):
-        await append(path, before, {"36new"})
+        await append_to_allow_list(path, before, {"36new"})
     assert path.read_bytes() == HAND_MADE + b"/36other/\n"
 
 
@@ -86,9 +86,9 @@ async def test_a_disabled_line_is_enabled_in_place(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(b"#a/\n/b/\n#a/\n#c/ rack 5\n#d/")
     inode = path.stat().st_ino
-    await append(path, read(path), {"a", "b", "d"})
+    await append_to_allow_list(path, read_allow_list(path), {"a", "b", "d"})
     assert path.read_bytes() == b"/a/\n/b/\n#a/\n#c/ rack 5\n/d/"
-    await append(path, read(path), {"c"})
+    await append_to_allow_list(path, read_allow_list(path), {"c"})
     assert path.read_bytes() == b"/a/\n/b/\n#a/\n#c/ rack 5\n/d/\n/c/\n", "a note is no disabled line"
     assert path.stat().st_ino == inode
 
@@ -97,7 +97,7 @@ async def test_a_lun_that_comes_and_goes_leaves_one_line(tmp_path: Path) -> None
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE)
     for _ in range(5):
-        await append(path, read(path), {"36new"})
+        await append_to_allow_list(path, read_allow_list(path), {"36new"})
         assert path.read_bytes() == HAND_MADE + b"/36new/\n"
         await disable(path, {"36new"})
     assert path.read_bytes() == HAND_MADE + b"#36new/\n"
@@ -130,13 +130,13 @@ async def test_another_process_with_the_lock_is_waited_for_and_no_longer(tmp_pat
     path.write_bytes(HAND_MADE)
     with locked_elsewhere(path) as process:
         with pytest.raises(WwidsError, match=r"more than 0\.1 s") as caught:
-            await append(path, read(path), {"36new"}, wait=0.1)
+            await append_to_allow_list(path, read_allow_list(path), {"36new"}, wait=0.1)
         assert "fuser" in caught.value.hint
         assert path.read_bytes() == HAND_MADE
         assert process.stdin is not None
         threading.Timer(0.1, process.stdin.close).start()
-        await append(path, read(path), {"36new"}, wait=10)
-    assert read(path).active >= {"36new"}
+        await append_to_allow_list(path, read_allow_list(path), {"36new"}, wait=10)
+    assert read_allow_list(path).active >= {"36new"}
 
 
 @pytest.mark.parametrize("what", ["append", "disable"])
@@ -144,7 +144,7 @@ async def test_waiting_for_the_lock_can_be_cancelled_and_nothing_is_written_afte
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE)
     with locked_elsewhere(path):
-        work = append(path, read(path), {"36new"}) if what == "append" else disable(path, {"3600hand"})
+        work = append_to_allow_list(path, read_allow_list(path), {"36new"}) if what == "append" else disable(path, {"3600hand"})
         task = asyncio.create_task(work)
         await asyncio.sleep(0.05)
         assert not task.done()
@@ -171,10 +171,10 @@ async def test_an_append_that_fails_half_way_leaves_nothing(tmp_path: Path) -> N
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE)
     with files_of_at_most(len(HAND_MADE) + 9), pytest.raises(WwidsError, match="File too large") as caught:
-        await append(path, read(path), {"36new", "36newer"})
+        await append_to_allow_list(path, read_allow_list(path), {"36new", "36newer"})
     assert caught.value.code == "write-failed"
     assert path.read_bytes() == HAND_MADE
-    await append(path, read(path), {"36new", "36newer"})
+    await append_to_allow_list(path, read_allow_list(path), {"36new", "36newer"})
     assert path.read_bytes() == HAND_MADE + b"/36new/\n/36newer/\n"
 
 
@@ -183,20 +183,20 @@ async def test_a_failed_append_disables_again_what_it_had_enabled(tmp_path: Path
     path.write_bytes(HAND_MADE + b"#36old/\n")
     before = path.read_bytes()
     with files_of_at_most(len(before) + 3), pytest.raises(WwidsError):
-        await append(path, read(path), {"36old", "36new"})
+        await append_to_allow_list(path, read_allow_list(path), {"36old", "36new"})
     assert path.read_bytes() == before
 
 
 async def test_cutting_back_only_what_was_read(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE + b"/36ne")
-    torn = read(path)
+    torn = read_allow_list(path)
     path.write_bytes(HAND_MADE + b"/36new/\n")
     with pytest.raises(WwidsChanged):
-        await cut(path, torn, len(HAND_MADE))
+        await truncate_allow_list(path, torn, len(HAND_MADE))
     assert path.read_bytes() == HAND_MADE + b"/36new/\n"
     path.write_bytes(torn.content)
-    await cut(path, torn, len(HAND_MADE))
+    await truncate_allow_list(path, torn, len(HAND_MADE))
     assert path.read_bytes() == HAND_MADE
 
 
@@ -223,19 +223,19 @@ async def test_what_cannot_be_written_is_said(tmp_path: Path) -> None:
     directory = tmp_path / "wwids"
     directory.mkdir()
     with pytest.raises(WwidsError) as caught:
-        read(directory)
+        read_allow_list(directory)
     assert str(directory) in caught.value.message
     blocked = tmp_path / "file" / "wwids"
     (tmp_path / "file").touch()
     with pytest.raises(WwidsError):
-        await append(blocked, AllowList(b""), {"36new"})
+        await append_to_allow_list(blocked, AllowList(b""), {"36new"})
 
 
 @pytest.mark.parametrize(("number", "code"), [(30, "wwids-readonly"), (13, "wwids-readonly"), (1, "wwids-readonly"), (28, "write-failed")])
 async def test_read_only_has_its_own_code(tmp_path: Path, number: int, code: str) -> None:
-    from apply.files.allow_list_file import _typed  # root may write anything here, so the mapping is asked directly
+    from apply.files.allow_list_file import _to_wwids_error  # root may write anything here, so the mapping is asked directly
 
-    error = _typed(tmp_path / "wwids", OSError(number, os.strerror(number)))
+    error = _to_wwids_error(tmp_path / "wwids", OSError(number, os.strerror(number)))
     assert (error.code, str(tmp_path / "wwids") in error.message) == (code, True)
 
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from apply.files.header import is_intact
-from apply.files.ownership_file import decode_written
+from apply.files.ownership_file import decode_ownership
 from scripts.golden.ownership_file import HOST, WRITTEN
 
 DIRECTORY = Path(__file__).parents[2] / "data" / "golden" / "notes-1"
@@ -11,8 +11,8 @@ DIRECTORY = Path(__file__).parents[2] / "data" / "golden" / "notes-1"
 
 def test_the_note_says_what_it_always_said() -> None:
     data = (DIRECTORY / "written.json").read_bytes()
-    assert decode_written(data, HOST) == WRITTEN
-    assert decode_written(data, HOST[::-1]) is None, "another host's"
+    assert decode_ownership(data, HOST) == WRITTEN
+    assert decode_ownership(data, HOST[::-1]) is None, "another host's"
 
 
 def test_a_drop_in_is_known_by_its_checksum() -> None:

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.files.header import body, headed, is_intact, is_ours, with_body
+from apply.files.header import has_marker, is_intact, strip_header, with_body, with_header
 
-FILE = headed('defaults {\n}\n\nmultipaths {\n\talias "ä"\n}\n', "d1")
+FILE = with_header('defaults {\n}\n\nmultipaths {\n\talias "ä"\n}\n', "d1")
 WITHOUT = b"# Written by pathmesh.\n# schema 1\n# digest d1\n\ndefaults {\n}\n"
 """As older versions wrote them."""
 
@@ -18,7 +18,7 @@ def test_the_checksum_is_that_of_all_other_lines() -> None:
     (line,) = [line for line in lines if line.startswith(b"# sha256 ")]
     lines.remove(line)
     assert line.split()[2].decode() == hashlib.sha256(b"".join(lines)).hexdigest()
-    assert is_intact(FILE) and is_ours(FILE) and body(FILE).startswith(b"defaults")
+    assert is_intact(FILE) and has_marker(FILE) and strip_header(FILE).startswith(b"defaults")
 
 
 @given(st.integers(0, len(FILE) - 1), st.binary(max_size=3))
@@ -34,6 +34,6 @@ def test_what_is_not_whole_or_has_no_checksum_is_not_intact(content: bytes) -> N
 
 @given(st.text(st.characters(exclude_categories=["Cs"]), max_size=30), st.sampled_from(["", "d2"]))
 def test_another_body_gets_its_own_checksum(text: str, digest: str) -> None:
-    changed = with_body(headed("x", digest), text)
-    assert is_intact(changed) and changed == headed(text, digest)
+    changed = with_body(with_header("x", digest), text)
+    assert is_intact(changed) and changed == with_header(text, digest)
     assert with_body(WITHOUT, text) == WITHOUT.partition(b"\n\n")[0] + b"\n\n" + text.encode()

@@ -6,9 +6,9 @@ from pathlib import PurePath
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.model import build
-from apply.files.line_diff import Piece, unified
-from apply.files.render import render, render_diff
+from apply.config.model import build_model
+from apply.files.line_diff import DiffChunk, unified_chunk_diff
+from apply.files.render import render_diff, render_drop_ins
 
 pieces = st.lists(st.tuples(st.integers(0, 9), st.lists(st.sampled_from(["a", "b", "c"]), max_size=4)), unique_by=lambda piece: piece[0])
 
@@ -16,7 +16,7 @@ pieces = st.lists(st.tuples(st.integers(0, 9), st.lists(st.sampled_from(["a", "b
 @given(pieces, pieces)
 def test_the_difference_has_exactly_what_goes_and_comes(old: list[tuple[int, list[str]]], new: list[tuple[int, list[str]]]) -> None:
     before, after = ([line for _, lines in each for line in lines] for each in (old, new))
-    found = list(unified([Piece(*each) for each in old], [Piece(*each) for each in new], "old", "new"))
+    found = list(unified_chunk_diff([DiffChunk(*each) for each in old], [DiffChunk(*each) for each in new], "old", "new"))
     gone = [line[1:] for line in found[2:] if line.startswith("-")]
     come = [line[1:] for line in found[2:] if line.startswith("+")]
     assert sorted([*before, *come]) == sorted([*after, *gone])
@@ -26,7 +26,11 @@ def test_the_difference_has_exactly_what_goes_and_comes(old: list[tuple[int, lis
 def test_an_option_of_every_lun_changes() -> None:
     luns = {f"wwid/3600{number:028x}": {"alias": f"l{number}x", "no-path-retry": "12", "prio": "alua"} for number in range(4096)}
     old, new = (
-        render(build({key: {**options, "no-path-retry": retry} for key, options in luns.items()}, {}), digest="0" * 64, tools_version=None)
+        render_drop_ins(
+            build_model({key: {**options, "no-path-retry": retry} for key, options in luns.items()}, {}),
+            digest="0" * 64,
+            tools_version=None,
+        )
         for retry in ("12", "13")
     )
     begun = time.process_time()

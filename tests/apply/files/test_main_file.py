@@ -4,19 +4,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.config.model import Lun, Model
-from apply.files.header import body, is_intact, with_body
+from apply.files.header import is_intact, strip_header, with_body
 from apply.files.main_file import MainFile, read_main_file
-from apply.files.render import MAIN, render
+from apply.files.render import MAIN_DROP_IN, render_drop_ins
 
 LUNS = {w: Lun(w, alias=a, options={"no_path_retry": "5"}) for w, a in [("361", "a"), ("362", "b"), ("363", None)]}
 WORDS = st.text(alphabet='ab"# {}!é', min_size=1, max_size=6).filter(lambda text: text.strip() == text)
 
 
 def test_names_are_taken_out_of_the_named_luns_only() -> None:
-    rendered = render(Model(luns=LUNS, empty=False), digest="d", tools_version=None)
-    present = rendered.files[MAIN]
+    rendered = render_drop_ins(Model(luns=LUNS, empty=False), digest="d", tools_version=None)
+    present = rendered.files[MAIN_DROP_IN]
     neutral = with_body(present.content, rendered.main.without_aliases({"362", "363"}).text())
-    assert body(neutral) == body(present.content).replace(b'\t\talias "b"\n', b"") != body(present.content)
+    assert strip_header(neutral) == strip_header(present.content).replace(b'\t\talias "b"\n', b"") != strip_header(present.content)
     assert is_intact(neutral)
     assert with_body(present.content, rendered.main.without_aliases(()).text()) == present.content
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from apply.files.host_paths import HostPaths
-from apply.files.other_managers import other_owners, owner_of
+from apply.files.other_managers import manager_of, other_manager_notes
 
 OURS = """defaults {
 	find_multipaths "strict"
@@ -36,7 +36,7 @@ multipaths {
     ],
 )
 def test_owners(text: str, owner: str) -> None:
-    assert owner_of(text) == owner
+    assert manager_of(text) == owner
 
 
 @pytest.fixture
@@ -60,16 +60,16 @@ def paths(tmp_path: Path) -> HostPaths:
 def test_an_owner_counts_if_it_sets_the_same(paths: HostPaths, body: str, shared: str) -> None:
     for path in (paths.main_conf, paths.conf_dir / "vdsm.conf"):
         path.write_text("# VDSM REVISION 2.2\n# VDSM PRIVATE\n" + body)
-        notes = other_owners(paths)
+        notes = other_manager_notes(paths)
         assert len(notes) == bool(shared)
         assert all(note.startswith("duplicate-multipath-owner: ") and str(path) in note and f"sets {shared} too" in note for note in notes)
         path.write_text(body)
-        assert other_owners(paths) == (), "a person's file shows where it wins"
+        assert other_manager_notes(paths) == (), "a person's file shows where it wins"
         path.unlink()
 
 
 def test_where_nothing_of_ours_is_nobody_is_in_the_way(paths: HostPaths) -> None:
     paths.main_conf.write_text("# VDSM PRIVATE\ndefaults {\n\tpolling_interval 9\n}\n")
     (paths.conf_dir / "90-pathmesh.conf").unlink()
-    assert other_owners(paths) == ()
-    assert other_owners(HostPaths(paths.etc_dir / "nowhere", paths.state_dir)) == ()
+    assert other_manager_notes(paths) == ()
+    assert other_manager_notes(HostPaths(paths.etc_dir / "nowhere", paths.state_dir)) == ()

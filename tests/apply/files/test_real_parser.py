@@ -6,22 +6,24 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from apply.config.model import Model, build
-from apply.files.render import MAIN, OVERRIDES, render
+from apply.config.model import Model, build_model
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, render_drop_ins
 from apply.options.option import Option, Scope
-from apply.options.tables import TABLES
+from apply.options.tables import OPTION_TABLES
 from apply.options.values import Choice, Features, Integer, Printable, ReservationKey, Selector, ValueType, YesNo
 from apply.options.wwid import AliasType
-from apply.syntax.effective_value import chosen, set_for_array
+from apply.syntax.effective_value import array_settings, effective_lun_settings
 from apply.syntax.lexer import quote
-from apply.syntax.reader import read
+from apply.syntax.reader import read_conf
 from apply.syntax.same_value import same_value
 from scripts.hostlab.checks import dropin
-from scripts.hostlab.checks.rendered_files import BUILT_OUT
+from scripts.hostlab.checks.rendered_files import UNSUPPORTED_VALUES
 
 pytestmark = pytest.mark.usefixtures("real_parser")
 
-OFFERED = {scope: {name: option for name, option in TABLES[scope].items() if option.rendered} for scope in (Scope.DEFAULTS, Scope.WWID)}
+OFFERED = {
+    scope: {name: option for name, option in OPTION_TABLES[scope].items() if option.rendered} for scope in (Scope.DEFAULTS, Scope.WWID)
+}
 WITH_ARGUMENTS = ("weightedpath", "path_latency", "datacore", "iet")
 NEEDS: Mapping[str, Mapping[str, str]] = {
     "prio-args": {"prio": "weightedpath"},
@@ -32,7 +34,7 @@ NEEDS: Mapping[str, Mapping[str, str]] = {
             "marginal-path-err-rate-threshold": "10",
             "marginal-path-err-recheck-gap-time": "300",
         }
-        for name in TABLES[Scope.WWID]
+        for name in OPTION_TABLES[Scope.WWID]
         if name.startswith("marginal-path-")
     },
 }
@@ -49,7 +51,7 @@ def edges(kind: ValueType) -> list[str]:
         case Integer():
             return [str(kind.low), str(kind.high), *kind.words]
         case Choice() | Selector():
-            return [word for word in kind.words if word not in BUILT_OUT]
+            return [word for word in kind.words if word not in UNSUPPORTED_VALUES]
         case YesNo():
             return ["yes", "no"]
         case Features():
@@ -58,7 +60,7 @@ def edges(kind: ValueType) -> list[str]:
         case ReservationKey():
             return ["file", "0x1", "0xffffffffffffffff", "0xab:aptpl"]
         case Printable():
-            return ["a"] if kind.regex else ["p", 'say"so', "a b"[: kind.longest], "x" * kind.longest]
+            return ["a"] if kind.regex else ["p", 'say"so', "a b"[: kind.max_length], "x" * kind.max_length]
         case AliasType():
             return ["a", "vm_pool-A.1:b@c+d=e", "x" * 127]
     raise AssertionError(f"no values of a {type(kind).__name__} are known here")
@@ -73,7 +75,7 @@ def values(kind: ValueType) -> st.SearchStrategy[str]:
         return st.integers(1, 2**64 - 1).map(lambda key: f"0x{key:x}")
     if isinstance(kind, Printable) and not kind.regex:
         printable = st.characters(min_codepoint=32, max_codepoint=126, exclude_characters=kind.forbidden)
-        return st.text(printable, min_size=1, max_size=kind.longest).filter(lambda text: _taken(kind, text))
+        return st.text(printable, min_size=1, max_size=kind.max_length).filter(lambda text: _taken(kind, text))
     return st.sampled_from(edges(kind))
 
 
@@ -86,10 +88,10 @@ def _taken(kind: ValueType, text: str) -> bool:
 
 def judged(model: Model) -> None:
     """The parser has no objection, and all that was rendered is in effect."""
-    rendered = render(model, digest="d", tools_version=dropin.version())
-    verdict = dropin.check({f"conf.d/{name}": file.content for name, file in rendered.files.items()})
+    rendered = render_drop_ins(model, digest="d", tools_version=dropin.version())
+    verdict = dropin.check_files({f"conf.d/{name}": file.content for name, file in rendered.files.items()})
     assert verdict.warnings == ()
-    wanted, found = read(rendered.files[MAIN].content.decode()), read(verdict.effective)
+    wanted, found = read_conf(rendered.files[MAIN_DROP_IN].content.decode()), read_conf(verdict.effective)
     effective = found.merged("defaults")
     wrong = {
         key: (value, effective.get(key))
@@ -112,7 +114,7 @@ def test_every_option_of_a_lun_with_every_edge_of_its_values() -> None:
         for value in edges(option.type):
             needed = {"prio-args": "a"} if value in WITH_ARGUMENTS else NEEDS.get(name, {})
             document[f"wwid/{wwid(len(document))}"] = {**needed, name: value}
-    model = build(document, {})
+    model = build_model(document, {})
     assert model.problems == () or all(problem.severity.value != "error" for problem in model.problems), model.problems
     for key, options in document.items():
         kept = model.luns[key.removeprefix("wwid/")]
@@ -125,16 +127,16 @@ def test_every_option_of_a_lun_with_every_edge_of_its_values() -> None:
 def test_every_option_of_defaults_with_every_edge_of_its_values(column: int, level: int) -> None:
     """One parse for the first value of all options, one for the second, and so on: each option has its turn with each of its values."""
     options = {name: edges(option.type)[column % len(edges(option.type))] for name, option in OFFERED[Scope.DEFAULTS].items()}
-    judged(build({"defaults": options, f"wwid/{wwid(1)}": {}}, {}, level))
+    judged(build_model({"defaults": options, f"wwid/{wwid(1)}": {}}, {}, level))
 
 
 @pytest.mark.parametrize(("own", "expected"), [("", "yes"), ("recheck_wwid no", "no"), ("recheck_wwid 0", "no"), ("recheck_wwid x", "yes")])
 def test_the_recheck_wwid_default_yields_to_a_file_of_the_host(own: str, expected: str) -> None:
     text = f"defaults {{\n\t{own}\n}}\n"
-    rendered = render(build({f"wwid/{wwid(1)}": {}}, {}, 4), digest="d", tools_version=dropin.version(), host_files=[text])
-    verdict = dropin.check({"conf.d/10-own.conf": text.encode(), f"conf.d/{MAIN}": rendered.files[MAIN].content})
-    assert not [warning for warning in verdict.warnings if MAIN in warning]
-    assert read(verdict.effective).merged("defaults")["recheck_wwid"] == expected
+    rendered = render_drop_ins(build_model({f"wwid/{wwid(1)}": {}}, {}, 4), digest="d", tools_version=dropin.version(), host_files=[text])
+    verdict = dropin.check_files({"conf.d/10-own.conf": text.encode(), f"conf.d/{MAIN_DROP_IN}": rendered.files[MAIN_DROP_IN].content})
+    assert not [warning for warning in verdict.warnings if MAIN_DROP_IN in warning]
+    assert read_conf(verdict.effective).merged("defaults")["recheck_wwid"] == expected
 
 
 def sections(options: Mapping[str, Option]) -> st.SearchStrategy[dict[str, str]]:
@@ -146,20 +148,20 @@ def sections(options: Mapping[str, Option]) -> st.SearchStrategy[dict[str, str]]
 @given(sections(OFFERED[Scope.DEFAULTS]), st.lists(sections(OFFERED[Scope.WWID]), max_size=6), st.sampled_from([1, 2, 4]))
 def test_any_configuration(defaults: dict[str, str], luns: list[dict[str, str]], level: int) -> None:
     document = {f"wwid/{wwid(number)}": {"alias": f"lun{number}", **options} for number, options in enumerate(luns)}
-    judged(build({**document, "defaults": {**defaults, "verbosity": "1"}}, {}, level))
+    judged(build_model({**document, "defaults": {**defaults, "verbosity": "1"}}, {}, level))
 
 
 @pytest.mark.parametrize(("level", "retries", "loss"), [(1, "queue", "infinity"), (2, "5", "60")])
 def test_what_is_set_for_all_luns_goes_before_the_table_of_arrays(level: int, retries: str, loss: str) -> None:
     """And a disk that nobody configured, which the host may boot from, keeps what the table says of its array."""
     document = {"defaults": {"no-path-retry": "5", "dev-loss-tmo": "60"}, f"wwid/{wwid(1)}": {"alias": "pool-a"}}
-    rendered = render(build(document, {}, level), digest="d", tools_version=dropin.version())
-    effective = read(dropin.check({f"conf.d/{name}": file.content for name, file in rendered.files.items()}).effective)
-    array = set_for_array(effective, "NETAPP", "LUN C-Mode")
-    ours, other = (chosen(effective, array, effective.luns().get(each, {})) for each in (wwid(1), wwid(2)))
+    rendered = render_drop_ins(build_model(document, {}, level), digest="d", tools_version=dropin.version())
+    effective = read_conf(dropin.check_files({f"conf.d/{name}": file.content for name, file in rendered.files.items()}).effective)
+    array = array_settings(effective, "NETAPP", "LUN C-Mode")
+    ours, other = (effective_lun_settings(effective, array, effective.luns().get(each, {})) for each in (wwid(1), wwid(2)))
     assert (ours["no_path_retry"], ours["dev_loss_tmo"]) == (retries, loss)
     assert (other["no_path_retry"], other["dev_loss_tmo"]) == ("queue", loss)
-    unknown = chosen(effective, set_for_array(effective, "QEMU", "QEMU HARDDISK"), {})
+    unknown = effective_lun_settings(effective, array_settings(effective, "QEMU", "QEMU HARDDISK"), {})
     assert unknown.get("no_path_retry") == (None if level == 2 else "5")
 
 
@@ -168,13 +170,13 @@ def test_what_is_set_for_all_luns_goes_before_the_table_of_arrays(level: int, re
 def test_a_quoted_value_is_read_as_it_was_meant(value: str) -> None:
     """The quoting itself, in a keyword that takes any text."""
     text = f'devices {{\n\tdevice {{\n\t\tvendor {quote("V" + value)}\n\t\tproduct "P"\n\t}}\n}}\n'
-    verdict = dropin.check({f"conf.d/{OVERRIDES}": text.encode()})
-    vendors = [block.values()["vendor"] for section in read(verdict.effective).sections("devices") for block in section.sections()]
+    verdict = dropin.check_files({f"conf.d/{OVERRIDES_DROP_IN}": text.encode()})
+    vendors = [block.values()["vendor"] for section in read_conf(verdict.effective).sections("devices") for block in section.sections()]
     regex = [line for line in verdict.warnings if "regular expression" in line or "parsing failed" in line]
     assert "V" + value in vendors or regex, (value, verdict.warnings)
 
 
 def test_the_parser_would_object() -> None:
     """The other way round: a check that never objects would prove nothing."""
-    verdict = dropin.check({f"conf.d/{MAIN}": b'defaults {\n\tpolling_interval "often"\n}\n'}, shown="here")
-    assert verdict.warnings == (f'here/conf.d/{MAIN} line 2, invalid value for polling_interval: "often"',)
+    verdict = dropin.check_files({f"conf.d/{MAIN_DROP_IN}": b'defaults {\n\tpolling_interval "often"\n}\n'}, shown="here")
+    assert verdict.warnings == (f'here/conf.d/{MAIN_DROP_IN} line 2, invalid value for polling_interval: "often"',)

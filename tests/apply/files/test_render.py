@@ -4,13 +4,13 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from apply.config.model import Model, build
-from apply.files.header import body, is_ours
+from apply.config.model import Model, build_model
+from apply.files.header import has_marker, strip_header
 from apply.files.main_file import read_main_file
-from apply.files.render import MAIN, OVERRIDES, render
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, render_drop_ins
 from apply.options.option import Scope
-from apply.options.tables import TABLES
-from apply.syntax.reader import parse, read
+from apply.options.tables import OPTION_TABLES
+from apply.syntax.reader import parse_conf, read_conf
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
@@ -54,7 +54,7 @@ DOCUMENT = {
 
 
 def rendered(document, version=NEW, digest="d1"):
-    return render(build(document, {}), digest=digest, tools_version=version)
+    return render_drop_ins(build_model(document, {}), digest=digest, tools_version=version)
 
 
 def texts(document, version=NEW):
@@ -63,8 +63,8 @@ def texts(document, version=NEW):
 
 def test_the_main_file():
     result = rendered(DOCUMENT)
-    assert texts(DOCUMENT) == {MAIN: MAIN_TEXT} and result.skipped == ()
-    assert result.files[MAIN].mode == 0o644
+    assert texts(DOCUMENT) == {MAIN_DROP_IN: MAIN_TEXT} and result.skipped == ()
+    assert result.files[MAIN_DROP_IN].mode == 0o644
 
 
 def test_nothing_is_rendered_for_an_empty_document():
@@ -75,17 +75,17 @@ def test_nothing_is_rendered_for_an_empty_document():
 def test_pinned_keys_are_there_whatever_is_rendered():
     pinned = 'defaults {\n\tfind_multipaths "strict"\n\tuser_friendly_names "no"\n}\n'
     for document in ({"defaults": {}}, {f"wwid/{A}": {}}, {"overrides": {"text": "defaults {\n}\n"}}):
-        assert pinned in texts(document)[MAIN]
+        assert pinned in texts(document)[MAIN_DROP_IN]
 
 
 def test_the_overrides_file_carries_the_text_as_it_is():
     files = texts({"overrides": {"text": "# mine\ndefaults {\n}"}})
-    assert list(files) == [MAIN, OVERRIDES]
-    assert "# digest d1\n" in files[OVERRIDES] and files[OVERRIDES].endswith("\n\n# mine\ndefaults {\n}\n")
+    assert list(files) == [MAIN_DROP_IN, OVERRIDES_DROP_IN]
+    assert "# digest d1\n" in files[OVERRIDES_DROP_IN] and files[OVERRIDES_DROP_IN].endswith("\n\n# mine\ndefaults {\n}\n")
 
 
 def test_overrides_with_errors_leave_no_file():
-    assert list(texts({"overrides": {"text": "}"}})) == [MAIN]
+    assert list(texts({"overrides": {"text": "}"}})) == [MAIN_DROP_IN]
 
 
 @pytest.mark.parametrize(
@@ -96,18 +96,20 @@ def test_overrides_with_errors_leave_no_file():
     ],
 )
 def test_a_reservation_key_is_for_root_alone(document):
-    assert rendered(document).files[MAIN].mode == 0o600
+    assert rendered(document).files[MAIN_DROP_IN].mode == 0o600
 
 
 def test_a_reservation_key_in_the_overrides_too():
     files = rendered({"overrides": {"text": "defaults {\n\treservation_key 0xab\n}\n"}}).files
-    assert (files[MAIN].mode, files[OVERRIDES].mode) == (0o644, 0o600)
+    assert (files[MAIN_DROP_IN].mode, files[OVERRIDES_DROP_IN].mode) == (0o644, 0o600)
 
 
 def test_options_that_the_tools_do_not_know_are_left_out_and_told():
     document = {"defaults": {"auto-resize": "grow_only", "prio": "alua"}, f"wwid/{A}": {"path-grouping-policy": "group_by_tpg"}}
     result = rendered(document, (0, 9, 4))
-    assert "auto_resize" not in result.files[MAIN].content.decode() and "group_by" not in result.files[MAIN].content.decode()
+    assert (
+        "auto_resize" not in result.files[MAIN_DROP_IN].content.decode() and "group_by" not in result.files[MAIN_DROP_IN].content.decode()
+    )
     assert [(p.code, p.key, p.option, p.hint) for p in result.skipped] == [
         ("render-unsupported-option", "defaults", "auto-resize", "it needs 0.9.7"),
         ("render-unsupported-option", f"wwid/{A}", "path-grouping-policy", "it needs 0.9.6"),
@@ -120,7 +122,7 @@ def test_options_that_older_releases_know_go_there_from_the_second_level_on():
     files = {}
     for level in (1, 2):
         for version in ((0, 8, 5), (0, 8, 7), (0, 8, 8)):
-            result = render(build(document, {}, level), digest="d", tools_version=version)
+            result = render_drop_ins(build_model(document, {}, level), digest="d", tools_version=version)
             assert len(result.skipped) == 2 * ("recheck_wwid" not in result.main.defaults)
             files[level, version[2]] = "recheck_wwid" in result.main.defaults
     assert files == {(1, 5): False, (1, 7): False, (1, 8): True, (2, 5): False, (2, 7): True, (2, 8): True}
@@ -128,48 +130,48 @@ def test_options_that_older_releases_know_go_there_from_the_second_level_on():
 
 @pytest.mark.parametrize(("version", "word"), [((0, 9, 4), '"no"'), ((0, 9, 9), '"never"'), ((0, 14, 0), '"never"'), (None, '"never"')])
 def test_flush_on_last_del_is_spelled_as_the_release_wants(version, word):
-    assert f"flush_on_last_del {word}\n" in texts({"defaults": {"flush-on-last-del": "never"}}, version)[MAIN]
+    assert f"flush_on_last_del {word}\n" in texts({"defaults": {"flush-on-last-del": "never"}}, version)[MAIN_DROP_IN]
 
 
 def test_a_quote_in_a_value_is_doubled():
     document = {"defaults": {"prio": "weightedpath", "prio-args": 'a "b" c'}}
-    assert 'prio_args "a ""b"" c"\n' in texts(document)[MAIN]
+    assert 'prio_args "a ""b"" c"\n' in texts(document)[MAIN_DROP_IN]
 
 
 def test_the_allow_list_is_the_enabled_luns():
-    assert build(DOCUMENT, {}).enabled == {A, NVME}
-    assert Model().enabled == frozenset()
+    assert build_model(DOCUMENT, {}).enabled_wwids == {A, NVME}
+    assert Model().enabled_wwids == frozenset()
 
 
 def test_names_that_are_kept_stand_beside_the_configured_ones():
     kept = {"3600a098038314353763f505349676e35": "rootdisk", "361": "elsewhere"}
-    model = build({"wwid/361": {"alias": "data", "no-path-retry": "5"}}, {})
-    text = render(model, digest="d", tools_version=NEW, kept=kept).files[MAIN].content.decode()
-    blocks = read(text).luns()
+    model = build_model({"wwid/361": {"alias": "data", "no-path-retry": "5"}}, {})
+    text = render_drop_ins(model, digest="d", tools_version=NEW, retained=kept).files[MAIN_DROP_IN].content.decode()
+    blocks = read_conf(text).luns()
     assert blocks["3600a098038314353763f505349676e35"] == {"wwid": "3600a098038314353763f505349676e35", "alias": "rootdisk"}
     assert blocks["361"] == {"wwid": "361", "alias": "data", "no_path_retry": "5"}, "what is configured goes before"
     assert '\twwid "^3600a098038314353763f505349676e35$"\n' in text
-    assert render(model, digest="d", tools_version=NEW) == render(model, digest="d", tools_version=NEW, kept={})
+    assert render_drop_ins(model, digest="d", tools_version=NEW) == render_drop_ins(model, digest="d", tools_version=NEW, retained={})
 
 
 def test_of_an_empty_document_the_kept_names_are_all_there_is():
-    result = render(build({}, {}), digest="d", tools_version=NEW, kept={"361": "rootdisk"})
-    assert list(result.files) == [MAIN]
-    found = read(result.files[MAIN].content.decode())
+    result = render_drop_ins(build_model({}, {}), digest="d", tools_version=NEW, retained={"361": "rootdisk"})
+    assert list(result.files) == [MAIN_DROP_IN]
+    found = read_conf(result.files[MAIN_DROP_IN].content.decode())
     assert found.luns() == {"361": {"wwid": "361", "alias": "rootdisk"}}
     assert [section.keyword for section in found.sections()] == ["blacklist_exceptions", "multipaths"]
 
 
 def test_marker_and_body():
-    one, two = (rendered(DOCUMENT, digest=digest).files[MAIN].content for digest in ("d1", "d2"))
-    assert one != two and body(one) == body(two) == MAIN_TEXT.partition("\n\n")[2].encode()
-    assert is_ours(one) and not is_ours(b"") and not is_ours(b"# x\n" + one)
-    assert body(b"x\n\ny") == b"x\n\ny"
+    one, two = (rendered(DOCUMENT, digest=digest).files[MAIN_DROP_IN].content for digest in ("d1", "d2"))
+    assert one != two and strip_header(one) == strip_header(two) == MAIN_TEXT.partition("\n\n")[2].encode()
+    assert has_marker(one) and not has_marker(b"") and not has_marker(b"# x\n" + one)
+    assert strip_header(b"x\n\ny") == b"x\n\ny"
 
 
 def test_what_only_pathmesh_reads_changes_no_body():
     noted = DOCUMENT | {f"wwid/{A}": DOCUMENT[f"wwid/{A}"] | {"comment": "y", "min-paths": "3"}, "storage/san": {"type": "multipath"}}
-    assert body(rendered(noted).files[MAIN].content) == body(rendered(DOCUMENT).files[MAIN].content)
+    assert strip_header(rendered(noted).files[MAIN_DROP_IN].content) == strip_header(rendered(DOCUMENT).files[MAIN_DROP_IN].content)
 
 
 def values_of(option):
@@ -187,7 +189,7 @@ def values_of(option):
 
 
 def sections(scope):
-    table = {name: option for name, option in TABLES[scope].items() if option.rendered and name != "alias"}
+    table = {name: option for name, option in OPTION_TABLES[scope].items() if option.rendered and name != "alias"}
     return st.fixed_dictionaries({}, optional={name: values_of(option) for name, option in table.items()})
 
 
@@ -203,12 +205,12 @@ versions = st.sampled_from([None, (0, 8, 4), (0, 9, 4), (0, 9, 9), NEW])
 @settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large])
 @given(documents, versions)
 def test_what_is_rendered_is_read_back_as_it_was_meant(document, version):
-    model = build(document, {})
-    result = render(model, digest="d", tools_version=version)
-    assert result == render(build(dict(reversed(document.items())), {}), digest="d", tools_version=version)
-    content = result.files[MAIN].content
+    model = build_model(document, {})
+    result = render_drop_ins(model, digest="d", tools_version=version)
+    assert result == render_drop_ins(build_model(dict(reversed(document.items())), {}), digest="d", tools_version=version)
+    content = result.files[MAIN_DROP_IN].content
     assert content.isascii() and max(map(len, content.split(b"\n"))) < 1000
-    root, faults = parse(content.decode())
+    root, faults = parse_conf(content.decode())
     assert faults == ()
     assert read_main_file(content.decode()) == result.main
     sections = {section.keyword: section for section in root.children}

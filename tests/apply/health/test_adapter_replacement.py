@@ -3,8 +3,8 @@
 import pytest
 
 from apply.cells.multipath_map import ListedPath, MapDetail
-from apply.health.adapter_replacement import Replacement, hiding_nothing, replacements
-from apply.health.baseline import Acceptance, Baseline, accept, observe
+from apply.health.adapter_replacement import Replacement, block_if_hiding_problems, find_replacements
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance, learn_paths
 
 
 def paths(words: str) -> list[str]:
@@ -15,12 +15,14 @@ def paths(words: str) -> list[str]:
 def learned(*steps: str) -> Baseline:
     baseline = Baseline()
     for step in steps:
-        baseline = observe(baseline, paths(step), 0, 0)
+        baseline = learn_paths(baseline, paths(step), 0, 0)
     return baseline
 
 
 def found(baseline: Baseline, now: str, *ports: str) -> Replacement | None:
-    return replacements({"w": MapDetail(path_list=[ListedPath(name, "active") for name in paths(now)])}, {"w": baseline}, ports).get("w")
+    return find_replacements({"w": MapDetail(path_list=[ListedPath(name, "active") for name in paths(now)])}, {"w": baseline}, ports).get(
+        "w"
+    )
 
 
 @pytest.mark.parametrize("since", [(), ("b1 c1 c2",), ("b1 c1", "b1 c1 c2")])
@@ -30,8 +32,8 @@ def test_new_paths_count_whether_learned_or_not_and_other_losses_stay(since: tup
 
 @pytest.mark.parametrize("meanwhile", ["b1", "b1 c1"])
 def test_what_was_given_up_for_a_time_is_found(meanwhile: str) -> None:
-    baseline = accept(learned("a1 b1"), Acceptance("x", tuple(paths(meanwhile)), expires=9), 0)
-    assert found(observe(baseline, paths("b1 c1"), 0, 0), "b1 c1") == Replacement(paths("a1"), paths("c1"), paths("b1 c1"), "")
+    baseline = apply_acceptance(learned("a1 b1"), Acceptance("x", tuple(paths(meanwhile)), expires=9), 0)
+    assert found(learn_paths(baseline, paths("b1 c1"), 0, 0), "b1 c1") == Replacement(paths("a1"), paths("c1"), paths("b1 c1"), "")
 
 
 @pytest.mark.parametrize("steps", ["a1 b1, b1", "a1 b1, b1 b2", "a1 a2 b1, b1 c1", "a1, b1, a1 b1, b1", "a1 b1, b1 c1, b1"])
@@ -54,5 +56,5 @@ def test_a_port_without_a_link_is_still_there(path: str, port: str) -> None:
 
 def test_fewer_paths_than_the_others_have_are_not_accepted_with_an_adapter():
     found = Replacement(["old-a", "old-b"], ["a", "b"], ["a", "b"], "")
-    assert "fewer-than-peers" in hiding_nothing(found, (), [4, 4]).obstacle
-    assert hiding_nothing(found, (), [2, 2, 4]) == hiding_nothing(found, (), []) == found
+    assert "fewer-than-peers" in block_if_hiding_problems(found, (), [4, 4]).obstacle
+    assert block_if_hiding_problems(found, (), [2, 2, 4]) == block_if_hiding_problems(found, (), []) == found

@@ -8,17 +8,17 @@ from hypothesis import strategies as st
 from apply.health.baseline import (
     Acceptance,
     Baseline,
-    Compared,
-    accept,
-    adopt,
-    agree,
-    compare,
-    decode,
-    encode,
-    ended,
-    expire,
-    forget,
-    observe,
+    PeerComparison,
+    adopt_paths,
+    apply_acceptance,
+    compare_path_counts,
+    decode_baseline,
+    drop_unconfigured,
+    encode_baseline,
+    expire_acceptance,
+    forget_absent_paths,
+    learn_paths,
+    record_agreement,
 )
 
 HOUR = 3600.0
@@ -26,107 +26,107 @@ A, B, C = "fc:a>x", "fc:b>x", "fc:c>x"
 
 
 def test_at_once_without_a_learning_time() -> None:
-    baseline = observe(Baseline(), {A, B}, 1000.0, 0)
+    baseline = learn_paths(Baseline(), {A, B}, 1000.0, 0)
     assert (baseline.identities, baseline.source) == ((A, B), "learned")
 
 
 def test_learning_takes_its_time_without_a_break() -> None:
-    baseline = observe(Baseline(), {A, B}, 1000.0, 600)
+    baseline = learn_paths(Baseline(), {A, B}, 1000.0, 600)
     assert (baseline.identities, baseline.source) == ((), "none")
-    baseline = observe(baseline, {A}, 1300.0, 600)
-    baseline = observe(baseline, {A, B}, 1400.0, 600)
-    baseline = observe(baseline, {A, B}, 1600.0, 600)
+    baseline = learn_paths(baseline, {A}, 1300.0, 600)
+    baseline = learn_paths(baseline, {A, B}, 1400.0, 600)
+    baseline = learn_paths(baseline, {A, B}, 1600.0, 600)
     assert baseline.identities == (A,)
-    baseline = observe(baseline, {A, B}, 2000.0, 600)
+    baseline = learn_paths(baseline, {A, B}, 2000.0, 600)
     assert baseline.identities == (A, B)
 
 
 def test_a_clock_set_back_starts_the_wait_anew() -> None:
-    baseline = observe(Baseline(), {A}, 10_000.0, 600)
-    baseline = observe(baseline, {A}, 1000.0, 600)
+    baseline = learn_paths(Baseline(), {A}, 10_000.0, 600)
+    baseline = learn_paths(baseline, {A}, 1000.0, 600)
     assert not baseline.identities
-    baseline = observe(baseline, {A}, 1600.0, 600)
+    baseline = learn_paths(baseline, {A}, 1600.0, 600)
     assert baseline.identities == (A,)
 
 
 def test_nothing_leaves_by_itself() -> None:
-    baseline = observe(Baseline(), {A, B}, 0.0, 0)
-    assert observe(baseline, set(), 1e9, 0).identities == (A, B)
+    baseline = learn_paths(Baseline(), {A, B}, 0.0, 0)
+    assert learn_paths(baseline, set(), 1e9, 0).identities == (A, B)
 
 
 def test_acceptance_shrinks_once() -> None:
-    baseline = observe(Baseline(), {A, B}, 0.0, 0)
+    baseline = learn_paths(Baseline(), {A, B}, 0.0, 0)
     word = Acceptance("dot1", (A,))
-    accepted = accept(baseline, word, 10.0)
+    accepted = apply_acceptance(baseline, word, 10.0)
     assert (accepted.identities, accepted.source) == ((A,), "accepted")
-    grown = observe(accepted, {A, C}, 20.0, 0)
+    grown = learn_paths(accepted, {A, C}, 20.0, 0)
     assert (grown.identities, grown.source) == ((A, C), "learned")
-    assert accept(grown, word, 30.0) == grown
-    assert accept(grown, Acceptance("dot2", (C,)), 30.0).identities == (C,)
+    assert apply_acceptance(grown, word, 30.0) == grown
+    assert apply_acceptance(grown, Acceptance("dot2", (C,)), 30.0).identities == (C,)
 
 
 def test_an_expired_acceptance_gives_back_what_was_known() -> None:
-    baseline = observe(Baseline(), {A, B}, 0.0, 0)
-    accepted = accept(baseline, Acceptance("dot1", (A,), expires=100.0), 10.0)
-    assert expire(accepted, 99.0).identities == (A,)
-    back = expire(observe(accepted, {A, C}, 50.0, 0), 100.0)
+    baseline = learn_paths(Baseline(), {A, B}, 0.0, 0)
+    accepted = apply_acceptance(baseline, Acceptance("dot1", (A,), expires=100.0), 10.0)
+    assert expire_acceptance(accepted, 99.0).identities == (A,)
+    back = expire_acceptance(learn_paths(accepted, {A, C}, 50.0, 0), 100.0)
     assert (back.identities, back.source) == ((A, B, C), "learned")
-    assert accept(back, Acceptance("dot1", (A,), expires=100.0), 101.0) == back
+    assert apply_acceptance(back, Acceptance("dot1", (A,), expires=100.0), 101.0) == back
 
 
 def test_an_acceptance_that_comes_too_late_changes_nothing() -> None:
-    baseline = observe(Baseline(), {A, B}, 0.0, 0)
-    late = accept(baseline, Acceptance("dot1", (A,), expires=100.0), 100.0)
+    baseline = learn_paths(Baseline(), {A, B}, 0.0, 0)
+    late = apply_acceptance(baseline, Acceptance("dot1", (A,), expires=100.0), 100.0)
     assert late.identities == (A, B)
     assert late.applied == "dot1"
 
 
 def test_a_second_expiring_acceptance_remembers_what_the_first_hid() -> None:
-    baseline = observe(Baseline(), {A, B, C}, 0.0, 0)
-    first = accept(baseline, Acceptance("dot1", (A, B), expires=100.0), 10.0)
-    second = accept(first, Acceptance("dot2", (A,), expires=200.0), 20.0)
-    assert expire(second, 200.0).identities == (A, B, C)
+    baseline = learn_paths(Baseline(), {A, B, C}, 0.0, 0)
+    first = apply_acceptance(baseline, Acceptance("dot1", (A, B), expires=100.0), 10.0)
+    second = apply_acceptance(first, Acceptance("dot2", (A,), expires=200.0), 20.0)
+    assert expire_acceptance(second, 200.0).identities == (A, B, C)
 
 
 def test_peers_memory_is_taken_over_unless_a_person_spoke() -> None:
-    assert adopt(Baseline((A,)), (B,)).identities == (A, B)
-    accepted = accept(Baseline((A, B)), Acceptance("dot1", (A,)), 0.0)
-    assert adopt(accepted, (B,)) == accepted
+    assert adopt_paths(Baseline((A,)), (B,)).identities == (A, B)
+    accepted = apply_acceptance(Baseline((A, B)), Acceptance("dot1", (A,)), 0.0)
+    assert adopt_paths(accepted, (B,)) == accepted
 
 
 @pytest.mark.parametrize(
     ("size", "agreed", "peers", "found"),
     [
-        (1, 0, [2, 2, 4], Compared.FEWER),
-        (2, 0, [2, 2, 4], Compared.ALIKE),
-        (2, 0, [2, 4], Compared.ALIKE),
-        (4, 0, [2, 2, 4], Compared.UNLIKE),
-        (4, 0, [2, 2], Compared.MORE),
-        (4, 0, [4, 4, 2], Compared.ALIKE),
-        (1, 0, [], Compared.ALIKE),
-        (2, 0, [4], Compared.UNLIKE),
-        (4, 0, [2], Compared.UNLIKE),
-        (4, 2, [2], Compared.MORE),
-        (2, 4, [4], Compared.FEWER),
-        (2, 2, [4], Compared.ALIKE),
-        (4, 0, [4, 2, 2], Compared.UNLIKE),
-        (4, 2, [4, 2, 2], Compared.MORE),
+        (1, 0, [2, 2, 4], PeerComparison.FEWER),
+        (2, 0, [2, 2, 4], PeerComparison.ALIKE),
+        (2, 0, [2, 4], PeerComparison.ALIKE),
+        (4, 0, [2, 2, 4], PeerComparison.UNLIKE),
+        (4, 0, [2, 2], PeerComparison.MORE),
+        (4, 0, [4, 4, 2], PeerComparison.ALIKE),
+        (1, 0, [], PeerComparison.ALIKE),
+        (2, 0, [4], PeerComparison.UNLIKE),
+        (4, 0, [2], PeerComparison.UNLIKE),
+        (4, 2, [2], PeerComparison.MORE),
+        (2, 4, [4], PeerComparison.FEWER),
+        (2, 2, [4], PeerComparison.ALIKE),
+        (4, 0, [4, 2, 2], PeerComparison.UNLIKE),
+        (4, 2, [4, 2, 2], PeerComparison.MORE),
     ],
 )
-def test_beside_the_other_nodes(size: int, agreed: int, peers: list[int], found: Compared) -> None:
-    assert compare(size, agreed, peers) is found
+def test_beside_the_other_nodes(size: int, agreed: int, peers: list[int], found: PeerComparison) -> None:
+    assert compare_path_counts(size, agreed, peers) is found
 
 
 @given(st.integers(1, 4), st.integers(1, 5))
 def test_of_nodes_that_agreed_only_the_one_that_changed_is_named(size: int, peers: int) -> None:
-    assert (compare(size, 2, [2] * peers) is Compared.ALIKE) == (size == 2)
-    assert compare(2, 2, [size, *[2] * (peers - 1)]) is Compared.ALIKE
+    assert (compare_path_counts(size, 2, [2] * peers) is PeerComparison.ALIKE) == (size == 2)
+    assert compare_path_counts(2, 2, [size, *[2] * (peers - 1)]) is PeerComparison.ALIKE
 
 
 def test_who_agrees_with_all_remembers_it() -> None:
     two = Baseline((A, B))
-    assert agree(two, [2, 2]).agreed == 2
-    assert agree(two, [2, 4]) is agree(two, []) is two
+    assert record_agreement(two, [2, 2]).agreed == 2
+    assert record_agreement(two, [2, 4]) is record_agreement(two, []) is two
 
 
 # -- forgetting -------------------------------------------------------------------------------------------------------
@@ -136,7 +136,7 @@ PAIR = Baseline((A, B))
 
 def watched(baseline: Baseline, present: set[str], hours: list[float], days: int = 1) -> Baseline:
     for hour in hours:
-        baseline = forget(baseline, present, hour * HOUR, days)
+        baseline = forget_absent_paths(baseline, present, hour * HOUR, days)
     return baseline
 
 
@@ -145,7 +145,7 @@ def test_a_path_that_does_not_come_back_is_forgotten_after_so_many_days() -> Non
     assert (almost.identities, almost.absent) == ((A, B), {B: (23, 1023)})
     gone = watched(almost, {A}, [1024.0])
     assert (gone.identities, gone.absent, gone.source) == ((A,), {}, "learned")
-    assert observe(gone, {A, B}, 1e9, 0).identities == (A, B), "it may come back as any other"
+    assert learn_paths(gone, {A, B}, 1e9, 0).identities == (A, B), "it may come back as any other"
 
 
 def test_within_an_hour_nothing_is_counted_and_nothing_has_to_be_stored() -> None:
@@ -177,8 +177,8 @@ def test_what_is_wholly_gone_is_not_forgotten() -> None:
 
 
 def test_an_acceptance_that_runs_out_gives_back_what_is_then_counted_anew() -> None:
-    accepted = accept(PAIR, Acceptance("dot1", (A,), expires=100.0), 10.0)
-    back = expire(watched(accepted, {A}, [0.0]), 100.0)
+    accepted = apply_acceptance(PAIR, Acceptance("dot1", (A,), expires=100.0), 10.0)
+    back = expire_acceptance(watched(accepted, {A}, [0.0]), 100.0)
     assert back.identities == (A, B) and watched(back, {A}, [float(n) for n in range(24)]).identities == (A, B)
     assert watched(back, {A}, [float(n) for n in range(25)]).identities == (A,)
 
@@ -190,19 +190,19 @@ NAMES = st.frozensets(st.text(max_size=5), max_size=4)
 def test_storing_loses_nothing(names: frozenset[str], candidates: dict[str, float], before: frozenset[str], dot: str) -> None:
     absent = dict.fromkeys(names, (7, 480000))
     baseline = Baseline(tuple(sorted(names)), candidates, Acceptance(dot, tuple(names), 5.0, "r", "b"), tuple(before), dot, absent)
-    assert decode(encode(baseline)) == baseline
+    assert decode_baseline(encode_baseline(baseline)) == baseline
 
 
 @given(st.binary(max_size=40))
 def test_any_other_record_is_none_or_a_whole_baseline(data: bytes) -> None:
-    assert isinstance(decode(data), Baseline | None)
+    assert isinstance(decode_baseline(data), Baseline | None)
 
 
 @given(st.lists(st.tuples(NAMES, st.floats(0, 100)), max_size=6), st.floats(0, 50))
 def test_observing_only_ever_grows(polls: list[tuple[frozenset[str], float]], window: float) -> None:
     baseline = Baseline()
     for usable, now in polls:
-        after = observe(baseline, usable, now, window)
+        after = learn_paths(baseline, usable, now, window)
         assert set(baseline.identities) <= set(after.identities) <= set(baseline.identities) | usable
         assert not set(after.candidates) & set(after.identities)
         baseline = after
@@ -212,7 +212,7 @@ def test_observing_only_ever_grows(polls: list[tuple[frozenset[str], float]], wi
 def test_forgetting_only_ever_shrinks_and_never_to_nothing(names: frozenset[str], polls: list[tuple[frozenset[str], float, int]]) -> None:
     baseline = Baseline(tuple(sorted(names)))
     for present, now, days in polls:
-        after = forget(baseline, present, now, days)
+        after = forget_absent_paths(baseline, present, now, days)
         assert set(after.identities) <= set(baseline.identities)
         assert set(baseline.identities) & present <= set(after.identities)
         assert bool(after.identities) == bool(baseline.identities)
@@ -222,7 +222,7 @@ def test_forgetting_only_ever_shrinks_and_never_to_nothing(names: frozenset[str]
 
 def test_a_record_of_an_earlier_version_is_read() -> None:
     old = msgspec.msgpack.encode({"identities": ["x"], "candidates": {}, "accepted": None, "before": [], "applied": ""})
-    assert decode(old) == Baseline(("x",))
+    assert decode_baseline(old) == Baseline(("x",))
 
 
 # -- LUNs that were taken out of the configuration ----------------------------------------------------------------------
@@ -231,14 +231,14 @@ def test_a_record_of_an_earlier_version_is_read() -> None:
 def off(baseline: Baseline, hours: list[float], accepted: frozenset[str] = frozenset()) -> dict[str, Baseline]:
     known = {"361": baseline}
     for hour in hours:
-        known = ended(known, (), accepted, hour * HOUR)
+        known = drop_unconfigured(known, (), accepted, hour * HOUR)
     return known
 
 
 def test_what_was_learned_of_a_lun_outlives_it_for_a_week() -> None:
     almost = off(PAIR, [1000.0 + n for n in range(168)])
     assert almost["361"].identities == (A, B)
-    assert ended(almost, ["361"], (), 1170 * HOUR) == {"361": PAIR}, "it is back, and judged by what was known"
+    assert drop_unconfigured(almost, ["361"], (), 1170 * HOUR) == {"361": PAIR}, "it is back, and judged by what was known"
     assert off(PAIR, [1000.0 + n for n in range(170)]) == {}
     assert off(PAIR, [1000.0, 9000.0, 1.0])["361"].identities == (A, B), "a clock that was set, or a node that was down"
     once = off(PAIR, [1000.0])["361"]
@@ -247,17 +247,17 @@ def test_what_was_learned_of_a_lun_outlives_it_for_a_week() -> None:
 
 def test_an_acceptance_of_a_former_life_is_not_applied_again() -> None:
     acceptance = Acceptance("dot1", (A,))
-    gone = off(accept(PAIR, acceptance, 0.0), [1000.0 + n for n in range(175)], frozenset({"361"}))
+    gone = off(apply_acceptance(PAIR, acceptance, 0.0), [1000.0 + n for n in range(175)], frozenset({"361"}))
     assert gone["361"].identities == ()
-    back = ended(gone, ["361"], ["361"], 1200 * HOUR)["361"]
-    assert accept(back, acceptance, 1200 * HOUR).source == "none"
-    assert ended(gone, (), (), 1200 * HOUR) == {}, "nobody holds the acceptance any more"
+    back = drop_unconfigured(gone, ["361"], ["361"], 1200 * HOUR)["361"]
+    assert apply_acceptance(back, acceptance, 1200 * HOUR).source == "none"
+    assert drop_unconfigured(gone, (), (), 1200 * HOUR) == {}, "nobody holds the acceptance any more"
 
 
 def test_the_end_of_an_acceptance_moves_with_a_clock_that_is_set() -> None:
-    accepted = accept(PAIR, Acceptance("dot1", (A,), expires=100.0), 10.0)
-    moved = accept(accepted, Acceptance("dot1", (A,), expires=5100.0), 5020.0)
-    assert expire(moved, 5099.0).identities == (A,) and expire(moved, 5100.0).identities == PAIR.identities
+    accepted = apply_acceptance(PAIR, Acceptance("dot1", (A,), expires=100.0), 10.0)
+    moved = apply_acceptance(accepted, Acceptance("dot1", (A,), expires=5100.0), 5020.0)
+    assert expire_acceptance(moved, 5099.0).identities == (A,) and expire_acceptance(moved, 5100.0).identities == PAIR.identities
 
 
 @given(st.lists(st.tuples(st.sets(st.sampled_from([A, B])), st.sampled_from([0.0, 300.0, 600.0, 900.0]))))
@@ -265,6 +265,6 @@ def test_a_candidate_that_went_changes_nothing_for_the_others(polls: list[tuple[
     """With it, everything is worked out anew."""
     baseline = Baseline()
     for usable, now in polls:
-        anew = observe(msgspec.structs.replace(baseline, candidates={**baseline.candidates, C: 0.0}), usable, now, 600)
-        baseline = observe(baseline, usable, now, 600)
+        anew = learn_paths(msgspec.structs.replace(baseline, candidates={**baseline.candidates, C: 0.0}), usable, now, 600)
+        baseline = learn_paths(baseline, usable, now, 600)
         assert baseline == anew

@@ -11,17 +11,17 @@ from apply.health.classify import (
     SERVING,
     TRANSIENT_SECONDS,
     USABLE,
-    MapState,
+    MapHealth,
     PathClass,
     PathExpectation,
     PathMemory,
     Redundancy,
-    map_verdict,
-    path_class,
-    queueing,
-    settle,
+    classify_path,
+    debounce_class,
+    diagnose_map_paths,
+    queueing_mode,
 )
-from apply.multipathd.topology import Map, Path
+from apply.multipathd.topology import DaemonPath, Map
 
 ACTIVE, STANDBY, MARGINAL, TRANSIENT, SUSPECT, FAILED = PathClass
 
@@ -35,8 +35,8 @@ WORDS = {
 
 def path(
     dm: str = "active", chk: str = "ready", dev_st: str = "running", marginal: str = "normal", dev: str = "sda", dev_t: str = "8:0"
-) -> Path:
-    return Path(dev=dev, dev_t=dev_t, dm_st=dm, chk_st=chk, dev_st=dev_st, marginal_st=marginal)
+) -> DaemonPath:
+    return DaemonPath(dev=dev, dev_t=dev_t, dm_st=dm, chk_st=chk, dev_st=dev_st, marginal_st=marginal)
 
 
 @pytest.mark.parametrize(
@@ -68,13 +68,13 @@ def path(
         (path(dm="a new word"), SUSPECT, "path-suspect"),
     ],
 )
-def test_path_classes(found: Path, cls: PathClass, reason: str) -> None:
-    assert path_class(found) == (cls, reason)
+def test_path_classes(found: DaemonPath, cls: PathClass, reason: str) -> None:
+    assert classify_path(found) == (cls, reason)
 
 
 def test_every_combination_of_words_is_judged_and_only_clean_ones_are_active() -> None:
     for dm, chk, dev_st, marginal in itertools.product(*WORDS.values()):
-        cls, reason = path_class(path(dm, chk, dev_st, marginal))
+        cls, reason = classify_path(path(dm, chk, dev_st, marginal))
         if cls is ACTIVE:
             assert (dm, chk, dev_st) == ("active", "ready", "running")
         if cls in USABLE:
@@ -85,19 +85,19 @@ def test_every_combination_of_words_is_judged_and_only_clean_ones_are_active() -
 
 
 def test_an_unfinished_check_keeps_the_former_class_for_a_while() -> None:
-    cls, memory = settle(ACTIVE, None, 0.0)
+    cls, memory = debounce_class(ACTIVE, None, 0.0)
     assert cls is ACTIVE
     for now, expected in [(5.0, ACTIVE), (34.9, ACTIVE), (35.0, SUSPECT), (90.0, SUSPECT)]:
-        cls, memory = settle(TRANSIENT, memory, now)
+        cls, memory = debounce_class(TRANSIENT, memory, now)
         assert cls is expected, now
-    cls, memory = settle(FAILED, memory, 91.0)
+    cls, memory = debounce_class(FAILED, memory, 91.0)
     assert (cls, memory) == (FAILED, PathMemory(FAILED))
 
 
 def test_a_new_path_is_transient_then_suspect() -> None:
-    cls, memory = settle(TRANSIENT, None, 100.0)
+    cls, memory = debounce_class(TRANSIENT, None, 100.0)
     assert cls is TRANSIENT
-    cls, _ = settle(TRANSIENT, memory, 100.0 + TRANSIENT_SECONDS)
+    cls, _ = debounce_class(TRANSIENT, memory, 100.0 + TRANSIENT_SECONDS)
     assert cls is SUSPECT
 
 
@@ -115,74 +115,74 @@ def given_count(count: int) -> PathExpectation:
 @pytest.mark.parametrize(
     ("classes", "expected", "state", "reasons", "redundancy"),
     [
-        ([ACTIVE, ACTIVE], learned(2), MapState.HEALTHY, (), Redundancy.FULL),
-        ([ACTIVE, STANDBY], learned(2), MapState.HEALTHY, (), Redundancy.FULL),
-        ([ACTIVE, FAILED], learned(2), MapState.DEGRADED, ("fault", "single-path"), Redundancy.SINGLE),
-        ([ACTIVE], learned(2), MapState.DEGRADED, ("path-lost", "single-path"), Redundancy.SINGLE),
-        ([ACTIVE, ACTIVE], learned(4), MapState.DEGRADED, ("path-lost",), Redundancy.REDUCED),
-        ([ACTIVE, ACTIVE, ACTIVE], learned(4, 4), MapState.DEGRADED, ("path-lost", "below-min-paths"), Redundancy.REDUCED),
-        ([ACTIVE], learned(1), MapState.DEGRADED, ("single-path",), Redundancy.SINGLE),
-        ([ACTIVE], learned(1, 1), MapState.HEALTHY, (), Redundancy.SINGLE),
-        ([ACTIVE], given_count(1), MapState.HEALTHY, (), Redundancy.FULL),
-        ([ACTIVE, ACTIVE], given_count(4), MapState.DEGRADED, ("below-expected",), Redundancy.REDUCED),
-        ([ACTIVE, ACTIVE, ACTIVE], given_count(2), MapState.HEALTHY, (), Redundancy.FULL),
-        ([ACTIVE, ACTIVE, FAILED], given_count(2), MapState.DEGRADED, ("fault",), Redundancy.FULL),
-        ([ACTIVE, TRANSIENT], given_count(2), MapState.DEGRADED, ("below-expected", "single-path"), Redundancy.SINGLE),
-        ([STANDBY, STANDBY], learned(2), MapState.FAILED, ("standby-only",), Redundancy.NONE),
-        ([STANDBY, FAILED], learned(2), MapState.FAILED, ("fault", "standby-only"), Redundancy.NONE),
-        ([STANDBY, TRANSIENT], learned(2), MapState.PENDING, ("paths-settling",), Redundancy.NONE),
-        ([STANDBY, MARGINAL], learned(2), MapState.DEGRADED, ("fault",), Redundancy.FULL),
-        ([ACTIVE, MARGINAL], learned(2), MapState.DEGRADED, ("fault",), Redundancy.FULL),
-        ([FAILED, FAILED], learned(2), MapState.FAILED, ("fault", "all-paths-failed"), Redundancy.NONE),
-        ([FAILED, TRANSIENT], learned(2), MapState.FAILED, ("fault", "all-paths-failed"), Redundancy.NONE),
-        ([SUSPECT, SUSPECT], NONE, MapState.FAILED, ("fault", "all-paths-failed"), Redundancy.NONE),
-        ([TRANSIENT, TRANSIENT], NONE, MapState.PENDING, ("paths-settling",), Redundancy.NONE),
-        ([], learned(2), MapState.FAILED, ("path-lost", "no-paths"), Redundancy.NONE),
-        ([], NONE, MapState.FAILED, ("no-paths",), Redundancy.NONE),
-        ([ACTIVE, ACTIVE], learned(2, fewer=True), MapState.DEGRADED, ("fewer-than-peers",), Redundancy.FULL),
-        ([ACTIVE], NONE, MapState.HEALTHY, (), Redundancy.SINGLE),
+        ([ACTIVE, ACTIVE], learned(2), MapHealth.HEALTHY, (), Redundancy.FULL),
+        ([ACTIVE, STANDBY], learned(2), MapHealth.HEALTHY, (), Redundancy.FULL),
+        ([ACTIVE, FAILED], learned(2), MapHealth.DEGRADED, ("fault", "single-path"), Redundancy.SINGLE),
+        ([ACTIVE], learned(2), MapHealth.DEGRADED, ("path-lost", "single-path"), Redundancy.SINGLE),
+        ([ACTIVE, ACTIVE], learned(4), MapHealth.DEGRADED, ("path-lost",), Redundancy.REDUCED),
+        ([ACTIVE, ACTIVE, ACTIVE], learned(4, 4), MapHealth.DEGRADED, ("path-lost", "below-min-paths"), Redundancy.REDUCED),
+        ([ACTIVE], learned(1), MapHealth.DEGRADED, ("single-path",), Redundancy.SINGLE),
+        ([ACTIVE], learned(1, 1), MapHealth.HEALTHY, (), Redundancy.SINGLE),
+        ([ACTIVE], given_count(1), MapHealth.HEALTHY, (), Redundancy.FULL),
+        ([ACTIVE, ACTIVE], given_count(4), MapHealth.DEGRADED, ("below-expected",), Redundancy.REDUCED),
+        ([ACTIVE, ACTIVE, ACTIVE], given_count(2), MapHealth.HEALTHY, (), Redundancy.FULL),
+        ([ACTIVE, ACTIVE, FAILED], given_count(2), MapHealth.DEGRADED, ("fault",), Redundancy.FULL),
+        ([ACTIVE, TRANSIENT], given_count(2), MapHealth.DEGRADED, ("below-expected", "single-path"), Redundancy.SINGLE),
+        ([STANDBY, STANDBY], learned(2), MapHealth.FAILED, ("standby-only",), Redundancy.NONE),
+        ([STANDBY, FAILED], learned(2), MapHealth.FAILED, ("fault", "standby-only"), Redundancy.NONE),
+        ([STANDBY, TRANSIENT], learned(2), MapHealth.PENDING, ("paths-settling",), Redundancy.NONE),
+        ([STANDBY, MARGINAL], learned(2), MapHealth.DEGRADED, ("fault",), Redundancy.FULL),
+        ([ACTIVE, MARGINAL], learned(2), MapHealth.DEGRADED, ("fault",), Redundancy.FULL),
+        ([FAILED, FAILED], learned(2), MapHealth.FAILED, ("fault", "all-paths-failed"), Redundancy.NONE),
+        ([FAILED, TRANSIENT], learned(2), MapHealth.FAILED, ("fault", "all-paths-failed"), Redundancy.NONE),
+        ([SUSPECT, SUSPECT], NONE, MapHealth.FAILED, ("fault", "all-paths-failed"), Redundancy.NONE),
+        ([TRANSIENT, TRANSIENT], NONE, MapHealth.PENDING, ("paths-settling",), Redundancy.NONE),
+        ([], learned(2), MapHealth.FAILED, ("path-lost", "no-paths"), Redundancy.NONE),
+        ([], NONE, MapHealth.FAILED, ("no-paths",), Redundancy.NONE),
+        ([ACTIVE, ACTIVE], learned(2, fewer=True), MapHealth.DEGRADED, ("fewer-than-peers",), Redundancy.FULL),
+        ([ACTIVE], NONE, MapHealth.HEALTHY, (), Redundancy.SINGLE),
     ],
 )
 def test_map_verdicts(
-    classes: Sequence[PathClass], expected: PathExpectation, state: MapState, reasons: tuple[str, ...], redundancy: Redundancy
+    classes: Sequence[PathClass], expected: PathExpectation, state: MapHealth, reasons: tuple[str, ...], redundancy: Redundancy
 ) -> None:
     faults = ["fault" for cls in classes if cls in (FAILED, SUSPECT, MARGINAL)]
-    verdict = map_verdict(classes, faults, [f"p{n}" for n in range(len(classes))], expected, suspended=False)
+    verdict = diagnose_map_paths(classes, faults, [f"p{n}" for n in range(len(classes))], expected, suspended=False)
     assert (verdict.state, verdict.reasons, verdict.redundancy) == (state, reasons, redundancy)
 
 
 def test_a_long_suspension_degrades() -> None:
-    verdict = map_verdict([ACTIVE, ACTIVE], [], ["p0", "p1"], learned(2), suspended=True)
-    assert (verdict.state, verdict.reasons) == (MapState.DEGRADED, ("suspended",))
+    verdict = diagnose_map_paths([ACTIVE, ACTIVE], [], ["p0", "p1"], learned(2), suspended=True)
+    assert (verdict.state, verdict.reasons) == (MapHealth.DEGRADED, ("suspended",))
 
 
 def test_what_is_unsafe_fails_a_map_that_works() -> None:
-    verdict = map_verdict([ACTIVE, FAILED], ["fault"], ["p0", "p1"], learned(2), suspended=False, unsafe=["merged-luns"])
+    verdict = diagnose_map_paths([ACTIVE, FAILED], ["fault"], ["p0", "p1"], learned(2), suspended=False, unsafe=["merged-luns"])
     assert (verdict.state, verdict.reasons, verdict.redundancy) == (
-        MapState.FAILED,
+        MapHealth.FAILED,
         ("merged-luns", "fault", "single-path"),
         Redundancy.SINGLE,
     )
-    settling = map_verdict([TRANSIENT], [], ["p0"], NONE, suspended=False, unsafe=["merged-luns"])
-    assert (settling.state, settling.reasons) == (MapState.FAILED, ("merged-luns", "all-paths-failed"))
+    settling = diagnose_map_paths([TRANSIENT], [], ["p0"], NONE, suspended=False, unsafe=["merged-luns"])
+    assert (settling.state, settling.reasons) == (MapHealth.FAILED, ("merged-luns", "all-paths-failed"))
 
 
 def test_a_map_without_paths_that_is_suspended_says_both() -> None:
-    verdict = map_verdict([FAILED], ["fault"], ["p0"], NONE, suspended=True)
-    assert (verdict.state, verdict.reasons) == (MapState.FAILED, ("fault", "suspended", "all-paths-failed"))
+    verdict = diagnose_map_paths([FAILED], ["fault"], ["p0"], NONE, suspended=True)
+    assert (verdict.state, verdict.reasons) == (MapHealth.FAILED, ("fault", "suspended", "all-paths-failed"))
 
 
 @given(st.lists(st.sampled_from(list(PathClass)), max_size=8), st.one_of(st.none(), st.integers(0, 8)), st.integers(1, 4))
 def test_no_map_is_healthy_without_cause(classes: list[PathClass], count: int | None, minimum: int) -> None:
     faults = ["fault" for cls in classes if cls in (FAILED, SUSPECT, MARGINAL)]
     expected = PathExpectation(count, "learned", min_paths=minimum)
-    verdict = map_verdict(classes, faults, [str(n) for n in range(len(classes))], expected, suspended=False)
+    verdict = diagnose_map_paths(classes, faults, [str(n) for n in range(len(classes))], expected, suspended=False)
     usable = sum(1 for cls in classes if cls in USABLE)
-    if verdict.state is MapState.HEALTHY:
+    if verdict.state is MapHealth.HEALTHY:
         assert ACTIVE in classes
         assert not faults
         assert usable >= max(minimum, count or 0)
-    assert (verdict.state is MapState.HEALTHY) == (not verdict.reasons)
+    assert (verdict.state is MapHealth.HEALTHY) == (not verdict.reasons)
     assert (verdict.redundancy is Redundancy.NONE) == SERVING.isdisjoint(classes)
 
 
@@ -190,11 +190,11 @@ def test_no_map_is_healthy_without_cause(classes: list[PathClass], count: int | 
     ("word", "flag"), [("off", "off"), ("on", "on"), ("-", "none"), ("5 chk", "retry"), ("25 sec", "retry"), ("", "none"), ("new", "none")]
 )
 def test_queueing(word: str, flag: str) -> None:
-    assert queueing(Map(queueing=word)) == flag
+    assert queueing_mode(Map(queueing=word)) == flag
 
 
 def test_queueing_that_nobody_configures_is_what_the_map_does() -> None:
     left = "2 queue_if_no_path retain_attached_hw_handler"
-    assert queueing(Map(queueing="-", features=left)) == "on"
-    assert queueing(Map(queueing="-", features="1 retain_attached_hw_handler")) == "none"
-    assert queueing(Map(queueing="off", features="0")) == "off"
+    assert queueing_mode(Map(queueing="-", features=left)) == "on"
+    assert queueing_mode(Map(queueing="-", features="1 retain_attached_hw_handler")) == "none"
+    assert queueing_mode(Map(queueing="off", features="0")) == "off"

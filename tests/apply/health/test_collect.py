@@ -11,17 +11,17 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.expected_nodes import ExpectedNodes
-from apply.config.model import Lun, Model, OwnDefaults
-from apply.health.baseline import Acceptance, Baseline, decode, encode
-from apply.health.collect import BASELINES, Context, HealthCollector, acceptance_of
+from apply.config.model import Lun, Model, PathmeshDefaults
+from apply.health.baseline import Acceptance, Baseline, decode_baseline, encode_baseline
+from apply.health.collect import BASELINES, HealthCollector, PollContext, parse_acceptance
 from apply.health.nvme.cells import Controller, Subsystem
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts
 from apply.multipathd.client import (
     CommandFailed,
     DaemonDown,
-    DaemonGarbage,
     DaemonTimeout,
+    MalformedReply,
     MultipathdClient,
     MultipathdError,
     NotInstalled,
@@ -83,7 +83,7 @@ class Node:
         self.script = Script("03_healthy_2paths")
         self.records = MemoryRecords()
         self.now = 0.0
-        model = Model(settings=OwnDefaults(learn_window_seconds=0), luns={W: Lun(W)}, empty=False)
+        model = Model(settings=PathmeshDefaults(learn_window_seconds=0), luns={W: Lun(W)}, empty=False)
         self.context: dict[str, Any] = {"node": "n1", "model": model, "expected": {W: ExpectedNodes(frozenset({"n1"}), "explicit")}}
         self.devices = NoFacts()
         self.restart()
@@ -92,7 +92,7 @@ class Node:
         self.collector = HealthCollector(
             self.script,
             self.records,
-            lambda: Context(**self.context),
+            lambda: PollContext(**self.context),
             devices=self.devices,
             notes=lambda: ("module-missing",),
             monotonic=lambda: self.now,
@@ -104,7 +104,7 @@ class Node:
         return {cell.id: cell for cell in await self.collector.poll()}
 
     async def baselines(self) -> dict[str, Baseline]:
-        return {wwid: found for wwid, data in (await self.records.load(BASELINES)).items() if (found := decode(data)) is not None}
+        return {wwid: found for wwid, data in (await self.records.load(BASELINES)).items() if (found := decode_baseline(data)) is not None}
 
 
 async def test_one_poll() -> None:
@@ -149,17 +149,17 @@ async def test_a_map_that_nobody_configured_is_visible_too() -> None:
 async def test_a_record_that_cannot_be_read_is_said_and_learned_anew() -> None:
     node = Node()
     await node.poll()
-    assert not await node.collector.lost()
-    await node.records.change(BASELINES, {W: b"\xc1", "36001": b"", "36002": encode(Baseline(("a",)))})
+    assert not await node.collector.has_lost_baselines()
+    await node.records.change(BASELINES, {W: b"\xc1", "36001": b"", "36002": encode_baseline(Baseline(("a",)))})
     node.restart()
-    assert await node.collector.lost()
+    assert await node.collector.has_lost_baselines()
     cells = await node.poll()
     [note] = cells["node"].detail["notes"]
     assert "learned paths could not be read" in note and f"{W}, 36001;" in note
     assert (await node.baselines())[W].identities == (FIRST, SECOND)
     await node.records.change(BASELINES, {}, ["36001"])
     node.restart()
-    assert not await node.collector.lost() and (await node.poll())["node"].detail["notes"] == []
+    assert not await node.collector.has_lost_baselines() and (await node.poll())["node"].detail["notes"] == []
 
 
 async def test_baselines_outlive_a_restart_and_acceptance_is_applied_once() -> None:
@@ -169,7 +169,7 @@ async def test_baselines_outlive_a_restart_and_acceptance_is_applied_once() -> N
     node.script.capture = "06_one_path_removed"
     lost = await node.poll()
     assert (lost[W].state, lost[W].reasons[0]) == ("degraded", "path-lost")
-    node.context["acceptances"] = {W: acceptance_of({"paths": FIRST, "reason": "moved", "by": "me", "expires": ""}, "dot1")}
+    node.context["acceptances"] = {W: parse_acceptance({"paths": FIRST, "reason": "moved", "by": "me", "expires": ""}, "dot1")}
     await node.poll()
     accepted = await node.poll()
     assert (accepted[W].state, accepted[W].detail["paths"]["expected"]) == ("healthy", 1)
@@ -227,7 +227,7 @@ async def test_nothing_is_written_while_nothing_changes() -> None:
         (NotInstalled("x"), "not-installed", "healthy", ["module-missing"]),
         (DaemonDown("x"), "down", "unknown", ["module-missing"]),
         (DaemonTimeout("x"), "timeout", "unknown", ["module-missing"]),
-        (DaemonGarbage("x"), "garbage", "unknown", ["module-missing"]),
+        (MalformedReply("x"), "garbage", "unknown", ["module-missing"]),
         (PermissionDenied("x"), "unknown", "unknown", ["module-missing"]),
     ],
 )
@@ -264,7 +264,7 @@ async def test_a_daemon_that_reads_its_files_is_busy_for_a_while() -> None:
 async def test_a_daemon_that_hangs_costs_one_time_out(tmp_path: Path) -> None:
     node = Node()
     await node.poll()
-    node.collector._questions._conversation = MultipathdClient(str(tmp_path / "s"), tmp_path, 0.001).conversation
+    node.collector._poller._conversation = MultipathdClient(str(tmp_path / "s"), tmp_path, 0.001).conversation
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as listener:
         listener.bind(str(tmp_path / "s"))
         listener.listen()
@@ -296,7 +296,7 @@ async def test_the_version_is_asked_for_once_a_daemon() -> None:
 
 
 @pytest.mark.parametrize("command", ["show daemon", "show maps json", PATHS_COMMAND, SIZES_COMMAND])
-@pytest.mark.parametrize("error", [DaemonTimeout("busy"), DaemonGarbage("cut"), DaemonDown("stopped"), CommandFailed("no")])
+@pytest.mark.parametrize("error", [DaemonTimeout("busy"), MalformedReply("cut"), DaemonDown("stopped"), CommandFailed("no")])
 async def test_a_question_that_fails_does_not_change_the_tools(command: str, error: MultipathdError) -> None:
     node = Node()
     await node.poll()
@@ -486,11 +486,11 @@ def test_notes_of_the_host(tmp_path: Path) -> None:
     ],
 )
 def test_acknowledgements(options: dict[str, str], expected: Acceptance) -> None:
-    assert acceptance_of(options, "dot") == expected
+    assert parse_acceptance(options, "dot") == expected
 
 
 def test_stored_baselines_are_stable_bytes() -> None:
-    assert encode(Baseline(("a",), {"b": 1.0, "a": 2.0})) == encode(Baseline(("a",), {"a": 2.0, "b": 1.0}))
+    assert encode_baseline(Baseline(("a",), {"b": 1.0, "a": 2.0})) == encode_baseline(Baseline(("a",), {"a": 2.0, "b": 1.0}))
 
 
 async def test_native_nvme_is_learned_lost_and_accepted_like_a_lun() -> None:
@@ -503,7 +503,7 @@ async def test_native_nvme_is_learned_lost_and_accepted_like_a_lun() -> None:
         node.collector = HealthCollector(
             node.script,
             node.records,
-            lambda: Context(**node.context),
+            lambda: PollContext(**node.context),
             nvme=lambda: tuple(there),
             monotonic=lambda: node.now,
             wall=lambda: 1e9,
@@ -536,9 +536,9 @@ async def test_a_connection_of_native_nvme_that_does_not_come_back_is_forgotten_
     one, two = Controller("nvme0", "nvme:tcp:a>b:4420", "tcp", "live"), Controller("nvme1", "nvme:tcp:c>d:4420", "tcp", "live")
     there = [Subsystem(nqn, "M", "S", "1", "numa", (one, two), ())]
     node = Node()
-    node.context["model"] = Model(settings=OwnDefaults(learn_window_seconds=0, forget_after_days=1), empty=False)
+    node.context["model"] = Model(settings=PathmeshDefaults(learn_window_seconds=0, forget_after_days=1), empty=False)
     node.collector = HealthCollector(
-        node.script, node.records, lambda: Context(**node.context), nvme=lambda: tuple(there), wall=lambda: node.now * 3600
+        node.script, node.records, lambda: PollContext(**node.context), nvme=lambda: tuple(there), wall=lambda: node.now * 3600
     )
 
     async def expected(hours: int, *controllers: Controller) -> int:
@@ -584,17 +584,17 @@ async def test_the_path_that_a_session_does_not_bring_is_flagged() -> None:
     node.devices = Sessions()
     node.restart()
     lost = "iscsi:10.0.0.9>10.0.0.1:3260,1,iqn.A"
-    await node.records.change(BASELINES, {W: encode(Baseline((FIRST, SECOND, lost)))})
+    await node.records.change(BASELINES, {W: encode_baseline(Baseline((FIRST, SECOND, lost)))})
     found = (await node.poll())[W]
     assert (found.detail["missing_paths"], found.detail["flags"]) == ([lost], ["session-without-path"])
-    await node.records.change(BASELINES, {W: encode(Baseline((FIRST, SECOND, lost.replace("10.0.0.1:", "10.0.0.2:"))))})
+    await node.records.change(BASELINES, {W: encode_baseline(Baseline((FIRST, SECOND, lost.replace("10.0.0.1:", "10.0.0.2:"))))})
     node.restart()
     assert (await node.poll())[W].detail["flags"] == []
 
 
 def learning_node() -> Node:
     node = Node()
-    node.context["model"] = Model(settings=OwnDefaults(learn_window_seconds=100), luns={W: Lun(W)}, empty=False)
+    node.context["model"] = Model(settings=PathmeshDefaults(learn_window_seconds=100), luns={W: Lun(W)}, empty=False)
     return node
 
 

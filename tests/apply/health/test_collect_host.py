@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from apply.config.expected_nodes import ExpectedNodes
-from apply.config.model import Lun, Model, OwnDefaults
-from apply.files.allow_list import HEADER
+from apply.config.model import Lun, Model, PathmeshDefaults
+from apply.files.allow_list import WWIDS_FILE_HEADER
 from apply.health.baseline import Acceptance
-from apply.health.collect import Context, HealthCollector, acceptance_of
+from apply.health.collect import HealthCollector, PollContext, parse_acceptance
 from apply.multipathd.client import MultipathdClient
-from apply.simulated.server import serve
+from apply.simulated.server import serve_simulated_host
 from store.health.cells import Cell
 from store.kv import MemoryRecords
 
@@ -33,17 +33,17 @@ class Host:
     def __init__(self, root: Path) -> None:
         self.root = root
         (root / "multipath").mkdir()
-        (root / "multipath" / "wwids").write_bytes(HEADER + f"/{W}/\n".encode())
+        (root / "multipath" / "wwids").write_bytes(WWIDS_FILE_HEADER + f"/{W}/\n".encode())
         (root / "luns.toml").write_text(LUN)
         self.client = MultipathdClient(str(root / "sock"), root / "multipathd", 2.0)
         self.acceptances: dict[str, Acceptance] = {}
         self.now = 0.0
-        model = Model(settings=OwnDefaults(learn_window_seconds=0), luns={W: Lun(W, alias="pool")}, empty=False)
+        model = Model(settings=PathmeshDefaults(learn_window_seconds=0), luns={W: Lun(W, alias="pool")}, empty=False)
         expected = {W: ExpectedNodes(frozenset({"n1"}), "explicit")}
         self.collector = HealthCollector(
             self.client,
             MemoryRecords(),
-            lambda: Context("n1", model, expected, acceptances=self.acceptances),
+            lambda: PollContext("n1", model, expected, acceptances=self.acceptances),
             notes=tuple,
             monotonic=lambda: self.now,
             wall=lambda: 1e9 + self.now,
@@ -53,7 +53,9 @@ class Host:
     async def running(self) -> AsyncIterator[None]:
         ready = asyncio.Event()
         task = asyncio.create_task(
-            serve(str(self.root / "sock"), self.root / "multipath", self.root / "luns.toml", self.root / "multipathd", ready=ready.set)
+            serve_simulated_host(
+                str(self.root / "sock"), self.root / "multipath", self.root / "luns.toml", self.root / "multipathd", ready=ready.set
+            )
         )
         async with asyncio.timeout(5):
             await ready.wait()
@@ -93,7 +95,7 @@ async def test_a_removed_path_is_named_and_accepted(tmp_path: Path) -> None:
         assert lost.reasons == ("path-lost", "single-path")
         assert lost.detail["missing_paths"] == [TWO]
         assert lost.detail["paths"]["visible"] == 1
-        host.acceptances = {W: acceptance_of({"paths": "\n".join(row["id"] for row in lost.detail["path_list"])}, "dot")}
+        host.acceptances = {W: parse_acceptance({"paths": "\n".join(row["id"] for row in lost.detail["path_list"])}, "dot")}
         accepted = [await host.poll() for _ in range(2)][-1]
         assert (accepted.state, accepted.reasons, accepted.detail["paths"]["expected"]) == ("healthy", (), 1)
 

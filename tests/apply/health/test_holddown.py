@@ -4,14 +4,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.health.holddown import RANK, Shown, show
+from apply.health.holddown import STATE_RANK, HoldDownState, next_holddown
 
 
-def play(*states: str) -> list[Shown]:
-    shown: Shown | None = None
+def play(*states: str) -> list[HoldDownState]:
+    shown: HoldDownState | None = None
     result = []
     for state in states:
-        shown = show(shown, state, (f"why-{state}",) if state != "healthy" else ())
+        shown = next_holddown(shown, state, (f"why-{state}",) if state != "healthy" else ())
         result.append(shown)
     return result
 
@@ -39,7 +39,7 @@ def test_reasons_follow_the_shown_state() -> None:
     assert [shown.reasons for shown in play("degraded", "healthy", "healthy")] == [("why-degraded",), ("why-degraded",), ()]
 
 
-@given(st.lists(st.sampled_from(sorted(RANK)), min_size=1, max_size=30))
+@given(st.lists(st.sampled_from(sorted(STATE_RANK)), min_size=1, max_size=30))
 def test_worsening_is_never_held_back(states: list[str]) -> None:
     for state, shown in zip(states, play(*states), strict=True):
-        assert shown.state == "unknown" or RANK[shown.state] >= RANK[state]
+        assert shown.state == "unknown" or STATE_RANK[shown.state] >= STATE_RANK[state]

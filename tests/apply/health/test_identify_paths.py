@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.health.identify_paths import identities, identity, single_failure_domain
+from apply.health.identify_paths import identify_map_paths, identify_path, single_failure_domain
 from apply.host.path_facts import IscsiPortal, NoFacts, NvmeAddress
-from apply.multipathd.topology import Path
+from apply.multipathd.topology import DaemonPath
 
 IQN = "iqn.2001-05.com.example:a"
 
@@ -30,8 +30,10 @@ class Facts(NoFacts):
         return self._ancestry
 
 
-FC = Path(dev="sda", host_wwpn="0x10000090FA1B2C3D", target_wwpn="0x524a937a1b2c3d00", host_adapter="0000:3b:00.0", target_wwnn="0x524a")
-ISCSI = Path(dev="sda", host_adapter="10.0.2.5", target_wwnn=IQN)
+FC = DaemonPath(
+    dev="sda", host_wwpn="0x10000090FA1B2C3D", target_wwpn="0x524a937a1b2c3d00", host_adapter="0000:3b:00.0", target_wwnn="0x524a"
+)
+ISCSI = DaemonPath(dev="sda", host_adapter="10.0.2.5", target_wwnn=IQN)
 
 
 @pytest.mark.parametrize(
@@ -41,32 +43,32 @@ ISCSI = Path(dev="sda", host_adapter="10.0.2.5", target_wwnn=IQN)
         (ISCSI, Facts(IscsiPortal("10.0.2.10", 3260, 1)), "", f"iscsi:10.0.2.5>10.0.2.10:3260,1,{IQN}"),
         (ISCSI, Facts(IscsiPortal("fd00::10", 3260, 1)), "", f"iscsi:10.0.2.5>[fd00::10]:3260,1,{IQN}"),
         (ISCSI, Facts(), "", f"iscsi:10.0.2.5>{IQN}"),
-        (Path(dev="sda", target_wwnn=IQN), Facts(), "", f"iscsi:->{IQN}"),
-        (Path(dev="sda", host_adapter="0000:3b:00.0", target_wwnn="0x5000C500"), Facts(), "", "sas:0000:3b:00.0>0x5000c500"),
+        (DaemonPath(dev="sda", target_wwnn=IQN), Facts(), "", f"iscsi:->{IQN}"),
+        (DaemonPath(dev="sda", host_adapter="0000:3b:00.0", target_wwnn="0x5000C500"), Facts(), "", "sas:0000:3b:00.0>0x5000c500"),
         (
-            Path(dev="nvme0n1"),
+            DaemonPath(dev="nvme0n1"),
             Facts(nvme=NvmeAddress("tcp", "192.168.154.10", "4420", "192.168.154.5")),
             "",
             "nvme:tcp:192.168.154.5>192.168.154.10:4420",
         ),
-        (Path(dev="nvme0n1"), Facts(nvme=NvmeAddress("pcie", "0000:3d:00.0", "", "")), "", "nvme:pcie:->0000:3d:00.0"),
+        (DaemonPath(dev="nvme0n1"), Facts(nvme=NvmeAddress("pcie", "0000:3d:00.0", "", "")), "", "nvme:pcie:->0000:3d:00.0"),
         (
-            Path(dev="sda", lun_hex="0x0001"),
+            DaemonPath(dev="sda", lun_hex="0x0001"),
             Facts(ancestry="pci0000:00/0000:00:04.0/virtio1/host"),
             "",
             "other:pci0000:00/0000:00:04.0/virtio1/host",
         ),
-        (Path(dev="sda", lun_hex="0x0001"), Facts(), "3:0:0:1", "other:->-,0:0:1"),
-        (Path(dev="sda", lun_hex="0x0001"), Facts(), "#:#:#:#", "other:->-,0x0001"),
+        (DaemonPath(dev="sda", lun_hex="0x0001"), Facts(), "3:0:0:1", "other:->-,0:0:1"),
+        (DaemonPath(dev="sda", lun_hex="0x0001"), Facts(), "#:#:#:#", "other:->-,0x0001"),
     ],
 )
-def test_the_identity_of_each_transport(path: Path, facts: Facts, hcil: str, expected: str) -> None:
-    assert identity(path, facts, hcil).text() == expected
+def test_the_identity_of_each_transport(path: DaemonPath, facts: Facts, hcil: str, expected: str) -> None:
+    assert identify_path(path, facts, hcil).text() == expected
 
 
 def test_equal_identities_are_counted() -> None:
-    paths = [Path(dev=dev, host_adapter="10.0.2.5", target_wwnn=IQN) for dev in ("sdb", "sda", "sdaa")]
-    assert [(name, path.dev) for name, path in identities(paths)] == [
+    paths = [DaemonPath(dev=dev, host_adapter="10.0.2.5", target_wwnn=IQN) for dev in ("sdb", "sda", "sdaa")]
+    assert [(name, path.dev) for name, path in identify_map_paths(paths)] == [
         (f"iscsi:10.0.2.5>{IQN}", "sda"),
         (f"iscsi:10.0.2.5>{IQN}#2", "sdb"),
         (f"iscsi:10.0.2.5>{IQN}#3", "sdaa"),
@@ -74,7 +76,11 @@ def test_equal_identities_are_counted() -> None:
 
 
 def test_phantoms_never_look_like_a_port() -> None:
-    assert [name for name, _ in identities([Path(), Path(), FC])] == ["fc:0x10000090fa1b2c3d>0x524a937a1b2c3d00", "phantom", "phantom#2"]
+    assert [name for name, _ in identify_map_paths([DaemonPath(), DaemonPath(), FC])] == [
+        "fc:0x10000090fa1b2c3d>0x524a937a1b2c3d00",
+        "phantom",
+        "phantom#2",
+    ]
 
 
 A, B = f"iscsi:10.0.2.5>10.0.2.10:3260,1,{IQN}", f"iscsi:10.0.3.5>10.0.3.10:3260,1,{IQN}"
@@ -97,15 +103,15 @@ def test_an_iscsi_path_without_a_connection_is_the_one_that_is_known(
     initiator: str, portal: str | None, known: Sequence[str], expected: str
 ) -> None:
     facts = Facts(IscsiPortal(portal, 3260, 1) if portal else None)
-    path = Path(dev="sda", host_adapter=initiator, target_wwnn=IQN)
-    assert [name for name, _ in identities([path], facts, known=known)] == [expected]
+    path = DaemonPath(dev="sda", host_adapter=initiator, target_wwnn=IQN)
+    assert [name for name, _ in identify_map_paths([path], facts, previous=known)] == [expected]
 
 
 @pytest.mark.parametrize("down", ["sda", "sdb"])
 def test_of_two_equal_paths_one_that_loses_its_connection_stays_the_second(down: str) -> None:
     facts = Facts(IscsiPortal("10.0.2.10", 3260, 1))
-    paths = [Path(dev=dev, host_adapter="[undef]" if dev == down else "10.0.2.5", target_wwnn=IQN) for dev in ("sda", "sdb")]
-    assert [name for name, _ in identities(paths, facts, known=(A, f"{A}#2"))] == [A, f"{A}#2"]
+    paths = [DaemonPath(dev=dev, host_adapter="[undef]" if dev == down else "10.0.2.5", target_wwnn=IQN) for dev in ("sda", "sdb")]
+    assert [name for name, _ in identify_map_paths(paths, facts, previous=(A, f"{A}#2"))] == [A, f"{A}#2"]
 
 
 @given(st.permutations(["sda", "sdb", "sdc"]), st.sets(st.sampled_from(["sda", "sdb", "sdc"])))
@@ -113,12 +119,12 @@ def test_a_known_identity_is_given_once(order: list[str], down: set[str]) -> Non
     """Three initiators at one portal; whichever lose their connection, the three stay three and those that are up stay who they are."""
     facts = Facts(IscsiPortal("10.0.2.10", 3260, 1))
 
-    def paths(down: set[str]) -> list[Path]:
+    def paths(down: set[str]) -> list[DaemonPath]:
         own = {"sda": "10.0.2.5", "sdb": "10.0.2.6", "sdc": "10.0.2.7"}
-        return [Path(dev=dev, host_adapter="[undef]" if dev in down else own[dev], target_wwnn=IQN) for dev in order]
+        return [DaemonPath(dev=dev, host_adapter="[undef]" if dev in down else own[dev], target_wwnn=IQN) for dev in order]
 
-    before = {path.dev: name for name, path in identities(paths(set()), facts)}
-    after = {path.dev: name for name, path in identities(paths(down), facts, known=before.values())}
+    before = {path.dev: name for name, path in identify_map_paths(paths(set()), facts)}
+    after = {path.dev: name for name, path in identify_map_paths(paths(down), facts, previous=before.values())}
     assert sorted(after.values()) == sorted(before.values())
     assert all(after[dev] == before[dev] for dev in order if dev not in down)
 
@@ -139,12 +145,12 @@ def test_a_path_whose_device_is_gone_takes_no_lesser_identity() -> None:
             return dev == "sdb" and not self.there
 
     facts = Vanishing()
-    found = identities([Path(dev="sda"), Path(dev="sdb"), Path()], facts, {"sdb": "1:0:0:1"}, facts.gone)
+    found = identify_map_paths([DaemonPath(dev="sda"), DaemonPath(dev="sdb"), DaemonPath()], facts, {"sdb": "1:0:0:1"}, facts.is_removed)
     assert [name for name, _ in found] == ["other:pci0000:00/host", "phantom"]
 
 
 def test_names_are_safe_to_show() -> None:
-    ((name, _),) = identities([Path(dev="sda", host_adapter="a\nb\x1b[31m", target_wwnn="iqn." + "x" * 900)])
+    ((name, _),) = identify_map_paths([DaemonPath(dev="sda", host_adapter="a\nb\x1b[31m", target_wwnn="iqn." + "x" * 900)])
     assert "\n" not in name
     assert "\x1b" not in name
     assert len(name) <= 256
@@ -156,7 +162,12 @@ PORTS = st.lists(st.sampled_from(["0x1", "0x2", "0x3"]), min_size=1, max_size=6)
 @given(PORTS, st.randoms(use_true_random=False))
 def test_renumbering_changes_no_identity(ports: Sequence[str], rng: random.Random) -> None:
     def seen(names: Sequence[str]) -> list[str]:
-        return [name for name, _ in identities([Path(dev=d, host_wwpn=p, target_wwpn="0x9") for d, p in zip(names, ports, strict=True)])]
+        return [
+            name
+            for name, _ in identify_map_paths(
+                [DaemonPath(dev=d, host_wwpn=p, target_wwpn="0x9") for d, p in zip(names, ports, strict=True)]
+            )
+        ]
 
     names = [f"sd{chr(97 + n)}" for n in range(len(ports))]
     shuffled = names[:]
@@ -166,10 +177,10 @@ def test_renumbering_changes_no_identity(ports: Sequence[str], rng: random.Rando
 
 @given(PORTS, st.data())
 def test_losing_a_path_loses_exactly_one_identity(ports: Sequence[str], data: st.DataObject) -> None:
-    paths = [Path(dev=f"sd{n}", host_wwpn=p, target_wwpn="0x9") for n, p in enumerate(ports)]
-    whole = {name for name, _ in identities(paths)}
+    paths = [DaemonPath(dev=f"sd{n}", host_wwpn=p, target_wwpn="0x9") for n, p in enumerate(ports)]
+    whole = {name for name, _ in identify_map_paths(paths)}
     paths.pop(data.draw(st.integers(0, len(paths) - 1)))
-    left = {name for name, _ in identities(paths)}
+    left = {name for name, _ in identify_map_paths(paths)}
     assert left < whole
     assert len(whole - left) == 1
 

@@ -3,9 +3,9 @@
 import pytest
 
 from apply.health.classify import PathClass
-from apply.health.observation import Observed, observe_maps
+from apply.health.observation import MapObservations, observe_maps
 from apply.host.path_facts import IscsiPortal, NoFacts
-from apply.multipathd.topology import Map, Path, PathGroup, Topology
+from apply.multipathd.topology import DaemonPath, Map, PathGroup, Topology
 
 IQN = "iqn.2001-05.com.example:a"
 W = "360014050000000100004000800000000"
@@ -19,10 +19,10 @@ class Host(NoFacts):
         return IscsiPortal({"sda": "10.0.2.10", "sdb": "10.0.3.10"}[dev], 3260, 1)
 
 
-def poll(before: Observed | None, address: str, chk_st: str, known: tuple[str, ...] = ()) -> Observed:
+def poll(before: MapObservations | None, address: str, chk_st: str, known: tuple[str, ...] = ()) -> MapObservations:
     paths = (
-        Path(dev="sda", dev_t="8:0", dm_st="active", chk_st="ready", dev_st="running", host_adapter="10.0.2.5", target_wwnn=IQN),
-        Path(dev="sdb", dev_t="8:16", dm_st="active", chk_st=chk_st, dev_st="running", host_adapter=address, target_wwnn=IQN),
+        DaemonPath(dev="sda", dev_t="8:0", dm_st="active", chk_st="ready", dev_st="running", host_adapter="10.0.2.5", target_wwnn=IQN),
+        DaemonPath(dev="sdb", dev_t="8:16", dm_st="active", chk_st=chk_st, dev_st="running", host_adapter=address, target_wwnn=IQN),
     )
     topology = Topology((Map(uuid=W, name="a", dm_st="active", path_groups=(PathGroup(paths=paths),)),))
     memory = before.paths if before else {}

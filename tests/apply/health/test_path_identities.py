@@ -5,9 +5,9 @@ from pathlib import Path as FilePath
 
 import pytest
 
-from apply.health.identify_paths import identities
+from apply.health.identify_paths import identify_map_paths
 from apply.host.sysfs import Sysfs
-from apply.multipathd.topology import Path
+from apply.multipathd.topology import DaemonPath
 
 IQN = "iqn.2001-05.com.example:a"
 PORT_PAGE = b"\0\x83\0\x08\x61\x94\0\x04\0\0\0\x02"  # of the target's port: relative number 2
@@ -34,15 +34,15 @@ class Host:
         if page:
             (device / "vpd_pg83").write_bytes(page)
 
-    def names(self, *paths: Path) -> list[str]:
-        return [name for name, _ in identities(paths, self.sysfs)]
+    def names(self, *paths: DaemonPath) -> list[str]:
+        return [name for name, _ in identify_map_paths(paths, self.sysfs)]
 
 
 def fibre_channel(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
     ports = [("0x10000090FA1B2C3D", "0x524a937a1b2c3d00"), ("0x10000090fa1b2c3e", "0x524a937a1b2c3d10")]
     for n, dev in enumerate(devs):
         host.add(dev, f"pci0000:3a/0000:3b:00.{n}/host{number + n}/rport-{number + n}:0-1/target{number + n}:0:0/{number + n}:0:0:1")
-    return host.names(*(Path(dev=dev, host_wwpn=ours, target_wwpn=theirs) for dev, (ours, theirs) in zip(devs, ports, strict=True)))
+    return host.names(*(DaemonPath(dev=dev, host_wwpn=ours, target_wwpn=theirs) for dev, (ours, theirs) in zip(devs, ports, strict=True)))
 
 
 def iscsi(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
@@ -52,7 +52,7 @@ def iscsi(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
         host.write(f"sys/class/iscsi_session/session{session}/tpgt", "1")
         host.write(f"sys/class/iscsi_connection/connection{session}:0/persistent_address", f"10.0.{n}.10")
         host.write(f"sys/class/iscsi_connection/connection{session}:0/persistent_port", "3260")
-    return host.names(*(Path(dev=dev, host_adapter=f"10.0.{n}.5", target_wwnn=IQN) for n, dev in enumerate(devs)))
+    return host.names(*(DaemonPath(dev=dev, host_adapter=f"10.0.{n}.5", target_wwnn=IQN) for n, dev in enumerate(devs)))
 
 
 def sas(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
@@ -60,7 +60,9 @@ def sas(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
         host.add(
             dev, f"pci0000:00/0000:01:00.0/host{number}/port-{number}:{n}/end_device-{number}:{n}/target{number}:0:{n}/{number}:0:{n}:0"
         )
-    return host.names(*(Path(dev=dev, host_adapter="0000:01:00.0", target_wwnn=f"0x5000C500A0B0000{n}") for n, dev in enumerate(devs)))
+    return host.names(
+        *(DaemonPath(dev=dev, host_adapter="0000:01:00.0", target_wwnn=f"0x5000C500A0B0000{n}") for n, dev in enumerate(devs))
+    )
 
 
 def nvme(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
@@ -71,7 +73,7 @@ def nvme(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
         (host.root / f"sys/devices/virtual/nvme-fabrics/ctl/{controller}/ns/transport").write_text("tcp\n")
         address = f"traddr=10.0.{n}.10,trsvcid=4420,host_traddr=10.0.{n}.5,src_addr=10.0.{n}.5\n"
         (host.root / f"sys/devices/virtual/nvme-fabrics/ctl/{controller}/ns/address").write_text(address)
-        names.append(Path(dev=f"{controller}n1"))
+        names.append(DaemonPath(dev=f"{controller}n1"))
     return host.names(*names)
 
 
@@ -79,7 +81,7 @@ def other(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
     for n, dev in enumerate(devs):
         page = PORT_PAGE[:-1] + bytes([n + 1])
         host.add(dev, f"pci0000:00/0000:00:0{4 + n}.0/virtio{1 + n}/host{number + n}/target{number + n}:0:0/{number + n}:0:0:1", page)
-    return host.names(*(Path(dev=dev) for dev in devs))
+    return host.names(*(DaemonPath(dev=dev) for dev in devs))
 
 
 EXPECTED = {
@@ -108,7 +110,7 @@ def test_several_sessions_to_one_portal_are_counted(tmp_path: FilePath) -> None:
         host.write(f"sys/class/iscsi_connection/connection{session}:0/persistent_address", "10.0.0.10")
         host.write(f"sys/class/iscsi_connection/connection{session}:0/persistent_port", "3260")
     one = f"iscsi:10.0.0.5>10.0.0.10:3260,0,{IQN}"
-    assert host.names(*(Path(dev=dev, host_adapter="10.0.0.5", target_wwnn=IQN) for dev in ("sda", "sdb"))) == [one, f"{one}#2"]
+    assert host.names(*(DaemonPath(dev=dev, host_adapter="10.0.0.5", target_wwnn=IQN) for dev in ("sda", "sdb"))) == [one, f"{one}#2"]
 
 
 def test_two_ports_behind_one_adapter_are_told_by_what_the_disk_says(tmp_path: FilePath) -> None:
@@ -116,14 +118,14 @@ def test_two_ports_behind_one_adapter_are_told_by_what_the_disk_says(tmp_path: F
     for n, dev in ((1, "sda"), (2, "sdb")):
         host.add(dev, f"pci0000:00/0000:00:04.0/virtio1/host3/target3:0:{n}/3:0:{n}:1", PORT_PAGE[:-1] + bytes([n]))
     place = "other:pci0000:00/0000:00:04.0/virtio1/host/target"
-    assert host.names(Path(dev="sda"), Path(dev="sdb")) == [f"{place}:0:1/:0:1:1,1", f"{place}:0:2/:0:2:1,2"]
+    assert host.names(DaemonPath(dev="sda"), DaemonPath(dev="sdb")) == [f"{place}:0:1/:0:1:1,1", f"{place}:0:2/:0:2:1,2"]
 
 
 def test_udevs_name_of_the_place_where_sysfs_has_none(tmp_path: FilePath) -> None:
     host = Host(tmp_path)
     host.write("sys/block/dasda/dev", "94:0")
     host.write("udev/b94:0", "S:disk/by-path/ccw-0.0.1000\nE:ID_PATH=ccw-0.0.1000\nE:ID_PATH_TAG=ccw-0_0_1000")
-    assert host.names(Path(dev="dasda", lun_hex="0x0")) == ["other:ccw-0.0.1000"]
+    assert host.names(DaemonPath(dev="dasda", lun_hex="0x0")) == ["other:ccw-0.0.1000"]
 
 
 def test_a_device_is_read_once_and_its_successor_anew(tmp_path: FilePath) -> None:

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from apply.health.unconfigured_luns import PER_CELL, is_local, more_cells, visible_luns
+from apply.health.unconfigured_luns import LUNS_PER_CELL, is_local, overflow_cells, visible_luns
 from apply.host.path_facts import NoFacts
 from apply.multipathd.topology import parse_paths
 from store.health.cells import Cell
@@ -34,11 +34,11 @@ def test_all_luns_are_told_as_far_as_a_stream_has_room() -> None:
     """Also with the longest names that there are."""
     rows = "".join(f"{n:0>127}|0:0:0:{n}|sd{n}{p:02}|2.0T|[orphan]|SN{n}|{'V' * 8},{'P' * 16}\n" for n in range(5000) for p in range(40))
     luns = visible_luns(parse_paths(rows), {"x"}, NoFacts())
-    cells = more_cells(luns, 1.0)
-    assert [len(cell.detail["visible"]) for cell in cells] == [PER_CELL] * (limit("luns_per_node") // PER_CELL - 1)
+    cells = overflow_cells(luns, 1.0)
+    assert [len(cell.detail["visible"]) for cell in cells] == [LUNS_PER_CELL] * (limit("luns_per_node") // LUNS_PER_CELL - 1)
     assert {cell.id for cell in cells} == {str(n) for n in range(1, len(cells) + 1)}
     assert max(map(_size, cells)) <= limit("cell_bytes")
-    assert more_cells(luns[:PER_CELL], 1.0) == []
+    assert overflow_cells(luns[:LUNS_PER_CELL], 1.0) == []
 
 
 def _size(cell: Cell) -> int:

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from apply.host.iscsi_sessions import IscsiSession, logged_in, sessions
+from apply.host.iscsi_sessions import IscsiSession, count_iscsi_sessions, logged_in_sessions
 
 IQN = "iqn.2001-05.com.example:a"
 PORTAL = "10.0.1.10:3260"
@@ -22,7 +22,7 @@ def session(
 
 
 def test_sessions(tmp_path: Path) -> None:
-    assert sessions(tmp_path) == {}
+    assert count_iscsi_sessions(tmp_path) == {}
     session(tmp_path, 1, "10.0.1.10")
     session(tmp_path, 2, "10.0.1.10")
     session(tmp_path, 11, "2001:db8::1", interface="bond0", target=IQN.upper())
@@ -30,7 +30,7 @@ def test_sessions(tmp_path: Path) -> None:
     session(tmp_path, 5, "(null)")
     session(tmp_path, 6, "10.0.3.10", port="x")
     session(tmp_path, 7, "10.0.4.10", interface="<NULL>")
-    assert sessions(tmp_path) == {
+    assert count_iscsi_sessions(tmp_path) == {
         (IQN, PORTAL, "default"): 2,
         (IQN, "[2001:db8::1]:3260", "bond0"): 1,
         (IQN, "10.0.4.10:3260", "default"): 1,
@@ -41,7 +41,7 @@ def test_a_session_without_disks(tmp_path: Path) -> None:
     session(tmp_path, 1, "10.0.1.10")
     session(tmp_path, 2, "10.0.2.10")
     (tmp_path / "sys/class/iscsi_session/session2/device/target3:0:0/3:0:0:1/block/sda").mkdir(parents=True)
-    assert sorted(logged_in(tmp_path / "sys")) == [
+    assert sorted(logged_in_sessions(tmp_path / "sys")) == [
         IscsiSession(IQN, PORTAL, "default", False),
         IscsiSession(IQN, "10.0.2.10:3260", "default", True),
     ]

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from apply.host.kernel_events import READ_AT_ONCE, KernelMonitor, heard, matters, open_monitor
+from apply.host.kernel_events import EVENT_BATCH_SIZE, KernelMonitor, drain_events, is_relevant_event, open_monitor
 from store.errors import UnavailableError
 
 
@@ -45,7 +45,7 @@ class Sent:
     ],
 )
 def test_what_matters(event: Sent, expected: bool) -> None:
-    assert matters(event) is expected
+    assert is_relevant_event(event) is expected
 
 
 class Queue:
@@ -79,18 +79,18 @@ LOOP, DISK = Sent("block", "change", "loop0"), Sent("block", "remove", "sda")
     ],
 )
 def test_hearing(answers: list[Any], expected: bool) -> None:
-    assert heard(Queue(*answers)) is expected
+    assert drain_events(Queue(*answers)) is expected
 
 
 def test_a_storm_leaves_the_others_their_turn() -> None:
     queue = Queue(*[DISK] * 1000)
-    assert heard(queue)
-    assert len(queue.answers) == 1000 - READ_AT_ONCE
+    assert drain_events(queue)
+    assert len(queue.answers) == 1000 - EVENT_BATCH_SIZE
 
 
 def test_a_broken_socket_is_said() -> None:
     with pytest.raises(OSError, match="Bad file"):
-        heard(Queue(OSError(errno.EBADF, "Bad file descriptor")))
+        drain_events(Queue(OSError(errno.EBADF, "Bad file descriptor")))
 
 
 @pytest.fixture
@@ -123,15 +123,15 @@ class Numberless:
 
 def test_a_fault_without_a_number_is_taken_off_the_socket(pair: tuple[socket.socket, socket.socket]) -> None:
     one, other = pair
-    assert heard(Queue(OSError("Error while polling fd"), of=one)) is True, "no fault is pending: events may be lost"
+    assert drain_events(Queue(OSError("Error while polling fd"), of=one)) is True, "no fault is pending: events may be lost"
     other.close()
     one.send(b"x")
     select.select([one], [], [], 5)
     monitor = Numberless(one)
     with pytest.raises(OSError, match="refused") as told:
-        heard(monitor)
+        drain_events(monitor)
     assert told.value.errno == errno.ECONNREFUSED, "a fault of another kind is said, with its number"
-    assert heard(monitor) is False, "and it is off the socket"
+    assert drain_events(monitor) is False, "and it is off the socket"
 
 
 def test_lost_events_without_a_number_are_forgiven(monkeypatch: pytest.MonkeyPatch, pair: tuple[socket.socket, socket.socket]) -> None:
@@ -150,13 +150,13 @@ def test_lost_events_without_a_number_are_forgiven(monkeypatch: pytest.MonkeyPat
             return errno.ENOBUFS
 
     monkeypatch.setattr(socket, "socket", Full)
-    assert heard(Queue(OSError("Error while polling fd"), of=pair[0])) is True
+    assert drain_events(Queue(OSError("Error while polling fd"), of=pair[0])) is True
     assert pair[0].fileno() >= 0 and os.fstat(pair[0].fileno()), "the monitor keeps its socket"
 
 
 def test_a_socket_that_is_closed_is_no_lost_event() -> None:
     with pytest.raises(OSError, match="Bad file descriptor"):
-        heard(Queue(OSError("File descriptor not open: 7")))
+        drain_events(Queue(OSError("File descriptor not open: 7")))
 
 
 @pytest.mark.parametrize("fault", [ImportError("No library named udev"), OSError("Could not create udev monitor")])
@@ -179,4 +179,4 @@ def test_the_kernel_can_be_heard_here() -> None:
     except UnavailableError as fault:
         pytest.skip(fault.message)
     assert monitor.fileno() >= 0
-    assert heard(monitor) in (True, False)
+    assert drain_events(monitor) in (True, False)

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.host.path_facts import IscsiPortal, NvmeAddress
-from apply.host.path_identity import PHANTOM, PathIdentity, PathKind, of_iscsi, of_nvme, parse
+from apply.host.path_identity import PHANTOM, PathIdentity, PathKind, iscsi_identity, nvme_identity, parse_path_identity
 
 IQN = "iqn.2001-05.com.example:a"
 
@@ -31,7 +31,7 @@ RELEASED = {
 
 @pytest.mark.parametrize("text", RELEASED)
 def test_every_form_is_read(text: str) -> None:
-    assert parse(text) == RELEASED[text]
+    assert parse_path_identity(text) == RELEASED[text]
     assert RELEASED[text].text() == text
 
 
@@ -40,8 +40,8 @@ PORTALS = st.builds(IscsiPortal, st.sampled_from(["10.0.2.10", "fd00::10"]), st.
 ADDRESSES = st.builds(NvmeAddress, st.sampled_from(["tcp", "rdma", "fc", "pcie", ""]), WORDS, st.sampled_from(["", "4420"]), WORDS)
 IDENTITIES = st.one_of(
     st.builds(PathIdentity, st.sampled_from([PathKind.FC, PathKind.SAS]), WORDS, WORDS),
-    st.builds(of_iscsi, WORDS, st.sampled_from([IQN, "naa.5000", "eui.02004567A425678D"]), st.none() | PORTALS),
-    st.builds(of_nvme, ADDRESSES),
+    st.builds(iscsi_identity, WORDS, st.sampled_from([IQN, "naa.5000", "eui.02004567A425678D"]), st.none() | PORTALS),
+    st.builds(nvme_identity, ADDRESSES),
     st.builds(PathIdentity, st.just(PathKind.NVME), WORDS, WORDS),
     st.builds(lambda place: PathIdentity(PathKind.OTHER, target=place), WORDS),
     st.just(PHANTOM),
@@ -51,7 +51,7 @@ IDENTITIES = st.one_of(
 @given(IDENTITIES, st.integers(1, 40))
 def test_what_is_written_is_read_as_it_was(identity: PathIdentity, count: int) -> None:
     found = PathIdentity(*(getattr(identity, name) for name in identity.__struct_fields__[:-1]), count)
-    assert parse(found.text()) == found
+    assert parse_path_identity(found.text()) == found
 
 
 FORMS = st.lists(st.sampled_from(["fc", "iscsi", "sas", "nvme", "tcp", "other", "phantom", *":>,#12-* \né"])).map("".join)
@@ -59,7 +59,7 @@ FORMS = st.lists(st.sampled_from(["fc", "iscsi", "sas", "nvme", "tcp", "other", 
 
 @given(st.text() | FORMS)
 def test_any_text_is_kept(text: str) -> None:
-    assert parse(text).text() == text
+    assert parse_path_identity(text).text() == text
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ def test_any_text_is_kept(text: str) -> None:
     ],
 )
 def test_multipathds_word_for_the_transport(text: str, protocol: str) -> None:
-    assert parse(text).protocol == protocol
+    assert parse_path_identity(text).protocol == protocol
 
 
 @pytest.mark.parametrize(
@@ -93,4 +93,4 @@ def test_multipathds_word_for_the_transport(text: str, protocol: str) -> None:
     ],
 )
 def test_what_is_left_of_an_iscsi_identity(part: str, whole: str, fits: bool) -> None:
-    assert parse(part).is_part_of(parse(whole)) is fits
+    assert parse_path_identity(part).is_part_of(parse_path_identity(whole)) is fits

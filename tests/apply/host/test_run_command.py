@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from apply.host import run_command
-from apply.host.run_command import HostPrograms, Output
+from apply.host.run_command import HostProgramRunner, ProgramOutput
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
@@ -17,9 +17,9 @@ pytestmark = pytest.mark.anyio
 @pytest.fixture
 def host(tmp_path: Path) -> Any:
     """`host(name, script)` makes a program; the search path has it and the system's own."""
-    found = HostPrograms(f"{tmp_path}:/usr/bin:/bin")
+    found = HostProgramRunner(f"{tmp_path}:/usr/bin:/bin")
 
-    def make(name: str, script: str) -> HostPrograms:
+    def make(name: str, script: str) -> HostProgramRunner:
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)
         return found
@@ -27,7 +27,7 @@ def host(tmp_path: Path) -> Any:
     return make
 
 
-async def refused(host: HostPrograms, *argv: str, seconds: float = 10.0) -> UnavailableError:
+async def refused(host: HostProgramRunner, *argv: str, seconds: float = 10.0) -> UnavailableError:
     with pytest.raises(UnavailableError) as caught:
         await host.run(*argv, seconds=seconds)
     return caught.value
@@ -35,7 +35,7 @@ async def refused(host: HostPrograms, *argv: str, seconds: float = 10.0) -> Unav
 
 async def test_a_program_says_what_it_says(host: Any) -> None:
     output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').run("tool", "a b", seconds=10)
-    assert output == Output(5, "a b C\n", "warn\n")
+    assert output == ProgramOutput(5, "a b C\n", "warn\n")
 
 
 async def test_nothing_of_our_environment_is_passed_on(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -54,20 +54,20 @@ async def test_nothing_of_our_environment_is_passed_on(host: Any, monkeypatch: p
     ],
 )
 async def test_the_complaint_is_one_line(stderr: str, told: str) -> None:
-    assert Output(5, "", stderr).complaint == told
+    assert ProgramOutput(5, "", stderr).error_summary == told
 
 
 async def test_a_program_that_is_not_there(host: Any) -> None:
     nothing = host("other", "")
     assert not nothing.has("lvm-x") and nothing.has("other")
-    fault = await refused(HostPrograms("/nonexistent"), "lvm", "pvs")
+    fault = await refused(HostProgramRunner("/nonexistent"), "lvm", "pvs")
     assert (fault.code, fault.hint) == ("program-missing", "apt install lvm2")
 
 
 async def test_a_program_that_cannot_be_started(tmp_path: Path) -> None:
     (tmp_path / "tool").write_bytes(b"\x7fELF nonsense")
     (tmp_path / "tool").chmod(0o755)
-    assert (await refused(HostPrograms(str(tmp_path)), "tool")).code == "program-failed"
+    assert (await refused(HostProgramRunner(str(tmp_path)), "tool")).code == "program-failed"
 
 
 async def test_more_than_the_bound_is_read_and_dropped(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -75,7 +75,7 @@ async def test_more_than_the_bound_is_read_and_dropped(host: Any, monkeypatch: p
     output = await host("tool", "i=0; while [ $i -lt 5000 ]; do echo 0123456789012345678901234567890123456789; i=$((i+1)); done").run(
         "tool", seconds=20
     )
-    assert output == Output(0, "0123456789", "")
+    assert output == ProgramOutput(0, "0123456789", "")
 
 
 async def test_one_that_takes_too_long_is_killed_with_its_children(host: Any, tmp_path: Path) -> None:
@@ -93,7 +93,7 @@ async def test_while_one_does_not_die_no_other_is_started(host: Any, monkeypatch
     kill = run_command._kill
     left: list[Any] = []
     monkeypatch.setattr(run_command, "_kill", left.append)
-    monkeypatch.setattr(run_command, "DYING_SECONDS", 0.1)
+    monkeypatch.setattr(run_command, "KILL_WAIT_SECONDS", 0.1)
     tool = host("tool", "exec sleep 60")
     assert (await refused(tool, "tool", seconds=0.5)).code == "program-timeout"
     assert (await refused(tool, "tool")).code == "program-stuck"
@@ -126,28 +126,28 @@ async def test_a_cancelled_caller_leaves_nothing_behind(host: Any, tmp_path: Pat
 
 
 async def test_a_change_says_what_it_says(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').change("tool", "a b", seconds=10)
-    assert output == Output(5, "a b C\n", "warn\n")
+    output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').run_modifying("tool", "a b", seconds=10)
+    assert output == ProgramOutput(5, "a b C\n", "warn\n")
     monkeypatch.setattr(run_command, "limit", lambda _: 10)
-    assert await host("tool", "seq 1 1000").change("tool", seconds=10) == Output(0, "1\n2\n3\n4\n5\n", "")
+    assert await host("tool", "seq 1 1000").run_modifying("tool", seconds=10) == ProgramOutput(0, "1\n2\n3\n4\n5\n", "")
 
 
 async def test_a_change_that_cannot_be_started(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError) as missing:
-        await HostPrograms(str(tmp_path)).change("tool", seconds=1)
+        await HostProgramRunner(str(tmp_path)).run_modifying("tool", seconds=1)
     (tmp_path / "tool").write_bytes(b"\x7fELF nonsense")
     (tmp_path / "tool").chmod(0o755)
     with pytest.raises(UnavailableError) as broken:
-        await HostPrograms(str(tmp_path)).change("tool", seconds=1)
+        await HostProgramRunner(str(tmp_path)).run_modifying("tool", seconds=1)
     assert (missing.value.code, broken.value.code) == ("program-missing", "program-failed")
 
 
 async def test_a_change_that_takes_too_long_goes_on_and_nothing_else_is_begun_before_it_ends(host: Any, tmp_path: Path) -> None:
     tool = host("tool", f"while [ ! -e {tmp_path}/go ]; do sleep 0.05; done; echo done > {tmp_path}/done")
     with pytest.raises(UnavailableError) as caught:
-        await tool.change("tool", "make", seconds=0.3)
+        await tool.run_modifying("tool", "make", seconds=0.3)
     assert caught.value.code == "program-timeout" and caught.value.message == "tool make did not end within 0.3 s; it goes on"
-    for again in (tool.change("tool", seconds=1), tool.run("tool", seconds=1)):
+    for again in (tool.run_modifying("tool", seconds=1), tool.run("tool", seconds=1)):
         with pytest.raises(UnavailableError) as refused_now:
             await again
         assert refused_now.value.code == "program-stuck"
@@ -157,7 +157,7 @@ async def test_a_change_that_takes_too_long_goes_on_and_nothing_else_is_begun_be
     end = time.monotonic() + 20
     while True:
         try:
-            assert (await tool.change("tool", seconds=20)).status == 0
+            assert (await tool.run_modifying("tool", seconds=20)).status == 0
             return
         except UnavailableError:
             assert time.monotonic() < end
@@ -166,7 +166,7 @@ async def test_a_change_that_takes_too_long_goes_on_and_nothing_else_is_begun_be
 
 async def test_a_cancelled_change_runs_to_its_end_first(host: Any, tmp_path: Path) -> None:
     tool = host("tool", f"touch {tmp_path}/begun; sleep 0.5; echo said; echo done > {tmp_path}/done")
-    task = asyncio.create_task(tool.change("tool", seconds=60))
+    task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
     await there(tmp_path / "begun")
     for _ in range(3):
         task.cancel()
@@ -177,16 +177,16 @@ async def test_a_cancelled_change_runs_to_its_end_first(host: Any, tmp_path: Pat
 
 
 async def test_a_cancelled_change_that_lasts_is_left_and_not_killed(host: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(run_command, "PARTING_SECONDS", 0.2)
+    monkeypatch.setattr(run_command, "CANCEL_GRACE_SECONDS", 0.2)
     tool = host("tool", f"touch {tmp_path}/begun; while [ ! -e {tmp_path}/go ]; do echo said; sleep 0.05; done; touch {tmp_path}/done")
-    task = asyncio.create_task(tool.change("tool", seconds=60))
+    task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
     await there(tmp_path / "begun")
     begun = time.monotonic()
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
     assert time.monotonic() - begun < 20
-    [process] = tool._going_on["tool"]
+    [process] = tool._overdue["tool"]
     assert process.poll() is None
     (tmp_path / "go").touch()
     await there(tmp_path / "done")
@@ -196,10 +196,10 @@ async def test_a_cancelled_change_that_lasts_is_left_and_not_killed(host: Any, t
 def test_a_change_outlives_the_event_loop(tmp_path: Path) -> None:
     (tmp_path / "tool").write_text(f"#!/bin/sh\ntouch {tmp_path}/begun; sleep 0.5; echo said; touch {tmp_path}/done\n")
     (tmp_path / "tool").chmod(0o755)
-    tool = HostPrograms(f"{tmp_path}:/usr/bin:/bin")
+    tool = HostProgramRunner(f"{tmp_path}:/usr/bin:/bin")
 
-    async def leave() -> "asyncio.Task[Output]":
-        task = asyncio.create_task(tool.change("tool", seconds=60))
+    async def leave() -> "asyncio.Task[ProgramOutput]":
+        task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
         await there(tmp_path / "begun")
         return task  # the loop ends now, and cancels it
 
@@ -232,13 +232,13 @@ def _runs(pid: int) -> bool:
 async def test_who_has_devices_open_for_a_moment_is_waited_for(host: Any, tmp_path: Path) -> None:
     host("other", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     lvm = host("lvm", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
-    assert await lvm.readers(0.0) == frozenset()
+    assert await lvm.wait_for_readers(0.0) == frozenset()
     tasks = [asyncio.create_task(lvm.run(name, seconds=20)) for name in ("lvm", "other")]
-    tasks.append(asyncio.create_task(lvm.change("lvm", seconds=20)))
-    while len(found := await lvm.readers(0.0)) < 2:
+    tasks.append(asyncio.create_task(lvm.run_modifying("lvm", seconds=20)))
+    while len(found := await lvm.wait_for_readers(0.0)) < 2:
         await asyncio.sleep(0.01)
     assert all(Path(f"/proc/{pid}").exists() for pid in found)
-    waiting = asyncio.create_task(lvm.readers(20.0))
+    waiting = asyncio.create_task(lvm.wait_for_readers(20.0))
     (tmp_path / "go").touch()
     assert await waiting == frozenset() and [(await task).status for task in tasks] == [0, 0, 0]
 
@@ -246,13 +246,13 @@ async def test_who_has_devices_open_for_a_moment_is_waited_for(host: Any, tmp_pa
 async def test_who_hangs_is_not_waited_for(host: Any, tmp_path: Path) -> None:
     lvm = host("lvm", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     with pytest.raises(UnavailableError):
-        await lvm.change("lvm", seconds=0.1)
+        await lvm.run_modifying("lvm", seconds=0.1)
     async with asyncio.timeout(20):
-        assert len(await lvm.readers(60.0)) == 1
+        assert len(await lvm.wait_for_readers(60.0)) == 1
         (tmp_path / "go").touch()
-        while await lvm.readers(60.0):
+        while await lvm.wait_for_readers(60.0):
             await asyncio.sleep(0.01)
 
 
 def test_the_folders_of_the_system_come_first() -> None:
-    assert HostPrograms().search.split(":")[:4] == ["/usr/sbin", "/usr/bin", "/sbin", "/bin"]
+    assert HostProgramRunner().search.split(":")[:4] == ["/usr/sbin", "/usr/bin", "/sbin", "/bin"]

@@ -43,7 +43,7 @@ def test_a_size_is_believed_only_for_the_right_map(root: Path) -> None:
     assert sysfs.path_size("dm-0") == 64 << 20 and sysfs.path_size("sdz") is None
     for wwid, dev in [("362", "dm-0"), ("361", "dm-1"), ("361", "dm-9"), ("361", "../dm-0"), ("361", "undef")]:
         assert sysfs.map_sizes({"361": "dm-0"}) == {"361": 64 << 20}
-        assert sysfs.map_sizes({wwid: dev}) == {} and not sysfs._maps
+        assert sysfs.map_sizes({wwid: dev}) == {} and not sysfs._verified_maps
 
 
 @pytest.mark.parametrize("meanwhile", [False, True])
@@ -73,10 +73,10 @@ def test_a_size_is_read_anew_and_never_of_the_next_device_of_that_name(root: Pat
 
 def test_a_path_is_gone_when_the_kernel_has_the_map_and_not_the_path(root: Path) -> None:
     sysfs = Sysfs(root)
-    assert not sysfs.gone("sda", "dm-0", "361")
-    assert sysfs.gone("sdx", "dm-0", "361")
-    assert not sysfs.gone("sdx", "dm-0", "362"), "a simulated multipathd names devices that this kernel never had"
-    assert not sysfs.gone("sdx", "undef", "361")
+    assert not sysfs.is_removed("sda", "dm-0", "361")
+    assert sysfs.is_removed("sdx", "dm-0", "361")
+    assert not sysfs.is_removed("sdx", "dm-0", "362"), "a simulated multipathd names devices that this kernel never had"
+    assert not sysfs.is_removed("sdx", "undef", "361")
 
 
 def test_finding_a_map(root: Path) -> None:
@@ -109,12 +109,12 @@ def test_attached_wwids_are_named_as_multipathd_names_them(root: Path) -> None:
 
 def test_a_token_stays_once_its_device_was_read_and_until_another_takes_its_name(root: Path) -> None:
     sysfs = Sysfs(root)
-    assert sysfs.tokens()["sda"] != sysfs.tokens()["sda"]
+    assert sysfs.cache_tokens()["sda"] != sysfs.cache_tokens()["sda"]
     sysfs.ancestry("sda")
-    token = sysfs.tokens()["sda"]
-    assert sysfs.tokens()["sda"] == token
+    token = sysfs.cache_tokens()["sda"]
+    assert sysfs.cache_tokens()["sda"] == token
     (root / "block/sda").rename(root / "former")
-    assert "sda" not in sysfs.tokens()
+    assert "sda" not in sysfs.cache_tokens()
     (root / "block/sdb").rename(root / "block/sda")
     sysfs.ancestry("sda")
-    assert sysfs.tokens()["sda"] != token
+    assert sysfs.cache_tokens()["sda"] != token

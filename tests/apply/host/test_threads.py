@@ -5,7 +5,7 @@ import threading
 
 import pytest
 
-from apply.host.threads import uninterrupted
+from apply.host.threads import run_uninterrupted
 
 pytestmark = pytest.mark.anyio
 
@@ -19,9 +19,9 @@ def fail() -> None:
 
 
 async def test_results_and_errors_come_back() -> None:
-    assert await uninterrupted(add, 1, two=2) == 3
+    assert await run_uninterrupted(add, 1, two=2) == 3
     with pytest.raises(LookupError, match="lost"):
-        await uninterrupted(fail)
+        await run_uninterrupted(fail)
 
 
 @pytest.mark.parametrize("fails", [False, True])
@@ -35,7 +35,7 @@ async def test_a_cancelled_caller_waits_for_the_end(fails: bool) -> None:
         if fails:
             fail()
 
-    task = asyncio.create_task(uninterrupted(work))
+    task = asyncio.create_task(run_uninterrupted(work))
     while not begun.is_set():
         await asyncio.sleep(0.001)
     for _ in range(3):

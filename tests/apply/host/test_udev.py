@@ -4,31 +4,31 @@ from pathlib import Path
 
 import pytest
 
-from apply.host.run_command import HostPrograms
-from apply.host.udev import AT_ONCE, NoUdev, Udev
+from apply.host.run_command import HostProgramRunner
+from apply.host.udev import TRIGGER_BATCH_SIZE, NoUdev, Udev
 
 pytestmark = pytest.mark.anyio
 
 
-def udevadm(directory: Path, script: str) -> HostPrograms:
+def udevadm(directory: Path, script: str) -> HostProgramRunner:
     program = directory / "udevadm"
     program.write_text(f"#!/bin/sh\n{script}\n")
     program.chmod(0o755)
-    return HostPrograms(f"{directory}:/usr/bin:/bin")
+    return HostProgramRunner(f"{directory}:/usr/bin:/bin")
 
 
 async def test_udev_is_told_of_path_devices_only(tmp_path: Path) -> None:
     log = tmp_path / "log"
     udev = Udev(udevadm(tmp_path, f'echo "$@" >> {log}'))
-    assert await udev.changed(["sdb", "sda", "sdb", "../x", "-", "nvme0n1"]) == ""
+    assert await udev.trigger_change(["sdb", "sda", "sdb", "../x", "-", "nvme0n1"]) == ""
     matches = "--sysname-match=nvme0n1 --sysname-match=sda --sysname-match=sdb"
     assert log.read_text() == f"trigger --action=change --subsystem-match=block {matches}\n"
-    assert await udev.changed(["-"]) == "" == await NoUdev().changed(["sda"])
+    assert await udev.trigger_change(["-"]) == "" == await NoUdev().trigger_change(["sda"])
     assert len(log.read_text().splitlines()) == 1
 
 
 async def test_a_host_without_udev(tmp_path: Path) -> None:
-    assert await Udev(HostPrograms(str(tmp_path))).changed(["sda"]) == ""
+    assert await Udev(HostProgramRunner(str(tmp_path))).trigger_change(["sda"]) == ""
 
 
 def names(count: int) -> list[str]:
@@ -39,32 +39,32 @@ def names(count: int) -> list[str]:
 
 async def test_many_devices_are_told_of_in_batches(tmp_path: Path) -> None:
     udev = Udev(udevadm(tmp_path, f'echo "$#" >> {tmp_path}/log'))
-    assert await udev.changed(names(2 * AT_ONCE + 1)) == ""
-    assert [int(line) - 3 for line in (tmp_path / "log").read_text().splitlines()] == [AT_ONCE, AT_ONCE, 1]
+    assert await udev.trigger_change(names(2 * TRIGGER_BATCH_SIZE + 1)) == ""
+    assert [int(line) - 3 for line in (tmp_path / "log").read_text().splitlines()] == [TRIGGER_BATCH_SIZE, TRIGGER_BATCH_SIZE, 1]
 
 
 async def test_a_batch_that_fails_is_said_and_keeps_no_other_from_being_sent(tmp_path: Path) -> None:
     udev = Udev(udevadm(tmp_path, f'echo "$#" >> {tmp_path}/log; case "$*" in *sdaaa*) echo "No such thing" >&2; exit 1;; esac'))
-    assert await udev.changed(names(AT_ONCE + 1)) == "udevadm: No such thing"
+    assert await udev.trigger_change(names(TRIGGER_BATCH_SIZE + 1)) == "udevadm: No such thing"
     assert len((tmp_path / "log").read_text().splitlines()) == 2
 
 
 async def test_an_event_that_cannot_be_sent_is_said(tmp_path: Path) -> None:
     udev = Udev(udevadm(tmp_path, f"touch {tmp_path}/ran"))
-    assert await udev.changed(["sd" + "a" * 200_000])  # more than the kernel takes as one argument
+    assert await udev.trigger_change(["sd" + "a" * 200_000])  # more than the kernel takes as one argument
     assert not (tmp_path / "ran").exists()
 
 
 async def test_one_that_takes_long_is_not_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("apply.host.udev.TRIGGER_SECONDS", 0.2)
     programs = udevadm(tmp_path, f"while [ ! -e {tmp_path}/go ]; do sleep 0.05; done; touch {tmp_path}/done")
-    assert "goes on" in await Udev(programs).changed(["sda"])
+    assert "goes on" in await Udev(programs).trigger_change(["sda"])
     (tmp_path / "go").touch()
-    [process] = programs._going_on["udevadm"]
+    [process] = programs._overdue["udevadm"]
     assert process.wait(20) == 0 and (tmp_path / "done").exists()
 
 
 async def test_waiting_for_udev_is_bounded_and_never_fails(tmp_path):
-    await Udev(HostPrograms(str(tmp_path))).settle()
+    await Udev(HostProgramRunner(str(tmp_path))).settle()
     await Udev(udevadm(tmp_path, f'echo "$@" > {tmp_path}/log; exit 1')).settle()
     assert (tmp_path / "log").read_text() == "settle --timeout=5\n"

@@ -19,13 +19,13 @@ import pytest
 import uvloop
 
 from apply.multipathd.client import (
-    KEPT_ANSWERS,
+    MAX_CACHED_REPLIES,
     MAX_COMMAND_BYTES,
     MAX_REPLY_BYTES,
     CommandFailed,
     DaemonDown,
-    DaemonGarbage,
     DaemonTimeout,
+    MalformedReply,
     MultipathdClient,
     MultipathdError,
     NotInstalled,
@@ -143,7 +143,7 @@ async def test_a_long_answer_is_read_whole(tmp_path: Path) -> None:
 )
 async def test_broken_answers_are_garbage(tmp_path: Path, data: bytes) -> None:
     async with server(tmp_path / "sock", sends(data)):
-        with pytest.raises(DaemonGarbage) as caught:
+        with pytest.raises(MalformedReply) as caught:
             await client(tmp_path).ask("show daemon")
     assert caught.value.code == "daemon-garbage"
 
@@ -179,7 +179,7 @@ async def test_a_list_that_is_refused_again_is_an_error(tmp_path: Path) -> None:
 
 def test_a_daemon_that_may_be_busy_for_long_is_waited_for(tmp_path: Path) -> None:
     def waits(busy: float) -> float:
-        return MultipathdClient("@x", tmp_path, 5.0, busy_for=lambda: busy).timeout
+        return MultipathdClient("@x", tmp_path, 5.0, daemon_timeout=lambda: busy).timeout
 
     assert (waits(0), waits(4.0), waits(20.0)) == (5.0, 5.0, 21.0)
 
@@ -299,7 +299,7 @@ async def test_another_user_at_the_socket_is_neither_asked_nor_believed(tmp_path
 
 @pytest.mark.parametrize("usual", [b"abcdefg\0", b"abcdefgh\0", b"abcdefghij\0", b"a\xffcdefgh\0"])
 async def test_a_long_answer_says_the_same_whatever_came_before(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, usual: bytes) -> None:
-    monkeypatch.setattr("apply.multipathd.client.PIECE_BYTES", 4)
+    monkeypatch.setattr("apply.multipathd.client.REPLY_CHUNK_BYTES", 4)
     asking, sent = client(tmp_path), [b""]
 
     async def answer(data: bytes, command: str = "show") -> str:
@@ -311,11 +311,11 @@ async def test_a_long_answer_says_the_same_whatever_came_before(tmp_path: Path, 
         for body in (each for other in others for each in (usual, other)):
             assert await answer(frame(body)) == body.partition(b"\0")[0].decode(errors="replace")
         assert (await answer(frame(usual)) is await answer(frame(usual))) == usual.isascii()
-        with pytest.raises(DaemonGarbage):
+        with pytest.raises(MalformedReply):
             await answer(frame(usual)[:-1])
-        for number in range(KEPT_ANSWERS + 1):
+        for number in range(MAX_CACHED_REPLIES + 1):
             await answer(frame(usual), f"show {number}")
-        assert len(asking._answers) <= KEPT_ANSWERS
+        assert len(asking._reply_cache) <= MAX_CACHED_REPLIES
 
 
 async def echoes(request: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -345,7 +345,7 @@ async def test_a_conversation_goes_on_with_a_daemon_that_hangs_up_unless_it_was_
     async with server(tmp_path / "s", sends(frame(b"ok\0"))) as requests:
         with MultipathdClient(str(tmp_path / "s"), tmp_path).conversation() as daemon:
             assert [await daemon.ask(word) for word in "ab"] == ["ok", "ok"]
-            monkeypatch.setattr("apply.multipathd.socket_activation.Listener.stopped", lambda _: True)
+            monkeypatch.setattr("apply.multipathd.socket_activation.ActivationProbe.is_stopped", lambda _: True)
             with pytest.raises(DaemonDown, match="is stopped"):
                 await daemon.ask("c")
     assert requests == [b"a\0", b"b\0"]

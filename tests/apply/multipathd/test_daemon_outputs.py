@@ -8,10 +8,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from apply.config.expected_nodes import ExpectedNodes
-from apply.config.model import Lun, Model, OwnDefaults
-from apply.health.maps.derive import Derived, Memory, derive
-from apply.health.maps.inputs import HostView
-from apply.multipathd.topology import parse, parse_paths
+from apply.config.model import Lun, Model, PathmeshDefaults
+from apply.health.maps.derive import DerivedCells, PollState, derive_map_cells
+from apply.health.maps.inputs import PollInputs
+from apply.multipathd.topology import parse_paths, parse_topology
 from store.health.cells import Cell, content_hash
 
 W, OTHER = "3624a9370e92ace0b12e941bf000cb4d5", "360014050000000100004000800000000"
@@ -40,16 +40,16 @@ def answer(*maps: dict[str, Any]) -> str:
     return json.dumps({"major_version": 0, "minor_version": 1, "maps": list(maps)}, indent=3)
 
 
-MODEL = Model(settings=OwnDefaults(learn_window_seconds=0), luns={W: Lun(W)}, empty=False)
+MODEL = Model(settings=PathmeshDefaults(learn_window_seconds=0), luns={W: Lun(W)}, empty=False)
 EXPECTED = {W: ExpectedNodes(frozenset({"n1"}), "explicit")}
 
 
-def poll(text: str, before: Derived | None = None, now: float = 0.0, listed: str = "") -> Derived:
-    view = HostView("n1", now, 1e9 + now, MODEL, EXPECTED, parse(text), seen=parse_paths(listed))
-    return derive(view, before.memory if before else Memory(), before.baselines if before else {})
+def poll(text: str, before: DerivedCells | None = None, now: float = 0.0, listed: str = "") -> DerivedCells:
+    view = PollInputs("n1", now, 1e9 + now, MODEL, EXPECTED, parse_topology(text), lun_paths=parse_paths(listed))
+    return derive_map_cells(view, before.memory if before else PollState(), before.baselines if before else {})
 
 
-def cell(derived: Derived, wwid: str = W) -> Cell:
+def cell(derived: DerivedCells, wwid: str = W) -> Cell:
     (found,) = [c for c in derived.cells if c.id == wwid]
     return found
 

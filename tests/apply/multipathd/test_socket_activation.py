@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from apply.multipathd.socket_activation import ADDRESSES, Listener
+from apply.multipathd.socket_activation import ADDRESSES, ActivationProbe
 
 ADDRESS = "@/org/kernel/linux/storage/multipathd"
 OPEN = f"0000000024bba343: 00000002 00000000 00010000 0001 01   179 {ADDRESS}\n"
@@ -41,39 +41,39 @@ class Proc:
 def test_a_daemon_that_runs_is_asked_until_it_is_stopped(tmp_path: Path) -> None:
     host = Proc(tmp_path)
     host.process(801, "multipathd")
-    listener = Listener(ADDRESS, tmp_path)
-    assert [listener.stopped(), listener.stopped()] == [False, False]
+    listener = ActivationProbe(ADDRESS, tmp_path)
+    assert [listener.is_stopped(), listener.is_stopped()] == [False, False]
     host.ended(801)
-    assert listener.stopped()
+    assert listener.is_stopped()
     host.process(801, "bash", started=900)
-    assert listener.stopped(), "another process has its pid"
+    assert listener.is_stopped(), "another process has its pid"
     host.process(950, "multipathd")
     (tmp_path / "run" / "multipathd.pid").write_text("950")
-    assert not listener.stopped()
+    assert not listener.is_stopped()
     host.process(950, "multipathd", state="Z")
-    assert listener.stopped(), "it has ended, and nobody has taken note yet"
+    assert listener.is_stopped(), "it has ended, and nobody has taken note yet"
 
 
 @pytest.mark.parametrize(("unix", "stopped"), [(OPEN, True), ("", False), (CONNECTED, False), (OPEN.replace("multipathd", "other"), False)])
 def test_where_nobody_listens_the_socket_refuses_by_itself(tmp_path: Path, unix: str, *, stopped: bool) -> None:
     Proc(tmp_path, unix)
-    assert Listener(ADDRESS, tmp_path).stopped() is stopped
+    assert ActivationProbe(ADDRESS, tmp_path).is_stopped() is stopped
 
 
 def test_where_the_hosts_processes_are_not_seen_the_daemon_is_asked(tmp_path: Path) -> None:
     host = Proc(tmp_path)
-    assert Listener(ADDRESS, tmp_path).stopped()
+    assert ActivationProbe(ADDRESS, tmp_path).is_stopped()
     host.in_namespace(4026533001)
-    assert not Listener(ADDRESS, tmp_path).stopped(), "a container has its own"
+    assert not ActivationProbe(ADDRESS, tmp_path).is_stopped(), "a container has its own"
     (tmp_path / "proc" / "self" / "ns" / "pid").unlink()
-    assert not Listener(ADDRESS, tmp_path).stopped()
+    assert not ActivationProbe(ADDRESS, tmp_path).is_stopped()
 
 
 def test_a_socket_of_anybody_else_is_just_asked(tmp_path: Path) -> None:
     Proc(tmp_path, OPEN.replace(ADDRESS, "/tmp/h1/multipathd.sock"))
     assert "/tmp/h1/multipathd.sock" not in ADDRESSES
-    assert not Listener("/tmp/h1/multipathd.sock", tmp_path).stopped()
+    assert not ActivationProbe("/tmp/h1/multipathd.sock", tmp_path).is_stopped()
 
 
 def test_a_host_that_does_not_tell_is_asked(tmp_path: Path) -> None:
-    assert not Listener(ADDRESS, tmp_path).stopped()
+    assert not ActivationProbe(ADDRESS, tmp_path).is_stopped()

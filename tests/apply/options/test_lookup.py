@@ -7,12 +7,23 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.options.lookup import Control, canonical_name, check, describe, find, form_of, nearest, storage_scope, supported, tool_value
+from apply.options.lookup import (
+    InputControl,
+    canonical_name,
+    check_option,
+    closest_option,
+    conf_value,
+    describe_options,
+    find_option,
+    input_field_for,
+    spelling_for_version,
+    storage_scope,
+)
 from apply.options.option import Option, OptionGroup, Scope
-from apply.options.tables import PINNED, REFUSED, REFUSED_PER_LUN, TABLES
+from apply.options.tables import OPTION_TABLES, PINNED, REFUSED_OPTIONS, REFUSED_PER_LUN
 from store.errors import UsageError
 
-EVERY_OPTION = [(scope, name) for scope, table in TABLES.items() for name in table]
+EVERY_OPTION = [(scope, name) for scope, table in OPTION_TABLES.items() for name in table]
 
 
 @pytest.mark.parametrize(
@@ -61,7 +72,7 @@ EVERY_OPTION = [(scope, name) for scope, table in TABLES.items() for name in tab
     ],
 )
 def test_what_is_taken_and_how_it_is_kept(scope, name, value, kept):
-    assert check(Scope(scope), name, value) == kept
+    assert check_option(Scope(scope), name, value) == kept
 
 
 @pytest.mark.parametrize(
@@ -127,7 +138,7 @@ def test_what_is_taken_and_how_it_is_kept(scope, name, value, kept):
 )
 def test_bad_values_are_refused_in_one_line(scope, name, value):
     with pytest.raises(UsageError) as caught:
-        check(Scope(scope), name, value)
+        check_option(Scope(scope), name, value)
     assert caught.value.code == "bad-value"
     assert caught.value.message.startswith(f"{name} cannot be ")
     assert "\n" not in caught.value.message
@@ -152,7 +163,7 @@ def test_bad_values_are_refused_in_one_line(scope, name, value):
 )
 def test_a_bad_value_comes_first_then_its_cause_then_the_rule(name, value, cause):
     with pytest.raises(UsageError) as caught:
-        check(Scope.WWID, name, value)
+        check_option(Scope.WWID, name, value)
     told = caught.value.message
     quoted = value if len(value) <= 60 else value[:57]
     assert told.startswith(f"{name} cannot be '{quoted}")
@@ -176,7 +187,7 @@ def test_a_bad_value_comes_first_then_its_cause_then_the_rule(name, value, cause
 )
 def test_options_that_are_not_taken(scope, name, code, words):
     with pytest.raises(UsageError) as caught:
-        find(Scope(scope), name)
+        find_option(Scope(scope), name)
     assert (caught.value.code, words in caught.value.message) == (code, True)
 
 
@@ -190,58 +201,58 @@ def test_a_lun_s_refusal_says_where_the_option_can_go():
     ("name", "meant"), [("no_path_rety", "no-path-retry"), ("Alias", "alias"), ("xyzzy", None), ("path-selectr", "path-selector")]
 )
 def test_the_nearest_name(name, meant):
-    assert nearest(name, Scope.WWID) == meant
+    assert closest_option(name, Scope.WWID) == meant
     with pytest.raises(UsageError) as caught:
-        find(Scope.WWID, name)
+        find_option(Scope.WWID, name)
     assert (f"did you mean {meant}?" == caught.value.hint) == (meant is not None)
 
 
 def test_an_unknown_option_of_a_long_table_names_the_page_that_lists_them():
     with pytest.raises(UsageError) as caught:
-        find(Scope.DEFAULTS, "xyzzy")
+        find_option(Scope.DEFAULTS, "xyzzy")
     assert caught.value.hint == "docs/options.md lists them"
     assert (Path(__file__).parents[3] / "docs" / "options.md").is_file()
 
 
 def test_every_rendered_option_of_a_lun_but_its_alias_is_one_of_defaults_too():
-    rendered = {name for name, option in TABLES[Scope.WWID].items() if option.rendered}
-    assert rendered - TABLES[Scope.DEFAULTS].keys() == {"alias"}
+    rendered = {name for name, option in OPTION_TABLES[Scope.WWID].items() if option.rendered}
+    assert rendered - OPTION_TABLES[Scope.DEFAULTS].keys() == {"alias"}
 
 
 def test_nothing_is_both_offered_and_refused():
     for scope in (Scope.DEFAULTS, Scope.WWID):
-        assert not REFUSED.keys() & TABLES[scope].keys()
-    assert not REFUSED_PER_LUN.keys() & TABLES[Scope.WWID].keys()
-    assert PINNED.keys() <= REFUSED.keys()
+        assert not REFUSED_OPTIONS.keys() & OPTION_TABLES[scope].keys()
+    assert not REFUSED_PER_LUN.keys() & OPTION_TABLES[Scope.WWID].keys()
+    assert PINNED.keys() <= REFUSED_OPTIONS.keys()
 
 
 def test_defaults_in_the_tables_are_values_that_the_options_take():
     for scope, name in EVERY_OPTION:
-        option = TABLES[scope][name]
+        option = OPTION_TABLES[scope][name]
         if option.default:
             assert option.type.parse(option.default) == option.default, name
 
 
 def test_names_are_kebab_case_and_keywords_are_not():
     for scope, name in EVERY_OPTION:
-        assert canonical_name(name) == name == TABLES[scope][name].name
-        assert TABLES[scope][name].keyword == name.replace("-", "_")
+        assert canonical_name(name) == name == OPTION_TABLES[scope][name].name
+        assert OPTION_TABLES[scope][name].keyword == name.replace("-", "_")
 
 
 def test_versions_decide_what_is_rendered_and_how():
-    table = TABLES[Scope.DEFAULTS]
-    assert tool_value(table["path-selector"], "queue-length") == "queue-length 0"
+    table = OPTION_TABLES[Scope.DEFAULTS]
+    assert conf_value(table["path-selector"], "queue-length") == "queue-length 0"
     flush = table["flush-on-last-del"]
-    assert [supported(flush, word, (0, 9, 8)) for word in ("always", "unused", "never")] == ["yes", "no", "no"]
-    assert supported(flush, "never", (0, 9, 9)) == supported(flush, "never", None) == "never"
-    assert supported(table["auto-resize"], "never", (0, 9, 6)) is None
-    assert supported(table["auto-resize"], "never", (0, 9, 7)) == "never"
-    assert supported(table["path-grouping-policy"], "group_by_tpg", (0, 9, 5)) is None
-    assert supported(table["path-grouping-policy"], "failover", (0, 9, 5)) == "failover"
+    assert [spelling_for_version(flush, word, (0, 9, 8)) for word in ("always", "unused", "never")] == ["yes", "no", "no"]
+    assert spelling_for_version(flush, "never", (0, 9, 9)) == spelling_for_version(flush, "never", None) == "never"
+    assert spelling_for_version(table["auto-resize"], "never", (0, 9, 6)) is None
+    assert spelling_for_version(table["auto-resize"], "never", (0, 9, 7)) == "never"
+    assert spelling_for_version(table["path-grouping-policy"], "group_by_tpg", (0, 9, 5)) is None
+    assert spelling_for_version(table["path-grouping-policy"], "failover", (0, 9, 5)) == "failover"
 
 
 def test_descriptions_cover_all_options_and_refusals():
-    rows = {(row.scope, row.name): row for row in describe()}
+    rows = {(row.scope, row.name): row for row in describe_options()}
     assert {(scope.value, name) for scope, name in EVERY_OPTION} <= rows.keys()
     assert rows["wwid", "path-checker"].refused and rows["defaults", "rr-min-io"].refused
     assert rows["defaults", "auto-resize"].since == "0.9.7"
@@ -252,20 +263,20 @@ def test_descriptions_cover_all_options_and_refusals():
 
 def test_every_option_says_in_a_short_sentence_what_it_is_for():
     for scope, name in EVERY_OPTION:
-        note = TABLES[scope][name].note
+        note = OPTION_TABLES[scope][name].note
         assert 8 <= len(note) <= 180, (scope, name)
         assert not note.endswith(".") and "\n" not in note, (scope, name)
 
 
 def test_every_option_stands_with_those_of_its_group():
-    for scope, table in TABLES.items():
+    for scope, table in OPTION_TABLES.items():
         groups = [group for group, _ in groupby(option.group for option in table.values())]
         assert groups == [group for group in OptionGroup if group in groups], scope
         assert (groups == [OptionGroup.STORAGE]) == (scope not in (Scope.DEFAULTS, Scope.WWID))
-    groups = {name: option.group for name, option in TABLES[Scope.DEFAULTS].items()}
+    groups = {name: option.group for name, option in OPTION_TABLES[Scope.DEFAULTS].items()}
     assert len(set(groups.values())) == 7
-    assert all(option.group is groups.get(name, OptionGroup.EXPECTATIONS) for name, option in TABLES[Scope.WWID].items())
-    assert [row.name for row in describe() if row.scope == "defaults" and row.group] == list(TABLES[Scope.DEFAULTS])
+    assert all(option.group is groups.get(name, OptionGroup.EXPECTATIONS) for name, option in OPTION_TABLES[Scope.WWID].items())
+    assert [row.name for row in describe_options() if row.scope == "defaults" and row.group] == list(OPTION_TABLES[Scope.DEFAULTS])
 
 
 def test_storage_types():
@@ -277,7 +288,7 @@ likely = st.one_of(
     st.text(max_size=12),
     st.integers(-5, 5000000000).map(str),
     st.sampled_from(["yes", "no", "off", "queue", "file", "auto", "max", "0", "1 queue_if_no_path", "a,b", "san:x", "1"]),
-    st.sampled_from([o.default for table in TABLES.values() for o in table.values() if o.default]),
+    st.sampled_from([o.default for table in OPTION_TABLES.values() for o in table.values() if o.default]),
 )
 
 
@@ -285,28 +296,28 @@ likely = st.one_of(
 def test_a_kept_value_is_kept_as_it_is_and_can_stand_in_both_formats(where, value):
     scope, name = where
     try:
-        kept = check(scope, name, value)
+        kept = check_option(scope, name, value)
     except UsageError:
         return
-    assert check(scope, name, kept) == kept
+    assert check_option(scope, name, kept) == kept
     if name != "comment":
         assert kept.isascii() and kept.isprintable() and kept == kept.strip() and kept
 
 
-ALL = [pytest.param(option, id=f"{scope.value}.{name}") for scope, table in TABLES.items() for name, option in table.items()]
+ALL = [pytest.param(option, id=f"{scope.value}.{name}") for scope, table in OPTION_TABLES.items() for name, option in table.items()]
 
 
 @pytest.mark.parametrize("option", ALL)
 def test_what_a_form_offers_is_taken_as_it_stands(option: Option) -> None:
-    form = form_of(option.type)
+    form = input_field_for(option.type)
     assert all(option.type.parse(word) == word for word in form.words)
-    if form.control is Control.NUMBER:
+    if form.control is InputControl.NUMBER:
         assert form.low is not None and form.high is not None
         assert option.type.parse(str(form.high)) in (str(form.high), *form.words)
         assert option.type.parse(str(form.low)) in (str(form.low), *form.words)
         with pytest.raises(ValueError):
             option.type.parse(str(form.high + 1))
-    if form.control is Control.CHOICE:
+    if form.control is InputControl.CHOICE:
         assert form.words
         with pytest.raises(ValueError):
             option.type.parse("no such word")
@@ -317,13 +328,13 @@ def test_what_a_form_offers_is_taken_as_it_stands(option: Option) -> None:
 
 @pytest.mark.parametrize("option", ALL)
 def test_the_default_is_something_that_the_form_can_show(option: Option) -> None:
-    form = form_of(option.type)
-    if option.default and form.control is Control.CHOICE:
+    form = input_field_for(option.type)
+    if option.default and form.control is InputControl.CHOICE:
         assert option.default in form.words
-    if option.default and form.control is Control.NUMBER:
+    if option.default and form.control is InputControl.NUMBER:
         assert option.default in form.words or (form.low is not None and form.low <= int(option.default) <= (form.high or 0))
 
 
 def test_each_control_is_used() -> None:
-    used = {form_of(option.type).control for table in TABLES.values() for option in table.values()}
-    assert used == set(Control)
+    used = {input_field_for(option.type).control for table in OPTION_TABLES.values() for option in table.values()}
+    assert used == set(InputControl)

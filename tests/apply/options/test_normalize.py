@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.options.lookup import check
-from apply.options.normalize import OLD_NAMES, option_name, option_value
+from apply.options.lookup import check_option
+from apply.options.normalize import OLD_NAMES, normalize_option_name, normalize_option_value
 from apply.options.option import Scope
-from apply.options.tables import TABLES
+from apply.options.tables import OPTION_TABLES
 from apply.options.values import Choice
 from store.errors import UsageError
 
@@ -21,7 +21,7 @@ from store.errors import UsageError
     ],
 )
 def test_one_name_in_every_spelling(text: str, name: str) -> None:
-    assert option_name(text) == name
+    assert normalize_option_name(text) == name
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ def test_one_name_in_every_spelling(text: str, name: str) -> None:
     ],
 )
 def test_one_value_in_every_spelling(name: str, text: str, value: str) -> None:
-    assert option_value(Scope.WWID, name, text) == value
+    assert normalize_option_value(Scope.WWID, name, text) == value
 
 
 @pytest.mark.parametrize(
@@ -44,18 +44,20 @@ def test_one_value_in_every_spelling(name: str, text: str, value: str) -> None:
 )
 def test_what_means_nothing_is_refused_as_it_was_written(name: str, text: str) -> None:
     with pytest.raises(UsageError) as caught:
-        option_value(Scope.WWID, name, text)
+        normalize_option_value(Scope.WWID, name, text)
     assert ascii(text) in caught.value.message and caught.value.code == "bad-value"
 
 
 def test_an_old_name_hides_no_option() -> None:
-    assert not [name for name in OLD_NAMES if any(name in table for table in TABLES.values())]
+    assert not [name for name in OLD_NAMES if any(name in table for table in OPTION_TABLES.values())]
 
 
-_WORDS = [(name, word) for name, option in TABLES[Scope.DEFAULTS].items() if isinstance(option.type, Choice) for word in option.type.words]
+_WORDS = [
+    (name, word) for name, option in OPTION_TABLES[Scope.DEFAULTS].items() if isinstance(option.type, Choice) for word in option.type.words
+]
 
 
 @given(st.sampled_from(_WORDS), st.sampled_from([str.upper, str.title, str.swapcase]), st.sampled_from(["{}", '"{}"', "= {}", " {}"]))
 def test_every_word_is_read_in_any_case(word: tuple[str, str], case: object, frame: str) -> None:
     name, value = word
-    assert option_value(Scope.DEFAULTS, name, frame.format(case(value))) == check(Scope.DEFAULTS, name, value)  # type: ignore[operator]
+    assert normalize_option_value(Scope.DEFAULTS, name, frame.format(case(value))) == check_option(Scope.DEFAULTS, name, value)  # type: ignore[operator]

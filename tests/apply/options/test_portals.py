@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.options.portals import MOST, SUBSYSTEM_NAME, TARGET_NAME, PortalList, canonical_portal, portal
+from apply.options.portals import MAX_PORTALS, SUBSYSTEM_NAME, TARGET_NAME, PortalList, canonical_portal, format_portal
 
 
 @pytest.mark.parametrize(
@@ -26,14 +26,14 @@ def test_one_portal(written: str, kept: str) -> None:
 
 def test_a_list_is_sorted_and_has_each_once() -> None:
     assert PortalList().parse("10.0.1.1, 10.0.0.1:3260;10.0.0.1") == "10.0.0.1:3260,10.0.1.1:3260"
-    for bad in ("", " ", "10.0.0.1 nonsense", ",".join(f"10.0.0.{n}" for n in range(MOST + 1))):
+    for bad in ("", " ", "10.0.0.1 nonsense", ",".join(f"10.0.0.{n}" for n in range(MAX_PORTALS + 1))):
         with pytest.raises(ValueError):
             PortalList().parse(bad)
 
 
-@given(st.lists(st.tuples(st.ip_addresses(), st.integers(1, 65535)), min_size=1, max_size=MOST))
+@given(st.lists(st.tuples(st.ip_addresses(), st.integers(1, 65535)), min_size=1, max_size=MAX_PORTALS))
 def test_what_is_kept_stays_as_it_is(places: list[tuple[object, int]]) -> None:
-    kept = PortalList().parse(" ".join(portal(str(address), port) for address, port in places if "%" not in str(address)))
+    kept = PortalList().parse(" ".join(format_portal(str(address), port) for address, port in places if "%" not in str(address)))
     assert PortalList().parse(kept) == kept
     assert all(canonical_portal(word) == word for word in kept.split(","))
 

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from apply.options.posix_regex import compile_rule, read_rule
+from apply.options.posix_regex import compile_regex, try_compile_regex
 from apply.options.posix_regex_parser import ExpressionError
 
 _EXTENDED_NOSUB = 1 | 8
@@ -35,7 +35,7 @@ def by_libc(pattern: str, subject: str) -> bool | None:
 
 def ours(pattern: str, subject: str) -> bool | None:
     try:
-        return read_rule(pattern, invertible=False).matches(subject)
+        return compile_regex(pattern, invertible=False).matches(subject)
     except ExpressionError:
         return None
 
@@ -89,8 +89,8 @@ def test_the_c_library_says_the_same(pattern: str, subject: str) -> None:
 )
 def test_what_is_no_expression_is_told_why(text: str, words: str) -> None:
     with pytest.raises(ExpressionError) as caught:
-        read_rule(text)
-    assert words in str(caught.value) and compile_rule(text) is None
+        compile_regex(text)
+    assert words in str(caught.value) and try_compile_regex(text) is None
 
 
 @pytest.mark.parametrize(
@@ -107,16 +107,16 @@ def test_what_is_no_expression_is_told_why(text: str, words: str) -> None:
     ],
 )
 def test_inverted_rules(text: str, subject: str, says: bool) -> None:
-    assert read_rule(text).matches(subject) is says
+    assert compile_regex(text).matches(subject) is says
 
 
 def test_a_mark_of_inversion_is_plain_where_there_is_none() -> None:
-    assert read_rule("!x", invertible=False).matches("a!x")
+    assert compile_regex("!x", invertible=False).matches("a!x")
 
 
 @pytest.mark.parametrize("pattern", ["(a+)+$", "(a|a)*b", "(a*)*(a*)*b", "(.*)(.*)(.*)(.*)[0-9]x", "(a?){60}a{60}"])
 def test_no_expression_is_slow(pattern: str) -> None:
-    rule = read_rule(pattern)
+    rule = compile_regex(pattern)
     start = time.process_time()
     rule.matches("a" * 127 + "!")
     assert time.process_time() - start < 2
@@ -124,7 +124,7 @@ def test_no_expression_is_slow(pattern: str) -> None:
 
 @given(st.text(max_size=20), st.text(max_size=20))
 def test_any_text_is_an_expression_or_refused(pattern: str, subject: str) -> None:
-    rule = compile_rule(pattern)
+    rule = try_compile_regex(pattern)
     assert rule is None or rule.matches(subject) in (True, False)
 
 
@@ -133,5 +133,5 @@ def test_parts_that_are_nested_too_deeply_are_refused_at_any_depth_of_the_stack(
     for _ in range(18):
         deep = b"(" + deep + b"*" * 50 + b")"
     with pytest.raises(ExpressionError, match="nested too deeply"):
-        read_rule(deep.decode())
-    assert compile_rule("(" * 40 + "a|b" + ")" * 40) is not None
+        compile_regex(deep.decode())
+    assert try_compile_regex("(" * 40 + "a|b" + ")" * 40) is not None

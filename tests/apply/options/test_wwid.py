@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.options.wwid import AliasType, check_wwid, device_path, read_wwid
+from apply.options.wwid import AliasType, check_wwid, device_path, parse_wwid
 from store.errors import UsageError
 
 IN_THE_WILD = [
@@ -52,7 +52,7 @@ BARE = PURE[1:]
 
 @pytest.mark.parametrize("wwid", [*IN_THE_WILD, "x" * 127])
 def test_wwids_that_arrays_have_pass_unchanged(wwid):
-    assert check_wwid(wwid) == read_wwid(wwid) == wwid
+    assert check_wwid(wwid) == parse_wwid(wwid) == wwid
 
 
 @pytest.mark.parametrize(

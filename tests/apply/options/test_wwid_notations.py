@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.options.wwid import check_wwid, device_path, read_wwid
-from apply.options.wwid_notations import meaning
+from apply.options.wwid import check_wwid, device_path, parse_wwid
+from apply.options.wwid_notations import interpret_wwid
 from store.errors import UsageError
 
 NAA = "3600140500000000c0000000000000003"
@@ -42,7 +42,7 @@ def test_every_notation_of_a_wwid_means_it(wwid: str, data: st.DataObject) -> No
     before, behind = data.draw(
         st.sampled_from([("", ""), ('"', '"'), (" ", "\n"), ("", ","), ("'", "',"), ("(", ")"), ("“", "”."), ("\ufeff", "\r")])
     )
-    assert read_wwid(before + text + behind) == wwid
+    assert parse_wwid(before + text + behind) == wwid
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_every_notation_of_a_wwid_means_it(wwid: str, data: st.DataObject) -> No
     ],
 )
 def test_a_vendors_text_stays_letter_by_letter(wwid: str) -> None:
-    assert read_wwid(wwid) == read_wwid(f" {wwid},") == read_wwid(f"dm-uuid-mpath-{wwid}") == read_wwid(device_path(wwid)) == wwid
+    assert parse_wwid(wwid) == parse_wwid(f" {wwid},") == parse_wwid(f"dm-uuid-mpath-{wwid}") == parse_wwid(device_path(wwid)) == wwid
 
 
 @pytest.mark.parametrize(
@@ -79,14 +79,14 @@ def test_a_vendors_text_stays_letter_by_letter(wwid: str) -> None:
     ],
 )
 def test_what_is_no_scsi_number(text: str, wwid: str) -> None:
-    assert read_wwid(text) == wwid
+    assert parse_wwid(text) == wwid
 
 
 @pytest.mark.parametrize("text", [f"0x{EUI}", EUI, "00:25:38:5b:71:b0:a1:c2", f"wwn-0x{EUI}"])
 def test_an_eui_64_alone_does_not_say_whose_it_is(text: str) -> None:
-    assert {f"2{EUI}", f"eui.{EUI}"} <= {*meaning(text).wwids}
+    assert {f"2{EUI}", f"eui.{EUI}"} <= {*interpret_wwid(text).wwids}
     with pytest.raises(UsageError) as caught:
-        read_wwid(text)
+        parse_wwid(text)
     assert caught.value.hint == f"did you mean 2{EUI} or eui.{EUI}?"
 
 
@@ -111,7 +111,7 @@ def test_an_eui_64_alone_does_not_say_whose_it_is(text: str) -> None:
 )
 def test_what_is_wrong_with_a_number_is_said(text: str, why: str, hint: str) -> None:
     with pytest.raises(UsageError) as caught:
-        read_wwid(text)
+        parse_wwid(text)
     assert why in caught.value.message and (caught.value.hint == hint or (not hint and "did you mean" not in caught.value.hint))
 
 
@@ -122,9 +122,9 @@ WORDS = st.sampled_from(
 
 @given(st.one_of(st.text(max_size=140), st.lists(st.one_of(WORDS, HEX), max_size=12).map("".join)))
 def test_whatever_is_typed_is_a_wwid_or_has_a_clear_refusal(text: str) -> None:
-    found = meaning(text)
+    found = interpret_wwid(text)
     try:
-        wwid = read_wwid(text)
+        wwid = parse_wwid(text)
     except UsageError as fault:
         assert fault.code == "bad-wwid" and fault.hint and "\n" not in fault.message
         return

@@ -9,10 +9,10 @@ import pytest
 from apply.cells.apply_outcome import ApplyOutcome
 from apply.config.model import Lun, Model
 from apply.files.host_paths import HostPaths
-from apply.files.render import render
-from apply.multipathd.control import Timing
-from apply.reconcile.attempt import Preview
-from apply.reconcile.plan import Desired
+from apply.files.render import render_drop_ins
+from apply.multipathd.control import DaemonTiming
+from apply.reconcile.attempt import ApplyPreview
+from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from store.kv import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
@@ -52,8 +52,8 @@ class OldHost(SimulatedHost):
             self,
             self.records,
             lambda: 1_000_000.0,
-            timing=Timing(reconfigure=10.0, settle=settle, poll=0.005),
-            reach=reach or self.points.append,
+            timing=DaemonTiming(reconfigure=10.0, settle=settle, poll=0.005),
+            failpoint=reach or self.points.append,
             accept_renames=accept_renames,
             in_use=self,
         )
@@ -64,16 +64,16 @@ class OldHost(SimulatedHost):
         force = bool(wanted.pop("force", False))
         return await self.agent(accept_renames=accept_renames).converge(self.desired(*luns, **wanted), force=force)
 
-    async def preview(self, *luns: Lun) -> Preview:
+    async def preview(self, *luns: Lun) -> ApplyPreview:
         return await self.agent().preview(self.desired(*luns))
 
-    def desired(self, *luns: Lun, digest: str = "d", may_remove: bool = True, **defaults: str) -> Desired:
+    def desired(self, *luns: Lun, digest: str = "d", may_remove: bool = True, **defaults: str) -> DesiredState:
         model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, empty=not (luns or defaults))
 
         def rendering(kept: Mapping[str, str]):  # type: ignore[no-untyped-def]
-            return render(model, digest=digest, tools_version=(0, 9, 4), kept=kept)
+            return render_drop_ins(model, digest=digest, tools_version=(0, 9, 4), retained=kept)
 
-        return Desired(digest, rendering({}), model.enabled, may_remove, empty=model.empty, rendering=rendering)
+        return DesiredState(digest, rendering({}), model.enabled_wwids, may_remove, empty=model.empty, rendering=rendering)
 
     def files(self) -> dict[str, str]:
         """Our files, by name."""

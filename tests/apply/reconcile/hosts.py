@@ -9,7 +9,7 @@ from typing import Self
 
 from apply.files.host_paths import HostPaths
 from apply.multipathd.client import MultipathdClient
-from apply.simulated.server import serve
+from apply.simulated.server import serve_simulated_host
 
 
 class SimulatedHost:
@@ -33,7 +33,7 @@ class SimulatedHost:
     @asynccontextmanager
     async def running(self) -> AsyncIterator[Self]:
         ready = asyncio.Event()
-        task = asyncio.create_task(serve(str(self.root / "sock"), self.etc, self.luns, self.program, ready=ready.set))
+        task = asyncio.create_task(serve_simulated_host(str(self.root / "sock"), self.etc, self.luns, self.program, ready=ready.set))
         waiting = asyncio.create_task(ready.wait())
         await asyncio.wait([task, waiting], return_when=asyncio.FIRST_COMPLETED)
         if task.done():

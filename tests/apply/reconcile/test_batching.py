@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
-from apply.files.allow_list import HEADER
-from apply.reconcile.plan import Desired
+from apply.files.allow_list import WWIDS_FILE_HEADER
+from apply.reconcile.plan import DesiredState
 from tests.apply.reconcile.test_host import HAND, IMPATIENT, A, B, C, Crash, Host, desired, dying_at
 
 LunSettings = tuple[str | None, str | None]
@@ -28,7 +28,7 @@ def _is_duplicate(luns: Configuration, wwid: str) -> bool:
     return any(other < wwid and luns[other][0] == luns[wwid][0] for other in luns)
 
 
-def wanted(configuration: Configuration) -> Desired:
+def wanted(configuration: Configuration) -> DesiredState:
     luns = [Lun(wwid, alias, options={"no_path_retry": retry} if retry else {}) for wwid, (alias, retry) in configuration.items()]
     return desired(*luns, digest=str(sorted(configuration.items())))
 
@@ -37,7 +37,7 @@ async def maps_after(root: Path, release: str, configurations: Sequence[Configur
     """Apply each configuration once, and return the maps and the allow-list."""
     host = Host(root)
     host.timing = IMPATIENT
-    host.paths.wwids.write_bytes(HEADER)
+    host.paths.wwids.write_bytes(WWIDS_FILE_HEADER)
     host.luns.write_text(f'release = "{release}"\n{host.luns.read_text()}')
     async with host.running():
         for configuration in configurations:
@@ -92,7 +92,7 @@ async def test_an_interrupted_replacement_is_completed(tmp_path: Path, point: st
 @pytest.mark.parametrize("lines", ["", f"/{A}/\n"])
 async def test_an_alias_from_an_interrupted_apply_can_be_given_to_another_lun(tmp_path: Path, lines: str) -> None:
     host, replaced = Host(tmp_path / "h"), desired(Lun(B, "x"), digest="d3")
-    host.paths.wwids.write_bytes(HEADER + lines.encode())
+    host.paths.wwids.write_bytes(WWIDS_FILE_HEADER + lines.encode())
     async with host.running():
         await host.converge(desired(Lun(B)))
         with pytest.raises(Crash):

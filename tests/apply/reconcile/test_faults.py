@@ -12,26 +12,26 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
-from apply.files.allow_list import HEADER
-from apply.files.allow_list_file import read
+from apply.files.allow_list import WWIDS_FILE_HEADER
+from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns
 from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN, RenderedFile, render
+from apply.files.render import MAIN_DROP_IN, RenderedFile, render_drop_ins
 from apply.multipathd.client import (
     CommandFailed,
     DaemonDown,
-    DaemonGarbage,
     DaemonStopped,
     DaemonTimeout,
+    MalformedReply,
     MultipathdClient,
     MultipathdError,
     NotInstalled,
 )
-from apply.multipathd.control import Timing
-from apply.reconcile.journal_store import Ledger
-from apply.reconcile.plan import Desired
+from apply.multipathd.control import DaemonTiming
+from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
-from apply.simulated.server import serve
+from apply.simulated.server import serve_simulated_host
 from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
@@ -79,7 +79,7 @@ class Told:
         self.why = ""
         self.when_settled = lambda: None
 
-    async def changed(self, devices: Iterable[str]) -> str:
+    async def trigger_change(self, devices: Iterable[str]) -> str:
         found = sorted(devices)
         if found:
             self.devices.append(found)
@@ -104,7 +104,7 @@ class Node:
         self.now = 1000.0
         self.settle = 2.0
 
-    async def converge(self, wanted: Desired, reach: Callable[[str], None] = lambda _: None) -> ApplyOutcome:
+    async def converge(self, wanted: DesiredState, reach: Callable[[str], None] = lambda _: None) -> ApplyOutcome:
         self.daemon.asked.clear()
         return await self.agent(reach).converge(wanted)
 
@@ -116,8 +116,8 @@ class Node:
             lambda: self.now,
             in_use=self.in_use,
             udev=self.udev,
-            timing=Timing(reconfigure=0.3, settle=self.settle, poll=0.005),
-            reach=reach,
+            timing=DaemonTiming(reconfigure=0.3, settle=self.settle, poll=0.005),
+            failpoint=reach,
         )
 
     def files(self) -> list[str]:
@@ -129,7 +129,9 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
     found = Node(tmp_path)
     ready = asyncio.Event()
     root = tmp_path
-    task = asyncio.create_task(serve(str(root / "sock"), root / "multipath", root / "luns.toml", root / "multipathd", ready=ready.set))
+    task = asyncio.create_task(
+        serve_simulated_host(str(root / "sock"), root / "multipath", root / "luns.toml", root / "multipathd", ready=ready.set)
+    )
     async with asyncio.timeout(5):
         await ready.wait()
     yield found
@@ -137,17 +139,17 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
     await asyncio.gather(task, return_exceptions=True)
 
 
-def desired(*luns: Lun, digest: str = "d1") -> Desired:
+def desired(*luns: Lun, digest: str = "d1") -> DesiredState:
     model = Model(luns={lun.wwid: lun for lun in luns}, empty=not luns)
-    return Desired(digest, render(model, digest=digest, tools_version=None), model.enabled, True, empty=model.empty)
+    return DesiredState(digest, render_drop_ins(model, digest=digest, tools_version=None), model.enabled_wwids, True, empty=model.empty)
 
 
 ONE = desired(Lun(A, "a"))
 TWO = desired(Lun(A, "z"), Lun(B), digest="d2")
 
 
-BAD_SELECTOR = RenderedFile(ONE.rendered.files[MAIN].content.replace(b'alias "a"', b'alias "a"\n\t\tpath_selector "none 0"'), 0o644)
-BAD = Desired("bad", replace(ONE.rendered, files={MAIN: BAD_SELECTOR}), ONE.allow_list, True)
+BAD_SELECTOR = RenderedFile(ONE.rendered.files[MAIN_DROP_IN].content.replace(b'alias "a"', b'alias "a"\n\t\tpath_selector "none 0"'), 0o644)
+BAD = DesiredState("bad", replace(ONE.rendered, files={MAIN_DROP_IN: BAD_SELECTOR}), ONE.allow_list, True)
 """A file that no validation lets through: the kernel refuses the table, and multipathd drops the unused map."""
 
 
@@ -173,7 +175,7 @@ def always(error: MultipathdError | str) -> Callable[[int], MultipathdError | st
         ("show daemon", DaemonTimeout("stuck")),
         ("show daemon", "pid huh\n"),
         ("show config local", "no configuration\n"),
-        ("show maps json", DaemonGarbage("broken")),
+        ("show maps json", MalformedReply("broken")),
         ("show maps json", '{"maps": [{'),
     ],
 )
@@ -182,17 +184,17 @@ async def test_a_daemon_that_does_not_answer_before_is_told_nothing(node: Node, 
     outcome = await node.converge(ONE)
     assert outcome.state is ApplyState.FAILED
     assert outcome.errors[0].code in ("daemon-timeout", "daemon-garbage")
-    assert (node.files(), read(node.paths.wwids).content, "reconfigure" in node.daemon.asked) == ([], b"", False)
+    assert (node.files(), read_allow_list(node.paths.wwids).content, "reconfigure" in node.daemon.asked) == ([], b"", False)
 
 
 async def test_a_daemon_that_somebody_stopped_is_waited_for(node: Node) -> None:
     await node.converge(ONE)
-    before = (node.paths.conf_dir / MAIN).read_bytes()
+    before = (node.paths.conf_dir / MAIN_DROP_IN).read_bytes()
     node.daemon.fail["show daemon"] = always(DaemonStopped("multipathd is stopped"))
     outcome = await node.converge(TWO)
     assert (outcome.state, [e.code for e in outcome.errors], outcome.applied) == (ApplyState.FAILED, ["daemon-down"], "d1")
     assert "systemctl start multipathd" in outcome.errors[0].hint
-    assert ((node.paths.conf_dir / MAIN).read_bytes(), node.daemon.asked) == (before, ["show daemon"])
+    assert ((node.paths.conf_dir / MAIN_DROP_IN).read_bytes(), node.daemon.asked) == (before, ["show daemon"])
     node.daemon.fail.clear()
     assert (await node.converge(TWO)).state is ApplyState.IN_SYNC
 
@@ -202,9 +204,9 @@ async def test_a_refused_reconfigure_is_rolled_back(node: Node) -> None:
     node.daemon.fail["reconfigure"] = lambda number: CommandFailed("no") if number == 0 else None
     outcome = await node.converge(TWO)
     assert (outcome.state, [e.code for e in outcome.errors], outcome.applied) == (ApplyState.FAILED, ["reconfigure-failed"], "d1")
-    assert (node.paths.conf_dir / MAIN).read_bytes() == ONE.rendered.files[MAIN].content
-    assert read(node.paths.wwids).active == {A, B}
-    remembered = await Ledger(node.records).load()
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == ONE.rendered.files[MAIN_DROP_IN].content
+    assert read_allow_list(node.paths.wwids).active == {A, B}
+    remembered = await JournalStore(node.records).load()
     assert remembered.journal is None
     assert remembered.owned.keys() == {A, B}
     node.daemon.fail.clear()
@@ -217,14 +219,14 @@ async def test_a_daemon_that_dies_meanwhile_is_rolled_back_and_both_are_said(nod
     outcome = await node.converge(TWO)
     assert outcome.state is ApplyState.FAILED
     assert {e.code for e in outcome.errors} == {"daemon-down"}
-    assert (node.paths.conf_dir / MAIN).read_bytes() == ONE.rendered.files[MAIN].content
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == ONE.rendered.files[MAIN_DROP_IN].content
 
 
 async def test_a_long_reconfigure_is_pending_and_not_told_twice(node: Node) -> None:
     node.daemon.fail["show daemon"] = lambda number: None if number == 0 else "pid 7 configure\n"
     outcome = await node.converge(ONE)
     assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.PENDING, ["reconfigure-pending"])
-    journal = (await Ledger(node.records).load()).journal
+    journal = (await JournalStore(node.records).load()).journal
     assert journal is not None
     assert journal.told
     node.daemon.fail.clear()
@@ -242,7 +244,7 @@ async def test_what_idle_means(node: Node, word: str) -> None:
 async def test_a_reconfigure_that_was_perhaps_not_heard_is_told_again(node: Node) -> None:
     node.daemon.fail["reconfigure"] = always(DaemonTimeout("busy"))
     assert (await node.converge(ONE)).state is ApplyState.PENDING
-    assert node.files() == [MAIN], "nothing is undone for a daemon that is only busy"
+    assert node.files() == [MAIN_DROP_IN], "nothing is undone for a daemon that is only busy"
     node.daemon.fail.clear()
     assert (await node.converge(ONE)).state is ApplyState.IN_SYNC
     assert node.daemon.asked.count("reconfigure") == 1
@@ -254,7 +256,7 @@ async def test_a_guarded_line_stays_and_its_map_too(node: Node) -> None:
     outcome = await node.converge(desired(Lun(A, "z"), digest="d3"))
     assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.IN_SYNC, ["prune-deferred"])
     assert "mounted on /srv" in outcome.errors[0].message
-    assert read(node.paths.wwids).active == {A, B}
+    assert read_allow_list(node.paths.wwids).active == {A, B}
     again = await node.converge(desired(Lun(A, "z"), digest="d3"))
     assert ("reconfigure" in node.daemon.asked, again.errors) == (False, outcome.errors)
     node.in_use.reasons.clear()
@@ -310,23 +312,23 @@ async def test_a_line_is_guarded_by_the_name_that_its_map_last_had(node: Node) -
 
 
 async def test_two_at_a_time_take_turns(node: Node) -> None:
-    agent = Reconciler(node.paths, node.daemon, node.records, lambda: 0.0, timing=Timing(settle=2.0, poll=0.005))
+    agent = Reconciler(node.paths, node.daemon, node.records, lambda: 0.0, timing=DaemonTiming(settle=2.0, poll=0.005))
     first, second = await asyncio.gather(agent.converge(ONE), agent.converge(TWO))
     assert (first.state, second.state) == (ApplyState.IN_SYNC, ApplyState.IN_SYNC)
-    assert (node.paths.conf_dir / MAIN).read_bytes() == TWO.rendered.files[MAIN].content
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == TWO.rendered.files[MAIN_DROP_IN].content
 
 
 # What a roll-back puts back
 
-GOOD = ONE.rendered.files[MAIN].content
+GOOD = ONE.rendered.files[MAIN_DROP_IN].content
 
 
 def lose_copies(node: Node) -> None:
-    shutil.rmtree(node.paths.kept_dir)
+    shutil.rmtree(node.paths.backup_dir)
 
 
 def spoil_copies(node: Node) -> None:
-    (node.paths.kept_dir / MAIN).write_bytes(GOOD[: len(GOOD) // 2])
+    (node.paths.backup_dir / MAIN_DROP_IN).write_bytes(GOOD[: len(GOOD) // 2])
 
 
 @pytest.mark.parametrize("damage", [lose_copies, spoil_copies])
@@ -335,8 +337,8 @@ async def test_without_its_copy_the_last_good_file_is_not_lost(node: Node, damag
     damage(node)
     node.daemon.fail["reconfigure"] = lambda number: CommandFailed("no") if number == 0 else None
     assert (await node.converge(desired(Lun(A, "z"), digest="d2"))).state is ApplyState.FAILED
-    assert (node.paths.conf_dir / MAIN).read_bytes() == GOOD
-    assert (node.paths.kept_dir / MAIN).read_bytes() == GOOD, "the copy is good again"
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == GOOD
+    assert (node.paths.backup_dir / MAIN_DROP_IN).read_bytes() == GOOD, "the copy is good again"
     node.daemon.fail.clear()
     assert (await node.converge(ONE)).state is ApplyState.IN_SYNC
     assert "reconfigure" not in node.daemon.asked
@@ -356,7 +358,7 @@ async def test_the_last_good_file_outlives_a_crash_without_its_copy(node: Node, 
     node.daemon.fail["show daemon"] = lambda number: DaemonDown("gone") if number == 1 else None
     await node.agent().recover()
     assert (await node.converge(TWO)).state is ApplyState.FAILED
-    assert (node.paths.conf_dir / MAIN).read_bytes() == GOOD
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == GOOD
     node.daemon.fail.clear()
     assert (await node.converge(ONE)).state is ApplyState.IN_SYNC
 
@@ -367,7 +369,7 @@ async def test_a_file_of_lost_records_is_not_removed(node: Node) -> None:
     node.records = MemoryRecords()
     node.daemon.fail["show daemon"] = lambda number: DaemonDown("gone") if number else None
     assert (await node.converge(ONE)).state is ApplyState.FAILED
-    assert (node.paths.conf_dir / MAIN).read_bytes() == GOOD
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == GOOD
 
 
 async def test_the_file_that_was_just_verified_outlives_a_crash_before_its_copy(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -376,40 +378,40 @@ async def test_the_file_that_was_just_verified_outlives_a_crash_before_its_copy(
 
     await node.converge(ONE)
     with monkeypatch.context() as patch, pytest.raises(Crash):
-        patch.setattr(DropIns, "keep", crash)
+        patch.setattr(DropIns, "save_backups", crash)
         await node.converge(TWO)
-    good = TWO.rendered.files[MAIN].content
-    assert ((node.paths.kept_dir / MAIN).read_bytes(), (node.paths.conf_dir / MAIN).read_bytes()) == (GOOD, good)
+    good = TWO.rendered.files[MAIN_DROP_IN].content
+    assert ((node.paths.backup_dir / MAIN_DROP_IN).read_bytes(), (node.paths.conf_dir / MAIN_DROP_IN).read_bytes()) == (GOOD, good)
     node.daemon.fail["reconfigure"] = lambda number: CommandFailed("no") if number == 0 else None
     assert (await node.converge(desired(Lun(A, "x"), Lun(B), digest="d3"))).state is ApplyState.FAILED
-    assert (node.paths.conf_dir / MAIN).read_bytes() == good
-    assert (node.paths.kept_dir / MAIN).read_bytes() == good
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == good
+    assert (node.paths.backup_dir / MAIN_DROP_IN).read_bytes() == good
 
 
 async def test_a_verified_file_whose_copy_cannot_be_kept_is_said_and_tried_again(node: Node) -> None:
     def fill(point: str) -> None:
         if point == "apply.verified":
             node.paths.state_dir.mkdir()
-            node.paths.kept_dir.write_text("not a directory")
+            node.paths.backup_dir.write_text("not a directory")
 
     outcome = await node.converge(ONE, fill)
     assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.FAILED, ["write-failed"])
-    assert (node.paths.conf_dir / MAIN).read_bytes() == GOOD
-    node.paths.kept_dir.unlink()
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == GOOD
+    node.paths.backup_dir.unlink()
     outcome = await node.converge(ONE)
     assert (outcome.state, outcome.applied, "reconfigure" in node.daemon.asked) == (ApplyState.IN_SYNC, "d1", False)
-    assert (node.paths.kept_dir / MAIN).read_bytes() == GOOD
+    assert (node.paths.backup_dir / MAIN_DROP_IN).read_bytes() == GOOD
 
 
 async def test_a_copy_that_cannot_be_kept_stops_before_the_first_write(node: Node) -> None:
     await node.converge(ONE)
     lose_copies(node)
-    node.paths.kept_dir.write_text("not a directory")
+    node.paths.backup_dir.write_text("not a directory")
     outcome = await node.converge(TWO)
     assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.FAILED, ["write-failed"])
-    assert str(node.paths.kept_dir) in outcome.errors[0].message
-    assert (node.paths.conf_dir / MAIN).read_bytes() == GOOD
-    assert read(node.paths.wwids).active == {A}
+    assert str(node.paths.backup_dir) in outcome.errors[0].message
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == GOOD
+    assert read_allow_list(node.paths.wwids).active == {A}
 
 
 async def names(node: Node) -> str:
@@ -424,14 +426,14 @@ async def test_taking_back_an_edit_heals_what_the_roll_back_could_not_tell(node:
     failed = await node.converge(BAD)
     assert (failed.state, failed.errors[0].code) == (ApplyState.FAILED, "reconfigure-failed")
     assert error.message in failed.errors[-1].message
-    assert (node.paths.conf_dir / MAIN).read_bytes() == GOOD
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == GOOD
     assert "a" not in (await names(node)).split(), "the daemon still runs the bad configuration"
     node.daemon.fail.clear()
     node.settle = 2.0
     healed = await node.converge(ONE)
     assert (healed.state, healed.errors, node.daemon.asked.count("reconfigure")) == (ApplyState.IN_SYNC, (), 1)
     assert "a" in (await names(node)).split()
-    assert (await Ledger(node.records).load()).journal is None
+    assert (await JournalStore(node.records).load()).journal is None
 
 
 # Interrupted attempts
@@ -444,11 +446,11 @@ async def test_a_file_stays_ours_however_many_attempts_follow(node: Node) -> Non
     for number in range(12):
         with pytest.raises(Crash):
             await node.converge(desired(Lun(A, f"n{number}"), digest=f"x{number}"), crash_at("apply.reconcile.journal.written"))
-    assert (node.paths.conf_dir / MAIN).read_bytes() == TWO.rendered.files[MAIN].content
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == TWO.rendered.files[MAIN_DROP_IN].content
     assert (await node.converge(ONE)).state is ApplyState.IN_SYNC
 
 
-HAND = HEADER + b"/3600hand/\n"
+HAND = WWIDS_FILE_HEADER + b"/3600hand/\n"
 
 
 @pytest.mark.parametrize("part", [b"/", f"/{A}".encode(), f"/{A}/\n/{B[:3]}".encode()])
@@ -459,12 +461,12 @@ async def test_half_a_line_of_ours_is_taken_back_and_written_whole(node: Node, p
     node.paths.wwids.write_bytes(HAND + part)
     await node.agent().recover()
     assert node.paths.wwids.read_bytes() == HAND
-    assert (await Ledger(node.records).load()).owned == {}
+    assert (await JournalStore(node.records).load()).owned == {}
     assert (await node.converge(TWO)).added == (A, B)
     assert node.paths.wwids.read_bytes() == HAND + f"/{A}/\n/{B}/\n".encode()
-    assert (await Ledger(node.records).load()).owned.keys() == {A, B}
+    assert (await JournalStore(node.records).load()).owned.keys() == {A, B}
     await node.converge(desired())
-    assert read(node.paths.wwids).active == {"3600hand"}
+    assert read_allow_list(node.paths.wwids).active == {"3600hand"}
 
 
 async def test_a_whole_line_that_another_wrote_meanwhile_stays_theirs(node: Node) -> None:
@@ -473,7 +475,7 @@ async def test_a_whole_line_that_another_wrote_meanwhile_stays_theirs(node: Node
         await node.converge(TWO, crash_at("apply.files.allow_list_file.owned"))
     node.paths.wwids.write_bytes(HAND + f"/{A}/\n".encode())
     await node.converge(TWO)
-    assert (await Ledger(node.records).load()).owned.keys() == {B}
+    assert (await JournalStore(node.records).load()).owned.keys() == {B}
 
 
 # Tools that are not known
@@ -482,7 +484,7 @@ async def test_a_whole_line_that_another_wrote_meanwhile_stays_theirs(node: Node
 async def test_for_unknown_tools_nothing_is_written(node: Node) -> None:
     await node.converge(ONE)
     before = {path: path.stat().st_mtime_ns for path in node.paths.etc_dir.rglob("*")}
-    wanted = Desired("d2", TWO.rendered, TWO.allow_list, True, fault=DaemonTimeout("busy"))
+    wanted = DesiredState("d2", TWO.rendered, TWO.allow_list, True, error=DaemonTimeout("busy"))
     outcome = await node.converge(wanted)
     assert (outcome.state, [e.code for e in outcome.errors], outcome.applied) == (ApplyState.FAILED, ["daemon-timeout"], "d1")
     assert (await node.converge(wanted)).errors[0].count == 2
@@ -492,9 +494,9 @@ async def test_for_unknown_tools_nothing_is_written(node: Node) -> None:
 
 async def test_absent_tools_are_a_fault_only_where_they_are_needed(node: Node) -> None:
     fault = NotInstalled("no package")
-    needed = await node.converge(Desired("d1", ONE.rendered, ONE.allow_list, fault=fault))
+    needed = await node.converge(DesiredState("d1", ONE.rendered, ONE.allow_list, error=fault))
     assert (needed.state, [e.code for e in needed.errors]) == (ApplyState.FAILED, ["not-installed"])
-    spare = await node.converge(Desired("d1", ONE.rendered, ONE.allow_list, needed=False, fault=fault))
+    spare = await node.converge(DesiredState("d1", ONE.rendered, ONE.allow_list, needed=False, error=fault))
     assert (spare.state, spare.errors, [n.code for n in spare.notes]) == (ApplyState.NOT_APPLICABLE, (), ["not-installed"])
     assert (node.files(), node.paths.wwids.exists()) == ([], False)
 
@@ -502,8 +504,8 @@ async def test_absent_tools_are_a_fault_only_where_they_are_needed(node: Node) -
 async def test_taking_all_away_needs_no_version(node: Node) -> None:
     await node.converge(ONE)
     nothing = desired()
-    outcome = await node.converge(Desired("d0", nothing.rendered, nothing.allow_list, True, empty=True, fault=DaemonTimeout("busy")))
-    assert (outcome.state, node.files(), read(node.paths.wwids).active) == (ApplyState.IN_SYNC, [], frozenset())
+    outcome = await node.converge(DesiredState("d0", nothing.rendered, nothing.allow_list, True, empty=True, error=DaemonTimeout("busy")))
+    assert (outcome.state, node.files(), read_allow_list(node.paths.wwids).active) == (ApplyState.IN_SYNC, [], frozenset())
 
 
 # Time
@@ -559,6 +561,6 @@ async def test_a_cancelled_apply_leaves_no_file_half_installed(node: Node) -> No
     asyncio.get_running_loop().call_later(0.02, may_go_on.set)
     with pytest.raises(asyncio.CancelledError):
         await task
-    assert (node.paths.conf_dir / MAIN).read_bytes() == TWO.rendered.files[MAIN].content
-    assert node.files() == [MAIN]
+    assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == TWO.rendered.files[MAIN_DROP_IN].content
+    assert node.files() == [MAIN_DROP_IN]
     assert (await node.converge(TWO)).state is ApplyState.IN_SYNC

@@ -7,8 +7,8 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.reconcile.foreign_conf import SHOWN, broken_files
-from apply.syntax.overrides import MAX_BYTES
+from apply.reconcile.foreign_conf import MAX_ERRORS_PER_FILE, check_foreign_files
+from apply.syntax.overrides import MAX_OVERRIDES_BYTES
 from store.codes.host import LOCAL_FILE_BROKEN
 
 CASES: dict[str, Any] = json.loads((Path(__file__).parents[2] / "data" / "captures" / "config_cases.json").read_text())
@@ -51,7 +51,7 @@ devices {
 
 
 def said(text: str) -> list[str]:
-    return [f"{note.code}: {note.message}" for note in broken_files({"/etc/multipath.conf": text})]
+    return [f"{note.code}: {note.message}" for note in check_foreign_files({"/etc/multipath.conf": text})]
 
 
 def test_a_good_file_is_not_spoken_of() -> None:
@@ -76,13 +76,13 @@ def test_faults_of_the_form_are_told() -> None:
 
 def test_each_file_tells_a_few_and_counts_the_rest() -> None:
     bad = "defaults {\n" + "\tpolling_interval abc\n" * 9 + "}\n"
-    notes = [note.message for note in broken_files({"/a.conf": bad, "/b.conf": GOOD, "/c.conf": bad})]
-    assert len(notes) == 2 * (SHOWN + 1)
-    assert notes[SHOWN] == f"/a.conf: {9 - SHOWN} more faults"
+    notes = [note.message for note in check_foreign_files({"/a.conf": bad, "/b.conf": GOOD, "/c.conf": bad})]
+    assert len(notes) == 2 * (MAX_ERRORS_PER_FILE + 1)
+    assert notes[MAX_ERRORS_PER_FILE] == f"/a.conf: {9 - MAX_ERRORS_PER_FILE} more faults"
 
 
 def test_a_file_that_is_no_configuration_is_not_read() -> None:
-    assert said("}" * (MAX_BYTES + 1)) == []
+    assert said("}" * (MAX_OVERRIDES_BYTES + 1)) == []
 
 
 def test_recorded_cases_of_values_that_break_are_told() -> None:
@@ -102,4 +102,4 @@ def test_recorded_cases_of_values_that_break_are_told() -> None:
 
 @given(st.text(max_size=300) | st.lists(st.sampled_from(GOOD.splitlines()), max_size=20).map("\n".join))
 def test_any_text_is_read(text: str) -> None:
-    assert len(said(text)) <= SHOWN + 1
+    assert len(said(text)) <= MAX_ERRORS_PER_FILE + 1

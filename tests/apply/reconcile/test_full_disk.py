@@ -10,7 +10,7 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
-from apply.files.render import MAIN
+from apply.files.render import MAIN_DROP_IN
 from apply.multipathd.client import CommandFailed
 from store.errors import UnavailableError
 
@@ -106,7 +106,7 @@ async def test_lines_go_back_where_even_a_rename_needs_room(old_host: Any, monke
     rename = Path.rename
 
     def renaming(path: Path, to: Path) -> Path:
-        if to == old_host.paths.conf_dir / MAIN:
+        if to == old_host.paths.conf_dir / MAIN_DROP_IN:
             raise FULL
         return rename(path, to)
 

@@ -15,15 +15,15 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
-from apply.files.allow_list import HEADER
-from apply.files.allow_list_file import read
+from apply.files.allow_list import WWIDS_FILE_HEADER
+from apply.files.allow_list_file import read_allow_list
 from apply.files.header import with_body
 from apply.files.host_paths import HostPaths
-from apply.files.render import MAIN, OVERRIDES, Rendered, RenderedFile, render
-from apply.multipathd.control import Daemon, Timing
-from apply.reconcile.journal import Remembered
-from apply.reconcile.journal_store import Ledger
-from apply.reconcile.plan import Desired
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, Rendered, RenderedFile, render_drop_ins
+from apply.multipathd.control import DaemonControl, DaemonTiming
+from apply.reconcile.journal import JournalState
+from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from store.failpoints import FAILPOINTS
 from store.kv import MemoryRecords
@@ -32,8 +32,8 @@ from tests.apply.reconcile.hosts import SimulatedHost
 pytestmark = pytest.mark.anyio
 
 A, B, C, D, E, HAND = (f"3600000000000000{n}" for n in "abcdef")
-TIMING = Timing(reconfigure=10.0, settle=5.0, poll=0.005)
-IMPATIENT = Timing(reconfigure=10.0, settle=0.15, poll=0.005)
+TIMING = DaemonTiming(reconfigure=10.0, settle=5.0, poll=0.005)
+IMPATIENT = DaemonTiming(reconfigure=10.0, settle=0.15, poll=0.005)
 """For what stays wrong: the whole time to settle is waited out."""
 
 
@@ -83,9 +83,9 @@ class Host(SimulatedHost):
 
     async def read_files(self) -> None:
         """Somebody else has the daemon read its files."""
-        daemon = Daemon(self.client, TIMING)
-        await daemon.tell()
-        await daemon.idle()
+        daemon = DaemonControl(self.client, TIMING)
+        await daemon.reconfigure()
+        await daemon.wait_idle()
 
     def agent(self, reach: Callable[[str], None] | None = None, *, accept_renames: bool = False) -> Reconciler:
         return Reconciler(
@@ -94,19 +94,19 @@ class Host(SimulatedHost):
             self.records,
             lambda: self.now,
             timing=self.timing,
-            reach=reach or self.points.append,
+            failpoint=reach or self.points.append,
             accept_renames=accept_renames,
             in_use=self,
             attached=lambda: self.attached,
         )
 
-    async def converge(self, wanted: Desired, *, force: bool = False) -> ApplyOutcome:
+    async def converge(self, wanted: DesiredState, *, force: bool = False) -> ApplyOutcome:
         self.asked.clear()
         self.points.clear()
         return await self.agent().converge(wanted, force=force)
 
-    async def remembered(self) -> Remembered:
-        return await Ledger(self.records).load()
+    async def remembered(self) -> JournalState:
+        return await JournalStore(self.records).load()
 
     def files(self) -> dict[str, bytes]:
         return {path.name: path.read_bytes() for path in self.paths.conf_dir.iterdir()} if self.paths.conf_dir.is_dir() else {}
@@ -123,7 +123,7 @@ class Host(SimulatedHost):
             "journal": remembered.journal,
             "pruning": remembered.pruning,
             "committed": remembered.committed,
-            "kept": {path.name: path.read_bytes() for path in self.paths.kept_dir.iterdir()},
+            "kept": {path.name: path.read_bytes() for path in self.paths.backup_dir.iterdir()},
             "outcome": (outcome.state, outcome.desired, outcome.applied, [e.code for e in outcome.errors]) if outcome else None,
         }
 
@@ -135,14 +135,14 @@ def host(tmp_path: Path) -> Host:
 
 def desired(
     *luns: Lun, digest: str = "d1", overrides: str = "", may_remove: bool = True, blocked: Iterable[str] = (), **defaults: str
-) -> Desired:
+) -> DesiredState:
     model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, overrides=overrides, empty=not (luns or overrides or defaults))
 
     def rendering(kept: Mapping[str, str]) -> Rendered:
-        return render(model, digest=digest, tools_version=(0, 9, 4), kept=kept)
+        return render_drop_ins(model, digest=digest, tools_version=(0, 9, 4), retained=kept)
 
     why = dict.fromkeys(blocked, "its configuration is in conflict")
-    return Desired(digest, rendering({}), model.enabled, may_remove, why, model.empty, rendering=rendering)
+    return DesiredState(digest, rendering({}), model.enabled_wwids, may_remove, why, model.empty, rendering=rendering)
 
 
 FIRST = desired(Lun(A, "a"), Lun(B, "b"), Lun(E), Lun(HAND), digest="d1", polling_interval="5")
@@ -163,7 +163,7 @@ def dying_at(point: str) -> Callable[[str], None]:
 
 def hand_made(host: Host) -> None:
     """Two lines of somebody else, and one that was disabled."""
-    host.paths.wwids.write_bytes(HEADER + f"/{HAND}/\n#{A}/\n/{C}/\n".encode())
+    host.paths.wwids.write_bytes(WWIDS_FILE_HEADER + f"/{HAND}/\n#{A}/\n/{C}/\n".encode())
 
 
 async def test_from_nothing_to_in_sync_and_idempotent(host: Host) -> None:
@@ -171,7 +171,7 @@ async def test_from_nothing_to_in_sync_and_idempotent(host: Host) -> None:
         outcome = await host.converge(FIRST)
         assert (outcome.state, outcome.applied, outcome.errors, outcome.added) == (ApplyState.IN_SYNC, "d1", (), (A, B, E, HAND))
         assert await host.names() == {A: "a", B: "b", E: E, HAND: HAND}
-        assert host.files() == {MAIN: FIRST.rendered.files[MAIN].content}
+        assert host.files() == {MAIN_DROP_IN: FIRST.rendered.files[MAIN_DROP_IN].content}
         assert host.reconfigures == 1
         before = {path: path.stat().st_mtime_ns for path in host.etc.rglob("*")}
         again = await host.converge(FIRST)
@@ -220,8 +220,8 @@ async def test_names_that_stuck_in_a_swap_are_freed_though_the_files_are_right(h
     swapped = desired(Lun(A, "b"), Lun(B, "a"), Lun(E), Lun(HAND), digest="d2")
     async with host.running():
         await host.converge(FIRST)
-        (host.paths.conf_dir / MAIN).write_bytes(swapped.rendered.files[MAIN].content)
-        host.paths.kept_dir.joinpath(MAIN).write_bytes(swapped.rendered.files[MAIN].content)
+        (host.paths.conf_dir / MAIN_DROP_IN).write_bytes(swapped.rendered.files[MAIN_DROP_IN].content)
+        host.paths.backup_dir.joinpath(MAIN_DROP_IN).write_bytes(swapped.rendered.files[MAIN_DROP_IN].content)
         await host.read_files()
         assert (await host.names())[A] == "a", "refused"
         host.timing = IMPATIENT
@@ -275,7 +275,7 @@ async def test_a_name_that_was_taken_while_the_files_were_read_is_given_once_it_
 
 @pytest.mark.parametrize("wanted", [FIRST, SECOND, EMPTY], ids=["first", "change", "teardown"])
 @pytest.mark.parametrize("before", [None, FIRST], ids=["nothing", "first"])
-async def test_a_preview_says_what_an_apply_then_does(host: Host, before: Desired | None, wanted: Desired) -> None:
+async def test_a_preview_says_what_an_apply_then_does(host: Host, before: DesiredState | None, wanted: DesiredState) -> None:
     hand_made(host)
     async with host.running():
         await host.ask("reconfigure")
@@ -296,10 +296,10 @@ async def test_a_preview_says_what_an_apply_then_does(host: Host, before: Desire
 async def test_a_preview_says_why_nothing_would_be_written_and_what_is_not_known(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
-        edited = host.files()[MAIN] + b"# my note\n"
-        (host.paths.conf_dir / MAIN).write_bytes(edited)
+        edited = host.files()[MAIN_DROP_IN] + b"# my note\n"
+        (host.paths.conf_dir / MAIN_DROP_IN).write_bytes(edited)
         assert [error.code for error in (await host.agent().preview(SECOND)).refused] == ["foreign-or-edited-file"]
-        (host.paths.conf_dir / MAIN).write_bytes(FIRST.rendered.files[MAIN].content)
+        (host.paths.conf_dir / MAIN_DROP_IN).write_bytes(FIRST.rendered.files[MAIN_DROP_IN].content)
         taken = desired(Lun(A, HAND), Lun(B, "b"), digest="d5")
         assert [error.code for error in (await host.agent().preview(taken)).refused] == ["alias-conflict"]
         assert [e.code for e in (await host.agent().preview(desired(Lun(A), digest="d6", blocked=[B]))).deferred] == ["prune-deferred"]
@@ -321,7 +321,7 @@ async def test_an_edit_that_means_nothing_to_multipathd_writes_no_file_and_tells
         assert stamps() == before
         changed = await host.converge(desired(*luns, digest="d11", polling_interval="6"))
         assert (changed.state, changed.applied, changed.changed, host.reconfigures) == (ApplyState.IN_SYNC, "d11", True, 1)
-        assert b"# digest d11" in host.files()[MAIN]
+        assert b"# digest d11" in host.files()[MAIN_DROP_IN]
         assert (await host.converge(desired(digest="d12"))).state is ApplyState.IN_SYNC
         assert host.files() == {}, "it was still known as ours"
 
@@ -377,13 +377,13 @@ async def test_a_conflict_or_ignorance_prunes_nothing(host: Host) -> None:
 async def test_an_edited_file_is_not_touched(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
-        edited = host.files()[MAIN] + b"# my note\n"
-        (host.paths.conf_dir / MAIN).write_bytes(edited)
+        edited = host.files()[MAIN_DROP_IN] + b"# my note\n"
+        (host.paths.conf_dir / MAIN_DROP_IN).write_bytes(edited)
         for wanted in (SECOND, EMPTY):
             outcome = await host.converge(wanted)
             assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.FAILED, ["foreign-or-edited-file"])
-            assert str(host.paths.conf_dir / MAIN) in outcome.errors[0].message
-        assert host.files() == {MAIN: edited}
+            assert str(host.paths.conf_dir / MAIN_DROP_IN) in outcome.errors[0].message
+        assert host.files() == {MAIN_DROP_IN: edited}
         assert host.active == sorted([A, B, E, HAND])
 
 
@@ -396,7 +396,7 @@ async def test_a_local_override_is_named_and_healed(host: Host) -> None:
         outcome = await host.converge(FIRST)
         assert (outcome.state, [e.code for e in outcome.errors], outcome.applied) == (ApplyState.FAILED, ["overridden-locally"], "")
         assert str(local) in outcome.errors[0].message
-        assert MAIN in host.files(), "our files stay: taking them away would cure nothing"
+        assert MAIN_DROP_IN in host.files(), "our files stay: taking them away would cure nothing"
         again = await host.converge(FIRST)
         assert (again.errors[0].count, host.reconfigures) == (2, 0)
         local.unlink()
@@ -418,10 +418,10 @@ async def test_a_configuration_that_kills_maps_is_rolled_back(host: Host) -> Non
         assert (outcome.desired, outcome.applied) == ("bad", "d1")
 
 
-def broken() -> Desired:
+def broken() -> DesiredState:
     """A file that no validation lets through: the kernel refuses the table, and multipathd drops the unused map."""
-    content = FIRST.rendered.files[MAIN].content.replace(b'alias "a"', b'alias "a"\n\t\tpath_selector "nonsense 0"')
-    return Desired("bad", replace(FIRST.rendered, files={MAIN: RenderedFile(content, 0o644)}), FIRST.allow_list, True)
+    content = FIRST.rendered.files[MAIN_DROP_IN].content.replace(b'alias "a"', b'alias "a"\n\t\tpath_selector "nonsense 0"')
+    return DesiredState("bad", replace(FIRST.rendered, files={MAIN_DROP_IN: RenderedFile(content, 0o644)}), FIRST.allow_list, True)
 
 
 DEVNODES, PROTOCOL = ('blacklist {\n\tdevnode "^sd"\n}\n', 'blacklist {\n\tprotocol "scsi:fcp"\n}\n')
@@ -452,7 +452,7 @@ async def test_a_map_in_use_that_is_configured_no_more_is_watched_too(host: Host
         host.timing = IMPATIENT
         outcome = await host.converge(desired(Lun(A), digest="bad", overrides=DEVNODES))
         assert {e.wwid for e in outcome.errors if e.code == "reconfigure-failed"} == {A, E}
-        assert OVERRIDES not in host.files() and (await host.names()).keys() == {A, E}
+        assert OVERRIDES_DROP_IN not in host.files() and (await host.names()).keys() == {A, E}
 
 
 async def test_a_rule_that_hides_a_map_of_others_writes_nothing(host: Host) -> None:
@@ -480,10 +480,10 @@ async def test_a_map_of_others_that_went_is_rolled_back(host: Host) -> None:
         await host.ask("reconfigure")
         await host.converge(FIRST)
         host.timing = IMPATIENT
-        main = RenderedFile(FIRST.rendered.files[MAIN].content + f'blacklist {{\n\twwid "{C}"\n}}\n'.encode(), 0o644)
-        outcome = await host.converge(Desired("bad", replace(FIRST.rendered, files={MAIN: main}), FIRST.allow_list, True))
+        main = RenderedFile(FIRST.rendered.files[MAIN_DROP_IN].content + f'blacklist {{\n\twwid "{C}"\n}}\n'.encode(), 0o644)
+        outcome = await host.converge(DesiredState("bad", replace(FIRST.rendered, files={MAIN_DROP_IN: main}), FIRST.allow_list, True))
         assert [(e.code, e.wwid) for e in outcome.errors] == [("reconfigure-failed", C)]
-        assert host.files()[MAIN] == FIRST.rendered.files[MAIN].content
+        assert host.files()[MAIN_DROP_IN] == FIRST.rendered.files[MAIN_DROP_IN].content
         assert C in await host.names()
 
 
@@ -508,7 +508,7 @@ async def test_a_name_in_use_stays_until_nothing_uses_it(host: Host) -> None:
         assert (await host.converge(blinded)).state is ApplyState.PENDING
         done = await host.converge(without)
         assert (done.state, done.errors, done.removed) == (ApplyState.IN_SYNC, (), (A,))
-        assert host.files() == {MAIN: without.rendered.files[MAIN].content}
+        assert host.files() == {MAIN_DROP_IN: without.rendered.files[MAIN_DROP_IN].content}
         assert (A in await host.names(), A in host.active) == (False, False)
 
 
@@ -536,7 +536,7 @@ async def test_options_of_a_lun_in_use_go_only_with_knowledge(host: Host) -> Non
         assert (await host.converge(desired(Lun(B, "b"), digest="d2", may_remove=False))).state is ApplyState.PENDING
         assert host.files() == before
         assert (await host.converge(desired(Lun(B, "b"), digest="d2"))).state is ApplyState.IN_SYNC
-        assert "18" not in host.files()[MAIN].decode() and (await host.names())[A] == "a"
+        assert "18" not in host.files()[MAIN_DROP_IN].decode() and (await host.names())[A] == "a"
 
 
 async def test_a_teardown_waits_for_the_names_in_use_of_hand_made_lines_too(host: Host) -> None:
@@ -549,7 +549,7 @@ async def test_a_teardown_waits_for_the_names_in_use_of_hand_made_lines_too(host
         assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.TEARDOWN, ["prune-deferred"])
         assert "'rootdisk'" in outcome.errors[0].message
         assert await host.names() == {HAND: "rootdisk", C: C}
-        assert b"defaults" not in host.files()[MAIN] and host.active == sorted([HAND, C])
+        assert b"defaults" not in host.files()[MAIN_DROP_IN] and host.active == sorted([HAND, C])
         assert ((await host.converge(EMPTY)).state, host.reconfigures) == (ApplyState.TEARDOWN, 0)
         host.used.clear()
         done = await host.converge(EMPTY)
@@ -558,7 +558,7 @@ async def test_a_teardown_waits_for_the_names_in_use_of_hand_made_lines_too(host
 
 
 @pytest.mark.parametrize("wanted", [desired(*REST, digest="d3"), EMPTY], ids=["removed", "teardown"])
-async def test_a_crash_while_a_name_is_in_use_is_survived(tmp_path: Path, wanted: Desired) -> None:
+async def test_a_crash_while_a_name_is_in_use_is_survived(tmp_path: Path, wanted: DesiredState) -> None:
     start, points, end = await reached(tmp_path, Case(FIRST, wanted, used={A: "mounted on /"}))
     assert points and end["names"][A] == "a"  # type: ignore[index]
     for number, point in enumerate(points):
@@ -595,7 +595,7 @@ async def test_a_new_lun_whose_map_is_in_use_under_another_name_writes_nothing(h
         refused = await host.converge(desired(Lun(HAND, "rootdisk")))
         assert (refused.state, [(e.code, e.wwid) for e in refused.errors]) == (ApplyState.FAILED, [("foreign-map-affected", HAND)])
         assert "'root'" in refused.errors[0].message and "--alias root," in refused.errors[0].hint
-        assert (MAIN in host.files(), await host.names()) == (False, {HAND: "root", C: C})
+        assert (MAIN_DROP_IN in host.files(), await host.names()) == (False, {HAND: "root", C: C})
         for lun in (Lun(HAND), Lun(HAND, "root")):  # the other file's name stays, or ours is the same
             assert (await host.converge(desired(lun, digest=f"d-{lun.alias}"))).state is ApplyState.IN_SYNC
             assert (await host.names())[HAND] == "root"
@@ -631,8 +631,8 @@ async def test_a_first_apply_that_fails_leaves_no_file(host: Host) -> None:
     async with host.running():
         await host.ask("reconfigure")
         host.timing = IMPATIENT
-        main = RenderedFile(FIRST.rendered.files[MAIN].content + b'overrides {\n\tpath_checker "nonsense"\n}\n', 0o644)
-        outcome = await host.converge(Desired("bad", replace(FIRST.rendered, files={MAIN: main}), FIRST.allow_list, True))
+        main = RenderedFile(FIRST.rendered.files[MAIN_DROP_IN].content + b'overrides {\n\tpath_checker "nonsense"\n}\n', 0o644)
+        outcome = await host.converge(DesiredState("bad", replace(FIRST.rendered, files={MAIN_DROP_IN: main}), FIRST.allow_list, True))
         assert outcome.state is ApplyState.FAILED
         assert host.files() == {}
         assert {A, B, E, C, HAND} == set(host.active), "lines that were added stay: they are ours"
@@ -659,7 +659,7 @@ async def test_without_multipath_tools(host: Host) -> None:
     assert "apt install" in outcome.errors[0].hint
     again = await host.converge(SECOND)
     assert (again.errors[0].count, again.errors[0].since) == (2, outcome.errors[0].since)
-    note = await host.converge(Desired("d2", SECOND.rendered, SECOND.allow_list, needed=False, may_remove=True))
+    note = await host.converge(DesiredState("d2", SECOND.rendered, SECOND.allow_list, needed=False, may_remove=True))
     assert (note.state, note.errors, [n.code for n in note.notes]) == (ApplyState.NOT_APPLICABLE, (), ["not-installed"])
     host.program.touch()
     down = await host.converge(SECOND)
@@ -688,7 +688,7 @@ async def test_an_alias_that_is_taken_writes_nothing(host: Host) -> None:
     async with host.running():
         outcome = await host.converge(FIRST)
         assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.FAILED, ["alias-conflict"])
-        assert (host.files(), read(host.paths.wwids).active) == ({}, frozenset())
+        assert (host.files(), read_allow_list(host.paths.wwids).active) == ({}, frozenset())
 
 
 async def test_a_change_of_fabric_notifications_wants_a_restart(host: Host) -> None:
@@ -704,7 +704,7 @@ async def test_lost_records_make_everything_foreign(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.records = MemoryRecords()
-        host.paths.written.unlink()
+        host.paths.ownership_file.unlink()
         same = await host.converge(FIRST)
         assert (same.state, same.added) == (ApplyState.IN_SYNC, ())
         assert (await host.remembered()).owned == {}
@@ -717,7 +717,7 @@ async def test_the_kept_copies_say_which_files_are_ours_when_the_records_are_los
     async with host.running():
         await host.converge(FIRST)
         host.records = MemoryRecords()
-        host.paths.written.unlink()
+        host.paths.ownership_file.unlink()
         outcome = await host.converge(SECOND)
         assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.IN_SYNC, [])
         assert host.files() == {name: file.content for name, file in SECOND.rendered.files.items()}
@@ -746,7 +746,7 @@ async def test_records_that_were_put_back_do_not_disown_what_was_written_since(h
 async def test_a_file_that_is_not_the_kept_copy_stays_foreign_when_the_records_are_lost(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
-        path = host.paths.conf_dir / MAIN
+        path = host.paths.conf_dir / MAIN_DROP_IN
         path.write_bytes(path.read_bytes() + b"# by hand\n")
         host.records = MemoryRecords()
         outcome = await host.converge(SECOND)
@@ -773,9 +773,9 @@ async def test_what_cannot_be_written_is_named_and_nothing_is_half_done(host: Ho
 class Case:
     """An apply to be interrupted, on a host that has the configuration `before` already."""
 
-    before: Desired | None
-    wanted: Desired
-    timing: Timing = TIMING
+    before: DesiredState | None
+    wanted: DesiredState
+    timing: DaemonTiming = TIMING
     used: Mapping[str, str] = field(default_factory=dict)
 
     async def start(self, root: Path) -> Host:
@@ -939,12 +939,16 @@ def nothing_between(host: Host, case: Case) -> None:
     """What a dead agent left is whole: each file is an old or a new one, and what others wrote is there."""
     rendered = [side.rendered for side in (case.before, case.wanted) if side is not None]
     sides = [side.files for side in rendered]
-    nameless = {with_body(side.files[MAIN].content, side.main.without_aliases({A, B}).text()) for side in rendered if MAIN in side.files}
+    nameless = {
+        with_body(side.files[MAIN_DROP_IN].content, side.main.without_aliases({A, B}).text())
+        for side in rendered
+        if MAIN_DROP_IN in side.files
+    }
     for name, content in host.files().items():
         if name.endswith(".conf"):
-            assert name in (MAIN, OVERRIDES)
+            assert name in (MAIN_DROP_IN, OVERRIDES_DROP_IN)
             whole = {side[name].content for side in sides if name in side}
-            assert content in whole or (name == MAIN and content in nameless), name
+            assert content in whole or (name == MAIN_DROP_IN and content in nameless), name
     assert {HAND, C} <= set(host.active)
 
 
@@ -1019,8 +1023,8 @@ async def test_a_line_that_others_wrote_during_the_crash_stays_theirs(host: Host
 async def test_two_files_are_removed_and_one_comes_back(host: Host) -> None:
     async with host.running():
         await host.converge(SECOND)
-        assert sorted(host.files()) == [MAIN, OVERRIDES]
+        assert sorted(host.files()) == [MAIN_DROP_IN, OVERRIDES_DROP_IN]
         await host.converge(FIRST)
-        assert sorted(host.files()) == [MAIN]
+        assert sorted(host.files()) == [MAIN_DROP_IN]
         assert (await host.converge(EMPTY)).state is ApplyState.IN_SYNC
         assert host.files() == {}

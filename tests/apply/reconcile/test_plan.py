@@ -11,20 +11,20 @@ from hypothesis import strategies as st
 
 from apply.config.model import Lun, Model
 from apply.files.allow_list import AllowList
-from apply.files.render import MAIN, OVERRIDES, RenderedFile, render, render_diff, sha256
-from apply.reconcile.journal import CommittedFiles, Journal, Owned, Remembered
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, render_diff, render_drop_ins, sha256
+from apply.reconcile.journal import CommittedFiles, Journal, JournalState, OwnedLine
 from apply.reconcile.plan import (
-    Desired,
-    Hold,
-    Plan,
-    going_back,
+    DesiredState,
+    PlanHold,
+    ReconcilePlan,
+    abbreviate_names,
+    ignore_header_changes,
     leaving_names,
     make_plan,
     names_to_free,
-    recognised,
-    sorted_names,
-    standing,
+    rollback_files,
     wanted_names,
+    with_unrecorded_files,
 )
 
 
@@ -32,20 +32,24 @@ def a_model(*luns: Lun, overrides: str = "", **defaults: str) -> Model:
     return Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, overrides=overrides, empty=not (luns or defaults or overrides))
 
 
-def desired(model: Model, digest: str = "d", *, may_remove: bool = True, kept: Mapping[str, str] = {}) -> Desired:
-    return Desired(digest, render(model, digest=digest, tools_version=(0, 9, 4)), model.enabled, may_remove, kept, model.empty)
+def desired(model: Model, digest: str = "d", *, may_remove: bool = True, kept: Mapping[str, str] = {}) -> DesiredState:
+    return DesiredState(
+        digest, render_drop_ins(model, digest=digest, tools_version=(0, 9, 4)), model.enabled_wwids, may_remove, kept, model.empty
+    )
 
 
 def files(model: Model, digest: str = "d") -> dict[str, bytes]:
     return {name: file.content for name, file in desired(model, digest).rendered.files.items()}
 
 
-def remembering(present: dict[str, bytes], *owned: str) -> Remembered:
+def remembering(present: dict[str, bytes], *owned: str) -> JournalState:
     committed = CommittedFiles({name: sha256(content) for name, content in present.items()})
-    return Remembered(committed=committed, owned={wwid: Owned(0.0, "d", True) for wwid in owned})
+    return JournalState(committed=committed, owned={wwid: OwnedLine(0.0, "d", True) for wwid in owned})
 
 
-def plan(before: Model, after: Model, *owned: str, may_remove: bool = True, allowed: bytes = b"", kept: Mapping[str, str] = {}) -> Plan:
+def plan(
+    before: Model, after: Model, *owned: str, may_remove: bool = True, allowed: bytes = b"", kept: Mapping[str, str] = {}
+) -> ReconcilePlan:
     present = files(before)
     wanted = desired(after, may_remove=may_remove, kept=kept)
     return make_plan(wanted, present, AllowList(allowed), remembering(present, *owned))
@@ -66,42 +70,42 @@ def test_the_names_of_luns_that_go_are_those_of_the_verified_file() -> None:
 
 def test_a_name_that_stays_alone_is_a_loss_of_what_else_there_was() -> None:
     before = a_model(Lun("361", alias="a", options={"no_path_retry": "18"}), B)
-    kept = render(a_model(B), digest="d", tools_version=(0, 9, 4), kept={"361": "a"})
+    kept = render_drop_ins(a_model(B), digest="d", tools_version=(0, 9, 4), retained={"361": "a"})
     wanted = replace(desired(a_model(B), may_remove=False), rendered=kept)
-    assert make_plan(wanted, files(before), AllowList(b""), remembering(files(before))).hold is Hold.IGNORANT
+    assert make_plan(wanted, files(before), AllowList(b""), remembering(files(before))).hold is PlanHold.IGNORANT
     bare = {name: file.content for name, file in kept.files.items()}
-    assert make_plan(wanted, bare, AllowList(b""), remembering(bare)).hold is Hold.NOTHING
-    assert make_plan(desired(a_model(B), may_remove=False), bare, AllowList(b""), remembering(bare)).hold is Hold.IGNORANT
+    assert make_plan(wanted, bare, AllowList(b""), remembering(bare)).hold is PlanHold.NOTHING
+    assert make_plan(desired(a_model(B), may_remove=False), bare, AllowList(b""), remembering(bare)).hold is PlanHold.IGNORANT
 
 
 def test_a_first_installation() -> None:
     found = plan(NOTHING, a_model(A, overrides="blacklist {\n}\n"), may_remove=False)
-    assert (list(found.install), found.append, found.hold) == ([MAIN, OVERRIDES], ("361",), Hold.NOTHING)
+    assert (list(found.install), found.append, found.hold) == ([MAIN_DROP_IN, OVERRIDES_DROP_IN], ("361",), PlanHold.NOTHING)
 
 
 def test_nothing_to_do() -> None:
     found = plan(a_model(A), a_model(A), "361", allowed=b"/361/\n")
-    assert not (found.touches or found.prune)
+    assert not (found.has_changes or found.prune)
 
 
 def test_a_file_of_which_only_the_header_would_change_is_wanted_as_it_is() -> None:
     model, allowed = a_model(A, overrides="blacklist {\n}\n"), AllowList(b"/361/\n")
     present = files(model, "d1")
     remembered = remembering(present, "361")
-    wanted = standing(desired(model, "d2"), present, remembered)
+    wanted = ignore_header_changes(desired(model, "d2"), present, remembered)
     assert {name: file.content for name, file in wanted.rendered.files.items()} == present
-    assert not make_plan(wanted, present, allowed, remembered).touches
-    other = standing(desired(a_model(A, overrides="blacklist {\n\tdevnode x\n}\n"), "d3"), present, remembered)
-    assert list(make_plan(other, present, allowed, remembered).install) == [OVERRIDES]
+    assert not make_plan(wanted, present, allowed, remembered).has_changes
+    other = ignore_header_changes(desired(a_model(A, overrides="blacklist {\n\tdevnode x\n}\n"), "d3"), present, remembered)
+    assert list(make_plan(other, present, allowed, remembered).install) == [OVERRIDES_DROP_IN]
 
 
 def test_a_header_that_somebody_edited_makes_the_file_theirs() -> None:
     model = a_model(A)
     ours = files(model, "d1")
-    edited = {MAIN: ours[MAIN].replace(b"# schema", b"# mine")}
+    edited = {MAIN_DROP_IN: ours[MAIN_DROP_IN].replace(b"# schema", b"# mine")}
     for digest in ("d1", "d2"):
-        wanted = standing(desired(model, digest), edited, remembering(ours, "361"))
-        assert make_plan(wanted, edited, AllowList(b"/361/\n"), remembering(ours, "361")).hold is Hold.FOREIGN
+        wanted = ignore_header_changes(desired(model, digest), edited, remembering(ours, "361"))
+        assert make_plan(wanted, edited, AllowList(b"/361/\n"), remembering(ours, "361")).hold is PlanHold.FOREIGN
 
 
 def test_lines_of_others_are_neither_added_nor_pruned() -> None:
@@ -111,26 +115,26 @@ def test_lines_of_others_are_neither_added_nor_pruned() -> None:
 
 def test_pruning_and_conflicts() -> None:
     found = plan(a_model(A, B), a_model(Lun("363")), "361", "362", allowed=b"/361/\n/362/\n", kept={"362": "in conflict"})
-    assert (found.append, found.prune, found.kept) == (("363",), ("361",), {"362": "in conflict"})
+    assert (found.append, found.prune, found.retained) == (("363",), ("361",), {"362": "in conflict"})
 
 
 def test_an_edited_file_is_left_alone() -> None:
     present = files(a_model(A))
-    edited = {MAIN: present[MAIN] + b"# my note\n"}
+    edited = {MAIN_DROP_IN: present[MAIN_DROP_IN] + b"# my note\n"}
     found = make_plan(desired(a_model(A)), edited, AllowList(b""), remembering(present))
-    assert (found.hold, found.foreign) == (Hold.FOREIGN, (MAIN,))
-    unknown = make_plan(desired(a_model(B)), present, AllowList(b""), Remembered())
-    assert unknown.hold is Hold.FOREIGN
+    assert (found.hold, found.foreign) == (PlanHold.FOREIGN, (MAIN_DROP_IN,))
+    unknown = make_plan(desired(a_model(B)), present, AllowList(b""), JournalState())
+    assert unknown.hold is PlanHold.FOREIGN
     to_remove = make_plan(desired(NOTHING), edited, AllowList(b""), remembering(present))
-    assert to_remove.foreign == (MAIN,)
-    same_bytes = make_plan(desired(a_model(A)), present, AllowList(b"/361/\n"), Remembered())
-    assert same_bytes.hold is Hold.NOTHING
+    assert to_remove.foreign == (MAIN_DROP_IN,)
+    same_bytes = make_plan(desired(a_model(A)), present, AllowList(b"/361/\n"), JournalState())
+    assert same_bytes.hold is PlanHold.NOTHING
 
 
 def test_the_hashes_of_an_open_journal_make_a_file_ours() -> None:
     present = files(a_model(A))
-    journal = Journal("d", {MAIN: (sha256(present[MAIN]),)})
-    assert make_plan(desired(a_model(B)), present, AllowList(b""), Remembered(journal=journal)).hold is Hold.NOTHING
+    journal = Journal("d", {MAIN_DROP_IN: (sha256(present[MAIN_DROP_IN]),)})
+    assert make_plan(desired(a_model(B)), present, AllowList(b""), JournalState(journal=journal)).hold is PlanHold.NOTHING
 
 
 @pytest.mark.parametrize(
@@ -149,14 +153,14 @@ def test_the_hashes_of_an_open_journal_make_a_file_ours() -> None:
     ],
 )
 def test_an_ignorant_node_takes_nothing_away(before: Model, after: Model, takes_away: bool) -> None:
-    assert plan(before, after, may_remove=False).hold is (Hold.IGNORANT if takes_away else Hold.NOTHING)
-    assert plan(before, after, may_remove=True).hold is Hold.NOTHING
+    assert plan(before, after, may_remove=False).hold is (PlanHold.IGNORANT if takes_away else PlanHold.NOTHING)
+    assert plan(before, after, may_remove=True).hold is PlanHold.NOTHING
 
 
 def test_an_ignorant_node_prunes_nothing() -> None:
     found = plan(a_model(A), a_model(A), "361", "362", may_remove=False, allowed=b"/361/\n/362/\n")
-    assert (found.prune, found.kept, found.hold) == ((), {}, Hold.NOTHING)
-    assert plan(NOTHING, NOTHING, "362", may_remove=False).hold is Hold.IGNORANT
+    assert (found.prune, found.retained, found.hold) == ((), {}, PlanHold.NOTHING)
+    assert plan(NOTHING, NOTHING, "362", may_remove=False).hold is PlanHold.IGNORANT
 
 
 def test_names() -> None:
@@ -192,63 +196,63 @@ def test_after_freeing_no_name_is_taken_from_a_holder(before: list[str], after: 
 
 
 def test_messages_stay_short() -> None:
-    assert sorted_names(["b", "a"]) == "a, b"
-    assert sorted_names(map(str, range(9))) == "0, 1, 2, 3, 4 and 4 more"
+    assert abbreviate_names(["b", "a"]) == "a, b"
+    assert abbreviate_names(map(str, range(9))) == "0, 1, 2, 3, 4 and 4 more"
 
 
 def test_the_diff() -> None:
     conf_dir = Path("/etc/multipath/conf.d")
     before, after = files(a_model(A)), desired(a_model(Lun("361", alias="z")), "d").rendered
     text = render_diff(conf_dir, before, after)
-    assert f"--- {conf_dir / MAIN}\n+++ {conf_dir / MAIN}\n" in text
+    assert f"--- {conf_dir / MAIN_DROP_IN}\n+++ {conf_dir / MAIN_DROP_IN}\n" in text
     assert '-\t\talias "a"\n+\t\talias "z"\n' in text
     assert render_diff(conf_dir, before, desired(a_model(A)).rendered) == ""
     assert render_diff(conf_dir, {}, after).startswith("--- /dev/null\n+++ /etc")
-    gone = render_diff(conf_dir, {MAIN: b"no newline"}, desired(NOTHING).rendered)
+    gone = render_diff(conf_dir, {MAIN_DROP_IN: b"no newline"}, desired(NOTHING).rendered)
     assert gone.endswith("-no newline\n\\ No newline at end of file\n")
 
 
 GOOD, BAD, LOST = (RenderedFile(b"# Written by pathmesh. " + word, 0o600) for word in (b"good", b"bad", b"lost"))
-VERIFIED = Remembered(committed=CommittedFiles({MAIN: sha256(GOOD.content)}))
-INTERRUPTED = Remembered(journal=Journal("d", {}, saved={MAIN: sha256(GOOD.content)}))
-FIRST_EVER = Remembered(journal=Journal("d", {}))
+VERIFIED = JournalState(committed=CommittedFiles({MAIN_DROP_IN: sha256(GOOD.content)}))
+INTERRUPTED = JournalState(journal=Journal("d", {}, saved={MAIN_DROP_IN: sha256(GOOD.content)}))
+FIRST_EVER = JournalState(journal=Journal("d", {}))
 
 
 @pytest.mark.parametrize(
     ("remembered", "kept", "present", "back"),
     [
-        (VERIFIED, {MAIN: GOOD}, {MAIN: GOOD}, {MAIN: GOOD}),
-        (VERIFIED, {MAIN: GOOD}, {}, {MAIN: GOOD}),
-        (VERIFIED, {}, {MAIN: GOOD}, {MAIN: GOOD}),
-        (VERIFIED, {MAIN: BAD}, {MAIN: GOOD}, {MAIN: GOOD}),
-        (VERIFIED, {MAIN: BAD}, {MAIN: LOST}, {MAIN: LOST}),
-        (VERIFIED, {MAIN: BAD}, {}, {}),
-        (VERIFIED, {MAIN: GOOD, OVERRIDES: BAD}, {MAIN: GOOD}, {MAIN: GOOD}),
-        (INTERRUPTED, {MAIN: GOOD}, {MAIN: BAD, OVERRIDES: BAD}, {MAIN: GOOD}),
-        (INTERRUPTED, {}, {MAIN: BAD}, {MAIN: BAD}),
-        (FIRST_EVER, {}, {MAIN: BAD}, {}),
-        (Remembered(), {MAIN: BAD}, {MAIN: GOOD}, {MAIN: GOOD}),
-        (Remembered(), {}, {}, {}),
+        (VERIFIED, {MAIN_DROP_IN: GOOD}, {MAIN_DROP_IN: GOOD}, {MAIN_DROP_IN: GOOD}),
+        (VERIFIED, {MAIN_DROP_IN: GOOD}, {}, {MAIN_DROP_IN: GOOD}),
+        (VERIFIED, {}, {MAIN_DROP_IN: GOOD}, {MAIN_DROP_IN: GOOD}),
+        (VERIFIED, {MAIN_DROP_IN: BAD}, {MAIN_DROP_IN: GOOD}, {MAIN_DROP_IN: GOOD}),
+        (VERIFIED, {MAIN_DROP_IN: BAD}, {MAIN_DROP_IN: LOST}, {MAIN_DROP_IN: LOST}),
+        (VERIFIED, {MAIN_DROP_IN: BAD}, {}, {}),
+        (VERIFIED, {MAIN_DROP_IN: GOOD, OVERRIDES_DROP_IN: BAD}, {MAIN_DROP_IN: GOOD}, {MAIN_DROP_IN: GOOD}),
+        (INTERRUPTED, {MAIN_DROP_IN: GOOD}, {MAIN_DROP_IN: BAD, OVERRIDES_DROP_IN: BAD}, {MAIN_DROP_IN: GOOD}),
+        (INTERRUPTED, {}, {MAIN_DROP_IN: BAD}, {MAIN_DROP_IN: BAD}),
+        (FIRST_EVER, {}, {MAIN_DROP_IN: BAD}, {}),
+        (JournalState(), {MAIN_DROP_IN: BAD}, {MAIN_DROP_IN: GOOD}, {MAIN_DROP_IN: GOOD}),
+        (JournalState(), {}, {}, {}),
     ],
 )
 def test_what_a_roll_back_puts_back(
-    remembered: Remembered, kept: dict[str, RenderedFile], present: dict[str, RenderedFile], back: dict[str, RenderedFile]
+    remembered: JournalState, kept: dict[str, RenderedFile], present: dict[str, RenderedFile], back: dict[str, RenderedFile]
 ) -> None:
-    assert going_back(remembered, kept, present) == back
+    assert rollback_files(remembered, kept, present) == back
 
 
 def test_a_file_that_the_records_do_not_know_outlives_going_back_to_before_the_journal() -> None:
     """The records were copied with an open journal, from before the file was there; it was verified since."""
     verified = desired(a_model(A)).rendered.files
-    old = Remembered(journal=Journal("d", {}, saved={}))
-    known = recognised(old, verified, verified)
-    assert make_plan(desired(a_model(B)), files(a_model(A)), AllowList(b""), known).hold is not Hold.FOREIGN
-    assert going_back(known, verified, verified) == verified
+    old = JournalState(journal=Journal("d", {}, saved={}))
+    known = with_unrecorded_files(old, verified, verified)
+    assert make_plan(desired(a_model(B)), files(a_model(A)), AllowList(b""), known).hold is not PlanHold.FOREIGN
+    assert rollback_files(known, verified, verified) == verified
     other = desired(a_model(Lun("361", alias="c")), may_remove=False)
-    assert make_plan(other, files(a_model(A)), AllowList(b""), known).hold is Hold.IGNORANT, "the file is newer than what is known here"
-    assert make_plan(replace(other, may_remove=True), files(a_model(A)), AllowList(b""), known).hold is Hold.NOTHING
-    assert recognised(old, {}, verified) == known, "its checksum says so too"
+    assert make_plan(other, files(a_model(A)), AllowList(b""), known).hold is PlanHold.IGNORANT, "the file is newer than what is known here"
+    assert make_plan(replace(other, may_remove=True), files(a_model(A)), AllowList(b""), known).hold is PlanHold.NOTHING
+    assert with_unrecorded_files(old, {}, verified) == known, "its checksum says so too"
     bare = {name: replace(file, content=re.sub(rb"# sha256 .*\n", b"", file.content)) for name, file in verified.items()}
-    assert recognised(old, {}, bare) is old, "as an older version wrote it"
+    assert with_unrecorded_files(old, {}, bare) is old, "as an older version wrote it"
     noted = replace(old, written={name: sha256(file.content) for name, file in bare.items()})
-    assert recognised(noted, {}, bare).newer == {MAIN}
+    assert with_unrecorded_files(noted, {}, bare).newer == {MAIN_DROP_IN}

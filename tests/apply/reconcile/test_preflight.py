@@ -5,11 +5,11 @@ from collections.abc import Mapping
 import pytest
 
 from apply.config.model import Lun, Model
-from apply.files.render import Rendered, render
-from apply.multipathd.topology import Live, Map, Path, PathGroup, Topology, parse_paths
-from apply.reconcile.plan import Desired
+from apply.files.render import Rendered, render_drop_ins
+from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology, parse_paths
+from apply.reconcile.plan import DesiredState
 from apply.reconcile.preflight import hidden_by_overrides, with_names_in_use
-from apply.syntax.reader import NOTHING, read
+from apply.syntax.reader import EMPTY_CONF, read_conf
 
 pytestmark = pytest.mark.anyio
 
@@ -25,13 +25,13 @@ class Used:
         return self.uses.get(wwid, "")
 
 
-def desired(*luns: Lun) -> Desired:
+def desired(*luns: Lun) -> DesiredState:
     model = Model(luns={lun.wwid: lun for lun in luns}, empty=not luns)
 
     def rendering(kept: Mapping[str, str]) -> Rendered:
-        return render(model, digest="d", tools_version=None, kept=kept)
+        return render_drop_ins(model, digest="d", tools_version=None, retained=kept)
 
-    return Desired("d", rendering({}), model.enabled, True, empty=model.empty, rendering=rendering)
+    return DesiredState("d", rendering({}), model.enabled_wwids, True, empty=model.empty, rendering=rendering)
 
 
 A, B, C = Lun("w1", "a"), Lun("w2", "b"), Lun("w3")
@@ -54,8 +54,8 @@ async def test_nothing_is_kept_that_nobody_uses_or_that_is_configured() -> None:
 
 
 def hidden(rules: str, found: Map, listed: str = "") -> list[str]:
-    live = Live(7, NOTHING, Topology((found,)), parse_paths(listed))
-    return [error.message for error in hidden_by_overrides(live, (), NOTHING, read(f"blacklist {{\n{rules}\n}}\n"), ())]
+    live = DaemonSnapshot(7, EMPTY_CONF, Topology((found,)), parse_paths(listed))
+    return [error.message for error in hidden_by_overrides(live, (), EMPTY_CONF, read_conf(f"blacklist {{\n{rules}\n}}\n"), ())]
 
 
 ALL = 'device {\nvendor ".*"\nproduct ".*"\n}\nwwid ".*"\nproperty "DEVNAME"'
@@ -64,13 +64,13 @@ ALL = 'device {\nvendor ".*"\nproduct ".*"\n}\nwwid ".*"\nproperty "DEVNAME"'
 def test_a_map_without_paths_has_nothing_that_a_rule_could_take() -> None:
     left = Map(uuid="361", name="left", vend="##", prod="##")
     assert hidden(ALL, left) == []
-    (message,) = hidden(ALL, Map(uuid="361", name="used", path_groups=(PathGroup(paths=(Path(dev="sda", dev_t="8:0"),)),)))
+    (message,) = hidden(ALL, Map(uuid="361", name="used", path_groups=(PathGroup(paths=(DaemonPath(dev="sda", dev_t="8:0"),)),)))
     assert "361" in message
 
 
 def test_a_rule_about_a_whole_product_takes_maps_whose_release_tells_the_revision_too() -> None:
     rule = 'device {\nvendor "^LAB$"\nproduct "^DISK$"\n}'
-    used = Map(uuid="361", name="used", vend="LAB", prod="DISK", path_groups=(PathGroup(paths=(Path(dev="sda", dev_t="8:0"),)),))
+    used = Map(uuid="361", name="used", vend="LAB", prod="DISK", path_groups=(PathGroup(paths=(DaemonPath(dev="sda", dev_t="8:0"),)),))
     for device in ("LAB,DISK", "LAB,DISK,4.0"):
         (message,) = hidden(rule, used, f"361|0:0:0:1|sda|64M|used|S|{device}\n")
         assert "361 (LAB DISK)" in message

@@ -2,13 +2,13 @@
 
 import pytest
 
-from apply.config.model import build
-from apply.files.render import MAIN, render
+from apply.config.model import build_model
+from apply.files.render import MAIN_DROP_IN, render_drop_ins
 from apply.options.option import Option, Scope
-from apply.options.tables import TABLES
-from apply.syntax.reader import read
+from apply.options.tables import OPTION_TABLES
+from apply.syntax.reader import read_conf
 from apply.syntax.same_value import same_value
-from scripts.hostlab.checks.dropin import check, why_not
+from scripts.hostlab.checks.dropin import check_files, why_not
 
 TOOLS = (0, 9, 4)
 NOT_BUILT_IN = "is not compiled in"
@@ -34,11 +34,11 @@ def samples(option: Option) -> list[str]:
 
 
 def options(scope: Scope) -> list[Option]:
-    return [option for option in TABLES[scope].values() if option.rendered and option.since <= TOOLS]
+    return [option for option in OPTION_TABLES[scope].values() if option.rendered and option.since <= TOOLS]
 
 
 def rendered(sections: dict[str, dict[str, str]]) -> bytes:
-    return render(build(sections, {}), digest="d", tools_version=TOOLS).files[MAIN].content
+    return render_drop_ins(build_model(sections, {}), digest="d", tools_version=TOOLS).files[MAIN_DROP_IN].content
 
 
 def test_defaults() -> None:
@@ -47,10 +47,10 @@ def test_defaults() -> None:
     for number in range(max(map(len, table.values()))):
         section = {name: values[number % len(values)] for name, values in table.items() if values}
         content = rendered({"defaults": section})
-        verdict = check({"conf.d/90-pathmesh.conf": content})
+        verdict = check_files({"conf.d/90-pathmesh.conf": content})
         assert [line for line in verdict.warnings if NOT_BUILT_IN not in line] == []
-        effective = read(verdict.effective).merged("defaults")
-        for key, value in read(content.decode()).merged("defaults").items():
+        effective = read_conf(verdict.effective).merged("defaults")
+        for key, value in read_conf(content.decode()).merged("defaults").items():
             if not (value == "fpin" and verdict.warnings):
                 assert same_value(key, value, effective.get(key)), (key, value, effective.get(key))
                 seen.add(key)
@@ -61,9 +61,9 @@ def test_luns() -> None:
     cases = [(option, value) for option in options(Scope.WWID) for value in samples(option)]
     luns = {f"wwid/3{n:032x}": {option.name: value} for n, (option, value) in enumerate(cases)}
     content = rendered(luns)
-    verdict = check({"conf.d/90-pathmesh.conf": content})
+    verdict = check_files({"conf.d/90-pathmesh.conf": content})
     assert verdict.warnings == ()
-    ours, effective = read(content.decode()).luns(), read(verdict.effective).luns()
+    ours, effective = read_conf(content.decode()).luns(), read_conf(verdict.effective).luns()
     checked = 0
     for wwid, values in ours.items():
         for key, value in values.items():

@@ -8,9 +8,9 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
-from apply.files.ownership_file import WrittenRecord
-from apply.files.render import MAIN
-from apply.reconcile.journal_store import Ledger
+from apply.files.ownership_file import OwnershipFile
+from apply.files.render import MAIN_DROP_IN
+from apply.reconcile.journal_store import JournalStore
 from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
@@ -34,7 +34,7 @@ def joined_anew(host: Any) -> None:
 
 
 async def owned(host: Any) -> set[str]:
-    return set((await Ledger(host.records).load()).owned)
+    return set((await JournalStore(host.records).load()).owned)
 
 
 async def test_a_node_that_joined_anew_goes_on_where_it_was(host: Any) -> None:
@@ -56,7 +56,7 @@ async def test_a_node_that_joined_anew_goes_on_where_it_was(host: Any) -> None:
 
 @pytest.mark.parametrize("what", ["text", "header", "older version"])
 async def test_a_file_that_somebody_edited_is_never_written_over(host: Any, what: str) -> None:
-    path = host.paths.conf_dir / MAIN
+    path = host.paths.conf_dir / MAIN_DROP_IN
     async with host.running():
         await host.converge(Lun(A, "a"))
         text = path.read_text()
@@ -74,20 +74,20 @@ async def test_a_file_that_somebody_edited_is_never_written_over(host: Any, what
 
 async def test_a_file_of_an_older_version_is_known_by_the_note(host: Any) -> None:
     """It has no checksum, and an upgrade does not give it one."""
-    path = host.paths.conf_dir / MAIN
+    path = host.paths.conf_dir / MAIN_DROP_IN
     async with host.running():
         await host.converge(Lun(A, "a"))
         old = b"".join(line for line in path.read_bytes().splitlines(keepends=True) if not line.startswith(b"# sha256"))
         path.write_bytes(old)
-        records = Ledger(host.records)
+        records = JournalStore(host.records)
         remembered = await records.load()
         assert remembered.outcome is not None
         from apply.files.render import sha256  # what the older version remembered of its file
 
-        committed = type(remembered.committed)({MAIN: sha256(old)}, host.paths.fingerprint())
+        committed = type(remembered.committed)({MAIN_DROP_IN: sha256(old)}, host.paths.fingerprint())
         await records.commit(remembered.outcome, committed)
-        host.paths.written.unlink()
-        shutil.copyfile(path, host.paths.kept_dir / MAIN)
+        host.paths.ownership_file.unlink()
+        shutil.copyfile(path, host.paths.backup_dir / MAIN_DROP_IN)
         assert (await host.converge(Lun(A, "a"))).changed is False
         assert path.read_bytes() == old, "an upgrade alone changes no file"
         joined_anew(host)
@@ -121,29 +121,29 @@ async def test_what_a_former_life_wrote_stays_while_nothing_is_configured(host: 
         assert (await host.names(), await owned(host)) == (before[2], {A, B})
         joined_anew(host)
         assert (await host.converge(force=True)).state is ApplyState.IN_SYNC
-        assert (host.files(), host.active, host.paths.written.exists()) == ({}, [HAND], False)
+        assert (host.files(), host.active, host.paths.ownership_file.exists()) == ({}, [HAND], False)
 
 
 async def test_a_note_that_a_crash_left_behind_is_brought_up_to_date(host: Any) -> None:
     async with host.running():
         await host.converge(Lun(A))
-        old = host.paths.written.read_bytes()
+        old = host.paths.ownership_file.read_bytes()
         await host.converge(Lun(A), Lun(B))
-        new = host.paths.written.read_bytes()
+        new = host.paths.ownership_file.read_bytes()
         for lost in (old, None):
-            host.paths.written.unlink()
+            host.paths.ownership_file.unlink()
             if lost is not None:
-                host.paths.written.write_bytes(lost)
+                host.paths.ownership_file.write_bytes(lost)
             await host.converge(Lun(A), Lun(B))
             assert await owned(host) == {A, B}, "the database knows better"
-            found = WrittenRecord(host.paths.written, host.paths.machine_id).read()
+            found = OwnershipFile(host.paths.ownership_file, host.paths.machine_id).read()
             assert found is not None and found.lines.keys() == {A, B}
-        assert new != host.paths.written.read_bytes(), "its number has grown"
+        assert new != host.paths.ownership_file.read_bytes(), "its number has grown"
 
 
 @pytest.mark.parametrize("how", ["another host", "cut", "changed", "later version", "absent", "a directory"])
 async def test_a_note_that_does_not_count_makes_nothing_ours(host: Any, how: str) -> None:
-    note = host.paths.written
+    note = host.paths.ownership_file
     async with host.running():
         await host.converge(Lun(A), Lun(B))
         text = note.read_text()
@@ -168,15 +168,15 @@ async def test_a_note_that_does_not_count_makes_nothing_ours(host: Any, how: str
 
 
 async def test_the_note_says_what_is_ours_now(host: Any) -> None:
-    record = WrittenRecord(host.paths.written, host.paths.machine_id)
+    record = OwnershipFile(host.paths.ownership_file, host.paths.machine_id)
     async with host.running():
         await host.converge(Lun(A, "a"), Lun(HAND))
         found = record.read()
-        assert found is not None and (found.lines, found.files.keys()) == ({A: "a"}, {MAIN})
-        assert host.paths.written.stat().st_mode & 0o777 == 0o600
-        stamp = host.paths.written.stat().st_mtime_ns
+        assert found is not None and (found.lines, found.files.keys()) == ({A: "a"}, {MAIN_DROP_IN})
+        assert host.paths.ownership_file.stat().st_mode & 0o777 == 0o600
+        stamp = host.paths.ownership_file.stat().st_mtime_ns
         await host.converge(Lun(A, "a"), Lun(HAND))
-        assert host.paths.written.stat().st_mtime_ns == stamp
+        assert host.paths.ownership_file.stat().st_mtime_ns == stamp
         await host.converge(Lun(A, "z"), Lun(HAND))
         found = record.read()
         assert found is not None and found.lines == {A: "z"}, "fstab may have the name when it is to go"

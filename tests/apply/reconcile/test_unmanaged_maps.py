@@ -8,9 +8,9 @@ import pytest
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.config.model import Lun
-from apply.files.friendly_names import names_in
-from apply.files.render import FRIENDLY, MAIN
-from apply.reconcile.journal_store import Ledger
+from apply.files.friendly_names import aliases_in
+from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN
+from apply.reconcile.journal_store import JournalStore
 from store.codes.host import FOREIGN_MAP_AFFECTED
 
 pytestmark = pytest.mark.anyio
@@ -30,14 +30,14 @@ async def test_the_first_lun_gets_its_name_and_the_others_keep_theirs(old_host: 
         before = await old_host.names()
         assert before == {ROOT: "mpatha", NEW: "mpathb", OTHER: "mpathc"}
         shown = await old_host.preview(Lun(NEW, "vmdata"))
-        assert (shown.refused, names_in(shown.friendly_names.content.decode())) == ((), {ROOT: "mpatha", OTHER: "mpathc"})
+        assert (shown.refused, aliases_in(shown.friendly_names.content.decode())) == ((), {ROOT: "mpatha", OTHER: "mpathc"})
         outcome = await old_host.converge(Lun(NEW, "vmdata"))
         assert (outcome.state, outcome.errors, old_host.reconfigures) == (ApplyState.IN_SYNC, (), 1)
         assert await old_host.names() == {ROOT: "mpatha", NEW: "vmdata", OTHER: "mpathc"}
-        text = old_host.files()[FRIENDLY]
-        assert names_in(text) == {ROOT: "mpatha", OTHER: "mpathc"}
-        assert "exceptions" not in text and ROOT not in old_host.files()[MAIN]
-        assert (await Ledger(old_host.records).load()).owned == {}, "multipathd had written all lines itself"
+        text = old_host.files()[NAMES_DROP_IN]
+        assert aliases_in(text) == {ROOT: "mpatha", OTHER: "mpathc"}
+        assert "exceptions" not in text and ROOT not in old_host.files()[MAIN_DROP_IN]
+        assert (await JournalStore(old_host.records).load()).owned == {}, "multipathd had written all lines itself"
         again = await old_host.converge(Lun(NEW, "vmdata"))
         assert (again.state, again.changed, old_host.reconfigures) == (ApplyState.IN_SYNC, False, 0)
 
@@ -49,10 +49,10 @@ async def test_maps_that_strict_would_drop_get_a_line_that_is_not_ours(old_host:
         assert (await old_host.preview(Lun(NEW))).append == (ROOT, NEW)
         assert (await old_host.converge(Lun(NEW))).state is ApplyState.IN_SYNC
         assert (old_host.active, await old_host.names()) == ([ROOT, NEW], {ROOT: "mpatha", NEW: NEW})
-        assert (await Ledger(old_host.records).load()).owned.keys() == {NEW}
+        assert (await JournalStore(old_host.records).load()).owned.keys() == {NEW}
         assert (await old_host.converge()).state is ApplyState.IN_SYNC
         assert (old_host.active, await old_host.names()) == ([ROOT, NEW], {ROOT: "mpatha", NEW: "mpathb"}), "as the host does by itself"
-        assert (await Ledger(old_host.records).load()).owned == {}
+        assert (await JournalStore(old_host.records).load()).owned == {}
 
 
 async def test_everything_is_as_before_once_nothing_is_configured_any_more(old_host: Any) -> None:
@@ -79,7 +79,7 @@ async def test_a_name_that_multipathd_would_not_give_again_stays_while_it_is_use
         outcome = await old_host.converge()
         assert (outcome.state, [error.code for error in outcome.errors]) == (ApplyState.TEARDOWN, ["prune-deferred"])
         assert "'mpatha'" in outcome.errors[0].message
-        assert ((await old_host.names())[ROOT], old_host.files().keys()) == ("mpatha", {FRIENDLY})
+        assert ((await old_host.names())[ROOT], old_host.files().keys()) == ("mpatha", {NAMES_DROP_IN})
         assert ((await old_host.converge()).state, old_host.reconfigures) == (ApplyState.TEARDOWN, 0)
         old_host.used.clear()
         assert ((await old_host.converge()).state, old_host.files()) == (ApplyState.IN_SYNC, {})
@@ -111,7 +111,7 @@ async def test_a_name_leaves_the_file_when_another_file_gives_one(old_host: Any)
         await old_host.converge(Lun(NEW, "vmdata"))
         old_host.write("20-mine.conf", f'multipaths {{\n\tmultipath {{\n\t\twwid "{ROOT}"\n\t\talias "system"\n\t}}\n}}\n')
         assert (await old_host.converge(Lun(NEW, "vmdata"))).state is ApplyState.IN_SYNC
-        assert names_in(old_host.files()[FRIENDLY]) == {OTHER: "mpathc"}
+        assert aliases_in(old_host.files()[NAMES_DROP_IN]) == {OTHER: "mpathc"}
         assert await old_host.names() == {ROOT: "system", NEW: "vmdata", OTHER: "mpathc"}
         assert ROOT in old_host.active
 
@@ -130,18 +130,18 @@ async def test_a_lun_that_is_configured_later_is_renamed_only_while_it_is_free(o
         assert old_host.files() == before
         old_host.used.clear()
         assert (await old_host.converge(*luns, may_remove=False)).state is ApplyState.IN_SYNC, "nothing is taken away"
-        assert names_in(old_host.files()[FRIENDLY]) == {ROOT: "mpatha"}
+        assert aliases_in(old_host.files()[NAMES_DROP_IN]) == {ROOT: "mpatha"}
         assert await old_host.names() == {ROOT: "mpatha", NEW: "vmdata", OTHER: "backup"}
 
 
 async def test_a_first_write_that_fails_is_undone_with_all_names(old_host: Any) -> None:
     old_host.visible(ROOT, NEW, held=[ROOT])
     wanted = old_host.desired(Lun(NEW, "vmdata"))
-    main = wanted.rendered.files[MAIN]
+    main = wanted.rendered.files[MAIN_DROP_IN]
     bad = replace(main, content=main.content + b'overrides {\n\tpath_checker "nonsense"\n}\n')
     async with old_host.running():
         before = await old_host.names()
-        broken = replace(wanted, rendered=replace(wanted.rendered, files={MAIN: bad}))
+        broken = replace(wanted, rendered=replace(wanted.rendered, files={MAIN_DROP_IN: bad}))
         outcome = await old_host.agent(settle=0.15).converge(broken)
         assert (outcome.state, "apply.rollback.restored" in old_host.points) == (ApplyState.FAILED, True)
         assert (old_host.files(), await old_host.names()) == ({}, before)
@@ -189,7 +189,7 @@ async def test_nothing_is_written_while_multipathd_is_stopped(old_host: Any) -> 
     (old_host.root / "multipathd").touch()
     outcome = await old_host.converge(Lun(NEW, "vmdata"))
     assert outcome.state is not ApplyState.IN_SYNC
-    assert (old_host.files(), old_host.paths.wwids.read_bytes(), old_host.paths.written.exists()) == ({}, before[1], False)
+    assert (old_host.files(), old_host.paths.wwids.read_bytes(), old_host.paths.ownership_file.exists()) == ({}, before[1], False)
     (old_host.root / "multipathd").unlink()
     async with old_host.running():
         assert await old_host.names() == before[0]
@@ -212,7 +212,7 @@ async def test_renames_are_accepted_but_for_what_the_host_boots_with(old_host: A
         assert (refused.state, (await old_host.names())[ROOT]) == (ApplyState.FAILED, "mpatha"), "also of names that were kept"
         old_host.paths.fstab.write_text("UUID=1 /srv ext4 defaults 0 0\n")
         assert (await old_host.converge(Lun(NEW, "vmdata"), accept_renames=True)).state is ApplyState.IN_SYNC
-        assert (await old_host.names(), old_host.files().keys()) == ({ROOT: ROOT, NEW: "vmdata", OTHER: OTHER}, {MAIN})
+        assert (await old_host.names(), old_host.files().keys()) == ({ROOT: ROOT, NEW: "vmdata", OTHER: OTHER}, {MAIN_DROP_IN})
 
 
 async def test_a_host_that_has_our_files_gets_no_other_ones_by_itself(old_host: Any) -> None:
@@ -222,7 +222,7 @@ async def test_a_host_that_has_our_files_gets_no_other_ones_by_itself(old_host: 
         await old_host.converge(Lun(NEW, "vmdata"), accept_renames=True)
         before = old_host.files()
         assert (await old_host.converge(Lun(NEW, "vmdata"))).changed is False
-        assert old_host.files() == before and before.keys() == {MAIN}
+        assert old_host.files() == before and before.keys() == {MAIN_DROP_IN}
 
 
 async def test_a_crash_at_any_point_of_the_first_write_costs_no_name(another_host: Any) -> None:
@@ -257,14 +257,14 @@ async def test_a_crash_at_any_point_of_the_first_write_costs_no_name(another_hos
             await host.agent().recover()
             await host.converge(Lun(NEW, "vmdata"))
             assert (host.files(), host.active, await host.names()) == end, f"after a crash at {point} (call {number})"
-            assert (await Ledger(host.records).load()).owned == {}, point
+            assert (await JournalStore(host.records).load()).owned == {}, point
 
 
 async def test_what_an_older_version_refused_waits_for_somebody(old_host: Any) -> None:
     """An upgrade alone changes no host, also one whose maps would keep their names."""
     old_host.visible(ROOT, NEW, held=[ROOT])
     refusal = ApplyError(FOREIGN_MAP_AFFECTED, "maps that are not configured here would be renamed to their WWIDs: mpatha", "add them")
-    await Ledger(old_host.records).record(ApplyOutcome(ApplyState.FAILED, "d", errors=(refusal,)))
+    await JournalStore(old_host.records).record(ApplyOutcome(ApplyState.FAILED, "d", errors=(refusal,)))
     async with old_host.running():
         before, lines = await old_host.names(), old_host.active
         for _ in range(2):
@@ -279,6 +279,6 @@ async def test_what_an_older_version_refused_waits_for_somebody(old_host: Any) -
 async def test_another_configuration_is_applied_by_itself(old_host: Any) -> None:
     old_host.visible(ROOT, NEW, held=[ROOT])
     refusal = ApplyError(FOREIGN_MAP_AFFECTED, "maps that are not configured here would be renamed to their WWIDs: mpatha")
-    await Ledger(old_host.records).record(ApplyOutcome(ApplyState.FAILED, "before", errors=(refusal,)))
+    await JournalStore(old_host.records).record(ApplyOutcome(ApplyState.FAILED, "before", errors=(refusal,)))
     async with old_host.running():
         assert (await old_host.converge(Lun(NEW, "vmdata"))).state is ApplyState.IN_SYNC

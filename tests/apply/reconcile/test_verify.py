@@ -6,12 +6,12 @@ from typing import Any
 import pytest
 
 from apply.files.main_file import MainFile
-from apply.multipathd.topology import Live, Map, PathGroup, Seen, Topology
-from apply.multipathd.topology import Path as DevPath
-from apply.reconcile.preflight import taken_names
+from apply.multipathd.topology import DaemonPath as DevPath
+from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, PathGroup, Topology
+from apply.reconcile.preflight import check_name_conflicts
 from apply.reconcile.unmanaged_maps import affected_maps
-from apply.reconcile.verify import MAX_ERRORS, Wanted, verify, working_maps
-from apply.syntax.reader import read
+from apply.reconcile.verify import MAX_APPLY_ERRORS, WantedState, verify_host, working_maps
+from apply.syntax.reader import read_conf
 
 STRICT = 'defaults {\n\tfind_multipaths "strict"\n\tuser_friendly_names "no"\n\tpolling_interval 5\n}\n'
 MAIN = MainFile({"find_multipaths": "strict", "polling_interval": "5", "user_friendly_names": "no"})
@@ -22,9 +22,11 @@ def a_map(wwid: str, name: str = "", paths: int = 2, checked: str = "ready") -> 
     return Map(uuid=wwid, name=name or wwid, path_groups=(PathGroup(paths=rows),))
 
 
-def live(*maps: Map, config: str = STRICT, orphans: tuple[str, ...] = ()) -> Live:
-    seen = {wwid: Seen(wwid, {f"{wwid}0": "0:0:0:1"}, wwid not in orphans, "", "", None) for wwid in [m.uuid for m in maps] + list(orphans)}
-    return Live(7, read(config), Topology(maps), seen)
+def live(*maps: Map, config: str = STRICT, orphans: tuple[str, ...] = ()) -> DaemonSnapshot:
+    seen = {
+        wwid: LunPaths(wwid, {f"{wwid}0": "0:0:0:1"}, wwid not in orphans, "", "", None) for wwid in [m.uuid for m in maps] + list(orphans)
+    }
+    return DaemonSnapshot(7, read_conf(config), Topology(maps), seen)
 
 
 def codes(errors: Any) -> list[str]:
@@ -32,50 +34,52 @@ def codes(errors: Any) -> list[str]:
 
 
 def test_all_is_right() -> None:
-    findings = verify(Wanted(MAIN, {"361": "a"}), live(a_map("361", "a")))
+    findings = verify_host(WantedState(MAIN, {"361": "a"}), live(a_map("361", "a")))
     assert (findings.errors, findings.notes) == ((), ())
 
 
 def test_a_knob_that_is_not_effective_names_the_file_that_sets_it() -> None:
     config = STRICT.replace("polling_interval 5", "polling_interval 9")
-    wanted = Wanted(MAIN, {}, local_files={"/etc/multipath/conf.d/99-local.conf": "defaults {\n\tpolling_interval 9\n}\n"})
-    (error,) = verify(wanted, live(config=config)).overridden
+    wanted = WantedState(MAIN, {}, local_files={"/etc/multipath/conf.d/99-local.conf": "defaults {\n\tpolling_interval 9\n}\n"})
+    (error,) = verify_host(wanted, live(config=config)).overridden
     assert error.code == "overridden-locally"
     assert "polling_interval is '9' instead of '5', set by /etc/multipath/conf.d/99-local.conf" in error.message
-    missing = verify(Wanted(MAIN, {}), live(config='defaults {\n\tfind_multipaths "strict"\n\tuser_friendly_names "no"\n}\n')).overridden
+    missing = verify_host(
+        WantedState(MAIN, {}), live(config='defaults {\n\tfind_multipaths "strict"\n\tuser_friendly_names "no"\n}\n')
+    ).overridden
     assert "not set" in missing[0].message
 
 
 def test_what_our_own_overrides_set_is_free() -> None:
-    overrides = read("defaults {\n\tpolling_interval 9\n}\n")
-    assert not verify(Wanted(MAIN, {}, overrides=overrides), live(config=STRICT.replace("5", "9"))).errors
+    overrides = read_conf("defaults {\n\tpolling_interval 9\n}\n")
+    assert not verify_host(WantedState(MAIN, {}, overrides=overrides), live(config=STRICT.replace("5", "9"))).errors
 
 
 def test_what_holds_for_all_ports_is_read_back() -> None:
     main = MainFile(MAIN.defaults, overrides={"dev_loss_tmo": "60"})
-    assert not verify(Wanted(main, {}), live(config=STRICT + "overrides {\n\tdev_loss_tmo 60\n}\n")).errors
-    (error,) = verify(Wanted(main, {}), live(config=STRICT + "overrides {\n\tdev_loss_tmo 90\n}\n")).overridden
+    assert not verify_host(WantedState(main, {}), live(config=STRICT + "overrides {\n\tdev_loss_tmo 60\n}\n")).errors
+    (error,) = verify_host(WantedState(main, {}), live(config=STRICT + "overrides {\n\tdev_loss_tmo 90\n}\n")).overridden
     assert "dev_loss_tmo is '90' instead of '60'" in error.message
 
 
 def test_friendly_names_may_come_from_elsewhere() -> None:
     config = STRICT + 'overrides {\n\tuser_friendly_names "yes"\n}\n'
-    assert codes(verify(Wanted(MAIN, {}), live(config=config)).overridden) == ["overridden-locally"]
+    assert codes(verify_host(WantedState(MAIN, {}), live(config=config)).overridden) == ["overridden-locally"]
     config = STRICT + 'devices {\n\tdevice {\n\t\tvendor "X"\n\t\tuser_friendly_names "yes"\n\t}\n}\n'
-    assert codes(verify(Wanted(MAIN, {}), live(config=config)).overridden) == ["overridden-locally"]
+    assert codes(verify_host(WantedState(MAIN, {}), live(config=config)).overridden) == ["overridden-locally"]
 
 
 def test_knobs_of_a_lun_count_where_its_map_is() -> None:
     main = MainFile(luns={"361": {"no_path_retry": "18", "wwid": "361"}})
-    assert not verify(Wanted(main, {"361": "361"}), live(orphans=())).overridden
+    assert not verify_host(WantedState(main, {"361": "361"}), live(orphans=())).overridden
     config = 'defaults {\n}\nmultipaths {\n\tmultipath {\n\t\twwid "361"\n\t\tno_path_retry 3\n\t}\n}\n'
-    (error,) = verify(Wanted(main, {"361": "361"}), live(a_map("361"), config=config)).overridden
+    (error,) = verify_host(WantedState(main, {"361": "361"}), live(a_map("361"), config=config)).overridden
     assert "no_path_retry of 361 is '3'" in error.message
 
 
 def test_wrong_names_missing_maps_and_absent_luns() -> None:
     names = {"361": "a", "362": "b", "363": "363", "364": "364"}
-    findings = verify(Wanted(MAIN, names, attached={"363"}), live(a_map("361", "x"), orphans=("362",)))
+    findings = verify_host(WantedState(MAIN, names, attached={"363"}), live(a_map("361", "x"), orphans=("362",)))
     assert codes(findings.luns) == ["alias-conflict", "wwid-create-failed", "wwid-blacklisted"]
     assert "362" in findings.luns[1].message
     assert codes(findings.notes) == ["wwid-not-visible"]
@@ -86,7 +90,7 @@ def test_maps_that_did_not_survive_are_broken() -> None:
     unplugged = "3600140541f67c5d5e05470fb14394815"
     before = live(a_map("361"), a_map("362"), a_map("363"), a_map("364", paths=0), a_map(unplugged), a_map("366"), a_map("367"))
     after = live(a_map("362", paths=0), a_map("366", checked="undef"), a_map("367", checked="faulty"), orphans=("361", "363", "364"))
-    findings = verify(Wanted(MAIN, {}, working={w: n for w, n in working_maps(before).items() if w != "363"}), after)
+    findings = verify_host(WantedState(MAIN, {}, working={w: n for w, n in working_maps(before).items() if w != "363"}), after)
     assert [error.message.split(" when ")[0] for error in findings.broken] == [
         "map 361 (361) lost its device",
         "map 362 (362) lost all its paths",
@@ -94,7 +98,7 @@ def test_maps_that_did_not_survive_are_broken() -> None:
     ]
     assert set(codes(findings.broken)) == {"reconfigure-failed"}
     assert [error.wwid for error in findings.broken] == ["361", "362", "366"]
-    assert not verify(Wanted(MAIN, {}), after).broken
+    assert not verify_host(WantedState(MAIN, {}), after).broken
 
 
 @pytest.mark.parametrize(
@@ -109,8 +113,8 @@ def test_maps_that_did_not_survive_are_broken() -> None:
     ],
 )
 def test_a_map_that_is_not_seen_any_more_is_broken_if_its_disks_are_there(wwid: str, attached: bool, broken: bool) -> None:
-    wanted = Wanted(MAIN, {}, working={wwid: "a"}, attached={wwid} if attached else ())
-    assert codes(verify(wanted, live()).broken) == ["reconfigure-failed"] * broken
+    wanted = WantedState(MAIN, {}, working={wwid: "a"}, attached={wwid} if attached else ())
+    assert codes(verify_host(wanted, live()).broken) == ["reconfigure-failed"] * broken
 
 
 def test_overrides_that_a_later_file_beats() -> None:
@@ -120,7 +124,10 @@ def test_overrides_that_a_later_file_beats() -> None:
 
     def told(**files: str) -> list[str]:
         paths = {f"/c/{name[1:]}.conf": text for name, text in files.items()}
-        return [error.message for error in verify(Wanted(MAIN, {}, read(ours), local_files=paths), live(config=config)).overridden]
+        return [
+            error.message
+            for error in verify_host(WantedState(MAIN, {}, read_conf(ours), local_files=paths), live(config=config)).overridden
+        ]
 
     assert told(_99=theirs) == ["path_checker of device V P of the overrides is 'tur' instead of 'directio', set by /c/99.conf"]
     assert told(_91=theirs) == [], "ours is read after it"
@@ -130,8 +137,8 @@ def test_overrides_that_a_later_file_beats() -> None:
 
 def test_thousands_of_errors_are_summed_up() -> None:
     names = {f"36{n:04}": f"36{n:04}" for n in range(200)}
-    luns = verify(Wanted(MAIN, names), live(orphans=tuple(names))).luns
-    assert len(luns) == MAX_ERRORS + 1
+    luns = verify_host(WantedState(MAIN, names), live(orphans=tuple(names))).luns
+    assert len(luns) == MAX_APPLY_ERRORS + 1
     assert luns[-1].message == "and 150 more of the kind"
 
 
@@ -169,7 +176,7 @@ def test_names_that_are_taken(tmp_path: Path) -> None:
     now = live(a_map("361", "x"), a_map("362", "y"), a_map("369", "foreign"))
 
     def messages(names: dict[str, str]) -> list[str]:
-        return [error.message for error in taken_names(names, now, mapper, sysfs)]
+        return [error.message for error in check_name_conflicts(names, now, mapper, sysfs)]
 
     assert messages({"361": "free", "362": "y"}) == []
     assert messages({"361": "y", "362": "x"}) == []
@@ -182,19 +189,19 @@ def test_names_that_are_taken(tmp_path: Path) -> None:
 def test_another_allow_list_is_told() -> None:
     config = STRICT.replace("}\n", '\twwids_file "/tmp/w"\n}\n')
     local = {"/etc/multipath/conf.d/99.conf": "defaults {\n\twwids_file /tmp/w\n}\n"}
-    (error,) = verify(Wanted(MAIN, {"361": "361"}, local_files=local), live(a_map("361"), config=config)).errors
+    (error,) = verify_host(WantedState(MAIN, {"361": "361"}, local_files=local), live(a_map("361"), config=config)).errors
     assert error.code == "overridden-locally"
     assert "wwids_file is '/tmp/w' instead of '/etc/multipath/wwids', set by /etc/multipath/conf.d/99.conf" in error.message
-    same = Wanted(MAIN, {"361": "361"}, allow_list="/tmp/w")
-    assert not verify(same, live(a_map("361"), config=config)).errors
-    assert not verify(Wanted(MAIN, {}), live(config=config)).errors, "nothing is allowed here"
-    ignored = Wanted(MAIN, {"361": "361"}, local_files=local)
-    assert not verify(ignored, live(a_map("361"), config=STRICT)).errors, "since 0.9.7 the keyword has no effect, and is not shown"
+    same = WantedState(MAIN, {"361": "361"}, allow_list="/tmp/w")
+    assert not verify_host(same, live(a_map("361"), config=config)).errors
+    assert not verify_host(WantedState(MAIN, {}), live(config=config)).errors, "nothing is allowed here"
+    ignored = WantedState(MAIN, {"361": "361"}, local_files=local)
+    assert not verify_host(ignored, live(a_map("361"), config=STRICT)).errors, "since 0.9.7 the keyword has no effect, and is not shown"
 
 
 def test_a_name_from_somebodys_own_file_is_no_refusal_of_multipathd() -> None:
     main = MainFile(luns={"361": {"alias": "a", "wwid": "361"}})
     config = STRICT + 'multipaths {\n\tmultipath {\n\t\twwid "361"\n\t\talias "other"\n\t}\n}\n'
-    assert codes(verify(Wanted(main, {"361": "a"}), live(a_map("361", "other"), config=config)).errors) == ["overridden-locally"]
+    assert codes(verify_host(WantedState(main, {"361": "a"}), live(a_map("361", "other"), config=config)).errors) == ["overridden-locally"]
     config = STRICT + 'multipaths {\n\tmultipath {\n\t\twwid "361"\n\t\talias "a"\n\t}\n}\n'
-    assert codes(verify(Wanted(main, {"361": "a"}), live(a_map("361", "other"), config=config)).errors) == ["alias-conflict"]
+    assert codes(verify_host(WantedState(main, {"361": "a"}), live(a_map("361", "other"), config=config)).errors) == ["alias-conflict"]

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from apply.simulated.commands import answer
-from apply.simulated.multipathd import Daemon
+from apply.simulated.commands import execute_command
+from apply.simulated.multipathd import SimulatedDaemon
 
 
 class Host:
@@ -20,15 +20,15 @@ class Host:
         self.luns: list[dict[str, Any]] = []
         self.release = ""
         self.now = 1000.0
-        self._daemon: Daemon | None = None
+        self._daemon: SimulatedDaemon | None = None
 
     def start(self) -> "Host":
-        self._daemon = Daemon(self.etc, self.lun_file, lambda: self.now)
+        self._daemon = SimulatedDaemon(self.etc, self.lun_file, lambda: self.now)
         return self
 
     def ask(self, command: str, *, root: bool = True) -> str:
         assert self._daemon
-        return answer(self._daemon, command, root=root)
+        return execute_command(self._daemon, command, root=root)
 
     def reconfigure(self) -> None:
         assert self._daemon

@@ -11,11 +11,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.simulated.conf_keywords import DEVICE, FILTER, MULTIPATH, OVERRIDES, READERS
-from apply.simulated.conf_model import Config, build, without_duplicate_aliases
-from apply.simulated.conf_parser import Block, Setting, parse
+from apply.simulated.conf_keywords import DEFAULTS_KEYWORDS, DEVICE_KEYWORDS, FILTER_KEYWORDS, MULTIPATH_KEYWORDS, OVERRIDES_KEYWORDS
+from apply.simulated.conf_model import SimulatedConfig, merge_config_files, without_duplicate_aliases
+from apply.simulated.conf_parser import Block, ConfSetting, parse_conf_file
 from apply.simulated.conf_text import LocalView, show_config
-from apply.simulated.lun_file import Lun
+from apply.simulated.lun_file import LunSpec
 from apply.simulated.multipathd import config_files
 
 CASES: dict[str, Any] = json.loads((Path(__file__).parents[2] / "data" / "captures" / "config_cases.json").read_text())
@@ -24,16 +24,16 @@ CASES: dict[str, Any] = json.loads((Path(__file__).parents[2] / "data" / "captur
 BUILT_IN_DEVICES = {"053_device_section"}
 
 
-def load(*texts: str) -> Config:
-    return build(parse(text.encode(), f"{n}.conf") for n, text in enumerate(texts))
+def load(*texts: str) -> SimulatedConfig:
+    return merge_config_files(parse_conf_file(text.encode(), f"{n}.conf") for n, text in enumerate(texts))
 
 
-def run_case(name: str, base: Path) -> Config:
+def run_case(name: str, base: Path) -> SimulatedConfig:
     (base / "conf.d").mkdir(parents=True)
     for file, content in CASES[name]["files"].items():
         (base / file).write_bytes(content.encode("latin-1"))
-    parsed = [parse(f.read_bytes(), f"/etc/multipath/{f.relative_to(base)}") for f in config_files(base)]
-    return build(parsed)
+    parsed = [parse_conf_file(f.read_bytes(), f"/etc/multipath/{f.relative_to(base)}") for f in config_files(base)]
+    return merge_config_files(parsed)
 
 
 @pytest.mark.parametrize("name", sorted(CASES.keys() - BUILT_IN_DEVICES))
@@ -66,8 +66,8 @@ def test_device_sections_merge_by_vendor_product_and_revision_and_print_in_order
     assert "devices {\n}\n" in show_config(config, LocalView([], [a_lun("x", product="OTHER")]))
 
 
-def a_lun(wwid: str, vendor: str = "LAB", product: str = "SAN") -> Lun:
-    return Lun(wwid, vendor, product, "1.0", "", 512, "0", False, ())
+def a_lun(wwid: str, vendor: str = "LAB", product: str = "SAN") -> LunSpec:
+    return LunSpec(wwid, vendor, product, "1.0", "", 512, "0", False, ())
 
 
 def test_precedence_of_sections() -> None:
@@ -102,17 +102,17 @@ def test_queue_if_no_path_as_a_feature_is_no_path_retry_queue() -> None:
     ],
 )
 def test_values(line: str, words: str) -> None:
-    block = parse(f"multipaths {{\nmultipath {{\n{line}\n}}\n}}\n".encode(), "f").blocks[0].items[0]
+    block = parse_conf_file(f"multipaths {{\nmultipath {{\n{line}\n}}\n}}\n".encode(), "f").blocks[0].items[0]
     assert isinstance(block, Block)
     setting = block.items[0]
-    assert isinstance(setting, Setting)
+    assert isinstance(setting, ConfSetting)
     assert setting.value == words
 
 
 def test_a_long_line_is_read_in_pieces() -> None:
     line = "\talias " + "a" * 1100
-    assert [s.value for b in parse(f"multipaths {{\nmultipath {{\n{line}\n}}\n}}".encode(), "f").blocks for i in b.items
-            if isinstance(i, Block) for s in i.items if isinstance(s, Setting)] == ["a" * (1023 - 7)]  # fmt: skip
+    assert [s.value for b in parse_conf_file(f"multipaths {{\nmultipath {{\n{line}\n}}\n}}".encode(), "f").blocks for i in b.items
+            if isinstance(i, Block) for s in i.items if isinstance(s, ConfSetting)] == ["a" * (1023 - 7)]  # fmt: skip
 
 
 def test_files_are_read_in_byte_order_and_by_their_last_suffix(tmp_path: Path) -> None:
@@ -134,10 +134,15 @@ def test_the_second_of_two_equal_aliases_is_dropped_when_used() -> None:
 
 @given(st.binary(max_size=300))
 def test_no_bytes_are_fatal(content: bytes) -> None:
-    show_config(without_duplicate_aliases(build([parse(content, "f")]))[0])
+    show_config(without_duplicate_aliases(merge_config_files([parse_conf_file(content, "f")]))[0])
 
 
-SECTIONS = {"defaults": READERS, "overrides": OVERRIDES, "blacklist": FILTER, "blacklist_exceptions": FILTER}
+SECTIONS = {
+    "defaults": DEFAULTS_KEYWORDS,
+    "overrides": OVERRIDES_KEYWORDS,
+    "blacklist": FILTER_KEYWORDS,
+    "blacklist_exceptions": FILTER_KEYWORDS,
+}
 WORDS = st.one_of(
     st.sampled_from(["yes", "no", "0", "1", "-1", "7", "99999999999", "queue", "fail", "infinity", "off", "max", "multibus", "immediate"]),
     st.sampled_from(["service-time 0", "1 queue_if_no_path", "2 pg_init_retries 50", "file", "0xAB:aptpl", "scsi:fcp", '"', "a\tb"]),
@@ -159,11 +164,11 @@ def files(draw: st.DrawFn) -> str:
         if name in SECTIONS:
             text += f"{name} {{\n{settings(SECTIONS[name])}}}\n"
         elif name == "devices":
-            text += f'devices {{\ndevice {{\nvendor "{draw(st.sampled_from("AB"))}"\nproduct P\n{settings(DEVICE)}}}\n}}\n'
+            text += f'devices {{\ndevice {{\nvendor "{draw(st.sampled_from("AB"))}"\nproduct P\n{settings(DEVICE_KEYWORDS)}}}\n}}\n'
         elif name == "multipaths":
-            text += f"multipaths {{\nmultipath {{\nwwid {draw(st.sampled_from(['w1', 'w2']))}\n{settings(MULTIPATH)}}}\n}}\n"
+            text += f"multipaths {{\nmultipath {{\nwwid {draw(st.sampled_from(['w1', 'w2']))}\n{settings(MULTIPATH_KEYWORDS)}}}\n}}\n"
         else:
-            text += f"{name} {{\n{settings(READERS)}}}\n"
+            text += f"{name} {{\n{settings(DEFAULTS_KEYWORDS)}}}\n"
     return text
 
 

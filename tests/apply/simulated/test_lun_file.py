@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.simulated.lun_file import Lun, LunFile, PathState, parse_luns
+from apply.simulated.lun_file import LunFile, LunSpec, PathCondition, parse_luns
 from store.errors import UsageError
 
 LUN = 'wwid = "w"\nvendor = "V"\nproduct = "P"\nrev = "1"\nsize_bytes = 1024\n'
@@ -20,7 +20,7 @@ def write(tmp_path: Path, text: str) -> Path:
     return file
 
 
-def read_luns(file: Path) -> tuple[Lun, ...]:
+def read_luns(file: Path) -> tuple[LunSpec, ...]:
     return LunFile(file).luns
 
 
@@ -44,7 +44,7 @@ def test_alua_priorities_follow_the_state(tmp_path: Path) -> None:
     paths = "".join(f'[[lun.path]]\ndev = "sd{c}"\nstate = "{s}"\n' for c, s in zip("abc", ("ready", "ghost", "faulty"), strict=True))
     (lun,) = read_luns(write(tmp_path, f'[[lun]]\n{LUN}hwhandler = "1 alua"\n{paths}'))
     assert [p.prio for p in lun.paths] == [50, 1, 50]
-    assert lun.paths[1].state is PathState.GHOST
+    assert lun.paths[1].state is PathCondition.GHOST
 
 
 def test_the_documented_example_is_a_valid_file(tmp_path: Path) -> None:

@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.simulated import allow_list
-from apply.simulated.allow_list import HEADER
-from apply.simulated.commands import REFERENCE, Fault, Request, parse
+from apply.simulated.allow_list import WWIDS_HEADER
+from apply.simulated.commands import COMMAND_REFERENCE, ParsedCommand, ParseFailure, parse_command
 
 W1, W2 = "35000c500a0b00001", "35000c500a0b00002"
 NAMES = "%n|%w|%d|%N"
@@ -78,7 +78,7 @@ def test_the_header_is_written_into_a_new_or_empty_file_only(host: Any, lun: Mak
     host.write_luns(lun(W1, "sda", "sdb"), lun(W2, "sdc", "sdd"))
     host.conf("defaults {\n find_multipaths yes\n}\n")
     host.start()
-    assert host.wwids() == HEADER.decode() + f"/{W1}/\n/{W2}/\n"
+    assert host.wwids() == WWIDS_HEADER.decode() + f"/{W1}/\n/{W2}/\n"
     assert (host.etc / "wwids").stat().st_mode & 0o777 == 0o600
     host.allow([W1])
     host.reconfigure()
@@ -561,7 +561,7 @@ def test_empty_listings_answer_ok(host: Any) -> None:
 )
 def test_what_is_not_understood_is_answered_with_the_reference(two: Any, command: str, first_line: str) -> None:
     reply = two.ask(command)
-    assert reply == f"{first_line}\nmultipath-tools v0.9.4 (12/19, 2022)\nCLI commands reference:\n{REFERENCE}"
+    assert reply == f"{first_line}\nmultipath-tools v0.9.4 (12/19, 2022)\nCLI commands reference:\n{COMMAND_REFERENCE}"
 
 
 def test_the_reference_is_the_recorded_one(two: Any) -> None:
@@ -574,11 +574,11 @@ def test_an_unknown_verb_with_more_words_fails(two: Any) -> None:
 
 
 def test_synonyms_beginnings_and_quotes() -> None:
-    request = Request("list maps raw format", {"format": "%n %w"})
-    assert parse('show multipaths raw format "%n %w"') == parse('list maps ra form "%n %w"\n') == request
-    assert parse("del path sda") == parse("remove path sda") == Request("remove path", {"path": "sda"})
-    assert parse("re maps") is None  # reset, reinstate, remove … : ambiguous
-    assert parse("") is Fault.EMPTY
+    request = ParsedCommand("list maps raw format", {"format": "%n %w"})
+    assert parse_command('show multipaths raw format "%n %w"') == parse_command('list maps ra form "%n %w"\n') == request
+    assert parse_command("del path sda") == parse_command("remove path sda") == ParsedCommand("remove path", {"path": "sda"})
+    assert parse_command("re maps") is None  # reset, reinstate, remove … : ambiguous
+    assert parse_command("") is ParseFailure.EMPTY
 
 
 def test_only_root_may_do_more_than_list(two: Any) -> None:
@@ -625,7 +625,7 @@ def test_a_thousand_luns_are_listed_quickly(host: Any, lun: Make) -> None:
 
 @given(st.text(max_size=60))
 def test_no_command_is_fatal(command: str) -> None:
-    parse(command)
+    parse_command(command)
 
 
 @given(st.binary(max_size=80), st.lists(st.from_regex(r"[0-9a-f]{1,8}", fullmatch=True), max_size=4))
@@ -633,10 +633,10 @@ def test_appended_wwids_are_read_back_whatever_was_there(content: bytes, wwids: 
     with TemporaryDirectory() as directory:
         file = Path(directory) / "wwids"
         file.write_bytes(content)
-        assert allow_list.append(file, wwids)
-        assert allow_list.read(file) >= {*wwids, *allow_list.parse(content)}
+        assert allow_list.append_wwids(file, wwids)
+        assert allow_list.read_allowed_wwids(file) >= {*wwids, *allow_list.parse_wwids(content)}
         once = file.read_bytes()
-        assert allow_list.append(file, wwids)
+        assert allow_list.append_wwids(file, wwids)
         assert file.read_bytes() == once and once.startswith(content)
 
 

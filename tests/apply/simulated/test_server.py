@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from apply.simulated import server
-from apply.simulated.server import MAX_COMMAND_BYTES, PROGRAM, peer_uid, serve
+from apply.simulated.server import MAX_REQUEST_BYTES, PLACEHOLDER_PROGRAM, peer_uid, serve_simulated_host
 from store.errors import UnavailableError, UsageError
 
 pytestmark = pytest.mark.anyio
@@ -67,7 +67,7 @@ async def connection(address: str) -> AsyncIterator[Client]:
 @asynccontextmanager
 async def running(host: Any, address: str, program: Path | None = None, uid: int = 0) -> AsyncIterator[str]:
     ready = asyncio.Event()
-    work = serve(address, host.etc, host.lun_file, program, ready=ready.set, uid_of=lambda _: uid)
+    work = serve_simulated_host(address, host.etc, host.lun_file, program, ready=ready.set, uid_of=lambda _: uid)
     task = asyncio.create_task(work)
     waiter = asyncio.create_task(ready.wait())
     await asyncio.wait({task, waiter}, return_when=asyncio.FIRST_COMPLETED, timeout=10)
@@ -125,7 +125,7 @@ async def test_the_closing_nul_may_be_left_out_and_ends_the_command(host: Any, a
     [
         struct.pack("@N", 0),
         struct.pack("@N", 1 << 20),
-        struct.pack("@N", MAX_COMMAND_BYTES + 1),
+        struct.pack("@N", MAX_REQUEST_BYTES + 1),
         struct.pack(">Q", 12) + b"show daemon\0",
         struct.pack("<I", 12) + b"show daemon\0",
         b"show daemon\n",
@@ -144,7 +144,7 @@ async def test_a_bad_length_closes_the_connection_in_silence(host: Any, address:
 async def test_the_longest_command_is_taken(host: Any, address: str) -> None:
     command = "show maps raw format " + "%N" * 245
     async with running(host, address), connection(address) as client:
-        assert len(command) + 1 == MAX_COMMAND_BYTES
+        assert len(command) + 1 == MAX_REQUEST_BYTES
         assert await client.ask(command) == "2" * 245 + "\n"
 
 
@@ -231,7 +231,7 @@ async def test_anybody_may_connect(host: Any, address: str) -> None:
 async def test_countdowns_run_on_the_clock_that_is_given(host: Any, address: str) -> None:
     host.conf("defaults {\n no_path_retry 3\n polling_interval 5\n}\n")
     ready = asyncio.Event()
-    task = asyncio.create_task(serve(address, host.etc, host.lun_file, None, ready=ready.set, clock=lambda: host.now))
+    task = asyncio.create_task(serve_simulated_host(address, host.etc, host.lun_file, None, ready=ready.set, clock=lambda: host.now))
     await asyncio.wait_for(ready.wait(), 10)
     async with connection(address) as client:
         await client.ask("fail path sda")
@@ -255,7 +255,7 @@ async def test_the_program_and_the_socket_are_there_while_it_runs(host: Any, add
 
 async def test_what_a_kill_left_behind_is_taken_over(host: Any, address: str, tmp_path: Path) -> None:
     program = tmp_path / "multipathd"
-    program.write_text(PROGRAM)
+    program.write_text(PLACEHOLDER_PROGRAM)
     with socket.socket(socket.AF_UNIX) as dead:
         dead.bind(address)
     async with running(host, address, program), connection(address) as client:
@@ -288,14 +288,14 @@ async def test_files_of_others_are_left_alone(host: Any, address: str, tmp_path:
 async def test_a_bad_start_is_named(host: Any, address: str, tmp_path: Path) -> None:
     host.lun_file.write_text("[[lun]]\n")
     with pytest.raises(UsageError, match=r"luns\.toml: lun\[0\]\.wwid: is missing"):
-        await serve(address, host.etc, host.lun_file, None)
+        await serve_simulated_host(address, host.etc, host.lun_file, None)
     with pytest.raises(UnavailableError, match="nowhere: No such file or directory"):
         host.write_luns()
-        await serve(address, tmp_path / "nowhere", host.lun_file, None)
+        await serve_simulated_host(address, tmp_path / "nowhere", host.lun_file, None)
     with pytest.raises(UnavailableError, match="nowhere/s: No such file or directory"):
-        await serve(str(tmp_path / "nowhere" / "s"), host.etc, host.lun_file, None)
+        await serve_simulated_host(str(tmp_path / "nowhere" / "s"), host.etc, host.lun_file, None)
     with pytest.raises(UnavailableError, match=r"AF_UNIX path too long"):
-        await serve(str(tmp_path / ("x" * 200)), host.etc, host.lun_file, None)
+        await serve_simulated_host(str(tmp_path / ("x" * 200)), host.etc, host.lun_file, None)
     with pytest.raises(UnavailableError, match="nowhere/p: No such file or directory"):
-        await serve(address, host.etc, host.lun_file, tmp_path / "nowhere" / "p")
+        await serve_simulated_host(address, host.etc, host.lun_file, tmp_path / "nowhere" / "p")
     assert not Path(address).exists()

@@ -4,8 +4,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.files.main_file import MainFile
-from apply.syntax.incremental_reader import _beside, _block, read_blocks
-from apply.syntax.reader import Statement, read
+from apply.syntax.incremental_reader import _parse_block, _parse_surroundings, read_incrementally
+from apply.syntax.reader import Statement, read_conf
 
 TEXT = MainFile({"prio": "alua"}, {wwid: {"wwid": wwid, "alias": f"a{wwid}"} for wwid in ("361", "362", "363")}).text()
 LINES = TEXT.split("\n")
@@ -21,7 +21,7 @@ def compare(changes: list[tuple[int, int, str]]) -> None:
     for at, gone, line in changes:
         lines[at : at + gone] = [line]
     text = "\n".join(lines)
-    assert (said(read_blocks(text)), read_blocks(text).luns()) == (said(read(text)), read(text).luns())
+    assert (said(read_incrementally(text)), read_incrementally(text).luns()) == (said(read_conf(text)), read_conf(text).luns())
 
 
 CHANGES = [(at, gone, line) for at in range(len(LINES)) for gone in (0, 1) for line in OTHERS]
@@ -38,14 +38,14 @@ def test_several_changes(changes: list[tuple[int, int, str]]) -> None:
 
 
 def test_a_block_is_read_once_and_not_all_are_kept() -> None:
-    one, other = (read_blocks(TEXT.replace("a362", name)).luns() for name in "bc")
+    one, other = (read_incrementally(TEXT.replace("a362", name)).luns() for name in "bc")
     assert one["361"] is other["361"] and other["362"]["alias"] == "c"
-    assert all(cache.cache_info().maxsize for cache in (read_blocks, _beside, _block))
+    assert all(cache.cache_info().maxsize for cache in (read_incrementally, _parse_surroundings, _parse_block))
 
 
 @given(st.lists(st.sampled_from(CHANGES), max_size=4))
 def test_what_was_read_before_has_no_say(changes: list[tuple[int, int, str]]) -> None:
     for change in changes:
-        read_blocks.cache_clear()
+        read_incrementally.cache_clear()
         compare([])
         compare([change])

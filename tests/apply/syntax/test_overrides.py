@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.syntax.lexer import quote
-from apply.syntax.overrides import MAX_BYTES, MAX_FINDINGS, MAX_LINE_BYTES, check
-from apply.syntax.reader import parse
+from apply.syntax.overrides import MAX_FINDINGS, MAX_LINE_BYTES, MAX_OVERRIDES_BYTES, check_overrides_text
+from apply.syntax.reader import parse_conf
 from store.codes.entry import Severity
 
 GOOD = """\
@@ -42,15 +42,15 @@ defaults {
 
 
 def errors(text):
-    return [(p.code, p.message) for p in check(text) if p.severity is Severity.ERROR]
+    return [(p.code, p.message) for p in check_overrides_text(text) if p.severity is Severity.ERROR]
 
 
 def test_a_good_text_has_no_problem():
-    assert check(GOOD) == ()
+    assert check_overrides_text(GOOD) == ()
 
 
 def test_a_good_text_is_read_into_sections():
-    root, faults = parse(GOOD)
+    root, faults = parse_conf(GOOD)
     assert faults == () and [s.keyword for s in root.children] == ["devices", "overrides", "blacklist", "defaults"]
     device = root.children[0].children[0]
     assert [(s.keyword, s.value, s.line) for s in device.children[:2]] == [("vendor", "PURE", 4), ("product", '2.5" SSD', 5)]
@@ -141,36 +141,36 @@ def test_errors_name_their_line(text, line, words):
     ],
 )
 def test_what_is_only_a_warning(text, code, place, words, hint):
-    (problem,) = check(text)
+    (problem,) = check_overrides_text(text)
     assert (problem.code, problem.severity, problem.line, problem.column, problem.hint) == (code, Severity.WARNING, *place, hint)
     assert problem.message.startswith(f"line {place[0]}, column {place[1]}: ") and words in problem.message
 
 
 def test_an_interval_above_the_longest_one_is_told():
     text = "defaults {\n\tmax_polling_interval %s\n}\ndefaults {\n\tpolling_interval %s\n}\n"
-    assert [(p.code, p.line) for p in check(text % ("7", "600"))] == [("overrides-value", 2), ("overrides-duplicate", 4)]
-    assert "multipathd takes 7 for both" in check(text % ("7", "600"))[0].message
-    assert [p.code for p in check(text % ("600", "600"))] == ["overrides-duplicate"]
+    assert [(p.code, p.line) for p in check_overrides_text(text % ("7", "600"))] == [("overrides-value", 2), ("overrides-duplicate", 4)]
+    assert "multipathd takes 7 for both" in check_overrides_text(text % ("7", "600"))[0].message
+    assert [p.code for p in check_overrides_text(text % ("600", "600"))] == ["overrides-duplicate"]
 
 
 def test_two_names_of_one_keyword_are_one():
-    [found] = check("overrides {\n\tchecker tur\n\tpath_checker rdac\n}\n")
+    [found] = check_overrides_text("overrides {\n\tchecker tur\n\tpath_checker rdac\n}\n")
     assert (found.code, found.line) == ("overrides-duplicate", 3)
 
 
 def test_devices_that_differ_in_their_revision_are_two():
     device = "\tdevice {\n\t\tvendor X\n\t\tproduct Y\n\t\trevision %s\n\t}\n"
-    assert check("devices {\n" + device % "1" + device % "2" + "}\n") == ()
-    assert [p.code for p in check("devices {\n" + device % "1" + device % "1" + "}\n")] == ["overrides-duplicate"]
+    assert check_overrides_text("devices {\n" + device % "1" + device % "2" + "}\n") == ()
+    assert [p.code for p in check_overrides_text("devices {\n" + device % "1" + device % "1" + "}\n")] == ["overrides-duplicate"]
 
 
 def test_a_protocol_of_a_type_that_is_not_known_is_told_to_be_dropped():
-    found = check("overrides {\n\tprotocol {\n\t\ttype fcp\n\t\tdev_loss_tmo 5\n\t}\n}\n")
+    found = check_overrides_text("overrides {\n\tprotocol {\n\t\ttype fcp\n\t\tdev_loss_tmo 5\n\t}\n}\n")
     assert [(p.code, p.line) for p in found] == [("overrides-incomplete", 2), ("overrides-value", 3)]
 
 
 def test_a_protocol_is_a_rule_of_a_filter_and_a_section_of_overrides():
-    assert check('blacklist {\n\tprotocol "scsi:usb"\n\tprotocol "cciss"\n}\n') == ()
+    assert check_overrides_text('blacklist {\n\tprotocol "scsi:usb"\n\tprotocol "cciss"\n}\n') == ()
     assert [code for code, _ in errors('overrides {\n\tprotocol "scsi:usb"\n}\n')] == ["overrides-syntax", "overrides-syntax"]
 
 
@@ -181,24 +181,24 @@ def test_a_rule_that_is_no_expression_is_refused(rule):
 
 def test_rules_that_are_too_large_together_are_refused():
     rules = "".join(f'devnode "(a{{1,100}}){{1,18}}{n}"\n' for n in range(50))
-    (problem,) = check(f"blacklist {{\n{rules}}}\n")
+    (problem,) = check_overrides_text(f"blacklist {{\n{rules}}}\n")
     assert problem.severity is Severity.ERROR and "too large together" in problem.message and 30 < problem.line < 50
-    assert check("blacklist {\n" + "".join(f'wwid "^36{n:031x}$"\n' for n in range(1300)) + "}\n") == ()
+    assert check_overrides_text("blacklist {\n" + "".join(f'wwid "^36{n:031x}$"\n' for n in range(1300)) + "}\n") == ()
 
 
 def test_only_rules_of_filters_can_be_inverted():
-    assert check('devices {\n\tdevice {\n\t\tvendor "!*A"\n\t\tproduct "!*"\n\t}\n}\n') == ()
+    assert check_overrides_text('devices {\n\tdevice {\n\t\tvendor "!*A"\n\t\tproduct "!*"\n\t}\n}\n') == ()
     assert [code for code, _ in errors('blacklist {\n\twwid "!*A"\n}\n')] == ["overrides-value"]
 
 
 def test_a_typing_error_in_a_section_name_is_recognised():
-    (problem,) = (p for p in check("mutipaths {\n}\n") if p.severity is Severity.ERROR)
+    (problem,) = (p for p in check_overrides_text("mutipaths {\n}\n") if p.severity is Severity.ERROR)
     assert problem.hint == "did you mean multipaths?"
 
 
 def test_of_very_many_findings_the_errors_stay_and_the_rest_is_counted():
     text = "defaults {\n" + "x 1\n" * 1000 + "user_friendly_names yes\n}\n"
-    found = check(text)
+    found = check_overrides_text(text)
     assert len(found) == MAX_FINDINGS + 1 and [p.line for p in found if p.severity is Severity.ERROR] == [1002]
     assert "more findings" in found[-1].message and len([p for p in found if p.hint]) <= 20
 
@@ -208,7 +208,7 @@ def test_quotes_in_comments_and_values_do_not_confuse():
 
 
 def test_a_text_that_is_too_large_is_refused_unread():
-    assert [code for code, _ in errors("#\n" * MAX_BYTES)] == ["overrides-too-large"]
+    assert [code for code, _ in errors("#\n" * MAX_OVERRIDES_BYTES)] == ["overrides-too-large"]
 
 
 def test_errors_come_in_the_order_of_their_lines():
@@ -218,7 +218,7 @@ def test_errors_come_in_the_order_of_their_lines():
 
 @given(st.text(st.characters(exclude_characters="\n\r\0", exclude_categories=("Cs",)), max_size=30))
 def test_a_quoted_value_comes_back(value):
-    root, faults = parse(f"defaults {{\n\tprio_args {quote(value)}\n}}\n")
+    root, faults = parse_conf(f"defaults {{\n\tprio_args {quote(value)}\n}}\n")
     assert faults == () and root.merged("defaults") == {"prio_args": value}
 
 
@@ -227,9 +227,9 @@ pieces = st.sampled_from(["defaults", "devices {", "device", "{", "}", "\n", "\n
 
 @given(st.one_of(st.lists(pieces, max_size=30).map("".join), st.text(max_size=60)))
 def test_no_text_makes_the_check_fail(text):
-    for problem in check(text):
+    for problem in check_overrides_text(text):
         assert problem.key == "overrides" and "\n" not in problem.message
 
 
 def test_queueing_in_features_is_harmless_beside_a_number_of_checks() -> None:
-    assert check('overrides {\n\tfeatures "1 queue_if_no_path"\n\tno_path_retry 5\n}\n') == ()
+    assert check_overrides_text('overrides {\n\tfeatures "1 queue_if_no_path"\n\tno_path_retry 5\n}\n') == ()

@@ -12,22 +12,35 @@ from typing import NamedTuple
 
 import pytest
 
-from apply.files.render import OVERRIDES
+from apply.files.render import OVERRIDES_DROP_IN
 from apply.options.values import Choice, Features, Integer, ReservationKey
-from apply.syntax.keywords import FILE, Effect, Exactly, Expression, KnownSection, LossTimeout, Number, Octal, Reader, Text, Words, since
+from apply.syntax.keywords import (
+    FILE_GRAMMAR,
+    AnyText,
+    Expression,
+    LossTimeout,
+    Number,
+    Octal,
+    SectionGrammar,
+    TypedValue,
+    ValueEffect,
+    ValueReader,
+    Words,
+    first_release,
+)
 from apply.syntax.lexer import quote
-from apply.syntax.overrides import check
-from apply.syntax.reader import Statement, read
+from apply.syntax.overrides import check_overrides_text
+from apply.syntax.reader import Statement, read_conf
 from apply.syntax.same_value import same_value
 from scripts.hostlab.checks import dropin
-from scripts.hostlab.checks.rendered_files import BUILT_OUT, objections
+from scripts.hostlab.checks.rendered_files import UNSUPPORTED_VALUES, unexpected_warnings
 from store.codes.entry import Severity
 
 pytestmark = pytest.mark.usefixtures("real_parser")
 
 SEEDS = range(600)
-DEVICE = FILE.sections["devices"].sections["device"]
-PROTOCOL_TYPE = FILE.sections["overrides"].sections["protocol"].keywords["type"].reader
+DEVICE = FILE_GRAMMAR.sections["devices"].sections["device"]
+PROTOCOL_TYPE = FILE_GRAMMAR.sections["overrides"].sections["protocol"].keywords["type"].reader
 FILTERS = ("blacklist", "blacklist_exceptions")
 NUMBERS = ("007", "+5", " 5", "5 ", "5x", "-1", "", "99999999999999999999", "0x10", "5.5", "yes")
 EXPRESSIONS = (
@@ -44,7 +57,7 @@ TEXTS = ("a", "a b", "x" * 200, 'q"q', "a/b", "", "#x", "{", "}", "p", "-part")
 # -- made-up texts ----------------------------------------------------------------------------------------------------
 
 
-def values(reader: Reader) -> tuple[str, ...]:
+def values(reader: ValueReader) -> tuple[str, ...]:
     """What to try with a keyword."""
     match reader:
         case Words(words=words):
@@ -57,16 +70,16 @@ def values(reader: Reader) -> tuple[str, ...]:
             return ("0644", "777", "1777", "8", "-1", "600x", "")
         case Expression():
             return EXPRESSIONS
-        case Exactly(type=Integer() as kind):
+        case TypedValue(type=Integer() as kind):
             return (*kind.words, str(kind.low), str(kind.high), str(kind.low - 1), str(kind.high + 1), *NUMBERS)
-        case Exactly(type=Choice() as kind):
+        case TypedValue(type=Choice() as kind):
             return (*kind.words, "junk", "")
-        case Exactly(type=Features()):
+        case TypedValue(type=Features()):
             return FEATURES
-        case Exactly(type=ReservationKey()):
+        case TypedValue(type=ReservationKey()):
             return KEYS
         case _:
-            return (*TEXTS, *(SELECTORS if not isinstance(reader, Text) else ()))
+            return (*TEXTS, *(SELECTORS if not isinstance(reader, AnyText) else ()))
 
 
 class Maker:
@@ -77,20 +90,20 @@ class Maker:
         self._strange = self._random.choice((0.0, 0.0, 0.5, 1.0))
 
     def text(self) -> str:
-        names = [name for name in FILE.sections if name != "multipaths"]
+        names = [name for name in FILE_GRAMMAR.sections if name != "multipaths"]
         lines = []
         for _ in range(self._random.randint(1, 4)):
             name = self._random.choice(names)
-            lines += self._section(name, FILE.sections[name], 1)
+            lines += self._section(name, FILE_GRAMMAR.sections[name], 1)
         if self._random.random() < 0.15:
             self._break(lines)
         return "\n".join(lines) + self._random.choice(("\n", "\n", ""))
 
-    def _section(self, name: str, grammar: KnownSection, depth: int) -> list[str]:
+    def _section(self, name: str, grammar: SectionGrammar, depth: int) -> list[str]:
         head, end = self._random.choice((" {", "{", "\t{ ", " { # c")), self._random.choice(("}", "}", "} ", "}# x", "  }"))
         return ["\t" * (depth - 1) + name + head, *self._body(grammar, depth), "\t" * (depth - 1) + end]
 
-    def _body(self, grammar: KnownSection, depth: int) -> Iterator[str]:
+    def _body(self, grammar: SectionGrammar, depth: int) -> Iterator[str]:
         roll = self._random
         names = list(grammar.keywords)
         for _ in range(roll.randint(0, 5)):
@@ -145,19 +158,21 @@ class Case(NamedTuple):
 
     seed: int
     text: str
-    verdict: dropin.Verdict
+    verdict: dropin.ParserResult
 
 
 @lru_cache(maxsize=1)
 def judged() -> list[Case]:
     """All texts, each parsed by itself in one run."""
     texts = [Maker(seed).text() for seed in SEEDS]
-    verdicts = dropin.check_each([{f"conf.d/{OVERRIDES}": (text if text.endswith("\n") else text + "\n").encode()} for text in texts])
+    verdicts = dropin.check_each(
+        [{f"conf.d/{OVERRIDES_DROP_IN}": (text if text.endswith("\n") else text + "\n").encode()} for text in texts]
+    )
     return [Case(*each) for each in zip(SEEDS, texts, verdicts, strict=True)]
 
 
 def is_refused(text: str) -> bool:
-    return any(problem.severity is Severity.ERROR for problem in check(text))
+    return any(problem.severity is Severity.ERROR for problem in check_overrides_text(text))
 
 
 def found(effective: Statement, where: tuple[str, ...], keyword: str) -> str | None:
@@ -177,15 +192,15 @@ def found(effective: Statement, where: tuple[str, ...], keyword: str) -> str | N
 Place = tuple[str, ...]
 
 
-def meant(text: str) -> Iterator[tuple[Place, KnownSection, Statement]]:
+def meant(text: str) -> Iterator[tuple[Place, SectionGrammar, Statement]]:
     """Every setting of a text, with where it holds and the grammar there."""
-    for section in read(text).children:
-        grammar = FILE.sections[section.keyword]
+    for section in read_conf(text).children:
+        grammar = FILE_GRAMMAR.sections[section.keyword]
         if section.keyword in ("defaults", "overrides"):
             yield from (((section.keyword,), grammar, each) for each in section.children)
         for block in section.children:
             named = block.values("vendor", "product", "revision", "type")
-            if block.keyword == "protocol" and "type" in named and PROTOCOL_TYPE.read(named["type"]).effect is Effect.TAKEN:
+            if block.keyword == "protocol" and "type" in named and PROTOCOL_TYPE.read(named["type"]).effect is ValueEffect.ACCEPTED:
                 yield from ((("protocol", named["type"]), grammar.sections["protocol"], each) for each in block.children)
             if block.keyword == "device" and section.keyword == "devices" and {"vendor", "product"} <= named.keys():
                 place = ("device", named["vendor"], named["product"], named.get("revision", ""))
@@ -194,17 +209,17 @@ def meant(text: str) -> Iterator[tuple[Place, KnownSection, Statement]]:
 
 def settings(text: str) -> Mapping[tuple[Place, str], str]:
     """What should be in effect: of each keyword the last value, unless the check has told something of it."""
-    told = {problem.line for problem in check(text) if problem.code not in ("overrides-duplicate", "overrides-queueing")}
+    told = {problem.line for problem in check_overrides_text(text) if problem.code not in ("overrides-duplicate", "overrides-queueing")}
     result: dict[tuple[Place, str], str] = {}
     for place, grammar, each in meant(text):
         known = grammar.keywords.get(each.keyword)
         if known is None or each.value is None:
             continue
         keyword = "path_checker" if each.keyword == "checker" else each.keyword
-        later = since(each.keyword, each.value, known) > dropin.version()
-        if not later and known.reader.read(each.value).effect is not Effect.IGNORED:  # the former value holds no more
+        later = first_release(each.keyword, each.value, known) > dropin.version()
+        if not later and known.reader.read(each.value).effect is not ValueEffect.IGNORED:  # the former value holds no more
             result.pop((place, keyword), None)
-            if each.line not in told and not known.obsolete and each.value not in ("", "undef", *BUILT_OUT):
+            if each.line not in told and not known.obsolete and each.value not in ("", "undef", *UNSUPPORTED_VALUES):
                 result[place, keyword] = each.value
     return result
 
@@ -217,9 +232,9 @@ def unlisted(text: str, effective: str) -> list[str]:
     """The rules of the filters that are not in effect."""
     return [
         each.keyword
-        for section in read(text).children
+        for section in read_conf(text).children
         for each in section.children
-        if section.keyword in FILTERS and each.value is not None and each.keyword in FILE.sections[section.keyword].keywords
+        if section.keyword in FILTERS and each.value is not None and each.keyword in FILE_GRAMMAR.sections[section.keyword].keywords
         if f"\t{each.keyword} {quote(each.value)}\n" not in effective.partition(f"\n{section.keyword} {{")[2]
     ]
 
@@ -229,10 +244,12 @@ def unlisted(text: str, effective: str) -> list[str]:
 
 def test_what_passes_our_check_has_no_other_fault() -> None:
     passed = [case for case in judged() if not is_refused(case.text)]
-    assert len(passed) > len(SEEDS) / 6 and sum(not check(case.text) for case in passed) > 20, "the texts are too bad to prove anything"
+    assert len(passed) > len(SEEDS) / 6 and sum(not check_overrides_text(case.text) for case in passed) > 20, (
+        "the texts are too bad to prove anything"
+    )
     for case in passed:
-        files = {OVERRIDES: case.text.encode()}
-        assert objections(files, case.verdict, dropin.version()) == [], f"seed {case.seed}:\n{case.text}"
+        files = {OVERRIDES_DROP_IN: case.text.encode()}
+        assert unexpected_warnings(files, case.verdict, dropin.version()) == [], f"seed {case.seed}:\n{case.text}"
 
 
 def test_what_passes_our_check_is_in_effect_as_it_was_meant() -> None:
@@ -240,7 +257,7 @@ def test_what_passes_our_check_is_in_effect_as_it_was_meant() -> None:
     for case in judged():
         if is_refused(case.text):
             continue
-        effective = read(case.verdict.effective)
+        effective = read_conf(case.verdict.effective)
         for (place, keyword), value in settings(case.text).items():
             got = found(effective, place, keyword)
             assert same(keyword, value, got), f"seed {case.seed}: {place} {keyword} {value!r} is {got!r}:\n{case.text}"
@@ -254,12 +271,14 @@ def test_what_the_parser_objects_to_in_a_refused_text_was_told_too() -> None:
     lines = re.compile(r" line ([0-9]+)[,:]")
     crashed = 0
     for case in judged():
-        problems = check(case.text)
+        problems = check_overrides_text(case.text)
         codes = {problem.code for problem in problems if problem.severity is Severity.ERROR}
         if not codes or codes & {"overrides-syntax", "overrides-encoding"}:
             continue
-        placed = dropin.Verdict(tuple(line for line in case.verdict.warnings if lines.search(line)), "")
-        assert objections({OVERRIDES: case.text.encode()}, placed, dropin.version()) == [], f"seed {case.seed}:\n{case.text}"
+        placed = dropin.ParserResult(tuple(line for line in case.verdict.warnings if lines.search(line)), "")
+        assert unexpected_warnings({OVERRIDES_DROP_IN: case.text.encode()}, placed, dropin.version()) == [], (
+            f"seed {case.seed}:\n{case.text}"
+        )
         crashed += any("exit status" in line for line in case.verdict.warnings)
     assert crashed, "none of them would have stopped multipathd"
 

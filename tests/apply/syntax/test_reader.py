@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.syntax.reader import Statement, SyntaxFault, parse, read
+from apply.syntax.reader import ConfSyntaxError, Statement, parse_conf, read_conf
 
 CAPTURES = Path(__file__).parents[2] / "data" / "captures"
 
 
 def test_the_daemons_configuration() -> None:
-    root = read((CAPTURES / "36_alias_data01" / "config_local.out").read_text())
+    root = read_conf((CAPTURES / "36_alias_data01" / "config_local.out").read_text())
     defaults = root.merged("defaults")
     assert (defaults["user_friendly_names"], defaults["polling_interval"], defaults["prio_args"]) == ("no", "2", "")
     assert (defaults["find_multipaths_timeout"], defaults["path_selector"]) == ("-10", "service-time 0")
@@ -30,43 +30,43 @@ def test_the_daemons_configuration() -> None:
 
 
 def test_quotes_comments_and_repetition() -> None:
-    root = read('defaults {\n\tfeatures "a ""b"" # no comment" # a comment\n\tx 1\n\tx 2 ! rest\n}\ndefaults {\n\ty "open\n}\n')
+    root = read_conf('defaults {\n\tfeatures "a ""b"" # no comment" # a comment\n\tx 1\n\tx 2 ! rest\n}\ndefaults {\n\ty "open\n}\n')
     assert root.merged("defaults") == {"features": 'a "b" # no comment', "x": "2", "y": "open"}
 
 
 def test_unbalanced_braces() -> None:
-    assert read("}\n}\ndefaults {\n x 1\n").merged("defaults") == {"x": "1"}
+    assert read_conf("}\n}\ndefaults {\n x 1\n").merged("defaults") == {"x": "1"}
 
 
 @given(st.text())
 def test_anything_can_be_read(text: str) -> None:
-    root, faults = parse(text)
-    assert read(text) is root
+    root, faults = parse_conf(text)
+    assert read_conf(text) is root
     assert all(fault.line >= 1 and fault.column >= 1 for fault in faults)
 
 
 def test_what_the_daemon_printed_has_no_fault() -> None:
     texts = [path.read_text() for path in CAPTURES.rglob("config*.out")]
-    assert len(texts) > 10 and all(parse(text)[1] == () for text in texts)
+    assert len(texts) > 10 and all(parse_conf(text)[1] == () for text in texts)
 
 
 def test_a_keyword_without_a_value_sets_nothing() -> None:
     """multipathd tells that the value is missing, and keeps what it had."""
     text = "defaults {\n\tprio alua\n\tprio\n}\n"
-    assert read(text).merged("defaults") == {"prio": "alua"}
-    assert [(fault.line, fault.column) for fault in parse(text)[1]] == [(3, 2)]
+    assert read_conf(text).merged("defaults") == {"prio": "alua"}
+    assert [(fault.line, fault.column) for fault in parse_conf(text)[1]] == [(3, 2)]
 
 
 @pytest.mark.parametrize("text", ["defaults\n\tprio alua\n}\n", "defaults\n{\n\tprio alua\n}\n", "defaults x\nprio alua"])
 def test_the_name_of_a_section_opens_it_whatever_stands_behind(text: str) -> None:
     """The braces are for people: multipathd asks only for the one that closes."""
-    root, faults = parse(text)
+    root, faults = parse_conf(text)
     assert root.merged("defaults") == {"prio": "alua"}
-    assert faults[0] == SyntaxFault(1, 1, "there is no '{' behind 'defaults': both must stand on one line")
+    assert faults[0] == ConfSyntaxError(1, 1, "there is no '{' behind 'defaults': both must stand on one line")
 
 
 def test_what_a_section_sets() -> None:
-    root = read("devices {\n\tdevice {\n\t\tvendor A\n\t}\n\tdevice {\n\t\tvendor B\n\t\tvendor C\n\t}\n}\ndevices {\n\tx 1\n}\n")
+    root = read_conf("devices {\n\tdevice {\n\t\tvendor A\n\t}\n\tdevice {\n\t\tvendor B\n\t\tvendor C\n\t}\n}\ndevices {\n\tx 1\n}\n")
     first, second = root.sections("devices")
     assert [device.values() for device in first.sections("device")] == [{"vendor": "A"}, {"vendor": "C"}]
     assert (second.values(), second.values("y"), second.children) == ({"x": "1"}, {}, [Statement("x", "1", 11, 2, 4)])
@@ -75,6 +75,6 @@ def test_what_a_section_sets() -> None:
 
 def test_a_text_that_was_read_is_not_read_again() -> None:
     text = 'defaults {\n\tpolling_interval "5"\n}\n'
-    assert read(text) is read("".join(text))
-    assert read(text + "#") is not read(text)
-    assert read(text + "#") == read(text)
+    assert read_conf(text) is read_conf("".join(text))
+    assert read_conf(text + "#") is not read_conf(text)
+    assert read_conf(text + "#") == read_conf(text)

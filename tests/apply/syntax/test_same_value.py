@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.options.option import Scope
-from apply.options.tables import TABLES
+from apply.options.tables import OPTION_TABLES
 from apply.syntax.same_value import same_value
 
 EQUAL = [
@@ -66,7 +66,7 @@ def test_what_differs_is_told(key: str, wanted: str, found: str | None) -> None:
     assert not same_value(key, wanted, found)
 
 
-KEYWORDS = sorted({option.keyword for scope in (Scope.DEFAULTS, Scope.WWID) for option in TABLES[scope].values() if option.rendered})
+KEYWORDS = sorted({option.keyword for scope in (Scope.DEFAULTS, Scope.WWID) for option in OPTION_TABLES[scope].values() if option.rendered})
 
 
 @given(st.sampled_from(KEYWORDS), st.text(max_size=12), st.text(max_size=12))

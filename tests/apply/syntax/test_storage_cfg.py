@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.syntax.storage_cfg import BLOCK_TYPES, TAKEN, TYPES, ProxmoxStorage, read_storage_cfg
+from apply.syntax.storage_cfg import BLOCK_TYPES, PROXMOX_TYPES, READ_PROPERTIES, ProxmoxStorage, read_storage_cfg
 from store.limits import limit
 
 PLAIN = """\
@@ -94,13 +94,13 @@ _WORDS = st.text(st.characters(min_codepoint=33, max_codepoint=126), min_size=1,
 @given(st.binary(max_size=200) | st.text(max_size=200))
 def test_any_text_is_read(text: str | bytes) -> None:
     for storage in read_storage_cfg(text).storages:
-        assert storage.type in TYPES
+        assert storage.type in PROXMOX_TYPES
 
 
 @given(
     st.lists(
         st.tuples(
-            st.sampled_from(sorted(TYPES)),
+            st.sampled_from(sorted(PROXMOX_TYPES)),
             st.dictionaries(st.sampled_from(["password", "username", "comment", "options", "keyring", "fingerprint"]), _WORDS),
             st.sampled_from(["\t", "  "]),
         ),
@@ -118,7 +118,10 @@ def test_nothing_else_is_taken(sections: list[tuple[str, dict[str, str], str]]) 
     assert "SECRET" not in repr(found)
 
 
-@given(st.dictionaries(st.sampled_from([name for name in TAKEN if name not in ("nodes", "shared", "disable")]), _WORDS), st.booleans())
+@given(
+    st.dictionaries(st.sampled_from([name for name in READ_PROPERTIES if name not in ("nodes", "shared", "disable")]), _WORDS),
+    st.booleans(),
+)
 def test_what_is_written_is_read(options: dict[str, str], reverse: bool) -> None:
     lines = [f"\t{key} {value}" for key, value in options.items()]
     [storage] = read_storage_cfg("\n".join(["lvm: ab", *(reversed(lines) if reverse else lines)])).storages

@@ -5,14 +5,14 @@ It shares no code with what it checks, and says to a target what its record says
 
 from pathlib import Path
 
-from apply.host.run_command import Output
+from apply.host.run_command import ProgramOutput
 
 AUTH = "node.session.auth."
 DISCOVERY = "discovery.sendtargets."
 
 
 class IscsiHost:
-    """`root` has the host's files. It is the `Programs` of that host too, and runs none."""
+    """`root` has the host's files. It is the `ProgramRunner` of that host too, and runs none."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -33,10 +33,10 @@ class IscsiHost:
     def has(self, name: str) -> bool:
         return name == "iscsiadm"
 
-    async def run(self, *argv: str, seconds: float) -> Output:
-        return await self.change(*argv, seconds=seconds)
+    async def run(self, *argv: str, seconds: float) -> ProgramOutput:
+        return await self.run_modifying(*argv, seconds=seconds)
 
-    async def change(self, *argv: str, seconds: float) -> Output:
+    async def run_modifying(self, *argv: str, seconds: float) -> ProgramOutput:
         assert argv[0] == "iscsiadm" and seconds
         self.calls.append(" ".join(argv))
         words = [word for word in argv[1:] if word != "--login"]
@@ -45,26 +45,26 @@ class IscsiHost:
             return self._discovery(options)
         return self._log_in(options) if "--login" in argv else self._node(options)
 
-    async def readers(self, seconds: float) -> frozenset[int]:
+    async def wait_for_readers(self, seconds: float) -> frozenset[int]:
         return frozenset()
 
-    def _discovery(self, options: dict[str, str]) -> Output:
+    def _discovery(self, options: dict[str, str]) -> ProgramOutput:
         assert options["--op"] == "new" and options["--type"] == "sendtargets"
         record = self.root / "etc/iscsi/send_targets" / _file_name(options["--portal"]) / "st_config"
         _write(record, {"discovery.startup": "manual", f"{DISCOVERY}auth.authmethod": "None", f"{DISCOVERY}use_discoveryd": "Yes"})
-        return Output(0, "", "")
+        return ProgramOutput(0, "", "")
 
-    def _node(self, options: dict[str, str]) -> Output:
+    def _node(self, options: dict[str, str]) -> ProgramOutput:
         name, record = options["--targetname"], self.record(options["--targetname"], options["--portal"])
         if options.get("--op") == "new":
             content = {"node.name": name, "node.startup": "manual", "iface.iscsi_ifacename": options["--interface"]}
             _write(record, content | {f"{AUTH}authmethod": "None", "node.session.scan": "auto"})
         elif not record.exists() or values(record)["iface.iscsi_ifacename"] != options["--interface"]:
-            return Output(21, "", "iscsiadm: No records found")
+            return ProgramOutput(21, "", "iscsiadm: No records found")
         shown = (f"{key} = {'********' if 'password' in key else value}\n" for key, value in values(record).items())
-        return Output(0, "".join(shown), "")
+        return ProgramOutput(0, "".join(shown), "")
 
-    def _log_in(self, options: dict[str, str]) -> Output:
+    def _log_in(self, options: dict[str, str]) -> ProgramOutput:
         name, portal = options["--targetname"], options["--portal"]
         found = values(self.record(name, portal))
         keys = ("username", "password", "username_in", "password_in") if found[f"{AUTH}authmethod"] == "CHAP" else ("",) * 4
@@ -72,11 +72,11 @@ class IscsiHost:
         self.shown.append((name, portal, chap))
         wanted = self._wanted.get((name, portal))
         if wanted is None or wanted[:2] != chap[:2]:
-            return Output(24 if wanted else 8, "", "iscsiadm: Could not log into all portals")
+            return ProgramOutput(24 if wanted else 8, "", "iscsiadm: Could not log into all portals")
         if chap[2] and chap[2:] != wanted[2:]:  # this time the host refuses the target
-            return Output(19, "", "iscsiadm: Could not log into all portals")
+            return ProgramOutput(19, "", "iscsiadm: Could not log into all portals")
         self._session(name, portal)
-        return Output(0, "", "")
+        return ProgramOutput(0, "", "")
 
     def _session(self, name: str, portal: str) -> None:
         """What the kernel shows of a session."""

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from apply.volumes.chap_file import Chap, parse, read
+from apply.volumes.chap_file import ChapCredentials, parse_chap_file, read_chap_file
 from store.limits import limit
 
 IQN = "iqn.2001-05.com.example:a"
@@ -18,15 +18,15 @@ DISCOVERY = "[[discovery]]\nportals = '10.0.1.10 [2001:db8:0::1]'\nusername = 'a
 
 
 def faults(text: str) -> list[str]:
-    return [str(fault) for fault in parse(FILE, text.encode()).faults]
+    return [str(fault) for fault in parse_chap_file(FILE, text.encode()).errors]
 
 
 def test_each_credential_is_for_a_target_and_its_portals() -> None:
-    found = parse(FILE, f"# ours\n{GOOD}\n{DISCOVERY}username_in = 'a' # comment\npassword_in = 'b'\n".encode())
-    assert found.faults == ()
-    assert found.login(IQN.upper(), "10.0.1.10:3260") == found.login(IQN, "10.0.2.10:3261") == Chap("n1", "geheim")
+    found = parse_chap_file(FILE, f"# ours\n{GOOD}\n{DISCOVERY}username_in = 'a' # comment\npassword_in = 'b'\n".encode())
+    assert found.errors == ()
+    assert found.login(IQN.upper(), "10.0.1.10:3260") == found.login(IQN, "10.0.2.10:3261") == ChapCredentials("n1", "geheim")
     assert found.login(IQN, "10.0.2.10:3260") is found.login(f"{IQN}b", "10.0.1.10:3260") is None
-    assert found.discoveries == dict.fromkeys(("10.0.1.10:3260", "[2001:db8::1]:3260"), Chap("ask", "me", "a", "b"))
+    assert found.discoveries == dict.fromkeys(("10.0.1.10:3260", "[2001:db8::1]:3260"), ChapCredentials("ask", "me", "a", "b"))
     assert "geheim" not in repr(found)
 
 
@@ -42,19 +42,19 @@ def test_each_credential_is_for_a_target_and_its_portals() -> None:
     ],
 )
 def test_the_same_in_other_writing(data: bytes) -> None:
-    assert parse(FILE, data) == parse(FILE, GOOD.encode()) and not parse(FILE, data).faults
+    assert parse_chap_file(FILE, data) == parse_chap_file(FILE, GOOD.encode()) and not parse_chap_file(FILE, data).errors
 
 
 def test_the_example_of_the_manual_is_good() -> None:
     manual = (Path(__file__).parents[3] / "docs/storages.md").read_text()
-    found = parse(FILE, manual.partition("```toml\n")[2].partition("```")[0].encode())
-    assert (len(found.logins), len(found.discoveries), found.faults) == (2, 1, ())
+    found = parse_chap_file(FILE, manual.partition("```toml\n")[2].partition("```")[0].encode())
+    assert (len(found.logins), len(found.discoveries), found.errors) == (2, 1, ())
 
 
 def test_several_targets_and_an_empty_file() -> None:
     text = GOOD + GOOD.replace(":a", ":b").replace("geheim", "other")
-    assert {chap.password for chap in parse(FILE, text.encode()).logins.values()} == {"geheim", "other"}
-    assert parse(FILE, b"# nothing yet\n\n").faults == ()
+    assert {chap.password for chap in parse_chap_file(FILE, text.encode()).logins.values()} == {"geheim", "other"}
+    assert parse_chap_file(FILE, b"# nothing yet\n\n").errors == ()
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_several_targets_and_an_empty_file() -> None:
 )
 def test_what_is_wrong_is_told_with_its_line(text: str, told: list[str]) -> None:
     assert faults(text) == told
-    assert parse(FILE, text.encode()).logins == {}
+    assert parse_chap_file(FILE, text.encode()).logins == {}
 
 
 @pytest.mark.parametrize("portals", ["['san.example']", "'10.0.1'", "[]", "7", "['10.0.1.10', 7]", "['10.0.1.10:0']"])
@@ -102,8 +102,10 @@ def test_all_faults_are_told_at_once() -> None:
 
 def test_a_password_that_is_not_utf_8() -> None:
     """Nobody can tell which bytes the array has for it."""
-    assert [str(fault) for fault in parse(FILE, GOOD.encode().replace(b"heim", b"h\xf6im")).faults] == ["line 5: a character is not UTF-8"]
-    assert not parse(FILE, GOOD.encode() + b"# K\xf6ln").faults, "in a remark it means nothing"
+    assert [str(fault) for fault in parse_chap_file(FILE, GOOD.encode().replace(b"heim", b"h\xf6im")).errors] == [
+        "line 5: a character is not UTF-8"
+    ]
+    assert not parse_chap_file(FILE, GOOD.encode() + b"# K\xf6ln").errors, "in a remark it means nothing"
 
 
 @settings(max_examples=3 * settings().max_examples)
@@ -114,8 +116,8 @@ def test_no_word_of_the_file_is_ever_told(data: st.DataObject) -> None:
     cut, end = sorted(data.draw(st.tuples(st.integers(0, len(text)), st.integers(0, len(text)))))
     to = data.draw(st.integers(0, len(text)))
     rest = text[:cut] + text[end:]
-    found = parse(FILE, (rest[:to] + data.draw(st.sampled_from(["", text[cut:end], "\n", "'", "Zx7Qvb"])) + rest[to:]).encode())
-    assert "Zx7" not in " ".join(map(str, found.faults)) and "Qvb" not in repr(found)
+    found = parse_chap_file(FILE, (rest[:to] + data.draw(st.sampled_from(["", text[cut:end], "\n", "'", "Zx7Qvb"])) + rest[to:]).encode())
+    assert "Zx7" not in " ".join(map(str, found.errors)) and "Qvb" not in repr(found)
 
 
 # -- who may read it ------------------------------------------------------------------------------------------------
@@ -129,14 +131,14 @@ def written(directory: Path, mode: int = 0o600, text: str = GOOD) -> Path:
 
 
 def test_a_file_for_its_owner_alone_is_used(tmp_path: Path) -> None:
-    assert len(read(written(tmp_path)).logins) == 2
-    assert read(tmp_path / "absent").faults == () and not read(tmp_path / "absent").logins
+    assert len(read_chap_file(written(tmp_path)).logins) == 2
+    assert read_chap_file(tmp_path / "absent").errors == () and not read_chap_file(tmp_path / "absent").logins
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o620, 0o644])
 def test_one_that_others_may_use_is_not_and_its_other_faults_are_told_too(tmp_path: Path, mode: int) -> None:
-    found = read(written(tmp_path, mode, GOOD + "x"))
-    assert not found.logins and "chmod 600" in found.faults[0].what and found.faults[1].line == 6
+    found = read_chap_file(written(tmp_path, mode, GOOD + "x"))
+    assert not found.logins and "chmod 600" in found.errors[0].message and found.errors[1].line == 6
 
 
 def test_one_of_another_user_is_not_used(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -148,12 +150,12 @@ def test_one_of_another_user_is_not_used(tmp_path: Path, monkeypatch: pytest.Mon
         return os.stat_result(about)
 
     monkeypatch.setattr("apply.volumes.chap_file.os.fstat", of_another)
-    found = read(written(tmp_path))
-    assert not found.logins and "belongs to the user 4711" in found.faults[0].what
+    found = read_chap_file(written(tmp_path))
+    assert not found.logins and "belongs to the user 4711" in found.errors[0].message
 
 
 def test_what_is_no_file_and_what_is_too_large(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe", 0o600)
-    assert [str(fault) for fault in read(tmp_path / "pipe").faults] == ["it is no file"]
-    assert read(tmp_path).faults and read(written(tmp_path) / "below").faults
-    assert "more than" in read(written(tmp_path, text="#" * (limit("chap_file_bytes") + 1))).faults[0].what
+    assert [str(fault) for fault in read_chap_file(tmp_path / "pipe").errors] == ["it is no file"]
+    assert read_chap_file(tmp_path).errors and read_chap_file(written(tmp_path) / "below").errors
+    assert "more than" in read_chap_file(written(tmp_path, text="#" * (limit("chap_file_bytes") + 1))).errors[0].message

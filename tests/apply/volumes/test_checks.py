@@ -5,10 +5,18 @@ from pathlib import Path
 
 import pytest
 
-from apply.config.expected_nodes import nodes_of
-from apply.config.model import Model, build
+from apply.config.expected_nodes import storage_nodes
+from apply.config.model import Model, build_model
 from apply.options.wwid import device_path
-from apply.volumes.checks import base_map, check_device, chosen_volumes, device_number, logical_volumes, usable_storage, volumes_of
+from apply.volumes.checks import (
+    base_wwid,
+    check_device,
+    device_number,
+    resolve_logical_volumes,
+    resolve_volumes,
+    usable_storage,
+    volumes_of,
+)
 from store.errors import UnavailableError, UsageError
 
 A, B, C = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35", "1odd name+x".replace(" ", "_")
@@ -17,7 +25,7 @@ TGT = {"type": "iscsi", "target": "iqn.2001-05.com.example:a", "portals": "10.0.
 
 def model(**storages: Mapping[str, str]) -> Model:
     luns: dict[str, dict[str, str]] = {f"wwid/{A}": {"alias": "pool"}, f"wwid/{B}": {}, f"wwid/{C}": {"disable": "1"}}
-    return build(luns | {f"storage/{name}": dict(options) for name, options in storages.items()}, {})
+    return build_model(luns | {f"storage/{name}": dict(options) for name, options in storages.items()}, {})
 
 
 @pytest.mark.parametrize(
@@ -73,23 +81,23 @@ def test_where_a_storage_may_be_used(name: str, code: str | None) -> None:
 def test_a_base_that_is_no_usable_map(options: Mapping[str, str], code: str) -> None:
     made = model(san={"type": "multipath", "wwids": f"{A},36001"}, tgt=TGT, vm={"type": "lvm", "vgname": "vg"} | dict(options))
     with pytest.raises(UsageError) as caught:
-        base_map(made, made.storages["vm"])
+        base_wwid(made, made.storages["vm"])
     assert caught.value.code == code
 
 
 def test_a_base_that_is_a_map() -> None:
     made = model(tgt=TGT | {"multipath": "1"}, vm={"type": "lvm", "vgname": "vg", "base": f"tgt:{A}"})
-    assert base_map(made, made.storages["vm"]) == A
+    assert base_wwid(made, made.storages["vm"]) == A
 
 
 def test_a_volume_is_named_in_three_ways() -> None:
     made = model(san={"type": "multipath"})
     san = made.storages["san"]
-    assert chosen_volumes(made, san, None) == (B, A)
-    assert chosen_volumes(made, san, A) == chosen_volumes(made, san, f"san:{A}") == chosen_volumes(made, san, "pool") == (A,)
+    assert resolve_volumes(made, san, None) == (B, A)
+    assert resolve_volumes(made, san, A) == resolve_volumes(made, san, f"san:{A}") == resolve_volumes(made, san, "pool") == (A,)
     for other in (C, "san", f"tgt:{A}", "", "x" * 999):
         with pytest.raises(UsageError) as caught:
-            chosen_volumes(made, san, other)
+            resolve_volumes(made, san, other)
         assert caught.value.code == "no-such-volume" and len(caught.value.message) < 300
 
 
@@ -154,7 +162,7 @@ def test_the_nodes_of_a_storage_are_those_of_all_it_stands_on() -> None:
         apart={"type": "lvm", "vgname": "vg", "base": f"san:{A}", "nodes": "n3"},
     )
     members = ("n1", "n2", "n3")
-    found = {name: set(nodes_of(storage, made, members)) for name, storage in made.storages.items()}
+    found = {name: set(storage_nodes(storage, made, members)) for name, storage in made.storages.items()}
     assert found == {
         "san": {"n1", "n2"}, "all": {*members}, "vm": {"n1", "n2"}, "one": {"n1"}, "bare": {*members}, "apart": set(),
     }  # fmt: skip
@@ -162,13 +170,13 @@ def test_the_nodes_of_a_storage_are_those_of_all_it_stands_on() -> None:
 
 def test_the_names_of_logical_volumes() -> None:
     storage = model(vm={"type": "lvm", "vgname": "vg"}).storages["vm"]
-    assert logical_volumes(storage, ()) == ()
-    assert logical_volumes(storage, ["vm-100-disk-0", "vg/root", "vm:swap", "root"]) == ("vm-100-disk-0", "root", "swap")
+    assert resolve_logical_volumes(storage, ()) == ()
+    assert resolve_logical_volumes(storage, ["vm-100-disk-0", "vg/root", "vm:swap", "root"]) == ("vm-100-disk-0", "root", "swap")
 
 
 @pytest.mark.parametrize("name", ["", "-f", "--yes", "@tag", "other/lv", "vg/", "vg//dev", "a b", ".", "..", "a\n", "lv" * 70, "Ä"])
 def test_what_lvm_could_take_for_something_else_is_no_volume(name: str) -> None:
     storage = model(vm={"type": "lvm", "vgname": "vg"}).storages["vm"]
     with pytest.raises(UsageError) as caught:
-        logical_volumes(storage, [name])
+        resolve_logical_volumes(storage, [name])
     assert caught.value.code == "no-such-volume" and caught.value.hint and "\n" not in caught.value.message

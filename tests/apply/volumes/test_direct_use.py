@@ -38,7 +38,9 @@ async def test_a_mounted_partition_and_a_holder_are_direct_uses(root: Path) -> N
 
 async def test_an_open_device_is_a_direct_use_unless_multipathd_has_it_open(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     programs = {"8:0": ("multipathd",), "8:16": ("kvm 100", "multipathd")}
-    monkeypatch.setattr(module, "openers", lambda numbers, _root: {number: programs[number] for number in numbers if number in programs})
+    monkeypatch.setattr(
+        module, "find_openers", lambda numbers, _root: {number: programs[number] for number in numbers if number in programs}
+    )
     assert await direct_use(["sda"], root) == ""
     assert await direct_use(["sda", "sdb"], root) == "sdb is opened by kvm 100"
 

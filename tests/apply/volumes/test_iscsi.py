@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from apply.host.run_command import HostPrograms
-from apply.volumes.iscsi import MEANINGS, login
-from store.codes.table import advice
+from apply.host.run_command import HostProgramRunner
+from apply.volumes.iscsi import ISCSIADM_ERRORS, login
+from store.codes.table import hint_for
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
@@ -22,10 +22,10 @@ NODE = f"--mode node --targetname {IQN} --portal {PORTAL} --interface default"
 def host(tmp_path: Path) -> Any:
     """`host(script)` makes an iscsiadm; each call of it is a line in `calls`."""
 
-    def make(script: str) -> HostPrograms:
+    def make(script: str) -> HostProgramRunner:
         (tmp_path / "iscsiadm").write_text(f'#!/bin/sh\necho "$*" >> {tmp_path}/calls\n{script}\n')
         (tmp_path / "iscsiadm").chmod(0o755)
-        return HostPrograms(f"{tmp_path}:/usr/bin:/bin")
+        return HostProgramRunner(f"{tmp_path}:/usr/bin:/bin")
 
     return make
 
@@ -44,14 +44,14 @@ async def test_one_record_is_made_where_there_is_none_and_no_other_is_changed(ho
     assert calls(tmp_path) == [NODE, f"{NODE} --op new", f"{NODE} --login"]
 
 
-@pytest.mark.parametrize("status", sorted(MEANINGS))
+@pytest.mark.parametrize("status", sorted(ISCSIADM_ERRORS))
 @pytest.mark.parametrize("step", ["login", "new"])
 async def test_what_is_wrong_is_told_with_what_to_do(host: Any, status: int, step: str) -> None:
     script = f'case "$*" in *{step}) exit {status};; *new|*login) ;; *) exit 21;; esac'
     with pytest.raises(UnavailableError) as caught:
         await login(host(script), IQN, PORTAL, "default", NO_FILE)
-    code, what = MEANINGS[status]
-    assert (caught.value.code, caught.value.message, caught.value.hint) == (code, f"{IQN} at {PORTAL}: {what}", advice(code))
+    code, what = ISCSIADM_ERRORS[status]
+    assert (caught.value.code, caught.value.message, caught.value.hint) == (code, f"{IQN} at {PORTAL}: {what}", hint_for(code))
 
 
 async def test_a_status_without_a_meaning_is_told_in_iscsiadms_words(host: Any) -> None:
@@ -69,13 +69,13 @@ async def test_a_login_that_takes_long_is_told_and_not_broken_off(host: Any, tmp
         await login(programs, IQN, PORTAL, "default", NO_FILE)
     assert caught.value.code == "program-timeout"
     (tmp_path / "go").touch()
-    [process] = programs._going_on["iscsiadm"]
+    [process] = programs._overdue["iscsiadm"]
     assert process.wait(20) == 0 and (tmp_path / "done").exists(), "it ends by itself"
 
 
 async def test_a_host_without_open_iscsi(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError) as caught:
-        await login(HostPrograms(str(tmp_path)), IQN, PORTAL, "default", NO_FILE)
+        await login(HostProgramRunner(str(tmp_path)), IQN, PORTAL, "default", NO_FILE)
     assert (caught.value.code, caught.value.hint) == ("program-missing", "apt install open-iscsi")
 
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from apply.volumes import chap_file, iscsi, iscsi_records
 from apply.volumes.iscsi import login, prepare_discovery
-from apply.volumes.iscsi_records import discovery_records, put, session_records, with_values
+from apply.volumes.iscsi_records import discovery_records, session_records, update_iscsi_record, with_values
 from store.errors import UnavailableError
 from tests.apply.volumes.iscsi_host import AUTH, DISCOVERY, IscsiHost, values
 
@@ -149,20 +149,20 @@ async def test_records_that_somebody_writes_are_waited_for(rig: Rig, monkeypatch
     held = rig.host.root / "run/lock/iscsi/lock.write"
     held.parent.mkdir(parents=True)
     held.touch()
-    monkeypatch.setattr(iscsi, "LOCK_SECONDS", 0.0)
+    monkeypatch.setattr(iscsi, "ISCSI_LOCK_SECONDS", 0.0)
     with pytest.raises(UnavailableError, match="locked all the time"):
         await rig.login()
     assert held.exists() and rig.host.shown == []
-    monkeypatch.setattr(iscsi, "LOCK_SECONDS", 60.0)
+    monkeypatch.setattr(iscsi, "ISCSI_LOCK_SECONDS", 60.0)
     tries: list[bool] = []
-    real: Callable[..., bool] = put
+    real: Callable[..., bool] = update_iscsi_record
 
     def counted(*of: object) -> bool:
         tries.append(real(*of))
         held.unlink(missing_ok=True)
         return tries[-1]
 
-    monkeypatch.setattr(iscsi, "put", counted)
+    monkeypatch.setattr(iscsi, "update_iscsi_record", counted)
     await rig.login()
     assert tries == [False, True] and rig.host.shown[-1][2][1] == SECRET
 
@@ -206,7 +206,7 @@ async def test_files_that_cannot_be_read_are_a_reason_as_any_other(rig: Rig, mon
     monkeypatch.setattr(iscsi, reader, broken)
     with pytest.raises(UnavailableError, match="records cannot be read or written: Input/output error") as caught:
         if reader == "discovery_records":
-            await prepare_discovery(rig.host, PORTAL, chap_file.Chap("n1", SECRET), rig.host.root)
+            await prepare_discovery(rig.host, PORTAL, chap_file.ChapCredentials("n1", SECRET), rig.host.root)
         else:
             await rig.login()
     assert caught.value.code == "login-failed" and rig.host.shown == []
@@ -214,7 +214,7 @@ async def test_files_that_cannot_be_read_are_a_reason_as_any_other(rig: Rig, mon
 
 async def test_credentials_for_discovery_are_put_ready_and_nobody_is_asked(rig: Rig) -> None:
     rig.says("[[discovery]]\nportals = '10.0.1.10'\nusername = 'ask'\npassword = 'me'\n")
-    chap = (await asyncio.to_thread(chap_file.read, rig.file)).discoveries[PORTAL]
+    chap = (await asyncio.to_thread(chap_file.read_chap_file, rig.file)).discoveries[PORTAL]
     await prepare_discovery(rig.host, PORTAL, chap, rig.host.root)
     [record] = discovery_records(rig.host.root, PORTAL)
     found = values(record)

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from apply.host.run_command import SEARCH, HostPrograms
+from apply.host.run_command import PROGRAM_SEARCH_PATH, HostProgramRunner
 from apply.volumes.lvm import PLAIN_REPORT, Lvm
-from apply.volumes.vg_report import FIELDS
+from apply.volumes.vg_report import PVS_FIELDS
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
@@ -22,7 +22,7 @@ def host(tmp_path: Path) -> Any:
         for name, script in scripts.items():
             (tmp_path / name).write_text(f'#!/bin/sh\necho "{name} $*" >> {tmp_path}/calls\n{script}\n')
             (tmp_path / name).chmod(0o755)
-        return Lvm(HostPrograms(f"{tmp_path}:{SEARCH}"), tmp_path)
+        return Lvm(HostProgramRunner(f"{tmp_path}:{PROGRAM_SEARCH_PATH}"), tmp_path)
 
     return make
 
@@ -33,7 +33,7 @@ def calls(directory: Path) -> list[str]:
 
 @pytest.mark.parametrize(("version", "more"), [("2.03.11(2)", ""), ("2.03.16(2)", ",vg_autoactivation"), ("?", "")])
 async def test_the_report(host: Any, tmp_path: Path, version: str, more: str) -> None:
-    row = dict.fromkeys(FIELDS, "") | {"pv_name": "/dev/dm-0", "pv_major": "253", "pv_minor": "0"}
+    row = dict.fromkeys(PVS_FIELDS, "") | {"pv_name": "/dev/dm-0", "pv_major": "253", "pv_minor": "0"}
     row |= dict.fromkeys(("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"), "0")
     (tmp_path / "out").write_text(json.dumps({"report": [{"pv": [row]}]}))
     device = tmp_path / "sys/dev/block/253:0/dm"
@@ -43,7 +43,7 @@ async def test_the_report(host: Any, tmp_path: Path, version: str, more: str) ->
     report = await lvm.report()
     assert [(d.name, d.kind, d.wwid) for d in report.devices] == [("/dev/dm-0", "map", "361")]
     await lvm.report()
-    asked = f"lvm pvs --config {PLAIN_REPORT} --reportformat json --all --units b --nosuffix -o {','.join(FIELDS)}{more}"
+    asked = f"lvm pvs --config {PLAIN_REPORT} --reportformat json --all --units b --nosuffix -o {','.join(PVS_FIELDS)}{more}"
     assert calls(tmp_path) == ["lvm version", asked, asked]
 
 
@@ -73,7 +73,7 @@ async def test_what_is_asked_of_lvm(host: Any, tmp_path: Path) -> None:
     lvm = host(lvm="cat")
     assert lvm.installed
     await lvm.create("vg", "/dev/x")
-    await lvm.create("vg2", "/dev/y", by_itself=False)
+    await lvm.create("vg2", "/dev/y", autoactivate=False)
     await lvm.activate("vg")
     await lvm.deactivate("vg")
     await lvm.activate("vg", ("a", "b"))
@@ -104,12 +104,12 @@ async def test_what_writes_is_not_killed(host: Any, tmp_path: Path, monkeypatch:
         await lvm.create("vg", "/dev/x")
     assert caught.value.code == "program-timeout" and "it goes on" in caught.value.message
     (tmp_path / "go").touch()
-    [process] = lvm._programs._going_on["lvm"]
+    [process] = lvm._programs._overdue["lvm"]
     assert process.wait(20) == 0 and (tmp_path / "done").exists(), "it ends by itself"
 
 
 async def test_a_host_without_lvm(tmp_path: Path) -> None:
-    lvm = Lvm(HostPrograms(str(tmp_path)))
+    lvm = Lvm(HostProgramRunner(str(tmp_path)))
     assert not lvm.installed
     with pytest.raises(UnavailableError) as caught:
         await lvm.report()

@@ -4,16 +4,16 @@ from typing import Any
 
 import pytest
 
-from apply.config.model import Model, build
+from apply.config.model import Model, build_model
 from apply.syntax.storage_cfg import ProxmoxStorage
-from apply.volumes.proxmox import Fares, Sight, fares, is_one, is_wanted, named_lun
-from apply.volumes.vg_health import Known
-from apply.volumes.vg_report import Device, Report, VolumeGroup
+from apply.volumes.proxmox import LocalStorageView, ProxmoxHealth, base_lun, diagnose_proxmox_storage, is_monitored, is_shared_storage
+from apply.volumes.vg_health import LvmState
+from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.health.cells import MULTIPATH_MAP, Cell
 
 A, B, LOCAL = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35", "35000c500a1b2c3d4"
 IQN = "iqn.2001-05.com.example:a"
-MODEL = build({f"wwid/{A}": {"alias": "vmpool"}, f"wwid/{B}": {}}, {})
+MODEL = build_model({f"wwid/{A}": {"alias": "vmpool"}, f"wwid/{B}": {}}, {})
 VMDATA = ProxmoxStorage("lvm", "vmdata", vgname="vmdata", shared=True)
 SAN = ProxmoxStorage("iscsi", "san", target=IQN, shared=True)
 TANK = ProxmoxStorage("zfspool", "tank", pool="tank/vm")
@@ -25,19 +25,19 @@ def maps(**states: str) -> dict[str, Cell]:
     return {wwids[name]: Cell(MULTIPATH_MAP, wwids[name], state, (), path if name == "a" else {}) for name, state in states.items()}
 
 
-def lvm(*on: str, name: str = "vmdata", kind: str = "map", missing: int = 0) -> Known:
+def lvm(*on: str, name: str = "vmdata", kind: str = "map", missing: int = 0) -> LvmState:
     """What LVM says of a group on these LUNs; it looks at all of them."""
-    devices = tuple(Device(f"/dev/{wwid}", "253:0", kind, wwid, True, True, False, name, "g", wwid) for wwid in on)
-    others = tuple(Device(f"/dev/{wwid}", "253:1", "map", wwid) for wwid in (A, B) if wwid not in on)
-    return Known(Report(devices + others, (VolumeGroup(name, "g", 100, 50, missing, 1),) if on else ()), readable=frozenset({A, B}))
+    devices = tuple(LvmDevice(f"/dev/{wwid}", "253:0", kind, wwid, True, True, False, name, "g", wwid) for wwid in on)
+    others = tuple(LvmDevice(f"/dev/{wwid}", "253:1", "map", wwid) for wwid in (A, B) if wwid not in on)
+    return LvmState(LvmReport(devices + others, (VolumeGroup(name, "g", 100, 50, missing, 1),) if on else ()), readable=frozenset({A, B}))
 
 
-def told(found: Fares | None) -> tuple[str, tuple[str, ...], frozenset[str]] | None:
+def told(found: ProxmoxHealth | None) -> tuple[str, tuple[str, ...], frozenset[str]] | None:
     return None if found is None else (found.cell.state, found.cell.reasons, found.luns)
 
 
-def judge(storage: ProxmoxStorage, sight: Sight, known: tuple[str, ...] = (), model: Model = MODEL) -> Any:
-    return told(fares(storage, model, sight, known, (), 5.0))
+def judge(storage: ProxmoxStorage, sight: LocalStorageView, known: tuple[str, ...] = (), model: Model = MODEL) -> Any:
+    return told(diagnose_proxmox_storage(storage, model, sight, known, (), 5.0))
 
 
 @pytest.mark.parametrize(
@@ -53,53 +53,59 @@ def judge(storage: ProxmoxStorage, sight: Sight, known: tuple[str, ...] = (), mo
 )
 def test_a_group_is_as_well_as_its_lun(state: str, shown: str, reasons: tuple[str, ...]) -> None:
     """No volume of it is active: that is Proxmox VE's business."""
-    assert judge(VMDATA, Sight(maps(a=state), lvm(A))) == (shown, reasons, {A})
+    assert judge(VMDATA, LocalStorageView(maps(a=state), lvm(A))) == (shown, reasons, {A})
 
 
 def test_what_is_on_no_lun_is_missing_nowhere() -> None:
     pve = ProxmoxStorage("lvmthin", "local-lvm", vgname="pve")
-    assert judge(pve, Sight(maps(a="healthy"), lvm(LOCAL, name="pve", kind="path")), (A,)) is None
-    assert judge(pve, Sight(maps(a="healthy"), lvm())) is None, "a node without it"
-    assert judge(VMDATA, Sight(maps(a="healthy"), lvm()), (LOCAL,)) is None, "elsewhere it is on a disk that is no LUN"
-    assert judge(TANK, Sight(maps(a="healthy"), lvm(), pools={})) is None
-    assert judge(TANK, Sight(maps(a="healthy"), lvm(), pools={}, imported={"tank"}), (A,)) is None, "here it is on a local disk"
+    assert judge(pve, LocalStorageView(maps(a="healthy"), lvm(LOCAL, name="pve", kind="path")), (A,)) is None
+    assert judge(pve, LocalStorageView(maps(a="healthy"), lvm())) is None, "a node without it"
+    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), lvm()), (LOCAL,)) is None, "elsewhere it is on a disk that is no LUN"
+    assert judge(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={})) is None
+    assert judge(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={}, imported={"tank"}), (A,)) is None, "here it is on a local disk"
 
 
 def test_a_group_that_others_have() -> None:
-    assert judge(VMDATA, Sight(maps(a="healthy"), lvm()), (A,)) == ("missing", ("proxmox-missing",), {A})
-    assert judge(VMDATA, Sight({}, lvm()), (A,)) == ("missing", ("proxmox-lun-lost",), {A})
-    blind = Known(Report(), readable=frozenset({A}))
-    assert judge(VMDATA, Sight(maps(a="healthy"), blind), (A,)) == ("missing", ("lvm-ignores-map",), {A})
-    assert judge(VMDATA, Sight(maps(a="healthy"), Known()), (A,)) == ("unknown", ("lvm-not-asked",), {A})
-    assert judge(VMDATA, Sight(maps(a="healthy")), (A,)) == ("healthy", (), {A}), "without LVM the LUN alone is known"
+    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), lvm()), (A,)) == ("missing", ("proxmox-missing",), {A})
+    assert judge(VMDATA, LocalStorageView({}, lvm()), (A,)) == ("missing", ("proxmox-lun-lost",), {A})
+    blind = LvmState(LvmReport(), readable=frozenset({A}))
+    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), blind), (A,)) == ("missing", ("lvm-ignores-map",), {A})
+    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), LvmState()), (A,)) == ("unknown", ("lvm-not-asked",), {A})
+    assert judge(VMDATA, LocalStorageView(maps(a="healthy")), (A,)) == ("healthy", (), {A}), "without LVM the LUN alone is known"
 
 
 def test_a_group_on_a_single_path_is_a_fault_as_of_our_own() -> None:
-    assert judge(VMDATA, Sight(maps(a="healthy"), lvm(A, kind="path"))) == ("degraded", ("pv-on-path",), {A})
+    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), lvm(A, kind="path"))) == ("degraded", ("pv-on-path",), {A})
 
 
 def test_iscsi_is_judged_by_its_sessions_and_luns() -> None:
-    assert judge(SAN, Sight(maps(a="healthy", b="failed"), sessions={IQN})) == ("healthy", (), {A})
-    assert judge(SAN, Sight(maps(a="degraded"), sessions={IQN})) == ("degraded", ("proxmox-lun-degraded",), {A})
-    assert judge(SAN, Sight({}, sessions=set())) is None, "no LUN of ours was ever seen there"
-    assert judge(SAN, Sight({}, sessions=set()), (A,)) == ("missing", ("proxmox-no-session",), {A})
-    assert judge(SAN, Sight(maps(a="healthy"), sessions=set())) == ("missing", ("proxmox-no-session",), {A})
-    assert judge(SAN, Sight({})) is None
+    assert judge(SAN, LocalStorageView(maps(a="healthy", b="failed"), sessions={IQN})) == ("healthy", (), {A})
+    assert judge(SAN, LocalStorageView(maps(a="degraded"), sessions={IQN})) == ("degraded", ("proxmox-lun-degraded",), {A})
+    assert judge(SAN, LocalStorageView({}, sessions=set())) is None, "no LUN of ours was ever seen there"
+    assert judge(SAN, LocalStorageView({}, sessions=set()), (A,)) == ("missing", ("proxmox-no-session",), {A})
+    assert judge(SAN, LocalStorageView(maps(a="healthy"), sessions=set())) == ("missing", ("proxmox-no-session",), {A})
+    assert judge(SAN, LocalStorageView({})) is None
 
 
 def test_a_lun_that_is_lost_is_still_under_its_storage() -> None:
     """Else nobody would expect it here any more."""
-    assert judge(SAN, Sight(maps(a="healthy"), sessions={IQN}), (A, B)) == ("missing", ("proxmox-lun-lost",), {A, B})
-    assert judge(SAN, Sight(maps(a="healthy", b="healthy"), sessions={IQN}), (A, B)) == ("healthy", (), {A}), "it came by another way"
-    assert judge(TANK, Sight(maps(a="healthy"), lvm(), pools={"tank": {A}}), (A, B)) == ("missing", ("proxmox-lun-lost",), {A, B})
+    assert judge(SAN, LocalStorageView(maps(a="healthy"), sessions={IQN}), (A, B)) == ("missing", ("proxmox-lun-lost",), {A, B})
+    assert judge(SAN, LocalStorageView(maps(a="healthy", b="healthy"), sessions={IQN}), (A, B)) == ("healthy", (), {A}), (
+        "it came by another way"
+    )
+    assert judge(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={"tank": {A}}), (A, B)) == (
+        "missing",
+        ("proxmox-lun-lost",),
+        {A, B},
+    )
     whole, torn = lvm(A), lvm(A, missing=1)
-    assert judge(VMDATA, Sight(maps(a="healthy"), whole), (A, B)) == ("healthy", (), {A})
-    assert judge(VMDATA, Sight(maps(a="healthy"), torn), (A, B)) == ("missing", ("proxmox-lun-lost", "pv-missing"), {A, B})
+    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), whole), (A, B)) == ("healthy", (), {A})
+    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), torn), (A, B)) == ("missing", ("proxmox-lun-lost", "pv-missing"), {A, B})
 
 
 def test_a_pool_on_a_lun() -> None:
-    assert judge(TANK, Sight(maps(b="healthy"), lvm(), pools={"tank": {B}})) == ("healthy", (), {B})
-    assert judge(TANK, Sight(maps(b="healthy"), lvm(), pools={}), (B,)) == ("missing", ("proxmox-missing",), {B})
+    assert judge(TANK, LocalStorageView(maps(b="healthy"), lvm(), pools={"tank": {B}})) == ("healthy", (), {B})
+    assert judge(TANK, LocalStorageView(maps(b="healthy"), lvm(), pools={}), (B,)) == ("missing", ("proxmox-missing",), {B})
 
 
 @pytest.mark.parametrize(
@@ -119,14 +125,16 @@ def test_a_pool_on_a_lun() -> None:
 def test_which_are_judged_here(storage: ProxmoxStorage, wanted: bool) -> None:
     """What the configuration has too counts once."""
     ours = {"type": "iscsi", "target": IQN, "portals": "10.0.1.10"}
-    model = build({"storage/vm": {"type": "lvm", "vgname": "ours"}, "storage/tgt": ours}, {})
-    assert is_wanted(storage, model, {"pve1", "n1"}) is wanted
+    model = build_model({"storage/vm": {"type": "lvm", "vgname": "ours"}, "storage/tgt": ours}, {})
+    assert is_monitored(storage, model, {"pve1", "n1"}) is wanted
 
 
 def test_each_node_may_have_its_own_of_a_name() -> None:
-    assert is_one(VMDATA) and is_one(SAN) and not is_one(TANK)
-    assert not is_one(ProxmoxStorage("lvm", "ab", nodes=frozenset({"pve1", "pve2"})))
-    assert not is_one(ProxmoxStorage("lvmthin", "ab", shared=True)) and not is_one(ProxmoxStorage("zfspool", "ab", shared=True))
+    assert is_shared_storage(VMDATA) and is_shared_storage(SAN) and not is_shared_storage(TANK)
+    assert not is_shared_storage(ProxmoxStorage("lvm", "ab", nodes=frozenset({"pve1", "pve2"})))
+    assert not is_shared_storage(ProxmoxStorage("lvmthin", "ab", shared=True)) and not is_shared_storage(
+        ProxmoxStorage("zfspool", "ab", shared=True)
+    )
 
 
 @pytest.mark.parametrize(
@@ -134,9 +142,9 @@ def test_each_node_may_have_its_own_of_a_name() -> None:
     [(f"san:0.0.1.dm-uuid-mpath-{A}", A), (f"san:0.0.1.scsi-{A}", A), (f"san:0.0.1.scsi-{LOCAL}", ""), ("san:x", ""), ("", "")],
 )
 def test_the_lun_that_a_base_names(base: str, wwid: str) -> None:
-    assert named_lun(ProxmoxStorage("lvm", "ab", base=base), MODEL) == wwid
+    assert base_lun(ProxmoxStorage("lvm", "ab", base=base), MODEL) == wwid
 
 
 def test_a_base_can_name_a_wwid_that_contains_a_dot() -> None:
     wwid = "eui.0025385b71b0a1c2"
-    assert named_lun(ProxmoxStorage("lvm", "ab", base=f"san:0.0.1.dm-uuid-mpath-{wwid}"), build({f"wwid/{wwid}": {}}, {})) == wwid
+    assert base_lun(ProxmoxStorage("lvm", "ab", base=f"san:0.0.1.dm-uuid-mpath-{wwid}"), build_model({f"wwid/{wwid}": {}}, {})) == wwid

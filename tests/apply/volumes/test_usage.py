@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.volumes.usage import MOST_USES, HostUse, group_of, kind_of, look, openers, with_groups
+from apply.volumes.usage import MAX_USES, HostUsage, classify_device, find_openers, scan_usage, vg_in_dm_name, with_groups
 
 W, V = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"
 GROUP = "uKP9qcyYxcOxs7b97pgduXqtgCZUid0v"
@@ -54,21 +54,21 @@ def host(tmp_path: Path) -> FakeHost:
 
 
 def test_a_host_without_anything(tmp_path: Path) -> None:
-    assert look(tmp_path) == HostUse(fingerprint=look(tmp_path).fingerprint)
-    assert openers([], tmp_path) == {} and openers(["253:0"], tmp_path) == {}
+    assert scan_usage(tmp_path) == HostUsage(fingerprint=scan_usage(tmp_path).fingerprint)
+    assert find_openers([], tmp_path) == {} and find_openers(["253:0"], tmp_path) == {}
 
 
 def test_an_idle_map(host: FakeHost) -> None:
     host.dm(0, f"mpath-{W}", "pool")
-    found = look(host.root)
-    assert found.uses == {W: ()} and found.numbers() == {"253:0": W} and found.explained == {"253:0": 0}
+    found = scan_usage(host.root)
+    assert found.uses == {W: ()} and found.wwids_by_device_number() == {"253:0": W} and found.explained == {"253:0": 0}
 
 
 def test_a_volume_group_on_a_map(host: FakeHost) -> None:
     host.dm(0, f"mpath-{W}", "pool")
     host.dm(1, f"LVM-{GROUP}{LV}", "vm--data-disk", "dm-0")
     host.dm(2, f"LVM-{GROUP}{LV}-tpool", "vm--data-thin-tpool", "dm-0")
-    found = look(host.root)
+    found = scan_usage(host.root)
     assert found.uses == {W: ("pv:vm-data",)}
     assert found.active == {GROUP: ("disk",)}, "a part of a volume is none"
     assert found.explained["253:0"] == 2
@@ -80,7 +80,7 @@ def test_a_volume_that_uses_a_disk_and_not_the_map(host: FakeHost) -> None:
     host.dm(0, f"mpath-{W}", "pool", "sda")
     host.dm(1, f"LVM-{GROUP}{LV}", "vg-a", "sda", "sdb", "dm-0")
     host.dm(2, f"LVM-{GROUP}{LV}", "vg-b", "dm-0")
-    assert look(host.root).direct == {GROUP: {("sda", W)}}
+    assert scan_usage(host.root).direct == {GROUP: {("sda", W)}}
 
 
 def test_partitions_belong_to_their_map(host: FakeHost) -> None:
@@ -88,8 +88,8 @@ def test_partitions_belong_to_their_map(host: FakeHost) -> None:
     host.dm(1, f"part1-mpath-{W}", "pool-part1", "dm-0")
     host.dm(2, f"part2-mpath-{W}", "pool-part2", "dm-0")
     host.dm(3, f"CRYPT-LUKS2-{LV}-x", "safe", "dm-2")
-    assert look(host.root).uses == {W: ("dm:pool-part1", "dm:safe")}
-    assert set(look(host.root).numbers().values()) == {W} and len(look(host.root).numbers()) == 3
+    assert scan_usage(host.root).uses == {W: ("dm:pool-part1", "dm:safe")}
+    assert set(scan_usage(host.root).wwids_by_device_number().values()) == {W} and len(scan_usage(host.root).wwids_by_device_number()) == 3
 
 
 def test_mounts_and_swap(host: FakeHost) -> None:
@@ -100,20 +100,20 @@ def test_mounts_and_swap(host: FakeHost) -> None:
     )
     (host.root / "dev/dm-1").touch()
     (host.root / "proc/swaps").write_text("Filename Type Size Used Priority\n/dev/dm-1 partition 1 0 -2\n/swapfile file 1 0 -2\n")
-    found = look(host.root)
+    found = scan_usage(host.root)
     assert found.uses == {W: ("mount:/srv/my data",), V: ("swap",)}
     assert found.explained == {"253:0": 1, "253:1": 1}
 
 
 def test_the_fingerprint_moves_with_devices_and_holders(host: FakeHost) -> None:
-    seen = [look(host.root).fingerprint]
+    seen = [scan_usage(host.root).fingerprint]
     host.dm(0, f"mpath-{W}", "pool")
-    seen.append(look(host.root).fingerprint)
+    seen.append(scan_usage(host.root).fingerprint)
     host.dm(1, f"LVM-{GROUP}{LV}", "vg-lv", "dm-0")
-    seen.append(look(host.root).fingerprint)
+    seen.append(scan_usage(host.root).fingerprint)
     (host.root / "proc/self/mountinfo").write_text("29 1 253:0 / /srv rw - ext4 x rw\n30 1 0:5 / /proc rw - proc x rw\n")
-    seen.append(look(host.root).fingerprint)
-    assert len(set(seen)) == 4 and look(host.root).fingerprint == seen[-1]
+    seen.append(scan_usage(host.root).fingerprint)
+    assert len(set(seen)) == 4 and scan_usage(host.root).fingerprint == seen[-1]
 
 
 def test_groups_that_lvm_found_are_added() -> None:
@@ -124,7 +124,7 @@ def test_groups_that_lvm_found_are_added() -> None:
 
 def test_what_a_cell_lists_is_bounded_and_printable() -> None:
     found = with_groups({W: tuple(f"dm:{n}" for n in range(100))}, {W: {"a\nb\x1b[31m" + "x" * 500}})[W]
-    assert len(found) == MOST_USES and all(use.isprintable() and len(use) <= 100 for use in with_groups({W: ()}, {W: {"a\nb" * 99}})[W])
+    assert len(found) == MAX_USES and all(use.isprintable() and len(use) <= 100 for use in with_groups({W: ()}, {W: {"a\nb" * 99}})[W])
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_what_a_device_is(host: FakeHost, number: str, kind: tuple[str, str]) ->
     host.disk("sdc", "8:32")
     host.disk("sdd", "8:48", "eui.abc")
     (host.disk("nvme0n1", "259:0") / "wwid").write_text("eui.0011\n")
-    assert kind_of(number, host.root) == kind
+    assert classify_device(number, host.root) == kind
 
 
 def test_a_partition_of_a_path_is_the_path(host: FakeHost) -> None:
@@ -161,7 +161,7 @@ def test_a_partition_of_a_path_is_the_path(host: FakeHost) -> None:
     part.mkdir()
     (part / "partition").write_text("1\n")
     (host.root / "sys/dev/block/8:1").symlink_to(part)
-    assert kind_of("8:1", host.root) == ("path", W)
+    assert classify_device("8:1", host.root) == ("path", W)
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root: a device node has to be made")
@@ -181,8 +181,8 @@ def test_openers_are_named_with_their_scope(host: FakeHost) -> None:
     for pid in (12, 13):
         (host.root / f"proc/{pid}/fd").mkdir(parents=True, exist_ok=True)
         (host.root / f"proc/{pid}/fd/4").symlink_to(host.root / "elsewhere")
-    assert openers(["253:0", "253:1"], host.root) == {"253:0": ("cat", "kvm 100")}
-    assert len(openers(["253:0"], host.root, {10})["253:0"]) == 1, "a process of our own is none"
+    assert find_openers(["253:0", "253:1"], host.root) == {"253:0": ("cat", "kvm 100")}
+    assert len(find_openers(["253:0"], host.root, {10})["253:0"]) == 1, "a process of our own is none"
 
 
 @given(
@@ -190,4 +190,4 @@ def test_openers_are_named_with_their_scope(host: FakeHost) -> None:
     st.from_regex(r"[a-zA-Z0-9+_.][a-zA-Z0-9+_.-]{0,20}", fullmatch=True),
 )
 def test_the_group_in_a_device_name(group: str, volume: str) -> None:
-    assert group_of(f"{group.replace('-', '--')}-{volume.replace('-', '--')}") == group
+    assert vg_in_dm_name(f"{group.replace('-', '--')}-{volume.replace('-', '--')}") == group

@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.cells.storage import GroupDetail
-from apply.config.model import Model, build
+from apply.cells.storage import VolumeGroupDetail
+from apply.config.model import Model, build_model
 from apply.volumes.vg_create_checks import check_creation
-from apply.volumes.vg_health import Known, group_cell, groups_on, wanted_groups
-from apply.volumes.vg_messages import in_words
-from apply.volumes.vg_report import FIELDS, Report, parse_report
+from apply.volumes.vg_health import LvmState, group_cell, groups_by_lun, groups_for_inference
+from apply.volumes.vg_messages import describe_vg_problem
+from apply.volumes.vg_report import PVS_FIELDS, LvmReport, parse_report
 from store.errors import UnavailableError, UsageError
 from store.health.cells import Cell
 
@@ -26,7 +26,7 @@ KINDS = {MAP: ("map", A), "253:1": ("map", B), "253:2": ("partition", A), PATH: 
 def row(number: str = MAP, **more: str) -> dict[str, str]:
     """A line of `lvm pvs --all` of LVM 2.03.16, of a device that is no physical volume."""
     major, minor = number.split(":")
-    plain = dict.fromkeys(FIELDS, "") | {"pv_name": f"/dev/{number}", "pv_major": major, "pv_minor": minor}
+    plain = dict.fromkeys(PVS_FIELDS, "") | {"pv_name": f"/dev/{number}", "pv_major": major, "pv_minor": minor}
     return plain | dict.fromkeys(("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"), "0") | more
 
 
@@ -40,15 +40,15 @@ MISSING: dict[str, str] = member("0:0", pv_name="[unknown]", pv_missing="missing
 """LVM gives a device that is not there the number 0:0."""
 
 
-def report(*rows: dict[str, str]) -> Report:
+def report(*rows: dict[str, str]) -> LvmReport:
     return parse_report(json.dumps({"report": [{"pv": list(rows)}]}), lambda number: KINDS.get(number, ("other", "")))
 
 
 def test_a_report() -> None:
     found = report(member(), row(PATH), MISSING | {"vg_name": "vg2", "vg_uuid": OTHER})
     [device, path, missing] = found.devices
-    assert (device.number, device.kind, device.wwid, device.member, device.used, device.group) == (MAP, "map", A, True, True, "vg")
-    assert (path.kind, path.wwid, path.member, path.group) == ("path", A, False, "")
+    assert (device.number, device.kind, device.wwid, device.is_pv, device.used, device.group) == (MAP, "map", A, True, True, "vg")
+    assert (path.kind, path.wwid, path.is_pv, path.group) == ("path", A, False, "")
     assert (missing.number, missing.kind, missing.group) == ("", "other", "vg2")
     [group] = found.named("vg")
     assert (group.size_bytes, group.free_bytes, group.missing, group.volumes) == (62914560, 31457280, 0, 2)
@@ -78,11 +78,13 @@ def test_anything_else_is_garbage(text: str) -> None:
 
 
 json_values = st.recursive(
-    st.none() | st.text() | st.integers(), lambda v: st.lists(v) | st.dictionaries(st.sampled_from(["report", "pv", *FIELDS]), v)
+    st.none() | st.text() | st.integers(), lambda v: st.lists(v) | st.dictionaries(st.sampled_from(["report", "pv", *PVS_FIELDS]), v)
 )
 
 
-@given(json_values | st.lists(st.dictionaries(st.sampled_from(FIELDS), st.text() | st.none())).map(lambda rows: {"report": [{"pv": rows}]}))
+@given(
+    json_values | st.lists(st.dictionaries(st.sampled_from(PVS_FIELDS), st.text() | st.none())).map(lambda rows: {"report": [{"pv": rows}]})
+)
 def test_no_answer_is_too_odd(document: Any) -> None:
     try:
         parse_report(json.dumps(document), lambda _: ("other", ""))
@@ -99,16 +101,16 @@ NAMES = {A: "tier1", B: "snap_tier1"}
 def model(**options: str) -> Model:
     san = {"type": "multipath"}
     luns = {f"wwid/{wwid}": {"alias": name} for wwid, name in NAMES.items()}
-    return build({**luns, "storage/san": san, "storage/vm": {"type": "lvm", "vgname": "vg"} | options}, {})
+    return build_model({**luns, "storage/san": san, "storage/vm": {"type": "lvm", "vgname": "vg"} | options}, {})
 
 
-def cell(known: Known, **options: str) -> Cell:
+def cell(known: LvmState, **options: str) -> Cell:
     made = model(**options)
     return group_cell(made.storages["vm"], made, known, 1.0)
 
 
 def test_a_whole_group() -> None:
-    found = cell(Known(report(member()), "", {GROUP.replace("-", ""): ("vm-7", "vm-100")}), base=f"san:{A}")
+    found = cell(LvmState(report(member()), "", {GROUP.replace("-", ""): ("vm-7", "vm-100")}), base=f"san:{A}")
     assert (found.kind, found.id, found.state, found.reasons) == ("storage", "vm", "healthy", ())
     assert found.detail == {
         "type": "lvm", "vg": "vg", "luns": [], "elsewhere": [], "aliases": {}, "size_bytes": 62914560, "free_bytes": 31457280,
@@ -133,7 +135,7 @@ def test_a_whole_group() -> None:
     ],
 )
 def test_what_is_wrong_with_a_group(rows: list[dict[str, str]], options: dict[str, str], state: str, reasons: tuple[str, ...]) -> None:
-    found = cell(Known(report(*rows)), **options)
+    found = cell(LvmState(report(*rows)), **options)
     assert (found.state, found.reasons) == (state, reasons)
 
 
@@ -155,10 +157,10 @@ def test_why_a_group_is_missing(
     rows: Any, options: dict[str, str], readable: Any, elsewhere: dict[str, list[str]], reason: str, luns: list[str]
 ) -> None:
     made = model(**options)
-    known = Known(report(*rows), readable=None if readable is None else frozenset(readable))
+    known = LvmState(report(*rows), readable=None if readable is None else frozenset(readable))
     found = group_cell(made.storages["vm"], made, known, 1.0, elsewhere)
     assert (found.state, found.reasons, found.detail["luns"], found.detail["elsewhere"]) == ("missing", (reason,), luns, [*elsewhere])
-    words, hint = in_words(found.reasons[0], "vm", found.read(GroupDetail))
+    words, hint = describe_vg_problem(found.reasons[0], "vm", found.read(VolumeGroupDetail))
     assert "create-vg" not in hint or not elsewhere
     assert hint and all(NAMES[wwid] in words for wwid in luns)
 
@@ -169,45 +171,45 @@ def test_a_snapshot_beside_its_original(copy: str, preferred: str) -> None:
     """The array's copy of a LUN, as a map or as disks that nobody configured; LVM may prefer either."""
     rows = [member(), member(copy)]
     rows[preferred == "original"] |= {"pv_duplicate": "duplicate", "vg_size": "0"}
-    known, made = Known(report(*rows)), model(base=f"san:{A}")
+    known, made = LvmState(report(*rows)), model(base=f"san:{A}")
     found = group_cell(made.storages["vm"], made, known, 1.0)
     assert (found.state, found.reasons, found.detail["luns"], found.detail["on"]) == ("failed", ("copied-lun",), [B], [A])
-    words, hint = in_words(found.reasons[0], "vm", found.read(GroupDetail))
+    words, hint = describe_vg_problem(found.reasons[0], "vm", found.read(VolumeGroupDetail))
     assert "(snap_tier1 has a copy of tier1)" in words and f"vgimportclone /dev/disk/by-id/dm-uuid-mpath-{B}" in hint
-    assert groups_on(known, made) == ({A: {"vg"}}, {B: {"vg"}} if copy == "253:1" else {})
-    in_use = group_cell(made.storages["vm"], made, Known(known.report, "", {GROUP.replace("-", ""): ("lv",)}), 1.0)
+    assert groups_by_lun(known, made) == ({A: {"vg"}}, {B: {"vg"}} if copy == "253:1" else {})
+    in_use = group_cell(made.storages["vm"], made, LvmState(known.report, "", {GROUP.replace("-", ""): ("lv",)}), 1.0)
     assert (in_use.state, in_use.reasons) == ("degraded", ("copied-lun",)), "what is active works on"
 
 
 def test_a_group_that_each_node_activates_is_flagged_and_worsens_nothing() -> None:
-    found = cell(Known(report(member()), at_boot=frozenset({GROUP.replace("-", "")})))
+    found = cell(LvmState(report(member()), at_boot=frozenset({GROUP.replace("-", "")})))
     assert (found.state, found.reasons, found.detail["flags"]) == ("healthy", (), ["shared-autoactivation"])
 
 
 def test_volumes_that_still_use_a_single_path() -> None:
     uuid = GROUP.replace("-", "")
-    found = cell(Known(report(member()), "", {uuid: ("lv",)}, {uuid: frozenset({("sda", A)}), "other": frozenset({("sdb", B)})}))
+    found = cell(LvmState(report(member()), "", {uuid: ("lv",)}, {uuid: frozenset({("sda", A)}), "other": frozenset({("sdb", B)})}))
     assert (found.state, found.reasons) == ("degraded", ("lv-on-path",))
-    found = cell(Known(report(member()), "", {uuid: ("lv",)}, {uuid: frozenset({("sda", "36001")})}))
+    found = cell(LvmState(report(member()), "", {uuid: ("lv",)}, {uuid: frozenset({("sda", "36001")})}))
     assert found.state == "healthy", "a disk that nobody wants to be a map"
 
 
 def test_a_path_of_a_lun_that_is_not_allow_listed_is_a_disk_like_any() -> None:
-    made = build({"storage/vm": {"type": "lvm", "vgname": "vg"}, f"wwid/{A}": {"disable": "1"}}, {})
-    assert group_cell(made.storages["vm"], made, Known(report(member(PATH))), 1.0).state == "healthy"
+    made = build_model({"storage/vm": {"type": "lvm", "vgname": "vg"}, f"wwid/{A}": {"disable": "1"}}, {})
+    assert group_cell(made.storages["vm"], made, LvmState(report(member(PATH))), 1.0).state == "healthy"
 
 
 def test_lvm_that_was_not_asked_is_not_known() -> None:
-    assert (cell(Known()).state, cell(Known()).reasons) == ("unknown", ("lvm-not-asked",))
-    assert cell(Known(failure="program-missing")).reasons == ("program-missing",)
-    stale = cell(Known(report(member()), "program-timeout"))
+    assert (cell(LvmState()).state, cell(LvmState()).reasons) == ("unknown", ("lvm-not-asked",))
+    assert cell(LvmState(failure="program-missing")).reasons == ("program-missing",)
+    stale = cell(LvmState(report(member()), "program-timeout"))
     assert (stale.state, stale.reasons) == ("degraded", ("program-timeout",))
 
 
 def test_groups_from_which_nodes_are_inferred() -> None:
     groups = {A: frozenset({"vg", "x"}), B: frozenset({"x"})}
-    assert wanted_groups(model(), groups) == {A: ["vg"]}
-    assert wanted_groups(model(base=f"san:{A}"), groups) == wanted_groups(model(disable="1"), groups) == {}
+    assert groups_for_inference(model(), groups) == {A: ["vg"]}
+    assert groups_for_inference(model(base=f"san:{A}"), groups) == groups_for_inference(model(disable="1"), groups) == {}
 
 
 # -- making one -------------------------------------------------------------------------------------------------------

@@ -13,15 +13,15 @@ from hypothesis import strategies as st
 
 from gossip.join import server as join
 from gossip.join.client import request_join
-from gossip.join.messages import ZAP_DOMAIN, JoinCode, JoinMember, JoinReply, JoinRequest, decode_reply, decode_request
+from gossip.join.messages import JOIN_ZAP_DOMAIN, JoinCode, JoinMember, JoinReply, JoinRequest, decode_reply, decode_request
 from gossip.join.server import JoinServer
 from gossip.join.token_text import TokenCode
-from gossip.join.tokens import JoinToken, TokenBook
+from gossip.join.tokens import JoinToken, TokenStore
 from gossip.wire.keys import NodeKeys
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.kv import MemoryRecords
 from store.replica.auth.members import Role
-from store.replica.feature_level import FIRST
+from store.replica.feature_level import FIRST_LEVEL
 
 ANY_PORT = "tcp://127.0.0.1:0"
 SPONSOR, JOINER = NodeKeys.generate(), NodeKeys.generate()
@@ -86,7 +86,7 @@ def stranger(context: zmq.Context[zmq.Socket[bytes]], endpoint: str) -> zmq.Sock
     dealer.linger = 0
     dealer.curve_serverkey = SPONSOR.join_public.encode()
     dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
-    dealer.zap_domain = ZAP_DOMAIN.encode()
+    dealer.zap_domain = JOIN_ZAP_DOMAIN.encode()
     dealer.connect(endpoint)
     return dealer
 
@@ -120,7 +120,7 @@ async def test_a_whole_cluster_fits_into_an_answer() -> None:
 
 @pytest.mark.anyio
 async def test_joining_with_a_real_book_of_tokens_tells_every_case_apart() -> None:
-    book = TokenBook(MemoryRecords())
+    book = TokenStore(MemoryRecords())
     now = 1_700_000_000.0
 
     async def handler(asked: JoinRequest) -> JoinReply:
@@ -227,7 +227,7 @@ async def test_a_sponsor_that_dies_meanwhile_is_not_waited_for() -> None:
 
 @pytest.mark.anyio
 async def test_a_handler_that_hangs_or_breaks_is_answered(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
-    monkeypatch.setattr(join, "ANSWER_SECONDS", 0.1)
+    monkeypatch.setattr(join, "JOIN_HANDLER_SECONDS", 0.1)
 
     async def handler(asked: JoinRequest) -> JoinReply:
         if asked.name == "hang":
@@ -401,7 +401,7 @@ def test_messages_survive_the_wire_and_later_fields_are_ignored() -> None:
     assert len(msgspec.msgpack.encode(request(name="n" * 63, endpoint="tcp://" + "a." * 120 + "b:1"))) < join.REQUEST_MAX_BYTES
     assert repr(TOKEN.secret) not in repr(request())
     early = {name: value for name, value in msgspec.msgpack.decode(msgspec.msgpack.encode(request(level=9))).items() if name != "level"}
-    assert decode_request(msgspec.msgpack.encode(early)).level == FIRST, "one that says nothing speaks the first level"
+    assert decode_request(msgspec.msgpack.encode(early)).level == FIRST_LEVEL, "one that says nothing speaks the first level"
 
 
 @given(

@@ -14,13 +14,13 @@ from zmq.utils import z85
 
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import (
-    KEPT_AFTER_EXPIRY_SECONDS,
-    RECORD_KIND,
+    EXPIRED_RETENTION_SECONDS,
+    TOKEN_RECORD_KIND,
     TOKENS_MAX,
     JoinToken,
-    TokenBook,
     TokenRecord,
     TokenState,
+    TokenStore,
     secret_hash,
 )
 from store.errors import UsageError
@@ -123,7 +123,7 @@ def test_a_wrong_token_is_told_its_cause_and_never_shown(text: str, cause: str) 
 
 @pytest.mark.anyio
 async def test_an_expired_token_says_by_which_clock() -> None:
-    book = TokenBook(MemoryRecords())
+    book = TokenStore(MemoryRecords())
     token = await create(book, ttl=10, now=1_699_999_990)
     with pytest.raises(UsageError) as caught:
         await book.check(token.id, token.secret, ALICE, 1_700_000_060)
@@ -205,11 +205,11 @@ def test_a_token_that_leads_nowhere_is_not_made(endpoints: list[str]) -> None:
 ALICE, BOB, CAROL = bytes(16), b"b" * 16, b"c" * 16
 
 
-async def create(book: TokenBook, *, uses: int = 1, ttl: int = 3600, now: float = NOW) -> JoinToken:
+async def create(book: TokenStore, *, uses: int = 1, ttl: int = 3600, now: float = NOW) -> JoinToken:
     return await book.create(ENDPOINTS, KEY, "san", role=Role.EDITOR, uses=uses, ttl_seconds=ttl, now=now)
 
 
-async def refused(book: TokenBook, token: JoinToken, actor: bytes = BOB, now: float = NOW, secret: bytes | None = None) -> str:
+async def refused(book: TokenStore, token: JoinToken, actor: bytes = BOB, now: float = NOW, secret: bytes | None = None) -> str:
     codes = set()
     for method in (book.check, book.redeem):
         with pytest.raises(UsageError) as caught:
@@ -222,13 +222,13 @@ async def refused(book: TokenBook, token: JoinToken, actor: bytes = BOB, now: fl
 @pytest.mark.anyio
 async def test_a_use_is_durable_before_it_is_granted_and_only_a_hash_is_kept() -> None:
     records = MemoryRecords()
-    token = await create(TokenBook(records))
-    (stored,) = (await records.load(RECORD_KIND)).values()
+    token = await create(TokenStore(records))
+    (stored,) = (await records.load(TOKEN_RECORD_KIND)).values()
     assert token.secret not in stored
     assert secret_hash(token.secret) in stored
-    granted = await TokenBook(records).redeem(token.id, token.secret, ALICE, NOW)
+    granted = await TokenStore(records).redeem(token.id, token.secret, ALICE, NOW)
     assert (granted.role, granted.uses_left) == (Role.EDITOR, 0)
-    assert await refused(TokenBook(records), token) == TokenCode.USED
+    assert await refused(TokenStore(records), token) == TokenCode.USED
 
 
 @pytest.mark.anyio
@@ -242,7 +242,7 @@ async def test_a_use_whose_write_fails_is_not_granted() -> None:
             await super().change(kind, put, delete)
 
     records = Failing()
-    book = TokenBook(records)
+    book = TokenStore(records)
     token = await create(book)
     records.broken = True
     with pytest.raises(OSError, match="disk full"):
@@ -262,7 +262,7 @@ async def test_the_count_is_exact_under_concurrency() -> None:
             await asyncio.sleep(0)
             await super().change(kind, put, delete)
 
-    book = TokenBook(Slow())
+    book = TokenStore(Slow())
     token = await create(book, uses=3)
     outcomes = await asyncio.gather(
         *(book.redeem(token.id, token.secret, bytes([number]) * 16, NOW) for number in range(10)), return_exceptions=True
@@ -274,7 +274,7 @@ async def test_the_count_is_exact_under_concurrency() -> None:
 
 @pytest.mark.anyio
 async def test_one_node_asking_twice_is_one_use() -> None:
-    book = TokenBook(MemoryRecords())
+    book = TokenStore(MemoryRecords())
     token = await create(book, uses=2)
     for _ in range(3):
         assert (await book.redeem(token.id, token.secret, ALICE, NOW)).uses_left == 1
@@ -285,7 +285,7 @@ async def test_one_node_asking_twice_is_one_use() -> None:
 
 @pytest.mark.anyio
 async def test_checking_uses_nothing_up() -> None:
-    book = TokenBook(MemoryRecords())
+    book = TokenStore(MemoryRecords())
     token = await create(book)
     for _ in range(3):
         assert (await book.check(token.id, token.secret, ALICE, NOW)).uses_left == 1
@@ -293,7 +293,7 @@ async def test_checking_uses_nothing_up() -> None:
 
 @pytest.mark.anyio
 async def test_unknown_expired_and_revoked_are_told_apart() -> None:
-    book = TokenBook(MemoryRecords())
+    book = TokenStore(MemoryRecords())
     token = await create(book, ttl=60)
     assert await refused(book, new_token()) == TokenCode.UNKNOWN
     assert await refused(book, token, secret=bytes(32)) == TokenCode.UNKNOWN
@@ -308,7 +308,7 @@ async def test_unknown_expired_and_revoked_are_told_apart() -> None:
 
 @pytest.mark.anyio
 async def test_a_node_cannot_come_again_with_an_expired_or_revoked_token() -> None:
-    book = TokenBook(MemoryRecords())
+    book = TokenStore(MemoryRecords())
     token = await create(book)
     await book.redeem(token.id, token.secret, ALICE, NOW)
     assert await refused(book, token, ALICE, now=token.expires) == TokenCode.USED
@@ -319,7 +319,7 @@ async def test_a_node_cannot_come_again_with_an_expired_or_revoked_token() -> No
 @pytest.mark.anyio
 async def test_the_list_shows_states_and_old_tokens_are_forgotten() -> None:
     records = MemoryRecords()
-    book = TokenBook(records)
+    book = TokenStore(records)
     short, long, used, revoked = [await create(book, ttl=ttl) for ttl in (10, 5000, 6000, 7000)]
     await book.redeem(used.id, used.secret, ALICE, NOW)
     await book.revoke(revoked.id, NOW)
@@ -330,21 +330,21 @@ async def test_the_list_shows_states_and_old_tokens_are_forgotten() -> None:
         (used.id, TokenState.USED),
         (revoked.id, TokenState.REVOKED),
     ]
-    later = short.expires + KEPT_AFTER_EXPIRY_SECONDS
+    later = short.expires + EXPIRED_RETENTION_SECONDS
     assert await refused(book, short, now=later - 1) == TokenCode.EXPIRED
     assert await refused(book, short, now=later) == TokenCode.UNKNOWN
-    assert short.id not in await records.load(RECORD_KIND)
+    assert short.id not in await records.load(TOKEN_RECORD_KIND)
 
 
 @pytest.mark.anyio
 async def test_the_book_is_bounded_until_old_tokens_are_forgotten() -> None:
-    book = TokenBook(MemoryRecords())
+    book = TokenStore(MemoryRecords())
     for _ in range(TOKENS_MAX):
         await create(book, ttl=10)
     with pytest.raises(UsageError) as caught:
         await create(book)
     assert caught.value.code == "too-many-tokens"
-    await create(book, now=NOW + 11 + KEPT_AFTER_EXPIRY_SECONDS)
+    await create(book, now=NOW + 11 + EXPIRED_RETENTION_SECONDS)
 
 
 @pytest.mark.anyio
@@ -353,15 +353,15 @@ async def test_the_book_is_bounded_until_old_tokens_are_forgotten() -> None:
 )
 async def test_senseless_tokens_are_not_made(uses: int, ttl: int, code: str) -> None:
     with pytest.raises(UsageError) as caught:
-        await create(TokenBook(MemoryRecords()), uses=uses, ttl=ttl)
+        await create(TokenStore(MemoryRecords()), uses=uses, ttl=ttl)
     assert caught.value.code == code
 
 
 @pytest.mark.anyio
 async def test_a_damaged_record_is_no_token() -> None:
     records = MemoryRecords()
-    book = TokenBook(records)
+    book = TokenStore(records)
     token = await create(book)
-    await records.change(RECORD_KIND, {token.id: b"\xc1damaged"})
+    await records.change(TOKEN_RECORD_KIND, {token.id: b"\xc1damaged"})
     assert await refused(book, token) == TokenCode.UNKNOWN
     assert await book.list(NOW) == []

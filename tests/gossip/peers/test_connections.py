@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from gossip.peers.connections import FAREWELL_MS
-from store.health.matrix import Reporter
+from gossip.peers.connections import DEPARTURE_GRACE_MS
+from store.health.matrix import Freshness
 from store.replica.auth.members import MemberState, member_value
 from store.replica.clocks import covers
 from store.replica.edits import decode_edit
@@ -32,14 +32,14 @@ def test_who_leaves_hears_that_it_is_known(world: Make, count: int, loss: float)
     w = world(count, seed=3).settled()
     w.loss = loss
     dot = leave(w, "n2")
-    w.until(lambda: bool(known(w, "n2", dot)), FAREWELL_MS, "that it hears of one that knows")
-    assert w.sees("n1", "n2") is Reporter.LEFT
+    w.until(lambda: bool(known(w, "n2", dot)), DEPARTURE_GRACE_MS, "that it hears of one that knows")
+    assert w.sees("n1", "n2") is Freshness.LEFT
 
 
 def test_after_a_moment_nobody_talks_with_it(world: Make) -> None:
     w = world(3, seed=3).settled()
     leave(w, "n2")
-    w.run(FAREWELL_MS + 2_000)
+    w.run(DEPARTURE_GRACE_MS + 2_000)
     for name in ("n1", "n3"):
         assert not w.nodes[name].engine.allowed(w.nodes["n2"].member.curve_key)
         assert {peer.name for peer in w.nodes[name].engine.peers.values()} == {"n1", "n3"} - {name}
@@ -68,7 +68,7 @@ def test_a_registry_from_when_it_was_alone_does_not_keep_a_restored_node_alone(w
     w.start("n2")
     w.start("n3")
     w.until(w.converged, 20_000, "that it has all again")
-    w.until(lambda: w.all_see(Reporter.FRESH), 20_000)
+    w.until(lambda: w.all_see(Freshness.FRESH), 20_000)
 
 
 def test_a_restored_node_does_not_stick_to_who_was_retired_meanwhile(world: Make) -> None:

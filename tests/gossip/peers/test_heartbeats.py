@@ -7,24 +7,24 @@ import msgspec
 import pytest
 
 from gossip.events import LocalSnapshot, Publish
-from gossip.peers.failure_detector import OFFLINE_AFTER_MS, PING_AFTER_MS, SUSPECT_AFTER_MS, Opinion
+from gossip.peers.failure_detector import OFFLINE_AFTER_MS, PING_AFTER_MS, SUSPECT_AFTER_MS, PeerStatus
 from gossip.peers.heartbeats import (
-    ANSWER_WITHIN_MS,
     ANY_ANSWER,
-    BEAT_MS,
     CROSSED_MS,
-    HUGE,
-    HUGE_BEAT_MS,
-    LARGE_BEAT_MS,
-    PROBES,
-    SPREAD_MS,
-    SPREAD_TO,
+    FORWARD_INTERVAL_MS,
+    HEARTBEAT_FANOUT,
+    HEARTBEAT_MS,
+    HUGE_CLUSTER_SIZE,
+    HUGE_HEARTBEAT_MS,
+    LARGE_HEARTBEAT_MS,
+    PROBE_FANOUT,
+    PROBE_REPLY_TIMEOUT_MS,
     STALE_MS,
 )
-from gossip.peers.overlay import PULL_SUFFICES
+from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS
 from gossip.wire.messages import Alive, Beat, Delta, Ping, Pong, Probe
 from store.health.cells import Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.health.streams import OwnStream
 from store.limits import limit
 from store.replica.auth.members import MemberState
@@ -44,24 +44,24 @@ class Heart:
     def content(self, carrier: str) -> None:
         """Its whole content comes from this peer."""
         peer = self.parts.mesh.by_name[carrier]
-        self.parts.pulse.take(peer, Delta(health=(self.own.stream.delta(None, self.parts.now),)), 0, self.parts.now)
+        self.parts.pulse.on_delta(peer, Delta(health=(self.own.stream.delta(None, self.parts.now),)), 0, self.parts.now)
 
     def beat(self, age_ms: int = 0) -> Beat:
         """Its next beat, which has already lived so long."""
-        self.own.beat(self.parts.now - age_ms)
+        self.own.heartbeat(self.parts.now - age_ms)
         head = self.own.stream.head
         return Beat(head.actor[:4], head.epoch, head.seq, head.beat, head.clock_tag, age_ms, self.own.stream.signature)
 
 
 def carry(parts: Any, carrier: str, **beats: Beat) -> tuple[list[str], int]:
     """A peer brings these beats; whose content is lacking, and how many were forged."""
-    found: tuple[list[str], int] = parts.vitals.beats(parts.mesh.by_name[carrier], beats, parts.now)
+    found: tuple[list[str], int] = parts.vitals.on_heartbeats(parts.mesh.by_name[carrier], beats, parts.now)
     return found
 
 
 def large(parts: Make, more: int = 0) -> Any:
     """A node that hands beats on, connected to all."""
-    p = parts(*(f"n{n}" for n in range(2, PULL_SUFFICES + 2 + more)))
+    p = parts(*(f"n{n}" for n in range(2, PULL_ONLY_MAX_MEMBERS + 2 + more)))
     for name in p.mesh.by_name:
         p.open(name)
     return p
@@ -83,34 +83,34 @@ def pass_time(parts: Any, ms: int, *, step: int = 500) -> None:
 
 def test_how_far_a_nodes_word_counts(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
-    assert p.vitals.reporter("n2", p.now) is Reporter.OFFLINE
-    assert p.vitals.reporter("n9", p.now) is Reporter.LEFT
+    assert p.vitals.freshness("n2", p.now) is Freshness.OFFLINE
+    assert p.vitals.freshness("n9", p.now) is Freshness.LEFT
     p.open("n2")
-    assert p.vitals.reporter("n2", p.now) is Reporter.UNHEARD, "it lives, and has not said how it is"
+    assert p.vitals.freshness("n2", p.now) is Freshness.UNHEARD, "it lives, and has not said how it is"
     Heart(scribe, p, "n2").content("n2")
-    assert p.vitals.reporter("n2", p.now) is Reporter.FRESH
+    assert p.vitals.freshness("n2", p.now) is Freshness.FRESH
     pass_time(p, SUSPECT_AFTER_MS)
-    assert p.vitals.reporter("n2", p.now) is Reporter.SUSPECT
-    p.vitals.heard("n2", p.now, direct=True)
-    assert p.vitals.reporter("n2", p.now) is Reporter.FRESH
+    assert p.vitals.freshness("n2", p.now) is Freshness.SUSPECT
+    p.vitals.record_alive("n2", p.now, direct=True)
+    assert p.vitals.freshness("n2", p.now) is Freshness.FRESH
     for _ in range(STALE_MS // 1_000 + 1):
         pass_time(p, 1_000)
-        p.vitals.heard("n2", p.now, direct=True)
-    assert p.vitals.reporter("n2", p.now) is Reporter.STALE, "it lives, and has no beat"
+        p.vitals.record_alive("n2", p.now, direct=True)
+    assert p.vitals.freshness("n2", p.now) is Freshness.STALE, "it lives, and has no beat"
     pass_time(p, 2 * OFFLINE_AFTER_MS)
-    assert p.vitals.reporter("n2", p.now) is Reporter.OFFLINE
+    assert p.vitals.freshness("n2", p.now) is Freshness.OFFLINE
     p.commit(scribe.registration("n1", scribe.member("n2", state=MemberState.LEFT), p.clock))
-    assert p.vitals.reporter("n2", p.now) is Reporter.LEFT
+    assert p.vitals.freshness("n2", p.now) is Freshness.LEFT
 
 
 def test_this_nodes_own_word_counts_while_its_heart_beats(parts: Make) -> None:
     p = parts("n2")
     pass_time(p, STALE_MS)
-    assert p.vitals.reporter("n1", p.now) is Reporter.FRESH
-    for _ in range(0, STALE_MS + BEAT_MS, 500):
+    assert p.vitals.freshness("n1", p.now) is Freshness.FRESH
+    for _ in range(0, STALE_MS + HEARTBEAT_MS, 500):
         p.now += 500
         p.vitals.tick(p.now, beats=False)
-    assert p.vitals.reporter("n1", p.now) is Reporter.STALE
+    assert p.vitals.freshness("n1", p.now) is Freshness.STALE
 
 
 def test_a_standing_is_told_when_it_moves_and_not_otherwise(scribe: Any, parts: Make) -> None:
@@ -118,12 +118,12 @@ def test_a_standing_is_told_when_it_moves_and_not_otherwise(scribe: Any, parts: 
     p.open("n2")
     Heart(scribe, p, "n2").content("n2")
     assert "n2" in standings(p)
-    p.vitals.touch(["n2", "n3"], p.now)
-    p.vitals.heard("n2", p.now, direct=True)
+    p.vitals.publish_changes(["n2", "n3"], p.now)
+    p.vitals.record_alive("n2", p.now, direct=True)
     assert not standings(p)
     p.commit(scribe.registration("n1", scribe.member("n2", state=MemberState.RETIRED), p.clock))
-    p.mesh.follow()
-    p.vitals.follow(p.now)
+    p.mesh.update_peers()
+    p.vitals.on_members_changed(p.now)
     assert standings(p) == {"n2"}
 
 
@@ -131,14 +131,20 @@ def test_a_standing_is_told_when_it_moves_and_not_otherwise(scribe: Any, parts: 
 
 
 @pytest.mark.parametrize(
-    ("members", "every"), [(3, BEAT_MS), (limit("full_mesh"), BEAT_MS), (limit("full_mesh") + 1, LARGE_BEAT_MS), (HUGE + 1, HUGE_BEAT_MS)]
+    ("members", "every"),
+    [
+        (3, HEARTBEAT_MS),
+        (limit("full_mesh"), HEARTBEAT_MS),
+        (limit("full_mesh") + 1, LARGE_HEARTBEAT_MS),
+        (HUGE_CLUSTER_SIZE + 1, HUGE_HEARTBEAT_MS),
+    ],
 )
 def test_the_heart_beats_slower_where_many_hear_it(parts: Make, members: int, every: int) -> None:
     p = parts(*(f"n{n}" for n in range(2, members + 1)))
-    assert p.vitals.beat_ms == every and p.vitals.liveness.slack_ms == every - BEAT_MS
-    first = p.state.exchange.own.stream.head.beat
+    assert p.vitals.interval_ms == every and p.vitals.failure_detector.slack_ms == every - HEARTBEAT_MS
+    first = p.state.health.own.stream.head.beat
     pass_time(p, 20_000)
-    assert abs(p.state.exchange.own.stream.head.beat - first - 20_000 // every) <= 1
+    assert abs(p.state.health.own.stream.head.beat - first - 20_000 // every) <= 1
 
 
 def test_a_beat_that_others_carried_shows_life_at_its_age(scribe: Any, parts: Make) -> None:
@@ -147,12 +153,12 @@ def test_a_beat_that_others_carried_shows_life_at_its_age(scribe: Any, parts: Ma
     heart = Heart(scribe, p, "n3")
     heart.content("n2")
     pass_time(p, SUSPECT_AFTER_MS)
-    assert p.vitals.liveness.opinion("n3") is Opinion.SUSPECT
+    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT
     assert carry(p, "n2", n3=heart.beat(SUSPECT_AFTER_MS + 1)) == ([], 0)
-    assert p.vitals.liveness.opinion("n3") is Opinion.SUSPECT, "too old to clear it"
+    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT, "too old to clear it"
     carry(p, "n2", n3=heart.beat(100))
-    assert p.vitals.reporter("n3", p.now) is Reporter.FRESH
-    assert p.state.exchange.streams["n3"].age_ms(p.now) == 100
+    assert p.vitals.freshness("n3", p.now) is Freshness.FRESH
+    assert p.state.health.streams["n3"].age_ms(p.now) == 100
 
 
 def test_a_beat_of_content_that_is_not_here_is_said_to_be_lacking(scribe: Any, parts: Make) -> None:
@@ -163,7 +169,7 @@ def test_a_beat_of_content_that_is_not_here_is_said_to_be_lacking(scribe: Any, p
     heart.content("n2")
     heart.own.report([], p.now)
     assert carry(p, "n2", n3=heart.beat(), n9=heart.beat()) == (["n3"], 0)
-    assert p.state.exchange.streams["n3"].head.seq == 1
+    assert p.state.health.streams["n3"].head.seq == 1
 
 
 def test_forged_beats_are_counted_up_to_where_the_message_is_dropped(scribe: Any, parts: Make) -> None:
@@ -182,10 +188,10 @@ def test_a_clock_tag_in_a_beat_says_how_far_its_node_is(scribe: Any, parts: Make
     p.open("n2")
     heart = Heart(scribe, p, "n3")
     heart.content("n2")
-    assert p.state.clocks.of(scribe.actor("n3")) is None
+    assert p.state.clocks.clock_of(scribe.actor("n3")) is None
     heart.own.clock_tag = p.state.clocks.tag
     carry(p, "n2", n3=heart.beat())
-    assert p.state.clocks.of(scribe.actor("n3")) == p.clock
+    assert p.state.clocks.clock_of(scribe.actor("n3")) == p.clock
 
 
 def test_in_a_small_cluster_beats_are_not_handed_on(scribe: Any, parts: Make) -> None:
@@ -195,7 +201,7 @@ def test_in_a_small_cluster_beats_are_not_handed_on(scribe: Any, parts: Make) ->
     heart = Heart(scribe, p, "n3")
     heart.content("n3")
     carry(p, "n3", n3=heart.beat())
-    assert not p.vitals.spreading
+    assert not p.vitals.forwarding
 
 
 def test_new_beats_go_on_to_a_few_and_not_back(scribe: Any, parts: Make) -> None:
@@ -205,16 +211,16 @@ def test_new_beats_go_on_to_a_few_and_not_back(scribe: Any, parts: Make) -> None
     newest = heart.beat()
     carry(p, "n2", n3=newest)
     carry(p, "n4", n3=newest)
-    assert p.vitals.spreading
+    assert p.vitals.forwarding
     p.effects()
-    p.now += SPREAD_MS
+    p.now += FORWARD_INTERVAL_MS
     p.vitals.tick(p.now, beats=False)
     sent = [(names, delta.beats) for names, delta in p.sent(Delta)]
-    assert 1 <= len(sent) <= SPREAD_TO and not p.vitals.spreading
+    assert 1 <= len(sent) <= HEARTBEAT_FANOUT and not p.vitals.forwarding
     for (name,), beats in sent:
         assert name != "n2" and beats.keys() == {"n3"}
-        assert beats["n3"].beat == newest.beat and beats["n3"].age_ms == SPREAD_MS, "its age goes on"
-    pass_time(p, SPREAD_MS)
+        assert beats["n3"].beat == newest.beat and beats["n3"].age_ms == FORWARD_INTERVAL_MS, "its age goes on"
+    pass_time(p, FORWARD_INTERVAL_MS)
     assert all("n3" not in delta.beats for _, delta in p.sent(Delta)), "each goes on once"
 
 
@@ -223,7 +229,7 @@ def test_new_beats_go_on_to_a_few_and_not_back(scribe: Any, parts: Make) -> None
 
 def test_a_ping_is_answered(parts: Make) -> None:
     p = parts("n2")
-    p.vitals.ping(p.open("n2"), Ping(7), p.now)
+    p.vitals.on_ping(p.open("n2"), Ping(7), p.now)
     assert p.sent(Pong) == [(("n2",), Pong(7))]
 
 
@@ -231,10 +237,10 @@ def test_a_ping_is_answered(parts: Make) -> None:
 def test_a_ping_that_crosses_our_own_needs_no_pong(parts: Make, nonce: int, later_ms: int, answered: bool) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    p.vitals.heard("n2", p.now, direct=True)
+    p.vitals.record_alive("n2", p.now, direct=True)
     pass_time(p, 2_000)
     assert p.sent(Ping) == [(("n2",), Ping(ANY_ANSWER))]
-    p.vitals.ping(peer, Ping(nonce), p.now + later_ms)
+    p.vitals.on_ping(peer, Ping(nonce), p.now + later_ms)
     assert p.sent(Pong) == [(("n2",), Pong(nonce))] * answered
 
 
@@ -246,7 +252,7 @@ def test_a_silent_member_is_pinged_and_then_asked_after_at_three_others(parts: M
     pinged, probed, began = [], [], p.now
     for _ in range(0, SUSPECT_AFTER_MS + 500, 500):
         for name in names[1:]:
-            p.vitals.heard(name, p.now, direct=True)
+            p.vitals.record_alive(name, p.now, direct=True)
         p.now += 500
         p.vitals.tick(p.now, beats=True)
         effects = p.state.effects[:]
@@ -255,7 +261,7 @@ def test_a_silent_member_is_pinged_and_then_asked_after_at_three_others(parts: M
         probed += p.sent(Probe)
     assert pinged[0] == (began + PING_AFTER_MS, ("n2",)) and len(probed) == 2
     for helpers, probe in probed:
-        assert probe == Probe("n2") and len(set(helpers)) == PROBES and "n2" not in helpers
+        assert probe == Probe("n2") and len(set(helpers)) == PROBE_FANOUT and "n2" not in helpers
     assert [who for _, who in pinged if who != ("n2",)] == [helpers[:1] for helpers, _ in probed]
 
 
@@ -263,17 +269,17 @@ def test_a_probe_goes_to_the_member_and_its_answer_back_to_the_asker(parts: Make
     p = parts("n2", "n3", "n4")
     asker = p.open("n2")
     p.open("n3")
-    p.vitals.probe(asker, Probe("n3"), p.now)
+    p.vitals.on_probe(asker, Probe("n3"), p.now)
     (((target,), ping),) = p.sent(Ping)
     assert target == "n3"
     p.now += 40
-    p.vitals.heard("n3", p.now, direct=True)
-    p.vitals.pong(asker, Pong(ping.nonce), p.now)
+    p.vitals.record_alive("n3", p.now, direct=True)
+    p.vitals.on_pong(asker, Pong(ping.nonce), p.now)
     assert p.sent(Alive) == [(("n2",), Alive("n3", 0))]
-    p.vitals.pong(asker, Pong(ping.nonce), p.now)
-    p.vitals.pong(asker, Pong(99), p.now)
-    p.vitals.probe(asker, Probe("n4"), p.now)
-    p.vitals.probe(asker, Probe("n9"), p.now)
+    p.vitals.on_pong(asker, Pong(ping.nonce), p.now)
+    p.vitals.on_pong(asker, Pong(99), p.now)
+    p.vitals.on_probe(asker, Probe("n4"), p.now)
+    p.vitals.on_probe(asker, Probe("n9"), p.now)
     assert not p.effects(), "one answer to one question; who cannot be reached here is not asked"
 
 
@@ -281,41 +287,41 @@ def test_the_word_of_a_third_counts_once_and_only_if_it_was_asked_for_lately(par
     p = parts("n2", "n3", "n4")
     for name in ("n2", "n3", "n4"):
         p.open(name)
-    while p.vitals.liveness.opinion("n3") is Opinion.ONLINE:
+    while p.vitals.failure_detector.status("n3") is PeerStatus.ONLINE:
         for name in ("n2", "n4"):
-            p.vitals.heard(name, p.now, direct=True)
+            p.vitals.record_alive(name, p.now, direct=True)
         pass_time(p, 500)
     third, other = p.mesh.by_name["n2"], p.mesh.by_name["n3"]
-    p.vitals.alive(other, Alive("n3", 0), p.now)
-    assert p.vitals.liveness.opinion("n3") is Opinion.SUSPECT, "nobody asked that one"
-    p.vitals.alive(third, Alive("n3", 0), p.now + ANSWER_WITHIN_MS + 1)
-    assert p.vitals.liveness.opinion("n3") is Opinion.SUSPECT, "too late"
-    p.vitals.alive(third, Alive("n3", 0), p.now)
-    assert p.vitals.liveness.opinion("n3") is Opinion.SUSPECT, "that question is answered"
-    p.vitals.alive(p.mesh.by_name["n4"], Alive("n3", 10), p.now)
-    assert p.vitals.liveness.opinion("n3") is Opinion.ONLINE
+    p.vitals.on_alive(other, Alive("n3", 0), p.now)
+    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT, "nobody asked that one"
+    p.vitals.on_alive(third, Alive("n3", 0), p.now + PROBE_REPLY_TIMEOUT_MS + 1)
+    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT, "too late"
+    p.vitals.on_alive(third, Alive("n3", 0), p.now)
+    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT, "that question is answered"
+    p.vitals.on_alive(p.mesh.by_name["n4"], Alive("n3", 10), p.now)
+    assert p.vitals.failure_detector.status("n3") is PeerStatus.ONLINE
 
 
 def test_who_probes_in_vain_tells_what_it_knows_and_then_of_a_late_answer(parts: Make) -> None:
     p = parts("n2", "n3")
     asker, target = p.open("n2"), p.open("n3")
-    p.vitals.probe(asker, Probe("n3"), p.now)
+    p.vitals.on_probe(asker, Probe("n3"), p.now)
     ((_, ping),) = p.sent(Ping)
-    assert p.vitals.hurried
+    assert p.vitals.needs_fast_tick
     pass_time(p, 1_000, step=100)
-    p.vitals.heard("n3", p.now, direct=True)
-    p.vitals.pong(target, Pong(ping.nonce), p.now)
+    p.vitals.record_alive("n3", p.now, direct=True)
+    p.vitals.on_pong(target, Pong(ping.nonce), p.now)
     assert [alive for _, alive in p.sent(Alive)] == [Alive("n3", 300), Alive("n3", 0)]
 
 
 def test_changes_that_keep_coming_stand_for_the_beats(parts: Make) -> None:
     p = parts("n2")
     for number in range(5):
-        p.pulse.snapshot(LocalSnapshot((Cell("multipath.map", str(number), "healthy"),)), p.now)
-        pass_time(p, BEAT_MS)
-    assert p.state.exchange.own.stream.head.beat == 5
+        p.pulse.on_snapshot(LocalSnapshot((Cell("multipath.map", str(number), "healthy"),)), p.now)
+        pass_time(p, HEARTBEAT_MS)
+    assert p.state.health.own.stream.head.beat == 5
     pass_time(p, 500)
-    assert p.state.exchange.own.stream.head.beat == 6
+    assert p.state.health.own.stream.head.beat == 6
 
 
 @pytest.mark.parametrize("older", [False, True])
@@ -325,10 +331,10 @@ def test_beside_an_older_node_beats_are_handed_on_and_nobody_is_given_up_early(p
     peers = [p.open(name) for name in names]
     if older:
         peers[-1].hello = msgspec.structs.replace(peers[-1].hello, features=())
-    p.vitals.hand_on("n1", "")
-    assert p.vitals.spreading is older
+    p.vitals.queue_forward("n1", "")
+    assert p.vitals.forwarding is older
     for _ in range(50):
         for name in names[1:]:
-            p.vitals.heard(name, p.now, direct=True)
+            p.vitals.record_alive(name, p.now, direct=True)
         pass_time(p, 100, step=100)
-    assert p.vitals.liveness.opinion("n2") is (Opinion.SUSPECT if older else Opinion.OFFLINE)
+    assert p.vitals.failure_detector.status("n2") is (PeerStatus.SUSPECT if older else PeerStatus.OFFLINE)

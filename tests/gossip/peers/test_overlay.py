@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from gossip.peers.overlay import Neighbourhood, View, eager, fanout
+from gossip.peers.overlay import Overlay, OverlayView, choose_push_targets, fanout
 from store.limits import limit
 
 FULL = limit("full_mesh")
@@ -18,8 +18,8 @@ def names(count: int) -> list[str]:
 
 
 @cache
-def views(count: int, cluster: str = "c") -> dict[str, View]:
-    return {name: Neighbourhood(name, cluster).view(names(count)) for name in names(count)}
+def views(count: int, cluster: str = "c") -> dict[str, OverlayView]:
+    return {name: Overlay(name, cluster).view(names(count)) for name in names(count)}
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, FULL - 1, FULL])
@@ -85,20 +85,20 @@ def test_the_graph_stays_whole_while_nodes_are_down(count: int, random: Random, 
 def test_the_view_depends_on_names_and_cluster_only() -> None:
     shuffled = names(300)
     Random(1).shuffle(shuffled)
-    one = Neighbourhood("node-7", "c")
-    assert one.view(shuffled) == one.view(names(300)) == Neighbourhood("node-7", "c").view(names(300))
-    assert Neighbourhood("node-7", "d").view(names(300)) != one.view(names(300))
-    assert Neighbourhood("newcomer", "c").view(names(300)).peers, "who is no member yet has a view as if it were"
+    one = Overlay("node-7", "c")
+    assert one.view(shuffled) == one.view(names(300)) == Overlay("node-7", "c").view(names(300))
+    assert Overlay("node-7", "d").view(names(300)) != one.view(names(300))
+    assert Overlay("newcomer", "c").view(names(300)).peers, "who is no member yet has a view as if it were"
 
 
 def test_news_goes_along_the_ring_and_to_others_by_chance() -> None:
-    view = Neighbourhood("node-1", "c").view(names(1000))
+    view = Overlay("node-1", "c").view(names(1000))
     present = sorted(view.peers)
-    chosen = eager(view, present, 1000, Random(1))
+    chosen = choose_push_targets(view, present, 1000, Random(1))
     assert len(chosen) == len(set(chosen)) == fanout(1000) == 11
     assert set(view.ring) <= set(chosen)
     rest = [name for name in present if name not in view.ring]
-    assert not set(view.ring) & set(eager(view, rest, 1000, Random(1)))
-    assert len(eager(view, rest, 1000, Random(1))) == 11, "others stand in for those that are down"
-    small = Neighbourhood("node-1", "c").view(names(5))
-    assert eager(small, sorted(small.peers), 5, Random(1)) == sorted(small.peers)
+    assert not set(view.ring) & set(choose_push_targets(view, rest, 1000, Random(1)))
+    assert len(choose_push_targets(view, rest, 1000, Random(1))) == 11, "others stand in for those that are down"
+    small = Overlay("node-1", "c").view(names(5))
+    assert choose_push_targets(small, sorted(small.peers), 5, Random(1)) == sorted(small.peers)

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.peers.peer import LEFTOVER_MS, SILENT_MS, Heard, PeerSessions
+from gossip.peers.peer import SESSION_DRAIN_MS, SESSION_TAKEOVER_MS, PeerSessions, SessionVerdict
 from store.limits import limit
 
 A, B, C = b"a" * 8, b"b" * 8, b"c" * 8
@@ -11,41 +11,41 @@ A, B, C = b"a" * 8, b"b" * 8, b"c" * 8
 
 def test_the_first_hello_and_what_follows_it() -> None:
     sessions = PeerSessions()
-    assert sessions.hear(A, False, 0) is Heard.UNKNOWN
-    assert sessions.hear(A, True, 1) is Heard.NEW
-    assert sessions.hear(A, False, 2) is Heard.TAKEN
-    assert sessions.hear(A, True, 3) is Heard.TAKEN
+    assert sessions.classify(A, False, 0) is SessionVerdict.UNKNOWN
+    assert sessions.classify(A, True, 1) is SessionVerdict.NEW
+    assert sessions.classify(A, False, 2) is SessionVerdict.TAKEN
+    assert sessions.classify(A, True, 3) is SessionVerdict.TAKEN
 
 
 def test_a_restart_is_taken_at_once_and_leftovers_are_dropped() -> None:
     sessions = PeerSessions()
-    sessions.hear(A, True, 0)
-    assert sessions.hear(B, False, 100) is Heard.UNKNOWN
-    assert sessions.hear(B, True, 101) is Heard.NEW
-    assert sessions.hear(A, False, 101 + LEFTOVER_MS - 1) is Heard.DROPPED
-    assert sessions.hear(B, False, 5_000) is Heard.TAKEN
+    sessions.classify(A, True, 0)
+    assert sessions.classify(B, False, 100) is SessionVerdict.UNKNOWN
+    assert sessions.classify(B, True, 101) is SessionVerdict.NEW
+    assert sessions.classify(A, False, 101 + SESSION_DRAIN_MS - 1) is SessionVerdict.DROPPED
+    assert sessions.classify(B, False, 5_000) is SessionVerdict.TAKEN
     assert not sessions.refuses(A)
 
 
 def test_a_clone_is_found_and_the_older_session_stays() -> None:
     sessions = PeerSessions()
-    sessions.hear(A, True, 0)
-    sessions.hear(B, True, 1_000)
-    assert sessions.hear(A, False, 1_000 + LEFTOVER_MS) is Heard.CLONE
+    sessions.classify(A, True, 0)
+    sessions.classify(B, True, 1_000)
+    assert sessions.classify(A, False, 1_000 + SESSION_DRAIN_MS) is SessionVerdict.CLONE
     assert sessions.current == A
     assert sessions.refuses(B)
-    assert sessions.hear(B, False, 4_000) is Heard.DROPPED
-    assert sessions.hear(B, True, 4_000) is Heard.DROPPED
-    assert sessions.hear(A, False, 5_000) is Heard.TAKEN
+    assert sessions.classify(B, False, 4_000) is SessionVerdict.DROPPED
+    assert sessions.classify(B, True, 4_000) is SessionVerdict.DROPPED
+    assert sessions.classify(A, False, 5_000) is SessionVerdict.TAKEN
 
 
 def test_the_newer_one_is_listened_to_when_the_older_is_gone() -> None:
     sessions = PeerSessions()
-    sessions.hear(A, True, 0)
-    sessions.hear(B, True, 1_000)
-    sessions.hear(A, False, 10_000)
-    assert sessions.hear(B, False, 10_000 + SILENT_MS) is Heard.UNKNOWN
-    assert sessions.hear(B, True, 10_000 + SILENT_MS) is Heard.NEW
+    sessions.classify(A, True, 0)
+    sessions.classify(B, True, 1_000)
+    sessions.classify(A, False, 10_000)
+    assert sessions.classify(B, False, 10_000 + SESSION_TAKEOVER_MS) is SessionVerdict.UNKNOWN
+    assert sessions.classify(B, True, 10_000 + SESSION_TAKEOVER_MS) is SessionVerdict.NEW
     assert sessions.current == B
     assert not sessions.refuses(B)
 
@@ -56,8 +56,8 @@ def test_whatever_comes_stays_bounded_and_one_session_is_current(steps: list[tup
     for number, hello, gap in steps:
         now += gap
         session = b"%08d" % number
-        heard = sessions.hear(session, hello, now)
-        assert (heard in (Heard.TAKEN, Heard.NEW, Heard.CLONE)) == (sessions.current == session)
+        heard = sessions.classify(session, hello, now)
+        assert (heard in (SessionVerdict.TAKEN, SessionVerdict.NEW, SessionVerdict.CLONE)) == (sessions.current == session)
         assert not sessions.refuses(sessions.current)
-        assert heard is not Heard.NEW or hello
+        assert heard is not SessionVerdict.NEW or hello
         assert sum(sessions.refuses(b"%08d" % n) for n in range(41)) <= limit("refused_sessions")

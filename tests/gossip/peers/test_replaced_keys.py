@@ -10,7 +10,7 @@ from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello, Moved
 from gossip.wire.transport import Knocked, MessageReceived, PeerUp
 from store.limits import limit
-from store.replica.auth.key_rotation import curve_key_of, possession, replacement_value, succession_value, successor_actor
+from store.replica.auth.key_rotation import curve_key_of, possession_message, replacement_value, rotation_value, successor_actor
 from store.replica.auth.members import Member, member_value
 from store.replica.feature_level import LEVEL_KEY, level_value
 
@@ -21,7 +21,7 @@ def write(w: Any, name: str, changes: dict[str, Any]) -> None:
 
 
 def say(w: Any, sender: str, receiver: str, *edits: Any) -> None:
-    frames = codec.encode(Delta(edits=tuple(signed.raw for signed in edits)), w.nodes[sender].engine.identity.session)
+    frames = codec.encode_message(Delta(edits=tuple(signed.raw for signed in edits)), w.nodes[sender].engine.identity.session)
     w.dispatch(w.nodes[receiver], MessageReceived(w.scribe.member(sender).curve_key, *frames))
 
 
@@ -29,7 +29,7 @@ def new_keys(w: Any, name: str) -> tuple[Member, dict[str, Any]]:
     """Return the member with new keys, and the changes that register them."""
     old, key = w.scribe.member(name), w.scribe.signing_key("new")
     new = msgspec.structs.replace(old, actor=successor_actor(name, key, curve_key_of(key)), curve_key=curve_key_of(key), signing_key=key)
-    return new, {f"member/{name}": succession_value(new, old.actor, key + w.scribe.sign("new", possession(old.actor, new.actor)))}
+    return new, {f"member/{name}": rotation_value(new, old.actor, key + w.scribe.sign("new", possession_message(old.actor, new.actor)))}
 
 
 def replace_keys(w: Any, *, leaked: bool = False, missed_edits: bool = True) -> Member:
@@ -43,7 +43,7 @@ def replace_keys(w: Any, *, leaked: bool = False, missed_edits: bool = True) -> 
     if leaked:
         write(w, "n1", {"member/n3": replacement_value(new, w.scribe.actor("n3"))})
     else:
-        say(w, "n2", "n1", w.scribe.edit("n3", changes, dict(w.nodes["n1"].engine.replica.fold.clock)))
+        say(w, "n2", "n1", w.scribe.edit("n3", changes, dict(w.nodes["n1"].engine.replica.registers.clock)))
     w.until(lambda: w.nodes["n2"].engine.replica.registry.by_name["n3"] == new, 5_000)
     return new
 
@@ -59,13 +59,13 @@ def test_a_node_with_replaced_keys_is_told_and_receives_no_configuration(world: 
     request = w.edit("n3", {"wwid/2": {"alias": "lost"}})
     w.run(20_000)
     assert request in restored.rejected and restored.codes()["key-replaced"] == 1 and w.value("n3", "wwid/1") is None
-    assert w.nodes["n1"].engine.replaced_knock_ms("n3") is not None and not w.nodes["n1"].codes()
+    assert w.nodes["n1"].engine.replaced_key_seen_ms("n3") is not None and not w.nodes["n1"].codes()
 
 
 def test_only_its_own_signature_proves_that_a_node_changed_its_keys(world: Any) -> None:
     w = world(3, seed=1).settled()
     engine = w.nodes["n3"].engine
-    context, (new, changes) = {**engine.replica.fold.clock, bytes(16): 1}, new_keys(w, "n3")
+    context, (new, changes) = {**engine.replica.registers.clock, bytes(16): 1}, new_keys(w, "n3")
     for forged in (
         w.scribe.edit("n3", changes, context, signer="n2"),
         w.scribe.edit("n3", changes, context, signer="new"),
@@ -105,6 +105,6 @@ def test_a_member_that_announced_new_keys_is_followed_to_a_new_address(world: An
     hello = Hello(w.scribe.cluster, "n2", new.actor, codec.VERSION_MIN, codec.VERSION_MAX, nonce)
     moved = Moved(address, w.scribe.sign("new", msgspec.msgpack.encode(("pathmesh-address", w.scribe.cluster, nonce, address))))
     for message in (hello, moved, moved):
-        w.dispatch(first, MessageReceived(new.curve_key, *codec.encode(message, nonce[:8])))
+        w.dispatch(first, MessageReceived(new.curve_key, *codec.encode_message(message, nonce[:8])))
         w.run(2_000)
     assert first.engine.peers[new.curve_key].endpoint == address

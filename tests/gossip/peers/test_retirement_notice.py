@@ -8,9 +8,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from gossip.events import Connect, Disconnect, Send
-from gossip.peers.connections import FAREWELL_MS, OUT_MS
-from gossip.peers.retirement_notice import PROOF_EDITS, proof_of_end
-from gossip.wire.codec import encode
+from gossip.peers.connections import DEPARTURE_GRACE_MS, RETIRED_GRACE_MS
+from gossip.peers.retirement_notice import MAX_PROOF_EDITS, removal_proof
+from gossip.wire.codec import encode_message
 from gossip.wire.messages import Delta, Hello
 from gossip.wire.transport import Knocked, MessageReceived, PeerUp
 from store.limits import limit
@@ -49,14 +49,14 @@ def test_who_was_retired_while_it_was_away_is_told_and_gets_nothing_else(world: 
     w = away(world(3, seed=1))
     w.start("n3")
     engine = w.nodes["n3"].engine
-    before = dict(engine.replica.fold.clock)
+    before = dict(engine.replica.registers.clock)
     assert not retired(w, "n3")
     w.until(lambda: retired(w, "n3"), 20_000, "that it is told")
     refused = w.edit("n3", {"wwid/3": {"alias": "mine"}})
     w.run(100)
     assert w.nodes["n3"].rejected[refused].code == "retired"
     w.run(120_000)
-    assert dict(engine.replica.fold.clock) == before and w.value("n3", "wwid/1") is None and w.value("n3", "wwid/2") is None
+    assert dict(engine.replica.registers.clock) == before and w.value("n3", "wwid/1") is None and w.value("n3", "wwid/2") is None
     assert not engine.caught_up, "so it takes nothing off its host"
     assert retired(w, "n3") and w.nodes["n3"].codes()["retired"] == 1
     assert not engine.peers and not engine.allowed(w.nodes["n1"].member.curve_key), "it has ended its connections"
@@ -104,7 +104,7 @@ def test_a_word_without_proof_is_worth_nothing(world: Make, role: Role) -> None:
     w = world(3, seed=1, roles={"n2": role}).settled()
     n3, scribe = w.nodes["n3"], w.scribe
     change = {MEMBER_PREFIX + "n3": member_value(scribe.member("n3", state=MemberState.RETIRED))}
-    seen = {**n3.engine.replica.fold.clock, bytes(16): 7}  # more than n3 has: it can never be committed
+    seen = {**n3.engine.replica.registers.clock, bytes(16): 7}  # more than n3 has: it can never be committed
     stranger = scribe.registration("n1", scribe.member("n9"), seen)
     for edits in (
         [scribe.edit("n2", change, seen)],
@@ -113,13 +113,15 @@ def test_a_word_without_proof_is_worth_nothing(world: Make, role: Role) -> None:
         [scribe.edit("n1", {MEMBER_PREFIX + "n3": member_value(scribe.member("n3", state=MemberState.LEFT))}, seen)],
         [scribe.edit("n1", change, seen, kind="nonsense")],
         [scribe.edit("n1", {MEMBER_PREFIX + "n3": member_value(scribe.member("n3", state=MemberState.RETIRED, actor="other"))}, seen)],
-        [scribe.edit("n1", change, seen)] * (PROOF_EDITS + 1),
+        [scribe.edit("n1", change, seen)] * (MAX_PROOF_EDITS + 1),
     ):
-        frames = encode(Delta(edits=tuple(signed.raw for signed in edits)), w.nodes["n2"].engine.identity.session)
+        frames = encode_message(Delta(edits=tuple(signed.raw for signed in edits)), w.nodes["n2"].engine.identity.session)
         w.dispatch(n3, MessageReceived(w.nodes["n2"].member.curve_key, *frames))
         assert not retired(w, "n3")
     good = (stranger.raw, scribe.edit("n9", change, {**seen, stranger.edit.actor: stranger.edit.counter}).raw)
-    w.dispatch(n3, MessageReceived(w.nodes["n2"].member.curve_key, *encode(Delta(edits=good), w.nodes["n2"].engine.identity.session)))
+    w.dispatch(
+        n3, MessageReceived(w.nodes["n2"].member.curve_key, *encode_message(Delta(edits=good), w.nodes["n2"].engine.identity.session))
+    )
     assert retired(w, "n3"), "whoever brings a proof is not asked who it is"
 
 
@@ -137,7 +139,7 @@ def test_calls_are_few_and_end(world: Make) -> None:
         return found
 
     assert not [effect for key in keys for effect in knock(key, now)], "it may have heard just now, and fall silent"
-    now += 2 * OUT_MS
+    now += 2 * RETIRED_GRACE_MS
 
     assert [effect for key in keys for effect in knock(key, now)] == [
         Connect(key, f"tcp://{name}:7946") for key, name in zip(keys[:most], names, strict=False)
@@ -145,12 +147,12 @@ def test_calls_are_few_and_end(world: Make) -> None:
     assert engine.counters["farewells_dropped"] == 2
     hello, delta = engine.handle(PeerUp(keys[0]), now + 10)
     assert isinstance(hello, Send) and isinstance(hello.message, Hello) and hello.keys == (keys[0],)
-    assert isinstance(delta, Send) and isinstance(delta.message, Delta) and delta.message.edits[-1] in set(engine.replica.raws())
-    engine._farewell.tick(now + FAREWELL_MS - 1)
+    assert isinstance(delta, Send) and isinstance(delta.message, Delta) and delta.message.edits[-1] in set(engine.replica.raw_edits())
+    engine._retirement.tick(now + DEPARTURE_GRACE_MS - 1)
     assert not engine._drain()
-    engine._farewell.tick(now + FAREWELL_MS)
+    engine._retirement.tick(now + DEPARTURE_GRACE_MS)
     assert engine._drain() == [Disconnect(key) for key in keys[:most]]
-    assert not knock(keys[0], now + limit("farewell_gap_ms") - 1) and knock(keys[most], now + FAREWELL_MS + 1)
+    assert not knock(keys[0], now + limit("farewell_gap_ms") - 1) and knock(keys[most], now + DEPARTURE_GRACE_MS + 1)
     assert knock(keys[0], now + limit("farewell_gap_ms")) == [Connect(keys[0], "tcp://gone0:7946")]
 
 
@@ -158,7 +160,9 @@ def test_who_hears_it_as_it_happens_is_not_called(world: Make) -> None:
     w = world(4, seed=1).settled()
     engine = w.nodes["n1"].engine
     register(w, "n1", "n3", MemberState.RETIRED)
-    words = encode(Delta(edits=(engine.replica.raw(engine.replica.endings[w.scribe.actor("n3")].by),), push=True), engine.identity.session)
+    words = encode_message(
+        Delta(edits=(engine.replica.raw(engine.replica.removals[w.scribe.actor("n3")].by),), push=True), engine.identity.session
+    )
     w.dispatch(w.nodes["n3"], MessageReceived(w.nodes["n1"].member.curve_key, *words))
     w.until(lambda: retired(w, "n3"), 1_000)
     w.run(120_000)
@@ -172,7 +176,7 @@ def test_nobody_else_is_called(world: Make, state: MemberState) -> None:
     register(w, "n1", "n9", state)
     engine = w.nodes["n1"].engine
     for key in ("x" * 40, w.scribe.member("n9").curve_key, w.scribe.member("n2").curve_key, w.scribe.member("n1").curve_key):
-        assert not engine.concerns(key) and engine.handle(Knocked(key), w.now) == []
+        assert not engine.is_retired_key(key) and engine.handle(Knocked(key), w.now) == []
 
 
 def test_who_was_retired_itself_calls_nobody(world: Make) -> None:
@@ -181,8 +185,8 @@ def test_who_was_retired_itself_calls_nobody(world: Make) -> None:
     register(w, "n1", "n3", MemberState.RETIRED)
     w.until(lambda: retired(w, "n3"), 20_000)
     n3, key = w.nodes["n3"].engine, w.scribe.member("n9").curve_key
-    assert n3.concerns(key)
-    for at in (w.now, w.now + 2 * OUT_MS):
+    assert n3.is_retired_key(key)
+    for at in (w.now, w.now + 2 * RETIRED_GRACE_MS):
         assert n3.handle(Knocked(key), at) == []
 
 
@@ -194,13 +198,13 @@ def test_the_proof_outlives_a_collection_and_a_new_node_of_that_name(world: Make
     for n in range(3):
         write(w, "n1", {"wwid/1": {"alias": f"a{n}"}})
     replica = w.nodes["n1"].engine.replica.copy()
-    collection = replica.collect(replica.fold.clock)
+    collection = replica.plan_compaction(replica.registers.clock)
     assert collection is not None
-    replica.collected(collection)
-    proof = proof_of_end(replica, w.scribe.actor("n9"))
+    replica.apply_compaction(collection)
+    proof = removal_proof(replica, w.scribe.actor("n9"))
     assert [signed.edit.counter for signed in proof][:1] == [1] and MEMBER_PREFIX + "n9" in proof[-1].edit.changes
     assert replica.registry.by_name["n9"].active
-    assert proof_of_end(replica, w.scribe.actor("n1")) == () == proof_of_end(replica, b"?" * 16)
+    assert removal_proof(replica, w.scribe.actor("n1")) == () == removal_proof(replica, b"?" * 16)
 
 
 @settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
@@ -209,4 +213,4 @@ def test_no_bytes_break_it(world: Make, raws: list[bytes]) -> None:
     w = world(2, seed=1)
     engine = w.nodes["n1"].engine
     mine = engine.identity.actor.hex().encode()
-    assert not engine._farewell.heard([mine + raw for raw in raws])
+    assert not engine._retirement.accept_notice([mine + raw for raw in raws])

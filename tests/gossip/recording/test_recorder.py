@@ -16,9 +16,9 @@ from gossip.engine import Engine
 from gossip.events import (
     CommitFailed,
     Committed,
-    Effect,
+    EngineEffect,
+    EngineEvent,
     EpochSet,
-    Event,
     LocalEdit,
     LocalSnapshot,
     Located,
@@ -27,9 +27,18 @@ from gossip.events import (
     SendRefused,
     Tick,
 )
-from gossip.recording.encoding import Health, reduced, restored
-from gossip.recording.recorder import Image, Options, Recording, RecordingError, image_of, load, start, take_image
-from gossip.state import Identity
+from gossip.recording.encoding import RecordedHealth, event_to_record, record_to_event
+from gossip.recording.recorder import (
+    EngineImage,
+    EngineOptions,
+    Recording,
+    RecordingError,
+    initial_image,
+    load_recording,
+    running_image,
+    start_from_image,
+)
+from gossip.state import EngineIdentity
 from gossip.wire.messages import Delta, Digest, Hello, Ping
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.health.cells import Cell
@@ -49,27 +58,34 @@ class Taped(Engine):
     tapes: typing.ClassVar[dict[str, "Taped"]] = {}
 
     def __init__(
-        self, identity: Identity, replica: Replica, streams: dict[str, HealthStream], random: Random, now_ms: int, *, collect_edits: int
+        self,
+        identity: EngineIdentity,
+        replica: Replica,
+        streams: dict[str, HealthStream],
+        random: Random,
+        now_ms: int,
+        *,
+        collect_edits: int,
     ) -> None:
-        options = Options(collect_edits=collect_edits)
+        options = EngineOptions(collect_edits=collect_edits)
 
-        def renew(now_ms: int) -> tuple[Image, tuple[Event, ...]]:
-            return image_of(self, random, now_ms, options)
+        def renew(now_ms: int) -> tuple[EngineImage, tuple[EngineEvent, ...]]:
+            return running_image(self, random, now_ms, options)
 
         self.recording = Recording(self.bound, renew)
-        self.recording.begin(take_image(identity, replica, streams, random, now_ms, options))
-        self.asked: list[list[Effect]] = []
+        self.recording.start_segment(initial_image(identity, replica, streams, random, now_ms, options))
+        self.asked: list[list[EngineEffect]] = []
         self.tapes[identity.name] = self
-        signing = replace(identity, sign=self.recording.signing(identity.sign))
+        signing = replace(identity, sign=self.recording.wrap_signer(identity.sign))
         super().__init__(signing, replica, streams, random, now_ms, collect_edits=collect_edits)
 
-    def start(self, now_ms: int) -> list[Effect]:
-        self.recording.started(now_ms)
+    def start(self, now_ms: int) -> list[EngineEffect]:
+        self.recording.record_start(now_ms)
         self.asked.append(super().start(now_ms))
         return list(self.asked[-1])
 
-    def handle(self, event: Event, now_ms: int) -> list[Effect]:
-        self.recording.note(event, now_ms)
+    def handle(self, event: EngineEvent, now_ms: int) -> list[EngineEffect]:
+        self.recording.record(event, now_ms)
         self.asked.append(super().handle(event, now_ms))
         return list(self.asked[-1])
 
@@ -115,13 +131,13 @@ def test_a_run_from_the_beginning_is_repeated_exactly(taped: Callable[..., Any],
     for seed in range(4):
         world = troubled(taped(3, seed=seed), seed)
         tape = Taped.tapes["n1"]
-        ((image, inputs),) = load(tape.recording.dump())
-        engine, first = start(image, Random(), scribe.verify)
+        ((image, inputs),) = load_recording(tape.recording.dump())
+        engine, first = start_from_image(image, Random(), scribe.verify)
         assert first == tape.asked[0]
         assert len(inputs) == len(tape.asked) - 1 > 100
         for (at_ms, event), effects in zip(inputs, tape.asked[1:], strict=True):
             assert engine.handle(event, at_ms) == effects, (at_ms, event)
-        assert engine.replica.fold.state_hash == world.nodes["n1"].engine.replica.fold.state_hash
+        assert engine.replica.registers.state_hash == world.nodes["n1"].engine.replica.registers.state_hash
         assert engine.counters == tape.counters
         kinds |= {type(event) for _, event in inputs}
     assert {Committed, CommitFailed, Rebased, SendRefused, LocalEdit, LocalSnapshot, PeerDown} <= kinds
@@ -133,16 +149,16 @@ def test_an_image_in_mid_life_goes_on_as_after_a_restart(taped: Callable[..., An
     world.run(20_000)
     tape = Taped.tapes["n1"]
     live = world.nodes["n1"].engine
-    segments = load(tape.recording.dump())
+    segments = load_recording(tape.recording.dump())
     assert len(segments) == 2
     for image, inputs in segments:
         assert inputs
-        engine, _ = start(image, Random(), scribe.verify)
+        engine, _ = start_from_image(image, Random(), scribe.verify)
         for at_ms, event in inputs:
             engine.handle(event, at_ms)
     assert image.epoch == live.identity.epoch + 1
-    assert engine.replica.fold.clock == live.replica.fold.clock
-    assert engine.replica.fold.state_hash == live.replica.fold.state_hash
+    assert engine.replica.registers.clock == live.replica.registers.clock
+    assert engine.replica.registers.state_hash == live.replica.registers.state_hash
     assert {key for key, peer in engine.peers.items() if peer.open} == {key for key, peer in live.peers.items() if peer.open} != set()
 
 
@@ -154,7 +170,7 @@ def test_the_ring_keeps_its_bound(taped: Callable[..., Any]) -> None:
     for n in range(60):
         world.edit("n2", {f"k{n % 3}": {"v": str(n)}})
         world.run(1_000)
-        segments = load(tape.recording.dump())
+        segments = load_recording(tape.recording.dump())
         images = sum(len(msgspec.msgpack.encode(image)) for image, _ in segments)
         sizes.append(len(tape.recording.dump()) - images)
         assert len(segments) <= 2
@@ -167,7 +183,7 @@ def test_the_ring_keeps_its_bound(taped: Callable[..., Any]) -> None:
 # -- one event at a time ----------------------------------------------------------------------------------------------
 
 
-def examples(scribe: Any) -> list[Event]:
+def examples(scribe: Any) -> list[EngineEvent]:
     batch = (scribe.founding("n1"), scribe.registration("n1", scribe.member("n2"), {scribe.actor("n1"): 1}))
     dot = Dot(scribe.actor("n1"), 1)
     return [
@@ -190,26 +206,26 @@ def examples(scribe: Any) -> list[Event]:
     ]
 
 
-def passed(event: Event, out: Health, back: Health, largest: int = LARGE) -> Event:
-    kept, size = reduced(event, out, largest)
+def passed(event: EngineEvent, out: RecordedHealth, back: RecordedHealth, largest: int = LARGE) -> EngineEvent:
+    kept, size = event_to_record(event, out, largest)
     body = msgspec.msgpack.encode(kept)
     assert len(body) <= size + 300
-    return restored(type(kept).__name__, body, back)
+    return record_to_event(type(kept).__name__, body, back)
 
 
 def test_every_event_is_kept(scribe: Any) -> None:
     found = examples(scribe)
-    assert {type(event) for event in found} == set(typing.get_args(Event))
+    assert {type(event) for event in found} == set(typing.get_args(EngineEvent))
     for event in found:
         assert passed(event, {}, {}) == event
 
 
 def test_of_a_refused_message_it_is_kept_whether_it_was_a_hello() -> None:
     for message in (Ping(1), Digest(bytes(32), bytes(32)), Delta(edits=(bytes(800_000),))):
-        kept, size = reduced(SendRefused("key", message), {}, LARGE)
+        kept, size = event_to_record(SendRefused("key", message), {}, LARGE)
         assert size == 0
         assert len(msgspec.msgpack.encode(kept)) < 50
-        back = restored(type(kept).__name__, msgspec.msgpack.encode(kept), {})
+        back = record_to_event(type(kept).__name__, msgspec.msgpack.encode(kept), {})
         assert isinstance(back, SendRefused)
         assert not isinstance(back.message, Hello)
 
@@ -225,15 +241,15 @@ CELLS = st.lists(
 
 @given(st.lists(CELLS, max_size=6))
 def test_health_that_stays_is_not_kept_again(snapshots: list[list[Cell]]) -> None:
-    out: Health = {}
-    back: Health = {}
+    out: RecordedHealth = {}
+    back: RecordedHealth = {}
     before: dict[tuple[str, str], Cell] = {}
     for cells in snapshots:
         changed = [cell for cell in cells if before.get(cell.key) != cell]
         seen = tuple(msgspec.structs.replace(cell, measures={"m": len(changed)}, observed_at=float(len(before))) for cell in cells)
-        kept, size = reduced(LocalSnapshot(seen), out, LARGE)
+        kept, size = event_to_record(LocalSnapshot(seen), out, LARGE)
         assert size == len(msgspec.msgpack.encode(tuple(cell for cell in seen if cell.key in {c.key for c in changed})))
-        event = restored(type(kept).__name__, msgspec.msgpack.encode(kept), back)
+        event = record_to_event(type(kept).__name__, msgspec.msgpack.encode(kept), back)
         assert isinstance(event, LocalSnapshot)
         before = {cell.key: cell for cell in cells}
         assert {c.key: (c.state, c.reasons, c.detail) for c in event.cells} == {c.key: (c.state, c.reasons, c.detail) for c in cells}
@@ -249,10 +265,10 @@ def test_much_health_is_kept_without_its_detail() -> None:
 # -- the ring, with inputs of its own ---------------------------------------------------------------------------------
 
 
-def image(scribe: Any, now_ms: int) -> Image:
+def image(scribe: Any, now_ms: int) -> EngineImage:
     replica = scribe.replica(scribe.founding("n1"))
-    identity = Identity("n1", scribe.actor("n1"), 1, bytes(16), lambda body: b"", scribe.verify)
-    return take_image(identity, replica, {}, Random(1), now_ms, Options())
+    identity = EngineIdentity("n1", scribe.actor("n1"), 1, bytes(16), lambda body: b"", scribe.verify)
+    return initial_image(identity, replica, {}, Random(1), now_ms, EngineOptions())
 
 
 def message(n: int, size: int = 1_000) -> MessageReceived:
@@ -260,15 +276,15 @@ def message(n: int, size: int = 1_000) -> MessageReceived:
 
 
 def seen(recording: Recording) -> list[list[str]]:
-    return [[event.key for _, event in inputs if isinstance(event, MessageReceived)] for _, inputs in load(recording.dump())]
+    return [[event.key for _, event in inputs if isinstance(event, MessageReceived)] for _, inputs in load_recording(recording.dump())]
 
 
 def test_a_third_segment_drops_the_first(scribe: Any) -> None:
     recording = Recording(12_000, lambda now: (image(scribe, now), (message(-1, 0),)))
-    recording.note(message(0), 0)  # before it has begun
-    recording.begin(image(scribe, 0))
+    recording.record(message(0), 0)  # before it has begun
+    recording.start_segment(image(scribe, 0))
     for n in range(13):
-        recording.note(message(n), 20_000 * n)
+        recording.record(message(n), 20_000 * n)
     assert seen(recording) == [["-1", *"56789"], ["-1", "10", "11", "12"]]
 
 
@@ -276,52 +292,52 @@ def test_under_a_flood_a_segment_ends_early_and_has_no_hole(scribe: Any) -> None
     """Images cost time: no two are made at once. What comes meanwhile is lost, and what follows begins with a new image."""
     made: list[int] = []
 
-    def renew(now: int) -> tuple[Image, tuple[Event, ...]] | None:
+    def renew(now: int) -> tuple[EngineImage, tuple[EngineEvent, ...]] | None:
         made.append(now)
         return (image(scribe, now), ()) if now < 10_500 or now > 11_000 else None
 
     recording = Recording(12_000, renew)
-    recording.begin(image(scribe, 0))
+    recording.start_segment(image(scribe, 0))
     for n in range(120):
-        recording.note(message(n), 100 * n)
+        recording.record(message(n), 100 * n)
     assert made == [10_000]
     assert seen(recording) == [[str(n) for n in range(5)], [str(n) for n in range(100, 105)]]
-    recording.note(message(200), 20_600)
+    recording.record(message(200), 20_600)
     assert made == [10_000, 20_600]
     assert seen(recording) == [[str(n) for n in range(100, 105)], ["200"]]
 
 
 def test_an_image_that_cannot_be_made_now_is_made_later(scribe: Any) -> None:
-    answers: list[tuple[Image, tuple[Event, ...]] | None] = [None, None, (image(scribe, 30_000), ())]
+    answers: list[tuple[EngineImage, tuple[EngineEvent, ...]] | None] = [None, None, (image(scribe, 30_000), ())]
     recording = Recording(4_000, lambda now: answers.pop(0))
-    recording.begin(image(scribe, 0))
+    recording.start_segment(image(scribe, 0))
     for n in range(5):
-        recording.note(message(n), 20_000 + n)
+        recording.record(message(n), 20_000 + n)
     assert seen(recording) == [["0", "1"], ["4"]]
 
 
 def test_a_tick_takes_messages_off_the_heap(scribe: Any) -> None:
     recording, body = Recording(LARGE, lambda now: None), bytes(10_000)
-    recording.begin(image(scribe, 0))
+    recording.start_segment(image(scribe, 0))
     holders = sys.getrefcount(body)
-    recording.note(MessageReceived("1", b"", body), 0)
-    recording.note(Tick(), 1)
-    recording.note(message(2), 2)
+    recording.record(MessageReceived("1", b"", body), 0)
+    recording.record(Tick(), 1)
+    recording.record(message(2), 2)
     assert sys.getrefcount(body) == holders and seen(recording) == [["1", "2"]]
 
 
 def test_signatures_are_in_the_segment_in_which_they_were_made(scribe: Any) -> None:
     recording = Recording(2_000, lambda now: (image(scribe, now), ()))
-    sign = recording.signing(lambda body: b"s" * 60 + body)
+    sign = recording.wrap_signer(lambda body: b"s" * 60 + body)
     assert sign(b"none") == b"s" * 60 + b"none"
-    recording.begin(image(scribe, 0))
+    recording.start_segment(image(scribe, 0))
     sign(b"1234")
     for n in range(20):
-        recording.note(message(n), 20_000 * n)
+        recording.record(message(n), 20_000 * n)
         sign(b"%4d" % n)
-    recording.note(message(20), 380_001)
+    recording.record(message(20), 380_001)
     sign(b"left out")
-    (first, _), (second, _) = load(recording.dump())
+    (first, _), (second, _) = load_recording(recording.dump())
     assert first.sign(b"  18") == b"s" * 60 + b"  18"
     assert second.sign(b"  19") == b"s" * 60 + b"  19"
     assert len(second.sign(b"  18")) == 64 != second.sign(b"  18")[:1] + b"s"
@@ -336,8 +352,8 @@ def test_health_in_an_image_is_bounded(scribe: Any, taped: Callable[..., Any]) -
         world.report("n2", **{f"w{n:04}": "healthy" for n in range(3_000)})
         world.run(2_000)
     engine = world.nodes["n1"].engine
-    stream = engine.exchange.streams["n2"]
-    with_health, _ = image_of(engine, Random(1), 0, Options())
+    stream = engine.health.streams["n2"]
+    with_health, _ = running_image(engine, Random(1), 0, EngineOptions())
     assert (stream.size <= limit("recording_bytes") // 8) == ("n2" in with_health.streams)
     assert sum(map(len, with_health.streams.values())) <= limit("recording_bytes") // 4
     assert "n1" not in with_health.streams
@@ -347,40 +363,40 @@ def test_health_in_an_image_is_bounded(scribe: Any, taped: Callable[..., Any]) -
 @given(st.binary(max_size=200))
 def test_garbage_is_no_recording(data: bytes) -> None:
     with pytest.raises(RecordingError):
-        load(data)
+        load_recording(data)
 
 
 @settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
 @given(place=st.integers(0, 10**6), value=st.integers(0, 255), cut=st.booleans())
 def test_a_damaged_recording_is_refused_or_read(scribe: Any, place: int, value: int, cut: bool) -> None:
     recording = Recording(LARGE, lambda now: None)
-    recording.begin(image(scribe, 0))
+    recording.start_segment(image(scribe, 0))
     for event in examples(scribe):
-        recording.note(event, 1)
+        recording.record(event, 1)
     data = bytearray(recording.dump())
     data[place % len(data)] = value
     try:
-        for found, _ in load(bytes(data[: place % len(data)] if cut else data)):
-            start(found, Random(), scribe.verify)
+        for found, _ in load_recording(bytes(data[: place % len(data)] if cut else data)):
+            start_from_image(found, Random(), scribe.verify)
     except RecordingError:
         pass
 
 
 def test_another_version_is_refused(scribe: Any) -> None:
     recording = Recording(LARGE, lambda now: None)
-    recording.begin(image(scribe, 0))
+    recording.start_segment(image(scribe, 0))
     written = msgspec.msgpack.decode(recording.dump())
     for magic, version in (("other", written[1]), (written[0], 2)):
         with pytest.raises(RecordingError, match="version 1"):
-            load(msgspec.msgpack.encode([magic, version, written[2]]))
+            load_recording(msgspec.msgpack.encode([magic, version, written[2]]))
 
 
 def test_nothing_secret_is_in_it(scribe: Any) -> None:
     secret = b"the secret key of this node"
     recording = Recording(LARGE, lambda now: None)
-    identity = Identity(
-        "n1", scribe.actor("n1"), 1, bytes(16), recording.signing(lambda body: scribe.sign_with(secret, body)), scribe.verify
+    identity = EngineIdentity(
+        "n1", scribe.actor("n1"), 1, bytes(16), recording.wrap_signer(lambda body: scribe.sign_with(secret, body)), scribe.verify
     )
-    recording.begin(take_image(identity, scribe.replica(scribe.founding("n1")), {}, Random(1), 0, Options()))
+    recording.start_segment(initial_image(identity, scribe.replica(scribe.founding("n1")), {}, Random(1), 0, EngineOptions()))
     identity.sign(b"x")
     assert secret not in recording.dump()

@@ -13,15 +13,15 @@ from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
 from gossip.causal_stability import clock_hash
-from gossip.repair.divergence import Repair, Step
-from gossip.repair.key_ranges import DELETED, KeyIndex
+from gossip.repair.divergence import DivergenceRepair, RepairStep
+from gossip.repair.key_ranges import DELETION_HASH, KeyIndex
 from gossip.wire import codec
 from gossip.wire.messages import REPAIR_FAN, KeyDot, KeyRange, ListedKey, ListedSibling, RangePart, Ranges
 from store.limits import LIMITS, Limit, limit
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot
 from store.replica.edits import LATE, RESOLVE, SignedEdit
-from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from store.replica.replica import Replica
 
 THOROUGH = pytest.mark.thorough
@@ -29,9 +29,9 @@ WHOLE = settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.functi
 
 
 def wired(ranges: Ranges) -> Ranges:
-    header, body = codec.encode(ranges)
+    header, body = codec.encode_message(ranges)
     assert len(body) <= limit("repair_message_bytes") + limit("edit_bytes")
-    message = codec.decode(header, body)
+    message = codec.decode_message(header, body)
     assert isinstance(message, Ranges)
     return message
 
@@ -43,20 +43,20 @@ class Side:
     replica: Replica
     counters: Counter[str] = field(default_factory=Counter)
     frozen: frozenset[str] | None = None
-    readmitted: int = 0
+    with_restored_deletions: int = 0
 
     def __post_init__(self) -> None:
-        self.repair = Repair(lambda: self.replica, self.counters)
+        self.repair = DivergenceRepair(lambda: self.replica, self.counters)
 
     def take(self, peer: str, ranges: Ranges) -> tuple[Ranges, ...]:
-        step = self.repair.take(peer, ranges)
+        step = self.repair.on_message(peer, ranges)
         assert step.frozen is not None or not step.readmit
         if step.frozen is not None:
             self.frozen = step.frozen
             self.readmitted += len(step.readmit)
             assert not step.frozen & step.readmit.keys()
             if step.readmit:
-                self.replica = self.replica.readmitted(step.readmit)
+                self.replica = self.replica.with_restored_deletions(step.readmit)
         return step.send
 
 
@@ -80,7 +80,7 @@ def settle(a: Side, b: Side) -> int:
     """As two agents do: again as long as that changes something; returns the messages of the longest round."""
     worst = 0
     for _ in range(4):
-        before = a.readmitted + b.readmitted
+        before = a.readmitted + b.with_restored_deletions
         worst = max(worst, compare(a, b))
         if a.readmitted + b.readmitted == before:
             return worst
@@ -89,7 +89,7 @@ def settle(a: Side, b: Side) -> int:
 
 def siblings(replica: Replica, key: str) -> dict[Dot, Any]:
     """The live siblings: a deletion that stands alone is none."""
-    found = replica.fold.siblings(key)
+    found = replica.registers.siblings(key)
     return {} if len(found) == 1 and found[0].value is None else {s.dot: s.value for s in found}
 
 
@@ -134,7 +134,7 @@ class Pair:
         rest += self.write("n4", with_fate("conflict", "lost", "collected and lost"), {"v": "4"})
         rest += self.write("n4", with_fate("deleted", "double"), None)
         # What lists all that it replaces, and was not shown the deletion that it has seen.
-        clock = scribe.replica(*setup, *self.deletions["a"], *self.deletions["b"], *rest).fold.clock
+        clock = scribe.replica(*setup, *self.deletions["a"], *self.deletions["b"], *rest).registers.clock
         for key in with_fate("late", "resolved"):
             kind = LATE if fates[key][0] == "late" else RESOLVE
             rest.append(scribe.edit("n4", {key: {"v": "5"}}, clock, kind=kind, covers={key: []}))
@@ -163,9 +163,9 @@ class Pair:
     def made(self, own: str, other: str) -> Replica:
         replica: Replica = self.scribe.replica(*self.setup)
         replica.commit(*self.deletions[own])
-        collection = replica.collect(replica.fold.clock)
+        collection = replica.plan_compaction(replica.registers.clock)
         if collection is not None:
-            replica.collected(collection)
+            replica.apply_compaction(collection)
         replica.commit(*self.deletions[other], *(self.told(signed, own) for signed in self.rest))
         return replica
 
@@ -184,8 +184,8 @@ class Pair:
         """The replica with the damages of this side in its base."""
         fates = {key: fate for key, (fate, at) in self.fates.items() if at == side}
         found: dict[str, tuple[Dot, ...]] = {}
-        for key in replica.fold:
-            dots = tuple(s.dot for s in replica.fold.siblings(key))
+        for key in replica.registers:
+            dots = tuple(s.dot for s in replica.registers.siblings(key))
             fate = fates.get(key, "")
             if fate in ("lost", "collected and lost"):
                 dots = tuple(dot for dot in dots if dot.actor != self.scribe.actor("n3"))
@@ -193,7 +193,7 @@ class Pair:
                 dots = tuple(s.dot for s in self.setup if key in s.edit.changes)
             if fate != "emptied":
                 found[key] = dots
-        base = msgspec.structs.replace(replica.present_base(), siblings=found)
+        base = msgspec.structs.replace(replica.current_checkpoint(), siblings=found)
         return Replica(replica.cluster_id, replica.verify, list(replica.edits()), base)
 
     def check(self, before: Mapping[str, tuple[dict[Dot, Any], dict[Dot, Any]]]) -> None:
@@ -203,7 +203,7 @@ class Pair:
         for key in self.fates:
             now = siblings(self.a.replica, key), siblings(self.b.replica, key)
             assert now == (before[key] if key in harmed else (siblings(self.truth, key),) * 2), (key, self.fates[key])
-        assert (self.a.replica.fold.state_hash == self.b.replica.fold.state_hash) == (not harmed)
+        assert (self.a.replica.registers.state_hash == self.b.replica.registers.state_hash) == (not harmed)
         assert self.a.counters == self.b.counters == {}
 
     def run(self) -> int:
@@ -269,7 +269,7 @@ def small(scribe: Any) -> Pair:
 
 
 def answered(side: Side, question: Ranges) -> Ranges:
-    (answer,) = side.repair.take("x", wired(question)).send
+    (answer,) = side.repair.on_message("x", wired(question)).send
     return wired(answer)
 
 
@@ -283,35 +283,35 @@ def test_answers_that_were_not_asked_for_do_nothing(scribe: Any) -> None:
     pair = small(scribe)
     first = pair.a.repair.start("b")
     answer = answered(pair.b, first)
-    nobody = pair.a.repair.take("c", answer)
-    assert nobody == Step()
-    (second,) = pair.a.repair.take("b", answer).send
-    assert pair.a.repair.take("b", answer) == Step()  # doubled on its way
-    third = pair.a.repair.take("b", answered(pair.b, second))
+    nobody = pair.a.repair.on_message("c", answer)
+    assert nobody == RepairStep()
+    (second,) = pair.a.repair.on_message("b", answer).send
+    assert pair.a.repair.on_message("b", answer) == RepairStep()  # doubled on its way
+    third = pair.a.repair.on_message("b", answered(pair.b, second))
     assert third.send or third.frozen is not None
 
 
 def test_a_state_that_moves_on_ends_the_comparison(scribe: Any) -> None:
     pair = small(scribe)
     answer = answered(pair.b, pair.a.repair.start("b"))
-    clock = pair.a.replica.fold.clock
+    clock = pair.a.replica.registers.clock
     pair.a.replica.commit(scribe.edit("n1", {"new": {"v": "1"}}, clock))
-    assert pair.a.repair.take("b", answer) == Step()
+    assert pair.a.repair.on_message("b", answer) == RepairStep()
     assert pair.a.counters == {"repairs_failed": 1}
     other = pair.a.repair.start("b")
     refused = answered(pair.b, other)
     assert refused.parts == ()
-    assert pair.a.repair.take("b", refused) == Step()
+    assert pair.a.repair.on_message("b", refused) == RepairStep()
 
 
 def test_nothing_is_compared_with_edits_of_unknown_kinds(scribe: Any) -> None:
     pair = small(scribe)
     for side in (pair.a, pair.b):
-        side.replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(LEVEL + 1)}, side.replica.fold.clock))
-        side.replica.commit(scribe.edit("n1", {"new": {"v": "1"}}, side.replica.fold.clock, kind="of a later version"))
+        side.replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, side.replica.registers.clock))
+        side.replica.commit(scribe.edit("n1", {"new": {"v": "1"}}, side.replica.registers.clock, kind="of a later version"))
     answer = answered(pair.b, pair.a.repair.start("b"))
     assert answer.parts == ()
-    assert pair.a.repair.take("b", answer) == Step()
+    assert pair.a.repair.on_message("b", answer) == RepairStep()
     assert pair.a.counters == {"repairs_failed": 1}
 
 
@@ -319,7 +319,7 @@ def test_few_comparisons_at_a_time(scribe: Any) -> None:
     pair = small(scribe)
     first = {f"p{n}": pair.a.repair.start(f"p{n}") for n in range(limit("repairs") + 2)}
     assert pair.a.counters == {"repairs_dropped": 2}
-    alive = [peer for peer, question in first.items() if pair.a.repair.take(peer, answered(pair.b, question)).send]
+    alive = [peer for peer, question in first.items() if pair.a.repair.on_message(peer, answered(pair.b, question)).send]
     assert alive == [f"p{n}" for n in range(2, limit("repairs") + 2)]
 
 
@@ -327,27 +327,27 @@ def test_the_longest_keys_and_the_widest_question_fit(scribe: Any) -> None:
     keys = [f"{n:04}" + "\U0001f600" * 296 for n in range(1_000)]
     replica = scribe.replica(scribe.founding("n1"))
     for n in range(0, 1_000, 100):
-        replica.commit(scribe.edit("n1", {key: {"v": "1"} for key in keys[n : n + 100]}, replica.fold.clock))
+        replica.commit(scribe.edit("n1", {key: {"v": "1"} for key in keys[n : n + 100]}, replica.registers.clock))
     side = Side(replica)
     bounds = ["", *keys[2::4], ""]
     ask = tuple(KeyRange(low, high, 0, bytes(32)) for low, high in pairwise(bounds))[: limit("repair_ranges")]
-    question = wired(Ranges(1, clock_hash(replica.fold.clock), ask=ask))
+    question = wired(Ranges(1, clock_hash(replica.registers.clock), ask=ask))
     answer = answered(side, question)
     assert 0 < len(answer.parts) < len(ask)  # the rest is asked for again
     absent = tuple(KeyDot(key, scribe.actor("n1"), 2**53) for key in keys[: limit("repair_ranges")])
-    wired(Ranges(1, clock_hash(replica.fold.clock), ask=(), absent=absent))
+    wired(Ranges(1, clock_hash(replica.registers.clock), ask=(), absent=absent))
 
 
 def test_edits_of_any_size_fit_an_answer(scribe: Any) -> None:
     replica = scribe.replica(scribe.founding("n1"))
     sizes = (200_000, 700_000, 10, 300_000, 100_000, 100_000)
     for size in sizes:
-        replica.commit(scribe.edit("n1", {f"k{n}": {"v": "x" * 50_000} for n in range(max(1, size // 50_000))}, replica.fold.clock))
+        replica.commit(scribe.edit("n1", {f"k{n}": {"v": "x" * 50_000} for n in range(max(1, size // 50_000))}, replica.registers.clock))
     side = Side(replica)
     want = [(scribe.actor("n1"), n) for n in range(1, len(sizes) + 2)]
     got = 0
     while want:
-        answer = answered(side, Ranges(1, clock_hash(replica.fold.clock), want=tuple(want)))
+        answer = answered(side, Ranges(1, clock_hash(replica.registers.clock), want=tuple(want)))
         assert answer.edits
         got += len(answer.edits)
         want = want[len(answer.edits) :]
@@ -368,7 +368,7 @@ def test_a_deletion_that_never_was_is_not_taken_back(scribe: Any, what: str) -> 
     log.append(scribe.edit("n2", {"k": None, "member/n1": None}, {one: 3}))
     log.append(scribe.edit("n3", {"k": {"v": "1"}}, {one: 3}))
     asker = Side(scribe.replica(*log))
-    asker.replica.collected(asker.replica.collect(asker.replica.fold.clock))
+    asker.replica.apply_compaction(asker.replica.plan_compaction(asker.replica.registers.clock))
     raws = {
         "forged": (Dot(one, 5), scribe.edit("n1", {"k": None}, {one: 4}, signer="n2").raw),
         "void": (Dot(two, 1), log[5].raw),
@@ -379,16 +379,16 @@ def test_a_deletion_that_never_was_is_not_taken_back(scribe: Any, what: str) -> 
     }
     dot, raw = raws[what]
     answerer = KeyIndex(asker.replica)
-    index = answerer.part(0, KeyRange("", "", 0, bytes(32)))
-    keys = tuple(ListedKey(k.key, bytes(32), (*k.siblings, ListedSibling(*dot, DELETED))) if k.key == "k" else k for k in index.keys)
-    step = asker.repair.take("b", told(asker.repair.start("b"), RangePart(0, False, keys=keys)))
+    index = answerer.reply_for(0, KeyRange("", "", 0, bytes(32)))
+    keys = tuple(ListedKey(k.key, bytes(32), (*k.siblings, ListedSibling(*dot, DELETION_HASH))) if k.key == "k" else k for k in index.keys)
+    step = asker.repair.on_message("b", told(asker.repair.start("b"), RangePart(0, False, keys=keys)))
     assert step.send[0].want == (dot,)
-    step = asker.repair.take("b", told(step.send[0], edits=[raw]))
+    step = asker.repair.on_message("b", told(step.send[0], edits=[raw]))
     if what in ("no edit", "another edit"):
-        assert step == Step()
+        assert step == RepairStep()
         assert asker.counters == {"repairs_failed": 1}
     else:
-        assert step == Step((), {}, frozenset({"k"}))
+        assert step == RepairStep((), {}, frozenset({"k"}))
 
 
 def even(lows: Sequence[str], counts: Sequence[int]) -> tuple[KeyRange, ...]:
@@ -416,7 +416,7 @@ MALFORMED = {
 @pytest.mark.parametrize("what", MALFORMED)
 def test_an_answer_that_cannot_be_ends_the_comparison(scribe: Any, what: str) -> None:
     asker = small(scribe).a
-    assert asker.repair.take("b", told(asker.repair.start("b"), *MALFORMED[what])) == Step()
+    assert asker.repair.on_message("b", told(asker.repair.start("b"), *MALFORMED[what])) == RepairStep()
     assert asker.counters == {"repairs_failed": 1}
 
 
@@ -431,10 +431,10 @@ def test_an_answer_that_cannot_be_ends_the_comparison(scribe: Any, what: str) ->
 )
 def test_an_answer_must_fit_into_what_was_said_before(scribe: Any, part: RangePart) -> None:
     asker = small(scribe).a
-    (question,) = asker.repair.take("b", told(asker.repair.start("b"), RangePart(0, False, GOOD))).send
+    (question,) = asker.repair.on_message("b", told(asker.repair.start("b"), RangePart(0, False, GOOD))).send
     assert question.ask[15].low == ""
     assert question.ask[15].high == "b"
-    assert asker.repair.take("b", told(question, part)) == Step()
+    assert asker.repair.on_message("b", told(question, part)) == RepairStep()
     assert asker.counters == {"repairs_failed": 1}
 
 
@@ -449,7 +449,7 @@ class Liar:
         for index, asked in enumerate(question.ask):
             inside = [key for key in self.keys if asked.low <= key and (not asked.high or key < asked.high)]
             if len(inside) <= REPAIR_FAN:
-                dot = ListedSibling(bytes(16), 1, DELETED)
+                dot = ListedSibling(bytes(16), 1, DELETION_HASH)
                 parts.append(RangePart(index, False, keys=tuple(ListedKey(key, b"h" * 32, (dot,)) for key in inside)))
             else:
                 places = [len(inside) * n // REPAIR_FAN for n in range(REPAIR_FAN + 1)]
@@ -462,14 +462,14 @@ class Liar:
 def test_a_liar_with_many_keys_wastes_its_own_time(scribe: Any) -> None:
     pair = small(scribe)
     liar = Liar(3_000)
-    step, count = Step((pair.a.repair.start("b"),)), 0
+    step, count = RepairStep((pair.a.repair.start("b"),)), 0
     while step.send:
-        step = pair.a.repair.take("b", wired(liar.answer(wired(step.send[0]))))
+        step = pair.a.repair.on_message("b", wired(liar.answer(wired(step.send[0]))))
         count += 1
     assert count <= 100
     assert step.readmit == {}
     assert step.frozen is not None
-    assert len(step.frozen) <= 3_000 + len(pair.a.replica.fold.clock) + 100
+    assert len(step.frozen) <= 3_000 + len(pair.a.replica.registers.clock) + 100
 
 
 def test_a_liar_with_too_many_keys_is_left_at_once(scribe: Any) -> None:
@@ -478,7 +478,7 @@ def test_a_liar_with_too_many_keys_is_left_at_once(scribe: Any) -> None:
     total = limit("repair_keys") + 16
     lows = ["", *"abcdefghijklmno", ""]
     split = tuple(KeyRange(low, high, total // 16, b"h" * 32) for low, high in pairwise(lows))
-    assert pair.a.repair.take("b", Ranges(question.number, question.clock, True, parts=(RangePart(0, False, split),))) == Step()
+    assert pair.a.repair.on_message("b", Ranges(question.number, question.clock, True, parts=(RangePart(0, False, split),))) == RepairStep()
     assert pair.a.counters == {"repairs_failed": 1}
 
 
@@ -521,7 +521,7 @@ def test_no_answer_makes_the_asker_fail_or_believe(known: Pair, data: st.DataObj
         answer = answered(answerer, question)
         if data.draw(st.booleans()):
             answer = spoil(data, answer, known)
-        step = asker.repair.take("b", answer)
+        step = asker.repair.on_message("b", answer)
         if not step.send:
             break
         (question,) = step.send
@@ -529,13 +529,13 @@ def test_no_answer_makes_the_asker_fail_or_believe(known: Pair, data: st.DataObj
         raise AssertionError("no end")
     real = {signed.raw for signed in known.replayable}
     assert all(signed.raw in real and signed.edit.changes[key] is None for key, signed in step.readmit.items())
-    asker.replica.readmitted(step.readmit)
+    asker.replica.with_restored_deletions(step.readmit)
 
 
 KEY = st.sampled_from(["", "k001", "k010", "k059", "z"]) | st.text(max_size=3)
 ACTOR = st.binary(min_size=16, max_size=16)
 COUNT = st.sampled_from([0, 1, 16, 17, 60]) | st.integers(0, 2**53)
-HASH = st.sampled_from([bytes(32), DELETED])
+HASH = st.sampled_from([bytes(32), DELETION_HASH])
 SPLIT = st.lists(st.builds(KeyRange, KEY, KEY, COUNT, HASH), max_size=REPAIR_FAN).map(tuple)
 LISTED = st.builds(ListedKey, KEY, HASH, st.lists(st.builds(ListedSibling, ACTOR, COUNT, HASH), max_size=3).map(tuple), st.booleans())
 PART = st.builds(RangePart, st.integers(0, 3), st.booleans(), SPLIT, st.lists(LISTED, max_size=3).map(tuple))
@@ -556,7 +556,7 @@ def test_no_message_makes_anybody_fail(known: Pair, data: st.DataObject, answer:
         want=tuple(data.draw(st.lists(st.tuples(ACTOR, COUNT), max_size=3))),
         edits=tuple(data.draw(st.lists(st.binary(max_size=20), max_size=3))),
     )
-    step = side.repair.take("b", wired(message))
+    step = side.repair.on_message("b", wired(message))
     assert step.readmit == {}
     for reply in step.send:
         assert wired(reply).answer is not answer
@@ -565,12 +565,12 @@ def test_no_message_makes_anybody_fail(known: Pair, data: st.DataObject, answer:
 def test_a_deletion_that_was_replaced_is_not_taken_back(scribe: Any) -> None:
     """A peer that still shows it has a damaged state, or lies."""
     pair = Pair(scribe, {"k": ("collected", "a")})
-    clock = pair.a.replica.fold.clock
+    clock = pair.a.replica.registers.clock
     newer = scribe.edit("n4", {"k": {"v": "6"}}, clock)
     for side in (pair.a, pair.b):
         side.replica.commit(newer)
     assert siblings(pair.a.replica, "k") == siblings(pair.b.replica, "k") == {newer.dot: {"v": "6"}}
-    base = pair.b.replica.present_base()
+    base = pair.b.replica.current_checkpoint()
     back = {**base.siblings, "k": tuple(sorted((newer.dot, pair.deletions["a"][0].dot)))}
     log = sorted([*pair.b.replica.edits(), *pair.deletions["a"]], key=lambda s: s.edit.lamport)
     pair.b.replica = Replica(scribe.cluster, scribe.verify, {s.dot: s for s in log}.values(), msgspec.structs.replace(base, siblings=back))
@@ -586,7 +586,7 @@ def test_a_deletion_above_the_floor_was_not_collected(scribe: Any) -> None:
     deletion = scribe.edit("n2", {"k": None}, pair.past | {scribe.actor("n2"): 1})
     for side in (pair.a, pair.b):
         side.replica.commit(deletion)
-    base = pair.b.replica.present_base()
+    base = pair.b.replica.current_checkpoint()
     without = {**base.siblings, "k": tuple(dot for dot in base.siblings["k"] if dot != deletion.dot)}
     pair.b.replica = Replica(scribe.cluster, scribe.verify, list(pair.b.replica.edits()), msgspec.structs.replace(base, siblings=without))
     compare(pair.a, pair.b)
@@ -602,7 +602,7 @@ def test_more_siblings_than_are_listed_are_frozen_if_they_differ(scribe: Any) ->
     past = {scribe.actor("n1"): len(log)}
     log += [scribe.edit(name, {"same": {"v": name}, "k": {"v": name}}, past) for name in names]
     one = scribe.replica(*log)
-    base = one.present_base()
+    base = one.current_checkpoint()
     lacking = msgspec.structs.replace(base, siblings={**base.siblings, "k": base.siblings["k"][:-1]})
     a, b = Side(one), Side(Replica(scribe.cluster, scribe.verify, log, lacking))
     compare(a, b)
@@ -613,10 +613,10 @@ def test_a_comparison_that_gathers_too_much_goes_on_in_the_next(scribe: Any, mon
     monkeypatch.setitem(LIMITS, "repair_bytes", Limit(4_000, "bytes", "", ""))
     pair = Pair(scribe, {f"k{n:04}": ("collected", "a") for n in range(1_500)})
     rounds = 0
-    while pair.a.replica.fold.state_hash != pair.b.replica.fold.state_hash:
-        before = pair.a.readmitted
+    while pair.a.replica.registers.state_hash != pair.b.replica.registers.state_hash:
+        before = pair.a.with_restored_deletions
         compare(pair.a, pair.b)
-        assert before < pair.a.readmitted
+        assert before < pair.a.with_restored_deletions
         rounds += 1
     assert rounds > 1
     assert rounds - 1 <= pair.a.counters["repairs_cut"] <= rounds

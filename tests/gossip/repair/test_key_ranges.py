@@ -6,7 +6,7 @@ from typing import Any
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from gossip.repair.key_ranges import KeyIndex, shares
+from gossip.repair.key_ranges import KeyIndex, split_offsets
 from gossip.wire.messages import REPAIR_FAN, KeyRange
 from store.replica.replica import Replica
 
@@ -18,7 +18,7 @@ WHOLE = settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.functi
 def replica_of(scribe: Any, values: dict[str, dict[str, str] | None]) -> Replica:
     found: Replica = scribe.replica(scribe.founding("n1"))
     if values:
-        found.commit(scribe.edit("n1", values, found.fold.clock))
+        found.commit(scribe.edit("n1", values, found.registers.clock))
     return found
 
 
@@ -28,22 +28,22 @@ def test_a_range_is_its_live_keys(scribe: Any, values: dict[str, dict[str, str] 
     index = KeyIndex(replica_of(scribe, values))
     live = {k for k, v in values.items() if v is not None} | {"cluster/identity", "member/n1"}
     inside = sorted(k for k in live if k >= low and (not high or k < high))
-    assert index.within(low, high) == inside
-    found = index.between(low, high)
+    assert index.keys_in(low, high) == inside
+    found = index.summarize(low, high)
     assert (found.low, found.high, found.count) == (low, high, len(inside))
     total = sum(int.from_bytes(index.hash_of(k) or b"", "big") for k in inside) % 2**256
     assert found.hash == total.to_bytes(32, "big")
-    part = index.part(3, KeyRange(low, high, len(inside) + 1, bytes(32)))
+    part = index.reply_for(3, KeyRange(low, high, len(inside) + 1, bytes(32)))
     assert (part.index, part.equal) == (3, False)
-    assert index.part(3, found).equal
+    assert index.reply_for(3, found).equal
     if len(inside) <= REPAIR_FAN:
         assert [k.key for k in part.keys] == inside
     else:
         assert part.keys == ()
         assert [r.low for r in part.split] == [low, *(r.high for r in part.split[:-1])]
         assert part.split[-1].high == high
-        assert all(r == index.between(r.low, r.high) for r in part.split)
-        assert [r.count for r in part.split] == [b - a for a, b in pairwise(shares(len(inside)))]
+        assert all(r == index.summarize(r.low, r.high) for r in part.split)
+        assert [r.count for r in part.split] == [b - a for a, b in pairwise(split_offsets(len(inside)))]
         assert sum(r.count for r in part.split) == len(inside)
 
 
@@ -54,12 +54,12 @@ def test_an_index_made_from_an_older_one_is_the_same(
 ) -> None:
     replica = replica_of(scribe, before)
     old = KeyIndex(replica)
-    assert old.fits(replica)
+    assert old.is_current(replica)
     if after:
-        replica.commit(scribe.edit("n1", after, replica.fold.clock))
-        assert not old.fits(replica)
+        replica.commit(scribe.edit("n1", after, replica.registers.clock))
+        assert not old.is_current(replica)
     new, fresh = KeyIndex(replica, old), KeyIndex(replica)
-    assert new.between("", "") == fresh.between("", "")
+    assert new.summarize("", "") == fresh.summarize("", "")
     assert [new.hash_of(key) for key in new.keys] == [fresh.hash_of(key) for key in fresh.keys]
     assert new.hash_of("no such key") is None
 
@@ -68,8 +68,8 @@ def test_an_index_made_from_an_older_one_is_the_same(
 @given(KEYS.filter(bool))
 def test_a_deletion_that_stands_alone_counts_for_nothing(scribe: Any, values: dict[str, dict[str, str] | None]) -> None:
     replica = replica_of(scribe, values)
-    whole = KeyIndex(replica).between("", "")
-    collection = replica.collect(replica.fold.clock)
+    whole = KeyIndex(replica).summarize("", "")
+    collection = replica.plan_compaction(replica.registers.clock)
     if collection is not None:
-        replica.collected(collection)
-    assert KeyIndex(replica).between("", "") == whole
+        replica.apply_compaction(collection)
+    assert KeyIndex(replica).summarize("", "") == whole

@@ -7,9 +7,9 @@ import pytest
 
 from gossip.causal_stability import clock_hash
 from gossip.events import Alarm, Rebase, Send
-from gossip.repair.maintenance import CHECK_PAUSE_MS, DISTRUST_MS, LOOK_EVERY_MS, REPAIR_EVERY_MS
+from gossip.repair.maintenance import COMPACTION_CHECK_MS, DAMAGE_CHECK_MS, REPAIR_EVERY_MS, SNAPSHOT_BACKOFF_MS
 from gossip.wire.messages import Chunk, Digest, Fetch, Ranges
-from store.replica.checkpoint import decode_base
+from store.replica.checkpoint import decode_checkpoint
 from store.replica.edits import LATE, SignedEdit, decode_edit
 from store.replica.snapshot import make_snapshot
 
@@ -20,7 +20,7 @@ KEY = "wwid/36000"
 def written(scribe: Any, parts: Any, count: int, author: str = "n2") -> list[SignedEdit]:
     made = []
     for number in range(count):
-        made.append(scribe.edit(author, {KEY: {"alias": f"lun-{number}"}}, dict(parts.state.replica.fold.clock)))
+        made.append(scribe.edit(author, {KEY: {"alias": f"lun-{number}"}}, dict(parts.state.replica.registers.clock)))
         parts.commit(made[-1])
     return made
 
@@ -35,20 +35,20 @@ def alarms(parts: Any) -> list[str]:
 
 def look(parts: Any) -> list[Rebase]:
     """Ten seconds later, what is collected."""
-    parts.now += LOOK_EVERY_MS
+    parts.now += COMPACTION_CHECK_MS
     parts.upkeep.tick(parts.now)
     return rebases(parts)
 
 
 def all_have_it(parts: Any) -> None:
     for member in parts.members.values():
-        parts.state.clocks.same(member.actor)
+        parts.state.clocks.record_same_clock(member.actor)
 
 
 def show(parts: Any, name: str, clock: dict[bytes, int], floor: dict[bytes, int] | None = None) -> Any:
     """The member shows this clock and floor; returns its connection."""
     peer = parts.mesh.by_name[name]
-    parts.pull.note_digest(peer, Digest(clock_hash(clock), b"", True, clock, floor or {}))
+    parts.pull.record_digest(peer, Digest(clock_hash(clock), b"", True, clock, floor or {}))
     return peer
 
 
@@ -58,24 +58,24 @@ def show(parts: Any, name: str, clock: dict[bytes, int], floor: dict[bytes, int]
 def test_nothing_is_collected_before_all_members_have_it(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     written(scribe, p, 4)
-    p.state.clocks.same(p.members["n2"].actor)
+    p.state.clocks.record_same_clock(p.members["n2"].actor)
     assert not look(p) and p.upkeep.stability().blocked_by == ("n3",)
-    p.state.clocks.same(p.members["n3"].actor)
+    p.state.clocks.record_same_clock(p.members["n3"].actor)
     (effect,) = look(p)
-    assert effect.log is None and len(effect.gone) == 3 and decode_base(effect.base).floor == p.state.clocks.own
+    assert effect.log is None and len(effect.gone) == 3 and decode_checkpoint(effect.base).floor == p.state.clocks.own
 
 
 def test_a_collection_takes_effect_when_it_is_durable(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     edits = written(scribe, p, 4)
     all_have_it(p)
-    before = p.state.replica.fold.state_hash
+    before = p.state.replica.registers.state_hash
     assert look(p) and p.upkeep.busy
-    assert p.state.replica.raw(edits[0].dot) and not p.state.replica.floor
+    assert p.state.replica.raw(edits[0].dot) and not p.state.replica.stable_clock
     assert not look(p), "one at a time"
-    p.upkeep.rebased()
+    p.upkeep.on_installed()
     assert not p.upkeep.busy and p.state.replica.raw(edits[0].dot) is None and p.state.replica.raw(edits[3].dot)
-    assert p.state.replica.fold.state_hash == before and p.state.replica.floor == p.state.clocks.own
+    assert p.state.replica.registers.state_hash == before and p.state.replica.stable_clock == p.state.clocks.own
     assert (p.state.counters["collections"], p.state.counters["edits_collected"]) == (1, 3)
     assert not look(p), "there is nothing more"
 
@@ -85,7 +85,7 @@ def test_one_that_fails_leaves_everything_as_it_was_and_is_tried_again(scribe: A
     edits = written(scribe, p, 4)
     all_have_it(p)
     assert look(p)
-    p.upkeep.failed()
+    p.upkeep.on_failed()
     assert p.state.replica.raw(edits[0].dot) and not p.state.counters["collections"]
     assert look(p)
 
@@ -109,7 +109,7 @@ def beyond(scribe: Any, parts: Make, **options: Any) -> tuple[Any, Any]:
     written(scribe, server, 5)
     all_have_it(server)
     look(server)
-    server.upkeep.rebased()
+    server.upkeep.on_installed()
     client = parts("n2", "n3", **options)
     client.open("n2")
     client.open("n3")
@@ -121,10 +121,10 @@ def transfer(client: Any, server: Any, fetch: Fetch, *, carrier: str = "n2") -> 
     waiting = [fetch]
     asker = server.open("n3")
     while waiting:
-        server.upkeep.fetch(asker, waiting.pop(0), server.now)
+        server.upkeep.on_fetch(asker, waiting.pop(0), server.now)
         for _, chunk in server.sent(Chunk):
             effects = len(client.state.effects)
-            client.upkeep.chunk(client.mesh.by_name[carrier], chunk, client.now)
+            client.upkeep.on_chunk(client.mesh.by_name[carrier], chunk, client.now)
             waiting += [e.message for e in client.state.effects[effects:] if isinstance(e, Send) and isinstance(e.message, Fetch)]
 
 
@@ -132,64 +132,64 @@ def test_a_floor_within_reach_asks_for_nothing(scribe: Any, parts: Make) -> None
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
-    assert not p.upkeep.check_floor(show(p, "n2", p.clock, p.clock), p.now)
-    assert not p.sent(Fetch) and not p.pull.silent
+    assert not p.upkeep.fetch_if_behind(show(p, "n2", p.clock, p.clock), p.now)
+    assert not p.sent(Fetch) and not p.pull.suspended
 
 
 def test_a_floor_beyond_it_needs_a_witness(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts)
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.floor))
-    assert not client.upkeep.check_floor(peer, client.now) and not client.sent(Fetch)
+    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    assert not client.upkeep.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
     show(client, "n3", dict(server.state.clocks.own))
-    assert client.upkeep.check_floor(peer, client.now)
+    assert client.upkeep.fetch_if_behind(peer, client.now)
     assert [names for names, _ in client.sent(Fetch)] == [("n2",)]
-    assert client.pull.silent and client.upkeep.source == "n2"
+    assert client.pull.suspended and client.upkeep.source == "n2"
 
 
 def test_a_node_whose_guard_says_that_it_was_restored_needs_none(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts, restored=True)
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.floor))
-    assert client.upkeep.check_floor(peer, client.now)
+    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    assert client.upkeep.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
     assert rebases(client)
-    client.upkeep.rebased()
+    client.upkeep.on_installed()
     assert client.state.clocks.own == server.state.clocks.own
 
 
 def test_a_snapshot_takes_effect_when_it_is_durable_and_until_then_nobody_is_sent_edits(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts)
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.floor))
+    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     show(client, "n3", dict(server.state.clocks.own))
-    client.upkeep.check_floor(peer, client.now)
+    client.upkeep.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
     (effect,) = rebases(client)
-    assert effect.log is not None and client.upkeep.busy and client.pull.silent
-    assert client.state.replica.fold.value(KEY) is None
-    client.upkeep.rebased()
-    assert client.state.replica.fold.value(KEY) == {"alias": "lun-4"} and client.state.clocks.own == server.state.clocks.own
-    assert KEY in client.upkeep.replaced and not client.upkeep.late
+    assert effect.log is not None and client.upkeep.busy and client.pull.suspended
+    assert client.state.replica.registers.value(KEY) is None
+    client.upkeep.on_installed()
+    assert client.state.replica.registers.value(KEY) == {"alias": "lun-4"} and client.state.clocks.own == server.state.clocks.own
+    assert KEY in client.upkeep.changed_keys and not client.upkeep.late_edits
     client.upkeep.tick(client.now)
-    assert not client.pull.silent and client.state.counters["snapshots_taken"] == 1
+    assert not client.pull.suspended and client.state.counters["snapshots_taken"] == 1
 
 
 def test_what_only_the_client_had_written_comes_late_as_another_actor(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts, restored=True)
     unseen = scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here")
     client.commit(unseen)
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.floor))
-    client.upkeep.check_floor(peer, client.now)
+    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    client.upkeep.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
     effects = client.effects()
     assert "late-edits" in [e.code for e in effects if isinstance(e, Alarm)]
     ((rebase),) = [e for e in effects if isinstance(e, Rebase)]
-    (late,) = client.upkeep.late
+    (late,) = client.upkeep.late_edits
     assert late.edit.kind == LATE and late.dot.actor != unseen.dot.actor and late.edit.owner == unseen.edit.owner
     assert rebase.log and decode_edit(rebase.log[-1]).dot == late.dot
-    client.upkeep.rebased()
-    values = [s.value for s in client.state.replica.fold.siblings(KEY)]
+    client.upkeep.on_installed()
+    values = [s.value for s in client.state.replica.registers.siblings(KEY)]
     assert sorted(map(str, values)) == ["{'alias': 'lun-4'}", "{'alias': 'unseen'}"], "it stands beside what the others did"
 
 
@@ -197,8 +197,8 @@ def test_what_only_the_client_had_written_comes_late_as_another_actor(scribe: An
 def test_a_snapshot_that_cannot_be_believed_changes_nothing(scribe: Any, parts: Make, damage: str) -> None:
     client, server = beyond(scribe, parts)
     show(client, "n3", dict(server.state.clocks.own))
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.floor))
-    client.upkeep.check_floor(peer, client.now)
+    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    client.upkeep.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     data = make_snapshot(server.state.replica)
     if damage == "floor":  # more is left out than anybody confirms by then
@@ -210,45 +210,45 @@ def test_a_snapshot_that_cannot_be_believed_changes_nothing(scribe: Any, parts: 
     transfer(client, server, fetch)
     assert "snapshot-refused" in alarms(client) and client.state.counters["snapshots_refused"] == 1
     assert not client.upkeep.busy and client.state.clocks.own == client.clock
-    assert client.upkeep.check_floor(show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.floor)), client.now) is (
-        damage != "floor"
-    )
+    assert client.upkeep.fetch_if_behind(
+        show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock)), client.now
+    ) is (damage != "floor")
     assert not client.sent(Fetch), "it is not asked again so soon"
 
 
 def test_a_peer_that_led_to_nothing_is_asked_again_later(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts)
     show(client, "n3", dict(server.state.clocks.own))
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.floor))
-    peer.distrusted_until = client.now + DISTRUST_MS
-    assert client.upkeep.check_floor(peer, client.now) and not client.sent(Fetch)
-    assert client.upkeep.check_floor(peer, client.now + DISTRUST_MS) and client.sent(Fetch)
+    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    peer.distrusted_until = client.now + SNAPSHOT_BACKOFF_MS
+    assert client.upkeep.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
+    assert client.upkeep.fetch_if_behind(peer, client.now + SNAPSHOT_BACKOFF_MS) and client.sent(Fetch)
 
 
 def test_who_does_not_answer_is_given_up(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts)
     show(client, "n3", dict(server.state.clocks.own))
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.floor))
-    client.upkeep.check_floor(peer, client.now)
+    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    client.upkeep.fetch_if_behind(peer, client.now)
     asked = 0
     while client.upkeep.source and asked < 100:
         client.now += 1_000
         client.upkeep.tick(client.now)
         asked += len(client.sent(Fetch))
-    assert 1 < asked < 100 and not client.pull.silent, "asked again and again, then no more"
+    assert 1 < asked < 100 and not client.pull.suspended, "asked again and again, then no more"
     assert peer.distrusted_until > client.now
 
 
 def test_a_node_serves_no_snapshot_while_it_takes_one_and_none_to_who_is_no_member(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    p.pull.silent = True
-    p.upkeep.fetch(peer, Fetch(b"", 0), p.now)
-    p.pull.silent, peer.contested = False, True
-    p.upkeep.fetch(peer, Fetch(b"", 0), p.now)
+    p.pull.suspended = True
+    p.upkeep.on_fetch(peer, Fetch(b"", 0), p.now)
+    p.pull.suspended, peer.contested = False, True
+    p.upkeep.on_fetch(peer, Fetch(b"", 0), p.now)
     assert not p.sent(Chunk)
     peer.contested = False
-    p.upkeep.fetch(peer, Fetch(b"", 0), p.now)
+    p.upkeep.on_fetch(peer, Fetch(b"", 0), p.now)
     assert len(p.sent(Chunk)) == 1
 
 
@@ -257,7 +257,7 @@ def test_a_node_serves_no_snapshot_while_it_takes_one_and_none_to_who_is_no_memb
 
 def test_a_peer_in_the_same_state_agrees(parts: Make) -> None:
     p = parts("n2")
-    p.upkeep.compare(p.open("n2"), p.state.replica.fold.state_hash, p.now)
+    p.upkeep.compare(p.open("n2"), p.state.replica.registers.state_hash, p.now)
     assert not p.upkeep.diverged and not p.effects()
 
 
@@ -265,10 +265,10 @@ def test_a_state_that_was_wrong_in_memory_is_worked_out_anew(scribe: Any, parts:
     p = parts("n2")
     peer = p.open("n2")
     written(scribe, p, 2)
-    right = p.state.replica.fold.state_hash
-    p.state.replica.fold._hash ^= 1
+    right = p.state.replica.registers.state_hash
+    p.state.replica.registers._hash ^= 1
     p.upkeep.compare(peer, right, p.now)
-    assert p.state.replica.fold.state_hash == right and KEY in p.upkeep.replaced
+    assert p.state.replica.registers.state_hash == right and KEY in p.upkeep.changed_keys
     assert p.state.counters["states_refolded"] == 1 and not p.sent(Ranges)
     p.upkeep.compare(peer, right, p.now)
     assert not p.upkeep.diverged
@@ -301,8 +301,8 @@ def test_a_peer_that_differs_by_turns_causes_ever_fewer_checks_and_delays_nobody
     peer, other, checks = p.open("n2"), p.open("n3"), checks_of(p, monkeypatch)
     for _ in range(250):
         p.upkeep.compare(peer, b"o" * 32, p.now)
-        p.upkeep.compare(peer, p.state.replica.fold.state_hash, p.now)
-        p.now += CHECK_PAUSE_MS
+        p.upkeep.compare(peer, p.state.replica.registers.state_hash, p.now)
+        p.now += DAMAGE_CHECK_MS
     p.upkeep.compare(other, b"o" * 32, p.now)
     assert checks == [0, 30, 90, 210, 450, 930, 1890, 3810, 7410, 7500]
 
@@ -313,7 +313,7 @@ def test_a_check_that_was_too_soon_is_made_later_and_once(parts: Make, monkeypat
     for _ in range(5):
         for peer in peers:
             p.upkeep.compare(peer, b"o" * 32, p.now)
-        p.now += CHECK_PAUSE_MS
+        p.now += DAMAGE_CHECK_MS
     assert checks == [0, 30]
 
 
@@ -322,7 +322,7 @@ def damaged(scribe: Any, parts: Make) -> tuple[Any, Any]:
     sound, other = parts("n2", "n3"), parts("n2", "n3")
     (signed,) = written(scribe, sound, 1)
     other.commit(signed)
-    fold = other.state.replica.fold
+    fold = other.state.replica.registers
     fold._siblings[KEY] = (fold._siblings[KEY][0]._replace(value={"alias": "damaged"}),)
     return sound, other
 
@@ -339,22 +339,22 @@ def compared(sound: Any, other: Any) -> list[str]:
         if not questions:
             return told
         for question in questions:
-            other.upkeep.ranges(here, question, other.now)
+            other.upkeep.on_ranges(here, question, other.now)
         for _, reply in other.sent(Ranges):
-            sound.upkeep.ranges(there, reply, sound.now)
+            sound.upkeep.on_ranges(there, reply, sound.now)
 
 
 def test_what_is_frozen_is_so_until_nobody_differs(scribe: Any, parts: Make) -> None:
     p, other = damaged(scribe, parts)
     assert compared(p, other) == ["diverged", "frozen"]
     assert p.upkeep.in_doubt
-    assert p.upkeep.frozen == {KEY} and p.state.replica.fold.value(KEY) == {"alias": "lun-0"}, "nothing is taken over"
-    p.upkeep.compare(p.mesh.by_name["n2"], p.state.replica.fold.state_hash, p.now)
+    assert p.upkeep.frozen == {KEY} and p.state.replica.registers.value(KEY) == {"alias": "lun-0"}, "nothing is taken over"
+    p.upkeep.compare(p.mesh.by_name["n2"], p.state.replica.registers.state_hash, p.now)
     assert not p.upkeep.frozen and not p.upkeep.diverged
 
 
 def test_who_agrees_with_another_is_not_the_one_to_stand_still(scribe: Any, parts: Make) -> None:
     p, other = damaged(scribe, parts)
-    p.upkeep.compare(p.open("n3"), p.state.replica.fold.state_hash, p.now)
+    p.upkeep.compare(p.open("n3"), p.state.replica.registers.state_hash, p.now)
     assert compared(p, other) == ["diverged"]
     assert not p.upkeep.frozen and p.upkeep.diverged == {"n2"} and not p.upkeep.in_doubt

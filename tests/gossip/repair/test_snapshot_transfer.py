@@ -9,9 +9,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.repair.snapshot_transfer import AGAIN_MS, IDLE_MS, RESTARTS, SERVE_MS, TOO_LARGE_MS, WINDOW, BulkClient, BulkServer
+from gossip.repair.snapshot_transfer import (
+    CHUNK_RETRY_MS,
+    CHUNK_WINDOW,
+    MAX_TRANSFER_RESTARTS,
+    TOO_LARGE_RETRY_MS,
+    TRANSFER_EVICT_MS,
+    TRANSFER_IDLE_MS,
+    SnapshotClient,
+    SnapshotServer,
+)
 from gossip.wire import codec
-from gossip.wire.messages import Chunk, Fetch, Message
+from gossip.wire.messages import Chunk, Fetch, WireMessage
 from store import limits
 from store.limits import limit
 
@@ -23,16 +32,16 @@ def image(size: int, seed: int = 0) -> bytes:
     return Random(f"{size} {seed}").randbytes(size)
 
 
-def wired(message: Message) -> Message:
-    return codec.decode(*codec.encode(message))
+def wired(message: WireMessage) -> WireMessage:
+    return codec.decode_message(*codec.encode_message(message))
 
 
-def serving(data: bytes) -> tuple[BulkServer, Counter[str]]:
+def serving(data: bytes) -> tuple[SnapshotServer, Counter[str]]:
     counters: Counter[str] = Counter()
-    return BulkServer(lambda: data, counters), counters
+    return SnapshotServer(lambda: data, counters), counters
 
 
-def fetch_all(server: BulkServer, client: BulkClient, peer: str, now: int, within_ms: int = 60_000) -> tuple[bytes, int]:
+def fetch_all(server: SnapshotServer, client: SnapshotClient, peer: str, now: int, within_ms: int = 60_000) -> tuple[bytes, int]:
     """Over a network that loses nothing; returns the whole and when it was here."""
     asked = [client.start(peer, now)]
     end = now + within_ms
@@ -42,7 +51,7 @@ def fetch_all(server: BulkServer, client: BulkClient, peer: str, now: int, withi
             assert isinstance(fetch, Fetch)
             chunk = wired(server.answer(peer, fetch, now))
             assert isinstance(chunk, Chunk)
-            found = client.take(peer, chunk, now)
+            found = client.on_chunk(peer, chunk, now)
             if isinstance(found, bytes):
                 return found, now
             asked += found
@@ -54,7 +63,7 @@ def fetch_all(server: BulkServer, client: BulkClient, peer: str, now: int, withi
 @pytest.mark.parametrize("size", [1, STEP - 1, STEP, STEP + 1, 7 * STEP, 9 * STEP + 5])
 def test_a_snapshot_arrives_whole(size: int) -> None:
     server, counters = serving(image(size))
-    client = BulkClient(Counter())
+    client = SnapshotClient(Counter())
     assert client.peer is None
     assert client.progress == (0, 0)
     assert fetch_all(server, client, "a", 1_000)[0] == image(size)
@@ -64,11 +73,11 @@ def test_a_snapshot_arrives_whole(size: int) -> None:
 
 def test_progress_is_shown_and_few_chunks_are_asked_ahead() -> None:
     server, _ = serving(image(20 * STEP))
-    client = BulkClient(Counter())
+    client = SnapshotClient(Counter())
     first = client.start("a", 0)
     assert client.peer == "a"
-    asked = client.take("a", server.answer("a", first, 0), 0)
-    assert [f.offset for f in asked if isinstance(f, Fetch)] == [STEP * n for n in range(1, WINDOW + 1)]
+    asked = client.on_chunk("a", server.answer("a", first, 0), 0)
+    assert [f.offset for f in asked if isinstance(f, Fetch)] == [STEP * n for n in range(1, CHUNK_WINDOW + 1)]
     assert client.progress == (STEP, 20 * STEP)
 
 
@@ -78,16 +87,16 @@ class Net:
     def __init__(self, seed: int, loss: float) -> None:
         self.random = Random(seed)
         self.loss = loss
-        self.under_way: list[tuple[int, Message]] = []
+        self.in_flight: list[tuple[int, WireMessage]] = []
 
-    def send(self, message: Message, now: int) -> None:
+    def send(self, message: WireMessage, now: int) -> None:
         for _ in range(self.random.choice((1, 1, 1, 2))):
             if self.random.random() >= self.loss:
-                self.under_way.append((now + self.random.randint(0, 400), wired(message)))
+                self.in_flight.append((now + self.random.randint(0, 400), wired(message)))
 
-    def arrived(self, now: int) -> list[Message]:
-        here = [m for due, m in self.under_way if due <= now]
-        self.under_way = [(due, m) for due, m in self.under_way if due > now]
+    def arrived(self, now: int) -> list[WireMessage]:
+        here = [m for due, m in self.in_flight if due <= now]
+        self.in_flight = [(due, m) for due, m in self.in_flight if due > now]
         self.random.shuffle(here)
         return here
 
@@ -108,21 +117,21 @@ def test_any_network_and_any_restart_of_the_server(seed: int, size: int, loss: f
         made[0] += 1
         return image(size, version)
 
-    server, client = BulkServer(make, Counter()), BulkClient(Counter())
+    server, client = SnapshotServer(make, Counter()), SnapshotClient(Counter())
     pending = sorted(restarts)
     there.send(client.start("a", 0), 0)
     whole: bytes | None = None
     for now in range(0, 120_000, 20):
         while pending and pending[0][0] <= now:
             version += pending.pop(0)[1]
-            server = BulkServer(make, Counter())
+            server = SnapshotServer(make, Counter())
         for message in there.arrived(now):
             assert isinstance(message, Fetch)
             back.send(server.answer("c", message, now), now)
         asked: list[Fetch] = []
         for message in back.arrived(now):
             assert isinstance(message, Chunk)
-            found = client.take("a", message, now)
+            found = client.on_chunk("a", message, now)
             if isinstance(found, bytes):
                 whole = found
             else:
@@ -130,7 +139,7 @@ def test_any_network_and_any_restart_of_the_server(seed: int, size: int, loss: f
         asked += [fetch for _, fetch in client.tick(now)]
         for fetch in asked:
             there.send(fetch, now)
-        assert len(asked) <= 2 * WINDOW
+        assert len(asked) <= 2 * CHUNK_WINDOW
         if whole is not None:
             break
         if client.peer is None:  # so much was lost that it gave up: it begins again
@@ -141,32 +150,32 @@ def test_any_network_and_any_restart_of_the_server(seed: int, size: int, loss: f
 
 def test_the_same_image_goes_on_after_a_restart_of_the_server() -> None:
     data = image(6 * STEP)
-    client = BulkClient(Counter())
-    asked = client.take("a", serving(data)[0].answer("c", client.start("a", 0), 0), 0)
+    client = SnapshotClient(Counter())
+    asked = client.on_chunk("a", serving(data)[0].answer("c", client.start("a", 0), 0), 0)
     assert isinstance(asked, tuple)
     later = serving(data)[0]
     for fetch in asked:
         chunk = later.answer("c", fetch, 10)
         assert chunk.offset == fetch.offset
-        client.take("a", chunk, 10)
-    assert client.progress == ((1 + WINDOW) * STEP, 6 * STEP)
+        client.on_chunk("a", chunk, 10)
+    assert client.progress == ((1 + CHUNK_WINDOW) * STEP, 6 * STEP)
 
 
 def test_another_image_begins_anew() -> None:
-    client = BulkClient(Counter())
-    asked = client.take("a", serving(image(6 * STEP))[0].answer("c", client.start("a", 0), 0), 0)
+    client = SnapshotClient(Counter())
+    asked = client.on_chunk("a", serving(image(6 * STEP))[0].answer("c", client.start("a", 0), 0), 0)
     assert isinstance(asked, tuple)
     server = serving(image(3 * STEP, 1))[0]
     chunk = server.answer("c", asked[0], 10)
     assert chunk.offset == 0
-    assert client.take("a", chunk, 10) == (Fetch(chunk.id, STEP), Fetch(chunk.id, 2 * STEP))
+    assert client.on_chunk("a", chunk, 10) == (Fetch(chunk.id, STEP), Fetch(chunk.id, 2 * STEP))
     assert client.progress == (STEP, 3 * STEP)
 
 
 def test_a_reconnection_goes_on_where_it_was() -> None:
     server, _ = serving(image(4 * STEP))
-    client = BulkClient(Counter())
-    client.take("a", server.answer("c", client.start("a", 0), 0), 0)
+    client = SnapshotClient(Counter())
+    client.on_chunk("a", server.answer("c", client.start("a", 0), 0), 0)
     assert client.start("a", 5_000) == Fetch(server.answer("c", Fetch(b"", 0), 0).id, STEP)
     assert client.progress == (STEP, 4 * STEP)
     assert client.start("b", 6_000) == Fetch(b"", 0)
@@ -175,13 +184,13 @@ def test_a_reconnection_goes_on_where_it_was() -> None:
 
 def test_what_does_not_come_is_asked_for_again_and_the_silent_are_given_up() -> None:
     counters: Counter[str] = Counter()
-    client = BulkClient(counters)
+    client = SnapshotClient(counters)
     client.start("a", 0)
-    assert client.tick(AGAIN_MS - 1) == ()
-    assert client.tick(AGAIN_MS) == (("a", Fetch(b"", 0)),)
-    assert client.tick(AGAIN_MS + 1) == ()
-    assert client.tick(IDLE_MS - 1) != ()
-    assert client.tick(IDLE_MS) == ()
+    assert client.tick(CHUNK_RETRY_MS - 1) == ()
+    assert client.tick(CHUNK_RETRY_MS) == (("a", Fetch(b"", 0)),)
+    assert client.tick(CHUNK_RETRY_MS + 1) == ()
+    assert client.tick(TRANSFER_IDLE_MS - 1) != ()
+    assert client.tick(TRANSFER_IDLE_MS) == ()
     assert client.peer is None
     assert counters == {"transfers_given_up": 1}
 
@@ -192,9 +201,9 @@ def test_a_third_peer_waits_until_one_is_served() -> None:
     waiting = server.answer("c", Fetch(b"", 0), 0)
     assert waiting.wait_ms
     assert not waiting.data
-    client = BulkClient(Counter())
+    client = SnapshotClient(Counter())
     client.start("s", 0)
-    assert client.take("s", waiting, 0) == ()
+    assert client.on_chunk("s", waiting, 0) == ()
     assert client.tick(waiting.wait_ms - 1) == ()
     assert client.tick(waiting.wait_ms) == (("s", Fetch(b"", 0)),)
     server.answer("a", Fetch(started[0].id, STEP), 100)  # a has it all now
@@ -207,9 +216,9 @@ def test_who_dawdles_gives_way_and_who_is_silent_is_forgotten() -> None:
     now = 0
     for peer in ("a", "b"):
         server.answer(peer, Fetch(b"", 0), now)
-    while now <= SERVE_MS:
+    while now <= TRANSFER_EVICT_MS:
         assert server.answer("c", Fetch(b"", 0), now).wait_ms
-        now += IDLE_MS - 1_000
+        now += TRANSFER_IDLE_MS - 1_000
         server.answer("a", Fetch(b"", 10**9), now)
         server.answer("b", Fetch(b"x" * 16, 0), now)
     now += server.answer("c", Fetch(b"", 0), now).wait_ms  # the image is made, and counts as sent
@@ -217,23 +226,23 @@ def test_who_dawdles_gives_way_and_who_is_silent_is_forgotten() -> None:
     quiet, _ = serving(image(4 * STEP))
     for peer in ("a", "b"):
         quiet.answer(peer, Fetch(b"", 0), 0)
-    assert quiet.answer("c", Fetch(b"", 0), IDLE_MS - 1).wait_ms
-    assert quiet.answer("c", Fetch(b"", 0), IDLE_MS).data
+    assert quiet.answer("c", Fetch(b"", 0), TRANSFER_IDLE_MS - 1).wait_ms
+    assert quiet.answer("c", Fetch(b"", 0), TRANSFER_IDLE_MS).data
 
 
 def test_dawdling_is_bounded_at_the_client_too() -> None:
     """One chunk each 14 seconds is progress, but no transfer."""
     server, _ = serving(image(300 * STEP))
-    client = BulkClient(Counter())
+    client = SnapshotClient(Counter())
     client.start("a", 0)
     server.answer("a", Fetch(b"", 0), 0)  # it is made
     now = taken = 0
     while client.peer is not None:
-        now += IDLE_MS - 1_000
-        assert now < 30_000 + 301_000 + IDLE_MS
+        now += TRANSFER_IDLE_MS - 1_000
+        assert now < 30_000 + 301_000 + TRANSFER_IDLE_MS
         asked = client.tick(now)
         if asked:
-            client.take("a", server.answer("a", asked[0][1], now), now)
+            client.on_chunk("a", server.answer("a", asked[0][1], now), now)
             taken += 1
     assert taken > 10
 
@@ -269,13 +278,13 @@ def test_an_image_beyond_the_limit_is_not_served_and_not_made_again_and_again(si
         made.append(size)
         return bytes(size)
 
-    server = BulkServer(make, counters)
-    for now in range(0, TOO_LARGE_MS, 1_000):
+    server = SnapshotServer(make, counters)
+    for now in range(0, TOO_LARGE_RETRY_MS, 1_000):
         chunk = server.answer("a", Fetch(b"", 0), now)
         assert chunk.wait_ms
         wired(chunk)
     assert len(made) == 1
-    server.answer("a", Fetch(b"", 0), TOO_LARGE_MS)
+    server.answer("a", Fetch(b"", 0), TOO_LARGE_RETRY_MS)
     assert len(made) == 2
     assert counters == {"snapshots_oversized": 2}
 
@@ -299,51 +308,51 @@ BAD = {
 @pytest.mark.parametrize("what", BAD)
 def test_a_chunk_that_cannot_be_ends_the_transfer(what: str) -> None:
     counters: Counter[str] = Counter()
-    client = BulkClient(counters)
+    client = SnapshotClient(counters)
     client.start("a", 0)
-    assert client.take("b", BAD[what], 0) == ()
+    assert client.on_chunk("b", BAD[what], 0) == ()
     assert client.peer == "a"
-    assert client.take("a", BAD[what], 0) == ()
+    assert client.on_chunk("a", BAD[what], 0) == ()
     assert client.peer is None
     assert counters == {"transfers_given_up": 1}
 
 
 def test_a_total_that_changes_ends_the_transfer() -> None:
-    client = BulkClient(Counter())
+    client = SnapshotClient(Counter())
     client.start("a", 0)
     chunk = good()(0)
-    client.take("a", chunk, 0)
-    client.take("a", Chunk(chunk.id, STEP, 4 * STEP, chunk.checksum, bytes(STEP)), 0)
+    client.on_chunk("a", chunk, 0)
+    client.on_chunk("a", Chunk(chunk.id, STEP, 4 * STEP, chunk.checksum, bytes(STEP)), 0)
     assert client.peer is None
 
 
 def test_a_wrong_checksum_ends_the_transfer() -> None:
     counters: Counter[str] = Counter()
-    client = BulkClient(counters)
+    client = SnapshotClient(counters)
     client.start("a", 0)
     chunks = good(2 * STEP)
-    client.take("a", chunks(0), 0)
-    assert client.take("a", Chunk(chunks(0).id, STEP, 2 * STEP, chunks(0).checksum, bytes(STEP)), 0) == ()
+    client.on_chunk("a", chunks(0), 0)
+    assert client.on_chunk("a", Chunk(chunks(0).id, STEP, 2 * STEP, chunks(0).checksum, bytes(STEP)), 0) == ()
     assert client.peer is None
     assert counters == {"transfers_damaged": 1}
 
 
 def test_a_server_whose_image_is_always_another_is_given_up() -> None:
-    client = BulkClient(Counter())
+    client = SnapshotClient(Counter())
     client.start("a", 0)
-    for seed in range(RESTARTS + 2):
-        client.take("a", good(3 * STEP, seed)(0), 0)
+    for seed in range(MAX_TRANSFER_RESTARTS + 2):
+        client.on_chunk("a", good(3 * STEP, seed)(0), 0)
     assert client.peer is None
 
 
 def test_a_late_chunk_of_a_former_image_changes_nothing() -> None:
-    client = BulkClient(Counter())
+    client = SnapshotClient(Counter())
     client.start("a", 0)
     old, new = good(), good(4 * STEP, 1)
-    client.take("a", old(0), 0)
-    client.take("a", new(0), 0)
-    assert client.take("a", old(0), 0) == ()
-    assert client.take("a", old(STEP), 0) == ()
+    client.on_chunk("a", old(0), 0)
+    client.on_chunk("a", new(0), 0)
+    assert client.on_chunk("a", old(0), 0) == ()
+    assert client.on_chunk("a", old(STEP), 0) == ()
     assert client.progress == (STEP, 4 * STEP)
 
 
@@ -360,18 +369,18 @@ CHUNKS = st.builds(
 
 @given(st.lists(st.tuples(CHUNKS, st.integers(0, 3_000)), max_size=30))
 def test_no_peer_makes_the_client_fail_or_grow(chunks: list[tuple[Chunk, int]]) -> None:
-    client = BulkClient(Counter())
+    client = SnapshotClient(Counter())
     now = 0
     client.start("a", now)
     for chunk, gap in chunks:
         now += gap
-        found = client.take("a", chunk, now)
+        found = client.on_chunk("a", chunk, now)
         if isinstance(found, bytes):
             assert hashlib.sha256(found).digest() == chunk.checksum
             client.start("a", now)
         else:
-            assert len(found) <= WINDOW
-        assert len(client.tick(now)) <= WINDOW
+            assert len(found) <= CHUNK_WINDOW
+        assert len(client.tick(now)) <= CHUNK_WINDOW
         have, total = client.progress
         assert have <= total <= limit("snapshot_bytes")
     silent = [client.tick(now + 1_000 * second) for second in range(20)]
@@ -398,7 +407,7 @@ def test_no_peer_makes_the_server_fail_or_grow(fetches: list[tuple[str, Fetch, i
         made[0] += 1
         return image(3 * STEP)
 
-    server = BulkServer(make, Counter())
+    server = SnapshotServer(make, Counter())
     now = sent = 0
     for peer, fetch, gap in fetches:
         now += gap

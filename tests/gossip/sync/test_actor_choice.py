@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossip.events import LocalEdit
-from gossip.peers.connections import MISHEARD_MS
+from gossip.peers.connections import CLONE_CONFIRM_MS
 from gossip.sync.actor_choice import Continuity
 from store.document import Options
 from store.limits import limit
@@ -27,7 +27,7 @@ def write(text: str = "x", *, kind: str = CHANGE, **changes: Options | None) -> 
 
 def make(parts: Any, event: LocalEdit, *, caught_up: bool = True) -> SignedEdit:
     """The edit is made and waits for the disk."""
-    signed: SignedEdit = parts.authoring.make(event, parts.authoring.continuity(caught_up=caught_up))
+    signed: SignedEdit = parts.authoring.create(event, parts.authoring.continuity(caught_up=caught_up))
     parts.intake.add_own(signed)
     return signed
 
@@ -36,14 +36,14 @@ def land(parts: Any) -> tuple[SignedEdit, ...]:
     """What waits is durable."""
     batch, _ = parts.intake.next_batch()
     parts.commit(*batch)
-    parts.intake.landed()
+    parts.intake.on_committed()
     return tuple(batch)
 
 
 def vouch(parts: Any, name: str, *, clock: dict[bytes, int] | None = None, hears: bytes | None = None) -> bool:
     """The member shows its clock and which session of n1 it hears; whether it knows more of n1 than n1 itself."""
     session = parts.state.identity.session if hears is None else hears
-    return bool(parts.authoring.note(parts.mesh.by_name[name].key, session, clock or {}, parts.now))
+    return bool(parts.authoring.update_vouching(parts.mesh.by_name[name].key, session, clock or {}, parts.now))
 
 
 # -- under which actor --------------------------------------------------------------------------------------------------------
@@ -61,7 +61,7 @@ def test_a_node_writes_as_itself_only_while_all_others_vouch_for_it(scribe: Any,
     assert p.authoring.continuity(caught_up=False) is Continuity.UNPROVEN
     signed = make(p, write())
     assert signed.dot.actor == scribe.actor("n1") and not signed.edit.identity
-    p.mesh.down(p.mesh.by_name["n3"])
+    p.mesh.on_down(p.mesh.by_name["n3"])
     assert p.authoring.continuity(caught_up=True) is Continuity.UNPROVEN, "a vouch ends with the connection"
 
 
@@ -85,11 +85,11 @@ def test_a_doubt_costs_one_actor_unless_all_vouch(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     first = make(p, write())
-    p.authoring.doubt()
-    p.authoring.doubt()
+    p.authoring.require_proof()
+    p.authoring.require_proof()
     second, third = make(p, write()), make(p, write())
     assert first.dot.actor != second.dot.actor == third.dot.actor
-    p.authoring.doubt()
+    p.authoring.require_proof()
     vouch(p, "n2")
     assert make(p, write()).dot.actor == second.dot.actor
     assert make(p, write(), caught_up=False).dot.actor == second.dot.actor, "that doubt is over"
@@ -126,7 +126,7 @@ def test_when_all_peers_hear_another_session_this_one_is_passive_in_the_end(part
     for name in ("n2", "n3"):
         p.open(name)
         vouch(p, name, hears=b"another!")
-    p.now += MISHEARD_MS
+    p.now += CLONE_CONFIRM_MS
     vouch(p, "n2", hears=b"another!")
     assert p.authoring.continuity(caught_up=True) is Continuity.UNPROVEN
     vouch(p, "n3", hears=b"another!")
@@ -174,7 +174,7 @@ def test_limits_refuse_what_adds_and_let_pass_what_tidies_up(scribe: Any, parts:
     member = {MEMBER_PREFIX + "n2": member_value(scribe.member("n2"))}
     for name, refused in (("unstable_edits", "log-full"), ("unstable_bytes", "log-full"), ("actors", "too-many-actors")):
         p = parts("n2")
-        p.authoring.renew()
+        p.authoring.new_session_actor()
         tight(name, 1)
         assert code(p, write()) == refused
         assert code(p, write(kind=RESOLVE)) == refused and code(p, LocalEdit(1, member, 1.0)) is None
@@ -207,7 +207,7 @@ def test_what_a_later_version_wrote_is_not_replaced_unseen(parts: Make, monkeypa
 def test_beyond_the_limits_of_an_edit_it_is_none(parts: Make) -> None:
     p = parts("n2")
     with pytest.raises(EditError):
-        p.authoring.make(write("x" * (limit("edit_bytes") + 1)), Continuity.UNPROVEN)
+        p.authoring.create(write("x" * (limit("edit_bytes") + 1)), Continuity.UNPROVEN)
 
 
 # -- what it makes --------------------------------------------------------------------------------------------------------------
@@ -219,31 +219,31 @@ def test_only_a_resolution_names_what_it_replaces(scribe: Any, parts: Make) -> N
     p.commit(other)
     covers = {"overrides": (other.dot,)}
     for kind, named in ((CHANGE, {}), (RESOLVE, {"overrides": [tuple(other.dot)]})):
-        signed = p.authoring.make(LocalEdit(1, {"overrides": {"text": "x"}}, 1.0, "", kind, covers), Continuity.UNPROVEN)
+        signed = p.authoring.create(LocalEdit(1, {"overrides": {"text": "x"}}, 1.0, "", kind, covers), Continuity.UNPROVEN)
         assert {key: [tuple(dot) for dot in dots] for key, dots in signed.edit.covers.items()} == named
 
 
 def test_a_late_edit_keeps_its_rank(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     for number in range(5):
-        p.commit(scribe.edit("n2", {"overrides": {"text": str(number)}}, dict(p.state.replica.fold.clock)))
+        p.commit(scribe.edit("n2", {"overrides": {"text": str(number)}}, dict(p.state.replica.registers.clock)))
     signed = p.authoring.seal(p.state.replica, {"overrides": {"text": "late"}}, 1.0, "late", LATE, {"overrides": ()}, lamport=3)
-    assert signed.edit.lamport == 3 < p.state.replica.fold.lamport
+    assert signed.edit.lamport == 3 < p.state.replica.registers.lamport
     assert p.state.replica.admit(decode_edit(signed.raw)) is Admission.READY
 
 
 def test_the_context_has_one_form_whatever_the_order_in_which_its_actors_were_learnt(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     for life in ("c", "a", "b", "d"):
-        p.commit(scribe.edit("n3", {"wwid/1": {"alias": life}}, dict(p.state.replica.fold.clock), life=life))
+        p.commit(scribe.edit("n3", {"wwid/1": {"alias": life}}, dict(p.state.replica.registers.clock), life=life))
     first = make(p, write())
-    p.authoring.doubt()
+    p.authoring.require_proof()
     second = make(p, write())
-    p.authoring.doubt()
+    p.authoring.require_proof()
     third = make(p, write())
     assert len({first.dot.actor, second.dot.actor, third.dot.actor}) == 3 and not p.state.replica.has(first.dot)
     assert list(third.edit.context) == sorted(third.edit.context)
-    assert third.edit.context == {**p.state.replica.fold.clock, first.dot.actor: 1, second.dot.actor: 1}
+    assert third.edit.context == {**p.state.replica.registers.clock, first.dot.actor: 1, second.dot.actor: 1}
 
 
 @given(seed=st.integers(0, 10_000), steps=st.integers(1, 25))
@@ -258,13 +258,13 @@ def test_whatever_happens_between_its_edits_others_take_them_in_that_order(scrib
     for _ in range(steps):
         match random.randrange(6):
             case 0:
-                p.authoring.doubt()
+                p.authoring.require_proof()
             case 1:
                 vouch(p, random.choice(("n2", "n3")))
             case 2:
-                p.mesh.down(p.mesh.by_name[random.choice(("n2", "n3"))])
+                p.mesh.on_down(p.mesh.by_name[random.choice(("n2", "n3"))])
             case 3 if not p.intake.own_pending:
-                theirs = scribe.edit("n2", {"wwid/2": {"alias": "theirs"}}, dict(p.state.replica.fold.clock))
+                theirs = scribe.edit("n2", {"wwid/2": {"alias": "theirs"}}, dict(p.state.replica.registers.clock))
                 p.commit(theirs)
                 made.append(theirs)
             case 4:
@@ -278,4 +278,4 @@ def test_whatever_happens_between_its_edits_others_take_them_in_that_order(scrib
         assert other.admit(signed) is Admission.READY and not other.is_void(signed)
         assert before is None or signed.edit.lamport > before.edit.lamport
         other.commit(signed)
-    assert other.fold.state_hash == p.state.replica.fold.state_hash and other.fold.clock == p.state.replica.fold.clock
+    assert other.registers.state_hash == p.state.replica.registers.state_hash and other.registers.clock == p.state.replica.registers.clock

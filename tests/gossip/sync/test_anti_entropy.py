@@ -10,18 +10,26 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from gossip.causal_stability import clock_hash
-from gossip.health_streams import EVERYBODY, NOBODY
-from gossip.peers.overlay import PULL_SUFFICES
+from gossip.health_streams import ALL_NODES, NO_NODES
+from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS
 from gossip.sync import anti_entropy
-from gossip.sync.anti_entropy import ALL_AGAIN_MS, ANNOUNCE_MS, ASK_AGAIN_MS, ASK_FOR_MS, CALM_MS, RECENT_MS, UNKNOWN
-from gossip.sync.lazy_push import TELL_MS
-from gossip.sync.retry_limit import AGAIN_MS
+from gossip.sync.anti_entropy import (
+    ANNOUNCE_MS,
+    FULL_HEALTH_INTERVAL_MS,
+    HEALTH_REQUEST_TIMEOUT_MS,
+    MIN_DIGEST_INTERVAL_MS,
+    RECENT_HEALTH_MS,
+    RECENT_HEARTBEAT_MS,
+    UNKNOWN_CLOCK,
+)
+from gossip.sync.lazy_push import LAZY_PUSH_DELAYS_MS
+from gossip.sync.retry_limit import EDIT_RETRY_DELAYS_MS
 from gossip.wire.messages import Delta, Digest, Ping
 from store.health.cells import Cell
 from store.health.streams import OwnStream
 from store.limits import LIMITS, Limit, limit
 from store.replica.auth.members import MemberState
-from store.replica.clocks import dominates, join
+from store.replica.clocks import dominates, join_clocks
 from store.replica.edits import SignedEdit, decode_edit
 
 Make = Callable[..., Any]
@@ -38,7 +46,7 @@ def writes(scribe: Any, parts: Any, count: int, author: str = "n1") -> list[Sign
     """This many further edits of one author, each on top of the last, and committed."""
     made = []
     for number in range(count):
-        signed = scribe.edit(author, overrides(f"{author} {number}"), dict(parts.state.replica.fold.clock))
+        signed = scribe.edit(author, overrides(f"{author} {number}"), dict(parts.state.replica.registers.clock))
         parts.commit(signed)
         made.append(signed)
     return made
@@ -70,8 +78,8 @@ def test_a_full_digest_shows_the_clock_and_what_is_held_and_a_short_one_its_hash
     peer = p.open("n2")
     later = scribe.edit("n2", overrides("waits"), {**p.clock, scribe.actor("n3"): 1})
     p.intake.offer([later.raw])
-    p.pull.ask(peer, p.now)
-    p.pull.ask(peer, p.now, full=False, answer=True, span=NOBODY)
+    p.pull.request(peer, p.now)
+    p.pull.request(peer, p.now, full=False, answer=True, span=NO_NODES)
     (_, long), (names, short) = p.sent(Digest)
     assert long.full and long.clock == p.clock and long.held == ((later.dot.actor, later.dot.counter),)
     assert long.health.keys() == {"n1"}
@@ -80,44 +88,44 @@ def test_a_full_digest_shows_the_clock_and_what_is_held_and_a_short_one_its_hash
 
 
 def test_in_a_large_cluster_only_the_first_of_the_newly_met_is_asked_for_all_health(parts: Make) -> None:
-    names = [f"n{n}" for n in range(2, PULL_SUFFICES + 2)]
+    names = [f"n{n}" for n in range(2, PULL_ONLY_MAX_MEMBERS + 2)]
     p = parts(*names)
     peers = [p.open(name) for name in names]
     for peer in peers:
-        p.pull.ask_first(peer, p.now)
-    assert [digest.span for _, digest in p.sent(Digest)] == [EVERYBODY] + [NOBODY] * (len(peers) - 1)
-    p.now += ALL_AGAIN_MS
-    p.pull.ask_first(peers[1], p.now)
-    assert [digest.span for _, digest in p.sent(Digest)] == [EVERYBODY]
+        p.pull.request_initial(peer, p.now)
+    assert [digest.span for _, digest in p.sent(Digest)] == [ALL_NODES] + [NO_NODES] * (len(peers) - 1)
+    p.now += FULL_HEALTH_INTERVAL_MS
+    p.pull.request_initial(peers[1], p.now)
+    assert [digest.span for _, digest in p.sent(Digest)] == [ALL_NODES]
 
 
 def test_a_small_cluster_asks_everybody_for_all(parts: Make) -> None:
     p = parts("n2", "n3")
     for name in ("n2", "n3"):
-        p.pull.ask_first(p.open(name), p.now)
-        assert [digest.span for _, digest in p.sent(Digest)] == [EVERYBODY]
+        p.pull.request_initial(p.open(name), p.now)
+        assert [digest.span for _, digest in p.sent(Digest)] == [ALL_NODES]
 
 
 def test_one_node_is_asked_for_at_one_peer_at_a_time(parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     first, second = p.open("n2"), p.open("n3")
-    p.pull.ask_for(first, ["n4"], p.now)
-    p.pull.ask_for(second, ["n4"], p.now)
+    p.pull.request_health(first, ["n4"], p.now)
+    p.pull.request_health(second, ["n4"], p.now)
     assert [names for names, _ in p.sent(Digest)] == [("n2",)]
-    p.pull.ask_for(first, ["n3"], p.now + 1)
+    p.pull.request_health(first, ["n3"], p.now + 1)
     assert not p.sent(Digest), "it was asked only just now"
-    p.now += ASK_FOR_MS
-    p.pull.ask_for(second, ["n4"], p.now)
+    p.now += HEALTH_REQUEST_TIMEOUT_MS
+    p.pull.request_health(second, ["n4"], p.now)
     assert [names for names, _ in p.sent(Digest)] == [("n3",)]
 
 
 def test_who_was_asked_just_now_is_not_asked_again(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    p.pull.ask_soon(peer, p.now)
-    p.pull.ask_soon(peer, p.now + ASK_AGAIN_MS - 1)
+    p.pull.request_throttled(peer, p.now)
+    p.pull.request_throttled(peer, p.now + MIN_DIGEST_INTERVAL_MS - 1)
     assert len(p.sent(Digest)) == 1
-    p.pull.ask_soon(peer, p.now + ASK_AGAIN_MS)
+    p.pull.request_throttled(peer, p.now + MIN_DIGEST_INTERVAL_MS)
     assert len(p.sent(Digest)) == 1
 
 
@@ -128,13 +136,13 @@ def test_digests_one_after_the_other_name_every_stream(scribe: Any, parts: Make,
     peer, random = p.open("n2"), Random(seed)
     names = sorted({f"x{random.randrange(10_000)}" for _ in range(count)})
     for name in names:
-        p.state.exchange.streams[name] = OwnStream(name, bytes(16), 1, lambda body: b"", p.now).stream
-    named, rounds = set(), -(-len(p.state.exchange.streams) // limit("digest_streams"))
+        p.state.health.streams[name] = OwnStream(name, bytes(16), 1, lambda body: b"", p.now).stream
+    named, rounds = set(), -(-len(p.state.health.streams) // limit("digest_streams"))
     for _ in range(rounds):
-        p.pull.ask(peer, p.now)
+        p.pull.request(peer, p.now)
         ((_, digest),) = p.sent(Digest)
         first, last = digest.span
-        inside = {name for name in p.state.exchange.streams if first <= name and (not last or name <= last)}
+        inside = {name for name in p.state.health.streams if first <= name and (not last or name <= last)}
         assert digest.health.keys() == inside, "who reads the span knows which are not held here"
         assert len(inside) <= limit("digest_streams")
         named |= inside
@@ -166,13 +174,13 @@ def test_a_digest_that_comes_too_soon_waits_and_the_newest_is_answered(scribe: A
     writes(scribe, p, 2)
     answer(p, peer, full(p, p.clock))
     assert len(sent_edits(p)) == 1
-    newest = full(p, join(p.clock, {scribe.actor("n1"): 3}))
+    newest = full(p, join_clocks(p.clock, {scribe.actor("n1"): 3}))
     p.pull.unanswered[peer.key] = newest
     p.now += limit("answer_gap_ms") - 1
-    assert not p.pull.answer(peer, p.now) and p.pull.hurried and not p.sent(Delta)
+    assert not p.pull.answer(peer, p.now) and p.pull.needs_fast_tick and not p.sent(Delta)
     p.now += 1
     p.pull.answer(peer, p.now)
-    assert sent_edits(p) == [(("n2",), ["n1 1"])] and not p.pull.hurried
+    assert sent_edits(p) == [(("n2",), ["n1 1"])] and not p.pull.needs_fast_tick
 
 
 def test_what_was_cut_goes_on_at_once_but_only_one_turn_ahead(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -182,7 +190,7 @@ def test_what_was_cut_goes_on_at_once_but_only_one_turn_ahead(scribe: Any, parts
     monkeypatch.setitem(LIMITS, "delta_bytes", Limit(1, "bytes", "", ""))
     for later_ms, has, deltas in ((0, 2, 1), (0, 2, 0), (0, 3, 1), (limit("answer_gap_ms") - 1, 4, 0), (1, 4, 1)):
         p.now += later_ms
-        answer(p, peer, full(p, join(p.clock, {scribe.actor("n1"): has})))
+        answer(p, peer, full(p, join_clocks(p.clock, {scribe.actor("n1"): has})))
         assert len(sent_edits(p)) == deltas
 
 
@@ -212,7 +220,7 @@ def test_nothing_goes_to_who_could_not_take_it_nor_while_this_node_is_silent(scr
     answer(p, peer, full(p, p.clock, floor={scribe.actor("n2"): 5}))
     assert not sent_edits(p), "this node lacks what is gone there: it has to catch up itself first"
     p.now += limit("answer_gap_ms")
-    p.pull.silent = True
+    p.pull.suspended = True
     answer(p, peer, full(p, p.clock))
     p.pull.push([b"x"], (peer.key,))
     assert not sent_edits(p)
@@ -227,7 +235,7 @@ def test_what_was_cut_goes_on_until_the_peer_has_all_of_it_in_causal_order(
     peer = p.open("n2")
     for number in range(count):
         author = random.choice(("n1", "n2", "n3"))
-        clock = p.state.replica.fold.clock
+        clock = p.state.replica.registers.clock
         p.commit(scribe.edit(author, overrides(str(number) + "x" * random.randrange(300)), dict(clock)))
     theirs: dict[bytes, int] = dict(p.clock)
     with pytest.MonkeyPatch.context() as patch:
@@ -250,48 +258,48 @@ def test_what_was_cut_goes_on_until_the_peer_has_all_of_it_in_causal_order(
 def test_what_a_peer_shows_is_lacking_until_it_is_here(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    assert p.pull.met and not p.pull.lacking and p.pull.anchored
+    assert p.pull.has_met_peer and not p.pull.peers_ahead and p.pull.registry_synced
     signed = scribe.edit("n2", overrides("new"), p.clock)
-    p.pull.note_digest(peer, full(p, {**p.clock, scribe.actor("n2"): 1}))
-    assert p.pull.lacking.keys() == {peer.key} and not p.pull.anchored
+    p.pull.record_digest(peer, full(p, {**p.clock, scribe.actor("n2"): 1}))
+    assert p.pull.peers_ahead.keys() == {peer.key} and not p.pull.registry_synced
     p.commit(signed)
-    p.pull.committed()
-    assert not p.pull.lacking
+    p.pull.on_committed()
+    assert not p.pull.peers_ahead
 
 
 def test_another_clock_that_was_not_shown_yet_covers_nothing_and_ends_with_the_connection(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    p.pull.note_digest(peer, Digest(OTHER, OTHER))
-    assert p.pull.lacking == {peer.key: UNKNOWN}
+    p.pull.record_digest(peer, Digest(OTHER, OTHER))
+    assert p.pull.peers_ahead == {peer.key: UNKNOWN_CLOCK}
     writes(scribe, p, 1)
-    p.pull.committed()
-    assert p.pull.lacking == {peer.key: UNKNOWN}
-    p.pull.closed(peer)
-    assert not p.pull.lacking
-    p.pull.note_digest(peer, full(p, {scribe.actor("n2"): 9}))
-    p.pull.closed(peer)
-    assert p.pull.lacking, "what it has for certain is lacking also while it is away"
+    p.pull.on_committed()
+    assert p.pull.peers_ahead == {peer.key: UNKNOWN_CLOCK}
+    p.pull.on_down(peer)
+    assert not p.pull.peers_ahead
+    p.pull.record_digest(peer, full(p, {scribe.actor("n2"): 9}))
+    p.pull.on_down(peer)
+    assert p.pull.peers_ahead, "what it has for certain is lacking also while it is away"
 
 
 def test_what_is_lacking_is_asked_for_again_at_all_who_have_it_but_not_for_ever(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     peers = [p.open(name) for name in ("n2", "n3", "n4")]
     p.pull.tick(p.now)
-    assert not p.pull.hurried and not p.sent(Digest), "nothing is lacking"
+    assert not p.pull.needs_fast_tick and not p.sent(Digest), "nothing is lacking"
     signed = scribe.edit("n2", overrides("new"), p.clock)
     for _ in range(2):
         for peer in peers[:2]:
-            p.pull.note_digest(peer, full(p, {**p.state.clocks.own, scribe.actor("n2"): signed.dot.counter + 1}))
-            p.pull.ask(peer, p.now)
+            p.pull.record_digest(peer, full(p, {**p.state.clocks.own, scribe.actor("n2"): signed.dot.counter + 1}))
+            p.pull.request(peer, p.now)
         p.sent(Digest)
         asked = []
         for _ in range(100):
             p.now += 100
             p.pull.tick(p.now)
-            asked += [names for names, digest in p.sent(Digest) if digest.full and digest.span == NOBODY]
-        assert asked == [(("n2",), ("n3",))[n % 2] for n in range(len(AGAIN_MS))] and not p.pull.hurried
-        p.pull.lacking.clear()
+            asked += [names for names, digest in p.sent(Digest) if digest.full and digest.span == NO_NODES]
+        assert asked == [(("n2",), ("n3",))[n % 2] for n in range(len(EDIT_RETRY_DELAYS_MS))] and not p.pull.needs_fast_tick
+        p.pull.peers_ahead.clear()
         p.pull.tick(p.now)
 
 
@@ -299,12 +307,12 @@ def test_what_is_on_its_way_to_the_disk_is_not_asked_for_again(scribe: Any, part
     p = parts("n2")
     peer = p.open("n2")
     signed = scribe.edit("n2", overrides("new"), p.clock)
-    p.pull.note_digest(peer, full(p, {**p.clock, signed.dot.actor: signed.dot.counter}))
+    p.pull.record_digest(peer, full(p, {**p.clock, signed.dot.actor: signed.dot.counter}))
     p.intake.offer([signed.raw])
     p.intake.next_batch()
     p.now += 10_000
     p.pull.tick(p.now)
-    assert p.intake.in_flight and not p.sent(Digest) and not p.pull.hurried
+    assert p.intake.in_flight and not p.sent(Digest) and not p.pull.needs_fast_tick
 
 
 def test_what_an_edit_waits_for_is_asked_for_again(scribe: Any, parts: Make) -> None:
@@ -319,28 +327,28 @@ def test_what_an_edit_waits_for_is_asked_for_again(scribe: Any, parts: Make) -> 
 def test_what_a_lost_commit_took_is_asked_for_at_everybody(parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     open_keys = {p.open(name).key for name in ("n2", "n3")}
-    p.pull.lost()
-    assert p.pull.lacking.keys() == open_keys
+    p.pull.assume_peers_ahead()
+    assert p.pull.peers_ahead.keys() == open_keys
 
 
 def test_an_empty_clock_proves_nothing(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2", met=False)
-    p.pull.note_digest(peer, full(p, {}))
-    assert not p.pull.met
-    p.pull.note_digest(peer, full(p, p.clock))
-    assert p.pull.met
+    p.pull.record_digest(peer, full(p, {}))
+    assert not p.pull.has_met_peer
+    p.pull.record_digest(peer, full(p, p.clock))
+    assert p.pull.has_met_peer
 
 
 def test_what_a_retired_member_claims_is_not_lacking(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    p.pull.note_digest(peer, full(p, {scribe.actor("n2"): 9}))
-    assert p.pull.lacking
+    p.pull.record_digest(peer, full(p, {scribe.actor("n2"): 9}))
+    assert p.pull.peers_ahead
     retired = scribe.member("n2", state=MemberState.RETIRED)
     p.commit(scribe.registration("n1", retired, p.clock))
-    p.pull.follow()
-    assert not p.pull.lacking
+    p.pull.on_members_changed()
+    assert not p.pull.peers_ahead
 
 
 def test_a_peer_that_has_lost_edits_is_told_so_until_it_has_them_again(scribe: Any, parts: Make) -> None:
@@ -348,11 +356,11 @@ def test_a_peer_that_has_lost_edits_is_told_so_until_it_has_them_again(scribe: A
     peer = p.open("n2")
     once = {**p.clock, scribe.actor("n2"): 4}
     for clock in (once, p.clock):
-        p.pull.note_digest(peer, full(p, clock))
-    p.pull.ask(peer, p.now)
+        p.pull.record_digest(peer, full(p, clock))
+    p.pull.request(peer, p.now)
     assert [digest.yours for _, digest in p.sent(Digest)] == [once]
-    p.pull.note_digest(peer, full(p, once))
-    p.pull.ask(peer, p.now)
+    p.pull.record_digest(peer, full(p, once))
+    p.pull.request(peer, p.now)
     assert [digest.yours for _, digest in p.sent(Digest)] == [{}]
 
 
@@ -363,9 +371,9 @@ def test_news_goes_to_those_whose_floor_is_known_and_reached(scribe: Any, parts:
     p = parts("n2", "n3", "n4")
     p.open("n2")
     p.open("n3", met=False)
-    p.pull.note_digest(p.open("n4"), full(p, {**p.clock, scribe.actor("n4"): 3}, floor={scribe.actor("n4"): 3}))
+    p.pull.record_digest(p.open("n4"), full(p, {**p.clock, scribe.actor("n4"): 3}, floor={scribe.actor("n4"): 3}))
     signed = scribe.edit("n1", overrides("new"), p.clock)
-    p.pull.push([signed.raw], [peer.key for peer in p.mesh.open])
+    p.pull.push([signed.raw], [peer.key for peer in p.mesh.open_peers])
     assert [names for names, delta in p.sent(Delta) if delta.push] == [("n2",)]
 
 
@@ -374,26 +382,26 @@ def test_the_outcome_of_a_push_is_announced_to_those_who_may_lack_it(scribe: Any
     for name in ("n2", "n3"):
         p.open(name)
     writes(scribe, p, 1)
-    p.state.clocks.same(p.members["n3"].actor)
+    p.state.clocks.record_same_clock(p.members["n3"].actor)
     p.pull.announce(b"", p.now)
     told = []
     for ms in range(0, 1_500, 50):
         p.pull.tick(p.now + ms)
         told += [(ms, names, digest.full) for names, digest in p.sent(Digest)]
-    assert told == [(ms, ("n2",), False) for ms in ANNOUNCE_MS] and not p.pull.hurried
+    assert told == [(ms, ("n2",), False) for ms in ANNOUNCE_MS] and not p.pull.needs_fast_tick
 
 
 def test_others_edits_are_handed_on_once_and_the_memory_of_it_is_bounded(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     p = parts("n2", "n3")
     keys = [p.open(name).key for name in ("n2", "n3")]
     first, second = (scribe.edit("n2", overrides(text), p.clock, life=text) for text in ("one", "two"))
-    p.pull.hand_on([first], keys, p.now)
-    p.pull.hand_on([first, second], keys, p.now)
+    p.pull.forward([first], keys, p.now)
+    p.pull.forward([first, second], keys, p.now)
     assert [texts for _, texts in sent_edits(p)] == [["one"], ["two"]]
     monkeypatch.setattr(anti_entropy, "limit", lambda name: 1)
-    p.pull.hand_on([scribe.edit("n3", overrides("three"), p.clock)], keys, p.now)
+    p.pull.forward([scribe.edit("n3", overrides("three"), p.clock)], keys, p.now)
     assert [texts for _, texts in sent_edits(p)] == [["three"]]
-    p.pull.hand_on([first], keys, p.now)
+    p.pull.forward([first], keys, p.now)
     assert [texts for _, texts in sent_edits(p)] == [["one"]], "the oldest are forgotten"
 
 
@@ -401,22 +409,22 @@ def test_a_neighbour_that_was_not_heard_with_an_edit_is_told_the_clock(scribe: A
     p = parts("n2", "n3")
     keys = [p.open(name).key for name in ("n2", "n3")]
     signed = scribe.edit("n2", overrides("new"), p.clock)
-    p.pull.hand_on([signed], keys, p.now)
+    p.pull.forward([signed], keys, p.now)
     p.commit(signed)
-    p.pull.echoes.heard(keys[0], (signed.raw,))
-    assert p.pull.hurried
+    p.pull.lazy_push.record_echo(keys[0], (signed.raw,))
+    assert p.pull.needs_fast_tick
     p.sent(Delta)
-    p.pull.tick(p.now + TELL_MS[0])
+    p.pull.tick(p.now + LAZY_PUSH_DELAYS_MS[0])
     assert [(names, digest.full) for names, digest in p.sent(Digest)] == [(("n3",), False)]
-    p.state.clocks.same(p.members["n3"].actor)
-    p.pull.tick(p.now + TELL_MS[1])
-    assert not p.sent(Digest) and not p.pull.hurried, "it has shown since that it has the edit"
+    p.state.clocks.record_same_clock(p.members["n3"].actor)
+    p.pull.tick(p.now + LAZY_PUSH_DELAYS_MS[1])
+    assert not p.sent(Digest) and not p.pull.needs_fast_tick, "it has shown since that it has the edit"
 
 
 def test_health_is_answered_to_members_only_and_goes_on_where_it_was_cut(parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    p.state.exchange.own.report([Cell("multipath.map", "36000", "healthy")], p.now)
+    p.state.health.own.report([Cell("multipath.map", "36000", "healthy")], p.now)
     answer(p, peer, Digest(p.state.clocks.hash, OTHER))
     assert [[part.node for part in delta.health] for _, delta in p.sent(Delta)] == [["n1"]]
     p.now += limit("answer_gap_ms")
@@ -433,32 +441,34 @@ def with_health(scribe: Any, parts: Make) -> tuple[Any, Any]:
     p = parts("n2")
     peer = p.open("n2")
     theirs = OwnStream("n2", scribe.actor("n2"), 1, lambda body: scribe.sign("n2", body), p.now)
-    p.pulse.take(peer, Delta(health=(theirs.stream.delta(None, p.now),)), 0, p.now)
+    p.pulse.on_delta(peer, Delta(health=(theirs.stream.delta(None, p.now),)), 0, p.now)
     p.effects()
     return p, peer
 
 
-@pytest.mark.parametrize(("age", "turn"), [(RECENT_MS - 1, False), (RECENT_MS, True)])
+@pytest.mark.parametrize(("age", "turn"), [(RECENT_HEALTH_MS - 1, False), (RECENT_HEALTH_MS, True)])
 def test_the_pull_takes_no_turn_while_pushes_bring_all_health(scribe: Any, parts: Make, age: int, turn: bool) -> None:
     p, peer = with_health(scribe, parts)
-    p.pull.pull(peer, p.now + age, at_once=False)
+    p.pull.pull(peer, p.now + age, immediately=False)
     assert bool(p.sent(Ping)) is turn
 
 
-@pytest.mark.parametrize(("age", "same", "asked"), [(CALM_MS - 1, True, False), (CALM_MS, True, True), (0, False, True)])
+@pytest.mark.parametrize(
+    ("age", "same", "asked"), [(RECENT_HEARTBEAT_MS - 1, True, False), (RECENT_HEARTBEAT_MS, True, True), (0, False, True)]
+)
 def test_newer_beats_are_asked_back_for_when_they_matter(scribe: Any, parts: Make, age: int, same: bool, asked: bool) -> None:
     p, peer = with_health(scribe, parts)
-    p.state.clocks.told(peer.actor, p.state.clocks.own if same else {})
+    p.state.clocks.record_clock(peer.actor, p.state.clocks.own if same else {})
     p.now += age
-    newer = msgspec.structs.replace(p.state.exchange.places()["n2"], beat=9)
+    newer = msgspec.structs.replace(p.state.health.places()["n2"], beat=9)
     answer(p, peer, Digest(p.state.clocks.hash, OTHER, False, health={"n2": newer}))
     assert bool(p.sent(Digest)) is asked
 
 
 def test_beside_an_older_node_young_beats_are_asked_back_for(scribe: Any, parts: Make) -> None:
     p, peer = with_health(scribe, parts)
-    p.state.clocks.told(peer.actor, p.state.clocks.own)
+    p.state.clocks.record_clock(peer.actor, p.state.clocks.own)
     peer.hello = msgspec.structs.replace(peer.hello, features=())
-    newer = msgspec.structs.replace(p.state.exchange.places()["n2"], beat=9)
+    newer = msgspec.structs.replace(p.state.health.places()["n2"], beat=9)
     answer(p, peer, Digest(p.state.clocks.hash, OTHER, False, health={"n2": newer}))
     assert p.sent(Digest)

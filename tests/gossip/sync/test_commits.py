@@ -28,35 +28,35 @@ def test_an_edit_is_told_of_once_it_is_durable_and_not_before(parts: Make) -> No
     p = parts("n2")
     p.open("n2")
     assert write(p, 7, a="1")
-    assert p.commits.begin() and not p.commits.begin(), "one transaction at a time"
+    assert p.commits.start_batch() and not p.commits.start_batch(), "one transaction at a time"
     [commit] = p.effects()
-    assert isinstance(commit, Commit) and p.state.replica.fold.value("defaults") is None
-    assert p.commits.done(commit.batch, p.now) == {"defaults"}
-    assert p.state.replica.fold.value("defaults") == {"a": "1"}
+    assert isinstance(commit, Commit) and p.state.replica.registers.value("defaults") is None
+    assert p.commits.on_committed(commit.batch, p.now) == {"defaults"}
+    assert p.state.replica.registers.value("defaults") == {"a": "1"}
     push, accepted = p.effects()
     assert push.message == Delta(edits=(commit.batch[0].raw,), push=True)
     assert accepted == Accepted(7, commit.batch[0].dot)
-    assert not p.commits.begin(), "nothing waits"
+    assert not p.commits.start_batch(), "nothing waits"
 
 
 def test_what_was_made_on_top_of_a_lost_edit_is_lost_with_it(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
-    assert write(p, 1, a="1") and p.commits.begin()
+    assert write(p, 1, a="1") and p.commits.start_batch()
     [commit] = asked(p, Commit)
-    assert write(p, 2, a="2") and not p.commits.begin()
-    p.commits.failed(CommitFailed(commit.batch, "disk full"))
+    assert write(p, 2, a="2") and not p.commits.start_batch()
+    p.commits.on_failed(CommitFailed(commit.batch, "disk full"))
     assert [(e.request, e.code) for e in asked(p, Rejected)] == [(1, "storage-failed"), (2, "storage-failed")]
-    assert not p.commits.begin() and p.state.replica.fold.value("defaults") is None
+    assert not p.commits.start_batch() and p.state.replica.registers.value("defaults") is None
 
 
 def test_an_operator_hears_of_the_first_of_several_failures(parts: Make) -> None:
     p = parts("n2")
-    p.commits.disk_fails("disk full")
-    p.commits.disk_fails("disk full")
+    p.commits.record_disk_failure("disk full")
+    p.commits.record_disk_failure("disk full")
     assert len(asked(p, Alarm)) == 1
-    p.commits.disk_works()
-    p.commits.disk_fails("disk full")
+    p.commits.record_disk_success()
+    p.commits.record_disk_failure("disk full")
     assert len(asked(p, Alarm)) == 1
 
 
@@ -67,14 +67,14 @@ def test_who_may_not_write_can_know_it_before_anything_is_made(scribe: Any, part
     p.commit(scribe.registration("n1", scribe.member("n1", state=MemberState.LEFT), p.clock))
     code, _ = p.commits.refusal(wanted, Continuity.UNPROVEN)
     assert code == "left"
-    assert not p.effects() and not p.commits.begin()
+    assert not p.effects() and not p.commits.start_batch()
 
 
 @pytest.mark.parametrize("over", [0, 1])
 def test_the_size_of_an_edit_is_judged_to_the_byte_before_it_is_made(parts: Make, over: int) -> None:
     p = parts("n2")
-    empty = len(p.authoring.make(LocalEdit(1, {"overrides": {"text": "x" * 70_000}}, 1.0), Continuity.UNPROVEN).raw) - 70_000
-    p.authoring.doubt()  # the next one goes under another actor
+    empty = len(p.authoring.create(LocalEdit(1, {"overrides": {"text": "x" * 70_000}}, 1.0), Continuity.UNPROVEN).raw) - 70_000
+    p.authoring.require_proof()  # the next one goes under another actor
     edit = LocalEdit(1, {"overrides": {"text": "x" * (limit("edit_bytes") - empty + over)}}, 1.0)
     refusal = p.commits.refusal([edit], Continuity.UNPROVEN)
     assert p.commits.write(edit, Continuity.UNPROVEN) is (refusal is None) is (over == 0)

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from gossip.events import Alarm, LocalSnapshot, Publish, SetEpoch
 from gossip.peers.heartbeats import STALE_MS
-from gossip.sync.health_push import EPOCH_LEAP, HAND_ON_TO, MOVE_EVERY_MS, PUSH_GAP_MS
-from gossip.wire.messages import Delta, Digest, Place
+from gossip.sync.health_push import EPOCH_JUMP_INTERVAL_MS, HEALTH_FANOUT, HEALTH_PUSH_INTERVAL_MS, MAX_EPOCH_JUMP
+from gossip.wire.messages import Delta, Digest, StreamVersion
 from store.health.cells import Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.health.streams import HealthDelta, OwnStream
 from store.limits import LIMITS, Limit, limit
 
@@ -24,7 +24,7 @@ MAP = "multipath.map"
 
 
 def snapshot(parts: Any, **states: str) -> None:
-    parts.pulse.snapshot(LocalSnapshot(tuple(Cell(MAP, wwid, state) for wwid, state in states.items())), parts.now)
+    parts.pulse.on_snapshot(LocalSnapshot(tuple(Cell(MAP, wwid, state) for wwid, state in states.items())), parts.now)
 
 
 def pushed(parts: Any) -> list[tuple[tuple[str, ...], dict[str, str]]]:
@@ -48,11 +48,11 @@ def report(own: OwnStream, now: int, **states: str) -> HealthDelta:
 
 
 def take(parts: Any, delta: HealthDelta, carrier: str = "n2", *, push: bool = False, waited_ms: int = 0) -> None:
-    parts.pulse.take(parts.mesh.by_name[carrier], Delta(health=(delta,), push=push), waited_ms, parts.now)
+    parts.pulse.on_delta(parts.mesh.by_name[carrier], Delta(health=(delta,), push=push), waited_ms, parts.now)
 
 
 def shown(parts: Any, name: str) -> dict[str, str]:
-    stream = parts.state.exchange.streams.get(name)
+    stream = parts.state.health.streams.get(name)
     return {cell.id: cell.state for cell in stream.cells()} if stream is not None else {}
 
 
@@ -69,10 +69,10 @@ def test_a_change_leaves_at_once_and_the_next_after_a_gap_with_all_that_came_mea
     snapshot(p, a="degraded")
     snapshot(p, a="degraded", b="failed")
     p.pulse.tick(p.now)
-    assert not pushed(p) and p.pulse.waits
-    p.now += PUSH_GAP_MS
+    assert not pushed(p) and p.pulse.push_pending
+    p.now += HEALTH_PUSH_INTERVAL_MS
     p.pulse.tick(p.now)
-    assert pushed(p) == [(("n2", "n3"), {"a": "degraded", "b": "failed"})] and not p.pulse.waits
+    assert pushed(p) == [(("n2", "n3"), {"a": "degraded", "b": "failed"})] and not p.pulse.push_pending
 
 
 def test_what_says_the_same_moves_nothing(parts: Make) -> None:
@@ -96,8 +96,8 @@ def test_a_cell_that_no_peer_takes_loses_its_detail(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     for detail in ({"x": "y" * limit("cell_bytes")}, {"x": {1: "a key that is no text"}}):
-        p.pulse.snapshot(LocalSnapshot((Cell(MAP, "a", "failed", (), detail),)), p.now)
-        (cell,) = p.state.exchange.own.stream.cells()
+        p.pulse.on_snapshot(LocalSnapshot((Cell(MAP, "a", "failed", (), detail),)), p.now)
+        (cell,) = p.state.health.own.stream.cells()
         assert cell.state == "failed" and not cell.detail and "truncated" in cell.reasons
     assert p.state.counters["cells_oversized"] == 2
 
@@ -108,18 +108,18 @@ def test_health_that_is_too_large_is_cut_and_that_is_said(parts: Make, monkeypat
     p = parts("n2")
     cells = tuple(Cell(MAP, f"{n}", "healthy", (), {"paths": ["p"] * 50}) for n in range(3))
     for _ in range(2):
-        p.pulse.snapshot(LocalSnapshot(cells), p.now)
+        p.pulse.on_snapshot(LocalSnapshot(cells), p.now)
     assert [effect.code for effect in p.effects() if isinstance(effect, Alarm)] == ["health-cut"]
-    assert all("truncated" in cell.reasons for cell in p.state.exchange.own.stream.cells())
+    assert all("truncated" in cell.reasons for cell in p.state.health.own.stream.cells())
 
 
 def test_a_clone_says_nothing_of_its_own(parts: Make) -> None:
     p = parts("n2", "n3")
-    p.open("n2").cloned = p.open("n3").cloned = True
-    assert not p.pulse.speaks
+    p.open("n2").reports_clone = p.open("n3").cloned = True
+    assert not p.pulse.may_send
     snapshot(p, a="healthy")
     assert not pushed(p)
-    p.mesh.by_name["n2"].cloned = False
+    p.mesh.by_name["n2"].reports_clone = False
     p.pulse.tick(p.now)
     assert pushed(p) == [(("n2", "n3"), {"a": "healthy"})]
 
@@ -129,8 +129,8 @@ def test_a_clone_says_nothing_of_its_own(parts: Make) -> None:
 
 def heard(parts: Any, epoch: int, seq: int = 1, beat: int = 1) -> bool:
     """A peer shows that it has heard n1 this far on."""
-    place = Place(parts.state.identity.actor[:4], epoch, seq, beat, b"tag!")
-    return bool(parts.pulse.follow_own(Digest(b"", b"", health={"n1": place}), parts.now))
+    place = StreamVersion(parts.state.identity.actor[:4], epoch, seq, beat, b"tag!")
+    return bool(parts.pulse.advance_epoch_if_behind(Digest(b"", b"", health={"n1": place}), parts.now))
 
 
 def epochs(parts: Any) -> list[int]:
@@ -146,9 +146,9 @@ def test_a_node_that_was_heard_further_on_goes_on_in_a_later_epoch_once_that_is_
     snapshot(p, a="failed")
     assert not pushed(p), "nothing is sent in an epoch that may be gone after a crash"
     p.state.identity = replace(p.state.identity, epoch=8)
-    p.pulse.begin(8, p.now + PUSH_GAP_MS)
+    p.pulse.start_epoch(8, p.now + HEALTH_PUSH_INTERVAL_MS)
     assert pushed(p) == [(("n2",), {"a": "failed"})]
-    assert p.state.exchange.own.stream.head.content == (8, 1)
+    assert p.state.health.own.stream.head.content == (8, 1)
 
 
 def test_what_was_heard_of_this_life_or_before_moves_nothing(parts: Make) -> None:
@@ -156,19 +156,19 @@ def test_what_was_heard_of_this_life_or_before_moves_nothing(parts: Make) -> Non
     p.open("n2")
     snapshot(p, a="healthy")
     p.effects()
-    head, tag = p.state.exchange.own.stream.head, p.state.exchange.own.stream.map_hash[:4]
-    for place in (Place(head.actor[:4], 0, 9, 9, tag), Place(head.actor[:4], head.epoch, head.seq, head.beat, tag)):
-        assert not p.pulse.follow_own(Digest(b"", b"", health={"n1": place}), p.now)
-    other = Place(head.actor[:4], head.epoch, head.seq, head.beat, b"else")
-    assert p.pulse.follow_own(Digest(b"", b"", health={"n1": other}), p.now), "the same position, and other content"
+    head, tag = p.state.health.own.stream.head, p.state.health.own.stream.map_hash[:4]
+    for place in (StreamVersion(head.actor[:4], 0, 9, 9, tag), StreamVersion(head.actor[:4], head.epoch, head.seq, head.beat, tag)):
+        assert not p.pulse.advance_epoch_if_behind(Digest(b"", b"", health={"n1": place}), p.now)
+    other = StreamVersion(head.actor[:4], head.epoch, head.seq, head.beat, b"else")
+    assert p.pulse.advance_epoch_if_behind(Digest(b"", b"", health={"n1": other}), p.now), "the same position, and other content"
 
 
 def test_nobody_can_drive_the_epoch_up(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
-    assert not heard(p, EPOCH_LEAP + 2) and not epochs(p)
+    assert not heard(p, MAX_EPOCH_JUMP + 2) and not epochs(p)
     assert heard(p, 5) and not heard(p, 9) and epochs(p) == [6]
-    p.now += MOVE_EVERY_MS
+    p.now += EPOCH_JUMP_INTERVAL_MS
     assert heard(p, 9) and epochs(p) == [10]
 
 
@@ -178,9 +178,9 @@ def test_nobody_can_drive_the_epoch_up(parts: Make) -> None:
 def test_news_is_shown_and_counts_as_life(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    assert p.vitals.reporter("n3", p.now) is Reporter.OFFLINE
+    assert p.vitals.freshness("n3", p.now) is Freshness.OFFLINE
     take(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
-    assert shown(p, "n3") == {"a": "failed"} and p.vitals.reporter("n3", p.now) is Reporter.FRESH
+    assert shown(p, "n3") == {"a": "failed"} and p.vitals.freshness("n3", p.now) is Freshness.FRESH
     published = [effect for effect in p.effects() if isinstance(effect, Publish)]
     assert any("n3" in effect.health for effect in published) and any("n3" in effect.standing for effect in published)
 
@@ -189,7 +189,7 @@ def test_what_waited_for_this_process_is_that_much_older(scribe: Any, parts: Mak
     p = parts("n2")
     p.open("n2")
     take(p, report(stream_of(scribe, "n2"), p.now, a="failed"), waited_ms=STALE_MS + 1)
-    assert shown(p, "n2") == {"a": "failed"} and p.vitals.reporter("n2", p.now) is Reporter.STALE
+    assert shown(p, "n2") == {"a": "failed"} and p.vitals.freshness("n2", p.now) is Freshness.STALE
 
 
 def test_forged_health_is_laid_upon_its_carrier(scribe: Any, parts: Make) -> None:
@@ -197,7 +197,7 @@ def test_forged_health_is_laid_upon_its_carrier(scribe: Any, parts: Make) -> Non
     peer = p.open("n2")
     delta = report(stream_of(scribe, "n3"), p.now, a="failed")
     take(p, msgspec.structs.replace(delta, signature=b"x" * 64))
-    assert not shown(p, "n3") and peer.bad == 1 and p.state.counters["health_bad"] == 1
+    assert not shown(p, "n3") and peer.bad_messages == 1 and p.state.counters["health_bad"] == 1
 
 
 def test_a_gap_and_a_wrong_sum_are_asked_about(scribe: Any, parts: Make) -> None:
@@ -215,7 +215,7 @@ def test_a_gap_and_a_wrong_sum_are_asked_about(scribe: Any, parts: Make) -> None
     take(p, msgspec.structs.replace(whole, cells=whole.cells[:0]))
     assert [digest.whole for _, digest in p.sent(Digest)] == [("n3",)], "what does not fit what was signed is wanted whole"
     take(p, whole)
-    assert shown(p, "n3") == {"a": "failed"} and not p.pull.whole
+    assert shown(p, "n3") == {"a": "failed"} and not p.pull.full_streams_wanted
 
 
 def test_two_contents_of_one_position_call_an_operator_once(scribe: Any, parts: Make) -> None:
@@ -238,7 +238,7 @@ def test_a_map_beyond_the_limit_is_refused_and_not_asked_for_again(scribe: Any, 
     take(p, delta)
     take(p, delta)
     assert [effect.code for effect in p.effects() if isinstance(effect, Alarm)] == ["health-oversized"]
-    p.pull.ask(peer, p.now)
+    p.pull.request(peer, p.now)
     assert [digest.refused for _, digest in p.sent(Digest)] == [{"n3": delta.head.content}]
 
 
@@ -261,7 +261,7 @@ def test_in_a_large_cluster_news_goes_on_to_some_but_never_back(scribe: Any, par
     own = stream_of(scribe, "n3")
     take(p, report(own, p.now, a="failed"), carrier, push=True)
     sent = [names for names, delta in p.sent(Delta) if delta.push]
-    assert len(sent) == 1 and len(set(sent[0])) == HAND_ON_TO and carrier not in sent[0]
+    assert len(sent) == 1 and len(set(sent[0])) == HEALTH_FANOUT and carrier not in sent[0]
     take(p, own.stream.delta(None, p.now), carrier, push=True)
     assert not p.sent(Delta), "what is known goes no further"
     take(p, report(own, p.now, a="healthy"), carrier)
@@ -289,7 +289,7 @@ def test_in_whatever_order_parts_of_it_come_others_show_only_what_was_so(scribe:
     for delta in [*deltas, *random.choices(deltas, k=5)]:
         if random.random() < 0.8:
             take(p, delta)
-        stream = p.state.exchange.streams.get("n2")
+        stream = p.state.health.streams.get("n2")
         if stream is not None:
             assert stream.head.content >= before and shown(p, "n2") == truth.get(stream.head.content, {})
             before = stream.head.content

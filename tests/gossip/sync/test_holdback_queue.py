@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.sync.holdback_queue import BATCH_BYTES, Intake
+from gossip.sync.holdback_queue import BATCH_BYTES, HoldbackQueue
 from store.limits import limit
 from store.replica.auth.members import Role
 from store.replica.edits import SignedEdit
@@ -24,7 +24,7 @@ class Bench:
         self.base.append(scribe.registration("n1", scribe.member("n2", Role.EDITOR), {scribe.actor("n1"): 1}))
         self.clock = {scribe.actor("n1"): 2}
         self.replica: Replica = scribe.replica(*self.base)
-        self.intake = Intake(self.replica, self.counters)
+        self.intake = HoldbackQueue(self.replica, self.counters)
 
     def chain(self, length: int, size: int = 1) -> list[SignedEdit]:
         clock = dict(self.clock)
@@ -41,7 +41,7 @@ class Bench:
         batch, _ = self.intake.next_batch()
         for signed in batch:
             self.replica.commit(signed)
-        self.intake.landed()
+        self.intake.on_committed()
         return batch
 
     def commit_all(self) -> list[SignedEdit]:
@@ -76,10 +76,10 @@ def test_one_batch_is_in_flight_at_a_time(bench: Bench) -> None:
     bench.offer(one)
     assert bench.intake.next_batch() == ((one,), 0)
     bench.offer(one, two, three)
-    assert bench.intake.held == (two.dot, three.dot), "what is in flight is not held as well"
+    assert bench.intake.verified_dots == (two.dot, three.dot), "what is in flight is not held as well"
     assert bench.intake.next_batch() == ((), 0)
     bench.replica.commit(one)
-    bench.intake.landed()
+    bench.intake.on_committed()
     assert bench.intake.next_batch() == ((two, three), 0)
 
 
@@ -98,7 +98,7 @@ def test_a_forged_edit_is_blamed_at_once_and_never_stands_in_for_the_real_one(be
     forged = bench.scribe.edit("n2", {"defaults": {"evil": "1"}}, chain[1].edit.context, signer="n9")
     assert forged.dot == chain[1].dot
     assert bench.offer(forged) == 1
-    assert bench.intake.held == ()
+    assert bench.intake.verified_dots == ()
     assert bench.offer(*chain) == 0
     assert bench.commit_all() == chain
 
@@ -112,7 +112,7 @@ def test_a_forgery_in_the_name_of_an_actor_not_known_yet_gives_way(bench: Bench)
     forged = scribe.edit("n3", {"defaults": {"evil": "1"}}, seen | {bytes(16): 99}, signer="n9")
     assert forged.dot == real.dot
     assert bench.offer(forged) == 0
-    assert bench.intake.held == ()
+    assert bench.intake.verified_dots == ()
     assert bench.offer(real) == 0
     assert bench.offer(admission) == 0
     assert bench.commit_all() == [admission, real]
@@ -150,7 +150,7 @@ def test_rights_are_judged_by_what_is_committed(bench: Bench) -> None:
     bench.offer(as_observer, edit)
     assert bench.intake.next_batch() == ((as_observer,), 0)
     bench.replica.commit(as_observer)
-    bench.intake.landed()
+    bench.intake.on_committed()
     assert bench.intake.next_batch() == ((), 1)
 
 
@@ -158,23 +158,23 @@ def test_what_waits_for_nothing_that_comes_can_be_forgotten(bench: Bench) -> Non
     chain = bench.chain(4)
     bench.offer(chain[0], chain[1], chain[3])
     bench.intake.purge()
-    assert bench.intake.held == (chain[0].dot, chain[1].dot)
-    assert bench.intake.lacks
+    assert bench.intake.verified_dots == (chain[0].dot, chain[1].dot)
+    assert bench.intake.has_remote_edits
     assert bench.commit_all() == chain[:2]
-    assert not bench.intake.lacks
+    assert not bench.intake.has_remote_edits
 
 
 def test_own_edits_are_not_lacking(bench: Bench) -> None:
     own = bench.scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
     bench.intake.add_own(own)
-    assert not bench.intake.lacks
+    assert not bench.intake.has_remote_edits
     bench.intake.next_batch()
-    assert not bench.intake.lacks
+    assert not bench.intake.has_remote_edits
     bench.offer(*bench.chain(1))
-    assert bench.intake.lacks
-    bench.intake.landed()
+    assert bench.intake.has_remote_edits
+    bench.intake.on_committed()
     bench.intake.next_batch()
-    assert bench.intake.lacks, "on its way to the disk is not here yet"
+    assert bench.intake.has_remote_edits, "on its way to the disk is not here yet"
 
 
 def test_an_unknown_author_that_depends_on_nothing_missing_is_refused(bench: Bench) -> None:
@@ -188,7 +188,7 @@ def test_a_full_hold_back_lets_the_missing_one_in(bench: Bench) -> None:
     """All but the first came by push; there is no room left when the pull brings the first."""
     chain = bench.chain(limit("hold_back_edits") + 1)
     assert bench.offer(*chain[1:]) == 0
-    assert len(bench.intake.held) == limit("hold_back_edits")
+    assert len(bench.intake.verified_dots) == limit("hold_back_edits")
     assert bench.commit() == ()
     assert bench.offer(*chain) == 0
     done = bench.commit_all()
@@ -203,7 +203,7 @@ def test_junk_that_waits_for_ever_keeps_nobody_out(bench: Bench) -> None:
     scribe = bench.scribe
     junk = [scribe.edit(f"x{n}", {"defaults": {}}, {bytes(16): 10**6}) for n in range(limit("hold_back_edits"))]
     bench.offer(*junk)
-    assert len(bench.intake._held) == limit("hold_back_edits")
+    assert len(bench.intake._queue) == limit("hold_back_edits")
     chain = bench.chain(20)
     bench.offer(*chain)
     assert bench.commit_all() == chain
@@ -213,13 +213,13 @@ def test_the_hold_back_is_bounded_in_bytes(bench: Bench) -> None:
     large = limit("edit_bytes") - 2_000
     chain = bench.chain(15, size=large)
     bench.offer(*chain[1:])
-    assert 0 < bench.intake._held_bytes <= limit("hold_back_bytes")
-    assert bench.intake._held_bytes == sum(len(h.signed.raw) for h in bench.intake._held.values())
+    assert 0 < bench.intake._queue_bytes <= limit("hold_back_bytes")
+    assert bench.intake._queue_bytes == sum(len(h.signed.raw) for h in bench.intake._queue.values())
     bench.offer(chain[0])
     done = bench.commit_all()
     assert done == chain[: len(done)]
     assert done
-    assert bench.intake._held_bytes == sum(len(h.signed.raw) for h in bench.intake._held.values())
+    assert bench.intake._queue_bytes == sum(len(h.signed.raw) for h in bench.intake._queue.values())
 
 
 def test_a_batch_has_a_size(bench: Bench) -> None:
@@ -239,7 +239,7 @@ def test_own_edits_come_first_and_are_counted_until_they_land(bench: Bench) -> N
     assert bench.intake.own_pending.total() == 1
     assert bench.intake.next_batch()[0] == (own, other)
     assert bench.intake.own_pending.total() == 1
-    bench.intake.landed()
+    bench.intake.on_committed()
     assert bench.intake.own_pending.total() == 0
 
 
@@ -252,6 +252,6 @@ def test_a_failed_commit_takes_the_own_edits_behind_it_along(bench: Bench) -> No
     bench.intake.add_own(second)
     (other,) = bench.chain(1)
     bench.offer(other)
-    assert bench.intake.failed() == (second,)
+    assert bench.intake.on_failed() == (second,)
     assert bench.intake.own_pending.total() == 0
     assert bench.commit() == (other,), "what does not build on it goes on"

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from gossip.health_streams import EVERYBODY
-from gossip.sync.pull_barrier import Question, Turns
+from gossip.health_streams import ALL_NODES
+from gossip.sync.pull_barrier import DeferredRequest, PullBarrier
 from gossip.wire.messages import Ping
 
 Make = Callable[..., Any]
@@ -16,13 +16,13 @@ class Pinged:
     """Turns whose pings are answered when the test wants."""
 
     def __init__(self, parts: Any) -> None:
-        self.turns = Turns(parts.state)
-        self.turns.moving = True
+        self.barrier = PullBarrier(parts.state)
+        self.barrier.health_changing = True
         self._parts = parts
 
     def wait(self, name: str) -> int:
         """A question to this peer is put off; returns the ping that went out for it."""
-        self.turns.wait(self._key(name), False, EVERYBODY)
+        self.barrier.defer(self._key(name), False, ALL_NODES)
         return self.ping(name)
 
     def ping(self, name: str) -> int:
@@ -31,17 +31,17 @@ class Pinged:
         assert names == (name,)
         return int(ping.nonce)
 
-    def pong(self, name: str, nonce: int) -> Question | None:
-        return self.turns.pong(self._key(name), nonce)
+    def pong(self, name: str, nonce: int) -> DeferredRequest | None:
+        return self.barrier.on_pong(self._key(name), nonce)
 
     def ask(self, name: str) -> int:
         """The peer waits, answers, and is asked; returns the ping behind the digest."""
         assert self.pong(name, self.wait(name))
-        self.turns.asked(self._key(name))
+        self.barrier.mark_sent(self._key(name))
         return self.ping(name)
 
     def forget(self, name: str) -> None:
-        self.turns.forget(self._key(name))
+        self.barrier.forget(self._key(name))
 
     def _key(self, name: str) -> str:
         return str(self._parts.mesh.by_name[name].key)
@@ -57,8 +57,8 @@ def pinged(parts: Make) -> Pinged:
 
 def test_the_first_to_answer_is_asked_and_the_others_are_not(pinged: Pinged) -> None:
     first, second = pinged.wait("n2"), pinged.wait("n3")
-    assert pinged.pong("n3", second) == Question(second, False, EVERYBODY)
-    assert not pinged.turns.moving
+    assert pinged.pong("n3", second) == DeferredRequest(second, False, ALL_NODES)
+    assert not pinged.barrier.health_changing
     assert pinged.pong("n2", first) is None
 
 

@@ -6,19 +6,19 @@ from functools import partial
 import pytest
 
 import store.replica.registers
-from gossip.sync.holdback_queue import Intake
-from gossip.sync.quotas import Allowances
+from gossip.sync.holdback_queue import HoldbackQueue
+from gossip.sync.quotas import Quotas
 from store.limits import limit
 from store.replica.auth.members import Role, member_value
 
 
 def give(replica, edits, sender, allowances=None, now=0):
     """How many of the edits are committed."""
-    intake, before = Intake(replica, Counter()), len(replica)
-    intake.offer([signed.raw for signed in edits], partial((allowances or Allowances()).lets, replica, sender, now))
+    intake, before = HoldbackQueue(replica, Counter()), len(replica)
+    intake.offer([signed.raw for signed in edits], partial((allowances or Quotas()).try_charge, replica, sender, now))
     while batch := intake.next_batch()[0]:
         replica.commit(*batch)
-        intake.landed()
+        intake.on_committed()
     return len(replica) - before
 
 
@@ -27,9 +27,9 @@ def flood(s, scribe, count, **more):
 
 
 def test_new_actors_are_slowed_where_their_owner_hands_them_in_and_nowhere_else(story, scribe):
-    s, allowances = story(o="observer"), Allowances()
+    s, allowances = story(o="observer"), Quotas()
     replica, edits = s.replica(), flood(s, scribe, 200)
-    assert give(replica, edits, "o", allowances) == limit("allowance") and allowances.slowed == {"o"}
+    assert give(replica, edits, "o", allowances) == limit("allowance") and allowances.throttled == {"o"}
     assert give(replica, edits, "o", allowances, 2_000 * limit("allowance_seconds")) == 2
     give(replica, edits, "f", allowances)
     assert all(replica.has(signed.dot) for signed in edits)
@@ -47,7 +47,7 @@ def test_an_observer_leaves_half_to_the_others(story, scribe, tight, bound):
     tight(bound, 20)
     for signed in flood(s, scribe, 30):
         give(replica, [signed], "o")
-    assert len(replica) == len(replica.fold.clock) == 10
+    assert len(replica) == len(replica.registers.clock) == 10
 
 
 def test_an_admins_edit_of_members_passes_a_full_log_with_what_it_has_seen(story, scribe, tight):
@@ -71,9 +71,9 @@ def test_a_sibling_costs_the_same_beside_many(story, scribe, monkeypatch):
 
 
 def test_an_edit_that_comes_again_is_counted_once(story):
-    s, allowances = story(e="editor"), Allowances()
+    s, allowances = story(e="editor"), Quotas()
     replica, signed = s.replica(), s.write("e", {"defaults": {}})
-    assert all(allowances.lets(replica, "e", 0, signed) for _ in range(2 * limit("allowance")))
+    assert all(allowances.try_charge(replica, "e", 0, signed) for _ in range(2 * limit("allowance")))
 
 
 def test_a_large_registration_does_not_pass_by_overlooking_the_level(story, scribe):

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from zmq.utils import z85
 
-from gossip.wire.addresses import Endpoint, is_curve_key, parse_endpoint
+from gossip.wire.addresses import TcpEndpoint, is_curve_key, parse_endpoint
 from store.errors import UsageError
 
 
@@ -22,7 +22,7 @@ from store.errors import UsageError
 )
 def test_endpoints_are_read_and_written_back(text: str, host: str, port: int, numeric: bool) -> None:
     endpoint = parse_endpoint(text)
-    assert (endpoint, endpoint.is_numeric, str(endpoint)) == (Endpoint(host, port), numeric, text)
+    assert (endpoint, endpoint.is_numeric, str(endpoint)) == (TcpEndpoint(host, port), numeric, text)
 
 
 @pytest.mark.parametrize(

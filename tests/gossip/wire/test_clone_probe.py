@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from gossip.wire.clone_probe import answers
+from gossip.wire.clone_probe import holds_mesh_key
 from gossip.wire.keys import NodeKeys
 from gossip.wire.zeromq import ZeroMQTransport
 
@@ -16,8 +16,8 @@ async def test_only_a_listener_with_the_same_key_answers() -> None:
     keys = NodeKeys.generate()
     transport = ZeroMQTransport(keys, "tcp://127.0.0.1:0", lambda _: False, lambda _: None)
     try:
-        assert await asyncio.to_thread(answers, transport.endpoint, keys)
-        assert not await asyncio.to_thread(answers, transport.endpoint, NodeKeys.generate())
+        assert await asyncio.to_thread(holds_mesh_key, transport.endpoint, keys)
+        assert not await asyncio.to_thread(holds_mesh_key, transport.endpoint, NodeKeys.generate())
     finally:
         transport.close()
 
@@ -26,7 +26,7 @@ async def test_only_a_listener_with_the_same_key_answers() -> None:
     "reply", [b"", GREETING + b"\x04\x0a\x05ERROR\x03400", GREETING + b"\x04\xa8\x07WELCOME" + bytes(160)], ids=["none", "error", "welcome"]
 )
 async def test_a_reply_without_proof_of_the_key_does_not_count(reply: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.wire.clone_probe.WAIT_SECONDS", 0.2)
+    monkeypatch.setattr("gossip.wire.clone_probe.CLONE_PROBE_SECONDS", 0.2)
     finished = asyncio.Event()
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -36,5 +36,5 @@ async def test_a_reply_without_proof_of_the_key_does_not_count(reply: bytes, mon
         finished.set()
 
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server, asyncio.timeout(30):
-        assert not await asyncio.to_thread(answers, f"tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}", NodeKeys.generate())
+        assert not await asyncio.to_thread(holds_mesh_key, f"tcp://127.0.0.1:{server.sockets[0].getsockname()[1]}", NodeKeys.generate())
         await finished.wait()

@@ -12,19 +12,30 @@ from hypothesis import strategies as st
 from msgspec import inspect
 
 from gossip.wire import codec
-from gossip.wire.codec import HEADER_BYTES, MAJOR, MINOR, BadMessage, UnknownClass, decode, encode, portions, session_of, size_limit
+from gossip.wire.codec import (
+    HEADER_BYTES,
+    MAJOR,
+    MINOR,
+    BadMessage,
+    UnknownClass,
+    batch_by_size,
+    decode_message,
+    encode_message,
+    session_of,
+    size_limit,
+)
 from gossip.wire.messages import (
-    TYPES,
+    MESSAGE_TYPES,
     Chunk,
     Delta,
     Digest,
     Fetch,
     Hello,
-    Message,
     Ping,
-    Place,
     Probe,
     Ranges,
+    StreamVersion,
+    WireMessage,
     class_name,
 )
 from store.limits import limit
@@ -62,7 +73,7 @@ def any_of(type_: inspect.Type) -> st.SearchStrategy[Any]:
     raise AssertionError(f"no field has been a {type_} so far")
 
 
-MESSAGES: st.SearchStrategy[Message] = st.one_of(*(any_of(inspect.type_info(kind)) for kind in TYPES.values()))
+MESSAGES: st.SearchStrategy[WireMessage] = st.one_of(*(any_of(inspect.type_info(kind)) for kind in MESSAGE_TYPES.values()))
 
 
 def frames(
@@ -72,10 +83,10 @@ def frames(
 
 
 @given(MESSAGES)
-def test_a_message_reads_back(message: Message) -> None:
-    header, body = encode(message, b"session!")
+def test_a_message_reads_back(message: WireMessage) -> None:
+    header, body = encode_message(message, b"session!")
     assert len(header) == HEADER_BYTES == 19
-    assert decode(header, body) == message
+    assert decode_message(header, body) == message
     assert session_of(header) == b"session!"
 
 
@@ -83,62 +94,62 @@ def test_a_message_reads_back(message: Message) -> None:
 @example(b"", b"")
 def test_any_frames_are_refused_cleanly(header: bytes, body: bytes) -> None:
     with pytest.raises((BadMessage, UnknownClass)):
-        decode(header, body)
+        decode_message(header, body)
 
 
 @given(st.integers(0, 255), st.binary(max_size=200), st.integers(0, 255))
 def test_any_body_is_a_message_or_refused(number: int, body: bytes, minor: int) -> None:
     try:
-        message = decode(*frames(number, body, minor=minor))
+        message = decode_message(*frames(number, body, minor=minor))
     except BadMessage as fault:
         assert not fault.oversized
     except UnknownClass:
-        assert number not in TYPES
+        assert number not in MESSAGE_TYPES
     else:
         assert number == message.CLASS
 
 
 @given(MESSAGES, st.integers(0, 10**6), st.integers(0, 255))
-def test_a_damaged_byte_is_a_message_or_refused(message: Message, position: int, value: int) -> None:
-    header, body = encode(message)
+def test_a_damaged_byte_is_a_message_or_refused(message: WireMessage, position: int, value: int) -> None:
+    header, body = encode_message(message)
     damaged = bytearray(body)
     damaged[position % len(body)] = value
     with suppress(BadMessage):
-        decode(header, bytes(damaged))
+        decode_message(header, bytes(damaged))
 
 
 @given(MESSAGES, st.integers(0, 10**6))
-def test_a_cut_message_is_refused(message: Message, position: int) -> None:
-    header, body = encode(message)
+def test_a_cut_message_is_refused(message: WireMessage, position: int) -> None:
+    header, body = encode_message(message)
     with pytest.raises(BadMessage):
-        decode(header, body[: position % len(body)])
+        decode_message(header, body[: position % len(body)])
 
 
 def test_fields_of_a_later_version_are_ignored() -> None:
-    header, body = encode(Hello("c", "n1", bytes(16), 1, 1, bytes(16)))
+    header, body = encode_message(Hello("c", "n1", bytes(16), 1, 1, bytes(16)))
     more = msgpack.packb({**msgpack.unpackb(body), "later": {"x": [1]}})
-    assert decode(*frames(Hello.CLASS, more)) == decode(header, body)
+    assert decode_message(*frames(Hello.CLASS, more)) == decode_message(header, body)
 
 
 def test_a_hello_of_another_major_version_is_read_and_nothing_else_is() -> None:
-    _, body = encode(Hello("c", "n1", bytes(16), 7, 9, bytes(16)))
-    hello = decode(*frames(Hello.CLASS, body, major=9))
+    _, body = encode_message(Hello("c", "n1", bytes(16), 7, 9, bytes(16)))
+    hello = decode_message(*frames(Hello.CLASS, body, major=9))
     assert isinstance(hello, Hello)
     assert hello.version_min == 7
     with pytest.raises(BadMessage, match="version 9"):
-        decode(*frames(Ping.CLASS, encode(Ping(1))[1], major=9))
+        decode_message(*frames(Ping.CLASS, encode_message(Ping(1))[1], major=9))
 
 
-@pytest.mark.parametrize("number", [0, max(TYPES) + 1, 200, 255])
+@pytest.mark.parametrize("number", [0, max(MESSAGE_TYPES) + 1, 200, 255])
 def test_an_unknown_class_is_told_apart(number: int) -> None:
     with pytest.raises(UnknownClass):
-        decode(*frames(number, b"whatever"))
+        decode_message(*frames(number, b"whatever"))
 
 
 @pytest.mark.parametrize(("changed", "what"), [({"magic": b"HTTP"}, "magic"), ({"length": 3}, "3"), ({"length": 2**32 - 1}, "header says")])
 def test_the_header_is_checked(changed: dict[str, Any], what: str) -> None:
     with pytest.raises(BadMessage, match=what):
-        decode(*frames(Ping.CLASS, encode(Ping(1))[1], **changed))
+        decode_message(*frames(Ping.CLASS, encode_message(Ping(1))[1], **changed))
 
 
 class Untouched:
@@ -148,21 +159,21 @@ class Untouched:
         raise AssertionError("the limit comes first")
 
 
-@pytest.mark.parametrize("kind", TYPES.values())
-def test_the_size_is_checked_before_anything_is_unpacked(kind: type[Message], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(codec, "_decoders", dict.fromkeys(TYPES, Untouched()))
+@pytest.mark.parametrize("kind", MESSAGE_TYPES.values())
+def test_the_size_is_checked_before_anything_is_unpacked(kind: type[WireMessage], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(codec, "_decoders", dict.fromkeys(MESSAGE_TYPES, Untouched()))
     with pytest.raises(BadMessage) as caught:
-        decode(*frames(kind.CLASS, bytes(size_limit(kind) + 1)))
+        decode_message(*frames(kind.CLASS, bytes(size_limit(kind) + 1)))
     assert caught.value.oversized
     with pytest.raises(AssertionError):
-        decode(*frames(kind.CLASS, bytes(size_limit(kind))))
+        decode_message(*frames(kind.CLASS, bytes(size_limit(kind))))
 
 
 def test_what_is_too_large_is_not_encoded() -> None:
     edit = bytes(limit("edit_bytes"))
-    encode(Delta(edits=(edit,)))
+    encode_message(Delta(edits=(edit,)))
     with pytest.raises(BadMessage) as caught:
-        encode(Delta(edits=(edit, edit)))
+        encode_message(Delta(edits=(edit, edit)))
     assert caught.value.oversized
 
 
@@ -181,10 +192,10 @@ def raw_detail(detail: bytes) -> bytes:
 @pytest.mark.parametrize("depth", [20, 900, 990, 5_000, 200_000])
 def test_deep_nesting_is_refused(depth: int) -> None:
     with pytest.raises(BadMessage):
-        decode(*frames(Delta.CLASS, raw_detail(b"\x81\xa1a" + b"\x91" * depth + b"\xc0")))
-    for number in TYPES:
+        decode_message(*frames(Delta.CLASS, raw_detail(b"\x81\xa1a" + b"\x91" * depth + b"\xc0")))
+    for number in MESSAGE_TYPES:
         with pytest.raises(BadMessage):
-            decode(*frames(number, b"\x91" * depth + b"\xc0"))
+            decode_message(*frames(number, b"\x91" * depth + b"\xc0"))
 
 
 @pytest.mark.parametrize(
@@ -193,11 +204,11 @@ def test_deep_nesting_is_refused(depth: int) -> None:
 def test_health_that_is_no_plain_data_is_refused(value: Any) -> None:
     """Whatever reads it later (a hash, JSON) could fail on it."""
     with pytest.raises(BadMessage):
-        decode(*frames(Delta.CLASS, health({"kind": "k", "id": "i", "state": "s", "detail": {"a": value}})))
+        decode_message(*frames(Delta.CLASS, health({"kind": "k", "id": "i", "state": "s", "detail": {"a": value}})))
 
 
 def test_plain_health_is_taken() -> None:
-    message = decode(*frames(Delta.CLASS, health({"kind": "k", "id": "i", "state": "s", "detail": {"a": [1, {"b": None}]}})))
+    message = decode_message(*frames(Delta.CLASS, health({"kind": "k", "id": "i", "state": "s", "detail": {"a": [1, {"b": None}]}})))
     assert isinstance(message, Delta)
     assert message.health[0].cells[0].cell.detail == {"a": [1, {"b": None}]}
 
@@ -218,7 +229,7 @@ def test_plain_health_is_taken() -> None:
 )
 def test_limits_of_fields(number: int, body: Any) -> None:
     with pytest.raises(BadMessage):
-        decode(*frames(number, msgpack.packb(body)))
+        decode_message(*frames(number, msgpack.packb(body)))
 
 
 @pytest.mark.parametrize(
@@ -244,12 +255,12 @@ def test_limits_of_fields(number: int, body: Any) -> None:
 )
 def test_limits_of_transfer_and_repair(number: int, body: Any) -> None:
     with pytest.raises(BadMessage):
-        decode(*frames(number, msgpack.packb(body)))
+        decode_message(*frames(number, msgpack.packb(body)))
 
 
 def test_the_largest_chunk_fits() -> None:
     chunk = Chunk(bytes(16), 2**53, 2**53, bytes(32), bytes(limit("chunk_bytes")))
-    assert decode(*encode(chunk)) == chunk
+    assert decode_message(*encode_message(chunk)) == chunk
 
 
 def test_the_largest_digest_of_the_largest_cluster_fits() -> None:
@@ -261,29 +272,29 @@ def test_the_largest_digest_of_the_largest_cluster_fits() -> None:
         full=True,
         clock=clock,
         floor=clock,
-        health={f"{n:064}": Place(bytes(4), 2**32, 2**32, 2**32, bytes(4)) for n in range(streams)},
+        health={f"{n:064}": StreamVersion(bytes(4), 2**32, 2**32, 2**32, bytes(4)) for n in range(streams)},
         span=("0" * 64, "9" * 64),
         held=tuple((bytes(16), 2**32) for _ in range(1024)),
         whole=tuple(f"{n:064}" for n in range(members // 2)),
         refused={f"{n:064}": (2**32, 2**32) for n in range(members // 2, members)},
         hears=bytes(8),
     )
-    header, body = encode(digest)
-    assert decode(header, body) == digest
+    header, body = encode_message(digest)
+    assert decode_message(header, body) == digest
 
 
 def test_numbers_are_never_used_again_for_something_else() -> None:
     """Whoever takes a class away writes its number down here."""
     gone: set[int] = set()
-    assert not gone & TYPES.keys()
-    assert {number: class_name(kind) for number, kind in TYPES.items() if number <= 10} == {
+    assert not gone & MESSAGE_TYPES.keys()
+    assert {number: class_name(kind) for number, kind in MESSAGE_TYPES.items() if number <= 10} == {
         1: "HELLO", 2: "DIGEST", 3: "DELTA", 4: "PING", 5: "PONG", 6: "PROBE", 7: "ALIVE", 8: "FETCH", 9: "CHUNK", 10: "RANGES",
     }  # fmt: skip
 
 
 @given(st.lists(st.binary(min_size=1, max_size=400), max_size=40), st.integers(1, 1_000))
 def test_portions_keep_the_order_and_the_budget(raws: list[bytes], budget: int) -> None:
-    found = list(portions(raws, budget))
+    found = list(batch_by_size(raws, budget))
     assert [raw for portion in found for raw in portion] == raws
     assert all(portion and (len(portion) == 1 or sum(map(len, portion)) <= budget) for portion in found)
     for one, other in pairwise(found):

@@ -16,7 +16,7 @@ from nacl.bindings import crypto_core_ed25519_add as add
 from nacl.bindings import crypto_scalarmult_ed25519_base_noclamp as times_base
 
 from gossip.wire import ed25519
-from gossip.wire.ed25519 import Signer, verify
+from gossip.wire.ed25519 import Signer, verify_signature
 
 PRIME = 2**255 - 19
 ORDER = 2**252 + 27742317777372353535851937790883648493
@@ -62,8 +62,8 @@ def test_odd_signatures_are_judged_as_before() -> None:
     verdicts: Counter[tuple[bool, bool]] = Counter()
     for case in odd_cases():
         before = as_before(*case)
-        assert verify(*case) == before, case
-        verdicts[before, ed25519._sodium_takes(*case)] += 1
+        assert verify_signature(*case) == before, case
+        verdicts[before, ed25519._sodium_accepts(*case)] += 1
     assert verdicts[True, True] and verdicts[False, False]
     assert verdicts[True, False], "the libraries do differ"
 
@@ -73,31 +73,32 @@ def test_keys_and_signatures_are_the_same_and_damage_is_refused(secret: bytes, d
     signer, former = Signer(secret), Ed25519PrivateKey.from_private_bytes(secret)
     signature = signer.sign(data)
     assert (signer.public, signature) == (former.public_key().public_bytes_raw(), former.sign(data))
-    assert verify(signer.public, data, signature)
+    assert verify_signature(signer.public, data, signature)
     damaged = (int.from_bytes(signer.public + signature) ^ 1 << bit).to_bytes(96)
-    assert not verify(damaged[:32], data, damaged[32:])
+    assert not verify_signature(damaged[:32], data, damaged[32:])
 
 
 def test_no_byte_moves_between_signature_and_data() -> None:
     signer = Signer.generate()
     signature = signer.sign(b"edit")
-    assert not verify(signer.public, b"dit", signature + b"e")
-    assert not verify(signer.public, signature[63:] + b"edit", signature[:63])
-    assert not verify(signer.public + b"\0", b"edit", signature)
+    assert not verify_signature(signer.public, b"dit", signature + b"e")
+    assert not verify_signature(signer.public, signature[63:] + b"edit", signature[:63])
+    assert not verify_signature(signer.public + b"\0", b"edit", signature)
 
 
 @pytest.mark.parametrize(("nonce", "more"), [(points(7)[14], 0), (points(7)[-1], ORDER)], ids=["cofactor", "large S"])
 def test_a_libsodium_that_takes_more_is_not_asked(monkeypatch: pytest.MonkeyPatch, nonce: tuple[int, bytes], more: int) -> None:
     key = points(5)[-1]
     wrong = (key[1], b"", signed(key, nonce, b"", more))
-    monkeypatch.setattr(ed25519, "_sodium_takes", lambda *case: case == wrong)
+    monkeypatch.setattr(ed25519, "_sodium_accepts", lambda *case: case == wrong)
     monkeypatch.setattr(ed25519, "_sodium_is_strict", ed25519._sodium_is_strict.__wrapped__)
-    assert not verify(*wrong)
+    assert not verify_signature(*wrong)
 
 
 def test_good_signatures_need_no_second_library() -> None:
     program = (
-        "import sys\nfrom gossip.wire.keys import NodeKeys, verify\nkeys = NodeKeys.generate()\n"
-        "assert verify(keys.signing_public, b'', keys.sign(b'')) and 'cryptography' not in sys.modules"
+        "import sys\nfrom gossip.wire.keys import NodeKeys\nfrom gossip.wire.ed25519 import verify_signature\n"
+        "keys = NodeKeys.generate()\n"
+        "assert verify_signature(keys.signing_public, b'', keys.sign(b'')) and 'cryptography' not in sys.modules"
     )
     subprocess.run([sys.executable, "-c", program], check=True, timeout=30)

@@ -9,7 +9,8 @@ import zmq
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys, verify
+from gossip.wire.ed25519 import verify_signature
+from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys
 from store.errors import UnavailableError, UsageError
 
 FILES = (MESH_FILE, JOIN_FILE, SIGNING_FILE)
@@ -153,10 +154,10 @@ def test_a_huge_file_is_not_read_whole(tmp_path: Path) -> None:
 def test_a_signature_is_of_these_bytes_and_this_key(data: bytes) -> None:
     keys, other = SIGNERS
     signature = keys.sign(data)
-    assert verify(keys.signing_public, data, signature)
-    assert not verify(other.signing_public, data, signature)
-    assert not verify(keys.signing_public, data + b"\0", signature)
-    assert not verify(keys.signing_public, data, bytes([signature[0] ^ 1]) + signature[1:])
+    assert verify_signature(keys.signing_public, data, signature)
+    assert not verify_signature(other.signing_public, data, signature)
+    assert not verify_signature(keys.signing_public, data + b"\0", signature)
+    assert not verify_signature(keys.signing_public, data, bytes([signature[0] ^ 1]) + signature[1:])
 
 
 SIGNERS = (NodeKeys.generate(), NodeKeys.generate())
@@ -164,5 +165,5 @@ SIGNERS = (NodeKeys.generate(), NodeKeys.generate())
 
 @given(public=st.binary(max_size=40), data=st.binary(max_size=20), signature=st.binary(max_size=70))
 def test_garbage_never_verifies_and_never_raises(public: bytes, data: bytes, signature: bytes) -> None:
-    assert verify(public, data, signature) is False
-    assert verify(SIGNERS[0].signing_public, data, signature) is False
+    assert verify_signature(public, data, signature) is False
+    assert verify_signature(SIGNERS[0].signing_public, data, signature) is False

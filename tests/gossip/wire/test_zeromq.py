@@ -19,7 +19,7 @@ import zmq
 
 from gossip.wire import link, rate_limiter, sockets, zeromq
 from gossip.wire.keys import NodeKeys
-from gossip.wire.link import ZAP_DOMAIN
+from gossip.wire.link import MESH_ZAP_DOMAIN
 from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import MessageReceived, PeerDown, PeerUp, Transport, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
@@ -38,9 +38,9 @@ class Node:
         self.keys = keys or NodeKeys.generate()
         self.events: list[TransportEvent] = []
         self.allowed: set[str] = set()
-        self.knocked: list[str] = []
+        self.on_key_refused: list[str] = []
         self.transport = ZeroMQTransport(
-            self.keys, listen, lambda key: key in self.allowed, self.events.append, knocked=self.knocked.append
+            self.keys, listen, lambda key: key in self.allowed, self.events.append, on_refused=self.on_key_refused.append
         )
 
     @property
@@ -95,7 +95,7 @@ def raw_client(node: Node, keys: NodeKeys, **options: object) -> Iterator[zmq.So
     dealer.curve_serverkey = node.key.encode()
     dealer.curve_publickey = keys.mesh_public.encode()
     dealer.curve_secretkey = keys.mesh_secret.encode()
-    dealer.zap_domain = ZAP_DOMAIN.encode()
+    dealer.zap_domain = MESH_ZAP_DOMAIN.encode()
     for name, value in options.items():
         setattr(dealer, name, value)
     dealer.connect(node.transport.endpoint)
@@ -196,7 +196,7 @@ async def test_an_unknown_key_is_refused_and_gets_in_once_it_is_allowed() -> Non
         a.transport.add_peer(b.key, b.transport.endpoint)
         await until(lambda: b.transport.counters.refused >= 3)
         assert a.events == [PeerDown(b.key)]
-        assert set(b.knocked) == {a.key} and len(b.knocked) == b.transport.counters.refused
+        assert set(b.on_key_refused) == {a.key} and len(b.on_key_refused) == b.transport.counters.refused
         b.allowed.add(a.key)
         await until(lambda: PeerUp(b.key) in a.events)
         assert a.send(b, b"in")
@@ -210,7 +210,7 @@ async def test_a_revoked_member_is_not_heard_and_its_connection_is_shut() -> Non
         assert a.send(b, b"too late")
         await until(lambda: PeerDown(b.key) in a.events)
         assert b.bodies == []
-        assert b.transport.counters.refused >= 1 and a.key in b.knocked
+        assert b.transport.counters.refused >= 1 and a.key in b.on_key_refused
         await until(lambda: b.transport.counters.refused >= 3)
         assert a.count(PeerUp(b.key)) == 1
 
@@ -408,7 +408,7 @@ async def test_a_killed_peer_is_noticed_at_once() -> None:
 
 
 async def test_a_peer_that_stands_still_and_takes_nothing_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sockets, "DEAD_AFTER_MS", 500)
+    monkeypatch.setattr(sockets, "TCP_USER_TIMEOUT_MS", 500)
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-c", PEER_PROGRAM, stdout=asyncio.subprocess.PIPE, cwd=Path(__file__).parents[3]
     )
@@ -563,7 +563,7 @@ async def test_a_node_that_was_paused_and_then_stalls_survives_that_a_peer_has_h
             dealer = context.socket(zmq.DEALER)
             dealer.linger = 0
             dealer.heartbeat_ivl, dealer.heartbeat_timeout = ping_ms, 60_000
-            dealer.curve_serverkey, dealer.zap_domain = key.encode(), ZAP_DOMAIN.encode()
+            dealer.curve_serverkey, dealer.zap_domain = key.encode(), MESH_ZAP_DOMAIN.encode()
             dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
             dealer.connect(endpoint)
             dealer.send_multipart([b"header", b"stall"])
@@ -760,11 +760,11 @@ async def test_a_connection_is_read_although_its_routing_id_is_taken() -> None:
 
 async def leave(node: Node, keys: NodeKeys, size: int) -> None:
     """Connect, send a message, and hang up."""
-    before = len(node.transport._guard._left)
+    before = len(node.transport._guard._closed)
     with raw_client(node, keys) as dealer:
         dealer.send_multipart([b"header", bytes(size)])
         dealer.close(linger=10_000)
-        await until(lambda: len(node.transport._guard._left) > before)
+        await until(lambda: len(node.transport._guard._closed) > before)
 
 
 @contextmanager
@@ -775,7 +775,7 @@ def not_reading(node: Node) -> Iterator[None]:
         loop.remove_reader(node.transport._descriptor)
         yield
     loop.add_reader(node.transport._descriptor, node.transport._on_readable)
-    node.transport._read_soon()
+    node.transport._schedule_read()
 
 
 def may_connect(node: Node, keys: NodeKeys) -> bool:
@@ -842,7 +842,7 @@ async def test_a_connection_of_which_the_kernel_does_not_tell_is_looked_at_too(m
         node.transport._guard._arrivals.unregister(connection.descriptor)
         await until(lambda: node.transport._guard._timer is None)
         dealer.send_multipart([b"header", bytes(10_000)])
-        await until(lambda: connection.received > 10_000)
+        await until(lambda: connection.received_bytes > 10_000)
 
 
 async def test_a_peer_that_restarts_on_its_port_is_found_again() -> None:
@@ -940,7 +940,7 @@ async def test_a_wrong_server_key_stays_down_and_is_told_once() -> None:
 
 
 async def test_a_listener_that_never_answers_the_handshake_is_tried_anew(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(link, "HANDSHAKE_SECONDS", 0.3)
+    monkeypatch.setattr(link, "MESH_HANDSHAKE_SECONDS", 0.3)
     connections: list[asyncio.StreamWriter] = []
     server = await asyncio.start_server(lambda _reader, writer: connections.append(writer), "127.0.0.1", 0)
     with nodes(1) as (a,):
@@ -1049,7 +1049,7 @@ class HesitantDealer:
 )
 async def test_a_refused_send_is_tried_again_only_if_there_is_room(refusals: int, events: int, taken: bool) -> None:
     with nodes(2) as (a, b):
-        one = link.Link(zmq.Context.instance(), a.keys, b.key, b.transport.endpoint, a.events.append)
+        one = link.PeerLink(zmq.Context.instance(), a.keys, b.key, b.transport.endpoint, a.events.append)
         dealer = HesitantDealer(refusals, events)
         one._dealer = dealer  # type: ignore[assignment]
         assert one.send((b"header", b"body")) is taken
@@ -1200,7 +1200,7 @@ def test_the_file_limit_is_raised_if_it_can_be_and_told_if_not(monkeypatch: pyte
     check_file_limit(8)
     assert made == []
     check_file_limit(2048)
-    assert made == [(2048 * sockets.DESCRIPTORS_PER_PEER + sockets.DESCRIPTORS_ELSEWHERE, 524_288)]
+    assert made == [(2048 * sockets.DESCRIPTORS_PER_PEER + sockets.OTHER_DESCRIPTORS, 524_288)]
     monkeypatch.setattr(resource, "getrlimit", lambda _which: (1024, 4096))
     with pytest.raises(UnavailableError) as caught:
         check_file_limit(2048)

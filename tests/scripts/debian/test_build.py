@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.cli.root import SECTIONS
+from agent.cli.root import COMMAND_SECTIONS
 from scripts.debian import build, libraries, manual
 
 
@@ -20,22 +20,22 @@ def test_a_later_wheel_or_release_is_an_upgrade() -> None:
 
 
 def test_the_unit_starts_the_program_of_the_package() -> None:
-    assert "\nExecStart=/usr/bin/pathmesh agent\n" in build.unit()
-    assert "/opt/" not in build.unit()
+    assert "\nExecStart=/usr/bin/pathmesh agent\n" in build.service_unit()
+    assert "/opt/" not in build.service_unit()
 
 
 def test_libraries_get_debians_names_and_keep_their_bounds(tmp_path: Path) -> None:
     (tmp_path / "METADATA").write_text("Name: x\nRequires-Dist: PyZMQ>=26,<30\nRequires-Dist: a_b\nRequires-Dist: ruff; extra == 'test'\n")
-    assert libraries.of_debian(Distribution.at(tmp_path))[1:] == ["python3-zmq (<< 30)", "python3-zmq (>= 26)", "python3-a-b"]
+    assert libraries.debian_depends(Distribution.at(tmp_path))[1:] == ["python3-zmq (<< 30)", "python3-zmq (>= 26)", "python3-a-b"]
 
 
 def test_every_command_has_its_page() -> None:
-    pages = manual.pages("1", "2026-01-01")
-    assert {f"pathmesh-{name}.1" for names in SECTIONS.values() for name in names} < set(pages)
+    pages = manual.man_pages("1", "2026-01-01")
+    assert {f"pathmesh-{name}.1" for names in COMMAND_SECTIONS.values() for name in names} < set(pages)
     assert ".SS pathmesh lun add" in pages["pathmesh-lun.1"]
     assert r"\-\-alias" in pages["pathmesh-lun.1"]
     assert "state_dir" in pages["pathmesh.toml.5"]
 
 
 def test_text_is_not_taken_for_roff() -> None:
-    assert manual.escaped(r".so `-x` '\n") == r"\&.so \fB\-x\fR \(aq\en"
+    assert manual.escape_roff(r".so `-x` '\n") == r"\&.so \fB\-x\fR \(aq\en"

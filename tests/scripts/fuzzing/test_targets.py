@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scripts.fuzzing.mutators import COUNTS, WORDS, Change, changed
+from scripts.fuzzing.mutators import HOSTILE_TOKENS, REPEAT_COUNTS, Mutation, apply_mutation
 from scripts.fuzzing.targets import TARGETS
 
 CPU_SECONDS = 10.0
@@ -50,12 +50,12 @@ def test_damaged_samples_break_no_parser(name: str, drawn: st.DataObject) -> Non
     check, samples = TARGETS[name]
     data = drawn.draw(st.sampled_from(samples))
     # All is drawn from lists: to free integers and bytes hypothesis adds the constants of whatever modules other tests have loaded.
-    words = st.sampled_from(WORDS) | st.sampled_from([bytes([byte]) for byte in range(256)])
+    words = st.sampled_from(HOSTILE_TOKENS) | st.sampled_from([bytes([byte]) for byte in range(256)])
     changes = st.builds(
-        Change, st.sampled_from(range(len(data) + 1)), st.sampled_from((0, 1, 2, 9, len(data))), words, st.sampled_from(COUNTS)
+        Mutation, st.sampled_from(range(len(data) + 1)), st.sampled_from((0, 1, 2, 9, len(data))), words, st.sampled_from(REPEAT_COUNTS)
     )
     for change in drawn.draw(st.lists(changes, min_size=1, max_size=3)):
-        data = changed(data, change)
+        data = apply_mutation(data, change)
     bounded(check, data)
 
 
@@ -67,7 +67,7 @@ def test_no_number_and_no_nesting_is_too_much(name: str) -> None:
     for sample in samples:
         for found in list(re.finditer(rb"[0-9]+", sample))[:20]:
             for word, times in ((b"9", 40), (b"9", 5000), (b"[", 5000)):
-                bounded(check, changed(sample, Change(found.start(), 0, word, times)))
+                bounded(check, apply_mutation(sample, Mutation(found.start(), 0, word, times)))
 
 
 LONG = 200_000

@@ -24,8 +24,8 @@ def test_the_cache_is_where_the_environment_says(tmp_path: Path, monkeypatch: py
 
 
 def test_an_entry_is_named_by_what_it_is_made_from() -> None:
-    assert cache.entry("image", 1, "a") == cache.entry("image", 1, "a")
-    assert len({cache.entry("image", *parts) for parts in ((1, "a"), (1, "b"), (2, "a"), (1, "a", ""))}) == 4
+    assert cache.entry_path("image", 1, "a") == cache.entry_path("image", 1, "a")
+    assert len({cache.entry_path("image", *parts) for parts in ((1, "a"), (1, "b"), (2, "a"), (1, "a", ""))}) == 4
 
 
 def test_an_entry_is_made_once_and_replaces_older_ones(directory: Path) -> None:
@@ -35,32 +35,32 @@ def test_an_entry_is_made_once_and_replaces_older_ones(directory: Path) -> None:
         made.append(place)
         (place / "x").write_text("whole")
 
-    other, old, new = cache.entry("multipath", 1), cache.entry("image", 1), cache.entry("image", 2)
+    other, old, new = cache.entry_path("multipath", 1), cache.entry_path("image", 1), cache.entry_path("image", 2)
     for target in (other, old, old, new):
-        assert (cache.build(target, make) / "x").read_text() == "whole"
+        assert (cache.build_entry(target, make) / "x").read_text() == "whole"
     assert len(made) == 3 and all(place not in (other, old, new) for place in made), "an entry is made beside its place"
     assert {path.name for path in directory.iterdir() if path.is_dir()} == {other.name, new.name}
 
 
 def test_a_build_that_fails_leaves_nothing_and_the_old_one_stays(directory: Path) -> None:
-    old, new = cache.entry("image", 1), cache.entry("image", 2)
-    cache.build(old, lambda place: None)
+    old, new = cache.entry_path("image", 1), cache.entry_path("image", 2)
+    cache.build_entry(old, lambda place: None)
 
     def fail(place: Path) -> None:
         (place / "half").touch()
         raise LabError("the archive is gone")
 
     with pytest.raises(LabError):
-        cache.build(new, fail)
+        cache.build_entry(new, fail)
     assert [path.name for path in directory.iterdir() if path.is_dir()] == [old.name]
     (directory / f".{new.name}.left-by-a-kill").mkdir()
-    cache.build(new, lambda place: None)
+    cache.build_entry(new, lambda place: None)
     assert [path.name for path in directory.iterdir() if path.is_dir()] == [new.name]
 
 
 def test_missing_programs_are_named_with_their_packages() -> None:
     with pytest.raises(LabError, match=r"no-such-tool not found: this test needs it") as caught:
-        cache.need(["sh", "no-such-tool"], "this test")
+        cache.require_tools(["sh", "no-such-tool"], "this test")
     assert caught.value.hint == "on Debian: apt-get install no-such-tool"
 
 

@@ -1,7 +1,7 @@
 """The reference of the HTTP API is whole."""
 
 from agent.api.app import OPERATIONS
-from agent.api.errors import CODES
+from agent.api.errors import API_ERROR_CODES
 from scripts.reference import api
 
 
@@ -12,4 +12,4 @@ def test_every_operation_body_and_code_is_in_it() -> None:
         if operation.body is not None:
             fields = operation.body.__annotations__
             assert all(f"| `{operation.body.__name__}` | `{name}` |" in text for name in fields)
-    assert all(f"| `{code}` |" in text for code in CODES)
+    assert all(f"| `{code}` |" in text for code in API_ERROR_CODES)

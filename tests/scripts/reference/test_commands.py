@@ -6,6 +6,6 @@ from scripts.reference import commands
 
 def test_every_command_is_in_it() -> None:
     text = commands.reference()
-    assert all(f"`pathmesh {name}" in text for name in root.places)
+    assert all(f"`pathmesh {name}" in text for name in root.import_paths)
     assert "`--dry-run`" in text
     assert "\b" not in text

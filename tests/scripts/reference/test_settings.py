@@ -5,20 +5,20 @@ import tomllib
 from dataclasses import fields
 from pathlib import Path
 
-from agent.settings.file import TABLES, check, effective
+from agent.settings.file import SETTINGS_TABLES, check_settings, effective_settings
 from scripts.reference import settings
 
 
 def test_the_example_changes_nothing_until_somebody_takes_a_line(tmp_path: Path) -> None:
     file = tmp_path / "pathmesh.toml"
     file.write_text(settings.example())
-    assert effective(check(file)[0]) == effective(check(None)[0])
+    assert effective_settings(check_settings(file)[0]) == effective_settings(check_settings(None)[0])
 
 
 def test_every_line_of_the_example_can_be_taken(tmp_path: Path) -> None:
     file = tmp_path / "pathmesh.toml"
     file.write_text(re.sub(r"(?m)^#(?! )", "", settings.example()))
     assert {name: set(table) for name, table in tomllib.loads(file.read_text()).items()} == {
-        name: {row.name for row in fields(table)} for name, table in TABLES.items()
+        name: {row.name for row in fields(table)} for name, table in SETTINGS_TABLES.items()
     }
-    assert check(file)[1] == []
+    assert check_settings(file)[1] == []

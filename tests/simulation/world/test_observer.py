@@ -6,7 +6,7 @@ import pytest
 
 from scripts.simulation.checks.checker import Checker
 from scripts.simulation.faults import FAULTS
-from scripts.simulation.users import USERS
+from scripts.simulation.users import USER_ACTIONS
 from scripts.simulation.world.world import World
 
 
@@ -21,7 +21,7 @@ def test_a_run_is_the_same_whoever_watches(seed: int) -> None:
             world.start(machine)
         for name in ("edit", "crash", "contest", "copy", "wipe", "burst", "restore", "resolve", "partition", "clone", "health"):
             world.run(1_500)
-            {**USERS, **FAULTS}[name][0](world, random)
+            {**USER_ACTIONS, **FAULTS}[name][0](world, random)
         world.run(10_000)
         traces.append(world.trace.hexdigest)
     assert traces[0] == traces[1]

@@ -2,8 +2,8 @@
 
 from store.codes.cluster import DIVERGED
 from store.codes.entry import Severity
-from store.codes.finding import About, Finding, finding
-from store.codes.table import TABLE
+from store.codes.finding import Finding, Subject, finding
+from store.codes.table import CODE_TABLE
 
 
 def test_a_finding_says_the_same_in_both_forms() -> None:
@@ -14,8 +14,8 @@ def test_a_finding_says_the_same_in_both_forms() -> None:
 
 
 def test_a_finding_says_what_the_table_has_unless_the_case_is_known_better() -> None:
-    entry = TABLE[DIVERGED]
-    assert finding(DIVERGED) == (DIVERGED, entry.severity, entry.words, entry.hint, About.NODE, (), (), ())
+    entry = CODE_TABLE[DIVERGED]
+    assert finding(DIVERGED) == (DIVERGED, entry.severity, entry.description, entry.hint, Subject.NODE, (), (), ())
     assert finding(DIVERGED, "n1 and n2", "look", Severity.INFO, ids="a", nodes="b")[1:] == (
         "info",
         "n1 and n2",

@@ -6,18 +6,20 @@ import subprocess
 import pytest
 
 from store.codes.finding import finding
-from store.codes.hints import fill, name_host
+from store.codes.hints import fill_placeholders, name_host
 from store.codes.host import DAEMON_DOWN
 
 
 def test_placeholders_are_filled_in_commands_and_ordinary_text_is_kept():
     hint = "Check the LUN masking of NODE, then run `pathmesh lun accept LUN --node NODE`"
-    assert fill(hint, {"LUN": "36a", "NODE": "n2"}) == "Check the LUN masking of n2, then run `pathmesh lun accept 36a --node n2`"
+    assert (
+        fill_placeholders(hint, {"LUN": "36a", "NODE": "n2"}) == "Check the LUN masking of n2, then run `pathmesh lun accept 36a --node n2`"
+    )
 
 
 @pytest.mark.parametrize("name", ["my disk", "a;b", "$(id)", "it's", "a`b`", "NODE", "*"])
 def test_a_name_reaches_the_command_unchanged(name):
-    [command] = re.findall(r"`([^`]*)`", fill("Run `printf %s MAP`", {"MAP": name, "NODE": "n1"}))
+    [command] = re.findall(r"`([^`]*)`", fill_placeholders("Run `printf %s MAP`", {"MAP": name, "NODE": "n1"}))
     assert subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=True).stdout == name
 
 

@@ -2,17 +2,17 @@
 
 import pytest
 
-from store.codes.entry import Chapter, Entry, Severity
-from store.codes.maps import FLAGS, IO_HANGS, MERGED_LUNS, MORE_THAN_PEERS, RECOVERING
+from store.codes.entry import Chapter, CodeEntry, Severity
+from store.codes.maps import FLAG_CODES, IO_HANGS, MERGED_LUNS, MORE_THAN_PEERS, RECOVERING
 from store.codes.storages import VG_LUN_LOST, VG_MISSING
-from store.codes.table import CHAPTERS, TABLE, advice, explain, matters, told, worst_first
+from store.codes.table import CHAPTERS, CODE_TABLE, describe_code, hint_for, lookup_code, needs_action, worst_first
 
 
-@pytest.mark.parametrize(("code", "entry"), TABLE.items(), ids=[*TABLE])
-def test_a_code_has_words_in_both_languages_and_advice_unless_nothing_has_to_be_done(code: str, entry: Entry) -> None:
-    assert entry.words and entry.german and entry.words != entry.german
+@pytest.mark.parametrize(("code", "entry"), CODE_TABLE.items(), ids=[*CODE_TABLE])
+def test_a_code_has_words_in_both_languages_and_advice_unless_nothing_has_to_be_done(code: str, entry: CodeEntry) -> None:
+    assert entry.description and entry.german and entry.description != entry.german
     assert entry.hint or entry.severity is Severity.INFO
-    for text in (entry.words, entry.german, entry.hint):
+    for text in (entry.description, entry.german, entry.hint):
         assert "\n" not in text and not text.endswith(".") and text.count("`") % 2 == 0
 
 
@@ -21,22 +21,22 @@ def test_a_code_is_in_one_chapter() -> None:
     chapter.code("a", Severity.INFO, "a", "a")
     with pytest.raises(AssertionError):
         chapter.code("a", Severity.INFO, "a", "a")
-    assert len(TABLE) == sum(len(each.entries) for each in CHAPTERS)
+    assert len(CODE_TABLE) == sum(len(each.entries) for each in CHAPTERS)
 
 
 def test_what_another_version_says_stands_for_itself() -> None:
-    assert explain("zz") is None and told("zz") == "zz" and advice("zz") == ""
-    assert told(MERGED_LUNS) == f"merged-luns: {TABLE[MERGED_LUNS].words}"
+    assert lookup_code("zz") is None and describe_code("zz") == "zz" and hint_for("zz") == ""
+    assert describe_code(MERGED_LUNS) == f"merged-luns: {CODE_TABLE[MERGED_LUNS].description}"
 
 
 def test_what_is_only_worth_knowing_needs_nobody() -> None:
-    assert matters(MERGED_LUNS) and matters(VG_MISSING) and not matters(RECOVERING)
-    assert matters("zz"), "another version may mean a fault"
+    assert needs_action(MERGED_LUNS) and needs_action(VG_MISSING) and not needs_action(RECOVERING)
+    assert needs_action("zz"), "another version may mean a fault"
 
 
 def test_facts_take_the_place_of_capitals() -> None:
-    assert "create-vg ID`" in advice(VG_MISSING) and "create-vg guests`" in advice(VG_MISSING, ID="guests")
-    assert "lun show LUN`" in advice(VG_LUN_LOST, ID="guests"), "what is no fact stays"
+    assert "create-vg ID`" in hint_for(VG_MISSING) and "create-vg guests`" in hint_for(VG_MISSING, ID="guests")
+    assert "lun show LUN`" in hint_for(VG_LUN_LOST, ID="guests"), "what is no fact stays"
 
 
 def test_worst_first() -> None:
@@ -47,4 +47,4 @@ def test_worst_first() -> None:
         "aa",
         "zz",
     ]
-    assert sorted(FLAGS.entries, key=worst_first) == [*FLAGS.entries], "the flags stand in this order in the document"
+    assert sorted(FLAG_CODES.entries, key=worst_first) == [*FLAG_CODES.entries], "the flags stand in this order in the document"

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from sqlalchemy import Connection, create_engine, insert, select
 
 from store import limits
-from store.database.history import next_position, past, replace_log, retire, write_base
+from store.database.history import history_query, move_to_history, next_position, replace_log, write_checkpoint
 from store.database.schema import base, edits, history, metadata
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
@@ -50,13 +50,13 @@ def chain(scribe: Any, count: int, *, author: str = "n1", text: str = "") -> lis
 
 def test_nothing_is_at_the_first_position() -> None:
     with empty() as connection:
-        assert next_position(connection) == 1 and connection.execute(past(None, 10)).all() == []
+        assert next_position(connection) == 1 and connection.execute(history_query(None, 10)).all() == []
 
 
 def test_a_base_takes_the_place_of_the_one_before(scribe: Any) -> None:
     with empty() as connection:
         for body in (b"one", b"two"):
-            write_base(connection, body)
+            write_checkpoint(connection, body)
             assert [row.body for row in connection.execute(select(base.c.body))] == [body]
 
 
@@ -64,11 +64,13 @@ def test_what_is_retired_is_in_the_history_and_what_is_not_there_is_passed_over(
     made = chain(scribe, 4)
     with empty() as connection:
         append(connection, *made)
-        retire(connection, [made[2].dot, Dot(b"?" * 16, 1), made[0].dot, made[0].dot])
-        retire(connection, [])
+        move_to_history(connection, [made[2].dot, Dot(b"?" * 16, 1), made[0].dot, made[0].dot])
+        move_to_history(connection, [])
         assert log(connection) == [made[1].raw, made[3].raw]
-        assert connection.execute(past(None, 10)).all() == [(3, made[2].raw), (1, made[0].raw)]
-        assert connection.execute(past(3, 10)).all() == [(1, made[0].raw)] and connection.execute(past(None, 1)).all() == [(3, made[2].raw)]
+        assert connection.execute(history_query(None, 10)).all() == [(3, made[2].raw), (1, made[0].raw)]
+        assert connection.execute(history_query(3, 10)).all() == [(1, made[0].raw)] and connection.execute(
+            history_query(None, 1)
+        ).all() == [(3, made[2].raw)]
         assert next_position(connection) == 5
 
 
@@ -76,7 +78,7 @@ def test_a_place_is_not_used_again_even_if_the_newest_edit_left(scribe: Any) -> 
     made = chain(scribe, 3)
     with empty() as connection:
         append(connection, *made[:2])
-        retire(connection, [made[1].dot])
+        move_to_history(connection, [made[1].dot])
         append(connection, made[2])
         assert sorted(positions(connection)) == [1, 2, 3]
 
@@ -85,10 +87,10 @@ def test_an_edit_that_comes_back_leaves_the_history_and_another_of_its_number_do
     made, other = chain(scribe, 2), chain(scribe, 2, text="other ")
     with empty() as connection:
         append(connection, *made)
-        retire(connection, [made[0].dot])
+        move_to_history(connection, [made[0].dot])
         assert replace_log(connection, [made[0].raw, other[1].raw]) == next_position(connection)
         assert log(connection) == [made[0].raw, other[1].raw]
-        assert [raw for _, raw in connection.execute(past(None, 10)).all()] == [made[1].raw]
+        assert [raw for _, raw in connection.execute(history_query(None, 10)).all()] == [made[1].raw]
 
 
 @given(seed=st.integers(0, 100_000), most=st.integers(1, 12))
@@ -115,7 +117,7 @@ def test_whatever_is_rebased_nothing_is_lost_doubled_or_out_of_order(scribe: Any
                     here += [signed.raw for signed in batch]
                 case 1:
                     leaving = random.sample(here, random.randint(0, len(here)))
-                    retire(connection, [dots[raw] for raw in leaving])
+                    move_to_history(connection, [dots[raw] for raw in leaving])
                     here = [raw for raw in here if raw not in leaving]
                     gone += leaving
                 case _:
@@ -129,5 +131,5 @@ def test_whatever_is_rebased_nothing_is_lost_doubled_or_out_of_order(scribe: Any
             order.update((row.raw, row.position) for t in (edits, history) for row in connection.execute(select(t.c.raw, t.c.position)))
             gone = newest(gone)
             assert log(connection) == here
-            assert [raw for _, raw in connection.execute(past(None, 100)).all()] == gone[::-1]
+            assert [raw for _, raw in connection.execute(history_query(None, 100)).all()] == gone[::-1]
             assert len(set(positions(connection))) == len(here) + len(gone)

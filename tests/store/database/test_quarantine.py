@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from store.database.quarantine import KEPT, set_aside
+from store.database.quarantine import MAX_QUARANTINED, quarantine_database
 from store.errors import UnavailableError
 
 
@@ -19,7 +19,7 @@ def test_the_file_goes_with_its_journal_and_the_reason_beside_it(tmp_path: Path)
     for part in ("", "-wal", "-shm"):
         database.with_name(f"node.db{part}").write_text(f"data{part}")
     (tmp_path / "guard").write_text("stays")
-    assert set_aside(database, "it is no database") == tmp_path / "node.db.damaged-1"
+    assert quarantine_database(database, "it is no database") == tmp_path / "node.db.damaged-1"
     assert content(tmp_path) == {
         "node.db.damaged-1": "data",
         "node.db.damaged-1-wal": "data-wal",
@@ -32,7 +32,7 @@ def test_the_file_goes_with_its_journal_and_the_reason_beside_it(tmp_path: Path)
 def test_a_journal_that_is_not_there_is_not_missed(tmp_path: Path) -> None:
     database = tmp_path / "node.db"
     database.write_text("data")
-    set_aside(database, "why")
+    quarantine_database(database, "why")
     assert content(tmp_path) == {"node.db.damaged-1": "data", "node.db.damaged-1.why": "why\n"}
 
 
@@ -46,8 +46,8 @@ def test_the_newest_are_kept_and_a_number_is_never_used_again(tmp_path_factory: 
     (directory / "node.db.damaged-x").write_text("not ours")
     database.write_text("new")
     newest = max(present, default=0) + 1
-    assert set_aside(database, "why").name == f"node.db.damaged-{newest}"
-    numbers = {*sorted(present)[-(KEPT - 1) :], newest}
+    assert quarantine_database(database, "why").name == f"node.db.damaged-{newest}"
+    numbers = {*sorted(present)[-(MAX_QUARANTINED - 1) :], newest}
     found = content(directory)
     assert {name for name in found if name.removeprefix("node.db.damaged-").isdigit()} == {f"node.db.damaged-{n}" for n in numbers}
     assert found[f"node.db.damaged-{newest}"] == "new" and found["node.db.damaged-x"] == "not ours"
@@ -57,5 +57,5 @@ def test_the_newest_are_kept_and_a_number_is_never_used_again(tmp_path_factory: 
 
 def test_a_directory_that_is_not_there_is_said(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError, match="cannot be set aside") as caught:
-        set_aside(tmp_path / "missing" / "node.db", "why")
+        quarantine_database(tmp_path / "missing" / "node.db", "why")
     assert caught.value.code == "state-dir" and caught.value.hint

@@ -10,9 +10,9 @@ import pytest
 from sqlalchemy import delete, select
 from sqlalchemy.exc import OperationalError
 
-from store.database.reader import Reader
+from store.database.reader import ReadConnection
 from store.database.schema import events
-from store.database.sqlite import FILE_NAME, Database
+from store.database.sqlite import DATABASE_FILE_NAME, Database
 
 pytestmark = pytest.mark.anyio
 FIRST, SECOND = (1, 1.0, b"{}"), (2, 2.0, b"{}")
@@ -50,14 +50,14 @@ async def test_a_start_needs_no_reader_and_cancelled_questions_leave_nothing_ope
             asking.cancel()
     finally:
         await database.close()
-    assert {file.name for file in tmp_path.iterdir()} == {FILE_NAME, "lock"}
+    assert {file.name for file in tmp_path.iterdir()} == {DATABASE_FILE_NAME, "lock"}
     with pytest.raises(RuntimeError, match="is closed"):
         await database.history(None, 1)
 
 
 async def test_the_reader_cannot_write_whatever_the_file_is_called(tmp_path: Path) -> None:
     await (await Database.open(tmp_path)).close()
-    reader = Reader((tmp_path / FILE_NAME).rename(tmp_path / "K\udcf6ln %41?mode=rw#"), 100)
+    reader = ReadConnection((tmp_path / DATABASE_FILE_NAME).rename(tmp_path / "K\udcf6ln %41?mode=rw#"), 100)
     try:
         with pytest.raises(OperationalError, match="readonly"):
             await reader.rows(delete(events))

@@ -19,7 +19,7 @@ from sqlalchemy import create_engine, inspect
 from store import limits
 from store.database import upgrade
 from store.database.schema import REVISION, metadata
-from store.database.sqlite import FILE_NAME, Database, DatabaseRecords
+from store.database.sqlite import DATABASE_FILE_NAME, Database, DatabaseRecords
 from store.database.upgrade import backup_file
 from store.errors import UnavailableError
 from store.failpoints import FAILPOINTS
@@ -118,16 +118,16 @@ async def test_a_second_opener_is_refused(tmp_path: Path) -> None:
 
 
 async def test_a_failed_opening_leaves_no_lock_behind(tmp_path: Path) -> None:
-    (tmp_path / FILE_NAME).write_bytes(b"x" * 4096)
+    (tmp_path / DATABASE_FILE_NAME).write_bytes(b"x" * 4096)
     assert (await refusal(tmp_path)).code == "database-corrupt"
-    (tmp_path / FILE_NAME).unlink()
+    (tmp_path / DATABASE_FILE_NAME).unlink()
     async with opened(tmp_path):
         pass
 
 
 @pytest.mark.parametrize("garbage", [b"garbage" * 1000, b"SQLite format 3\x00" + b"\xff" * 4080, b"SQLite format 3\x00"])
 async def test_a_garbage_file_is_corrupt_and_is_kept(tmp_path: Path, garbage: bytes) -> None:
-    path = tmp_path / FILE_NAME
+    path = tmp_path / DATABASE_FILE_NAME
     path.write_bytes(garbage)
     assert (await refusal(tmp_path)).code == "database-corrupt"
     assert path.read_bytes() == garbage
@@ -136,7 +136,7 @@ async def test_a_garbage_file_is_corrupt_and_is_kept(tmp_path: Path, garbage: by
 async def test_a_file_that_is_damaged_inside_is_corrupt(tmp_path: Path, scribe: Any) -> None:
     async with opened(tmp_path) as database:
         await database.commit_edits([scribe.edit(f"n{n}", {"overrides": {"text": "x" * 3000}}) for n in range(40)])
-    path = tmp_path / FILE_NAME
+    path = tmp_path / DATABASE_FILE_NAME
     content = bytearray(path.read_bytes())
     content[4096 * 3 :] = os.urandom(len(content) - 4096 * 3)
     path.write_bytes(content)
@@ -147,7 +147,7 @@ async def test_a_file_that_is_damaged_inside_is_corrupt(tmp_path: Path, scribe: 
 async def test_a_table_in_the_wrong_place_is_found_when_the_file_is_opened(tmp_path: Path, scribe: Any) -> None:
     async with opened(tmp_path) as database:
         await database.commit_edits([scribe.edit(f"n{n}", {}) for n in range(3)])
-    with connected(tmp_path / FILE_NAME) as raw:
+    with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("PRAGMA writable_schema = ON")
         raw.execute("UPDATE sqlite_master SET rootpage = (SELECT rootpage FROM sqlite_master WHERE name = 'meta') WHERE name = 'edits'")
     assert (await refusal(tmp_path)).code == "database-corrupt"
@@ -156,27 +156,27 @@ async def test_a_table_in_the_wrong_place_is_found_when_the_file_is_opened(tmp_p
 async def test_a_newer_schema_is_refused_and_nothing_is_changed(tmp_path: Path, scribe: Any) -> None:
     async with opened(tmp_path) as database:
         await database.commit_edits([scribe.founding("n1")])
-    with connected(tmp_path / FILE_NAME) as raw:
+    with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("UPDATE alembic_version SET version_num = '9999'")
-    before = (tmp_path / FILE_NAME).read_bytes()
+    before = (tmp_path / DATABASE_FILE_NAME).read_bytes()
     fault = await refusal(tmp_path)
     assert fault.code == "database-newer"
     assert "9999" in fault.message
     assert REVISION in fault.message
-    assert (tmp_path / FILE_NAME).read_bytes() == before
-    assert {p.name for p in tmp_path.iterdir()} <= {FILE_NAME, "lock", FILE_NAME + "-wal", FILE_NAME + "-shm"}
+    assert (tmp_path / DATABASE_FILE_NAME).read_bytes() == before
+    assert {p.name for p in tmp_path.iterdir()} <= {DATABASE_FILE_NAME, "lock", DATABASE_FILE_NAME + "-wal", DATABASE_FILE_NAME + "-shm"}
 
 
 async def test_a_schema_from_before_the_first_release_is_refused_and_nothing_is_changed(tmp_path: Path, scribe: Any) -> None:
     async with opened(tmp_path) as database:
         await database.commit_edits([scribe.founding("n1")])
-    with connected(tmp_path / FILE_NAME) as raw:
+    with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("UPDATE alembic_version SET version_num = '0001'")
-    before = (tmp_path / FILE_NAME).read_bytes()
+    before = (tmp_path / DATABASE_FILE_NAME).read_bytes()
     fault = await refusal(tmp_path)
     assert fault.code == "database-older"
     assert "0001" in fault.message and "join again" in fault.hint
-    assert (tmp_path / FILE_NAME).read_bytes() == before
+    assert (tmp_path / DATABASE_FILE_NAME).read_bytes() == before
 
 
 async def test_a_further_migration_keeps_everything_and_a_copy_of_the_file(
@@ -196,9 +196,9 @@ async def test_a_further_migration_keeps_everything_and_a_copy_of_the_file(
     for _ in range(2):
         async with opened(tmp_path / "state") as database:
             assert await database.load() == before
-    with connected(tmp_path / "state" / FILE_NAME) as raw:
+    with connected(tmp_path / "state" / DATABASE_FILE_NAME) as raw:
         assert raw.execute("SELECT count(*) FROM more").fetchall() == [(0,)]
-    with connected(tmp_path / "state" / f"{FILE_NAME}.before-9998") as raw:
+    with connected(tmp_path / "state" / f"{DATABASE_FILE_NAME}.before-9998") as raw:
         assert raw.execute("SELECT version_num FROM alembic_version").fetchall() == [(REVISION,)]
         assert raw.execute("SELECT count(*) FROM edits").fetchall() == [(1,)]
 
@@ -208,7 +208,7 @@ async def test_the_migrations_lead_to_the_schema_of_the_tables(tmp_path: Path) -
         pass
     wanted = create_engine("sqlite://")
     metadata.create_all(wanted)
-    found = create_engine(f"sqlite:///{tmp_path / FILE_NAME}")
+    found = create_engine(f"sqlite:///{tmp_path / DATABASE_FILE_NAME}")
     try:
         left, right = inspect(wanted), inspect(found)
         assert set(right.get_table_names()) == {*left.get_table_names(), "alembic_version"}
@@ -258,7 +258,7 @@ async def test_a_transaction_owns_the_file_from_its_beginning(tmp_path: Path) ->
     """A deferred one would fail at once, whatever the busy time, when it turns from reading to writing."""
 
     def compete() -> str:
-        other = sqlite3.connect(tmp_path / FILE_NAME, timeout=0)
+        other = sqlite3.connect(tmp_path / DATABASE_FILE_NAME, timeout=0)
         try:
             other.execute("BEGIN IMMEDIATE")
         except sqlite3.OperationalError as fault:
@@ -268,7 +268,7 @@ async def test_a_transaction_owns_the_file_from_its_beginning(tmp_path: Path) ->
         return "not locked"
 
     async with opened(tmp_path) as database:
-        for transaction in (database._connection.begin, database._relaxed):
+        for transaction in (database._connection.begin, database._unsynced_transaction):
 
             def begin(transaction: Any = transaction) -> str:
                 with transaction():
@@ -280,11 +280,12 @@ async def test_a_transaction_owns_the_file_from_its_beginning(tmp_path: Path) ->
 async def test_a_locked_database_is_a_clear_error_within_the_time_given(tmp_path: Path, scribe: Any) -> None:
     edit = scribe.founding("n1")
     async with opened(tmp_path, busy_ms=50) as database:
-        with connected(tmp_path / FILE_NAME) as other:
+        with connected(tmp_path / DATABASE_FILE_NAME) as other:
             other.execute("BEGIN IMMEDIATE")
             for attempt in (
                 database.commit_edits([edit]), database.save_streams({"n1": b""}, (), 0.0), database.put_meta({"a": b""}),
-                database.change_records("k", {"a": b""}), database.rebase(b"base", [edit.dot]), database.append_events([(1, 0.0, b"")]),
+                database.change_records("k", {"a": b""}), database.install_checkpoint(b"base", [edit.dot]),
+        database.append_events([(1, 0.0, b"")]),
                 database.newest_events(1),
             ):  # fmt: skip
                 with pytest.raises(UnavailableError) as caught:
@@ -297,7 +298,7 @@ async def test_a_locked_database_is_a_clear_error_within_the_time_given(tmp_path
 
 
 async def test_a_database_that_is_locked_at_start_is_a_clear_error(tmp_path: Path) -> None:
-    with connected(tmp_path / FILE_NAME) as other:
+    with connected(tmp_path / DATABASE_FILE_NAME) as other:
         other.execute("CREATE TABLE t (x)")
         other.commit()
         other.execute("BEGIN EXCLUSIVE")
@@ -345,7 +346,7 @@ async def test_a_file_that_cannot_be_written_is_read_only(reachable: Path) -> No
         pass
     directory.chmod(0o555)
     (directory / "lock").chmod(0o666)
-    (directory / FILE_NAME).chmod(0o444)
+    (directory / DATABASE_FILE_NAME).chmod(0o444)
     with as_nobody():
         assert (await refusal(directory)).code == "database-read-only"
 
@@ -376,9 +377,9 @@ async def test_a_backup_of_a_file_in_use_is_complete(tmp_path: Path, scribe: Any
     copy.mkdir()
     async with opened(tmp_path / "state") as database:
         await database.commit_edits([scribe.founding("n1")])
-        backup_file(database.path, copy / FILE_NAME)
+        backup_file(database.path, copy / DATABASE_FILE_NAME)
         await database.commit_edits([scribe.edit("n2", {"defaults": {}})])
-    assert (copy / FILE_NAME).stat().st_mode & 0o777 == 0o600
+    assert (copy / DATABASE_FILE_NAME).stat().st_mode & 0o777 == 0o600
     async with opened(copy) as database:
         assert (await database.load()).log == (scribe.founding("n1").raw,)
 
@@ -438,25 +439,25 @@ def raws(edits: list[SignedEdit]) -> tuple[bytes, ...]:
 async def test_a_rebase_moves_what_goes_to_the_history(tmp_path: Path, scribe: Any) -> None:
     edits = chain(scribe, 9)
     async with opened(tmp_path) as database:
-        assert (await database.load()).base is None
+        assert (await database.load()).checkpoint is None
         await database.commit_edits(edits)
-        await database.rebase(b"first", [edits[n].dot for n in (0, 2, 5)])
-        await database.rebase(b"second", [edits[8].dot, edits[1].dot, edits[0].dot, Dot(bytes(16), 5)])
+        await database.install_checkpoint(b"first", [edits[n].dot for n in (0, 2, 5)])
+        await database.install_checkpoint(b"second", [edits[8].dot, edits[1].dot, edits[0].dot, Dot(bytes(16), 5)])
         loaded = await database.load()
-        assert loaded.base == b"second"
+        assert loaded.checkpoint == b"second"
         assert loaded.log == raws([edits[n] for n in (3, 4, 6, 7)])
         past = await database.history(None, 100)
         assert [raw for _, raw in past] == [edits[n].raw for n in (8, 5, 2, 1, 0)], "newest first, by when they were committed"
         assert await database.history(None, 2) == past[:2]
         assert await database.history(past[1][0], 2) == past[2:4]
         assert await database.history(past[-1][0], 2) == []
-        await database.rebase(b"third", [])
-        assert (await database.load()).base == b"third"
+        await database.install_checkpoint(b"third", [])
+        assert (await database.load()).checkpoint == b"third"
     async with opened(tmp_path) as database:
         assert (await database.load()).log == raws([edits[n] for n in (3, 4, 6, 7)])
         more = scribe.edit("n7", {})
         await database.commit_edits([more])
-        await database.rebase(b"fourth", [more.dot])
+        await database.install_checkpoint(b"fourth", [more.dot])
         assert [raw for _, raw in await database.history(None, 100)] == [more.raw, *(raw for _, raw in past)], "no place is used twice"
         with pytest.raises(UnavailableError):
             await database.commit_edits([edits[3]])
@@ -467,16 +468,16 @@ async def test_a_rebase_with_a_log_leaves_exactly_that(tmp_path: Path, scribe: A
     other = scribe.edit("n0", {"defaults": {"x": "another with the same number"}})
     async with opened(tmp_path) as database:
         await database.commit_edits(edits[:6])
-        await database.rebase(b"first", [edits[1].dot])
+        await database.install_checkpoint(b"first", [edits[1].dot])
         wanted = [edits[6], edits[3], edits[1], edits[7], other]
-        await database.rebase(b"second", (), raws(wanted))
+        await database.install_checkpoint(b"second", (), raws(wanted))
         loaded = await database.load()
-        assert (loaded.base, loaded.log) == (b"second", raws(wanted))
+        assert (loaded.checkpoint, loaded.log) == (b"second", raws(wanted))
         assert [raw for _, raw in await database.history(None, 100)] == list(raws([edits[5], edits[4], edits[2], edits[0]]))
         more = scribe.edit("n7", {})
         await database.commit_edits([more])
         assert (await database.load()).log == raws([*wanted, more])
-        await database.rebase(b"third", (), [])
+        await database.install_checkpoint(b"third", (), [])
         assert (await database.load()).log == ()
         await database.commit_edits([edits[0]])
     async with opened(tmp_path) as database:
@@ -493,9 +494,9 @@ async def test_the_history_is_bounded(tmp_path: Path, scribe: Any, monkeypatch: 
     assert 1 < fits < 6
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
-        await database.rebase(b"one", [edit.dot for edit in edits[:5]])
+        await database.install_checkpoint(b"one", [edit.dot for edit in edits[:5]])
         assert [raw for _, raw in await database.history(None, 100)] == list(raws(edits[4 : 4 - fits : -1]))
-        await database.rebase(b"two", [edit.dot for edit in edits[5:]])
+        await database.install_checkpoint(b"two", [edit.dot for edit in edits[5:]])
         assert [raw for _, raw in await database.history(None, 100)] == list(raws(edits[9 : 9 - fits : -1]))
 
 
@@ -503,14 +504,14 @@ async def test_a_rebase_that_fails_leaves_all_as_it_was(tmp_path: Path, scribe: 
     edits = chain(scribe, 4)
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
-        await database.rebase(b"first", [edits[0].dot])
+        await database.install_checkpoint(b"first", [edits[0].dot])
         before = await database.load()
         pages = await database._run(lambda: database._connection.exec_driver_sql("PRAGMA page_count").scalar())
         await database._run(lambda: database._connection.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 4}").scalar())
         await database._run(database._connection.rollback)
         for arguments in ((b"x" * 200_000, [edits[1].dot]), (b"x" * 200_000, (), raws(edits[2:]))):
             with pytest.raises(UnavailableError) as caught:
-                await database.rebase(*arguments)
+                await database.install_checkpoint(*arguments)
             assert caught.value.code == "disk-full"
             assert await database.load() == before
         assert len(await database.history(None, 9)) == 1
@@ -542,7 +543,7 @@ async def test_a_kill_leaves_base_and_log_fitting_together(tmp_path: Path, scrib
     edits = chain(scribe, 4)
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
-        await database.rebase(b"before", [])
+        await database.install_checkpoint(b"before", [])
     run = subprocess.run(
         [sys.executable, "-c", REBASE, str(tmp_path), way, *(edit.raw.hex() for edit in edits)],
         cwd=ROOT, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, capture_output=True, timeout=30, check=False,
@@ -552,9 +553,9 @@ async def test_a_kill_leaves_base_and_log_fitting_together(tmp_path: Path, scrib
     async with opened(tmp_path) as database:
         loaded, past = await database.load(), [raw for _, raw in await database.history(None, 9)]
         if failpoint == "store.rebase.after":
-            assert (loaded.base, loaded.log, past) == (b"after", (edits[1].raw, edits[3].raw), [edits[2].raw, edits[0].raw])
+            assert (loaded.checkpoint, loaded.log, past) == (b"after", (edits[1].raw, edits[3].raw), [edits[2].raw, edits[0].raw])
         else:
-            assert (loaded.base, loaded.log, past) == (b"before", raws(edits), [])
+            assert (loaded.checkpoint, loaded.log, past) == (b"before", raws(edits), [])
 
 
 async def test_events_are_kept_in_order_and_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -594,28 +595,32 @@ async def test_a_large_collection_is_written_quickly_enough(tmp_path: Path, scri
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
         began = time.perf_counter()
-        await database.rebase(b"base", [edit.dot for edit in edits[:-1]])
+        await database.install_checkpoint(b"base", [edit.dot for edit in edits[:-1]])
         assert time.perf_counter() - began < 3
         assert (await database.load()).log == (edits[-1].raw,)
 
 
 async def test_a_damaged_file_is_set_aside_and_three_are_kept(tmp_path: Path, scribe: Any) -> None:
     for number in range(1, 6):
-        (tmp_path / FILE_NAME).write_bytes(b"garbage %d" % number)
-        (tmp_path / f"{FILE_NAME}-wal").write_bytes(b"wal %d" % number)
+        (tmp_path / DATABASE_FILE_NAME).write_bytes(b"garbage %d" % number)
+        (tmp_path / f"{DATABASE_FILE_NAME}-wal").write_bytes(b"wal %d" % number)
         if number % 2:
-            (tmp_path / f"{FILE_NAME}-shm").write_bytes(b"shm")
+            (tmp_path / f"{DATABASE_FILE_NAME}-shm").write_bytes(b"shm")
         aside = Database.quarantine(tmp_path, f"reason {number}")
-        assert aside.name == f"{FILE_NAME}.damaged-{number}"
+        assert aside.name == f"{DATABASE_FILE_NAME}.damaged-{number}"
         assert aside.read_bytes() == b"garbage %d" % number
         assert aside.with_name(aside.name + "-wal").read_bytes() == b"wal %d" % number
         assert aside.with_name(aside.name + ".why").read_text() == f"reason {number}\n"
-        assert not [path for path in tmp_path.iterdir() if path.name in (FILE_NAME, f"{FILE_NAME}-wal", f"{FILE_NAME}-shm")]
+        assert not [
+            path
+            for path in tmp_path.iterdir()
+            if path.name in (DATABASE_FILE_NAME, f"{DATABASE_FILE_NAME}-wal", f"{DATABASE_FILE_NAME}-shm")
+        ]
     kept = {path.name for path in tmp_path.iterdir()}
-    assert {name.removeprefix(f"{FILE_NAME}.damaged-")[0] for name in kept} == {"3", "4", "5"}
+    assert {name.removeprefix(f"{DATABASE_FILE_NAME}.damaged-")[0] for name in kept} == {"3", "4", "5"}
     async with opened(tmp_path) as database:
         await database.commit_edits([scribe.founding("n1")])
-    assert Database.quarantine(tmp_path, "why not").name == f"{FILE_NAME}.damaged-6"
+    assert Database.quarantine(tmp_path, "why not").name == f"{DATABASE_FILE_NAME}.damaged-6"
 
 
 async def test_setting_aside_nothing_is_no_error(tmp_path: Path) -> None:
@@ -630,19 +635,19 @@ async def test_a_file_that_cannot_be_set_aside_is_a_clear_error(reachable: Path)
     with as_nobody(), pytest.raises(UnavailableError) as caught:
         Database.quarantine(directory, "why")
     assert caught.value.code == "state-dir"
-    assert (directory / FILE_NAME).exists()
+    assert (directory / DATABASE_FILE_NAME).exists()
 
 
 @pytest.mark.parametrize("places", [(18, 47), pytest.param(range(100), marks=pytest.mark.thorough)], ids=["versions", "all"])
 async def test_a_flipped_bit_in_the_header_is_harmless_or_told_as_damage(tmp_path: Path, places: Any) -> None:
     async with opened(tmp_path) as database:
         await database.put_meta({"a": b"1"})
-    whole, copy = (tmp_path / FILE_NAME).read_bytes(), tmp_path / "copy"
+    whole, copy = (tmp_path / DATABASE_FILE_NAME).read_bytes(), tmp_path / "copy"
     refused = {}
     for place in places:
         for bit in range(8):
             copy.mkdir()
-            (copy / FILE_NAME).write_bytes(whole[:place] + bytes([whole[place] ^ 1 << bit]) + whole[place + 1 :])
+            (copy / DATABASE_FILE_NAME).write_bytes(whole[:place] + bytes([whole[place] ^ 1 << bit]) + whole[place + 1 :])
             try:
                 async with opened(copy) as database:
                     await database.put_meta({"b": bytes(20_000)})

@@ -21,12 +21,12 @@ cells = st.builds(Cell, names, names, names, st.lists(names, max_size=3).map(tup
 @given(cells)
 def test_a_packed_cell_says_what_the_cell_says(cell: Cell) -> None:
     packed = pack(cell)
-    assert packed.whole() == cell
-    assert packed.whole().whole() is not cell.whole() is cell
+    assert packed.decoded() == cell
+    assert packed.decoded().decoded() is not cell.decoded() is cell
     assert packed.key == cell.key
     for name in Cell.__struct_fields__:
         assert getattr(packed, name) == getattr(cell, name)
-    assert content_hash(packed.whole()) == content_hash(cell)
+    assert content_hash(packed.decoded()) == content_hash(cell)
 
 
 def shuffled(value: Any) -> Any:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from msgspec import UNSET, UnsetType, convert, field
 
 from store.health.cells import Cell, pack
-from store.health.detail import WHOLE, Detail
+from store.health.detail import ALL_OR_NOTHING, Detail
 
 
 class Part(Detail, frozen=True):
@@ -28,7 +28,7 @@ class Whole(Detail, frozen=True):
     size: int | None = None
     share: float = 0.0
     names: Sequence[str] = []
-    users: Annotated[Sequence[str], WHOLE] | UnsetType = UNSET
+    users: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
     part: Part | None = None
     parts: Sequence[Part] = []
     by_name: Mapping[str, Sequence[str]] = {}
@@ -78,7 +78,7 @@ FIELDS = ["text", "class", "size", "share", "names", "users", "part", "parts", "
 @given(st.dictionaries(st.sampled_from(FIELDS), PLAIN))
 def test_anything_is_read_as_something_right(told: dict[str, Any]) -> None:
     found = read_both(told)
-    assert convert(found.told(), Whole) == found
+    assert convert(found.to_plain(), Whole) == found
 
 
 WHOLES = st.builds(
@@ -98,8 +98,8 @@ WHOLES = st.builds(
 
 @given(WHOLES, st.sampled_from(FIELDS), PLAIN)
 def test_what_is_told_is_read_as_it_was_and_one_odd_field_hides_no_other(whole: Whole, name: str, odd: Any) -> None:
-    told = whole.told()
+    told = whole.to_plain()
     assert read_both(told) == whole
     assert list(told) == [each for each in FIELDS if each in told], "it travels in the order of the fields"
-    found = read_both({**told, name: odd}).told()
+    found = read_both({**told, name: odd}).to_plain()
     assert {key: value for key, value in found.items() if key != name} == {key: value for key, value in told.items() if key != name}

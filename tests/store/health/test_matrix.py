@@ -13,15 +13,15 @@ from store.health.matrix import (
     SEVERITY,
     CellState,
     Expectation,
-    Reporter,
+    Freshness,
     RollUp,
     Row,
-    Sources,
+    RowInputs,
     build_rows,
     count_states,
+    effective_cell,
     read_state,
     roll_up,
-    show_cell,
     worst,
 )
 
@@ -172,30 +172,30 @@ def test_a_state_of_a_later_version_reads_unknown(text: str) -> None:
 CELL = Cell("multipath.map", "w", "healthy", ("fine",))
 
 
-@pytest.mark.parametrize("reporter", [r for r in Reporter if r is not Reporter.FRESH])
-def test_a_cell_of_a_reporter_that_cannot_be_believed_reads_unknown_and_stays_visible(reporter: Reporter) -> None:
-    found = show_cell(CELL, reporter, expected=False, settled=True)
+@pytest.mark.parametrize("reporter", [r for r in Freshness if r is not Freshness.FRESH])
+def test_a_cell_of_a_reporter_that_cannot_be_believed_reads_unknown_and_stays_visible(reporter: Freshness) -> None:
+    found = effective_cell(CELL, reporter, expected=False, settled=True)
     assert found is not None
     assert (found.state, found.reasons, found.cell) == (S.UNKNOWN, (f"reporter-{reporter.value}",), CELL)
-    found = show_cell(None, reporter, expected=True, settled=True)
+    found = effective_cell(None, reporter, expected=True, settled=True)
     assert found is not None
     assert found.state is S.UNKNOWN
 
 
 def test_cells_of_a_fresh_reporter() -> None:
-    found = show_cell(CELL, Reporter.FRESH, expected=False, settled=True)
+    found = effective_cell(CELL, Freshness.FRESH, expected=False, settled=True)
     assert found is not None
     assert (found.state, found.reasons) == (S.HEALTHY, ("fine",))
-    missing = show_cell(None, Reporter.FRESH, expected=True, settled=True)
+    missing = effective_cell(None, Freshness.FRESH, expected=True, settled=True)
     assert missing is not None
     assert missing.state is S.MISSING
-    pending = show_cell(None, Reporter.FRESH, expected=True, settled=False)
+    pending = effective_cell(None, Freshness.FRESH, expected=True, settled=False)
     assert pending is not None
     assert pending.state is S.PENDING
-    assert show_cell(None, Reporter.OFFLINE, expected=False, settled=True) is None
+    assert effective_cell(None, Freshness.OFFLINE, expected=False, settled=True) is None
 
 
-def rows(sources: Sources, expectations: dict[str, Expectation], ids: Iterable[str] | None = None) -> dict[str, Row]:
+def rows(sources: RowInputs, expectations: dict[str, Expectation], ids: Iterable[str] | None = None) -> dict[str, Row]:
     return {row.id: row for row in build_rows("multipath.map", sources, expectations, ids=ids)}
 
 
@@ -204,9 +204,9 @@ def carrying(state: str) -> dict[str, Cell]:
 
 
 def test_rows_of_a_small_cluster() -> None:
-    sources = Sources(
+    sources = RowInputs(
         {"a": carrying("healthy"), "b": carrying("degraded"), "d": carrying("unexpected")},
-        {"a": Reporter.FRESH, "b": Reporter.FRESH, "c": Reporter.FRESH, "d": Reporter.FRESH},
+        {"a": Freshness.FRESH, "b": Freshness.FRESH, "c": Freshness.FRESH, "d": Freshness.FRESH},
         unsettled={"c"},
     )
     found = rows(sources, {"w": Expectation(frozenset("abc"), True), "v": Expectation(frozenset("a"), True)})
@@ -218,14 +218,16 @@ def test_rows_of_a_small_cluster() -> None:
 
 
 def test_a_node_in_maintenance_is_shown_and_not_counted() -> None:
-    sources = Sources({"a": carrying("healthy"), "b": carrying("failed")}, {"a": Reporter.FRESH, "b": Reporter.FRESH}, maintenance={"b"})
+    sources = RowInputs(
+        {"a": carrying("healthy"), "b": carrying("failed")}, {"a": Freshness.FRESH, "b": Freshness.FRESH}, maintenance={"b"}
+    )
     row = rows(sources, {"w": Expectation(frozenset("ab"), True)})["w"]
     assert row.state is R.HEALTHY
     assert row.nodes["b"].state is S.FAILED
 
 
 def test_losing_sight_of_an_unexpected_map_worsens_nothing() -> None:
-    sources = Sources({"a": carrying("healthy"), "d": carrying("unexpected")}, {"a": Reporter.FRESH, "d": Reporter.OFFLINE})
+    sources = RowInputs({"a": carrying("healthy"), "d": carrying("unexpected")}, {"a": Freshness.FRESH, "d": Freshness.OFFLINE})
     row = rows(sources, {"w": Expectation(frozenset("a"), True)})["w"]
     assert row.nodes["d"].state is S.UNKNOWN
     assert row.state is R.HEALTHY
@@ -234,7 +236,7 @@ def test_losing_sight_of_an_unexpected_map_worsens_nothing() -> None:
 
 
 def test_losing_sight_of_a_carrier_is_unknown() -> None:
-    sources = Sources({"a": carrying("healthy"), "d": carrying("healthy")}, {"a": Reporter.FRESH, "d": Reporter.OFFLINE})
+    sources = RowInputs({"a": carrying("healthy"), "d": carrying("healthy")}, {"a": Freshness.FRESH, "d": Freshness.OFFLINE})
     assert rows(sources, {"w": Expectation(frozenset("a"), True)})["w"].state is R.UNKNOWN
 
 
@@ -245,34 +247,34 @@ def unknown(last: Any) -> Cell:
 @pytest.mark.parametrize(
     ("cell", "reporter", "result"),
     [
-        (Cell("multipath.map", "w", "healthy"), Reporter.OFFLINE, R.UNKNOWN),
-        (Cell("multipath.map", "w", "pending"), Reporter.STALE, R.UNKNOWN),
-        (Cell("multipath.map", "w", "of-a-newer-version"), Reporter.FRESH, R.UNKNOWN),
-        (unknown({"state": "healthy"}), Reporter.FRESH, R.UNKNOWN),
-        (unknown({"state": "failed"}), Reporter.OFFLINE, R.UNKNOWN),
-        (unknown(None), Reporter.FRESH, R.UNKNOWN),
-        (unknown({"state": 5}), Reporter.FRESH, R.UNKNOWN),
-        (unknown(["healthy"]), Reporter.FRESH, R.UNKNOWN),
-        (unknown({"state": "unexpected"}), Reporter.FRESH, R.UNUSED),
-        (unknown({"state": "missing"}), Reporter.FRESH, R.UNUSED),
-        (Cell("multipath.map", "w", "missing"), Reporter.OFFLINE, R.UNUSED),
-        (Cell("multipath.map", "w", "unexpected"), Reporter.OFFLINE, R.UNUSED),
+        (Cell("multipath.map", "w", "healthy"), Freshness.OFFLINE, R.UNKNOWN),
+        (Cell("multipath.map", "w", "pending"), Freshness.STALE, R.UNKNOWN),
+        (Cell("multipath.map", "w", "of-a-newer-version"), Freshness.FRESH, R.UNKNOWN),
+        (unknown({"state": "healthy"}), Freshness.FRESH, R.UNKNOWN),
+        (unknown({"state": "failed"}), Freshness.OFFLINE, R.UNKNOWN),
+        (unknown(None), Freshness.FRESH, R.UNKNOWN),
+        (unknown({"state": 5}), Freshness.FRESH, R.UNKNOWN),
+        (unknown(["healthy"]), Freshness.FRESH, R.UNKNOWN),
+        (unknown({"state": "unexpected"}), Freshness.FRESH, R.UNUSED),
+        (unknown({"state": "missing"}), Freshness.FRESH, R.UNUSED),
+        (Cell("multipath.map", "w", "missing"), Freshness.OFFLINE, R.UNUSED),
+        (Cell("multipath.map", "w", "unexpected"), Freshness.OFFLINE, R.UNUSED),
     ],
 )
-def test_a_resource_that_nobody_names_is_unknown_once_its_only_carrier_is(cell: Cell, reporter: Reporter, result: RollUp) -> None:
-    sources = Sources({"a": {"w": cell}}, {"a": reporter})
+def test_a_resource_that_nobody_names_is_unknown_once_its_only_carrier_is(cell: Cell, reporter: Freshness, result: RollUp) -> None:
+    sources = RowInputs({"a": {"w": cell}}, {"a": reporter})
     row = rows(sources, {"w": Expectation()})["w"]
     assert (row.state, row.nodes["a"].reasons) == (
         result,
-        (f"reporter-{reporter.value}",) if reporter is not Reporter.FRESH else cell.reasons,
+        (f"reporter-{reporter.value}",) if reporter is not Freshness.FRESH else cell.reasons,
     )
-    (stray,) = build_rows("multipath.map", sources, {}, nothing=Expectation(stray=True))
+    (stray,) = build_rows("multipath.map", sources, {}, default_expectation=Expectation(stray=True))
     assert stray.state is R.UNUSED, "nobody should carry it"
 
 
 def test_an_unknown_cell_of_a_node_that_is_not_expected_worsens_nothing_if_it_was_no_carrier() -> None:
     for last, result in (({"state": "unexpected"}, R.HEALTHY), ({"state": "degraded"}, R.UNKNOWN)):
-        sources = Sources({"a": carrying("healthy"), "d": {"w": unknown(last)}}, {"a": Reporter.FRESH, "d": Reporter.FRESH})
+        sources = RowInputs({"a": carrying("healthy"), "d": {"w": unknown(last)}}, {"a": Freshness.FRESH, "d": Freshness.FRESH})
         assert rows(sources, {"w": Expectation(frozenset("a"), True)})["w"].state is result
         assert rows(sources, {"w": Expectation(frozenset("ad"), True)})["w"].state is R.UNKNOWN
 

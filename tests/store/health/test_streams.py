@@ -17,19 +17,19 @@ from gossip.wire.messages import Delta
 from store.health.cells import Cell, PackedCell
 from store.health.storage_format import decode_stream, encode_stream
 from store.health.streams import (
-    ABSENT,
-    DETAIL_DEPTH,
+    ABSENT_STATE,
+    MAX_DETAIL_DEPTH,
     SMALL_STREAM_BYTES,
     UNKNOWN_AGE_MS,
     CellEntry,
-    Cut,
     Head,
     HealthDelta,
     HealthStream,
-    Merge,
+    MergeResult,
     OwnStream,
-    is_plain,
-    mark,
+    Truncation,
+    digest_entry,
+    is_plain_json,
     new_stream,
 )
 from store.limits import LIMITS, Limit, limit
@@ -60,13 +60,13 @@ def own(epoch: int = 1, now_ms: int = 0) -> OwnStream:
 
 def holder_of(source: OwnStream, now_ms: int = 0) -> HealthStream:
     stream, result = new_stream(source.stream.delta(None, now_ms), now_ms, verify)
-    assert result is Merge.TAKEN
+    assert result is MergeResult.TAKEN
     assert stream is not None
     return stream
 
 
-def hear(held: HealthStream, source: OwnStream, age_ms: int, now_ms: int) -> Merge:
-    return held.hear_beat(source.stream.head, source.stream.signature, age_ms, now_ms, verify)
+def hear(held: HealthStream, source: OwnStream, age_ms: int, now_ms: int) -> MergeResult:
+    return held.merge_heartbeat(source.stream.head, source.stream.signature, age_ms, now_ms, verify)
 
 
 @dataclass
@@ -86,10 +86,10 @@ class StreamMachine(RuleBasedStateMachine):
         self.now = 1_000
         self.epoch = 1
         self.source = own(1, self.now)
-        self.beat_ms = {(1, 0): self.now}
+        self.interval_ms = {(1, 0): self.now}
         self.holders: list[HealthStream | None] = [None] * HOLDERS
         self.slack = [0] * HOLDERS
-        self.under_way: list[Message] = []
+        self.in_flight: list[Message] = []
 
     @initialize()
     def start(self) -> None:
@@ -102,14 +102,14 @@ class StreamMachine(RuleBasedStateMachine):
         assert moved == (before != cells)
         assert shown(self.source.stream) == cells
         if moved:
-            self.beat_ms[self.source.stream.head.life] = self.now
+            self.interval_ms[self.source.stream.head.heartbeat_position] = self.now
 
     @rule()
     def beat(self) -> None:
         before = self.source.stream.head
-        self.source.beat(self.now)
+        self.source.heartbeat(self.now)
         assert self.source.stream.head.content == before.content
-        self.beat_ms[self.source.stream.head.life] = self.now
+        self.interval_ms[self.source.stream.head.heartbeat_position] = self.now
 
     @rule(ms=st.integers(1, 5_000))
     def pass_time(self, ms: int) -> None:
@@ -119,7 +119,7 @@ class StreamMachine(RuleBasedStateMachine):
     def restart(self) -> None:
         self.epoch += 1
         self.source = own(self.epoch, self.now)
-        self.beat_ms[(self.epoch, 0)] = self.now
+        self.interval_ms[(self.epoch, 0)] = self.now
 
     @rule(data=st.data(), base=st.none() | st.tuples(st.integers(1, 4), st.integers(0, 20)))
     def send(self, data: st.DataObject, base: tuple[int, int] | None) -> None:
@@ -128,16 +128,16 @@ class StreamMachine(RuleBasedStateMachine):
         stream = self.source.stream if choice < 0 else self.holders[choice]
         if stream is not None:
             slack = 0 if choice < 0 else self.slack[choice]
-            self.under_way.append(Message(stream.delta(base, self.now), self.now, slack))
+            self.in_flight.append(Message(stream.delta(base, self.now), self.now, slack))
 
-    @precondition(lambda self: self.under_way)
+    @precondition(lambda self: self.in_flight)
     @rule(data=st.data(), to=st.integers(0, HOLDERS - 1), keep=st.booleans())
     def deliver(self, data: st.DataObject, to: int, keep: bool) -> None:
         """Any message, in any order, once, again, or (never chosen) not at all."""
-        position = data.draw(st.integers(0, len(self.under_way) - 1))
-        message = self.under_way[position]
+        position = data.draw(st.integers(0, len(self.in_flight) - 1))
+        message = self.in_flight[position]
         if not keep:
-            del self.under_way[position]
+            del self.in_flight[position]
         held = self.holders[to]
         before = held.head if held else None
         if held is None or held.head.epoch < message.delta.head.epoch:
@@ -146,13 +146,13 @@ class StreamMachine(RuleBasedStateMachine):
                 self.holders[to] = held = stream
         else:
             result = held.merge(message.delta, self.now, verify)
-        assert result in (Merge.TAKEN, Merge.BEAT, Merge.OLD, Merge.GAP)
-        if held is not None and (before is None or held.head.life > before.life):
-            assert result in (Merge.TAKEN, Merge.BEAT)
+        assert result in (MergeResult.TAKEN, MergeResult.BEAT, MergeResult.OLD, MergeResult.GAP)
+        if held is not None and (before is None or held.head.heartbeat_position > before.heartbeat_position):
+            assert result in (MergeResult.TAKEN, MergeResult.BEAT)
             self.slack[to] = message.slack_ms + self.now - message.sent_ms
         if before is not None and held is not None:
             assert held.head.content >= before.content
-            assert held.head.life >= before.life
+            assert held.head.heartbeat_position >= before.heartbeat_position
 
     @invariant()
     def what_is_held_was_said(self) -> None:
@@ -163,7 +163,7 @@ class StreamMachine(RuleBasedStateMachine):
             if stream.head.content == self.source.stream.head.content:
                 assert shown(stream) == shown(self.source.stream)
                 assert stream.map_hash == self.source.stream.map_hash
-            true_age = self.now - self.beat_ms[stream.head.life]
+            true_age = self.now - self.interval_ms[stream.head.heartbeat_position]
             assert true_age - slack <= stream.age_ms(self.now) <= true_age
 
     def teardown(self) -> None:
@@ -177,10 +177,10 @@ class StreamMachine(RuleBasedStateMachine):
                 held = self.holders[position] = stream
             else:
                 result = held.merge(delta, self.now, verify)
-            assert result in (Merge.TAKEN, Merge.BEAT, Merge.OLD)
+            assert result in (MergeResult.TAKEN, MergeResult.BEAT, MergeResult.OLD)
             assert held.head == self.source.stream.head
             assert shown(held) == shown(self.source.stream)
-            assert held.age_ms(self.now) == self.source.stream.age_ms(self.now) or result is Merge.OLD
+            assert held.age_ms(self.now) == self.source.stream.age_ms(self.now) or result is MergeResult.OLD
 
 
 StreamMachine.TestCase.settings = settings(stateful_step_count=40)
@@ -203,11 +203,11 @@ def test_what_goes_becomes_absent_and_can_come_back() -> None:
     held = holder_of(source)
     source.report([cell("m2")], 10)
     delta = source.stream.delta(held.head.content, 10)
-    assert [(e.cell.id, e.cell.state) for e in delta.cells] == [("m1", ABSENT)]
-    assert held.merge(delta, 10, verify) is Merge.TAKEN
+    assert [(e.cell.id, e.cell.state) for e in delta.cells] == [("m1", ABSENT_STATE)]
+    assert held.merge(delta, 10, verify) is MergeResult.TAKEN
     assert shown(held) == {"m2": "healthy"}
     source.report([cell("m1"), cell("m2")], 20)
-    assert held.merge(source.stream.delta(held.head.content, 20), 20, verify) is Merge.TAKEN
+    assert held.merge(source.stream.delta(held.head.content, 20), 20, verify) is MergeResult.TAKEN
     assert shown(held) == {"m1": "healthy", "m2": "healthy"}
 
 
@@ -216,7 +216,7 @@ def test_the_cells_of_others_are_packed_wherever_they_came_from() -> None:
     source.report([cell("m1", detail={"x": 1})], 0)
     first = holder_of(source)
     source.report([cell("m1", detail={"x": 1}), cell("m2", detail={"y": [2]}, measures={"z": 3})], 1)
-    assert first.merge(source.stream.delta(first.head.content, 1), 1, verify) is Merge.TAKEN
+    assert first.merge(source.stream.delta(first.head.content, 1), 1, verify) is MergeResult.TAKEN
     second, _ = new_stream(first.delta(None, 2), 2, verify)
     assert second is not None
     for stream in (first, second, decode_stream(encode_stream(second), 3)):
@@ -235,9 +235,9 @@ def test_a_delta_that_starts_later_is_a_gap() -> None:
     held = holder_of(source)
     for n in range(3):
         source.report([cell(f"m{n}")], n)
-    assert held.merge(source.stream.delta((1, 2), 5), 5, verify) is Merge.GAP
-    assert new_stream(source.stream.delta((1, 2), 5), 5, verify) == (None, Merge.GAP)
-    assert held.merge(source.stream.delta((1, 0), 5), 5, verify) is Merge.TAKEN
+    assert held.merge(source.stream.delta((1, 2), 5), 5, verify) is MergeResult.GAP
+    assert new_stream(source.stream.delta((1, 2), 5), 5, verify) == (None, MergeResult.GAP)
+    assert held.merge(source.stream.delta((1, 0), 5), 5, verify) is MergeResult.TAKEN
 
 
 @pytest.mark.parametrize("base", [(1, 1), None])
@@ -249,9 +249,9 @@ def test_a_map_that_is_not_the_signed_one_is_a_mismatch_and_changes_nothing(base
     delta = source.stream.delta(base, 10)
     lie = msgspec.structs.replace(delta, cells=(CellEntry(2, cell("m1")),))
     before = (held.head, shown(held), held.age_ms(20))
-    assert held.merge(lie, 20, verify) is Merge.MISMATCH
+    assert held.merge(lie, 20, verify) is MergeResult.MISMATCH
     assert (held.head, shown(held), held.age_ms(20)) == before
-    assert held.merge(delta, 20, verify) is Merge.TAKEN
+    assert held.merge(delta, 20, verify) is MergeResult.TAKEN
     assert shown(held) == {"m1": "failed"}
 
 
@@ -272,7 +272,7 @@ def altered(entry: CellEntry, **changes: Any) -> CellEntry:
         pytest.param(lambda old, gone, new: (old, altered(gone, state="healthy"), new), id="back again"),
         pytest.param(lambda old, gone, new: (old, gone), id="without the new one"),
         pytest.param(lambda old, gone, new: (old, gone, new, altered(new, id="m9")), id="one more"),
-        pytest.param(lambda old, gone, new: (old, altered(old, id="m1", state=ABSENT), altered(gone, id="m0")), id="names swapped"),
+        pytest.param(lambda old, gone, new: (old, altered(old, id="m1", state=ABSENT_STATE), altered(gone, id="m0")), id="names swapped"),
     ],
 )
 def test_a_relay_can_change_nothing_and_leave_out_nothing(lie: Any) -> None:
@@ -282,8 +282,8 @@ def test_a_relay_can_change_nothing_and_leave_out_nothing(lie: Any) -> None:
     delta = source.stream.delta(None, 1)
     entries = {e.cell.id: e for e in delta.cells}
     told = lie(entries["m0"], entries["m1"], entries["m2"])
-    assert new_stream(msgspec.structs.replace(delta, cells=told), 1, verify) == (None, Merge.MISMATCH)
-    assert new_stream(msgspec.structs.replace(delta, cells=tuple(reversed(delta.cells))), 1, verify)[1] is Merge.TAKEN
+    assert new_stream(msgspec.structs.replace(delta, cells=told), 1, verify) == (None, MergeResult.MISMATCH)
+    assert new_stream(msgspec.structs.replace(delta, cells=tuple(reversed(delta.cells))), 1, verify)[1] is MergeResult.TAKEN
 
 
 def test_a_beat_that_the_node_did_not_make_is_forged() -> None:
@@ -292,13 +292,13 @@ def test_a_beat_that_the_node_did_not_make_is_forged() -> None:
     held = holder_of(source)
     head, signature = source.stream.head, source.stream.signature
     for beat in (head.beat + 1, 2**53):
-        assert held.hear_beat(Head(ACTOR, 1, head.seq, beat), signature, 0, 10, verify) is Merge.FORGED
+        assert held.merge_heartbeat(Head(ACTOR, 1, head.seq, beat), signature, 0, 10, verify) is MergeResult.FORGED
         delta = msgspec.structs.replace(source.stream.delta(None, 0), head=Head(ACTOR, 1, head.seq, beat))
-        assert held.merge(delta, 10, verify) is Merge.FORGED
-        assert new_stream(delta, 10, verify) == (None, Merge.FORGED)
+        assert held.merge(delta, 10, verify) is MergeResult.FORGED
+        assert new_stream(delta, 10, verify) == (None, MergeResult.FORGED)
     assert held.head == head
-    source.beat(20)
-    assert hear(held, source, 0, 20) is Merge.BEAT
+    source.heartbeat(20)
+    assert hear(held, source, 0, 20) is MergeResult.BEAT
     assert held.delta(None, 20).signature == source.stream.signature, "who hears it second-hand can check it too"
 
 
@@ -310,9 +310,9 @@ def test_only_a_beat_that_would_be_taken_costs_a_verification() -> None:
     def never(_body: bytes, _signature: bytes) -> bool:
         raise AssertionError("nothing is new")
 
-    assert held.hear_beat(held.head, b"", 0, 10, never) is Merge.OLD
-    assert held.hear_beat(Head(ACTOR, 1, 7, 99), b"", 0, 10, never) is Merge.OLD
-    assert held.hear_beat(Head(ACTOR, 1, 1, 99), b"", UNKNOWN_AGE_MS, 10, never) is Merge.OLD
+    assert held.merge_heartbeat(held.head, b"", 0, 10, never) is MergeResult.OLD
+    assert held.merge_heartbeat(Head(ACTOR, 1, 7, 99), b"", 0, 10, never) is MergeResult.OLD
+    assert held.merge_heartbeat(Head(ACTOR, 1, 1, 99), b"", UNKNOWN_AGE_MS, 10, never) is MergeResult.OLD
 
 
 _DETAILS = st.dictionaries(
@@ -326,7 +326,7 @@ _DETAILS = st.dictionaries(
 def test_a_mark_is_the_same_wherever_the_entry_came(seq: int, state: str, reasons: Any, detail: Any, measures: Any, at: float) -> None:
     entry = CellEntry(seq, Cell("multipath.map", "m1", state, tuple(reasons), detail, measures, at))
     came = msgspec.msgpack.decode(msgspec.msgpack.encode(entry), type=CellEntry)
-    assert mark(came) == mark(entry)
+    assert digest_entry(came) == digest_entry(entry)
 
 
 def test_a_stream_that_grows_too_large_loses_measures_then_lists_then_all_detail(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -340,21 +340,21 @@ def test_a_stream_that_grows_too_large_loses_measures_then_lists_then_all_detail
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(10_000, "bytes", "", ""))
     source = own()
     steps = [
-        (2, 1, Cut.NOTHING),
-        (15, 1, Cut.MEASURES),
-        (25, 1, Cut.LISTS),
-        (1, 1_000, Cut.DETAIL),
-        (2, 3, Cut.NOTHING),
+        (2, 1, Truncation.NOTHING),
+        (15, 1, Truncation.MEASURES),
+        (25, 1, Truncation.LISTS),
+        (1, 1_000, Truncation.DETAIL),
+        (2, 3, Truncation.NOTHING),
     ]
     for now, (paths, word, cut) in enumerate(steps):
         assert source.report(snapshot(paths, word), now)
         shown_cell = source.stream.entries["multipath.map", "m3"].cell
-        assert source.cut is cut
+        assert source.truncation is cut
         assert source.stream.size <= 10_000
-        assert bool(shown_cell.measures) == (cut is Cut.NOTHING)
-        assert ("path_list" in shown_cell.detail) == (cut < Cut.LISTS)
-        assert ("alias" in shown_cell.detail) == (cut < Cut.DETAIL)
-        assert shown_cell.reasons == (("path-lost",) if cut < Cut.LISTS else ("path-lost", "truncated"))
+        assert bool(shown_cell.measures) == (cut is Truncation.NOTHING)
+        assert ("path_list" in shown_cell.detail) == (cut < Truncation.LISTS)
+        assert ("alias" in shown_cell.detail) == (cut < Truncation.DETAIL)
+        assert shown_cell.reasons == (("path-lost",) if cut < Truncation.LISTS else ("path-lost", "truncated"))
         assert shown_cell.state == "degraded"
         assert not source.report(snapshot(paths, word), now), "the same again moves nothing"
         assert shown(holder_of(source)) == shown(source.stream)
@@ -364,18 +364,18 @@ def test_a_map_that_is_too_large_is_refused_as_soon_as_its_size_is_known(monkeyp
     source = own()
     source.report([cell(f"m{n}", detail={"x": "y" * 100}) for n in range(20)], 0)
     delta = source.stream.delta(None, 0)
-    assert new_stream(msgspec.structs.replace(delta, size=2**40), 0, verify) == (None, Merge.FORGED), "nobody else can say so"
+    assert new_stream(msgspec.structs.replace(delta, size=2**40), 0, verify) == (None, MergeResult.FORGED), "nobody else can say so"
     monkeypatch.setitem(LIMITS, "stream_cells", Limit(19, "cells", "", ""))
-    assert new_stream(delta, 0, verify) == (None, Merge.OVERSIZED)
+    assert new_stream(delta, 0, verify) == (None, MergeResult.OVERSIZED)
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(delta.size - 1, "bytes", "", ""))
-    assert new_stream(msgspec.structs.replace(delta, cells=()), 0, verify) == (None, Merge.OVERSIZED)
+    assert new_stream(msgspec.structs.replace(delta, cells=()), 0, verify) == (None, MergeResult.OVERSIZED)
 
 
 def test_a_cell_from_beyond_its_head_is_a_mismatch() -> None:
     source = own()
     source.report([cell("m1")], 0)
     delta = source.stream.delta(None, 0)
-    assert new_stream(msgspec.structs.replace(delta, cells=(CellEntry(9, cell("m1")),)), 0, verify) == (None, Merge.MISMATCH)
+    assert new_stream(msgspec.structs.replace(delta, cells=(CellEntry(9, cell("m1")),)), 0, verify) == (None, MergeResult.MISMATCH)
 
 
 def test_a_wrong_signature_is_forged() -> None:
@@ -388,8 +388,8 @@ def test_a_wrong_signature_is_forged() -> None:
         msgspec.structs.replace(good, head=Head(ACTOR, 1, 2, 9)),
         msgspec.structs.replace(good, map_hash=bytes(32), cells=()),
     ):
-        assert held.merge(bad, 5, verify) is Merge.FORGED
-        assert new_stream(bad, 5, verify) == (None, Merge.FORGED)
+        assert held.merge(bad, 5, verify) is MergeResult.FORGED
+        assert new_stream(bad, 5, verify) == (None, MergeResult.FORGED)
     assert held.head.seq == 0
 
 
@@ -398,17 +398,17 @@ def test_one_position_with_two_contents_is_equivocation() -> None:
     one.report([cell("m1")], 0)
     two.report([cell("m1", "failed")], 0)
     held = holder_of(one)
-    assert held.merge(two.stream.delta(None, 0), 5, verify) is Merge.EQUIVOCATION
+    assert held.merge(two.stream.delta(None, 0), 5, verify) is MergeResult.EQUIVOCATION
     assert shown(held) == {"m1": "healthy"}
     forged = msgspec.structs.replace(two.stream.delta(None, 0), signature=bytes(64))
-    assert held.merge(forged, 5, verify) is Merge.FORGED
+    assert held.merge(forged, 5, verify) is MergeResult.FORGED
 
 
 def test_a_beat_of_other_content_is_not_taken() -> None:
     source = own()
     held = holder_of(source)
     source.report([cell("m1")], 0)
-    assert hear(held, source, 0, 100) is Merge.OLD
+    assert hear(held, source, 0, 100) is MergeResult.OLD
     assert held.age_ms(100) == 100
 
 
@@ -429,7 +429,7 @@ def test_an_older_epoch_is_old_and_a_newer_one_starts_anew() -> None:
     old.report([cell("m1")], 0)
     new.report([cell("m2")], 0)
     held = holder_of(new)
-    assert held.merge(old.stream.delta(None, 0), 0, verify) is Merge.OLD
+    assert held.merge(old.stream.delta(None, 0), 0, verify) is MergeResult.OLD
     assert old.stream.delta((2, 1), 0).base == 0
     assert held.delta((1, 1), 0).base == 0
 
@@ -444,10 +444,10 @@ def test_a_stream_reads_back_but_is_not_fresh_until_heard() -> None:
     assert held.head == source.stream.head
     fresh = [held.fresh]
     assert held.age_ms(60) >= UNKNOWN_AGE_MS
-    assert held.merge(source.stream.delta(None, 60), 60, verify) is Merge.OLD
+    assert held.merge(source.stream.delta(None, 60), 60, verify) is MergeResult.OLD
     fresh.append(held.fresh)
-    source.beat(70)
-    assert hear(held, source, 5, 75) is Merge.BEAT
+    source.heartbeat(70)
+    assert hear(held, source, 5, 75) is MergeResult.BEAT
     fresh.append(held.fresh)
     assert fresh == [False, False, True]
     assert held.age_ms(80) == 10
@@ -457,15 +457,15 @@ def test_what_came_from_a_disk_makes_nobody_elses_knowledge_fresh() -> None:
     source = own()
     source.report([cell("m1")], 0)
     listener = holder_of(source)
-    source.beat(10)
+    source.heartbeat(10)
     restarted = decode_stream(encode_stream(source.stream), 20)
     told = restarted.delta(None, 30)
     assert (
-        listener.hear_beat(told.head, told.signature, told.age_ms, 30, verify) is Merge.OLD
+        listener.merge_heartbeat(told.head, told.signature, told.age_ms, 30, verify) is MergeResult.OLD
     )  # an honest age of an older beat is worth more
     assert listener.age_ms(30) == 30
     newcomer, result = new_stream(told, 30, verify)
-    assert result is Merge.TAKEN
+    assert result is MergeResult.TAKEN
     assert newcomer is not None
     assert not newcomer.fresh
     assert newcomer.age_ms(30) >= UNKNOWN_AGE_MS
@@ -488,14 +488,14 @@ def test_a_damaged_row_is_a_value_error(damage: Any) -> None:
         ({"a": b"bytes"}, False),
         ({"a": {1: 2}}, False),
         ({"a": msgspec.msgpack.Ext(5, b"x")}, False),
-        (msgspec.json.decode(b'{"a":' * (DETAIL_DEPTH - 1) + b"{}" + b"}" * (DETAIL_DEPTH - 1)), True),
-        (msgspec.json.decode(b'{"a":' * (DETAIL_DEPTH + 1) + b"{}" + b"}" * (DETAIL_DEPTH + 1)), False),
+        (msgspec.json.decode(b'{"a":' * (MAX_DETAIL_DEPTH - 1) + b"{}" + b"}" * (MAX_DETAIL_DEPTH - 1)), True),
+        (msgspec.json.decode(b'{"a":' * (MAX_DETAIL_DEPTH + 1) + b"{}" + b"}" * (MAX_DETAIL_DEPTH + 1)), False),
     ],
 )
 def test_plain(detail: Any, plain: bool) -> None:
-    assert is_plain(cell("m1", detail=detail)) is plain
-    assert is_plain(cell("m1", measures=detail)) is plain
-    assert not is_plain(cell("m1", observed_at=float("nan")))
+    assert is_plain_json(cell("m1", detail=detail)) is plain
+    assert is_plain_json(cell("m1", measures=detail)) is plain
+    assert not is_plain_json(cell("m1", observed_at=float("nan")))
 
 
 def test_cells_that_are_gone_do_not_pile_up() -> None:
@@ -506,8 +506,8 @@ def test_cells_that_are_gone_do_not_pile_up() -> None:
     source.report([cell(f"b{n}") for n in range(half)], 1)
     assert len(source.stream.entries) == len(shown(source.stream)) == half
     # Whoever still has those that are forgotten, or has not heard that they went, finds out, and asks for the whole.
-    assert held.merge(source.stream.delta(held.head.content, 2), 2, verify) is Merge.MISMATCH
-    assert held.merge(source.stream.delta(None, 2), 2, verify) is Merge.TAKEN
+    assert held.merge(source.stream.delta(held.head.content, 2), 2, verify) is MergeResult.MISMATCH
+    assert held.merge(source.stream.delta(None, 2), 2, verify) is MergeResult.TAKEN
     assert shown(held) == shown(source.stream)
 
 
@@ -529,10 +529,10 @@ ANYTHING = st.recursive(
 @given(ANYTHING, ANYTHING)
 def test_plainness_and_marks_are_what_the_protocol_says(one: Any, other: Any) -> None:
     made = cell("m1", detail={"z": one, "a": 1}, measures={"x": other}, observed_at=3)
-    assert is_plain(made) is plain_by_definition([one, other])
-    if is_plain(made):
+    assert is_plain_json(made) is plain_by_definition([one, other])
+    if is_plain_json(made):
         text = msgspec.msgpack.encode((300, made.kind, "m1", "healthy", (), made.detail, made.measures, 3.0), order="deterministic")
-        assert mark(CellEntry(300, made)) == (hashlib.sha256(text).digest(), len(text))
+        assert digest_entry(CellEntry(300, made)) == (hashlib.sha256(text).digest(), len(text))
 
 
 ODD = [b"x", math.nan, -math.inf, 1.7976931348623157e308, 2**64 - 1, msgspec.msgpack.Ext(5, b"x"), datetime(2020, 1, 1, tzinfo=UTC)]
@@ -540,12 +540,12 @@ ODD = [b"x", math.nan, -math.inf, 1.7976931348623157e308, 2**64 - 1, msgspec.msg
 
 def assert_judged_alike(made: Cell) -> None:
     sent = msgspec.structs.replace(own().stream.delta(None, 0), cells=(CellEntry(1, cell("m0")), CellEntry(1, made)))
-    frames = codec.encode(Delta(health=(sent,)))
-    if is_plain(made):
-        assert codec.decode(*frames) == msgspec.msgpack.decode(frames[1], type=Delta)
+    frames = codec.encode_message(Delta(health=(sent,)))
+    if is_plain_json(made):
+        assert codec.decode_message(*frames) == msgspec.msgpack.decode(frames[1], type=Delta)
     else:
         with pytest.raises(codec.BadMessage, match="no plain data"):
-            codec.decode(*frames)
+            codec.decode_message(*frames)
 
 
 @given(ANYTHING, ANYTHING, st.sampled_from([3.0, 0.0, math.nan, math.inf]))
@@ -555,7 +555,7 @@ def test_what_came_is_judged_as_any_cell(one: Any, other: Any, at: float) -> Non
 
 @pytest.mark.parametrize("value", [*ODD, {b"k": 1}, {None: 1}, {1: 1}, {("k",): 1}, []])
 def test_what_came_is_judged_as_any_cell_at_every_depth(value: Any) -> None:
-    for depth in range(DETAIL_DEPTH + 2):
+    for depth in range(MAX_DETAIL_DEPTH + 2):
         assert_judged_alike(cell("m1", detail={"z": value}))
         assert_judged_alike(cell("m1", measures={"z": value}))
         value = [value] if depth % 2 else {"a": value}
@@ -568,7 +568,7 @@ def test_only_large_maps_are_held_compressed(size: int, compressed: bool) -> Non
     stream, _ = new_stream(source.stream.delta(None, 0), 0, verify)
     assert stream is not None and decode_stream(encode_stream(stream), 0).entries == stream.entries
     (held,) = stream.cells()
-    assert isinstance(held, PackedCell) and held.whole() == made and (len(held.body) < size) is compressed
+    assert isinstance(held, PackedCell) and held.decoded() == made and (len(held.body) < size) is compressed
 
 
 @given(st.lists(st.tuples(st.sampled_from(["healthy", "failed"]), st.sampled_from([(), ("r",)]), st.sampled_from([{"a": 1}, {"a": 2}]))))

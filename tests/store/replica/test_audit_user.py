@@ -5,7 +5,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from store.replica.audit_user import body_with, person_of
+from store.replica.audit_user import audit_user_of, encode_body_with_user
 from store.replica.edits import Edit, EditError, SignedEdit, encode_body, seal
 from store.replica.snapshot_merge import LateChange
 
@@ -22,8 +22,8 @@ def having(field: str, packed: bytes) -> SignedEdit | None:
 
 
 def test_it_is_one_more_field_of_what_is_signed() -> None:
-    assert body_with(EDIT, "") == BODY
-    assert msgpack.unpackb(body_with(EDIT, "alice")) == msgpack.unpackb(BODY) | {"person": "alice"}
+    assert encode_body_with_user(EDIT, "") == BODY
+    assert msgpack.unpackb(encode_body_with_user(EDIT, "alice")) == msgpack.unpackb(BODY) | {"person": "alice"}
 
 
 @given(st.binary(max_size=12) | (st.text() | st.floats() | st.lists(st.text()) | st.binary()).map(msgpack.packb))
@@ -33,7 +33,7 @@ def test_it_is_one_more_field_of_what_is_signed() -> None:
 def test_whatever_stands_there_is_taken_or_refused_as_in_a_field_that_nobody_knows(packed: bytes) -> None:
     known, unknown = having("person", packed), having("nobody", packed)
     assert (known and known.edit) == (unknown and unknown.edit)
-    assert (person_of(known) or "").isprintable()
+    assert (audit_user_of(known) or "").isprintable()
 
 
 @pytest.mark.parametrize(
@@ -42,10 +42,10 @@ def test_whatever_stands_there_is_taken_or_refused_as_in_a_field_that_nobody_kno
 )
 def test_only_text_is_shown(written: object, shown: str | None) -> None:
     signed = having("person", msgpack.packb(written))
-    assert signed is not None and signed.edit == EDIT and person_of(signed) == shown
+    assert signed is not None and signed.edit == EDIT and audit_user_of(signed) == shown
 
 
 def test_written_anew_the_person_stays_with_their_node() -> None:
     late = LateChange({}, {}, "late: n2: why", (), 0.0, 1, EDIT.dot, "n2", "alice")
-    assert late.told_by("n2") == ("late: n2: why", "alice")
-    assert late.told_by("n3") == ("late: alice@n2: why", "")
+    assert late.reason_and_user("n2") == ("late: n2: why", "alice")
+    assert late.reason_and_user("n3") == ("late: alice@n2: why", "")

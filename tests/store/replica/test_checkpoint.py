@@ -9,42 +9,42 @@ from hypothesis import strategies as st
 
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MemberState, Role
-from store.replica.checkpoint import Base, decode_base, encode_base
+from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_checkpoint
 from store.replica.clocks import Dot
 
 
 def test_a_base_reads_back(scribe: Any) -> None:
     replica = scribe.replica(scribe.founding("n1"))
     for member in (scribe.member("n2", Role.EDITOR), scribe.member("n3", state=MemberState.RETIRED)):
-        replica.commit(scribe.registration("n1", member, replica.fold.clock))
-    replica.commit(scribe.edit("n2", {CLUSTER_KEY: None}, replica.fold.clock))
-    replica.commit(scribe.edit("n2", {"defaults": {"x": "1"}, "wwid/1": None}, replica.fold.clock, life="one"))
-    base = replica.present_base()
+        replica.commit(scribe.registration("n1", member, replica.registers.clock))
+    replica.commit(scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock))
+    replica.commit(scribe.edit("n2", {"defaults": {"x": "1"}, "wwid/1": None}, replica.registers.clock, life="one"))
+    base = replica.current_checkpoint()
     assert base.beyond and base.endings and base.voids and base.siblings and base.authors
-    assert decode_base(encode_base(base)) == base
-    assert decode_base(encode_base(Base())) == Base()
+    assert decode_checkpoint(encode_checkpoint(base)) == base
+    assert decode_checkpoint(encode_checkpoint(Checkpoint())) == Checkpoint()
 
 
 @given(st.binary(max_size=100))
 @example(b"\x91" * 100_000)
-@example(encode_base(Base())[:-1])
-@example(encode_base(Base()) + b"\x00")
+@example(encode_checkpoint(Checkpoint())[:-1])
+@example(encode_checkpoint(Checkpoint()) + b"\x00")
 def test_any_bytes_are_no_base(data: bytes) -> None:
     with pytest.raises(ValueError, match="base"):
-        decode_base(data)
+        decode_checkpoint(data)
 
 
 @pytest.mark.parametrize(
     ("base", "what"),
     [
-        (Base(floor={bytes(16): 1}), "floor"),
-        (Base(clock={bytes(16): 1}, siblings={"k": (Dot(bytes(16), 2),)}), "cover"),
-        (Base(clock={bytes(16): 1}, voids=(Dot(bytes(16), 2),)), "cover"),
-        (Base(clock={bytes(16): 1}, beyond={bytes(16): (Dot(b"", 1),)}), "cover"),
+        (Checkpoint(floor={bytes(16): 1}), "floor"),
+        (Checkpoint(clock={bytes(16): 1}, siblings={"k": (Dot(bytes(16), 2),)}), "cover"),
+        (Checkpoint(clock={bytes(16): 1}, voids=(Dot(bytes(16), 2),)), "cover"),
+        (Checkpoint(clock={bytes(16): 1}, beyond={bytes(16): (Dot(b"", 1),)}), "cover"),
     ],
 )
-def test_a_base_that_contradicts_itself_is_refused(base: Base, what: str) -> None:
+def test_a_base_that_contradicts_itself_is_refused(base: Checkpoint, what: str) -> None:
     with pytest.raises(ValueError, match=what):
-        decode_base(encode_base(base))
+        decode_checkpoint(encode_checkpoint(base))
     with pytest.raises(ValueError, match="version 7"):
-        decode_base(msgspec.msgpack.encode([7, Base()]))
+        decode_checkpoint(msgspec.msgpack.encode([7, Checkpoint()]))

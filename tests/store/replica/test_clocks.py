@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from store.replica.clocks import ACTOR_BYTES, Dot, covers, dominates, join, meet, parse_dot
+from store.replica.clocks import ACTOR_BYTES, Dot, covers, dominates, join_clocks, meet_clocks, parse_dot
 
 ACTORS = st.sampled_from([bytes([n]) * ACTOR_BYTES for n in range(4)])
 VECTORS = st.dictionaries(ACTORS, st.integers(1, 5))
@@ -38,8 +38,8 @@ def test_reading_a_dot_raises_nothing_but_value_error(text: str) -> None:
 
 @given(VECTORS, VECTORS)
 def test_the_join_is_the_least_upper_bound(left: dict[bytes, int], right: dict[bytes, int]) -> None:
-    joined = join(left, right)
-    assert joined == join(right, left)
+    joined = join_clocks(left, right)
+    assert joined == join_clocks(right, left)
     assert dominates(joined, left)
     assert dominates(joined, right)
     for actor in joined:
@@ -49,19 +49,19 @@ def test_the_join_is_the_least_upper_bound(left: dict[bytes, int], right: dict[b
 
 @given(VECTORS, VECTORS, VECTORS)
 def test_the_join_is_associative_and_idempotent(a: dict[bytes, int], b: dict[bytes, int], c: dict[bytes, int]) -> None:
-    assert join(join(a, b), c) == join(a, join(b, c))
-    assert join(a, a) == a
+    assert join_clocks(join_clocks(a, b), c) == join_clocks(a, join_clocks(b, c))
+    assert join_clocks(a, a) == a
 
 
 @given(VECTORS, VECTORS)
 def test_the_meet_is_the_greatest_lower_bound(left: dict[bytes, int], right: dict[bytes, int]) -> None:
-    met = meet(left, right)
-    assert met == meet(right, left)
+    met = meet_clocks(left, right)
+    assert met == meet_clocks(right, left)
     assert dominates(left, met) and dominates(right, met)
     for actor in left.keys() | right.keys():
         greater = met | {actor: met.get(actor, 0) + 1}
         assert not (dominates(left, greater) and dominates(right, greater))
-    assert meet(left, join(left, right)) == left
+    assert meet_clocks(left, join_clocks(left, right)) == left
     assert 0 not in met.values()
 
 

@@ -12,8 +12,8 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 from store.document import Options
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
-from store.replica.checkpoint import decode_base, encode_base
-from store.replica.clocks import Dot, Vector, covers, dominates, join, meet
+from store.replica.checkpoint import decode_checkpoint, encode_checkpoint
+from store.replica.clocks import Dot, Vector, covers, dominates, join_clocks, meet_clocks
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit, decode_edit
 from store.replica.replica import Admission, Replica
 
@@ -117,7 +117,7 @@ class Collecting(RuleBasedStateMachine):
     ) -> Dot:
         named = {key: frozenset(dots) for key, dots in (covers or {}).items()}
         signed = self.scribe.edit(
-            node.name, changes, node.plain.fold.clock, lamport=node.plain.fold.lamport + 1, kind=kind,
+            node.name, changes, node.plain.registers.clock, lamport=node.plain.registers.lamport + 1, kind=kind,
             covers={key: sorted(dots) for key, dots in named.items()}, life=life,
         )  # fmt: skip
         void = node.role is not Role.ADMIN and CLUSTER_KEY in changes
@@ -143,10 +143,10 @@ class Collecting(RuleBasedStateMachine):
 
     @rule(data=st.data(), value=VALUES, life=LIVES)
     def resolve(self, data: st.DataObject, value: Options | None, life: str) -> None:
-        contested = [(node, key) for node in self.writers() for key in node.lean.fold.conflicts if key in KEYS]
+        contested = [(node, key) for node in self.writers() for key in node.lean.registers.conflicts if key in KEYS]
         if contested:
             node, key = data.draw(st.sampled_from(contested))
-            named = data.draw(st.sets(st.sampled_from([s.dot for s in node.lean.fold.siblings(key)]), min_size=1))
+            named = data.draw(st.sets(st.sampled_from([s.dot for s in node.lean.registers.siblings(key)]), min_size=1))
             self.write(node, {key: value}, kind=RESOLVE, covers={key: named}, life=life)
 
     @rule(data=st.data(), key=st.sampled_from(KEYS), value=VALUES, life=LIVES)
@@ -155,7 +155,7 @@ class Collecting(RuleBasedStateMachine):
         if not (writers := self.writers()):
             return
         node = data.draw(st.sampled_from(writers))
-        present = node.lean.fold.siblings(key)
+        present = node.lean.registers.siblings(key)
         if len(present) > 1 or any(s.value is not None for s in present):
             named = data.draw(st.sets(st.sampled_from([s.dot for s in present])))
             self.write(node, {key: value}, kind=LATE, covers={key: named}, life=life)
@@ -170,7 +170,7 @@ class Collecting(RuleBasedStateMachine):
         editors = [node for node in self.writers() if node.role is Role.EDITOR]
         if editors:
             node = data.draw(st.sampled_from(editors))
-            if node.plain.voided < 8:
+            if node.plain.void_count < 8:
                 self.write(node, {CLUSTER_KEY: {"id": "mine"}, "cluster/level": {"level": "3"}, "defaults": {"x": "mine"}}, life=life)
 
     @rule(data=st.data(), level=st.none() | st.integers(1, 3), life=LIVES)
@@ -218,10 +218,10 @@ class Collecting(RuleBasedStateMachine):
 
     def send(self, source: Node, target: Node, most: int, wanted: Container[Dot] | None = None) -> None:
         """What a peer that lacks it would get: from the log that is collected. `wanted`: only these get through."""
-        if source.lean.behind(target.lean.fold.clock):
+        if source.lean.needs_snapshot(target.lean.registers.clock):
             return
-        raws, _ = source.lean.since(target.lean.fold.clock, 10**9)
-        assert raws == source.plain.since(target.plain.fold.clock, 10**9)[0]
+        raws, _ = source.lean.edits_since(target.lean.registers.clock, 10**9)
+        assert raws == source.plain.edits_since(target.plain.registers.clock, 10**9)[0]
         for signed in map(decode_edit, raws[:most]):
             if wanted is None or signed.dot in wanted:
                 self.take(target, signed)
@@ -232,7 +232,7 @@ class Collecting(RuleBasedStateMachine):
         target = data.draw(st.sampled_from(self.nodes))
         for source in self.nodes:
             if self.speaks_to(source, target):
-                target.heard.setdefault(source.name, []).append(dict(source.plain.fold.clock))
+                target.heard.setdefault(source.name, []).append(dict(source.plain.registers.clock))
 
     @rule(data=st.data())
     def meet_all(self, data: st.DataObject) -> None:
@@ -249,20 +249,20 @@ class Collecting(RuleBasedStateMachine):
 
     def stable(self, node: Node) -> Vector:
         """Of each member the newest clock from which all has arrived here; who is gone counts until all others know that."""
-        own = node.plain.fold.clock
+        own = node.plain.registers.clock
         clocks: dict[str, Vector] = {node.name: dict(own)}
         departed: dict[str, Dot] = {}
         for name, member in node.plain.registry.by_name.items():
             clocks.setdefault(name, next((c for c in reversed(node.heard.get(name, [])) if dominates(own, c)), {}))
             if not member.active:
-                departed[name] = node.plain.endings[member.actor].by
+                departed[name] = node.plain.removals[member.actor].by
         staying = [name for name in clocks if name not in departed]
         for name, dot in departed.items():
             if all(covers(clocks[other], dot) for other in staying):
                 del clocks[name]
         floor = dict(own)
         for clock in clocks.values():
-            floor = meet(floor, clock)
+            floor = meet_clocks(floor, clock)
         return floor
 
     @rule(data=st.data())
@@ -272,23 +272,23 @@ class Collecting(RuleBasedStateMachine):
     def collect_at(self, node: Node) -> None:
         before = {s.dot: s.raw for s in node.lean.edits()}
         stable = self.stable(node)
-        collection = node.lean.collect(stable)
+        collection = node.lean.plan_compaction(stable)
         assert {s.dot for s in node.lean.edits()} == before.keys(), "a plan changes nothing"
         if collection is None:
             return
-        assert all(covers(stable, dot) for dot in collection.gone)
-        assert collection.bytes == sum(len(before[dot]) for dot in collection.gone)
-        assert collection.base == decode_base(encode_base(collection.base))
-        node.lean.collected(collection)
-        assert {s.dot for s in node.lean.edits()} == before.keys() - set(collection.gone)
-        assert node.lean.floor == join(stable, node.lean.floor)
+        assert all(covers(stable, dot) for dot in collection.removed)
+        assert collection.bytes == sum(len(before[dot]) for dot in collection.removed)
+        assert collection.checkpoint == decode_checkpoint(encode_checkpoint(collection.checkpoint))
+        node.lean.apply_compaction(collection)
+        assert {s.dot for s in node.lean.edits()} == before.keys() - set(collection.removed)
+        assert node.lean.stable_clock == join_clocks(stable, node.lean.stable_clock)
         self.check(node)
 
     @rule(data=st.data())
     def restart(self, data: st.DataObject) -> None:
         node = data.draw(st.sampled_from(self.nodes))
         old = node.lean
-        base = decode_base(encode_base(old.base)) if old.base is not None else None
+        base = decode_checkpoint(encode_checkpoint(old.checkpoint)) if old.checkpoint is not None else None
         new = self.scribe.replica(*map(decode_edit, [s.raw for s in old.edits()]), base=base)
         same(new, old)
         node.lean = new
@@ -298,31 +298,31 @@ class Collecting(RuleBasedStateMachine):
     def set_out_anew(self, data: st.DataObject) -> None:
         """A base at the present clock and the log are the whole state too."""
         node = data.draw(st.sampled_from(self.nodes))
-        same(self.scribe.replica(*node.lean.edits(), base=node.lean.present_base()), node.lean)
+        same(self.scribe.replica(*node.lean.edits(), base=node.lean.current_checkpoint()), node.lean)
 
     # -- what must hold -----------------------------------------------------------------------------------------------
 
     def check(self, node: Node) -> None:
         lean, plain = node.lean, node.plain
-        assert lean.fold.clock == plain.fold.clock
-        assert lean.fold.lamport == plain.fold.lamport
-        assert lean.fold.state_hash == plain.fold.state_hash
-        assert lean.fold.conflicts == plain.fold.conflicts
+        assert lean.registers.clock == plain.registers.clock
+        assert lean.registers.lamport == plain.registers.lamport
+        assert lean.registers.state_hash == plain.registers.state_hash
+        assert lean.registers.conflicts == plain.registers.conflicts
         for key in KEYS:
             live = self.oracle.live(node.known, key)
-            dots = {s.dot for s in lean.fold.siblings(key)}
+            dots = {s.dot for s in lean.registers.siblings(key)}
             expected = self.oracle.value(live, key, node.known)
             assert dots == live or (not dots and len(live) == 1 and expected is None)
-            assert lean.fold.value(key) == plain.fold.value(key) == expected
-            assert lean.fold.in_conflict(key) == (self.oracle.distinct(live, key) > 1)
-        assert lean.fold.level == plain.fold.level == self.oracle.level(node.known)
+            assert lean.registers.value(key) == plain.registers.value(key) == expected
+            assert lean.registers.in_conflict(key) == (self.oracle.distinct(live, key) > 1)
+        assert lean.registers.level == plain.registers.level == self.oracle.level(node.known)
         assert lean.registry.by_name == plain.registry.by_name
         assert lean.registry.contested == plain.registry.contested
         assert lean.authors == plain.authors
-        assert lean._authors.beyond == plain._authors.beyond
+        assert lean._authors.unauthorized == plain._authors.unauthorized
         for dot in node.known:
             assert lean.has(dot)
-            if not covers(lean.floor, dot):
+            if not covers(lean.stable_clock, dot):
                 assert lean.raw(dot) == plain.raw(dot)
 
     def teardown(self) -> None:
@@ -337,40 +337,40 @@ class Collecting(RuleBasedStateMachine):
         for target in self.nodes:
             for source in self.nodes:
                 if self.speaks_to(source, target):
-                    target.heard.setdefault(source.name, []).append(dict(source.plain.fold.clock))
+                    target.heard.setdefault(source.name, []).append(dict(source.plain.registers.clock))
         there = [node for node in self.nodes if self.active(node)]
-        if any(not dominates(a.plain.fold.clock, b.plain.fold.clock) for a in there for b in there):
+        if any(not dominates(a.plain.registers.clock, b.plain.registers.clock) for a in there for b in there):
             return  # somebody who left has told only those who then did not listen
         for node in there:
             self.collect_at(node)
-            fold = node.plain.fold
+            fold = node.plain.registers
             live = {dot for key in fold for dot in self.oracle.live(node.known, key)}
             alone = {fold.siblings(key)[0].dot for key in fold if len(fold.siblings(key)) == 1 and fold.value(key) is None}
             kept = {s.dot for s in node.lean.edits()}
             witnesses = node.lean._authors.witnesses
             assert (live - alone) | witnesses <= kept <= live | witnesses
-            assert not [key for key in node.lean.fold if len(fold.siblings(key)) == 1 and fold.value(key) is None]
-            assert node.lean.collect(self.stable(node)) is None
+            assert not [key for key in node.lean.registers if len(fold.siblings(key)) == 1 and fold.value(key) is None]
+            assert node.lean.plan_compaction(self.stable(node)) is None
 
 
 def same(new: Replica, old: Replica) -> None:
     """The two say the same to everybody."""
-    assert new.fold.clock == old.fold.clock
-    assert (new.fold.lamport, new.fold.level) == (old.fold.lamport, old.fold.level)
-    assert new.fold.state_hash == old.fold.state_hash
-    assert {key: new.fold.siblings(key) for key in new.fold} == {key: old.fold.siblings(key) for key in old.fold}
-    assert new.fold.conflicts == old.fold.conflicts
-    assert new.floor == old.floor
-    assert (len(new), new.log_bytes, new.voided, new.unknown_kinds) == (len(old), old.log_bytes, old.voided, old.unknown_kinds)
-    assert list(new.raws()) == list(old.raws())
+    assert new.registers.clock == old.registers.clock
+    assert (new.registers.lamport, new.registers.level) == (old.registers.lamport, old.registers.level)
+    assert new.registers.state_hash == old.registers.state_hash
+    assert {key: new.registers.siblings(key) for key in new.registers} == {key: old.registers.siblings(key) for key in old.registers}
+    assert new.registers.conflicts == old.registers.conflicts
+    assert new.stable_clock == old.stable_clock
+    assert (len(new), new.log_bytes, new.void_count, new.unknown_kinds) == (len(old), old.log_bytes, old.void_count, old.unknown_kinds)
+    assert list(new.raw_edits()) == list(old.raw_edits())
     assert new.authors == old.authors
-    assert new.endings == old.endings
-    assert new._authors.beyond == old._authors.beyond
+    assert new.removals == old.removals
+    assert new._authors.unauthorized == old._authors.unauthorized
     assert new.registry.by_name == old.registry.by_name
     assert new.registry.contested == old.registry.contested
-    for vector in (old.floor, old.fold.clock, {}):
-        assert new.behind(vector) is old.behind(vector)
-        assert new.since(vector, 900) == old.since(vector, 900)
+    for vector in (old.stable_clock, old.registers.clock, {}):
+        assert new.needs_snapshot(vector) is old.needs_snapshot(vector)
+        assert new.edits_since(vector, 900) == old.edits_since(vector, 900)
 
 
 @pytest.fixture(autouse=True)

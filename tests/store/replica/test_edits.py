@@ -9,7 +9,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.replica.edits import Edit, EditError, SignedEdit, decode_edit, encode_body, frozen_changes, seal, session_actor
+from store.replica.edits import Edit, EditError, SignedEdit, decode_edit, encode_body, seal, session_actor, sorted_changes
 
 A, B = b"a" * 16, b"b" * 16
 SIGNATURE = bytes(64)
@@ -145,7 +145,7 @@ def test_a_kind_of_a_later_version_is_read() -> None:
 
 def test_frozen_changes_are_sorted_copies() -> None:
     options = {"b": "1", "a": "2"}
-    frozen = frozen_changes({"z": options, "k": None})
+    frozen = sorted_changes({"z": options, "k": None})
     options["c"] = "3"
     assert list(frozen) == ["k", "z"]
     assert frozen["z"] == {"a": "2", "b": "1"}

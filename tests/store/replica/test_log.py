@@ -30,7 +30,7 @@ def test_what_is_taken_out_is_gone_and_the_rest_is_as_before(scribe: Any, gone: 
     log.remove({edits[n].dot for n in gone} | {Dot(bytes(16), 1)})
     kept = [edit for n, edit in enumerate(edits) if n not in gone]
     assert list(log.edits()) == kept
-    assert list(log.raws()) == [edit.raw for edit in kept]
+    assert list(log.raw_edits()) == [edit.raw for edit in kept]
     assert (log.count, log.size) == (len(kept), sum(len(edit.raw) for edit in kept))
     for n, edit in enumerate(edits):
         entry = log.entry(edit.dot)

@@ -12,7 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from store.document import Options
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit
-from store.replica.registers import Fold, Sibling
+from store.replica.registers import RegisterMap, Sibling
 
 KEYS = ("defaults", "overrides", "storage/san", "wwid/1", "wwid/2", "member/n9")
 STAYING = {"defaults", "storage/san", "wwid/1", "wwid/2"}
@@ -87,7 +87,7 @@ class FoldMachine(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.oracle = Oracle()
-        self.folds = [Fold() for _ in range(REPLICAS)]
+        self.folds = [RegisterMap() for _ in range(REPLICAS)]
         self.known: list[set[int]] = [set() for _ in range(REPLICAS)]
 
     def author(self, replica: int, changes: Mapping[str, Options | None], named: Mapping[str, frozenset[int]], kind: str) -> Made:
@@ -115,7 +115,7 @@ class FoldMachine(RuleBasedStateMachine):
 
     def deliver_to(self, replica: int, made: Made) -> None:
         fold, known = self.folds[replica], self.known[replica]
-        before, told = self.oracle.winners(known), fold.moved_by(self.oracle.level({*known, made.id}))
+        before, told = self.oracle.winners(known), fold.keys_changed_by_level(self.oracle.level({*known, made.id}))
         changed = fold.apply(made.edit)
         known.add(made.id)
         after = self.oracle.winners(known)
@@ -175,7 +175,7 @@ class FoldMachine(RuleBasedStateMachine):
     def deliver_too_early(self, replica: int) -> None:
         early = [m for m in self.oracle.edits if m.id not in self.known[replica] and not m.ancestors <= self.known[replica]]
         for made in early:
-            assert not self.folds[replica].deliverable(made.edit)
+            assert not self.folds[replica].is_deliverable(made.edit)
             with pytest.raises(ValueError, match="before what it depends on"):
                 self.folds[replica].apply(made.edit)
 
@@ -184,7 +184,7 @@ class FoldMachine(RuleBasedStateMachine):
         for fold, known in zip(self.folds, self.known, strict=True):
             self.check(fold, known)
 
-    def check(self, fold: Fold, known: set[int]) -> None:
+    def check(self, fold: RegisterMap, known: set[int]) -> None:
         edits = self.oracle.edits
         conflicts = []
         assert fold.level == self.oracle.level(known)
@@ -218,24 +218,24 @@ class FoldMachine(RuleBasedStateMachine):
         for known in sets:
             hashes = set()
             for _ in range(3):
-                fold = Fold()
+                fold = RegisterMap()
                 order = self.oracle.order(known, random)
                 for position, made in enumerate(order):
                     fold.apply(made.edit)
                     assert fold.apply(random.choice(order[: position + 1]).edit) == ()
                 self.check(fold, known)
                 hashes.add(fold.state_hash)
-                stored = Fold(fold.clock, {key: fold.siblings(key) for key in fold}, fold.lamport, fold.level)
+                stored = RegisterMap(fold.clock, {key: fold.siblings(key) for key in fold}, fold.lamport, fold.level)
                 assert stored.state_hash == fold.state_hash
                 assert stored.conflicts == fold.conflicts
                 copy = fold.copy()
                 for key in list(copy):
                     if len(copy.siblings(key)) == 1 and copy.value(key) is None:
-                        copy.forget(key)
+                        copy.drop_tombstone(key)
                         assert copy.siblings(key) == () and key not in list(copy)
                     else:
                         with pytest.raises(ValueError, match="alone"):
-                            copy.forget(key)
+                            copy.drop_tombstone(key)
                 assert copy.state_hash == fold.state_hash
                 assert copy.conflicts == fold.conflicts
                 assert (copy.clock, copy.lamport) == (fold.clock, fold.lamport)
@@ -266,7 +266,7 @@ A, B, C = ACTORS[:3]
 
 
 def test_concurrent_equal_values_are_no_conflict_but_stay_two_siblings() -> None:
-    fold = Fold()
+    fold = RegisterMap()
     fold.apply(edit(A, 1, {"k": {"x": "1"}}))
     fold.apply(edit(B, 1, {"k": {"x": "1"}}))
     assert len(fold.siblings("k")) == 2
@@ -274,7 +274,7 @@ def test_concurrent_equal_values_are_no_conflict_but_stay_two_siblings() -> None
 
 
 def test_a_deletion_against_a_change_is_a_conflict_and_the_greater_rank_wins() -> None:
-    fold = Fold()
+    fold = RegisterMap()
     fold.apply(edit(A, 1, {"k": {"x": "1"}}))
     fold.apply(edit(A, 2, {"k": None}, {A: 1}))
     fold.apply(edit(B, 1, {"k": {"x": "2"}}, {A: 1}))
@@ -288,31 +288,31 @@ def test_a_deletion_against_a_change_is_a_conflict_and_the_greater_rank_wins() -
 )
 def test_from_level_2_on_a_value_stays_in_force_beside_a_later_removal(key: str, stays: bool) -> None:
     old, new, gone = {"x": "1"}, {"x": "2"}, None
-    fold = Fold()
+    fold = RegisterMap()
     fold.apply(edit(A, 1, {key: old}))
     fold.apply(edit(B, 1, {key: new}))
     fold.apply(edit(C, 1, {key: gone}))
-    assert fold.value(key) is None and fold.moved_by(1) == ()
-    assert fold.moved_by(2) == ((key,) if stays else ()) and fold.value(key) is None
+    assert fold.value(key) is None and fold.keys_changed_by_level(1) == ()
+    assert fold.keys_changed_by_level(2) == ((key,) if stays else ()) and fold.value(key) is None
     assert set(fold.apply(edit(A, 2, {LEVEL: {"level": "2"}}))) == {LEVEL, *([key] if stays else [])}
     assert fold.value(key) == (new if stays else None), "of several values the greatest"
-    assert fold.moved_by(2) == () and fold.conflicts == [key]
+    assert fold.keys_changed_by_level(2) == () and fold.conflicts == [key]
     fold.apply(edit(B, 2, {key: None}, {A: 1, C: 1}))
     assert fold.value(key) is None, "who has seen all may remove it"
 
 
 def test_a_lone_deletion_leaves_no_trace_in_the_hash() -> None:
-    fold = Fold()
+    fold = RegisterMap()
     fold.apply(edit(A, 1, {"k": {"x": "1"}}))
     fold.apply(edit(A, 2, {"k": None}))
-    assert fold.state_hash == Fold().state_hash
+    assert fold.state_hash == RegisterMap().state_hash
     fold.apply(edit(B, 1, {"k": None}))
-    assert fold.state_hash != Fold().state_hash
+    assert fold.state_hash != RegisterMap().state_hash
 
 
 @pytest.mark.parametrize("kind", [CHANGE, "later"])
 def test_a_void_edit_moves_the_clock_alone(kind: str) -> None:
-    fold = Fold()
+    fold = RegisterMap()
     assert fold.apply(edit(A, 1, {"k": {"x": "1"}}, kind=kind), void=True) == ()
     assert fold.clock == {A: 1}
     assert fold.lamport == 1
@@ -325,7 +325,7 @@ def test_naming_what_it_cannot_have_seen_resolves_nothing_in_either_order() -> N
     other = edit(B, 1, {"k": {"x": "2"}})
     hashes = set()
     for order in ((resolve, other), (other, resolve)):
-        fold = Fold()
+        fold = RegisterMap()
         for made in order:
             fold.apply(made)
         assert fold.conflicts == ["k"]
@@ -334,7 +334,7 @@ def test_naming_what_it_cannot_have_seen_resolves_nothing_in_either_order() -> N
 
 
 def test_a_resolve_replaces_what_it_saw_of_keys_that_it_does_not_name() -> None:
-    fold = Fold()
+    fold = RegisterMap()
     fold.apply(edit(A, 1, {"k": {"x": "1"}, "l": {"x": "1"}}))
     fold.apply(edit(B, 1, {"k": {"x": "2"}}))
     fold.apply(edit(B, 2, {"k": {"x": "3"}, "l": {"x": "3"}}, {A: 1}, kind=RESOLVE, covers={"k": [(A, 1), (B, 1)]}))
@@ -343,7 +343,7 @@ def test_a_resolve_replaces_what_it_saw_of_keys_that_it_does_not_name() -> None:
 
 
 def test_swapping_two_values_is_one_edit() -> None:
-    fold = Fold()
+    fold = RegisterMap()
     fold.apply(edit(A, 1, {"wwid/1": {"alias": "a"}, "wwid/2": {"alias": "b"}}))
     assert fold.apply(edit(A, 2, {"wwid/1": {"alias": "b"}, "wwid/2": {"alias": "a"}})) == ("wwid/1", "wwid/2")
     assert fold.value("wwid/1") == {"alias": "b"}
@@ -352,17 +352,17 @@ def test_swapping_two_values_is_one_edit() -> None:
 
 
 def test_only_a_deletion_that_stands_alone_is_forgotten() -> None:
-    fold = Fold()
+    fold = RegisterMap()
     for key in ("k", "l"):
         with pytest.raises(ValueError, match=key):
-            fold.forget(key)
+            fold.drop_tombstone(key)
         fold.apply(edit(A, fold.clock.get(A, 0) + 1, {key: None}))
     fold.apply(edit(B, 1, {"l": None}))
-    fold.forget("k")
+    fold.drop_tombstone("k")
     with pytest.raises(ValueError, match="alone"):
-        fold.forget("l")
+        fold.drop_tombstone("l")
     fold.apply(edit(A, 3, {"k": {"x": "1"}}))
-    other = Fold()
+    other = RegisterMap()
     for made in (edit(A, 1, {"k": None}), edit(A, 2, {"l": None}), edit(B, 1, {"l": None}), edit(A, 3, {"k": {"x": "1"}})):
         other.apply(made)
     assert fold.state_hash == other.state_hash
@@ -373,7 +373,7 @@ def test_a_deletion_counts_as_one_value() -> None:
         return Sibling(Dot(A, n), n, "n", 0.0, "", value)
 
     def conflict(*values: Options | None) -> bool:
-        return Fold({A: 9}, {"k": tuple(sibling(n, value) for n, value in enumerate(values, 1))}).in_conflict("k")
+        return RegisterMap({A: 9}, {"k": tuple(sibling(n, value) for n, value in enumerate(values, 1))}).in_conflict("k")
 
     assert not conflict() and not conflict(None, None) and not conflict({"a": "1", "b": "2"}, {"b": "2", "a": "1"})
     assert conflict(None, {}) and conflict({"a": "1"}, {})

@@ -10,14 +10,14 @@ from hypothesis import strategies as st
 
 from store.limits import limit
 from store.replica.auth.authorization import CLUSTER_KEY
-from store.replica.auth.members import MEMBER_PREFIX, Ending, MemberState, Role, member_value
-from store.replica.checkpoint import Base
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, RemovalRecord, Role, member_value
+from store.replica.checkpoint import Checkpoint
 from store.replica.clocks import Dot, covers
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit, decode_edit
-from store.replica.feature_level import FIRST, LEVEL, LEVEL_KEY, VALUES_STAY, KindIs, level_value
+from store.replica.feature_level import FIRST_LEVEL, LEVEL_KEY, MAX_LEVEL, VALUE_BEATS_DELETION_LEVEL, KindSupport, level_value
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
-from store.replica.snapshot_merge import absorb
+from store.replica.snapshot_merge import merge_snapshot
 
 
 def feed(replica: Replica, edits: Sequence[SignedEdit]) -> None:
@@ -53,12 +53,12 @@ def test_the_founder_introduces_itself(scribe: Any) -> None:
 def test_who_is_believed_gone_stays_gone_however_the_state_comes_about(scribe: Any) -> None:
     log, _ = cluster(scribe)
     replica = scribe.replica(*log)
-    replica.believe(scribe.actor("n2"), Ending(MemberState.RETIRED, Dot(scribe.actor("n1"), 9)))
+    replica.note_proven_removal(scribe.actor("n2"), RemovalRecord(MemberState.RETIRED, Dot(scribe.actor("n1"), 9)))
     assert replica.registry.by_name["n2"].state is MemberState.RETIRED
     snapshot = read_snapshot(make_snapshot(replica), replica.cluster_id, replica.verify, {})
-    for other in (replica.copy(), replica.anew(replica.edits(), replica.base), absorb(replica, snapshot).replica):
+    for other in (replica.copy(), replica.rebuild(replica.edits(), replica.checkpoint), merge_snapshot(replica, snapshot).replica):
         assert other.registry.by_name["n2"].state is MemberState.RETIRED
-        assert other.fold.state_hash == replica.fold.state_hash, "it is no edit"
+        assert other.registers.state_hash == replica.registers.state_hash, "it is no edit"
     assert scribe.replica(*log).registry.by_name["n2"].active
 
 
@@ -104,10 +104,10 @@ def test_forged_and_unknown_authors_are_refused(scribe: Any) -> None:
     forged = scribe.edit("n2", {"defaults": {"x": "1"}}, clock, signer="n3")
     assert replica.admit(forged) is Admission.REFUSED
     assert replica.signer(forged) is None
-    assert replica.knows(forged.dot.actor)
+    assert replica.was_admitted(forged.dot.actor)
     stranger = scribe.edit("n9", {"defaults": {"x": "1"}}, clock)
     assert replica.admit(stranger) is Admission.REFUSED
-    assert not replica.knows(stranger.dot.actor)
+    assert not replica.was_admitted(stranger.dot.actor)
     assert replica.signer(scribe.edit("n2", {"defaults": {"x": "1"}}, clock)) == scribe.signing_key("n2")
 
 
@@ -121,7 +121,7 @@ def test_a_changed_body_breaks_the_signature(scribe: Any) -> None:
 def test_void_edits_move_the_clock_alone(scribe: Any) -> None:
     log, clock = cluster(scribe)
     replica = scribe.replica(*log)
-    before = replica.fold.state_hash
+    before = replica.registers.state_hash
     edits = [
         scribe.registration("n2", scribe.member("n9"), clock),
         scribe.edit("n4", {"defaults": {"x": "1"}}, clock, kind="later"),
@@ -130,8 +130,8 @@ def test_void_edits_move_the_clock_alone(scribe: Any) -> None:
     for edit in edits:
         assert replica.admit(edit) is Admission.READY
         assert replica.commit(edit) == set()
-    assert replica.voided == len(edits)
-    assert replica.fold.state_hash == before
+    assert replica.void_count == len(edits)
+    assert replica.registers.state_hash == before
     assert "n9" not in replica.registry.by_name
     assert scribe.actor("n9") not in replica.authors
     assert all(replica.has(edit.dot) and replica.raw(edit.dot) == edit.raw for edit in edits)
@@ -154,11 +154,11 @@ def test_an_author_that_goes_on_beyond_its_rights_is_cut_off(scribe: Any) -> Non
     n2 = scribe.actor("n2")
 
     def forbidden() -> SignedEdit:
-        return scribe.edit("n2", {CLUSTER_KEY: None}, replica.fold.clock, kind=CHANGE if replica.voided % 2 else "later")
+        return scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock, kind=CHANGE if replica.void_count % 2 else "later")
 
     for n in range(limit("void_edits")):
         beyond = forbidden()
-        ahead = dict(replica.fold.clock)
+        ahead = dict(replica.registers.clock)
         within = scribe.edit("n2", {"defaults": {"x": str(n)}}, ahead | {n2: beyond.dot.counter})
         assert replica.admit(beyond) is Admission.READY
         another = scribe.edit("n2", {CLUSTER_KEY: None}, ahead | {n2: beyond.dot.counter})
@@ -167,10 +167,10 @@ def test_an_author_that_goes_on_beyond_its_rights_is_cut_off(scribe: Any) -> Non
         assert replica.admit(within) is Admission.READY
         replica.commit(within)
     assert replica.admit(forbidden()) is Admission.REFUSED
-    assert scribe.replica(*(decode_edit(raw) for raw in replica.since({}, 10**9)[0])).admit(forbidden()) is Admission.REFUSED
-    assert replica.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, replica.fold.clock)) is Admission.READY, "what is within is taken"
+    assert scribe.replica(*(decode_edit(raw) for raw in replica.edits_since({}, 10**9)[0])).admit(forbidden()) is Admission.REFUSED
+    assert replica.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, replica.registers.clock)) is Admission.READY, "what is within is taken"
     for _ in range(2 * limit("void_edits")):
-        later = scribe.edit("n4", {"defaults": {"x": "1"}}, replica.fold.clock, kind="later")
+        later = scribe.edit("n4", {"defaults": {"x": "1"}}, replica.registers.clock, kind="later")
         assert replica.admit(later) is Admission.READY, "a later version may know it"
         replica.commit(later)
 
@@ -195,8 +195,8 @@ def test_a_batch_reads_only_the_names_that_it_touches_and_once(scribe: Any, monk
     from store.replica.auth import members as module
 
     reads: list[str] = []
-    original = module.fold_member
-    monkeypatch.setattr(module, "fold_member", lambda name, *rest: reads.append(name) or original(name, *rest))
+    original = module.resolve_member
+    monkeypatch.setattr(module, "resolve_member", lambda name, *rest: reads.append(name) or original(name, *rest))
     log, clock = cluster(scribe)
     replica = scribe.replica(*log)
     n1 = scribe.actor("n1")
@@ -206,7 +206,7 @@ def test_a_batch_reads_only_the_names_that_it_touches_and_once(scribe: Any, monk
     assert sorted(reads) == sorted(f"x{n}" for n in range(20))
     assert len(replica.registry.by_name) == len(log) + 20
     reads.clear()
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.fold.clock))
+    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     assert reads == []
 
 
@@ -234,9 +234,9 @@ def test_every_order_voids_the_same_edits(scribe: Any, random: Any, swap: bool) 
     random.shuffle(shuffled)
     replica = scribe.replica(*log)
     feed(replica, shuffled)
-    assert replica.fold.clock == expected.fold.clock
-    assert replica.fold.state_hash == expected.fold.state_hash
-    assert replica.voided == expected.voided
+    assert replica.registers.clock == expected.registers.clock
+    assert replica.registers.state_hash == expected.registers.state_hash
+    assert replica.void_count == expected.void_count
     assert replica.registry.by_name == expected.registry.by_name
     assert "n8" not in replica.registry.by_name  # a role counts as it was when its actor was let in
 
@@ -272,7 +272,7 @@ def test_a_name_that_two_sponsors_gave_is_contested_alike_everywhere(scribe: Any
         replica = scribe.replica(*log)
         feed(replica, order)
         pictures.append((replica.registry.by_name["n7"].actor, tuple(m.actor for m in replica.registry.contested)))
-        assert replica.fold.conflicts == ["member/n7"]
+        assert replica.registers.conflicts == ["member/n7"]
     assert len(set(pictures)) == 1
     holder, losers = pictures[0]
     assert {holder, *losers} == {scribe.actor("one"), scribe.actor("two")}
@@ -294,7 +294,7 @@ def test_since_makes_progress_under_every_budget(scribe: Any, budget: int) -> No
     rounds = 0
     more = True
     while more:
-        raws, more = source.since(replica.fold.clock, budget)
+        raws, more = source.edits_since(replica.registers.clock, budget)
         assert raws, "more was promised"
         assert len(raws) == 1 or sum(map(len, raws)) <= budget
         for raw in raws:
@@ -302,33 +302,33 @@ def test_since_makes_progress_under_every_budget(scribe: Any, budget: int) -> No
             assert replica.admit(signed) is Admission.READY  # causal order within and between deltas
             replica.commit(signed)
         rounds += 1
-    assert replica.fold.state_hash == source.fold.state_hash
+    assert replica.registers.state_hash == source.registers.state_hash
     assert rounds <= len(log)
-    assert source.since(replica.fold.clock, budget) == ([], False)
+    assert source.edits_since(replica.registers.clock, budget) == ([], False)
 
 
 def test_since_leaves_out_what_the_asker_holds(scribe: Any) -> None:
     source, log = history(scribe, 9)
     held = [log[5].dot, log[9].dot]
-    raws, more = source.since({}, 10**9, also=held)
+    raws, more = source.edits_since({}, 10**9, exclude=held)
     assert not more
     assert [decode_edit(raw).dot for raw in raws] == [s.dot for s in log if s.dot not in held]
 
 
 def test_since_of_a_vector_that_is_ahead_is_empty(scribe: Any) -> None:
     source, _ = history(scribe, 5)
-    ahead = dict.fromkeys(source.fold.clock, 2**53) | {bytes(16): 7}
-    assert source.since(ahead, 1000) == ([], False)
+    ahead = dict.fromkeys(source.registers.clock, 2**53) | {bytes(16): 7}
+    assert source.edits_since(ahead, 1000) == ([], False)
 
 
 def test_since_at_every_budget(scribe: Any) -> None:
     """From one byte up: within the budget unless one edit alone is larger, the longest such beginning, and the truth about the rest."""
     source, log = history(scribe, 12)
     for start in (0, 5, len(log) - 1):
-        vector = scribe.replica(*log[:start]).fold.clock
+        vector = scribe.replica(*log[:start]).registers.clock
         sizes = [len(signed.raw) for signed in log[start:]]
         for budget in range(1, sum(sizes) + 2):
-            raws, more = source.since(vector, budget)
+            raws, more = source.edits_since(vector, budget)
             assert raws == [signed.raw for signed in log[start : start + len(raws)]]
             taken = sum(sizes[: len(raws)])
             assert taken <= budget or len(raws) == 1
@@ -339,10 +339,10 @@ def test_since_at_every_budget(scribe: Any) -> None:
 def test_since_costs_what_it_gives(scribe: Any) -> None:
     """A look at each actor for who is up to date, whatever the length of the log."""
     source, _ = history(scribe, 3000)
-    clock = dict(source.fold.clock)
+    clock = dict(source.registers.clock)
     began = time.process_time()
     for _ in range(1000):
-        source.since(clock, 1000)
+        source.edits_since(clock, 1000)
     assert time.process_time() - began < 0.5
 
 
@@ -353,7 +353,7 @@ def test_the_log_gives_the_bytes_back(scribe: Any) -> None:
         assert source.raw(signed.dot) == signed.raw
         assert source.signed(signed.dot) == signed
     assert list(source.edits()) == log
-    assert list(source.raws()) == [signed.raw for signed in log]
+    assert list(source.raw_edits()) == [signed.raw for signed in log]
     missing = Dot(scribe.actor("n1"), 999)
     assert not source.has(missing)
     assert source.raw(missing) is None
@@ -378,9 +378,9 @@ def test_known_kinds_are_the_ones_that_fold(scribe: Any) -> None:
 
 
 def collected(replica: Replica) -> Replica:
-    collection = replica.collect(replica.fold.clock)
+    collection = replica.plan_compaction(replica.registers.clock)
     assert collection is not None
-    replica.collected(collection)
+    replica.apply_compaction(collection)
     return replica
 
 
@@ -388,56 +388,56 @@ def deleting(scribe: Any) -> tuple[Replica, SignedEdit]:
     """A replica in which a section was made and deleted; and the deletion."""
     replica, _ = history(scribe, 3)
     for value in ({"alias": "a"}, {"alias": "b"}, None):
-        replica.commit(scribe.edit("n1", {"wwid/x": value}, replica.fold.clock, lamport=replica.fold.lamport + 1))
-    deletion = replica.signed(replica.fold.siblings("wwid/x")[0].dot)
+        replica.commit(scribe.edit("n1", {"wwid/x": value}, replica.registers.clock, lamport=replica.registers.lamport + 1))
+    deletion = replica.signed(replica.registers.siblings("wwid/x")[0].dot)
     assert deletion is not None
     return replica, deletion
 
 
 def test_a_deletion_that_everybody_has_is_forgotten(scribe: Any) -> None:
     replica, deletion = deleting(scribe)
-    before, size = replica.fold.state_hash, replica.log_bytes
-    collection = replica.collect(replica.fold.clock)
+    before, size = replica.registers.state_hash, replica.log_bytes
+    collection = replica.plan_compaction(replica.registers.clock)
     assert collection is not None
-    assert len(collection.gone) == 3 and deletion.dot in collection.gone
-    replica.collected(collection)
+    assert len(collection.removed) == 3 and deletion.dot in collection.removed
+    replica.apply_compaction(collection)
     assert (len(list(replica.edits())), replica.log_bytes) == (len(replica), size - collection.bytes)
-    assert replica.fold.state_hash == before
-    assert replica.fold.siblings("wwid/x") == ()
+    assert replica.registers.state_hash == before
+    assert replica.registers.siblings("wwid/x") == ()
     assert replica.has(deletion.dot) and replica.raw(deletion.dot) is None
     assert replica.admit(deletion) is Admission.DUPLICATE
-    assert replica.collect(replica.fold.clock) is None
+    assert replica.plan_compaction(replica.registers.clock) is None
 
 
 def test_what_somebody_lacks_stays(scribe: Any) -> None:
     replica, deletion = deleting(scribe)
     n1 = scribe.actor("n1")
-    stable = replica.fold.clock | {n1: deletion.dot.counter - 1}
-    collection = replica.collect(stable)
+    stable = replica.registers.clock | {n1: deletion.dot.counter - 1}
+    collection = replica.plan_compaction(stable)
     assert collection is not None
-    assert [dot.counter for dot in collection.gone] == [deletion.dot.counter - 2]  # the last value before it stays as long as it does
-    replica.collected(collection)
-    assert replica.floor == stable
-    assert not replica.behind(stable) and replica.behind({}) and not replica.behind(replica.fold.clock)
-    assert replica.since(stable, 1000) == ([deletion.raw], False)
-    assert replica.since({}, 10**9) == ([], False)
+    assert [dot.counter for dot in collection.removed] == [deletion.dot.counter - 2]  # the last value before it stays as long as it does
+    replica.apply_compaction(collection)
+    assert replica.stable_clock == stable
+    assert not replica.needs_snapshot(stable) and replica.needs_snapshot({}) and not replica.needs_snapshot(replica.registers.clock)
+    assert replica.edits_since(stable, 1000) == ([deletion.raw], False)
+    assert replica.edits_since({}, 10**9) == ([], False)
 
 
 def test_what_is_said_to_be_stable_beyond_what_is_here_counts_for_nothing(scribe: Any) -> None:
     replica, _ = deleting(scribe)
-    collection = replica.collect({actor: counter + 100 for actor, counter in replica.fold.clock.items()} | {bytes(16): 5})
+    collection = replica.plan_compaction({actor: counter + 100 for actor, counter in replica.registers.clock.items()} | {bytes(16): 5})
     assert collection is not None
-    assert collection.base.floor == collection.base.clock == replica.fold.clock
+    assert collection.checkpoint.floor == collection.checkpoint.clock == replica.registers.clock
 
 
 def test_nothing_is_collected_while_an_edit_is_not_understood(scribe: Any) -> None:
     replica, _ = deleting(scribe)
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(LEVEL + 1)}, replica.fold.clock))
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.fold.clock, kind="later"))
+    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
+    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock, kind="later"))
     assert replica.unknown_kinds == 1
-    assert replica.collect(replica.fold.clock) is None
+    assert replica.plan_compaction(replica.registers.clock) is None
     with pytest.raises(ValueError, match="unknown kind"):
-        replica.readmitted({})
+        replica.with_restored_deletions({})
 
 
 def strange(scribe: Any) -> tuple[list[SignedEdit], SignedEdit, SignedEdit, list[SignedEdit]]:
@@ -445,7 +445,7 @@ def strange(scribe: Any) -> tuple[list[SignedEdit], SignedEdit, SignedEdit, list
     log, clock = cluster(scribe)
     impossible = scribe.edit("n2", {"defaults": {"x": "?"}}, clock, kind="later")
     raises = []
-    for level in (LEVEL + 1, LEVEL + 2):
+    for level in (MAX_LEVEL + 1, MAX_LEVEL + 2):
         raises.append(scribe.edit("n1", {LEVEL_KEY: level_value(level)}, clock))
         clock = clock | {scribe.actor("n1"): raises[-1].edit.counter}
     later = scribe.edit("n2", {"defaults": {"x": "!"}}, clock | {scribe.actor("n2"): 1}, kind="later")
@@ -457,95 +457,99 @@ def test_an_unknown_kind_is_judged_by_the_level_in_its_own_past(scribe: Any, fir
     log, impossible, later, raises = strange(scribe)
     replica = scribe.replica(*log)
     feed(replica, [impossible, *raises] if first else [*raises, impossible])
-    assert replica.kind(impossible) is KindIs.IMPOSSIBLE and replica.is_void(impossible)
-    assert (replica.unknown_kinds, replica.voided, replica.fold.value("defaults")) == (0, 1, None)
+    assert replica.kind_support(impossible) is KindSupport.IMPOSSIBLE and replica.is_void(impossible)
+    assert (replica.unknown_kinds, replica.void_count, replica.registers.value("defaults")) == (0, 1, None)
     replica.commit(later)
-    assert replica.kind(later) is KindIs.LATER and replica.is_void(later)
-    assert (replica.unknown_kinds, replica.voided, replica.fold.value("defaults")) == (1, 2, None)
-    assert replica.copy().kind(later) is KindIs.LATER
+    assert replica.kind_support(later) is KindSupport.LATER and replica.is_void(later)
+    assert (replica.unknown_kinds, replica.void_count, replica.registers.value("defaults")) == (1, 2, None)
+    assert replica.copy().kind_support(later) is KindSupport.LATER
 
 
 def test_which_levels_there_were_outlives_a_collection_and_a_snapshot(scribe: Any) -> None:
     log, impossible, later, raises = strange(scribe)
     replica = scribe.replica(*log, *raises, impossible)
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(LEVEL + 3)}, replica.fold.clock))
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(FIRST)}, replica.fold.clock))
+    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 3)}, replica.registers.clock))
+    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(FIRST_LEVEL)}, replica.registers.clock))
     collected(replica)
-    assert replica.raw(impossible.dot) is None and replica.voided == 0
+    assert replica.raw(impossible.dot) is None and replica.void_count == 0
     snapshot = read_snapshot(make_snapshot(replica), "c1", scribe.verify, {})
-    for again in (replica, scribe.replica(*replica.edits(), base=replica.base), Replica("c1", scribe.verify, snapshot.log, snapshot.base)):
+    for again in (
+        replica,
+        scribe.replica(*replica.edits(), base=replica.checkpoint),
+        Replica("c1", scribe.verify, snapshot.log, snapshot.checkpoint),
+    ):
         assert all(again.raw(raised.dot) for raised in raises)
-        again.commit(scribe.edit("n2", {"defaults": {"x": "?"}}, again.fold.clock, kind="later"))
+        again.commit(scribe.edit("n2", {"defaults": {"x": "?"}}, again.registers.clock, kind="later"))
         assert again.unknown_kinds == 1
-        assert again.kind(later) is KindIs.LATER and again.kind(impossible) is KindIs.IMPOSSIBLE
+        assert again.kind_support(later) is KindSupport.LATER and again.kind_support(impossible) is KindSupport.IMPOSSIBLE
 
 
 def test_a_raised_level_is_told_with_the_keys_whose_winner_it_changes(scribe: Any) -> None:
     replica, deletion = deleting(scribe)
-    past = dict(replica.fold.clock) | {deletion.dot.actor: deletion.dot.counter - 1}
+    past = dict(replica.registers.clock) | {deletion.dot.actor: deletion.dot.counter - 1}
     replica.commit(scribe.edit("n4", {"wwid/x": {"alias": "c"}}, past, lamport=1))
-    assert replica.fold.in_conflict("wwid/x") and replica.fold.value("wwid/x") is None
-    restarted = Replica("c1", scribe.verify, replica.edits(), replica.present_base())
-    raised = scribe.edit("n1", {LEVEL_KEY: level_value(VALUES_STAY)}, replica.fold.clock)
+    assert replica.registers.in_conflict("wwid/x") and replica.registers.value("wwid/x") is None
+    restarted = Replica("c1", scribe.verify, replica.edits(), replica.current_checkpoint())
+    raised = scribe.edit("n1", {LEVEL_KEY: level_value(VALUE_BEATS_DELETION_LEVEL)}, replica.registers.clock)
     for one in (replica, restarted):
         assert one.commit(raised) == {LEVEL_KEY, "wwid/x"}
-        assert one.fold.value("wwid/x") == {"alias": "c"}
-        assert one.level_at(past) == FIRST and one.level_at(one.fold.clock) == one.fold.level == VALUES_STAY
+        assert one.registers.value("wwid/x") == {"alias": "c"}
+        assert one.level_at(past) == FIRST_LEVEL and one.level_at(one.registers.clock) == one.registers.level == VALUE_BEATS_DELETION_LEVEL
 
 
 def test_only_who_may_raise_the_level_raises_it(scribe: Any) -> None:
     log, _ = cluster(scribe)
     replica = scribe.replica(*log)
     for kind in (CHANGE, "later"):
-        replica.commit(scribe.edit("n2", {LEVEL_KEY: level_value(LEVEL + 1)}, replica.fold.clock, kind=kind))
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(LEVEL + 1)}, replica.fold.clock, kind="later"))
-    replica.commit(scribe.edit("n2", {"defaults": {"x": "?"}}, replica.fold.clock, kind="later"))
-    assert (replica.unknown_kinds, replica.voided) == (0, 4)
+        replica.commit(scribe.edit("n2", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock, kind=kind))
+    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock, kind="later"))
+    replica.commit(scribe.edit("n2", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
+    assert (replica.unknown_kinds, replica.void_count) == (0, 4)
 
 
 def test_impossible_edits_in_a_snapshot_are_void(scribe: Any) -> None:
     log, impossible, _, _ = strange(scribe)
     replica = scribe.replica(*log, impossible)
     snapshot = read_snapshot(make_snapshot(replica), "c1", scribe.verify, {})
-    assert snapshot.base == replica.present_base() and snapshot.base.voids == (impossible.dot,)
-    again = Replica("c1", scribe.verify, snapshot.log, snapshot.base)
-    assert (again.voided, again.unknown_kinds, again.fold.value("defaults")) == (1, 0, None)
+    assert snapshot.checkpoint == replica.current_checkpoint() and snapshot.checkpoint.voids == (impossible.dot,)
+    again = Replica("c1", scribe.verify, snapshot.log, snapshot.checkpoint)
+    assert (again.void_count, again.unknown_kinds, again.registers.value("defaults")) == (1, 0, None)
 
 
 def test_a_plan_for_another_state_is_not_carried_out(scribe: Any) -> None:
     replica, _ = deleting(scribe)
-    collection = replica.collect(replica.fold.clock)
+    collection = replica.plan_compaction(replica.registers.clock)
     assert collection is not None
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.fold.clock))
+    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     with pytest.raises(ValueError, match="another state"):
-        replica.collected(collection)
+        replica.apply_compaction(collection)
 
 
 def test_an_author_is_known_by_a_base_as_by_its_admission(scribe: Any) -> None:
     replica, _ = deleting(scribe)
-    forbidden = scribe.edit("n2", {CLUSTER_KEY: None}, replica.fold.clock)
+    forbidden = scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock)
     replica.commit(forbidden)
     collected(replica)
     assert replica.raw(forbidden.dot) is None
-    again = Replica("c1", scribe.verify, replica.edits(), replica.base)
+    again = Replica("c1", scribe.verify, replica.edits(), replica.checkpoint)
     for one in (replica, again):
-        assert one.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, one.fold.clock)) is Admission.READY
-        assert one.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, one.fold.clock, signer="n4")) is Admission.REFUSED
-        assert one.admit(scribe.edit("n3", {"defaults": {"x": "1"}}, one.fold.clock)) is Admission.REFUSED
-        assert one._authors.beyond == {scribe.actor("n2"): (forbidden.dot,)}
+        assert one.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, one.registers.clock)) is Admission.READY
+        assert one.admit(scribe.edit("n2", {"defaults": {"x": "1"}}, one.registers.clock, signer="n4")) is Admission.REFUSED
+        assert one.admit(scribe.edit("n3", {"defaults": {"x": "1"}}, one.registers.clock)) is Admission.REFUSED
+        assert one._authors.unauthorized == {scribe.actor("n2"): (forbidden.dot,)}
 
 
 def test_a_base_and_a_log_that_do_not_fit_are_refused(scribe: Any) -> None:
     replica, _ = deleting(scribe)
-    stable = dict(replica.fold.clock)
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.fold.clock))
-    collection = replica.collect(stable)
+    stable = dict(replica.registers.clock)
+    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
+    collection = replica.plan_compaction(stable)
     assert collection is not None
-    replica.collected(collection)
-    log, base = list(replica.edits()), replica.base
+    replica.apply_compaction(collection)
+    log, base = list(replica.edits()), replica.checkpoint
     assert base is not None
-    assert Replica("c1", scribe.verify, log, base).fold.state_hash == replica.fold.state_hash
-    live = replica.fold.siblings("wwid/0")[0].dot
+    assert Replica("c1", scribe.verify, log, base).registers.state_hash == replica.registers.state_hash
+    live = replica.registers.siblings("wwid/0")[0].dot
     for wrong, what in (
         (log[:-1], "above the floor"),
         ([s for s in log if s.dot != live], "live value"),
@@ -557,64 +561,64 @@ def test_a_base_and_a_log_that_do_not_fit_are_refused(scribe: Any) -> None:
             Replica("c1", scribe.verify, wrong, base)
     with pytest.raises(ValueError, match="before what it depends on"):
         Replica("c1", scribe.verify, log)
-    assert len(Replica("c1", scribe.verify, (), Base())) == 0
+    assert len(Replica("c1", scribe.verify, (), Checkpoint())) == 0
 
 
 def test_a_collected_deletion_can_be_taken_back(scribe: Any) -> None:
     replica, deletion = deleting(scribe)
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.fold.clock))
+    replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     never = replica.copy()
-    past = dict(replica.fold.clock) | {deletion.dot.actor: deletion.dot.counter - 1}
+    past = dict(replica.registers.clock) | {deletion.dot.actor: deletion.dot.counter - 1}
     unseen = scribe.edit("n4", {"wwid/x": {"alias": "c"}}, past)
     collected(replica)
     for one in (replica, never):
         one.commit(unseen)
-    assert replica.fold.state_hash != never.fold.state_hash
-    assert not replica.fold.in_conflict("wwid/x")
+    assert replica.registers.state_hash != never.registers.state_hash
+    assert not replica.registers.in_conflict("wwid/x")
     size = len(replica)
-    back = replica.readmitted({"wwid/x": deletion})
-    assert back.fold.state_hash == never.fold.state_hash
-    assert back.fold.siblings("wwid/x") == never.fold.siblings("wwid/x")
-    assert back.fold.clock == replica.fold.clock and back.floor == replica.floor
+    back = replica.with_restored_deletions({"wwid/x": deletion})
+    assert back.registers.state_hash == never.registers.state_hash
+    assert back.registers.siblings("wwid/x") == never.registers.siblings("wwid/x")
+    assert back.registers.clock == replica.registers.clock and back.stable_clock == replica.stable_clock
     assert back.raw(deletion.dot) == deletion.raw
     assert (len(replica), len(back)) == (size, size + 1)
-    assert Replica("c1", scribe.verify, back.edits(), back.base).fold.state_hash == back.fold.state_hash
-    assert back.readmitted({"wwid/x": deletion}).fold.state_hash == back.fold.state_hash
+    assert Replica("c1", scribe.verify, back.edits(), back.checkpoint).registers.state_hash == back.registers.state_hash
+    assert back.with_restored_deletions({"wwid/x": deletion}).registers.state_hash == back.registers.state_hash
     order = [signed.dot for signed in back.edits()]
     later = [signed.dot for signed in back.edits() if covers(signed.edit.context, deletion.dot)]
     assert later and all(order.index(deletion.dot) < order.index(dot) for dot in later)
-    assert back.collect(back.fold.clock) is None, "it does not stand alone"
+    assert back.plan_compaction(back.registers.clock) is None, "it does not stand alone"
 
 
 def test_a_deletion_that_was_replaced_since_stays_away(scribe: Any) -> None:
     replica, deletion = deleting(scribe)
     collected(replica)
-    replica.commit(scribe.edit("n1", {"wwid/x": {"alias": "anew"}}, replica.fold.clock))
-    assert replica.readmitted({"wwid/x": deletion}).fold.state_hash == replica.fold.state_hash
+    replica.commit(scribe.edit("n1", {"wwid/x": {"alias": "anew"}}, replica.registers.clock))
+    assert replica.with_restored_deletions({"wwid/x": deletion}).registers.state_hash == replica.registers.state_hash
 
 
 def test_only_a_known_deletion_is_taken_back(scribe: Any) -> None:
     replica, deletion = deleting(scribe)
-    past = scribe.replica(*list(replica.edits())[:-1]).fold.clock
+    past = scribe.replica(*list(replica.edits())[:-1]).registers.clock
     collected(replica)
-    ahead = scribe.edit("n1", {"wwid/x": None}, replica.fold.clock)
+    ahead = scribe.edit("n1", {"wwid/x": None}, replica.registers.clock)
     forged = scribe.edit("n1", {"wwid/y": None}, past, signer="n2")
     void = scribe.edit("n2", {CLUSTER_KEY: None}, past)
     for key, wrong in (("wwid/y", deletion), ("wwid/x", ahead), ("wwid/y", forged), (CLUSTER_KEY, void)):
         with pytest.raises(ValueError, match="edit"):
-            replica.readmitted({key: wrong})
+            replica.with_restored_deletions({key: wrong})
 
 
 def test_a_copy_goes_its_own_way(scribe: Any) -> None:
     replica, _ = deleting(scribe)
     copy = replica.copy()
-    before = list(replica.raws())
+    before = list(replica.raw_edits())
     collected(copy)
-    copy.commit(scribe.registration("n1", scribe.member("n9"), copy.fold.clock))
-    assert list(replica.raws()) == before
-    assert "n9" not in replica.registry.by_name and not replica.knows(scribe.actor("n9"))
-    assert (replica.base, dict(replica.floor)) == (None, {})
-    assert replica.fold.siblings("wwid/x") != ()
+    copy.commit(scribe.registration("n1", scribe.member("n9"), copy.registers.clock))
+    assert list(replica.raw_edits()) == before
+    assert "n9" not in replica.registry.by_name and not replica.was_admitted(scribe.actor("n9"))
+    assert (replica.checkpoint, dict(replica.stable_clock)) == (None, {})
+    assert replica.registers.siblings("wwid/x") != ()
 
 
 def large(scribe: Any, edits: int, keys: int, members: int = 1) -> list[SignedEdit]:
@@ -634,12 +638,12 @@ def test_it_is_quick_at_its_limits(scribe: Any) -> None:
     log = large(scribe, 100_000, 4_096)
     replica = scribe.replica(*log)
     began = time.process_time()
-    collection = replica.collect(replica.fold.clock)
+    collection = replica.plan_compaction(replica.registers.clock)
     planned = time.process_time() - began
     assert collection is not None
-    assert len(collection.gone) == 100_000 - 4_096
+    assert len(collection.removed) == 100_000 - 4_096
     began = time.process_time()
-    replica.collected(collection)
+    replica.apply_compaction(collection)
     assert planned < 1
     assert time.process_time() - began < 1
     assert len(replica) == 4_097
@@ -651,6 +655,6 @@ def test_one_of_many_members_is_changed_quickly(scribe: Any) -> None:
     began = time.process_time()
     for n in range(20):
         member = scribe.member(f"m{n + 1}", state=MemberState.LEFT)
-        replica.commit(scribe.registration("n1", member, replica.fold.clock))
+        replica.commit(scribe.registration("n1", member, replica.registers.clock))
     assert (time.process_time() - began) / 20 < 0.02
     assert len(replica.registry.active) == limit("members") - 20

@@ -11,11 +11,11 @@ from hypothesis import strategies as st
 from store import limits
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
-from store.replica.checkpoint import Base
+from store.replica.checkpoint import Checkpoint
 from store.replica.edits import LATE, SignedEdit, decode_edit
-from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from store.replica.replica import Replica
-from store.replica.snapshot import Snapshot, SnapshotError, make_snapshot, read_snapshot
+from store.replica.snapshot import ReplicaSnapshot, SnapshotError, make_snapshot, read_snapshot
 
 Tamper = Callable[[dict[str, Any]], None]
 
@@ -25,7 +25,7 @@ def grown(scribe: Any) -> Replica:
     replica: Replica = scribe.replica(scribe.founding("n1"))
 
     def write(author: str, changes: dict[str, Any], **more: Any) -> SignedEdit:
-        edit: SignedEdit = scribe.edit(author, changes, replica.fold.clock, lamport=replica.fold.lamport + 1, **more)
+        edit: SignedEdit = scribe.edit(author, changes, replica.registers.clock, lamport=replica.registers.lamport + 1, **more)
         replica.commit(edit)
         return edit
 
@@ -37,14 +37,14 @@ def grown(scribe: Any) -> Replica:
     write("n4", {MEMBER_PREFIX + "n5": member_value(scribe.member("n5", state=MemberState.RETIRED))})
     write("n2", {CLUSTER_KEY: None})
     write("n1", {"wwid/0": None})
-    stable = dict(replica.fold.clock)
-    one = scribe.edit("n1", {"overrides": {"text": "one"}}, stable, lamport=replica.fold.lamport + 1)
-    two = scribe.edit("n2", {"overrides": {"text": "two"}}, stable, lamport=replica.fold.lamport + 1, life="a")
+    stable = dict(replica.registers.clock)
+    one = scribe.edit("n1", {"overrides": {"text": "one"}}, stable, lamport=replica.registers.lamport + 1)
+    two = scribe.edit("n2", {"overrides": {"text": "two"}}, stable, lamport=replica.registers.lamport + 1, life="a")
     replica.commit(one, two)
     write("n2", {"wwid/9": {"alias": "late"}}, kind=LATE, covers={"wwid/9": []}, life="a")
-    collection = replica.collect(stable)
-    assert collection is not None and collection.gone
-    replica.collected(collection)
+    collection = replica.plan_compaction(stable)
+    assert collection is not None and collection.removed
+    replica.apply_compaction(collection)
     write("n2", {CLUSTER_KEY: None})
     write("n4", {"defaults": {"x": "last"}})
     return replica
@@ -54,20 +54,21 @@ def known(replica: Replica) -> dict[bytes, bytes]:
     return {actor: found[0].signing_key for actor, found in replica.authors.items()}
 
 
-def read(scribe: Any, data: bytes, trusted: dict[bytes, bytes] | None = None) -> Snapshot:
+def read(scribe: Any, data: bytes, trusted: dict[bytes, bytes] | None = None) -> ReplicaSnapshot:
     return read_snapshot(data, "c1", scribe.verify, trusted or {})
 
 
-def rebuilt(scribe: Any, snapshot: Snapshot) -> Replica:
-    return Replica("c1", scribe.verify, snapshot.log, snapshot.base)
+def rebuilt(scribe: Any, snapshot: ReplicaSnapshot) -> Replica:
+    return Replica("c1", scribe.verify, snapshot.log, snapshot.checkpoint)
 
 
 def same_state(left: Replica, right: Replica) -> bool:
     def picture(replica: Replica) -> Any:
-        fold, authors = replica.fold, replica._authors
+        fold, authors = replica.registers, replica._authors
         return (
-            fold.clock, fold.lamport, fold.state_hash, {key: fold.siblings(key) for key in fold}, fold.conflicts, replica.floor,
-            list(replica.raws()), replica.authors, authors.endings, authors.beyond, replica.voided, replica.registry.by_name,
+            fold.clock, fold.lamport, fold.state_hash, {key: fold.siblings(key) for key in fold}, fold.conflicts, replica.stable_clock,
+            list(replica.raw_edits()), replica.authors, authors.removals, authors.unauthorized, replica.void_count,
+        replica.registry.by_name,
             replica.unknown_kinds,
         )  # fmt: skip
 
@@ -78,7 +79,7 @@ def test_what_comes_out_is_what_went_in(scribe: Any) -> None:
     replica = grown(scribe)
     snapshot = read(scribe, make_snapshot(replica), known(replica))
     assert same_state(rebuilt(scribe, snapshot), replica)
-    assert snapshot.base.clock == replica.fold.clock
+    assert snapshot.checkpoint.clock == replica.registers.clock
     assert make_snapshot(rebuilt(scribe, snapshot)) == make_snapshot(replica)
 
 
@@ -91,13 +92,13 @@ def test_a_snapshot_of_something_that_never_collected(scribe: Any) -> None:
 def test_edits_of_an_unknown_kind_are_not_folded_into_the_base(scribe: Any, collected: bool) -> None:
     """A receiver of a later version has to fold them itself."""
     replica = grown(scribe) if collected else scribe.replica(scribe.founding("n1"))
-    base = replica.base
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(LEVEL + 1)}, replica.fold.clock))
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "?"}}, replica.fold.clock, kind="later"))
-    replica.commit(scribe.edit("n1", {"wwid/1": {"x": "!"}}, replica.fold.clock))
+    base = replica.checkpoint
+    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
+    replica.commit(scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
+    replica.commit(scribe.edit("n1", {"wwid/1": {"x": "!"}}, replica.registers.clock))
     assert replica.unknown_kinds == 1
     snapshot = read(scribe, make_snapshot(replica), known(replica))
-    assert snapshot.base == (base or Base())
+    assert snapshot.checkpoint == (base or Checkpoint())
     assert same_state(rebuilt(scribe, snapshot), replica)
 
 
@@ -169,7 +170,7 @@ def test_a_changed_author_is_refused(scribe: Any) -> None:
 def test_an_invented_admin_is_refused(scribe: Any) -> None:
     """Its admission is signed by nobody who may admit."""
     replica = grown(scribe)
-    registration = scribe.registration("n2", scribe.member("mallory"), replica.fold.clock)
+    registration = scribe.registration("n2", scribe.member("mallory"), replica.registers.clock)
 
     def tamper(whole: dict[str, Any]) -> None:
         base, actor = whole["base"], scribe.actor("mallory")
@@ -270,7 +271,7 @@ def test_what_does_not_fit_together_is_refused(scribe: Any, tamper: Tamper) -> N
 def test_a_value_that_was_replaced_is_not_made_live_again(scribe: Any) -> None:
     replica = scribe.replica(scribe.founding("n1"))
     for value in "12":
-        replica.commit(scribe.edit("n1", {"defaults": {"x": value}}, replica.fold.clock))
+        replica.commit(scribe.edit("n1", {"defaults": {"x": value}}, replica.registers.clock))
 
     def tamper(whole: dict[str, Any]) -> None:
         whole["base"]["siblings"]["defaults"] = [[scribe.actor("n1"), 2]]
@@ -280,9 +281,9 @@ def test_a_value_that_was_replaced_is_not_made_live_again(scribe: Any) -> None:
 
 def test_what_nobody_would_take_is_not_taken_above_the_base_either(scribe: Any) -> None:
     replica = grown(scribe)
-    replica.commit(scribe.edit("n1", {"defaults": {"x": "?"}}, replica.fold.clock, kind="later"))
-    observed = scribe.edit("n3", {"defaults": {"x": "1"}}, replica.fold.clock)
-    forged = scribe.edit("n4", {"defaults": {"x": "1"}}, replica.fold.clock, signer="n2")
+    replica.commit(scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
+    observed = scribe.edit("n3", {"defaults": {"x": "1"}}, replica.registers.clock)
+    forged = scribe.edit("n4", {"defaults": {"x": "1"}}, replica.registers.clock, signer="n2")
     for bad in (observed, forged):
 
         def tamper(whole: dict[str, Any], bad: SignedEdit = bad) -> None:
@@ -293,8 +294,8 @@ def test_what_nobody_would_take_is_not_taken_above_the_base_either(scribe: Any) 
 
 def test_an_edit_of_a_later_kind_that_is_folded_already_is_refused(scribe: Any) -> None:
     replica = scribe.replica(scribe.founding("n1"))
-    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(LEVEL + 1)}, replica.fold.clock))
-    later = scribe.edit("n1", {"defaults": {"x": "?"}}, replica.fold.clock, kind="later")
+    replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
+    later = scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later")
 
     def tamper(whole: dict[str, Any]) -> None:
         whole["log"].append(later.raw)
@@ -374,7 +375,7 @@ JSON_LIKE = st.recursive(
 
 
 @settings(max_examples=2 * settings().max_examples)
-@given(st.sampled_from([*Base.__struct_fields__]), JSON_LIKE)
+@given(st.sampled_from([*Checkpoint.__struct_fields__]), JSON_LIKE)
 def test_a_base_with_any_field_replaced_is_refused_or_harmless(scribe: Any, name: str, value: Any) -> None:
     replica = _grown_once(scribe)
     whole = unpacked(make_snapshot(replica))
@@ -390,8 +391,8 @@ def test_a_base_with_one_dot_replaced_is_refused(scribe: Any, data: st.DataObjec
     siblings = whole["base"]["siblings"]
     key = data.draw(st.sampled_from(sorted(siblings)))
     place = data.draw(st.integers(0, len(siblings[key]) - 1))
-    actor = data.draw(st.sampled_from(sorted(replica.fold.clock)))
-    dot = [actor, data.draw(st.integers(1, replica.fold.clock[actor] + 1))]
+    actor = data.draw(st.sampled_from(sorted(replica.registers.clock)))
+    dot = [actor, data.draw(st.integers(1, replica.registers.clock[actor] + 1))]
     if dot != siblings[key][place]:
         siblings[key][place] = dot
         with pytest.raises(SnapshotError):

@@ -12,32 +12,32 @@ from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, Role, member_value
 from store.replica.clocks import Dot, Vector, covers
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit, decode_edit
-from store.replica.registers import Fold
+from store.replica.registers import RegisterMap
 from store.replica.replica import Admission, Replica
-from store.replica.snapshot import Snapshot, make_snapshot, read_snapshot
-from store.replica.snapshot_merge import Absorbed, LateChange, absorb
+from store.replica.snapshot import ReplicaSnapshot, make_snapshot, read_snapshot
+from store.replica.snapshot_merge import LateChange, MergedSnapshot, merge_snapshot
 
 KEYS = ("defaults", "wwid/1", "wwid/2", "wwid/3")
 
 
-def snapshot_of(scribe: Any, replica: Replica) -> Snapshot:
+def snapshot_of(scribe: Any, replica: Replica) -> ReplicaSnapshot:
     return read_snapshot(make_snapshot(replica), scribe.cluster, scribe.verify, {})
 
 
 def write(scribe: Any, replica: Replica, author: str, changes: dict[str, Options | None], **more: Any) -> SignedEdit:
-    edit: SignedEdit = scribe.edit(author, changes, replica.fold.clock, lamport=replica.fold.lamport + 1, **more)
+    edit: SignedEdit = scribe.edit(author, changes, replica.registers.clock, lamport=replica.registers.lamport + 1, **more)
     assert replica.admit(edit) is Admission.READY
     replica.commit(edit)
     return edit
 
 
 def collect(replica: Replica, stable: Vector | None = None) -> None:
-    collection = replica.collect(replica.fold.clock if stable is None else stable)
+    collection = replica.plan_compaction(replica.registers.clock if stable is None else stable)
     if collection is not None:
-        replica.collected(collection)
+        replica.apply_compaction(collection)
 
 
-def write_again(scribe: Any, absorbed: Absorbed, author: str = "n2") -> list[SignedEdit]:
+def write_again(scribe: Any, absorbed: MergedSnapshot, author: str = "n2") -> list[SignedEdit]:
     """What the node does with its late changes: a deletion first where it says so, all as an actor that nobody knows."""
     made = []
     for late in absorbed.late:
@@ -57,7 +57,7 @@ def beginning(scribe: Any) -> Replica:
 
 
 def values(replica: Replica, key: str) -> list[Options | None]:
-    return [s.value for s in replica.fold.siblings(key)]
+    return [s.value for s in replica.registers.siblings(key)]
 
 
 # -- one case each ------------------------------------------------------------------------------------------------------------
@@ -79,12 +79,12 @@ class Case:
     def here(self, changes: dict[str, Options | None], **more: Any) -> SignedEdit:
         return write(self.scribe, self.old, "n2", changes, **{"life": "one"} | more)
 
-    def absorb(self) -> Absorbed:
+    def absorb(self) -> MergedSnapshot:
         self.since({"wwid/8": {"alias": "8"}})
         self.since({"wwid/8": {"alias": "9"}})
         collect(self.cluster)
-        assert self.cluster.behind(self.old.fold.clock)
-        return absorb(self.old, snapshot_of(self.scribe, self.cluster))
+        assert self.cluster.needs_snapshot(self.old.registers.clock)
+        return merge_snapshot(self.old, snapshot_of(self.scribe, self.cluster))
 
 
 @pytest.fixture
@@ -95,8 +95,8 @@ def case(scribe: Any) -> Case:
 def test_without_local_edits_it_is_the_snapshot(case: Case) -> None:
     absorbed = case.absorb()
     assert absorbed.late == () and absorbed.dropped == 0
-    assert absorbed.replica.fold.state_hash == case.cluster.fold.state_hash
-    assert absorbed.replica.floor == case.cluster.floor
+    assert absorbed.replica.registers.state_hash == case.cluster.registers.state_hash
+    assert absorbed.replica.stable_clock == case.cluster.stable_clock
 
 
 def test_an_edit_that_has_seen_all_that_is_gone_is_taken_as_it_is(scribe: Any, case: Case) -> None:
@@ -105,17 +105,17 @@ def test_an_edit_that_has_seen_all_that_is_gone_is_taken_as_it_is(scribe: Any, c
     old = case.cluster.copy()
     mine = write(scribe, old, "n2", {"defaults": {"x": "3"}})
     case.since({"wwid/2": {}})
-    absorbed = absorb(old, snapshot_of(scribe, case.cluster))
+    absorbed = merge_snapshot(old, snapshot_of(scribe, case.cluster))
     assert absorbed.late == () and absorbed.dropped == 0
     assert absorbed.replica.raw(mine.dot) == mine.raw
-    assert absorbed.replica.fold.value("defaults") == {"x": "3"}
+    assert absorbed.replica.registers.value("defaults") == {"x": "3"}
 
 
 def test_a_change_of_what_nobody_else_changed_replaces_what_it_replaced(scribe: Any, case: Case) -> None:
     mine = case.here({"defaults": {"x": "mine"}}, reason="because")
     [late] = (absorbed := case.absorb()).late
     assert late.changes == {"defaults": {"x": "mine"}}
-    assert late.covers == {"defaults": tuple(s.dot for s in case.cluster.fold.siblings("defaults"))}
+    assert late.covers == {"defaults": tuple(s.dot for s in case.cluster.registers.siblings("defaults"))}
     assert late.removed == ()
     assert late.reason == "late: n2: because"
     assert (late.original, late.lamport, late.wall) == (mine.dot, mine.edit.lamport, mine.edit.wall)
@@ -129,7 +129,7 @@ def test_a_change_of_what_was_changed_meanwhile_conflicts(scribe: Any, case: Cas
     absorbed = case.absorb()
     assert [late.covers for late in absorbed.late] == [{"defaults": ()}]
     write_again(scribe, absorbed)
-    assert absorbed.replica.fold.in_conflict("defaults")
+    assert absorbed.replica.registers.in_conflict("defaults")
     assert {"x": "theirs"} in values(absorbed.replica, "defaults")
 
 
@@ -137,15 +137,15 @@ def test_a_change_of_what_was_deleted_meanwhile_does_not_bring_it_back(scribe: A
     case.here({"wwid/1": {"alias": "mine"}})
     case.since({"wwid/1": None})
     absorbed = case.absorb()
-    assert case.cluster.fold.siblings("wwid/1") == (), "the deletion itself is collected"
+    assert case.cluster.registers.siblings("wwid/1") == (), "the deletion itself is collected"
     assert [late.removed for late in absorbed.late] == [("wwid/1",)]
     write_again(scribe, absorbed)
     assert values(absorbed.replica, "wwid/1") == [None, {"alias": "mine"}]
-    assert absorbed.replica.fold.conflicts == ["wwid/1"]
+    assert absorbed.replica.registers.conflicts == ["wwid/1"]
 
 
 def test_even_if_this_node_had_collected_what_it_changed(scribe: Any, case: Case) -> None:
-    stable = dict(case.old.fold.clock)
+    stable = dict(case.old.registers.clock)
     case.here({"wwid/1": {"alias": "mine"}})
     case.here({"wwid/1": {"alias": "mine again"}})
     case.here({"wwid/7": {"alias": "new"}})
@@ -158,19 +158,19 @@ def test_even_if_this_node_had_collected_what_it_changed(scribe: Any, case: Case
 def test_a_deletion_that_is_still_there_and_was_not_seen_conflicts_too(scribe: Any, case: Case) -> None:
     case.here({"wwid/1": {"alias": "mine"}})
     absorbed = absorb_uncollected(scribe, case)
-    assert len(case.cluster.fold.siblings("wwid/1")) == 1
+    assert len(case.cluster.registers.siblings("wwid/1")) == 1
     write_again(scribe, absorbed)
     assert values(absorbed.replica, "wwid/1") == [None, {"alias": "mine"}]
 
 
-def absorb_uncollected(scribe: Any, case: Case) -> Absorbed:
+def absorb_uncollected(scribe: Any, case: Case) -> MergedSnapshot:
     for value in "23":
         case.since({"defaults": {"x": value}})
-    stable = dict(case.cluster.fold.clock)
+    stable = dict(case.cluster.registers.clock)
     case.since({"wwid/1": None})
     collect(case.cluster, stable)
-    assert case.cluster.behind(case.old.fold.clock)
-    return absorb(case.old, snapshot_of(scribe, case.cluster))
+    assert case.cluster.needs_snapshot(case.old.registers.clock)
+    return merge_snapshot(case.old, snapshot_of(scribe, case.cluster))
 
 
 def test_a_new_section_is_simply_there(scribe: Any, case: Case) -> None:
@@ -186,7 +186,7 @@ def test_a_section_that_was_made_anew_after_a_deletion_that_was_seen_is_simply_t
     case.old = case.cluster.copy()
     case.here({"wwid/1": {"alias": "anew"}})
     absorbed = case.absorb()
-    assert case.cluster.fold.siblings("wwid/1") == ()
+    assert case.cluster.registers.siblings("wwid/1") == ()
     write_again(scribe, absorbed)
     assert values(absorbed.replica, "wwid/1") == [{"alias": "anew"}]
 
@@ -211,7 +211,7 @@ def test_what_says_nothing_new_is_dropped(case: Case) -> None:
 
 
 def test_two_late_values_of_one_key_conflict_as_they_did(scribe: Any, case: Case) -> None:
-    other = scribe.edit("n3", {"wwid/1": {"alias": "other"}, "wwid/7": {"alias": "other"}}, case.old.fold.clock)
+    other = scribe.edit("n3", {"wwid/1": {"alias": "other"}, "wwid/7": {"alias": "other"}}, case.old.registers.clock)
     case.here({"wwid/1": {"alias": "mine"}, "wwid/7": {"alias": "mine"}})
     case.old.commit(other)
     case.since({"wwid/1": None})
@@ -235,8 +235,8 @@ def test_a_deletion_of_what_only_the_second_edit_had_seen_stands_beside_both(scr
 
 
 def test_what_a_resolution_left_alone_is_left_alone_again(scribe: Any, case: Case) -> None:
-    one = scribe.edit("n1", {"defaults": {"x": "one"}}, case.cluster.fold.clock)
-    two = scribe.edit("n3", {"defaults": {"x": "two"}}, case.cluster.fold.clock)
+    one = scribe.edit("n1", {"defaults": {"x": "one"}}, case.cluster.registers.clock)
+    two = scribe.edit("n3", {"defaults": {"x": "two"}}, case.cluster.registers.clock)
     case.cluster.commit(one, two)
     case.old = case.cluster.copy()
     case.here({"defaults": {"x": "both?"}}, kind=RESOLVE, covers={"defaults": [one.dot]})
@@ -260,25 +260,25 @@ def test_a_number_that_was_used_twice_is_noticed_while_it_can_be(scribe: Any, ca
     absorbed = case.absorb()
     assert [late.changes for late in absorbed.late] == [{"defaults": {"x": "mine"}}]
     write_again(scribe, absorbed)
-    assert absorbed.replica.fold.in_conflict("defaults")
+    assert absorbed.replica.registers.in_conflict("defaults")
 
 
 def test_the_old_replica_is_left_alone(case: Case) -> None:
     case.here({"defaults": {"x": "mine"}})
-    before, log = case.old.fold.state_hash, list(case.old.raws())
+    before, log = case.old.registers.state_hash, list(case.old.raw_edits())
     case.absorb()
-    assert (case.old.fold.state_hash, list(case.old.raws())) == (before, log)
+    assert (case.old.registers.state_hash, list(case.old.raw_edits())) == (before, log)
 
 
 # -- any history --------------------------------------------------------------------------------------------------------------
 
 
 def scribble(scribe: Any, random: Random, replica: Replica, author: str, life: str = "") -> SignedEdit:
-    contested = [key for key in replica.fold.conflicts if key in KEYS]
+    contested = [key for key in replica.registers.conflicts if key in KEYS]
     value = random.choice([None, {"x": "1"}, {"x": "2"}, {"x": str(random.random())}])
     if contested and random.random() < 0.4:
         key = random.choice(contested)
-        dots = [s.dot for s in replica.fold.siblings(key)]
+        dots = [s.dot for s in replica.registers.siblings(key)]
         return write(
             scribe, replica, author, {key: value}, kind=RESOLVE, covers={key: random.sample(dots, random.randint(1, len(dots)))}, life=life
         )
@@ -287,15 +287,15 @@ def scribble(scribe: Any, random: Random, replica: Replica, author: str, life: s
 
 def pass_on(random: Random, source: Replica, target: Replica) -> None:
     """Some of what the target lacks, in order."""
-    raws, _ = source.since(target.fold.clock, 10**9)
+    raws, _ = source.edits_since(target.registers.clock, 10**9)
     for raw in raws[: random.randint(0, len(raws))]:
         target.commit(decode_edit(raw))
 
 
 def lost_deletion(plain: Replica, edit: SignedEdit, key: str) -> bool:
     """Whether the key ended deleted in the cluster by something that the edit had not seen, after it had seen it there."""
-    found = plain.fold.siblings(key)
-    past = Fold()
+    found = plain.registers.siblings(key)
+    past = RegisterMap()
     for other in plain.edits():
         if covers(edit.edit.context, other.dot):
             past.apply(other.edit)
@@ -322,22 +322,22 @@ def test_nothing_vanishes_overwrites_or_returns(scribe: Any, random: Random) -> 
             lean.commit(another)
         plain.commit(edit)
         lean.commit(edit)
-    stable = dict(old.fold.clock)
+    stable = dict(old.registers.clock)
     mine: list[SignedEdit] = []
     for _ in range(random.randint(0, 6)):
-        if random.random() < 0.3 and not plain.behind(old.fold.clock):
+        if random.random() < 0.3 and not plain.needs_snapshot(old.registers.clock):
             pass_on(random, plain, old)
         mine.append(scribble(scribe, random, old, "n2", "mine"))
         if random.random() < 0.3:
             collect(old, stable)
-    collect(lean, random.choice([lean.fold.clock, stable]))
+    collect(lean, random.choice([lean.registers.clock, stable]))
     for _ in range(random.randint(0, 2)):
         edit = scribble(scribe, random, plain, "n1")
         lean.commit(edit)
 
-    absorbed = absorb(old, snapshot_of(scribe, lean))
+    absorbed = merge_snapshot(old, snapshot_of(scribe, lean))
     new = absorbed.replica
-    assert all(new.has(Dot(actor, counter)) for actor, counter in lean.fold.clock.items())
+    assert all(new.has(Dot(actor, counter)) for actor, counter in lean.registers.clock.items())
     arrived = new.copy()
     taken = [edit for edit in mine if new.has(edit.dot)]
     late = {change.original: change for change in absorbed.late}
@@ -347,27 +347,27 @@ def test_nothing_vanishes_overwrites_or_returns(scribe: Any, random: Random) -> 
 
     again = write_again(scribe, absorbed)
     for key in KEYS:
-        here = {s.dot for s in new.fold.siblings(key)}
+        here = {s.dot for s in new.registers.siblings(key)}
         by = [edit for edit in mine if edit.dot in late and key in late[edit.dot].changes]
-        for s in lean.fold.siblings(key):
+        for s in lean.registers.siblings(key):
             seen = any(key in edit.edit.changes and covers(edit.edit.context, s.dot) for edit in mine)
             assert s.dot in here or seen or s.value is None, "a value that no local edit had seen is still there"
         for edit in by:
             value = late[edit.dot].changes[key]
             assert value in values(new, key)
             if value is not None and lost_deletion(plain, edit, key):
-                assert None in values(new, key) and new.fold.in_conflict(key), "a deletion that it had not seen stands beside it"
-        if len(by) == 1 and not new.fold.in_conflict(key):
-            assert new.fold.value(key) == late[by[0].dot].changes[key]
+                assert None in values(new, key) and new.registers.in_conflict(key), "a deletion that it had not seen stands beside it"
+        if len(by) == 1 and not new.registers.in_conflict(key):
+            assert new.registers.value(key) == late[by[0].dot].changes[key]
     for signed in (*taken, *again):
         assert plain.admit(signed) is Admission.READY
         plain.commit(signed)
-    assert plain.fold.clock == new.fold.clock
-    assert plain.fold.state_hash == new.fold.state_hash, "it makes no difference who had collected what"
-    assert plain.fold.conflicts == new.fold.conflicts
-    assert all(plain.fold.value(key) == new.fold.value(key) for key in KEYS)
-    fresh = scribe.replica(*new.edits(), base=new.base)
-    assert fresh.fold.state_hash == new.fold.state_hash
+    assert plain.registers.clock == new.registers.clock
+    assert plain.registers.state_hash == new.registers.state_hash, "it makes no difference who had collected what"
+    assert plain.registers.conflicts == new.registers.conflicts
+    assert all(plain.registers.value(key) == new.registers.value(key) for key in KEYS)
+    fresh = scribe.replica(*new.edits(), base=new.checkpoint)
+    assert fresh.registers.state_hash == new.registers.state_hash
 
 
 def check_kept(old: Replica, arrived: Replica, edit: SignedEdit, late: LateChange | None) -> None:
@@ -376,7 +376,7 @@ def check_kept(old: Replica, arrived: Replica, edit: SignedEdit, late: LateChang
         assert late is None
         return
     for key, value in edit.edit.changes.items():
-        if all(s.dot != edit.dot for s in old.fold.siblings(key)):
+        if all(s.dot != edit.dot for s in old.registers.siblings(key)):
             assert late is None or key not in late.changes
         elif late is None or key not in late.changes:
             assert all(found == value for found in values(arrived, key)) and (value is None or values(arrived, key))

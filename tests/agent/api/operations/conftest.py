@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from scripts.cluster.nodes import wait_for
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -30,7 +30,7 @@ target_wwpn = "0x50014380242b0201"
 def hosted(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
     """A node with a simulated host that sees one LUN by two paths, allow-listed and applied."""
     settings = settings_in(tmp_path_factory.mktemp("hosted"))
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings, luns=LUNS) as node:
         changes = [
             {"key": "defaults", "set": {"learn-window": "0"}},

@@ -9,7 +9,7 @@ import pytest
 from scripts.cluster.nodes import wait_for
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_APPLY, NODE_FACTS, Cell
-from store.health.matrix import CellState, Reporter, RollUp
+from store.health.matrix import CellState, Freshness, RollUp
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -269,15 +269,15 @@ def test_a_nodes_maps_show_groups_and_paths(hosted: Any) -> None:
     assert {p["dev"] for p in paths} == {"sda", "sdb"} and all(p["class"] == "active" for p in paths)
 
 
-@pytest.mark.parametrize("reporter", [Reporter.STALE, Reporter.SUSPECT, Reporter.OFFLINE])
-def test_the_maps_of_a_node_that_is_not_heard_are_unknown(api: Any, map_cell: Any, monkeypatch: Any, reporter: Reporter) -> None:
+@pytest.mark.parametrize("reporter", [Freshness.STALE, Freshness.SUSPECT, Freshness.OFFLINE])
+def test_the_maps_of_a_node_that_is_not_heard_are_unknown(api: Any, map_cell: Any, monkeypatch: Any, reporter: Freshness) -> None:
     api.write("POST", "/v1/config/wwids", {"wwid": A})
     cell = map_cell(A, "degraded", usable=1, reasons=("path-lost",))
     api.observe(Cell(cell.kind, A, "degraded", ("path-lost",), {**cell.detail, "flags": ["single-failure-domain"]}))
     [known] = api.get("/v1/nodes/n1/maps")["maps"]
     assert (known["state"], known["reasons"], known["flags"]) == ("degraded", ["path-lost"], ["single-failure-domain"])
     assert "last" not in known
-    monkeypatch.setattr(api.node.picture, "reporters", lambda: {"n1": reporter})
+    monkeypatch.setattr(api.node.view, "freshness_by_node", lambda: {"n1": reporter})
     document = api.get("/v1/nodes/n1/maps")
     [found] = document["maps"]
     assert document["reporter"] == reporter.value

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -17,7 +17,7 @@ KEY = f"wwid/{A}"
 def torn(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> Iterator[Callable[..., Any]]:
     """Starts a node in whose database three nodes have written concurrently."""
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     plant_edits(
         settings,
         {"n1": {KEY: {"alias": "start"}, f"wwid/{B}": {"alias": "other"}}},

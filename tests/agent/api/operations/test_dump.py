@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from agent.api.operations import dump
-from agent.edits.history.log import History
+from agent.edits.history.log import EditHistory
 from apply.cells.multipath_map import with_uses
 from store.codes.files import DATABASE_FAILED
 from store.errors import UnavailableError
@@ -37,7 +37,7 @@ def test_a_failing_database_costs_only_its_sections(api: Any, monkeypatch: pytes
     async def fail(*_: Any) -> None:
         raise UnavailableError("disk I/O error", code=DATABASE_FAILED)
 
-    monkeypatch.setattr(History, "page", fail)
+    monkeypatch.setattr(EditHistory, "page", fail)
     found = api.get("/v1/dump?sections=all")
     assert found["history"] is None and found["unavailable"] == {"history": "disk I/O error"} and found["events"]
 

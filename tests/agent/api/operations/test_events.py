@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from agent.api.operations.events import HEARTBEAT_SECONDS
-from agent.statedir.bootstrap import init
+from agent.api.operations.events import _KEEPALIVE_SECONDS
+from agent.statedir.bootstrap import init_cluster
 from agent.web.files import load_files
 from gossip.peers.heartbeats import STALE_MS
 from scripts.cluster.nodes import wait_for
@@ -59,7 +59,7 @@ class Reader:
 
 def note(node: Any, *messages: str) -> None:
     """Let things happen."""
-    node.call(lambda: [node.node.events.note("alarm", message, code="test") for message in messages])
+    node.call(lambda: [node.node.events.append("alarm", message, code="test") for message in messages])
 
 
 def test_a_page_of_events(lone: Any) -> None:
@@ -117,7 +117,7 @@ def test_a_cursor_that_is_gone_is_told_by_an_event_of_its_own(lone: Any) -> None
 
 
 def test_a_silent_stream_beats(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.api.operations.events.HEARTBEAT_SECONDS", 0.05)
+    monkeypatch.setattr("agent.api.operations.events._KEEPALIVE_SECONDS", 0.05)
     with Reader(lone) as reader:
         reader.until(": alive\n\n")
 
@@ -125,7 +125,7 @@ def test_a_silent_stream_beats(lone: Any, monkeypatch: pytest.MonkeyPatch) -> No
 def test_the_page_misses_no_beat_and_does_not_wait_longer_for_them_than_for_a_reporter() -> None:
     script = load_files()["first.js"].data.decode()
     found = re.search(r"SILENCE_MS = ([\d_]+);", script)
-    assert found is not None and 2000 * HEARTBEAT_SECONDS < int(found[1]) < STALE_MS
+    assert found is not None and 2000 * _KEEPALIVE_SECONDS < int(found[1]) < STALE_MS
 
 
 def test_a_head_request_opens_no_stream(lone: Any) -> None:
@@ -149,7 +149,7 @@ def test_only_so_many_may_follow(lone: Any) -> None:
 def own(tmp_path: Path, live_node: Any, settings_in: Any) -> Iterator[Any]:
     """A node of this test alone."""
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
         yield node
 
@@ -182,7 +182,7 @@ def test_who_takes_nothing_is_dropped_and_goes_on_where_it_was(own: Any, monkeyp
 
 def test_streams_end_when_the_agent_stops_and_go_on_after_its_start(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
         reader = Reader(node, "?since=0")
         reader.until("agent-started")

@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from apply.cells.multipath_apply import APPLIED_CLOCK
 from scripts.cluster.nodes import wait_for
 
@@ -31,7 +31,7 @@ target_wwpn = "0x50014380242b0101"
 def torn(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
     """A node in whose database three nodes have written, the last two concurrently."""
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     plant_edits(settings, {"n1": {KEY: {"alias": "start"}}}, {"n1": {KEY: {"alias": "one"}}, "n2": {KEY: {"alias": "two"}}})
     with live_node(settings) as node:
         yield node
@@ -136,7 +136,7 @@ def test_a_revert_that_cannot_be(torn: Any) -> None:
 def hosted(tmp_path: Path, live_node: Any, settings_in: Any) -> Iterator[Callable[[], Any]]:
     """A node with a simulated host."""
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings, luns=LUNS) as node:
         yield node
 
@@ -147,7 +147,7 @@ def test_an_edit_is_followed_until_the_host_has_applied_it(hosted: Any) -> None:
     assert body["edit"] == edit and body["hosts"] and body["keys"] == [KEY] and body["nodes"][0]["node"] == "n1"
     wait_for("it is applied", lambda: hosted.get(f"/v1/rollout/{edit}")["done"])
     assert hosted.get("/v1/rollout")["counts"]["applied"] == 1
-    clock = hosted.call(lambda: hosted.node.picture.cell("n1", "multipath.apply", "config").detail[APPLIED_CLOCK])
+    clock = hosted.call(lambda: hosted.node.view.cell("n1", "multipath.apply", "config").detail[APPLIED_CLOCK])
     actor, _, counter = edit.partition(":")
     assert clock[actor] >= int(counter)
     for path in ("/v1/matrix", "/v1/apply"):
@@ -163,7 +163,7 @@ def test_edits_that_concern_no_host_move_no_clock(hosted: Any) -> None:
     wait_for("it is applied", lambda: hosted.get(f"/v1/rollout/{edit}")["done"])
 
     def clock() -> Any:
-        return hosted.call(lambda: hosted.node.picture.cell("n1", "multipath.apply", "config").detail[APPLIED_CLOCK])
+        return hosted.call(lambda: hosted.node.view.cell("n1", "multipath.apply", "config").detail[APPLIED_CLOCK])
 
     before = clock()
     hosted.run(hosted.node.writer.record({f"ack/n1/{B}": {"paths": "x"}}))
@@ -173,7 +173,7 @@ def test_edits_that_concern_no_host_move_no_clock(hosted: Any) -> None:
 
 def test_the_clock_of_the_last_apply_survives_a_restart(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings, luns=LUNS) as node:
         edit = node.write("POST", "/v1/config/wwids", {"wwid": A}).json["edit"]
         wait_for("it is applied", lambda: node.get(f"/v1/rollout/{edit}")["done"])

@@ -249,7 +249,7 @@ def test_a_new_lun_that_no_node_sees_is_taken_with_a_warning(api: Any) -> None:
 
 
 def test_a_host_s_own_name_is_looked_up_on_the_asked_node(hosted: Any) -> None:
-    device = next(name for name, wwid in hosted.node.picture.device_names().items() if wwid == A and name.startswith("sd"))
+    device = next(name for name, wwid in hosted.node.view.device_names().items() if wwid == A and name.startswith("sd"))
     for name in (device, f"/dev/{device}"):
         assert hosted.get(f"/v1/luns/{segment(name)}")["wwid"] == hosted.get(f"/v1/config/wwids/{segment(name)}")["wwid"] == A
 

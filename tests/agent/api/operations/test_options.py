@@ -3,14 +3,14 @@
 from typing import Any
 
 from apply.options.lookup import STORAGE_TYPES
-from apply.options.tables import REFUSED, TABLES
+from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS
 
 
 def test_every_option_of_every_kind_of_section_is_told(api: Any) -> None:
     told = api.get("/v1/options")
     assert told["storage_types"] == list(STORAGE_TYPES)
-    assert told["options"].keys() == {scope.value for scope in TABLES}
-    for scope, table in TABLES.items():
+    assert told["options"].keys() == {scope.value for scope in OPTION_TABLES}
+    for scope, table in OPTION_TABLES.items():
         assert [option["name"] for option in told["options"][scope.value]] == list(table)
     by_name = {option["name"]: option for option in told["options"]["defaults"]}
     assert by_name["polling-interval"] == {
@@ -30,6 +30,6 @@ def test_every_option_of_every_kind_of_section_is_told(api: Any) -> None:
 
 def test_what_is_not_taken_is_told_with_the_reason(api: Any) -> None:
     refused = api.get("/v1/options")["refused"]
-    assert refused["defaults"].keys() == REFUSED.keys() and all(refused["defaults"].values())
+    assert refused["defaults"].keys() == REFUSED_OPTIONS.keys() and all(refused["defaults"].values())
     assert "set it in defaults" in refused["wwid"]["polling-interval"]
     assert refused["lvm"] == {}

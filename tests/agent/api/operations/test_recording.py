@@ -6,8 +6,9 @@ from typing import Any
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
 from gossip.events import Committed, LocalEdit, LocalSnapshot
-from gossip.recording.recorder import load, start
-from gossip.wire.keys import NodeKeys, verify
+from gossip.recording.recorder import load_recording, start_from_image
+from gossip.wire.ed25519 import verify_signature
+from gossip.wire.keys import NodeKeys
 from store.health.cells import Cell
 
 
@@ -24,16 +25,16 @@ def test_the_run_can_be_repeated(api: Any) -> None:
     answer = api.ask("GET", "/v1/recording")
     assert answer.status == 200
     assert answer.headers["content-type"] == "application/octet-stream"
-    ((image, inputs),) = load(answer.body)
+    ((image, inputs),) = load_recording(answer.body)
     assert image.name == "n1"
     assert {Committed, LocalEdit, LocalSnapshot} <= {type(event) for _, event in inputs}
-    engine, _ = start(image, Random(), verify)
+    engine, _ = start_from_image(image, Random(), verify_signature)
     for at_ms, event in inputs:
         engine.handle(event, at_ms)
     live = api.node.runner.engine
-    assert engine.replica.fold.clock == live.replica.fold.clock
-    assert engine.replica.fold.value("defaults") == {"polling-interval": "7"}
-    assert engine.exchange.own.stream.signature in image.signatures.values()
+    assert engine.replica.registers.clock == live.replica.registers.clock
+    assert engine.replica.registers.value("defaults") == {"polling-interval": "7"}
+    assert engine.health.own.stream.signature in image.signatures.values()
 
 
 def test_a_recording_holds_no_key(api: Any) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"
@@ -33,7 +33,7 @@ REPORTED = (
 def node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
     """A node with storages of several types, and what it reported of itself."""
     settings = settings_in(tmp_path_factory.mktemp("storages"))
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as found:
         sections = {
             f"wwid/{A}": {"alias": "pool"},

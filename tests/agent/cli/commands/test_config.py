@@ -126,7 +126,7 @@ def test_luns_that_go_or_change_are_named_before_the_write(run: Run, configured:
 def test_a_person_is_asked_before_luns_go(
     run: Run, configured: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, answer: str, status: int
 ) -> None:
-    monkeypatch.setattr("agent.cli.writes.interactive", lambda: True)
+    monkeypatch.setattr("agent.cli.writes.is_interactive", lambda: True)
     result = run("-q", "config", "apply", "/dev/null", input=answer)
     assert result.exit_code == status
     assert result.stderr.startswith(f"removes 1 LUN: {LUN_A} (a)\nWrite this?"), "a question says what it is about, with --quiet too"
@@ -134,7 +134,7 @@ def test_a_person_is_asked_before_luns_go(
 
 
 def test_nobody_is_asked_where_no_lun_goes(run: Run, configured: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr("agent.cli.writes.interactive", lambda: True)
+    monkeypatch.setattr("agent.cli.writes.is_interactive", lambda: True)
     file = tmp_path / "c.cfg"
     file.write_text(TEXT.replace("alias a", "alias b"), encoding="utf-8")
     assert run("config", "apply", str(file), input="").exit_code == 0
@@ -271,7 +271,7 @@ def test_a_text_that_an_editor_saved_otherwise_is_refused_and_kept(run: Run, con
 def test_a_person_may_mend_what_the_editor_saved_otherwise(
     run: Run, configured: Any, editor: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr("agent.cli.commands.config.interactive", lambda: True)
+    monkeypatch.setattr("agent.cli.commands.config.is_interactive", lambda: True)
     spoilt = editor("p.write_text(text.replace('alias a', 'alias \\udcf6'), errors='surrogateescape'); sys.exit()")
     result = run("-q", "config", "edit", env=spoilt, input="y\nn\n")
     (kept,) = kept_files(tmp_path)

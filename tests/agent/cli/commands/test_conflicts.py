@@ -11,9 +11,9 @@ from click.testing import Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.cli.base import Misuse
-from agent.cli.commands.conflicts import _value
-from store.section_config import for_people, write
+from agent.cli.base import CliUsageError
+from agent.cli.commands.conflicts import _read_value
+from store.section_config import to_display_text, write
 
 Run = Callable[..., Result]
 
@@ -201,15 +201,15 @@ _comments = st.text(st.characters(exclude_categories=("Cs",)), min_size=1)
 
 @given(st.fixed_dictionaries({}, optional={"comment": _comments, "disable": st.just("1"), "alias": st.just("a")}), st.booleans())
 def test_a_section_as_it_is_shown_is_read_back(options: dict[str, str], header: bool) -> None:
-    text = for_people(write({KEY: options}))
+    text = to_display_text(write({KEY: options}))
     with TemporaryDirectory() as folder:
         file = Path(folder, "value")
         file.write_text(text if header or not options else text.partition("\n")[2], encoding="utf-8", newline="")
-        assert _value(KEY, [], str(file)) == options
+        assert _read_value(KEY, [], str(file)) == options
 
 
 def test_a_deeply_nested_value_is_refused_with_the_line(tmp_path: Path) -> None:
     file = tmp_path / "value.json"
     file.write_text('{\n"alias": ' + "[" * 5000)
-    with pytest.raises(Misuse, match="line 2: values are nested too deeply"):
-        _value("defaults", [], str(file))
+    with pytest.raises(CliUsageError, match="line 2: values are nested too deeply"):
+        _read_value("defaults", [], str(file))

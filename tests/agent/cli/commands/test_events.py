@@ -19,9 +19,9 @@ from click.testing import Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.access.quotas import Holder, Rank, Shares
-from agent.cli.commands.events import Sent, messages
-from agent.statedir.bootstrap import init
+from agent.access.quotas import SlotHolder, SlotQuota, UserTier
+from agent.cli.commands.events import ServerSentEvent, parse_event_stream
+from agent.statedir.bootstrap import init_cluster
 
 Run = Callable[..., Result]
 
@@ -92,14 +92,14 @@ def test_a_stream_is_read_as_it_was_written(sent: list[tuple[int, str, list[str]
     for cursor, kind, lines in sent:
         fields = [f"id: {cursor}", f"event: {kind}", *(f"data: {line}" for line in lines), "", ": alive", "", ""]
         encoded += sep.join(fields).encode()
-    found = [each for each in messages(encoded.split(b"\n")) if each.kind]
+    found = [each for each in parse_event_stream(encoded.split(b"\n")) if each.kind]
     assert [(each.id, each.data) for each in found] == [(str(cursor), "\n".join(lines)) for cursor, _, lines in sent]
     assert all(each.kind for each in found)
 
 
 @given(st.lists(st.binary(max_size=30).filter(lambda line: b"\n" not in line), max_size=20))
 def test_no_stream_breaks_the_reader(lines: list[bytes]) -> None:
-    assert all(isinstance(each, Sent) for each in messages(lines))
+    assert all(isinstance(each, ServerSentEvent) for each in parse_event_stream(lines))
 
 
 # -- following --------------------------------------------------------------------------------------------------------
@@ -150,7 +150,7 @@ def following(socket: Path, *arguments: str) -> Iterator[Follower]:
 
 
 def note(node: Any, message: str) -> None:
-    node.call(lambda: node.node.events.note("alarm", message, code="test"))
+    node.call(lambda: node.node.events.append("alarm", message, code="test"))
 
 
 def followed(node: Any, count: int = 1) -> None:
@@ -162,7 +162,7 @@ def followed(node: Any, count: int = 1) -> None:
 
 def test_following_goes_on_over_a_restart_of_the_agent_without_a_gap(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
         note(node, "before")
         follower = Follower(settings.api.socket, "-o", "tsv")
@@ -207,6 +207,6 @@ def test_without_an_agent_it_ends_at_once(tmp_path: Path) -> None:
 
 
 def test_a_refusal_at_the_first_try_ends_it(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lone.node.events, "_followers", Shares(1, "streams of events", code="too-many-streams", hint=""))
-    with lone.node.events.following(Holder(Rank.OWNER, 0)), following(lone.settings.api.socket) as follower:
+    monkeypatch.setattr(lone.node.events, "_followers", SlotQuota(1, "streams of events", code="too-many-streams", hint=""))
+    with lone.node.events.follower_slot(SlotHolder(UserTier.OWNER, 0)), following(lone.settings.api.socket) as follower:
         assert follower.process.wait(20) == 1 and "streams of events" in follower.said()

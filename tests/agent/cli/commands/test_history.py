@@ -217,7 +217,7 @@ class Steps(dict[str, Any]):
 
 
 def test_waiting_ends_when_it_is_done_and_shows_the_steps_if_asked(run: Run, fake_agent: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.cli.commands.history.LOOK_SECONDS", 0.01)
+    monkeypatch.setattr("agent.cli.commands.history.ROLLOUT_POLL_SECONDS", 0.01)
     path = f"/v1/rollout/{QUOTED}"
     bodies = [rollout(standing("n1", state)) for state in ("waiting", "committed", "committed", "applied")]
     for arguments, tables in ((("--wait", "5"), 1), (("--wait",), 1), (("--watch",), 3)):
@@ -228,7 +228,7 @@ def test_waiting_ends_when_it_is_done_and_shows_the_steps_if_asked(run: Run, fak
 
 
 def test_waiting_ends_when_the_time_is_up_and_when_an_apply_fails(run: Run, fake_agent: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.cli.commands.history.LOOK_SECONDS", 0.01)
+    monkeypatch.setattr("agent.cli.commands.history.ROLLOUT_POLL_SECONDS", 0.01)
     fake_agent.answers[f"/v1/rollout/{QUOTED}"] = rollout(standing("n1", "waiting"))
     result = run("config", "rollout", EDIT, "--wait", "0.2")
     assert result.exit_code == 1 and len(fake_agent.requests) > 2

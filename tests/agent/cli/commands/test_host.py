@@ -1,6 +1,6 @@
 """What `render --diff` says beyond the files, and what `apply` prints."""
 
-from agent.cli.commands.host import _beyond_files, _lines
+from agent.cli.commands.host import _apply_lines, _other_changes
 from agent.cli.console import Console
 
 
@@ -10,7 +10,7 @@ def test_everything_that_an_apply_would_do_is_a_line() -> None:
         "maps": {"known": False, "renamed": {"364": {"from": "a", "to": "b"}}, "made": ["361"], "released": ["362"]},
         "refused": [{"code": "alias-conflict", "message": "alias b is taken"}],
     }
-    assert list(_beyond_files(body)) == [
+    assert list(_other_changes(body)) == [
         "allow-list: + 361",
         "allow-list: - 362",
         "allow-list: 363 stays: in use",
@@ -23,10 +23,10 @@ def test_everything_that_an_apply_would_do_is_a_line() -> None:
 
 
 def test_an_older_agent_says_nothing_of_it() -> None:
-    assert list(_beyond_files({"files": {}, "diff": ""})) == []
+    assert list(_other_changes({"files": {}, "diff": ""})) == []
 
 
 def test_apply_prints_the_note_that_it_waits_for() -> None:
     note = {"code": "prune-deferred", "message": "a LUN would be removed", "hint": "run `pathmesh apply --now`", "severity": "info"}
-    lines = _lines(Console(), {"state": "pending", "errors": [], "notes": [note]})
+    lines = _apply_lines(Console(), {"state": "pending", "errors": [], "notes": [note]})
     assert lines[-2:] == ["prune-deferred: a LUN would be removed", "  hint: run `pathmesh apply --now`"]

@@ -16,7 +16,7 @@ from click.testing import Result
 
 from agent.settings.file import Settings
 from gossip.join.messages import JoinReply
-from gossip.join.token_text import unwrap, wrap
+from gossip.join.token_text import decode_token_text, encode_token_text
 from store.errors import UnavailableError, UsageError
 
 Run = Callable[..., Result]
@@ -83,16 +83,24 @@ def test_a_name_on_the_command_line_wins(run: Run, bootstrap: Calls, file: Path)
 
 @pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16"])
 def test_a_token_is_read_from_standard_input_as_it_was_saved(run: Run, bootstrap: Calls, file: Path, encoding: str) -> None:
-    result = run("join", "-", "--config", str(file), input=f"{wrap(b'secret')}\r\n".encode(encoding))
+    result = run("join", "-", "--config", str(file), input=f"{encode_token_text(b'secret')}\r\n".encode(encoding))
     assert result.exit_code == 0 and "\x1b" not in result.stderr
-    assert unwrap(bootstrap.seen[0][1]) == b"secret"
+    assert decode_token_text(bootstrap.seen[0][1]) == b"secret"
 
 
-@pytest.mark.parametrize("pasted", [f"{wrap(b'secret')}\n", f"{wrap(b'secret')[:9]}\n{wrap(b'secret')[9:]}\n", "pmj1.AA\n\n", "hello\n"])
+@pytest.mark.parametrize(
+    "pasted",
+    [
+        f"{encode_token_text(b'secret')}\n",
+        f"{encode_token_text(b'secret')[:9]}\n{encode_token_text(b'secret')[9:]}\n",
+        "pmj1.AA\n\n",
+        "hello\n",
+    ],
+)
 def test_a_terminal_is_read_until_the_token_is_whole_or_hopeless(
     run: Run, bootstrap: Calls, file: Path, monkeypatch: pytest.MonkeyPatch, pasted: str
 ) -> None:
-    monkeypatch.setattr("agent.cli.writes.interactive", lambda: True)
+    monkeypatch.setattr("agent.cli.writes.is_interactive", lambda: True)
     result = run("join", "-", "--config", str(file), input=f"{pasted}systemctl start pathmesh\n")
     assert result.stderr.startswith("token: ") and bootstrap.seen[0][1].split() == pasted.split()
 

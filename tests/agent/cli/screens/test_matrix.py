@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from agent.cli.console import Console
-from agent.cli.screens.matrix import screen
+from agent.cli.screens.matrix import matrix_screen
 
 
 @pytest.fixture(autouse=True)
@@ -20,7 +20,7 @@ def row(name: str, state: str = "healthy", prefix: str = "n", **cells: str) -> d
 
 def test_the_worst_come_first_and_the_others_are_counted() -> None:
     rows = [row("3" * 33), row("w", "partial", n16="failed", n9="degraded", n4="unknown")]
-    assert screen(Console(), rows, {"w": "pool"}) == [
+    assert matrix_screen(Console(), rows, {"w": "pool"}) == [
         "RESOURCE                           STATE    n16       n9       n4   n1   n2",
         "pool                               partial  FAIL 2/2  deg 2/2  ?    2/2  2/2",
         "333333333333333333333333333333333  healthy  2/2       2/2      2/2  2/2  2/2",
@@ -31,7 +31,7 @@ def test_the_worst_come_first_and_the_others_are_counted() -> None:
 
 def test_trouble_that_has_no_room_is_counted_also_when_rows_are_cut() -> None:
     rows = [row(f"pool{number}", "failed", **{f"n{n}": "failed" for n in range(1, 11)}) for number in range(40)]
-    lines = screen(Console(), rows, {}, 22)
+    lines = matrix_screen(Console(), rows, {}, 22)
     assert len(lines) == 22
     assert lines[-3:-1] == ["and 22 more rows", "and 10 more nodes, 4 with trouble: -v shows all, --node N one"]
 
@@ -43,6 +43,6 @@ def test_no_name_makes_it_wider_than_the_screen(monkeypatch: pytest.MonkeyPatch,
         rows = [row("w" * n, "degraded", "n" * length, n7="degraded") for n in (3, 33, 223)]
         for cell in rows[0]["nodes"].values():
             cell["flags"] = ["merged-luns"]
-        lines = screen(Console(), rows, {})
+        lines = matrix_screen(Console(), rows, {})
         assert max(map(len, lines)) <= width
         assert lines[0].split()[2].endswith("7") and "w" * 223 in "".join(lines)

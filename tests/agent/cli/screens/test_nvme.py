@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from agent.statedir.bootstrap import init
+from agent.statedir.bootstrap import init_cluster
 from apply.health.nvme.sysfs import NvmeSysfs
 from scripts.cluster.nodes import wait_for
 
@@ -65,7 +65,7 @@ def shelf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, settings_in: Any, liv
     shelf = Shelf(tmp_path / "sys", run)
     monkeypatch.setattr("agent.loops.health.poll.NvmeSysfs", lambda _: NvmeSysfs(tmp_path / "sys"))
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings, luns=("3624a9370e92ace0b12e941bf000cb4d5",)) as shelf.node:
         shelf.pathmesh("defaults set learn-window=0")
         shelf.wait_for_namespaces("healthy", "healthy")

@@ -5,7 +5,7 @@ from typing import Any
 from agent.cli.console import Console
 from agent.cli.screens import matrix
 from agent.cli.screens import status as status_screen
-from agent.cli.screens.filters import EVERYTHING
+from agent.cli.screens.filters import NO_FILTER
 
 
 def lun(name: str, state: str, usable: int, expected: int = 4, **cell: Any) -> dict[str, Any]:
@@ -25,7 +25,7 @@ LUNS = [
 
 
 def status(luns: list[dict[str, Any]]) -> list[str]:
-    return list(status_screen.screen(Console(), EVERYTHING, {"luns": luns}))
+    return list(status_screen.status_screen(Console(), NO_FILTER, {"luns": luns}))
 
 
 def test_the_status() -> None:
@@ -40,7 +40,7 @@ def test_many_accepted_last_paths_hide_no_trouble() -> None:
 
 
 def test_the_matrix() -> None:
-    assert matrix.screen(Console(), LUNS, {}) == [
+    assert matrix.matrix_screen(Console(), LUNS, {}) == [
         "RESOURCE  STATE     n2        n1",
         "f         failed    FAIL 0/4  2/2",
         "e         degraded  deg 1/4*  2/2",
@@ -55,6 +55,6 @@ def test_the_matrix() -> None:
 def test_the_problems_of_the_configuration_stand_by_kind() -> None:
     problems = [{"severity": "warning", "code": "x", "key": f"wwid/{n}", "message": "odd"} for n in range(30)]
     document, console = {"luns": [], "config": {"problems": problems}}, Console()
-    assert sum("odd" in line for line in status_screen.screen(console, EVERYTHING, document)) == 1
+    assert sum("odd" in line for line in status_screen.status_screen(console, NO_FILTER, document)) == 1
     console.verbose = True
-    assert sum("odd" in line for line in status_screen.screen(console, EVERYTHING, document)) == 30
+    assert sum("odd" in line for line in status_screen.status_screen(console, NO_FILTER, document)) == 30

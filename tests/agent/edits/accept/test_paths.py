@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from agent.diagnosis.rows import judged_rows
-from agent.edits.accept.paths import accept
+from agent.diagnosis.rows import diagnosed_rows
+from agent.edits.accept.paths import accept_paths
 from apply.health import baseline as expected
 from apply.health.baseline import Baseline
-from apply.health.collect import acceptance_of
-from store.codes.table import TABLE
+from apply.health.collect import parse_acceptance
+from store.codes.table import CODE_TABLE
 from store.health.cells import MULTIPATH_MAP
-from store.health.matrix import Expectation, Reporter, Row, Sources
+from store.health.matrix import Expectation, Freshness, Row, RowInputs
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, poll, view
 
 TWO = [a_map(fc("sda"), fc("sdb"))]
@@ -31,8 +31,8 @@ SITUATIONS: list[tuple[str, Any, dict[str, Any]]] = [
 
 def row_of(maps: Any, changes: dict[str, Any], baseline: Baseline) -> tuple[Row, Baseline]:
     [derived] = poll(view(maps, **changes), baselines={W: baseline})
-    sources = Sources({"n1": {W: cell(derived)}}, {"n1": Reporter.FRESH})
-    return judged_rows(MULTIPATH_MAP, sources, {W: Expectation(frozenset({"n1"}), wanted=True)})[0], derived.baselines[W]
+    sources = RowInputs({"n1": {W: cell(derived)}}, {"n1": Freshness.FRESH})
+    return diagnosed_rows(MULTIPATH_MAP, sources, {W: Expectation(frozenset({"n1"}), wanted=True)})[0], derived.baselines[W]
 
 
 async def accepted(row: Row, baseline: Baseline) -> Baseline:
@@ -44,13 +44,13 @@ async def accepted(row: Row, baseline: Baseline) -> Baseline:
 
     picture: Any = SimpleNamespace(
         rows=lambda kind: {W: row} if kind == MULTIPATH_MAP else {},
-        reporters=lambda: {"n1": Reporter.FRESH},
+        freshness=lambda: {"n1": Freshness.FRESH},
         cell=lambda *_: row.nodes["n1"].cell,
         config=SimpleNamespace(model=view([]).model, expected={}, acks={}),
     )
     writer: Any = SimpleNamespace(record=record)
-    await accept(picture, writer, W, ["n1"], by="n1", reason="", expires_seconds=None, dry_run=False)
-    return expected.accept(baseline, acceptance_of(written[f"ack/n1/{W}"], "a:1"), 0.0)
+    await accept_paths(picture, writer, W, ["n1"], by="n1", reason="", expires_seconds=None, dry_run=False)
+    return expected.apply_acceptance(baseline, parse_acceptance(written[f"ack/n1/{W}"], "a:1"), 0.0)
 
 
 @pytest.mark.anyio
@@ -62,6 +62,6 @@ async def test_accepting_ends_the_warning(code: str, maps: Any, changes: dict[st
 
 
 def test_every_warning_of_a_map_that_recommends_accepting_is_covered() -> None:
-    recommending = {code for code, entry in TABLE.items() if "pathmesh lun accept " in entry.hint}
+    recommending = {code for code, entry in CODE_TABLE.items() if "pathmesh lun accept " in entry.hint}
     of_maps = {code for code in recommending if not code.startswith(("controller-", "namespace-"))}
     assert of_maps == {code for code, _, _ in SITUATIONS}

@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from agent.access.usernames import acting_for
-from agent.edits.history.log import ChangedSince, History
-from agent.edits.writer import ConflictOpen, Expected, StaleDigest
+from agent.edits.history.log import ChangedSince, EditHistory
+from agent.edits.writer import ConflictOpen, ExpectedDigests, StaleDigest
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
@@ -36,35 +36,35 @@ class Shelf:
         return [row for row in reversed(self.rows) if before is None or row[0] < before][:limit]
 
 
-def history_of(node: Any, shelf: Shelf | None = None) -> History:
-    return History(node.engine, node.picture, node.writer, shelf or Shelf())
+def history_of(node: Any, shelf: Shelf | None = None) -> EditHistory:
+    return EditHistory(node.engine, node.view, node.writer, shelf or Shelf())
 
 
 async def write(node: Any, changes: Any, reason: str = "") -> str:
-    written = await node.writer.change(changes, Expected(), reason=reason)
+    written = await node.writer.change(changes, ExpectedDigests(), reason=reason)
     assert written.edit is not None
     return str(written.edit)
 
 
-async def listed(history: History, key: str | None = None, most: int = 50, cursor: str | None = None) -> list[dict[str, Any]]:
+async def listed(history: EditHistory, key: str | None = None, most: int = 50, cursor: str | None = None) -> list[dict[str, Any]]:
     page = await history.page(key, most, cursor)
     return [msgspec.json.decode(bytes(entry)) for entry in page["edits"]]
 
 
-async def digest_of(history: History, edit: str) -> str:
-    digest: str = (await history.one(edit))["digest"]
+async def digest_of(history: EditHistory, edit: str) -> str:
+    digest: str = (await history.edit_details(edit))["digest"]
     return digest
 
 
 def forget(node: Any, shelf: Shelf | None) -> tuple[Dot, ...]:
     """Collect all that is stable with everybody having all; what goes is put on the shelf, if there is one."""
     replica = node.engine.replica
-    collection = replica.collect(dict(replica.fold.clock))
+    collection = replica.plan_compaction(dict(replica.registers.clock))
     assert collection is not None
     if shelf is not None:
-        shelf.keep(*(replica.signed(dot) for dot in collection.gone))
-    replica.collected(collection)
-    return tuple(collection.gone)
+        shelf.keep(*(replica.signed(dot) for dot in collection.removed))
+    replica.apply_compaction(collection)
+    return tuple(collection.removed)
 
 
 # -- listing ----------------------------------------------------------------------------------------------------------
@@ -138,8 +138,8 @@ async def test_an_edit_of_very_many_sections_is_cut_in_a_list_and_whole_by_itsel
     edit = await write(node, {f"{WWID_PREFIX}3{n:032x}": {"comment": str(n)} for n in range(40)})
     entry = (await listed(history))[0]
     assert len(entry["keys"]) == len(entry["changes"]) == 32 and entry["more_keys"] == 8
-    whole = await history.one(edit)
-    assert len(whole["changes"]) == 40 and whole["more_keys"] == 0 and whole["digest"] == node.picture.config.digest
+    whole = await history.edit_details(edit)
+    assert len(whole["changes"]) == 40 and whole["more_keys"] == 0 and whole["digest"] == node.view.config.digest
 
 
 async def test_concurrent_edits_name_each_other_and_their_conflict(memory_cluster: Any) -> None:
@@ -154,7 +154,7 @@ async def test_concurrent_edits_name_each_other_and_their_conflict(memory_cluste
     assert found["n1"]["concurrent_with"] == [edits["n2"]] and found["n2"]["concurrent_with"] == [edits["n1"]]
     assert {e["state"] for e in found.values()} == {"conflict"}
     assert sum(e["changes"][0]["winner"] for e in found.values()) == 1
-    siblings = cluster["n2"].engine.replica.fold.siblings(KEY)
+    siblings = cluster["n2"].engine.replica.registers.siblings(KEY)
     await cluster["n2"].writer.resolve(KEY, [str(s.dot) for s in siblings], take=1, value=None, reason="")
     await cluster.converged()
     newest = (await listed(history, KEY))[0]
@@ -181,12 +181,12 @@ async def test_an_edit_that_its_authors_retirement_had_not_seen_is_late(memory_c
 async def test_an_edit_beyond_its_authors_rights_is_void(memory_cluster: Any, scribe: Any) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.EDITOR})
     node = cluster["n1"]
-    forbidden = scribe.edit("n2", {MEMBER_PREFIX + "n1": {}}, node.engine.replica.fold.clock)
+    forbidden = scribe.edit("n2", {MEMBER_PREFIX + "n1": {}}, node.engine.replica.registers.clock)
     node.engine.replica.commit(forbidden)
     entry = (await listed(history_of(node)))[0]
     assert entry["state"] == "void" and entry["changes"][0]["state"] == "void" and not entry["changes"][0]["winner"]
     with pytest.raises(UsageError) as caught:
-        await history_of(node).revert(entry["edit"], node.picture.config.digest)
+        await history_of(node).revert(entry["edit"], node.view.config.digest)
     assert caught.value.code == "not-revertible"
 
 
@@ -215,7 +215,7 @@ async def test_an_edit_that_is_collected_while_the_list_is_read_is_in_it_once(me
     shelf = Shelf()
     history = history_of(node, shelf)
     edits = [await write(node, {"defaults": {"polling-interval": str(n)}}) for n in range(1, 12)]
-    monkeypatch.setattr("agent.edits.history.log.PAGE", 3)
+    monkeypatch.setattr("agent.edits.history.log.HISTORY_BATCH_SIZE", 3)
     reading = asyncio.ensure_future(listed(history, "defaults"))
     for _ in range(4):
         await asyncio.sleep(0)
@@ -258,11 +258,11 @@ async def test_an_edit_is_named_by_a_beginning_that_only_it_has(memory_cluster: 
 # -- undoing ----------------------------------------------------------------------------------------------------------
 
 
-async def reverted(history: History, edit: str, **more: Any) -> Any:
+async def reverted(history: EditHistory, edit: str, **more: Any) -> Any:
     return await history.revert(edit, await digest_of(history, edit), **more)
 
 
-async def refused(history: History, edit: str, kind: type[PathmeshError], code: str) -> Any:
+async def refused(history: EditHistory, edit: str, kind: type[PathmeshError], code: str) -> Any:
     with pytest.raises(kind) as caught:
         await reverted(history, edit)
     assert caught.value.code == code, caught.value
@@ -278,14 +278,14 @@ async def test_a_revert_gives_every_section_what_it_had_before(memory_cluster: A
     )
     dry = await reverted(history, edit, dry_run=True)
     assert dry.dry_run and dry.edit is None and "+\talias a\n" in dry.diff and "-# two\n" in dry.diff
-    assert node.picture.config.document[KEY] == {"alias": "b"}
+    assert node.view.config.document[KEY] == {"alias": "b"}
     written = await reverted(history, edit)
-    assert node.picture.config.document == {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}, OVERRIDES: {"text": "# one\n"}}
+    assert node.view.config.document == {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}, OVERRIDES: {"text": "# one\n"}}
     newest = (await listed(history))[0]
     assert newest["edit"] == str(written.edit) and newest["kind"] == "change"
     assert newest["reason"] == f"revert {edit[:8]}:{edit.partition(':')[2]}: the move"
     undone = await reverted(history, str(written.edit), reason="the other way after all")
-    assert node.picture.config.document[KEY] == {"alias": "b"} and "defaults" not in node.picture.config.document
+    assert node.view.config.document[KEY] == {"alias": "b"} and "defaults" not in node.view.config.document
     assert (await listed(history))[0]["reason"] == "the other way after all" and undone.edit is not None
 
 
@@ -293,15 +293,15 @@ async def test_a_revert_is_guarded_by_the_digest_of_what_it_changes(memory_clust
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     config, text = await write(node, {KEY: {"alias": "a"}}), await write(node, {OVERRIDES: {"text": "# one\n"}})
-    old = node.picture.config.digest
+    old = node.view.config.digest
     await write(node, {"defaults": {"polling-interval": "5"}})
     with pytest.raises(StaleDigest):
         await history.revert(config, old)
-    assert (await history.one(text))["digest"] == node.picture.config.overrides_digest
+    assert (await history.edit_details(text))["digest"] == node.view.config.overrides_digest
     with pytest.raises(StaleDigest):
-        await history.revert(text, node.picture.config.digest)
+        await history.revert(text, node.view.config.digest)
     await reverted(history, text)
-    assert node.picture.config.overrides == "" and KEY in node.picture.config.document
+    assert node.view.config.overrides == "" and KEY in node.view.config.document
 
 
 async def test_a_section_that_was_changed_since_is_not_reverted(memory_cluster: Any) -> None:
@@ -310,10 +310,10 @@ async def test_a_section_that_was_changed_since_is_not_reverted(memory_cluster: 
     edit = await write(node, {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}})
     with acting_for("bob"):
         newer = await write(node, {KEY: {"alias": "b"}})
-    before = dict(node.picture.config.document)
+    before = dict(node.view.config.document)
     fault = await refused(history, edit, ChangedSince, "changed-since")
     assert fault.key == KEY and fault.edit == newer and KEY in fault.message and KEY in fault.hint and "(bob@n1)" in fault.message
-    assert node.picture.config.document == before
+    assert node.view.config.document == before
     await reverted(history, newer)
     fault = await refused(history, edit, ChangedSince, "changed-since")
     assert fault.key == KEY, "the value is the same again, and still somebody else's"
@@ -328,7 +328,7 @@ async def test_a_section_in_conflict_is_not_reverted(memory_cluster: Any) -> Non
     cluster.network.heal_all()
     await cluster.converged()
     fault = await refused(history_of(cluster["n1"]), edit, ConflictOpen, "conflict-open")
-    assert fault.key == KEY and "defaults" in cluster["n1"].picture.config.document
+    assert fault.key == KEY and "defaults" in cluster["n1"].view.config.document
 
 
 async def test_an_equal_value_that_somebody_else_wrote_beside_it_is_not_taken_away(memory_cluster: Any) -> None:
@@ -338,7 +338,7 @@ async def test_an_equal_value_that_somebody_else_wrote_beside_it_is_not_taken_aw
     edits = [await write(cluster[name], {KEY: {"alias": "same"}}) for name in ("n1", "n2")]
     cluster.network.heal_all()
     await cluster.converged()
-    assert cluster["n1"].picture.config.conflicts == ()
+    assert cluster["n1"].view.config.conflicts == ()
     fault = await refused(history_of(cluster["n1"]), edits[0], ChangedSince, "changed-since")
     assert fault.edit == edits[1]
 
@@ -352,11 +352,11 @@ async def test_the_end_of_a_conflict_is_reverted_to_what_was_in_effect(memory_cl
     cluster.network.heal_all()
     await cluster.converged()
     node = cluster["n1"]
-    winner = dict(node.picture.config.document[KEY])
-    dots = [str(s.dot) for s in node.engine.replica.fold.siblings(KEY)]
+    winner = dict(node.view.config.document[KEY])
+    dots = [str(s.dot) for s in node.engine.replica.registers.siblings(KEY)]
     written = await node.writer.resolve(KEY, dots, take=None, value={"alias": "both"}, reason="")
     await reverted(history_of(node), str(written.edit))
-    assert node.picture.config.document[KEY] == winner and node.picture.config.conflicts == ()
+    assert node.view.config.document[KEY] == winner and node.view.config.conflicts == ()
 
 
 async def test_a_value_before_that_is_no_longer_valid_is_refused_like_any_write(memory_cluster: Any) -> None:
@@ -366,7 +366,7 @@ async def test_a_value_before_that_is_no_longer_valid_is_refused_like_any_write(
     edit = await write(node, {KEY: {"alias": "changed"}})
     await write(node, {WWID_PREFIX + B: {"alias": "mine"}})
     await refused(history, edit, UsageError, "duplicate-alias")
-    assert node.picture.config.document[KEY] == {"alias": "changed"}
+    assert node.view.config.document[KEY] == {"alias": "changed"}
 
 
 async def test_members_are_not_reverted_and_acknowledgements_are(memory_cluster: Any) -> None:
@@ -378,7 +378,7 @@ async def test_members_are_not_reverted_and_acknowledgements_are(memory_cluster:
     key = f"ack/n1/{A}"
     edit = str(await node.writer.record({key: {"paths": "a"}}))
     await reverted(history, edit)
-    assert node.engine.replica.fold.value(key) is None and key not in node.picture.config.acks
+    assert node.engine.replica.registers.value(key) is None and key not in node.view.config.acks
 
 
 async def test_what_was_before_a_collected_past_is_not_guessed(memory_cluster: Any) -> None:
@@ -390,10 +390,10 @@ async def test_what_was_before_a_collected_past_is_not_guessed(memory_cluster: A
     fault = await refused(history_of(node), edit, UsageError, "history-gone")
     assert KEY in fault.message and fault.hint
     await reverted(history_of(node, shelf), edit)
-    assert node.picture.config.document[KEY] == {"alias": "a"}
+    assert node.view.config.document[KEY] == {"alias": "a"}
     first = (await listed(history_of(node, shelf), KEY))[-1]["edit"]
     with pytest.raises(UsageError) as caught:
-        await history_of(node).one(first)
+        await history_of(node).edit_details(first)
     assert caught.value.code == "history-gone"
 
 
@@ -416,10 +416,10 @@ async def test_a_removal_that_was_collected_is_undone_if_nothing_came_after(memo
     await write(node, {KEY: {"alias": "a"}})
     removal = await write(node, {KEY: None})
     forget(node, shelf)
-    assert node.engine.replica.fold.siblings(KEY) == ()
+    assert node.engine.replica.registers.siblings(KEY) == ()
     assert (await listed(history, KEY))[0]["state"] == "applied"
     await reverted(history, removal)
-    assert node.picture.config.document[KEY] == {"alias": "a"}
+    assert node.view.config.document[KEY] == {"alias": "a"}
     with acting_for("alice"):
         again = await write(node, {KEY: None})
     forget(node, shelf)
@@ -440,7 +440,7 @@ async def test_a_collected_removal_is_left_alone_where_something_after_it_may_be
         await write(node, {KEY: value})
     await write(node, {"defaults": {"polling-interval": "5"}})
     forget(node, None)
-    assert node.engine.replica.fold.siblings(KEY) == ()
+    assert node.engine.replica.registers.siblings(KEY) == ()
     await refused(history_of(node, shelf), removal, UsageError, "history-gone")
 
 
@@ -473,7 +473,7 @@ async def test_a_removed_lun_keeps_its_name_and_is_found_by_it(memory_cluster: A
 @pytest.mark.parametrize("collected", [False, True])
 async def test_few_large_edits_are_read_in_turns(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, collected: bool) -> None:
     node, shelf = memory_cluster("n1")["n1"], Shelf()
-    monkeypatch.setattr("agent.edits.history.log.PAGE", 8)
+    monkeypatch.setattr("agent.edits.history.log.HISTORY_BATCH_SIZE", 8)
     for name in "abcde":
         await write(node, {f"{KEY[:-1]}{n}": {"alias": f"v{n}{name}"} for n in range(8)})
     if collected:

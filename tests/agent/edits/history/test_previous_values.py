@@ -7,18 +7,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.edits.history.previous_values import Base, Before, Past, Runs, rank
-from store.replica.clocks import Dot, covers, dominates, join, meet
+from agent.edits.history.previous_values import CheckpointState, DotRanges, KeyHistory, PreviousValue, edit_sort_key
+from store.replica.clocks import Dot, covers, dominates, join_clocks, meet_clocks
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit
-from store.replica.registers import Fold
+from store.replica.registers import RegisterMap
 from store.replica.replica import Replica
 
 NAMES = ("n0", "n1", "n2")
 KEYS = ("defaults", "wwid/a", "wwid/b")
 
 
-def dots_of(edits: Iterable[Edit]) -> Runs:
-    return Runs(edit.dot for edit in edits)
+def dots_of(edits: Iterable[Edit]) -> DotRanges:
+    return DotRanges(edit.dot for edit in edits)
 
 
 # -- runs -------------------------------------------------------------------------------------------------------------
@@ -27,9 +27,9 @@ def dots_of(edits: Iterable[Edit]) -> Runs:
 @given(st.sets(st.integers(1, 30)), st.integers(1, 35))
 def test_runs_find_the_greatest_that_is_missing(known: set[int], up_to: int) -> None:
     actor = b"a" * 16
-    found = Runs(Dot(actor, n) for n in sorted(known, reverse=True)).missing(actor, up_to)
+    found = DotRanges(Dot(actor, n) for n in sorted(known, reverse=True)).highest_missing(actor, up_to)
     assert found == max((n for n in range(1, up_to + 1) if n not in known), default=0)
-    assert Runs(()).missing(actor, up_to) == up_to
+    assert DotRanges(()).highest_missing(actor, up_to) == up_to
 
 
 # -- small pasts, by hand ---------------------------------------------------------------------------------------------
@@ -44,11 +44,11 @@ def test_the_value_before_is_that_of_the_causal_past_not_of_the_clock_on_the_wal
     first = made(scribe, "n0", "one", {}, wall=900.0)
     beside = made(scribe, "n1", "two", {}, wall=950.0)
     second = made(scribe, "n0", "three", {scribe.actor("n0"): 1}, wall=1.0)
-    past = Past((first, beside, second), dots_of((first, beside, second)))
-    assert past.before(first, "wwid/a") == past.before(beside, "wwid/a") == Before(True, None)
-    assert past.before(second, "wwid/a") == Before(True, {"alias": "one"})
-    assert past.later(first, "wwid/a") in (beside, second) and past.later(second, "wwid/a") == beside
-    assert past.before(second, "wwid/b") == Before(True, None) and past.touching("wwid/b") == ()
+    past = KeyHistory((first, beside, second), dots_of((first, beside, second)))
+    assert past.value_before(first, "wwid/a") == past.value_before(beside, "wwid/a") == PreviousValue(True, None)
+    assert past.value_before(second, "wwid/a") == PreviousValue(True, {"alias": "one"})
+    assert past.newest_unseen(first, "wwid/a") in (beside, second) and past.newest_unseen(second, "wwid/a") == beside
+    assert past.value_before(second, "wwid/b") == PreviousValue(True, None) and past.edits_of("wwid/b") == ()
 
 
 def test_what_was_in_effect_beside_a_removal_goes_by_the_level_of_that_time(scribe: Any) -> None:
@@ -58,17 +58,17 @@ def test_what_was_in_effect_beside_a_removal_goes_by_the_level_of_that_time(scri
     solved = scribe.edit("n3", {"wwid/a": {"alias": "solved"}}, {value.actor: 1, removal.actor: 1}).edit
     edits = (value, removal, solved)
     for level, expected in ((1, None), (2, {"alias": "one"})):
-        past = Past(edits, dots_of(edits), None, lambda clock, level=level: level if clock == solved.context else 1)
-        assert past.before(solved, "wwid/a") == Before(True, expected)
+        past = KeyHistory(edits, dots_of(edits), None, lambda clock, level=level: level if clock == solved.context else 1)
+        assert past.value_before(solved, "wwid/a") == PreviousValue(True, expected)
 
 
 def test_of_concurrent_values_the_winner_was_in_effect(scribe: Any) -> None:
     a, b = scribe.actor("n0"), scribe.actor("n1")
     left, right = made(scribe, "n0", "left", {}), made(scribe, "n1", "right", {})
     solved = made(scribe, "n0", "both", {a: 1, b: 1}, kind=RESOLVE, covers={"wwid/a": [left.dot, right.dot]})
-    past = Past((left, right, solved), dots_of((left, right, solved)))
+    past = KeyHistory((left, right, solved), dots_of((left, right, solved)))
     winner = max((left, right), key=lambda e: (e.lamport, e.actor))
-    assert past.before(solved, "wwid/a") == Before(True, winner.changes["wwid/a"])
+    assert past.value_before(solved, "wwid/a") == PreviousValue(True, winner.changes["wwid/a"])
 
 
 def test_what_two_contexts_have_in_common_is_a_state_too(scribe: Any) -> None:
@@ -79,11 +79,11 @@ def test_what_two_contexts_have_in_common_is_a_state_too(scribe: Any) -> None:
     right = made(scribe, "n1", "right", {a: 1, b: 1})
     late = made(scribe, "n2", "late", {a: 1})
     edits = (first, second, left, right, late)
-    past = Past(edits, dots_of(edits))
-    assert past.at(meet(left.context, right.context), "wwid/a") == Before(True, {"alias": "two"})
-    assert past.at(meet(left.context, late.context), "wwid/a") == Before(True, {"alias": "one"})
-    assert past.at({}, "wwid/a") == Before(True, None)
-    assert Past(edits[1:], dots_of(edits[1:])).at({a: 1}, "wwid/a") == Before(False)
+    past = KeyHistory(edits, dots_of(edits))
+    assert past.value_at(meet_clocks(left.context, right.context), "wwid/a") == PreviousValue(True, {"alias": "two"})
+    assert past.value_at(meet_clocks(left.context, late.context), "wwid/a") == PreviousValue(True, {"alias": "one"})
+    assert past.value_at({}, "wwid/a") == PreviousValue(True, None)
+    assert KeyHistory(edits[1:], dots_of(edits[1:])).value_at({a: 1}, "wwid/a") == PreviousValue(False)
 
 
 def test_a_missing_edit_that_was_replaced_does_not_matter_and_one_that_may_not_have_been_does(scribe: Any) -> None:
@@ -92,11 +92,11 @@ def test_a_missing_edit_that_was_replaced_does_not_matter_and_one_that_may_not_h
     kept = made(scribe, "n0", "kept", {actor: 1})
     last = made(scribe, "n0", "last", {actor: 2})
     known = (kept, last)
-    past = Past(known, dots_of(known))
-    assert past.before(last, "wwid/a") == Before(True, {"alias": "kept"})
-    assert past.before(kept, "wwid/a") == Before(False)
-    only = Past((last,), dots_of((last,)))
-    assert only.before(last, "wwid/a") == Before(False)
+    past = KeyHistory(known, dots_of(known))
+    assert past.value_before(last, "wwid/a") == PreviousValue(True, {"alias": "kept"})
+    assert past.value_before(kept, "wwid/a") == PreviousValue(False)
+    only = KeyHistory((last,), dots_of((last,)))
+    assert only.value_before(last, "wwid/a") == PreviousValue(False)
     assert past.complete_since(kept, {actor: 3}) and not only.complete_since(lost, {actor: 3})
 
 
@@ -105,13 +105,15 @@ def test_the_base_vouches_for_an_edit_above_it(scribe: Any) -> None:
     other = made(scribe, "n0", "x", {}, key="defaults")
     kept = made(scribe, "n0", "kept", {actor: 1}, key="wwid/b")
     last = made(scribe, "n0", "last", {actor: 2})
-    base = Base({actor: 2}, {actor: 2}, {"wwid/b": (kept.dot,)})
-    past = Past((kept, last), dots_of((kept, last)), base)
-    assert past.before(last, "wwid/a") == Before(True, None), "it did not live at the base"
-    assert Past((last,), dots_of((last,))).before(last, "wwid/a") == Before(False)
+    base = CheckpointState({actor: 2}, {actor: 2}, {"wwid/b": (kept.dot,)})
+    past = KeyHistory((kept, last), dots_of((kept, last)), base)
+    assert past.value_before(last, "wwid/a") == PreviousValue(True, None), "it did not live at the base"
+    assert KeyHistory((last,), dots_of((last,))).value_before(last, "wwid/a") == PreviousValue(False)
     again = made(scribe, "n0", "again", {actor: 2}, key="wwid/b")
-    assert Past((kept, again), dots_of((kept, again)), base).before(again, "wwid/b") == Before(True, {"alias": "kept"})
-    assert Past((again,), dots_of((again,)), base).before(again, "wwid/b") == Before(False), "a live value that is not known"
+    assert KeyHistory((kept, again), dots_of((kept, again)), base).value_before(again, "wwid/b") == PreviousValue(True, {"alias": "kept"})
+    assert KeyHistory((again,), dots_of((again,)), base).value_before(again, "wwid/b") == PreviousValue(False), (
+        "a live value that is not known"
+    )
     assert other.dot == Dot(actor, 1)
 
 
@@ -131,25 +133,25 @@ class World:
             joined = scribe.registration("n0", scribe.member(name), clock)
             self.log[joined.dot] = joined
             self.replica.commit(joined)
-            clock = dict(self.replica.fold.clock)
+            clock = dict(self.replica.registers.clock)
         self.clocks: dict[str, dict[bytes, int]] = {name: dict(clock) for name in NAMES}
         self.told = {name: dict(clock) for name in NAMES}
         """What the first member knows that each of them has: it knows all of that itself."""
         self.archive: list[SignedEdit] = []
 
     def in_order(self, clock: Mapping[bytes, int]) -> list[SignedEdit]:
-        return sorted((s for dot, s in self.log.items() if covers(clock, dot)), key=lambda s: rank(s.edit))
+        return sorted((s for dot, s in self.log.items() if covers(clock, dot)), key=lambda s: edit_sort_key(s.edit))
 
-    def fold(self, clock: Mapping[bytes, int]) -> Fold:
+    def registers(self, clock: Mapping[bytes, int]) -> RegisterMap:
         """All that the clock covers, folded from the first edit on: what this node has forgotten is not forgotten here."""
-        fold = Fold()
+        fold = RegisterMap()
         for signed in self.in_order(clock):
             fold.apply(signed.edit)
         return fold
 
     def write(self, name: str, keys: list[str], value: str | None, kind: str, some: int) -> None:
         clock = self.clocks[name]
-        fold = self.fold(clock)
+        fold = self.registers(clock)
         named = {}
         if kind != CHANGE:
             named = {key: [s.dot for s in fold.siblings(key)][: some + 1] for key in keys}
@@ -165,7 +167,7 @@ class World:
 
     def hear(self, name: str, clock: Mapping[bytes, int]) -> None:
         before = self.clocks[name]
-        self.clocks[name] = join(before, clock)
+        self.clocks[name] = join_clocks(before, clock)
         if name == NAMES[0]:
             for signed in self.in_order(self.clocks[name]):
                 if not covers(before, signed.dot):
@@ -174,12 +176,12 @@ class World:
     def collect(self, remembers: bool) -> None:
         stable: Mapping[bytes, int] = self.clocks[NAMES[0]]
         for clock in (self.told[name] for name in NAMES[1:]):
-            stable = meet(stable, clock)
-        collection = self.replica.collect(stable)
+            stable = meet_clocks(stable, clock)
+        collection = self.replica.plan_compaction(stable)
         if collection is not None:
-            gone = [self.log[dot] for dot in collection.gone]
+            gone = [self.log[dot] for dot in collection.removed]
             self.archive = [*self.archive, *gone] if remembers else self.archive
-            self.replica.collected(collection)
+            self.replica.apply_compaction(collection)
 
 
 STEPS = st.lists(
@@ -217,24 +219,26 @@ def test_what_is_told_of_the_past_is_true(scribe: Any, steps: list[tuple[Any, ..
     replica = world.replica
     known = [*replica.edits(), *world.archive]
     assert len({s.dot for s in known}) == len(known)
-    held = replica.base
-    base = Base(held.clock, held.floor, held.siblings) if held is not None else None
-    past = Past([s.edit for s in known if not replica.is_void(s)], Runs(s.dot for s in known), base)
-    everything = len(known) == sum(replica.fold.clock.values())
+    held = replica.checkpoint
+    base = CheckpointState(held.clock, held.floor, held.siblings) if held is not None else None
+    past = KeyHistory([s.edit for s in known if not replica.is_void(s)], DotRanges(s.dot for s in known), base)
+    everything = len(known) == sum(replica.registers.clock.values())
     for signed in known:
         edit = signed.edit
-        true = world.fold(edit.context)
+        true = world.registers(edit.context)
         for key in edit.changes:
-            told = past.before(edit, key)
+            told = past.value_before(edit, key)
             assert told.known or not everything, "nothing is missing"
             if told.known:
                 assert told.value == true.value(key), (key, edit.dot)
-        if past.complete_since(edit, replica.fold.clock):
-            unseen = [dot for dot in world.log if covers(replica.fold.clock, dot) and not covers(edit.context, dot) and dot != edit.dot]
+        if past.complete_since(edit, replica.registers.clock):
+            unseen = [
+                dot for dot in world.log if covers(replica.registers.clock, dot) and not covers(edit.context, dot) and dot != edit.dot
+            ]
             assert {s.dot for s in known} >= set(unseen)
     for signed in known:  # who had seen all that was there at the last collection leaves nothing unknown
         if base is None or dominates(signed.edit.context, base.clock):
-            assert all(past.before(signed.edit, key).known for key in signed.edit.changes)
+            assert all(past.value_before(signed.edit, key).known for key in signed.edit.changes)
 
 
 @pytest.mark.parametrize("remembers", [True, False])
@@ -248,9 +252,9 @@ def test_after_a_collection_only_a_node_with_a_record_knows_what_was_before(scri
     world.collect(remembers)
     world.write("n0", ["wwid/a"], "three", CHANGE, 0)
     known = [*world.replica.edits(), *world.archive]
-    base = world.replica.base
+    base = world.replica.checkpoint
     assert base is not None and world.replica.signed(Dot(scribe.actor("n0"), 4)) is None, "the first value is collected"
-    past = Past([s.edit for s in known], Runs(s.dot for s in known), Base(base.clock, base.floor, base.siblings))
+    past = KeyHistory([s.edit for s in known], DotRanges(s.dot for s in known), CheckpointState(base.clock, base.floor, base.siblings))
     two, three = (world.log[Dot(scribe.actor("n0"), n)].edit for n in (5, 6))
-    assert past.before(three, "wwid/a") == Before(True, {"alias": "two"})
-    assert past.before(two, "wwid/a") == (Before(True, {"alias": "one"}) if remembers else Before(False))
+    assert past.value_before(three, "wwid/a") == PreviousValue(True, {"alias": "two"})
+    assert past.value_before(two, "wwid/a") == (PreviousValue(True, {"alias": "one"}) if remembers else PreviousValue(False))

@@ -6,15 +6,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.edits.history.log import History
-from agent.edits.history.rollout import newest, rollout
-from agent.edits.writer import Expected
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, told_clock
+from agent.edits.history.log import EditHistory
+from agent.edits.history.rollout import newest_config_edit, rollout_json
+from agent.edits.writer import ExpectedDigests
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, reported_clock
 from apply.cells.multipath_apply import APPLIED_CLOCK
 from store.document import WWID_PREFIX
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_APPLY, Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
 
 pytestmark = pytest.mark.anyio
@@ -30,12 +30,12 @@ class Nothing:
         return []
 
 
-def history(node: Any) -> History:
-    return History(node.engine, node.picture, node.writer, Nothing())
+def history(node: Any) -> EditHistory:
+    return EditHistory(node.engine, node.view, node.writer, Nothing())
 
 
 def look(node: Any, edit: str) -> dict[str, Any]:
-    return rollout(node.engine, node.picture, history(node).resolve(edit))
+    return rollout_json(node.engine, node.view, history(node).resolve(edit))
 
 
 def states(node: Any, edit: str) -> dict[str, str]:
@@ -44,22 +44,22 @@ def states(node: Any, edit: str) -> dict[str, str]:
 
 def report(node: Any, state: ApplyState, *, applied: bool = False, clock: bool = True, desired: str | None = None, code: str = "") -> None:
     """Let a node say how its apply fares, as its host would."""
-    digest = desired or node.picture.config.apply_digest
+    digest = desired or node.view.config.apply_digest
     errors = (ApplyError(code, "it is not there"),) if code else ()
-    told = told_clock(node.engine.replica.fold.clock) if applied and clock else {}
+    told = reported_clock(node.engine.replica.registers.clock) if applied and clock else {}
     outcome = ApplyOutcome(state, digest, digest if applied else "", errors=errors, applied_clock=told)
     node.runner.observe([apply_cell(outcome, 1.0)])
 
 
 async def write(node: Any, value: str) -> str:
-    return str((await node.writer.change({KEY: {"alias": value}}, Expected())).edit)
+    return str((await node.writer.change({KEY: {"alias": value}}, ExpectedDigests())).edit)
 
 
 async def heard(cluster: Any, eventually: Any, *viewers: str) -> None:
     def fresh() -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        return all(set(cluster[name].picture.reporters().values()) == {Reporter.FRESH} for name in viewers or cluster.nodes)
+        return all(set(cluster[name].view.freshness_by_node().values()) == {Freshness.FRESH} for name in viewers or cluster.nodes)
 
     await eventually("everybody is heard", fresh)
 
@@ -124,10 +124,10 @@ async def test_a_failed_apply_names_its_fault_and_that_of_another_configuration_
 async def test_an_older_edit_stays_applied_while_a_newer_one_fails(pair: Any, eventually: Any) -> None:
     old = await write(pair["n1"], "a")
     await pair.converged()
-    clock = told_clock(pair["n2"].engine.replica.fold.clock)
+    clock = reported_clock(pair["n2"].engine.replica.registers.clock)
     new = await write(pair["n1"], "b")
     await pair.converged()
-    wanted = pair["n2"].picture.config.apply_digest
+    wanted = pair["n2"].view.config.apply_digest
     outcome = ApplyOutcome(ApplyState.FAILED, wanted, "", errors=(ApplyError("refused", "no"),), applied_clock=clock)
     pair["n2"].runner.observe([apply_cell(outcome, 1.0)])
     await becomes(pair, eventually, "n1", {"n1": "committed", "n2": "applied"}, old)
@@ -178,7 +178,7 @@ async def test_who_is_not_heard_is_unknown_and_keeps_what_it_had(pair: Any, even
 
     def lost() -> bool:
         pair["n1"].tick()
-        return pair["n1"].picture.reporters()["n2"] is not Reporter.FRESH
+        return pair["n1"].view.freshness_by_node()["n2"] is not Freshness.FRESH
 
     await eventually("n2 is lost", lost)
     assert states(pair["n1"], new) == {"n1": "committed", "n2": "unknown"}
@@ -196,7 +196,7 @@ async def test_only_members_that_take_part_are_waited_for(pair: Any) -> None:
 async def test_without_any_configuration_there_is_nothing_to_follow(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     with pytest.raises(UsageError) as caught:
-        await newest(history(node))
+        await newest_config_edit(history(node))
     assert caught.value.code == "not-found" and caught.value.hint
     with pytest.raises(UsageError):
         look(node, "ff:1")
@@ -205,6 +205,6 @@ async def test_without_any_configuration_there_is_nothing_to_follow(memory_clust
 async def test_the_newest_edit_is_also_one_that_removed_something(pair: Any) -> None:
     node = pair["n1"]
     await write(node, "a")
-    removal = (await node.writer.change({KEY: None}, Expected())).edit
+    removal = (await node.writer.change({KEY: None}, ExpectedDigests())).edit
     await node.writer.record({f"ack/n1/{A}": {"paths": "a"}})
-    assert await newest(history(node)) == removal
+    assert await newest_config_edit(history(node)) == removal

@@ -7,10 +7,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.loops.health.baseline_recovery import ASKING_SECONDS, KEEPERS, RegainedPaths, RememberedPaths, baseline_of, keepers, offered
+from agent.loops.health.baseline_recovery import (
+    BASELINE_REQUEST_SECONDS,
+    RESPONDER_COUNT,
+    BaselineRecovery,
+    BaselineResponder,
+    baseline_of,
+    choose_responders,
+    offered_baselines,
+)
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
-from store.health.streams import HealthStream, Merge, OwnStream, new_stream
+from store.health.streams import HealthStream, MergeResult, OwnStream, new_stream
 from store.kv import MemoryRecords
 from store.limits import limit
 
@@ -31,7 +39,7 @@ def stream(name: str, *cells: Cell, actor: bytes = OLD, epoch: int = 1) -> Healt
     own = OwnStream(name, actor, epoch, lambda body: b"s", 0)
     own.report(cells, 0)
     held, result = new_stream(own.stream.delta(None, 0), 0, lambda *_: True)
-    assert result is Merge.TAKEN and held is not None
+    assert result is MergeResult.TAKEN and held is not None
     return held
 
 
@@ -44,10 +52,10 @@ class Keeper:
 
     def __init__(self, name: str = "n1") -> None:
         self.name = name
-        self.memory = RememberedPaths()
+        self.memory = BaselineResponder()
 
     def look(self, *held: HealthStream) -> bool:
-        return self.memory.look(streams(*held), self.name, [one.node for one in held])
+        return self.memory.update(streams(*held), self.name, [one.node for one in held])
 
     def offers(self, *held: HealthStream, online: Iterable[str] = ("n1", "n2", "n3")) -> list[Cell]:
         return self.memory.offers(streams(*held), self.name, list(online), 5.0)
@@ -66,8 +74,8 @@ def test_a_node_that_was_reinstalled_is_told_what_it_had_learned() -> None:
     cells = keeper.offers(again)
     assert [(cell.kind, cell.id) for cell in cells] == [(REMEMBERED_PATHS, "n2/0")]
     assert paths(cells) == {A: ["p", "q"], B: ["r"]}
-    assert offered(streams(stream("n1", *cells), stream("n3", lun(A, ["x"]))), "n2") == {A: ("p", "q"), B: ("r",)}
-    assert offered(streams(stream("n1", *cells)), "n3") == {}
+    assert offered_baselines(streams(stream("n1", *cells), stream("n3", lun(A, ["x"]))), "n2") == {A: ("p", "q"), B: ("r",)}
+    assert offered_baselines(streams(stream("n1", *cells)), "n3") == {}
     settled = stream("n2", lun(A, ["p", "q"]), facts(), actor=NEW)
     assert not keeper.look(settled)
     assert (keeper.offers(settled), keeper.memory.pending) == ([], False)
@@ -112,9 +120,9 @@ def test_a_node_that_nobody_knew_is_answered_by_nobody() -> None:
 
 def test_a_few_answer_and_everybody_knows_who() -> None:
     names = [f"n{n}" for n in range(40)]
-    chosen = keepers("n7", names)
-    assert len(chosen) == KEEPERS and "n7" not in chosen
-    assert keepers("n7", list(reversed(names))) == chosen
+    chosen = choose_responders("n7", names)
+    assert len(chosen) == RESPONDER_COUNT and "n7" not in chosen
+    assert choose_responders("n7", list(reversed(names))) == chosen
     answering = []
     for name in names:
         keeper, asking = Keeper(name), stream("n7", facts(asks=True), actor=NEW)
@@ -123,14 +131,14 @@ def test_a_few_answer_and_everybody_knows_who() -> None:
         if name != "n7" and keeper.offers(asking, online=names):
             answering.append(name)
     assert sorted(answering) == sorted(chosen)
-    assert keepers("n7", ["n7"]) == []
+    assert choose_responders("n7", ["n7"]) == []
 
 
 def test_who_is_out_of_the_registry_is_forgotten() -> None:
     keeper = Keeper()
     keeper.look(stream("n2", lun(A, ["p"]), facts()))
     keeper.look(stream("n2", epoch=2))
-    keeper.memory.forget({"n1"})
+    keeper.memory.retain_members({"n1"})
     assert not keeper.memory.pending
     assert not keeper.look(stream("n2", facts(asks=True), actor=NEW))
 
@@ -146,7 +154,7 @@ def test_a_large_memory_travels_in_cells_that_may_be_so_large() -> None:
     assert paths(cells) == luns
     held = stream("n1", *cells)
     assert all(entry.size < limit("cell_bytes") for entry in held.entries.values())
-    assert offered(streams(held), "n2") == {wwid: tuple(sorted(names)) for wwid, names in luns.items()}
+    assert offered_baselines(streams(held), "n2") == {wwid: tuple(sorted(names)) for wwid, names in luns.items()}
     assert keeper.offers(asking)[0] is cells[0], "it is made once"
 
 
@@ -158,7 +166,7 @@ JSON = st.recursive(
 @given(st.dictionaries(st.text(max_size=4), JSON))
 def test_whatever_a_peer_offers_is_survived(detail: dict[str, Any]) -> None:
     held = stream("n1", Cell(REMEMBERED_PATHS, "n2/0", "healthy", (), detail))
-    for names in offered(streams(held), "n2").values():
+    for names in offered_baselines(streams(held), "n2").values():
         assert names and all(isinstance(name, str) and name for name in names)
     keeper = Keeper()
     keeper.look(stream("n2", Cell(MULTIPATH_MAP, A, "healthy", (), detail), Cell(NODE_FACTS, "node", "healthy", (), detail)))
@@ -177,13 +185,13 @@ class Node:
         self.now = 0.0
         self.adopted: list[Paths] = []
         self.offers: Paths = {}
-        self.regained = RegainedPaths(self.records, self._adopt, lambda: self.now)
+        self.regained = BaselineRecovery(self.records, self._adopt, lambda: self.now)
 
     async def _adopt(self, known: Paths) -> None:
         self.adopted.append(known)
 
     async def step(self, *, lost: bool = False, alone: bool = False, heard: bool = True) -> bool:
-        await self.regained.step(lost=lost, alone=alone, heard=heard, offers=lambda: self.offers)
+        await self.regained.step(lost=lost, alone=alone, caught_up=heard, offers=lambda: self.offers)
         return self.regained.asking
 
 
@@ -198,7 +206,7 @@ async def test_a_new_database_asks_until_it_was_answered_and_for_a_while() -> No
     assert node.adopted == [{"361": ("a", "b")}], "the same answer is taken once"
     node.offers = {"361": ("a", "b", "c")}
     assert await node.step()
-    node.now += ASKING_SECONDS
+    node.now += BASELINE_REQUEST_SECONDS
     assert not await node.step()
     assert len(node.adopted) == 2
     node.offers = {"361": ("d",)}
@@ -208,7 +216,7 @@ async def test_a_new_database_asks_until_it_was_answered_and_for_a_while() -> No
 async def test_it_never_asks_again() -> None:
     node = Node()
     await node.step()
-    node.now += ASKING_SECONDS
+    node.now += BASELINE_REQUEST_SECONDS
     await node.step()
     again = Node(node.records)
     again.offers = {"361": ("a",)}

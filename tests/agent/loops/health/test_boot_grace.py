@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.loops.health.boot_grace import SlowBoot
+from agent.loops.health.boot_grace import BootGrace
 from apply.cells.multipath_map import no_paths
 from store.codes.entry import Code
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
@@ -24,15 +24,15 @@ def cell(state: str, *reasons: str, kind: str = STORAGE) -> Cell:
     ],
 )
 def test_what_was_never_there_is_only_late_and_what_was_there_is_lost(lacks: Cell) -> None:
-    boot = SlowBoot()
+    boot = BootGrace()
     for before in (lacks, cell("unknown", kind=lacks.kind)):
-        [told] = boot.excuse([before], booting=True)
-    [told] = boot.excuse([lacks], booting=True)
+        [told] = boot.mask([before], booting=True)
+    [told] = boot.mask([lacks], booting=True)
     assert (told.state, told.reasons, told.detail) == ("pending", ("host-starting",), lacks.detail)
-    assert boot.excuse([lacks], booting=False) == [lacks], "now it is missing"
+    assert boot.mask([lacks], booting=False) == [lacks], "now it is missing"
     there = {"path_list": [{"id": "a"}]}
-    boot.excuse([Cell(lacks.kind, "x", "healthy", (), there)], booting=True)
-    assert boot.excuse([lacks], booting=True) == [lacks]
+    boot.mask([Cell(lacks.kind, "x", "healthy", (), there)], booting=True)
+    assert boot.mask([lacks], booting=True) == [lacks]
 
 
 def a_map(*paths: str, state: str = "degraded", reasons: tuple[str, ...] = ("path-lost", "single-path"), failed: int = 0) -> Cell:
@@ -42,8 +42,8 @@ def a_map(*paths: str, state: str = "degraded", reasons: tuple[str, ...] = ("pat
 
 def states(*cells: Cell) -> list[str]:
     """How the cells of successive polls read while the host boots."""
-    boot = SlowBoot()
-    return [told.state for cell in cells for told in boot.excuse([cell], booting=True)]
+    boot = BootGrace()
+    return [told.state for cell in cells for told in boot.mask([cell], booting=True)]
 
 
 def test_paths_come_up_one_after_another() -> None:

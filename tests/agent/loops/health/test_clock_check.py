@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.loops.health.clock_check import SETTLED_SECONDS, WallClock
+from agent.loops.health.clock_check import CLOCK_TRUST_SECONDS, ClockCheck
 
 
 class Host:
@@ -12,7 +12,7 @@ class Host:
 
     def __init__(self) -> None:
         self.now, self.shift = 1000.0, 0.0
-        self.clock = WallClock(lambda: 1e9 + self.now + self.shift, lambda: self.now)
+        self.clock = ClockCheck(lambda: 1e9 + self.now + self.shift, lambda: self.now)
 
     def look(self, after: float = 60.0, **ahead: float) -> str:
         self.now += after
@@ -52,7 +52,7 @@ def test_a_clock_that_was_set_right_is_not_suspected_for_ever() -> None:
     host = Host()
     host.shift = 3600.0
     assert host.look(n2=0.0) == ""
-    assert host.look(SETTLED_SECONDS + 1, n2=0.0) == ""
+    assert host.look(CLOCK_TRUST_SECONDS + 1, n2=0.0) == ""
     assert host.look(n2=40.0) == ""
 
 

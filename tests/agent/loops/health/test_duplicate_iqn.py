@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from agent.loops.health.duplicate_iqn import Initiators
-from agent.loops.health.periodic_checks import HostChecks
+from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
+from agent.loops.health.periodic_checks import PeriodicChecks
 from apply.cells.node_facts import NodeFacts
 
 pytestmark = pytest.mark.anyio
@@ -25,17 +25,17 @@ def sessions(root: Path, *names: str) -> None:
 async def test_a_name_that_another_node_has_too_is_told_by_both(tmp_path: Path) -> None:
     facts = {"n1": NodeFacts(), "n2": NodeFacts(initiators=[MASTER]), "n3": NodeFacts()}
     heard = [*facts]
-    picture: Any = SimpleNamespace(node_facts=facts.__getitem__, heard=lambda: heard)
-    found = Initiators("n1", picture, tmp_path)
-    checks = HostChecks([found.look], dict, lambda: None, compared=found.notes)
-    await checks.look()
+    picture: Any = SimpleNamespace(node_facts=facts.__getitem__, fresh_nodes=lambda: heard)
+    found = DuplicateIqnCheck("n1", picture, tmp_path)
+    checks = PeriodicChecks([found.refresh], dict, lambda: None, peer_notes=found.notes)
+    await checks.run_once()
     assert (found.names, checks.notes) == ((), ()), "it has no session"
     sessions(tmp_path, OWN, OWN)
-    await checks.look()
+    await checks.run_once()
     assert (found.names, checks.notes) == ((OWN,), ())
     sessions(tmp_path, OWN, MASTER.upper())
-    await checks.look()
+    await checks.run_once()
     assert checks.notes == (f"same-initiator: several hosts have the iSCSI initiator name {MASTER}",)
     heard.remove("n2")
-    await checks.look()
+    await checks.run_once()
     assert checks.notes == ()

@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.loops.health import peer_path_counts
-from agent.loops.health.peer_path_counts import Learned, PeerSizes
+from agent.loops.health.peer_path_counts import PathCountAndPriority, PeerPathCounts
 from apply.config.expected_nodes import ExpectedNodes
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell, CellView
-from store.health.streams import HealthStream, Merge, OwnStream, new_stream
+from store.health.streams import HealthStream, MergeResult, OwnStream, new_stream
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -36,25 +36,25 @@ class Peer:
             self.stream, result = new_stream(delta, 0, lambda *_: True)
         else:
             result = self.stream.merge(delta, 0, lambda *_: True)
-        assert result is Merge.TAKEN and self.stream is not None
+        assert result is MergeResult.TAKEN and self.stream is not None
         return self.stream
 
 
 def test_every_peers_expectation_counts() -> None:
-    sizes, peers = PeerSizes(), {"n2", "n3", "n4"}
+    sizes, peers = PeerPathCounts(), {"n2", "n3", "n4"}
     n2, n3 = Peer("n2", cell(A, ["p1", "p2"]), cell(B, ["p1"])), Peer("n3", cell(A, ["p1"] * 4), Cell(NODE_FACTS, "node", "healthy"))
     own = Peer("n1", cell(A, ["p1"] * 9))
     streams = {name: peer.stream for name, peer in (("n1", own), ("n2", n2), ("n3", n3)) if peer.stream is not None}
-    assert sizes.look(streams, peers, EVERYWHERE) == {A: (2, 4), B: (1,)}
+    assert sizes.update(streams, peers, EVERYWHERE) == {A: (2, 4), B: (1,)}
     n2.report(cell(A, ["p1", "p2", "p3"]))
-    assert sizes.look(streams, peers, EVERYWHERE) == {A: (3, 4)}
+    assert sizes.update(streams, peers, EVERYWHERE) == {A: (3, 4)}
     n2.report(cell(A, []), cell(B, {"not": "a list"}))
-    assert sizes.look(streams, peers, EVERYWHERE) == {A: (4,)}
+    assert sizes.update(streams, peers, EVERYWHERE) == {A: (4,)}
     del streams["n3"]
-    assert sizes.look(streams, peers, EVERYWHERE) == {}
+    assert sizes.update(streams, peers, EVERYWHERE) == {}
     anew = Peer("n2", cell(B, ["p1", "p2"])).stream
     assert anew is not None
-    assert sizes.look({"n2": anew}, peers, EVERYWHERE) == {B: (2,)}
+    assert sizes.update({"n2": anew}, peers, EVERYWHERE) == {B: (2,)}
 
 
 def test_only_nodes_on_which_a_lun_is_expected_count() -> None:
@@ -62,55 +62,55 @@ def test_only_nodes_on_which_a_lun_is_expected_count() -> None:
     found = {name: Peer(name, cell(A, ["p1"] * n), cell(B, ["p1"])).stream for n, name in enumerate(("n2", "n3", "n4"), 2)}
     streams = {name: stream for name, stream in found.items() if stream is not None}
     expected = {A: ExpectedNodes(frozenset({"n1", "n3"}), "explicit")}
-    sizes = PeerSizes()
-    assert sizes.look(streams, {"n2", "n3", "n4"}, expected) == {A: (3,)}
-    assert sizes.look(streams, {"n2", "n3", "n4"}, {A: ExpectedNodes(frozenset({"n1", "n4"}), "explicit")}) == {A: (4,)}
-    assert sizes.look(streams, {"n2", "n4"}, EVERYWHERE) == {A: (2,), B: (1,)}
+    sizes = PeerPathCounts()
+    assert sizes.update(streams, {"n2", "n3", "n4"}, expected) == {A: (3,)}
+    assert sizes.update(streams, {"n2", "n3", "n4"}, {A: ExpectedNodes(frozenset({"n1", "n4"}), "explicit")}) == {A: (4,)}
+    assert sizes.update(streams, {"n2", "n4"}, EVERYWHERE) == {A: (2,), B: (1,)}
 
 
 def test_the_best_priority_that_a_peer_knows() -> None:
-    sizes = PeerSizes()
+    sizes = PeerPathCounts()
     told = [Cell(MULTIPATH_MAP, A, "healthy", (), {"baseline": ["p1"], **more}) for more in ({"priority": 50}, {"priority": 10}, {})]
     found = {f"n{n}": Peer(f"n{n}", each).stream for n, each in enumerate(told, 2)}
     streams = {name: stream for name, stream in found.items() if stream is not None}
-    sizes.look(streams, set(streams), EVERYWHERE)
+    sizes.update(streams, set(streams), EVERYWHERE)
     assert sizes.priorities == {A: 50}
-    sizes.look(streams, {"n4"}, {A: ExpectedNodes(frozenset(streams), "explicit")})
+    sizes.update(streams, {"n4"}, {A: ExpectedNodes(frozenset(streams), "explicit")})
     assert sizes.priorities == {A: 0}
 
 
 def test_only_cells_that_moved_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
     read = []
 
-    def learned(found: CellView) -> Learned:
+    def learned(found: CellView) -> PathCountAndPriority:
         read.append(found.id)
         return len(found.detail["baseline"]), 0
 
-    monkeypatch.setattr(peer_path_counts, "_learned", learned)
-    sizes, peer = PeerSizes(), Peer("n2", cell(A, ["p1"]), cell(B, ["p1"]))
+    monkeypatch.setattr(peer_path_counts, "_count_and_priority", learned)
+    sizes, peer = PeerPathCounts(), Peer("n2", cell(A, ["p1"]), cell(B, ["p1"]))
     assert peer.stream is not None
     for _ in range(2):
-        assert sizes.look({"n2": peer.stream}, {"n2"}, EVERYWHERE) == {A: (1,), B: (1,)}
+        assert sizes.update({"n2": peer.stream}, {"n2"}, EVERYWHERE) == {A: (1,), B: (1,)}
     assert sorted(read) == sorted([A, B])
     peer.report(cell(A, ["p1"]), cell(B, ["p1", "p2"]))
-    assert sizes.look({"n2": peer.stream}, {"n2"}, EVERYWHERE) == {A: (1,), B: (2,)}
+    assert sizes.update({"n2": peer.stream}, {"n2"}, EVERYWHERE) == {A: (1,), B: (2,)}
     assert sorted(read) == sorted([A, B, B])
 
 
 @given(st.lists(st.tuples(st.integers(0, 2), st.sampled_from([10, 50]), st.booleans(), st.booleans()), max_size=6))
 def test_a_look_after_others_finds_what_a_first_one_does(steps: list[tuple[int, int, bool, bool]]) -> None:
-    sizes, peer = PeerSizes(), Peer("n2", cell(A, []))
+    sizes, peer = PeerPathCounts(), Peer("n2", cell(A, []))
     for paths, priority, heard, expected in steps:
         stream = peer.report(
             Cell(MULTIPATH_MAP, A, "healthy", (), {"baseline": ["p"] * paths, "priority": priority, "n": peer.own.stream.head.seq})
         )
-        asked, anew = ({"n2": stream}, ["n2"] if heard else [], EVERYWHERE if expected else {}), PeerSizes()
-        assert (sizes.look(*asked), sizes.priorities) == (anew.look(*asked), anew.priorities)
+        asked, anew = ({"n2": stream}, ["n2"] if heard else [], EVERYWHERE if expected else {}), PeerPathCounts()
+        assert (sizes.update(*asked), sizes.priorities) == (anew.update(*asked), anew.priorities)
 
 
 def test_a_peer_that_knows_a_priority_and_no_path_yet_is_not_compared_with() -> None:
     own = OwnStream("n2", bytes(16), 1, lambda _: b"s", 0)
     own.report([Cell(MULTIPATH_MAP, "361", "healthy", (), {"baseline": [], "priority": 50})], 0)
-    sizes = PeerSizes()
-    assert sizes.look({"n2": own.stream}, {"n2"}, {"361": ExpectedNodes(frozenset({"n2"}), "explicit")}) == {}
+    sizes = PeerPathCounts()
+    assert sizes.update({"n2": own.stream}, {"n2"}, {"361": ExpectedNodes(frozenset({"n2"}), "explicit")}) == {}
     assert sizes.priorities == {}

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.loops.health.periodic_checks import HostChecks
+from agent.loops.health.periodic_checks import PeriodicChecks
 
 pytestmark = pytest.mark.anyio
 
@@ -14,15 +14,15 @@ pytestmark = pytest.mark.anyio
 async def test_notes_are_told_when_they_are_others() -> None:
     notes: list[str] = []
     told: list[tuple[str, ...]] = []
-    checks = HostChecks([lambda: notes], dict, lambda: told.append(checks.notes))
-    await checks.look()
+    checks = PeriodicChecks([lambda: notes], dict, lambda: told.append(checks.notes))
+    await checks.run_once()
     assert told == []
     notes.append("initramfs-stale: x")
     for _ in range(3):
-        await checks.look()
+        await checks.run_once()
     assert told == [("initramfs-stale: x",)]
     notes.clear()
-    await checks.look()
+    await checks.run_once()
     assert told[-1] == ()
 
 
@@ -30,14 +30,14 @@ async def test_a_look_that_fails_hides_no_other() -> None:
     def fails() -> list[str]:
         raise RuntimeError("odd host")
 
-    checks = HostChecks([fails, lambda: ["other"]], dict, lambda: None)
-    await checks.look()
+    checks = PeriodicChecks([fails, lambda: ["other"]], dict, lambda: None)
+    await checks.run_once()
     assert checks.notes == ("other",)
 
 
 async def test_it_looks_again_and_again(eventually: Callable[..., Any]) -> None:
     looks: list[int] = []
-    checks = HostChecks([lambda: looks.append(1) or []], dict, lambda: None, every=0.001)
+    checks = PeriodicChecks([lambda: looks.append(1) or []], dict, lambda: None, interval=0.001)
     running = asyncio.create_task(checks.run())
     await eventually("it looked", lambda: len(looks) > 3)
     running.cancel()
@@ -46,9 +46,9 @@ async def test_it_looks_again_and_again(eventually: Callable[..., Any]) -> None:
 
 async def test_the_clock() -> None:
     ahead: dict[str, float] = {}
-    checks = HostChecks([], lambda: ahead, lambda: None)
+    checks = PeriodicChecks([], lambda: ahead, lambda: None)
     for seconds, words in ((29.0, ""), (31.0, "behind"), (26.0, "behind"), (24.0, ""), (26.0, ""), (-31.0, "ahead of"), (0.0, "")):
         ahead.update(n2=seconds, n3=seconds)
-        await checks.look()
+        await checks.run_once()
         assert len(checks.notes) == bool(words)
         assert all(note.startswith("clock-skew: ") and words in note for note in checks.notes)

@@ -12,7 +12,7 @@ import pytest
 
 from agent.loops.health import baseline_recovery
 from agent.loops.health import poll as poll_loop
-from agent.loops.health.poll import BOOT_SECONDS, PollLoop
+from agent.loops.health.poll import BOOT_GRACE_SECONDS, PollLoop
 from agent.loops.shared_state import HostState
 from agent.settings.file import MultipathSettings
 from agent.view.expiry.maintenance import PREFIX, maintenance_value
@@ -24,7 +24,7 @@ from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from store.document import WWID_PREFIX
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 from store.kv import MemoryRecords
 from store.replica.auth.members import MemberState, member_value
 
@@ -78,7 +78,7 @@ class Watched:
             client,
             Sysfs(tmp_path / "sys", tmp_path / "udev"),
             self.records,
-            node.picture,
+            node.view,
             node.engine,
             storages=list,
             **more,
@@ -88,17 +88,17 @@ class Watched:
 
     async def poll(self) -> Cell:
         for change in self.node.published[self._fed :]:
-            self.loop.news(change)
+            self.loop.on_change(change)
         self._fed = len(self.node.published)
         await self.loop._poll()
         return self.cell()
 
     def cell(self) -> Cell:
-        found: Cell = self.node.picture.cell(self.node.name, MULTIPATH_MAP, W).whole()
+        found: Cell = self.node.view.cell(self.node.name, MULTIPATH_MAP, W).decoded()
         return found
 
     def facts(self) -> NodeFacts:
-        return self.node.picture.node_facts(self.node.name)
+        return self.node.view.node_facts(self.node.name)
 
 
 async def configure(cluster: Any, **defaults: str) -> None:
@@ -112,9 +112,9 @@ async def configure(cluster: Any, **defaults: str) -> None:
     [
         ("0", 10.0, False, BOTH),
         ("0", 10.0, True, []),
-        ("1", BOOT_SECONDS - 1, False, []),
-        ("1", BOOT_SECONDS, False, BOTH),
-        ("1", BOOT_SECONDS, True, []),
+        ("1", BOOT_GRACE_SECONDS - 1, False, []),
+        ("1", BOOT_GRACE_SECONDS, False, BOTH),
+        ("1", BOOT_GRACE_SECONDS, True, []),
     ],
 )
 async def test_when_it_learns(
@@ -133,14 +133,15 @@ async def test_when_it_learns(
 
 
 @pytest.mark.parametrize(
-    ("window", "uptime", "state"), [("600", BOOT_SECONDS - 1, "pending"), ("600", BOOT_SECONDS, "missing"), ("0", 10.0, "missing")]
+    ("window", "uptime", "state"),
+    [("600", BOOT_GRACE_SECONDS - 1, "pending"), ("600", BOOT_GRACE_SECONDS, "missing"), ("0", 10.0, "missing")],
 )
 async def test_a_lun_that_comes_up_late_is_not_missing(memory_cluster: Any, tmp_path: Path, window: str, uptime: float, state: str) -> None:
     cluster = memory_cluster("n1")
     await cluster["n1"].writer.record({WWID_PREFIX + "361": {"nodes": "n1"}, "defaults": {"learn-window": window}})
     watched = Watched(cluster["n1"], tmp_path, uptime=lambda: uptime)
     await watched.poll()
-    assert cluster["n1"].picture.cell("n1", MULTIPATH_MAP, "361").state == state
+    assert cluster["n1"].view.cell("n1", MULTIPATH_MAP, "361").state == state
 
 
 async def test_what_was_seen_before_maintenance_does_not_count_after_it(
@@ -181,15 +182,15 @@ async def test_a_node_that_lost_its_database_gets_back_what_it_had_learned(
 
     def known() -> bool:
         heard()
-        found = cluster["n1"].picture.cell("n2", MULTIPATH_MAP, W)
+        found = cluster["n1"].view.cell("n2", MULTIPATH_MAP, W)
         return found is not None and found.detail.get("baseline") == BOTH
 
     await eventually("its paths are known", known)
     await first.poll()
 
-    cluster["n2"].engine.exchange.own.begin(2, 10**9)
+    cluster["n2"].engine.health.own.begin_epoch(2, 10**9)
     wiped = Watched(cluster["n2"], tmp_path, "06_one_path_removed")
-    monkeypatch.setattr(wiped.loop._regained, "_monotonic", lambda: wiped_now[0])
+    monkeypatch.setattr(wiped.loop._recovery, "_monotonic", lambda: wiped_now[0])
     wiped_now = [0.0]
     found = await wiped.poll()
     assert (found.detail["baseline"], found.reasons) == (BOTH[:1], ("single-path",))
@@ -206,19 +207,19 @@ async def test_a_node_that_lost_its_database_gets_back_what_it_had_learned(
         await asyncio.sleep(0.01)
     found = wiped.cell()
     assert (found.detail["baseline"], found.reasons, found.detail["missing_paths"]) == (BOTH, ("path-lost", "single-path"), BOTH[1:])
-    assert cluster["n1"].picture.cells_of("n1", REMEMBERED_PATHS).keys() == {"n2/0"}
-    wiped_now[0] = baseline_recovery.ASKING_SECONDS
+    assert cluster["n1"].view.cells_of("n1", REMEMBERED_PATHS).keys() == {"n2/0"}
+    wiped_now[0] = baseline_recovery.BASELINE_REQUEST_SECONDS
     await wiped.poll()
     assert not wiped.facts().asks_for_paths
 
     def silent() -> bool:
         heard()
-        facts = cluster["n1"].picture.cell("n2", NODE_FACTS, "node")
+        facts = cluster["n1"].view.cell("n2", NODE_FACTS, "node")
         return facts is not None and "asks_for_paths" not in facts.detail
 
     await eventually("it asks no more", silent)
     await first.poll()
-    assert cluster["n1"].picture.cells_of("n1", REMEMBERED_PATHS) == {}
+    assert cluster["n1"].view.cells_of("n1", REMEMBERED_PATHS) == {}
     restarted = Watched(cluster["n2"], tmp_path, "06_one_path_removed", wiped.records)
     await restarted.poll()
     assert not restarted.facts().asks_for_paths and restarted.cell().detail["baseline"] == BOTH
@@ -286,15 +287,15 @@ async def test_a_node_that_left_is_no_measure(peers: Peers) -> None:
     assert peers.counted() == [2, 4]
 
 
-@pytest.mark.parametrize("reporter", [each for each in Reporter if each is not Reporter.FRESH])
-async def test_a_node_whose_word_is_not_fresh_is_no_measure(peers: Peers, reporter: Reporter, monkeypatch: pytest.MonkeyPatch) -> None:
-    known = peers.cluster["n1"].engine.reporter
+@pytest.mark.parametrize("reporter", [each for each in Freshness if each is not Freshness.FRESH])
+async def test_a_node_whose_word_is_not_fresh_is_no_measure(peers: Peers, reporter: Freshness, monkeypatch: pytest.MonkeyPatch) -> None:
+    known = peers.cluster["n1"].engine.freshness
 
-    def heard(name: str, now_ms: int) -> Reporter:
-        found: Reporter = reporter if name == "n3" else known(name, now_ms)
+    def heard(name: str, now_ms: int) -> Freshness:
+        found: Freshness = reporter if name == "n3" else known(name, now_ms)
         return found
 
-    monkeypatch.setattr(peers.cluster["n1"].engine, "reporter", heard)
+    monkeypatch.setattr(peers.cluster["n1"].engine, "freshness", heard)
     assert peers.counted() == [2, 4]
 
 
@@ -308,7 +309,7 @@ async def test_what_is_wrong_with_a_map_is_known_on_while_polls_fail(memory_clus
         handed.append(cells)
         return cells
 
-    watched.loop._storages = storages
+    watched.loop._add_storage_cells = storages
     answer, collector = watched.loop.collector.poll, watched.loop.collector
     hanging = Cell(MULTIPATH_MAP, W, "failed", ("no-paths",), {"flags": ["io-hangs"], "alias": None})
     before = Cell(MULTIPATH_MAP, W, "unknown", ("daemon-down",), {"last": {"state": "failed", "flags": ["io-hangs"]}})
@@ -347,7 +348,7 @@ async def test_the_kernel_wakes_it(
         async def run(self) -> None:
             await asyncio.Event().wait()
 
-    monkeypatch.setattr(poll_loop, "KernelWatch", Kernel)
+    monkeypatch.setattr(poll_loop, "UeventWatcher", Kernel)
     cluster = memory_cluster("n1")
     await configure(cluster)
     watched = Watched(cluster["n1"], tmp_path, udev="auto")
@@ -367,14 +368,14 @@ async def test_that_the_kernel_cannot_be_heard_is_a_note(
         raise UnavailableError("no libudev here", code="no-kernel-events")
 
     monkeypatch.setattr("agent.loops.health.uevents.open_monitor", fails)
-    defaults = poll_loop.KernelWatch.__init__.__kwdefaults__
-    monkeypatch.setattr(poll_loop.KernelWatch.__init__, "__kwdefaults__", {**defaults, "opening": fails})
+    defaults = poll_loop.UeventWatcher.__init__.__kwdefaults__
+    monkeypatch.setattr(poll_loop.UeventWatcher.__init__, "__kwdefaults__", {**defaults, "opening": fails})
     cluster = memory_cluster("n1")
     await configure(cluster)
     watched = Watched(cluster["n1"], tmp_path, udev="auto")
     running = asyncio.create_task(watched.loop.run())
-    assert watched.loop._kernel is not None
-    await eventually("it knows", lambda: watched.loop._kernel.note)
+    assert watched.loop._uevents is not None
+    await eventually("it knows", lambda: watched.loop._uevents.note)
     await watched.poll()
     assert "no libudev here" in watched.facts().notes[-1] and watched.cell().state == "healthy"
     running.cancel()
@@ -387,12 +388,12 @@ async def test_a_map_that_apply_waits_for_is_announced_once_when_all_its_paths_a
     watched = Watched(cluster["n1"], tmp_path, "04_one_path_offline")
     announced = []
     for capture in ("04_one_path_offline", "03_healthy_2paths", "03_healthy_2paths"):
-        watched.loop._state.awaited = frozenset({W})
+        watched.loop._state.awaited_maps = frozenset({W})
         watched.daemon.capture = capture
         await watched.poll()
         announced.append(watched.loop._has_recovered())
     assert announced == [False, True, False]
-    watched.loop._state.awaited = frozenset()
+    watched.loop._state.awaited_maps = frozenset()
     assert not watched.loop._has_recovered()
 
 
@@ -420,9 +421,9 @@ async def test_an_edit_that_means_nothing_for_health_is_told_without_a_poll(
     before, state = await watched.poll(), watched.loop._state
     await node.writer.record({KEY: {"nodes": "n1", option: "3"}})
     state.outcome = ApplyOutcome(ApplyState.PENDING, "new")
-    watched.loop.retell(node.picture.config)
+    watched.loop.report_outcome(node.view.config)
     assert state.poll.is_set() is polls and watched.cell() == before
-    assert polls or node.picture.cell("n1", MULTIPATH_APPLY, APPLY_ID).state == "pending"
+    assert polls or node.view.cell("n1", MULTIPATH_APPLY, APPLY_ID).state == "pending"
 
 
 async def test_a_map_at_rest_that_is_told_otherwise_was_observed_now(memory_cluster: Any, tmp_path: Path) -> None:
@@ -432,7 +433,7 @@ async def test_a_map_at_rest_that_is_told_otherwise_was_observed_now(memory_clus
     for _ in range(3):
         before = await watched.poll()
     for more in ({"used_by": ["pv:vg"]}, {}):
-        watched.loop._storages = lambda cells, more=more: [
+        watched.loop._add_storage_cells = lambda cells, more=more: [
             msgspec.structs.replace(cell, detail=cell.detail | more) if more else cell for cell in cells
         ]
         begun = time.time()
@@ -442,4 +443,4 @@ async def test_a_map_at_rest_that_is_told_otherwise_was_observed_now(memory_clus
 
 @pytest.mark.parametrize(("interval", "seconds"), [(10_000, 9.7), (1_000, 0.7), (500, 0.5), (1_250, 1.25)])
 def test_a_steady_poll_falls_on_a_tick_and_is_never_late(interval: int, seconds: float) -> None:
-    assert poll_loop._rest(interval, 7.3) == pytest.approx(seconds)
+    assert poll_loop._poll_delay(interval, 7.3) == pytest.approx(seconds)

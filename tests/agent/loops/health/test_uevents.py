@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from agent.loops.health.uevents import Coalesced, KernelWatch
+from agent.loops.health.uevents import Throttle, UeventWatcher
 from apply.host import kernel_events
 from apply.host.kernel_events import KernelEvent, open_monitor
 from store.errors import UnavailableError
@@ -66,12 +66,12 @@ async def until(what: str, holds: Callable[[], Any]) -> None:
 async def test_the_first_is_answered_at_once_a_storm_seldom_and_the_last_twice() -> None:
     times: list[float] = []
     loop = asyncio.get_running_loop()
-    coalesced = Coalesced(lambda: times.append(loop.time()), lambda: 0.05, settle=0.1)
+    coalesced = Throttle(lambda: times.append(loop.time()), lambda: 0.05, settle=0.1)
     begun = loop.time()
-    coalesced.news()
+    coalesced.trigger()
     assert len(times) == 1, "at once, without a turn of the loop"
     while loop.time() < begun + 0.3:
-        coalesced.news()
+        coalesced.trigger()
         await asyncio.sleep(0.001)
     ended = loop.time()
     gaps = [b - a for a, b in itertools.pairwise(times)]
@@ -86,12 +86,12 @@ async def test_the_first_is_answered_at_once_a_storm_seldom_and_the_last_twice()
 
 async def test_a_single_event_costs_two_looks() -> None:
     looks: list[int] = []
-    coalesced = Coalesced(lambda: looks.append(1), lambda: 0.01, settle=0.02)
-    coalesced.news()
+    coalesced = Throttle(lambda: looks.append(1), lambda: 0.01, settle=0.02)
+    coalesced.trigger()
     await until("the second look", lambda: len(looks) == 2)
     await asyncio.sleep(0.1)
     assert len(looks) == 2
-    coalesced.news()
+    coalesced.trigger()
     assert len(looks) == 3
     coalesced.close()
     await asyncio.sleep(0.05)
@@ -100,7 +100,7 @@ async def test_a_single_event_costs_two_looks() -> None:
 
 async def test_an_event_wakes_and_cancellation_leaves_nothing(pipe: Pipe) -> None:
     looks: list[int] = []
-    watch = KernelWatch(lambda: looks.append(1), opening=lambda: pipe)
+    watch = UeventWatcher(lambda: looks.append(1), monitor_factory=lambda: pipe)
     running = asyncio.create_task(watch.run())
     pipe.send()
     await until("it looked", lambda: looks)
@@ -115,7 +115,7 @@ async def test_an_event_wakes_and_cancellation_leaves_nothing(pipe: Pipe) -> Non
 
 async def test_lost_events_are_one_look(pipe: Pipe) -> None:
     looks: list[int] = []
-    watch = KernelWatch(lambda: looks.append(1), opening=lambda: pipe)
+    watch = UeventWatcher(lambda: looks.append(1), monitor_factory=lambda: pipe)
     running = asyncio.create_task(watch.run())
     pipe.fault = OSError(errno.ENOBUFS, "No buffer space available")
     pipe.send()
@@ -136,7 +136,7 @@ async def test_a_socket_that_breaks_is_said_and_opened_anew(pipe: Pipe) -> None:
         opened.append(Pipe() if opened else pipe)
         return opened[-1]
 
-    watch = KernelWatch(lambda: looks.append(1), opening=opening, retry=0.001)
+    watch = UeventWatcher(lambda: looks.append(1), monitor_factory=opening, retry=0.001)
     running = asyncio.create_task(watch.run())
     await until("it hears", lambda: opened)
     pipe.fault = OSError(errno.EBADF, "Bad file descriptor")
@@ -147,7 +147,7 @@ async def test_a_socket_that_breaks_is_said_and_opened_anew(pipe: Pipe) -> None:
     may_open.set()
     await until("it hears again, and looks for what was not heard", lambda: watch.note == "" and len(looks) > before)
     assert len(opened) == 2 and not running.done()
-    await until("it is calm", lambda: watch._coalesced._timer is None)
+    await until("it is calm", lambda: watch._throttle._timer is None)
     before = len(looks)
     opened[1].send()
     await until("an event of the new socket is heard", lambda: len(looks) > before)
@@ -166,7 +166,7 @@ async def test_no_fault_of_the_library_ends_it(pipe: Pipe, fault: Exception) -> 
             raise fault
         return pipe
 
-    watch = KernelWatch(lambda: None, opening=opening, retry=0.001)
+    watch = UeventWatcher(lambda: None, monitor_factory=opening, retry=0.001)
     running = asyncio.create_task(watch.run())
     await until("it is said, and tried again", lambda: len(opened) == 2 and watch.note == "")
     pipe.fault = fault
@@ -192,7 +192,7 @@ async def test_it_is_tried_again_less_and_less_often(monkeypatch: pytest.MonkeyP
 
     monkeypatch.setattr("agent.loops.health.uevents.asyncio.sleep", sleep)
     looks: list[int] = []
-    running = asyncio.create_task(KernelWatch(lambda: looks.append(1), opening=fails).run())
+    running = asyncio.create_task(UeventWatcher(lambda: looks.append(1), monitor_factory=fails).run())
     async with asyncio.timeout(5):
         while len(waits) < 12:
             await plain(0.001)
@@ -206,7 +206,7 @@ async def test_a_host_without_udev_is_a_note() -> None:
     def fails() -> Any:
         raise UnavailableError("no libudev", code="no-kernel-events")
 
-    watch = KernelWatch(lambda: None, opening=fails)
+    watch = UeventWatcher(lambda: None, monitor_factory=fails)
     running = asyncio.create_task(watch.run())
     await until("it is said", lambda: "no libudev" in watch.note)
     running.cancel()
@@ -220,7 +220,7 @@ async def test_a_real_event_of_the_kernel_is_heard_within_a_moment(monkeypatch: 
     monkeypatch.setattr(kernel_events, "SUBSYSTEMS", ("mem",))
     looks: list[float] = []
     loop = asyncio.get_running_loop()
-    watch = KernelWatch(lambda: looks.append(loop.time()), opening=open_monitor)
+    watch = UeventWatcher(lambda: looks.append(loop.time()), monitor_factory=open_monitor)
     running = asyncio.create_task(watch.run())
     try:
         async with asyncio.timeout(5):

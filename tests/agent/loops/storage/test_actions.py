@@ -11,19 +11,19 @@ import pytest
 
 from agent.loops.shared_state import HostState
 from agent.loops.storage import actions
-from agent.loops.storage.actions import StorageActs
-from agent.loops.storage.poll import OLD_SECONDS, StorageLoop
+from agent.loops.storage.actions import StorageActions
+from agent.loops.storage.poll import STORAGE_STALE_SECONDS, StorageLoop
 from agent.settings.file import MultipathSettings
 from apply.cells.apply_outcome import ApplyError
 from apply.config.expected_nodes import ExpectedNodes
-from apply.config.model import build
-from apply.host.run_command import HostPrograms
+from apply.config.model import build_model
+from apply.host.run_command import HostProgramRunner
 from apply.options.wwid import device_path
 from apply.volumes.checks import check_device
-from apply.volumes.vg_report import FIELDS
+from apply.volumes.vg_report import PVS_FIELDS
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 
 pytestmark = pytest.mark.anyio
 
@@ -60,7 +60,7 @@ class Known:
     def held(self) -> ApplyError | None:
         return self.why
 
-    async def suffices(self, config: Any) -> bool:
+    async def may_remove(self, config: Any) -> bool:
         return self.whole
 
 
@@ -83,21 +83,21 @@ class Rig:
             (self.root / device_path(wwid).lstrip("/")).symlink_to(f"../../dm-{number}")
         self.cells: dict[tuple[str, str], Cell] = {("n1", wwid): self.map_cell(wwid) for wwid in (A, B)}
         self.cells["n2", A] = self.map_cell(used_by=[])
-        self.reporters = {"n1": Reporter.FRESH, "n2": Reporter.FRESH}
+        self.reporters = {"n1": Freshness.FRESH, "n2": Freshness.FRESH}
         expected = dict.fromkeys((A, B), ExpectedNodes(frozenset({"n1"}), "fallback"))
-        config = SimpleNamespace(model=build(DOCUMENT, {}), expected=expected, members=frozenset({"n1", "n2"}), conflicts=())
-        self.picture: Any = SimpleNamespace(
+        config = SimpleNamespace(model=build_model(DOCUMENT, {}), expected=expected, members=frozenset({"n1", "n2"}), conflicts=())
+        self.view: Any = SimpleNamespace(
             config=config,
             cell=lambda node, kind, name: cell if (cell := self.cells.get((node, name))) is not None and cell.kind == kind else None,
             node_names=lambda: list(self.reporters),
-            reporters=lambda: self.reporters,
+            freshness_by_node=lambda: self.reporters,
         )
-        tools = HostPrograms(f"{self.programs}:/usr/bin:/bin")
+        tools = HostProgramRunner(f"{self.programs}:/usr/bin:/bin")
         self.now, self.version = 0.0, "2.03.16"
-        self.loop = StorageLoop(host_state(), self.picture, tools, root=self.root, monotonic=lambda: self.now)
+        self.loop = StorageLoop(host_state(), self.view, tools, root=self.root, monotonic=lambda: self.now)
         self.loop.cells([])
         known: Any = self.known
-        self.acts = StorageActs("n1", self.picture, self.loop, self.used, known, self.root)
+        self.acts = StorageActions("n1", self.view, self.loop, self.used, known, self.root)
         numbered = lambda node: node.name.replace("dm-", "253:")  # noqa: E731
         monkeypatch.setattr(actions, "check_device", lambda wwid, root: check_device(wwid, root, numbered))
         self.reports({"pv_minor": "0"}, {"pv_minor": "1"})
@@ -116,7 +116,7 @@ class Rig:
 
     def reports(self, *rows: Mapping[str, str], then: str = "") -> None:
         """What `lvm pvs` says; any other command of lvm's runs `then`."""
-        plain = dict.fromkeys(FIELDS, "") | {"pv_name": "/dev/dm", "pv_major": "253", "pv_minor": "0"}
+        plain = dict.fromkeys(PVS_FIELDS, "") | {"pv_name": "/dev/dm", "pv_major": "253", "pv_minor": "0"}
         plain |= dict.fromkeys(("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"), "0")
         (self.programs / "report").write_text(json.dumps({"report": [{"pv": [{**plain, **row} for row in rows]}]}))
         volumes = json.dumps({"report": [{"lv": [{"lv_name": name} for name in ("a", "b", "lv")]}]})
@@ -156,7 +156,7 @@ async def test_a_group_is_made_on_an_empty_map(rig: Rig) -> None:
 
 
 async def test_a_group_of_this_node_alone_is_activated_at_boot(rig: Rig) -> None:
-    rig.picture.config.model = build({**DOCUMENT, "storage/vm": {**DOCUMENT["storage/vm"], "nodes": "n1"}}, {})
+    rig.view.config.model = build_model({**DOCUMENT, "storage/vm": {**DOCUMENT["storage/vm"], "nodes": "n1"}}, {})
     answer = await rig.acts.create_group("vm", dry_run=False)
     assert (answer["autoactivation"], answer["warnings"]) == (True, []) and rig.changes() == [f"lvm vgcreate vg {DEVICE}"]
 
@@ -230,15 +230,15 @@ async def test_what_is_used_on_another_node_is_left_alone(rig: Rig) -> None:
     assert await rig.acts.create_group("vm", dry_run=False)
 
 
-@pytest.mark.parametrize("reporter", sorted(Reporter))
+@pytest.mark.parametrize("reporter", sorted(Freshness))
 @pytest.mark.parametrize("told", ["free", "nothing", "no cell"])
-async def test_what_may_be_used_on_another_node_is_left_alone(rig: Rig, reporter: Reporter, told: str) -> None:
+async def test_what_may_be_used_on_another_node_is_left_alone(rig: Rig, reporter: Freshness, told: str) -> None:
     rig.reporters["n2"] = reporter
     if told == "no cell":
         del rig.cells["n2", A]
     elif told == "nothing":
         rig.cells["n2", A] = rig.map_cell()
-    if reporter is Reporter.FRESH and told == "free":
+    if reporter is Freshness.FRESH and told == "free":
         assert await rig.acts.create_group("vm", dry_run=False)
         return
     for dry_run in (False, True):
@@ -283,7 +283,7 @@ def _hangs(rig: Rig) -> None:
 
 
 def _conflicts(rig: Rig) -> None:
-    rig.picture.config.conflicts = ("storage/vm",)
+    rig.view.config.conflicts = ("storage/vm",)
 
 
 def _loses_its_paths(rig: Rig) -> None:
@@ -291,15 +291,15 @@ def _loses_its_paths(rig: Rig) -> None:
 
 
 def _other_map(rig: Rig) -> None:
-    rig.picture.config.model = build(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], "base": f"san:{B}"}}, {})
+    rig.view.config.model = build_model(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], "base": f"san:{B}"}}, {})
 
 
 def _other_group(rig: Rig) -> None:
-    rig.picture.config.model = build(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], "vgname": "vg3"}}, {})
+    rig.view.config.model = build_model(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], "vgname": "vg3"}}, {})
 
 
 def _goes(rig: Rig) -> None:
-    rig.picture.config.model = build({key: value for key, value in DOCUMENT.items() if key != "storage/vm"}, {})
+    rig.view.config.model = build_model({key: value for key, value in DOCUMENT.items() if key != "storage/vm"}, {})
 
 
 def _used_elsewhere(rig: Rig) -> None:
@@ -337,10 +337,10 @@ async def test_the_lun_is_asked_for_by_its_name_too(rig: Rig) -> None:
 
 @pytest.mark.parametrize("key", ["storage/vm", "storage/san", f"wwid/{A}"])
 async def test_nothing_is_made_while_it_is_in_conflict_where(rig: Rig, key: str) -> None:
-    rig.picture.config.conflicts = (key,)
+    rig.view.config.conflicts = (key,)
     fault = await refused(rig.acts.create_group("vm", dry_run=False))
     assert fault.code == "conflict-open" and key in fault.message and rig.changes() == []
-    rig.picture.config.conflicts = ("storage/bare", f"wwid/{B}")
+    rig.view.config.conflicts = ("storage/bare", f"wwid/{B}")
     assert await rig.acts.create_group("vm", dry_run=False)
 
 
@@ -372,7 +372,7 @@ async def test_a_map_of_which_it_is_not_known_that_it_is_one_disk_is_left_alone(
 
 
 async def test_nothing_is_asked_of_lvm_before_the_first_look_at_the_maps(rig: Rig) -> None:
-    rig.loop = rig.acts._loop = StorageLoop(host_state(), rig.picture, HostPrograms(str(rig.programs)))
+    rig.loop = rig.acts._loop = StorageLoop(host_state(), rig.view, HostProgramRunner(str(rig.programs)))
     for act in (rig.acts.create_group("vm", dry_run=False), rig.acts.activate("vm", ["lv"]), rig.acts.deactivate("vm")):
         assert (await refused(act)).code == "map-unknown"
     assert rig.changes() == []
@@ -449,8 +449,8 @@ async def test_nothing_is_asked_of_lvm_while_io_may_hang(rig: Rig, cell: Cell, c
     assert await rig.acts.deactivate("vm")
 
 
-@pytest.mark.parametrize("reporter", sorted(set(Reporter) - {Reporter.FRESH}))
-async def test_nothing_is_asked_of_lvm_on_old_knowledge(rig: Rig, reporter: Reporter) -> None:
+@pytest.mark.parametrize("reporter", sorted(set(Freshness) - {Freshness.FRESH}))
+async def test_nothing_is_asked_of_lvm_on_old_knowledge(rig: Rig, reporter: Freshness) -> None:
     rig.reports(GROUP)
     rig.reporters["n1"] = reporter
     for act in (rig.acts.create_group("vm", dry_run=False), rig.acts.activate("vm", ["lv"]), rig.acts.deactivate("vm")):
@@ -462,13 +462,13 @@ async def test_nothing_is_asked_of_lvm_on_old_knowledge(rig: Rig, reporter: Repo
 
 async def test_nothing_is_activated_by_an_old_look(rig: Rig) -> None:
     rig.reports(GROUP)
-    rig.now = OLD_SECONDS + 3 * 60 + 1
+    rig.now = STORAGE_STALE_SECONDS + 3 * 60 + 1
     assert (await refused(rig.acts.activate("vm", ["lv"]))).code == "storages-not-looked-at"
     assert rig.changes() == [] and await rig.acts.deactivate("vm")
 
 
 async def test_nothing_is_asked_of_lvm_where_it_is_off(rig: Rig) -> None:
-    rig.acts._loop = StorageLoop(host_state(), rig.picture, None)
+    rig.acts._loop = StorageLoop(host_state(), rig.view, None)
     assert (await refused(rig.acts.activate("vm", ["lv"]))).code == "storage-tools-off"
 
 
@@ -507,7 +507,7 @@ def _lost(rig: Rig) -> None:
 
 
 def _torn(rig: Rig) -> None:
-    rig.picture.config.conflicts = ("storage/vm",)
+    rig.view.config.conflicts = ("storage/vm",)
 
 
 REFUSED: list[tuple[str, Callable[[Rig], None], str]] = [
@@ -566,7 +566,7 @@ async def test_where_else_a_volume_is_active_is_told(rig: Rig) -> None:
     rig.cells["n2", "vm"] = Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "size_bytes": 100, "names": ["a", "c"]})
     assert (await rig.acts.activate("vm", ["a", "b"]))["elsewhere"] == [{"node": "n2", "volumes": ["a"], "heard": True}]
     assert (await rig.acts.activate("vm", ["b"]))["elsewhere"] == []
-    rig.reporters["n2"] = Reporter.OFFLINE
+    rig.reporters["n2"] = Freshness.OFFLINE
     assert (await rig.acts.activate("vm", everything=True))["elsewhere"] == [{"node": "n2", "volumes": ["a", "c"], "heard": False}]
 
 
@@ -580,7 +580,7 @@ async def test_where_else_a_volume_is_active_is_told(rig: Rig) -> None:
 )
 async def test_a_group_of_this_node_alone_is_activated_as_a_whole(rig: Rig, storages: Mapping[str, Mapping[str, str]]) -> None:
     rig.reports(GROUP)
-    rig.picture.config.model = build({**DOCUMENT, **storages}, {})
+    rig.view.config.model = build_model({**DOCUMENT, **storages}, {})
     assert await rig.acts.activate("vm")
     assert rig.changes() == ["lvm vgchange --activate y vg"]
 
@@ -588,7 +588,7 @@ async def test_a_group_of_this_node_alone_is_activated_as_a_whole(rig: Rig, stor
 @pytest.mark.parametrize("lacks", [_held, _ignorant])
 async def test_who_may_not_know_all_nodes_activates_no_whole_group(rig: Rig, lacks: Callable[[Rig], None]) -> None:
     rig.reports(GROUP)
-    rig.picture.config.model = build({**DOCUMENT, "storage/vm": {**DOCUMENT["storage/vm"], "nodes": "n1"}}, {})
+    rig.view.config.model = build_model({**DOCUMENT, "storage/vm": {**DOCUMENT["storage/vm"], "nodes": "n1"}}, {})
     lacks(rig)
     fault = await refused(rig.acts.activate("vm"))
     assert fault.code == "shared-group" and "--all" in fault.hint and rig.changes() == []
@@ -597,7 +597,7 @@ async def test_who_may_not_know_all_nodes_activates_no_whole_group(rig: Rig, lac
 
 async def test_a_node_that_has_left_may_still_have_guests(rig: Rig) -> None:
     rig.reports(GROUP)
-    rig.picture.config.members, rig.reporters["n2"] = frozenset({"n1"}), Reporter.LEFT
+    rig.view.config.members, rig.reporters["n2"] = frozenset({"n1"}), Freshness.LEFT
     fault = await refused(rig.acts.activate("vm"))
     assert fault.code == "shared-group" and "n2" in fault.message and rig.changes() == []
     del rig.reporters["n2"]  # it was retired
@@ -606,7 +606,7 @@ async def test_a_node_that_has_left_may_still_have_guests(rig: Rig) -> None:
 
 async def test_a_group_without_a_name_is_none(rig: Rig) -> None:
     """LVM would take no name for every group there is."""
-    rig.picture.config.model = build({**DOCUMENT, "storage/vm": {"type": "lvm", "base": f"san:{A}"}}, {})
+    rig.view.config.model = build_model({**DOCUMENT, "storage/vm": {"type": "lvm", "base": f"san:{A}"}}, {})
     for act in (rig.acts.deactivate("vm"), rig.acts.activate("vm", everything=True), rig.acts.create_group("vm", dry_run=False)):
         assert (await refused(act)).code == "missing-option"
     assert rig.changes() == []
@@ -635,9 +635,9 @@ async def test_a_group_that_is_not_whole_is_not_activated(rig: Rig, rows: list[M
 
 async def test_a_group_for_other_nodes_is_not_activated_here(rig: Rig) -> None:
     for options in ({"nodes": "n2"}, {"disable": "1"}):
-        rig.picture.config.model = build(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], **options}}, {})
+        rig.view.config.model = build_model(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], **options}}, {})
         assert (await refused(rig.acts.activate("vm", ["lv"]))).code in ("not-on-node", "storage-disabled")
-    rig.picture.config.model = build(DOCUMENT | {"storage/san": {"type": "multipath", "nodes": "n2"}}, {})
+    rig.view.config.model = build_model(DOCUMENT | {"storage/san": {"type": "multipath", "nodes": "n2"}}, {})
     assert (await refused(rig.acts.activate("vm", ["lv"]))).code == "not-on-node"
     assert await rig.acts.deactivate("vm"), "what is active where it should not be can be deactivated"
 
@@ -649,7 +649,7 @@ async def test_the_volumes_of_a_storage_of_maps_are_checked(rig: Rig) -> None:
     (rig.root / DEVICE.lstrip("/")).unlink()
     assert (await refused(rig.acts.activate("san"))).code == "device-missing"
     assert await rig.acts.activate("san", [B])
-    rig.picture.config.expected[A] = ExpectedNodes(frozenset({"n2"}), "explicit")
+    rig.view.config.expected[A] = ExpectedNodes(frozenset({"n2"}), "explicit")
     assert [volume["wwid"] for volume in (await rig.acts.activate("san"))["volumes"]] == [B], "the other is not for this node"
     assert (await refused(rig.acts.activate("san", [A]))).code == "device-missing"
 

@@ -9,20 +9,20 @@ import pytest
 from click.testing import CliRunner
 
 from agent.cli.root import root
-from agent.edits.writer import Expected, Refused, Writer
+from agent.edits.writer import EditRejected, EditWriter, ExpectedDigests
 from agent.loops.storage import allowed_portals
 from agent.loops.storage.allowed_portals import AllowedPortals
 from agent.loops.storage.iscsi_logins import IscsiLogins
-from agent.settings.file import check
-from agent.statedir.bootstrap import init
+from agent.settings.file import check_settings
+from agent.statedir.bootstrap import init_cluster
 from agent.view.config_view import ConfigView
 from apply.config.expected_portals import target_of
-from apply.config.login_portals import PORTAL_PREFIX, Allowed
-from scripts.cluster.seed_database import planting
+from apply.config.login_portals import PORTAL_PREFIX, PortalPolicy
+from scripts.cluster.seed_database import seed_database
 from store.errors import PathmeshError, UnavailableError
 from store.kv import MemoryRecords
 from store.replica.auth.members import Role
-from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
+from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, CONFIRMATION_VALUE
 
 IQN = "iqn.2001-05.com.example:a"
 ONE, TWO, THREE = (f"127.0.0.{number}:3260" for number in (1, 2, 3))
@@ -41,17 +41,17 @@ class Site:
 
     def start(self) -> None:
         node = self.cluster["admin"]
-        self.portals = AllowedPortals((), self.records, node.picture, node.engine, self)  # type: ignore[arg-type]
+        self.portals = AllowedPortals((), self.records, node.view, node.engine, self)  # type: ignore[arg-type]
 
     def held(self) -> None:
         return None
 
-    async def suffices(self, _: object) -> bool:
+    async def may_remove(self, _: object) -> bool:
         return self.whole
 
     async def write(self, name: str, changes: Any) -> Any:
         node = self.cluster[name]
-        written = await Writer(node.engine, node.runner, node.picture, self.portals.known).change(changes, Expected())
+        written = await EditWriter(node.engine, node.runner, node.view, self.portals.cached).change(changes, ExpectedDigests())
         await self.cluster.converged()
         return written.warnings
 
@@ -87,7 +87,7 @@ async def test_an_admins_edit_counts_though_it_was_replaced_and_collected(site: 
     assert await site.allowed() == [ONE]
     await site.write("admin", {"storage/other": storage(THREE)["storage/tgt"]})
     replica = site.cluster["admin"].engine.replica
-    replica.collected(replica.collect(dict(replica.fold.clock)))
+    replica.apply_compaction(replica.plan_compaction(dict(replica.registers.clock)))
     site.start()
     assert await site.allowed() == [ONE, THREE]
 
@@ -111,7 +111,7 @@ async def test_an_upgrade_takes_no_portal_away(site: Site) -> None:
 async def test_an_admin_allows_nothing_in_passing(site: Site) -> None:
     await site.allowed()
     await site.write("editor", storage(ONE))
-    with pytest.raises(Refused, match=ONE):
+    with pytest.raises(EditRejected, match=ONE):
         await site.write("admin", storage(ONE, nodes="admin"))
     await site.write("admin", storage(ONE, disable="1"))
     await site.write("admin", storage(ONE, login="no"))
@@ -143,12 +143,12 @@ async def test_a_removal_names_what_stays(site: Site) -> None:
 
 def test_doctor_names_the_command_that_allows_it(tmp_path: Path, settings_in: Any, live_node: Any) -> None:
     settings = settings_in(tmp_path)
-    init(settings, "n1", "san")
+    init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
         node.run(node.node.host.portals.current())
 
     async def plant() -> None:
-        async with planting(settings, 1_700_000_000.0) as planted:
+        async with seed_database(settings, 1_700_000_000.0) as planted:
             planted.join("n2", Role.EDITOR)
             planted.write({"n2": storage(ONE)})
 
@@ -159,7 +159,7 @@ def test_doctor_names_the_command_that_allows_it(tmp_path: Path, settings_in: An
 
     asyncio.run(plant())
     with live_node(settings) as node:
-        tgt = node.call(lambda: node.node.picture.config.model.storages["tgt"])
+        tgt = node.call(lambda: node.node.view.config.model.storages["tgt"])
         node.observe(IscsiLogins(asyncio.Event(), float).cell(tgt, target_of(tgt), {}, 1.0))
         [found] = [each for each in node.get("/v1/doctor")["findings"] if each["code"] == "portal-not-allowed"]
         assert found["nodes"] == ["n1"] and f"pathmesh storage allow {ONE}" in found["hint"]
@@ -176,11 +176,11 @@ def test_doctor_names_the_command_that_allows_it(tmp_path: Path, settings_in: An
 def test_the_networks_of_the_settings_go_first(tmp_path: Path) -> None:
     file = tmp_path / "pathmesh.toml"
     file.write_text('[multipath]\niscsi_portals = ["127.0.0.0/31", "::1"]\n')
-    allowed = Allowed(check(file)[0].multipath.iscsi_portals, {ONE: False})
+    allowed = PortalPolicy(check_settings(file)[0].multipath.iscsi_portals, {ONE: False})
     assert [portal in allowed for portal in (ONE, "[::1]:860", TWO)] == [True, True, False]
     for wrong in ('"127.0.0.1"', "[5]", '["127.0.0.1/8"]', f'["{ONE}"]'):
         file.write_text(f"[multipath]\niscsi_portals = {wrong}\n")
-        assert [fault.key for fault in check(file)[1]] == ["multipath.iscsi_portals"]
+        assert [fault.key for fault in check_settings(file)[1]] == ["multipath.iscsi_portals"]
 
 
 @pytest.mark.anyio
@@ -191,12 +191,12 @@ async def test_a_portal_goes_with_the_edit_that_named_it_once_its_fall_is_confir
     async def nothing(*_):
         return False
 
-    picture = SimpleNamespace(ready=nothing, config=ConfigView(replica.fold, (), {}))
+    picture = SimpleNamespace(prepare_config=nothing, config=ConfigView(replica.registers, (), {}))
     portals = AllowedPortals(
-        (), MemoryRecords(), picture, SimpleNamespace(replica=replica), SimpleNamespace(held=lambda: None, suffices=nothing)
+        (), MemoryRecords(), picture, SimpleNamespace(replica=replica), SimpleNamespace(held=lambda: None, may_remove=nothing)
     )
     named, evicted = s.write("t", storage(ONE)), s.end("f", "t")
-    for signed, allowed in ((named, True), (evicted, True), (s.write("f", {CONFIRMED_KEY: CONFIRMED}, named, evicted), False)):
+    for signed, allowed in ((named, True), (evicted, True), (s.write("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, named, evicted), False)):
         replica.commit(signed)
-        picture.config = ConfigView(replica.fold, (), {})
+        picture.config = ConfigView(replica.registers, (), {})
         assert (ONE in await portals.current()) is allowed

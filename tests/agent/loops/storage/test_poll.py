@@ -11,16 +11,16 @@ import pytest
 
 from agent.loops.shared_state import HostState
 from agent.loops.storage import poll
-from agent.loops.storage.lvm_cache import LOOKS_WITH_GROUPS
+from agent.loops.storage.lvm_cache import LVM_REFRESH_POLLS
 from agent.loops.storage.poll import StorageLoop
 from agent.settings.file import MultipathSettings
-from apply.config.login_portals import Allowed
-from apply.config.model import build
-from apply.host.run_command import HostPrograms
-from apply.volumes.usage import look
-from apply.volumes.vg_report import FIELDS
+from apply.config.login_portals import PortalPolicy
+from apply.config.model import build_model
+from apply.host.run_command import HostProgramRunner
+from apply.volumes.usage import scan_usage
+from apply.volumes.vg_report import PVS_FIELDS
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
-from store.health.matrix import Reporter
+from store.health.matrix import Freshness
 
 pytestmark = pytest.mark.anyio
 
@@ -41,9 +41,9 @@ class Rig:
         self.programs.mkdir()
         self.members = frozenset({"n1", "n2"})
         self.elsewhere: dict[str, Cell] = {}
-        self.picture = SimpleNamespace(
-            config=SimpleNamespace(model=build({}, {}), members=self.members),
-            reporters=lambda: dict.fromkeys(("n1", *self.elsewhere), Reporter.FRESH),
+        self.view = SimpleNamespace(
+            config=SimpleNamespace(model=build_model({}, {}), members=self.members),
+            freshness=lambda: dict.fromkeys(("n1", *self.elsewhere), Freshness.FRESH),
             cell=lambda node, kind, name: self.elsewhere.get(node) if kind == STORAGE else None,
         )
         self.looks = 0
@@ -53,25 +53,25 @@ class Rig:
         self.volumes: list[dict[str, str]] = []
         """What LVM tells of the logical volumes."""
         self._eventually = eventually
-        self.tools = HostPrograms(f"{self.programs}:/usr/bin:/bin")
-        self.allowed = Allowed(networks=["10.0.0.0/8"])
+        self.tools = HostProgramRunner(f"{self.programs}:/usr/bin:/bin")
+        self.allowed = PortalPolicy(networks=["10.0.0.0/8"])
 
-        async def allowed() -> Allowed:
+        async def allowed() -> PortalPolicy:
             return self.allowed
 
-        picture: Any = self.picture
+        picture: Any = self.view
         self.loop = StorageLoop(
             self.state, picture, self.tools, allowed=allowed, root=self.root, monotonic=lambda: self.now, wall=lambda: 5.0
         )
 
         def counted(root: Path) -> Any:
             self.looks += 1
-            return look(root)
+            return scan_usage(root)
 
-        monkeypatch.setattr(poll, "look", counted)
+        monkeypatch.setattr(poll, "scan_usage", counted)
 
     def configure(self, document: Mapping[str, Mapping[str, str]]) -> None:
-        self.picture.config = SimpleNamespace(model=build(document, {}), members=self.members)
+        self.view.config = SimpleNamespace(model=build_model(document, {}), members=self.members)
 
     def program(self, name: str, script: str) -> None:
         """Each call is a line in `calls`."""
@@ -97,7 +97,7 @@ class Rig:
 
     def reports(self, *rows: Mapping[str, str]) -> None:
         """What LVM says from now on."""
-        plain = dict.fromkeys(FIELDS, "") | {"pv_major": "253", "pv_minor": "0", "vg_size": "100", "vg_free": "50"}
+        plain = dict.fromkeys(PVS_FIELDS, "") | {"pv_major": "253", "pv_minor": "0", "vg_size": "100", "vg_free": "50"}
         plain |= {"vg_missing_pv_count": "0", "lv_count": "1", "pv_uuid": "x", "pv_in_use": "used", "vg_name": "vg", "vg_uuid": "g"}
         file = self.programs / "report"
         file.write_text(json.dumps({"report": [{"pv": [{**plain, **row} for row in rows]}]}))
@@ -167,7 +167,7 @@ async def test_cells_that_stay_the_same_objects_follow_their_uses(rig: Rig) -> N
     cells[1] = Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})
     after = rig.loop.cells(cells)
     assert after[0] is before[0] and after[1] is cells[1]
-    assert rig.loop._maps.hanging and rig.loop._maps.readable == {A}
+    assert rig.loop._maps.blocks_io and rig.loop._maps.readable == {A}
 
 
 async def test_that_nothing_uses_a_map_is_told_only_if_its_openers_are_known(rig: Rig) -> None:
@@ -189,8 +189,8 @@ async def test_that_nothing_uses_a_map_is_not_told_for_long_once_nobody_looks(ri
     rig.dm(1, f"mpath-{B}", "other")
     rig.dm(2, "LVM-" + "a" * 64, "vg-lv", 1)
     await rig.until("it is told", lambda: rig.used_by() == [] and rig.used_by(B) == ["pv:vg"])
-    monkeypatch.setattr(poll, "look", lambda _: 1 / 0)
-    rig.now += poll.OLD_SECONDS + 1
+    monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
+    rig.now += poll.STORAGE_STALE_SECONDS + 1
     await rig.until("it is not known any more", lambda: rig.used_by() is None)
     assert rig.used_by(B) == ["pv:vg"], "that something does is told on"
     monkeypatch.undo()
@@ -201,9 +201,9 @@ async def test_a_look_that_gets_no_further_vouches_for_nothing(rig: Rig, monkeyp
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.until("it is free", lambda: rig.used_by() == [])
-    monkeypatch.setattr(poll, "sessions", lambda _: 1 / 0)
+    monkeypatch.setattr(poll, "count_iscsi_sessions", lambda _: 1 / 0)
     rig.dm(1, "LVM-" + "a" * 64, "vg-lv", 0)
-    rig.now += poll.OLD_SECONDS + 1
+    rig.now += poll.STORAGE_STALE_SECONDS + 1
     await rig.look(4)
     assert rig.used_by() is None
     monkeypatch.undo()
@@ -216,28 +216,28 @@ async def test_storages_that_are_not_looked_at_are_not_healthy_for_ever(rig: Rig
     rig.dm(0, f"mpath-{A}", "pool")
     rig.session(1, "10.0.1.10")
     await rig.until("they are told", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy" and "groups" in rig.cells())
-    monkeypatch.setattr(poll, "look", lambda _: 1 / 0)
-    rig.now += poll.OLD_SECONDS - 1
-    assert rig.cells()["vm"].state == "healthy" and not rig.loop.old
+    monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
+    rig.now += poll.STORAGE_STALE_SECONDS - 1
+    assert rig.cells()["vm"].state == "healthy" and not rig.loop.is_stale
     rig.now += 2
     rig.configure(VM | {"storage/tgt": TGT, "storage/new": {"type": "lvm", "vgname": "x"}})
     found = rig.cells()
-    assert rig.loop.old and {name: (cell.state, cell.reasons) for name, cell in found.items() if name != "groups"} == dict.fromkeys(
+    assert rig.loop.is_stale and {name: (cell.state, cell.reasons) for name, cell in found.items() if name != "groups"} == dict.fromkeys(
         ("vm", "tgt", "bare", "new"), ("unknown", ("storages-not-looked-at",))
     )
     assert found["vm"].detail["last"] == {"state": "healthy", "reasons": [], "flags": []} and found["vm"].detail["size_bytes"] == 100
     assert found["groups"].state == "healthy", "what was inferred from it stays known"
     monkeypatch.undo()
     await rig.until("they are looked at again", lambda: rig.cells()["vm"].state == "healthy")
-    assert not rig.loop.old and "last" not in rig.cells()["vm"].detail
+    assert not rig.loop.is_stale and "last" not in rig.cells()["vm"].detail
 
 
 async def test_storages_that_were_never_looked_at_say_so_after_a_while(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(poll, "look", lambda _: 1 / 0)
+    monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
     rig.configure(VM)
     await rig.until("no look ends", lambda: not rig.state.storages.is_set())
     assert rig.cells() == {}
-    rig.now += poll.OLD_SECONDS + 1
+    rig.now += poll.STORAGE_STALE_SECONDS + 1
     assert rig.cells()["vm"].reasons == ("storages-not-looked-at",)
 
 
@@ -249,11 +249,11 @@ async def test_lvm_waits_until_it_is_known_whether_io_hangs(rig: Rig) -> None:
     assert rig.calls("lvm") == [] and not rig.loop.polled
     last = {"state": "failed", "reasons": [], "flags": ["io-hangs"]}
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"last": last})])
-    assert rig.loop.polled and rig.loop.hanging, "multipathd cannot be asked: what it said last counts"
+    assert rig.loop.polled and rig.loop.blocks_io, "multipathd cannot be asked: what it said last counts"
     await rig.look(5)
     assert rig.calls("lvm") == []
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"alias": None})])
-    assert rig.loop.unsure and not rig.loop.hanging, "nobody knows how it fares, nor did before"
+    assert rig.loop.has_unknown_map and not rig.loop.blocks_io, "nobody knows how it fares, nor did before"
     await rig.look(5)
     assert rig.calls("lvm") == []
     await rig.until("why is told", lambda: rig.loop._cells[0].reasons == ("map-unknown",))
@@ -267,7 +267,7 @@ async def test_a_map_that_is_suspended_hangs_too(rig: Rig) -> None:
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "degraded", ("path-lost", "suspended"), {"flags": []})])
     await rig.look(5)
-    assert rig.loop.hanging and rig.calls("lvm") == []
+    assert rig.loop.blocks_io and rig.calls("lvm") == []
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "degraded", ("path-lost",), {"flags": []})])
     await rig.until("LVM is asked", lambda: rig.calls("lvm"))
 
@@ -296,14 +296,14 @@ async def test_lvm_is_asked_on_change_and_else_now_and_then(rig: Rig) -> None:
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.until("LVM was asked", lambda: rig.used_by() is not None and "vm" in rig.cells())
     asked, begun = len(rig.calls("lvm pvs")), rig.looks
-    await rig.look(3 * LOOKS_WITH_GROUPS)
+    await rig.look(3 * LVM_REFRESH_POLLS)
     more, looks = len(rig.calls("lvm pvs")) - asked, rig.looks - begun
-    assert 1 <= more <= looks / LOOKS_WITH_GROUPS + 1
+    assert 1 <= more <= looks / LVM_REFRESH_POLLS + 1
     rig.reports({"vg_name": "renamed"})
     rig.dm(1, "LVM-" + "a" * 64, "x-y", 0)
     before = rig.looks
     await rig.until("what changed is seen", lambda: rig.cells()["vm"].state == "missing")
-    assert rig.looks - before <= LOOKS_WITH_GROUPS, "at once, not when its time has come"
+    assert rig.looks - before <= LVM_REFRESH_POLLS, "at once, not when its time has come"
 
 
 async def test_lvm_is_asked_again_when_a_lun_can_be_read_again(rig: Rig) -> None:
@@ -317,7 +317,7 @@ async def test_lvm_is_asked_again_when_a_lun_can_be_read_again(rig: Rig) -> None
     before = rig.looks
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "healthy", (), {"flags": []})])
     await rig.until("the group is there", lambda: rig.loop._cells[0].state == "healthy")
-    assert rig.looks - before < LOOKS_WITH_GROUPS
+    assert rig.looks - before < LVM_REFRESH_POLLS
 
 
 async def test_what_another_node_has_is_not_to_be_made_here(rig: Rig) -> None:
@@ -351,7 +351,7 @@ async def test_an_lvm_that_does_not_list_its_volumes_worsens_nothing(rig: Rig) -
 
 
 async def test_a_host_without_lvm_says_so_where_a_storage_needs_it(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(HostPrograms, "has", lambda *_: False)
+    monkeypatch.setattr(HostProgramRunner, "has", lambda *_: False)
     rig.configure(VM)
     await rig.until("it is told", lambda: "vm" in rig.cells())
     assert (rig.cells()["vm"].state, rig.cells()["vm"].reasons) == ("unknown", ("program-missing",))
@@ -376,10 +376,10 @@ async def test_lvm_is_left_alone_while_io_hangs(rig: Rig) -> None:
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.until("LVM was asked", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy")
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
-    assert rig.loop.hanging
+    assert rig.loop.blocks_io
     await rig.until("it is told", lambda: rig.loop._cells[0].reasons == ("io-hangs",))
     asked = len(rig.calls("lvm"))
-    await rig.look(3 * LOOKS_WITH_GROUPS)
+    await rig.look(3 * LVM_REFRESH_POLLS)
     assert len(rig.calls("lvm")) == asked
     rig.loop.cells([])
     await rig.until("it is asked again", lambda: rig.cells()["vm"].state == "healthy")
@@ -390,13 +390,13 @@ async def test_an_opener_that_stays_is_told(rig: Rig) -> None:
     rig.program("dmsetup", "echo 253 0 1; echo 253 77 1; echo nonsense")
     await rig.until("it is told, on a host without LVM too", lambda: rig.used_by() == ["open:process"])
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
-    assert rig.loop.hanging
+    assert rig.loop.blocks_io
     rig.program("dmsetup", "echo 253 0 0")
     await rig.until("it is gone, and that is seen while I/O hangs too", lambda: rig.loop._uses.get(A) == ())
 
 
 async def test_one_fault_does_not_end_the_loop(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(poll, "sessions", lambda _: 1 / 0)
+    monkeypatch.setattr(poll, "count_iscsi_sessions", lambda _: 1 / 0)
     await rig.look(3)
     monkeypatch.undo()
 
@@ -429,14 +429,14 @@ async def test_a_storage_with_login_is_logged_in_to_where_a_session_is_missing(r
 
 async def test_nothing_is_run_for_a_portal_until_it_is_allowed(rig: Rig) -> None:
     rig.program("iscsiadm", "exit 0")
-    rig.allowed = Allowed(noted={"10.0.1.10:3260"})
+    rig.allowed = PortalPolicy(noted={"10.0.1.10:3260"})
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
     await rig.until("it logs in at the other", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
     await rig.look(3)
     assert not any("10.0.2.10" in call for call in rig.calls())
     [error] = rig.cells()["tgt"].detail["errors"]
     assert error["code"] == "portal-not-allowed" and "`pathmesh storage allow 10.0.2.10:3260`" in error["hint"]
-    rig.allowed = Allowed(networks=["10.0.0.0/16"])
+    rig.allowed = PortalPolicy(networks=["10.0.0.0/16"])
     await rig.until("it logs in", lambda: any("--login" in call and "10.0.2.10" in call for call in rig.calls("iscsiadm")))
     assert rig.cells()["tgt"].detail["errors"] == []
 
@@ -478,7 +478,7 @@ async def test_a_login_that_fails_is_told_and_tried_again_after_a_while(rig: Rig
     assert logins() == 1
     rig.now = 10.1
     await rig.until("it is tried again", lambda: logins() == 2)
-    rig.loop.wake(anew=True)
+    rig.loop.wake(force=True)
     await rig.until("it is tried when somebody asks", lambda: logins() == 3)
     rig.session(1, "10.0.1.10")
     await rig.until("it is fine", lambda: rig.cells()["tgt"].state == "healthy")
@@ -524,4 +524,4 @@ async def test_a_host_that_is_not_looked_at_says_nothing(tmp_path: Path) -> None
     await asyncio.wait_for(loop.run(), 5)
     cell = Cell(MULTIPATH_MAP, A, "healthy")
     now[0] = 1e6
-    assert loop.cells([cell]) == [cell] and loop.lvm is None and not loop.old
+    assert loop.cells([cell]) == [cell] and loop.lvm is None and not loop.is_stale

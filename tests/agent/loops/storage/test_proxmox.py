@@ -11,10 +11,10 @@ import pytest
 from agent.loops.storage.proxmox import ProxmoxLoop
 from apply.cells.storage import ProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
-from apply.config.model import build
+from apply.config.model import build_model
 from apply.syntax.storage_cfg import ProxmoxStorage
-from apply.volumes.vg_health import Known
-from apply.volumes.vg_report import Device, Report, VolumeGroup
+from apply.volumes.vg_health import LvmState
+from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
 from store.kv import MemoryRecords
 from store.limits import limit
@@ -26,22 +26,24 @@ MAP = Cell(MULTIPATH_MAP, A, "healthy")
 FACTS = Cell(NODE_FACTS, "node", "healthy", (), {"notes": ["x"]})
 SHARED = ProxmoxStorage("lvm", "vm", vgname="vg", shared=True)
 OWN = ProxmoxStorage("lvmthin", "vm", vgname="vg")
-ON_A = Known(Report((Device("/dev/a", "253:0", "map", A, True, True, False, "vg", "g", "p"),), (VolumeGroup("vg", "g", 9, 9, 0, 1),)))
-NOWHERE = Known(Report((Device("/dev/a", "253:0", "map", A),)))
+ON_A = LvmState(
+    LvmReport((LvmDevice("/dev/a", "253:0", "map", A, True, True, False, "vg", "g", "p"),), (VolumeGroup("vg", "g", 9, 9, 0, 1),))
+)
+NOWHERE = LvmState(LvmReport((LvmDevice("/dev/a", "253:0", "map", A),)))
 
 
 class Rig:
     def __init__(self, *storages: ProxmoxStorage, root: Path = Path("/nowhere")) -> None:
-        self.cfg = SimpleNamespace(storages=storages, old=False)
-        self.host = SimpleNamespace(known=ON_A, targets=frozenset(), numbers={"253:0": A}, old=False)
+        self.cfg = SimpleNamespace(storages=storages, is_stale=False)
+        self.host = SimpleNamespace(known=ON_A, targets=frozenset(), wwids_by_device_number={"253:0": A}, is_stale=False)
         self.elsewhere: dict[str, list[str]] = {}
         proxmox = SimpleNamespace(nodes_of=lambda name: self.elsewhere)
-        self.picture = SimpleNamespace(config=SimpleNamespace(model=build({f"wwid/{A}": {}}, {})), proxmox=proxmox)
+        self.view = SimpleNamespace(config=SimpleNamespace(model=build_model({f"wwid/{A}": {}}, {})), proxmox=proxmox)
         self.records, self.root = MemoryRecords(), root
         self.loop = self.started()
 
     def started(self) -> ProxmoxLoop:
-        given: Any = (self.cfg, self.host, self.picture)
+        given: Any = (self.cfg, self.host, self.view)
         return ProxmoxLoop("n1", *given, self.records, root=self.root)
 
     def told(self) -> Mapping[str, Cell]:
@@ -59,12 +61,12 @@ async def test_what_was_there_once_is_missed_also_after_a_restart() -> None:
     rig = Rig(OWN)
     assert rig.state() == "healthy"
     assert rig.told()[PROXMOX_STORAGES].detail == {"storages": {"proxmox:vm": {"type": "lvmthin", "luns": [A], "nodes": []}}}
-    await rig.loop.look()
+    await rig.loop.poll()
     rig.host.known = NOWHERE
     assert rig.state() == "missing"
     rig.loop = rig.started()
     assert rig.state() is None
-    await rig.loop.recall()
+    await rig.loop.load()
     assert rig.state() == "missing"
 
 
@@ -91,7 +93,7 @@ async def test_without_a_nodes_line_only_a_shared_storage_needs_its_luns_on_all_
     cell = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared)).told()[PROXMOX_STORAGES]
     named = cell.read(ProxmoxStorages).storages["proxmox:vm"].nodes
     users = {A: {Consumer("proxmox:vm", "lvm", ""): ProxmoxNodes(frozenset({"n1"}), None if named is None else frozenset(named))}}
-    model = build({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}}, {})
+    model = build_model({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}}, {})
     assert expected_nodes(model, ["n1", "n2"], proxmox=users)[0][A].nodes == nodes
 
 
@@ -99,13 +101,13 @@ async def test_without_a_nodes_line_only_a_shared_storage_needs_its_luns_on_all_
 async def test_an_own_pool_forgets_the_lun_of_another_node_unless_it_was_here(tmp_path: Path, learned_paths: list[str], state: str) -> None:
     other = "3600a098038314353763f505349676e35"
     rig = Rig(ProxmoxStorage("zfspool", "tank", pool="tank", nodes=frozenset({"n1", "n2"})), root=tmp_path)
-    rig.picture.config.model = build({f"wwid/{A}": {}, f"wwid/{other}": {}}, {})
+    rig.view.config.model = build_model({f"wwid/{A}": {}, f"wwid/{other}": {}}, {})
     (tmp_path / "run/udev/data").mkdir(parents=True)
     (tmp_path / "run/udev/data/b253:0").write_text("E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=tank\n")
     await rig.records.change("proxmox", {"luns": msgspec.json.encode({"proxmox:tank": [A, other]})})
     rig.elsewhere = {"n2": [A, other]}
-    await rig.loop.recall()
-    await rig.loop.look()
+    await rig.loop.load()
+    await rig.loop.poll()
     cells = rig.loop.cells([MAP, Cell(MULTIPATH_MAP, other, "missing", (), {"baseline": learned_paths})])
     assert [cell.state for cell in cells if cell.kind == STORAGE] == [state]
 
@@ -114,19 +116,19 @@ async def test_a_lun_that_was_given_to_other_nodes_is_not_missed() -> None:
     rig = Rig(SHARED)
     rig.host.known, rig.elsewhere = NOWHERE, {"n2": [A]}
     for nodes, state in (("n2", None), ("n1,n2", "missing")):
-        rig.picture.config.model = build({f"wwid/{A}": {"nodes": nodes}}, {})
+        rig.view.config.model = build_model({f"wwid/{A}": {"nodes": nodes}}, {})
         assert rig.state() == state
 
 
 async def test_an_old_reading_is_said_to_be_old() -> None:
     rig = Rig(SHARED)
-    rig.cfg.old = True
+    rig.cfg.is_stale = True
     assert rig.told()[NODE_FACTS].detail["notes"] == ["x", "storage-cfg-old"] and rig.state() == "healthy"
 
 
 async def test_a_host_that_cannot_be_looked_at_is_not_healthy() -> None:
     rig = Rig(SHARED)
-    rig.host.old = True
+    rig.host.is_stale = True
     assert rig.state() == "unknown"
 
 
@@ -135,7 +137,7 @@ async def test_pools_are_found_by_their_labels(tmp_path: Path) -> None:
     (tmp_path / "run/udev/data").mkdir(parents=True)
     (tmp_path / "run/udev/data/b253:0").write_text("E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=tank\n")
     assert rig.state() is None
-    await rig.loop.look()
+    await rig.loop.poll()
     assert rig.state() == "healthy"
 
 

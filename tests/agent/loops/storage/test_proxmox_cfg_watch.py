@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from agent.loops.storage import proxmox_cfg_watch
-from agent.loops.storage.proxmox_cfg_watch import OLD_AFTER, RECORDS, StorageCfg
-from apply.host.run_command import HostPrograms
+from agent.loops.storage.proxmox_cfg_watch import PROXMOX_RECORD_KIND, STALE_AFTER_FAILURES, StorageCfgWatcher
+from apply.host.run_command import HostProgramRunner
 from store.errors import UnavailableError
 from store.kv import MemoryRecords
 
@@ -26,8 +26,8 @@ class Rig:
         self.moves = 0
         self.cfg = self.made()
 
-    def made(self) -> StorageCfg:
-        return StorageCfg(self.file, HostPrograms(), self.records, self.moved)
+    def made(self) -> StorageCfgWatcher:
+        return StorageCfgWatcher(self.file, HostProgramRunner(), self.records, self.moved)
 
     def moved(self) -> None:
         self.moves += 1
@@ -47,19 +47,19 @@ def rig(tmp_path: Path) -> Rig:
 
 async def test_what_may_be_on_luns_is_kept_and_told_once(rig: Rig) -> None:
     rig.write(TEXT)
-    await rig.cfg.look()
-    await rig.cfg.look()
-    assert (rig.ids(), rig.moves, rig.cfg.old) == (["vmdata"], 1, False)
+    await rig.cfg.poll()
+    await rig.cfg.poll()
+    assert (rig.ids(), rig.moves, rig.cfg.is_stale) == (["vmdata"], 1, False)
     rig.write(TEXT.replace("vmdata", "vmpool"))
-    await rig.cfg.look()
+    await rig.cfg.poll()
     assert (rig.ids(), rig.moves) == (["vmpool"], 2)
-    assert b"hunter2" not in b"".join((await rig.records.load(RECORDS)).values())
+    assert b"hunter2" not in b"".join((await rig.records.load(PROXMOX_RECORD_KIND)).values())
 
 
 async def test_a_host_without_proxmox_runs_no_program(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(HostPrograms, "run", None)
-    await rig.cfg.look()
-    assert (rig.ids(), rig.moves, rig.cfg.old) == ([], 0, False)
+    monkeypatch.setattr(HostProgramRunner, "run", None)
+    await rig.cfg.poll()
+    assert (rig.ids(), rig.moves, rig.cfg.is_stale) == ([], 0, False)
 
 
 def gone(rig: Rig) -> None:
@@ -82,26 +82,26 @@ async def test_the_last_reading_stays_and_is_said_to_be_old(
     rig: Rig, monkeypatch: pytest.MonkeyPatch, fault: Callable[[Rig], None]
 ) -> None:
     rig.write(TEXT)
-    await rig.cfg.look()
-    monkeypatch.setattr(proxmox_cfg_watch, "READ_SECONDS", 0.05)
+    await rig.cfg.poll()
+    monkeypatch.setattr(proxmox_cfg_watch, "STORAGE_CFG_TIMEOUT_SECONDS", 0.05)
     fault(rig)
-    for _ in range(OLD_AFTER):
-        assert not rig.cfg.old
-        await rig.cfg.look()
-    assert (rig.ids(), rig.cfg.old, rig.moves) == (["vmdata"], True, 2)
+    for _ in range(STALE_AFTER_FAILURES):
+        assert not rig.cfg.is_stale
+        await rig.cfg.poll()
+    assert (rig.ids(), rig.cfg.is_stale, rig.moves) == (["vmdata"], True, 2)
     rig.cfg = rig.made()
-    await rig.cfg.recall()
+    await rig.cfg.load()
     assert rig.ids() == ["vmdata"], "an agent that starts before pmxcfs knows them"
     rig.file.unlink(missing_ok=True)
     rig.write("dir: local\n")
-    monkeypatch.setattr(proxmox_cfg_watch, "READ_SECONDS", 20)
-    await rig.cfg.look()
-    assert (rig.ids(), rig.cfg.old) == ([], False)
+    monkeypatch.setattr(proxmox_cfg_watch, "STORAGE_CFG_TIMEOUT_SECONDS", 20)
+    await rig.cfg.poll()
+    assert (rig.ids(), rig.cfg.is_stale) == ([], False)
 
 
 async def test_records_of_another_version_are_dropped(rig: Rig) -> None:
-    await rig.records.change(RECORDS, {"storage.cfg": b'{"storages": 5}'})
-    await rig.cfg.recall()
+    await rig.records.change(PROXMOX_RECORD_KIND, {"storage.cfg": b'{"storages": 5}'})
+    await rig.cfg.load()
     assert rig.ids() == []
 
 
@@ -111,12 +111,12 @@ async def test_a_full_disk_keeps_nobody_from_reading(rig: Rig, monkeypatch: pyte
 
     monkeypatch.setattr(rig.records, "change", full)
     rig.write(TEXT)
-    await rig.cfg.look()
+    await rig.cfg.poll()
     assert (rig.ids(), rig.moves) == (["vmdata"], 1)
 
 
 async def test_a_look_that_fails_is_not_the_last_and_says_nothing_of_the_text(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
-    monkeypatch.setattr(proxmox_cfg_watch, "EVERY_SECONDS", 0)
+    monkeypatch.setattr(proxmox_cfg_watch, "PROXMOX_POLL_SECONDS", 0)
     looks = 0
 
     async def look() -> None:
@@ -127,6 +127,6 @@ async def test_a_look_that_fails_is_not_the_last_and_says_nothing_of_the_text(mo
         raise ValueError("hunter2")
 
     with pytest.raises(asyncio.CancelledError):
-        await proxmox_cfg_watch.again_and_again(look)
+        await proxmox_cfg_watch.poll_periodically(look)
     said = "".join(capsys.readouterr())
     assert looks == 3 and "ValueError" in said and "hunter2" not in said

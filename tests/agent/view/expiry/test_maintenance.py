@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.edits.writer import Expected
+from agent.edits.writer import ExpectedDigests
 from agent.membership import members
 from agent.reports.status import node_json
 from agent.view import cluster_view
@@ -35,7 +35,11 @@ def test_nonsense_is_no_maintenance_and_breaks_nothing(options: dict[str, str]) 
 
 
 def test_it_ends_by_the_clock() -> None:
-    assert Maintenance("", 0.0, None).holds(1e12) and Maintenance("", 0.0, 50.0).holds(49.9) and not Maintenance("", 0.0, 50.0).holds(50.0)
+    assert (
+        Maintenance("", 0.0, None).is_active(1e12)
+        and Maintenance("", 0.0, 50.0).is_active(49.9)
+        and not Maintenance("", 0.0, 50.0).is_active(50.0)
+    )
 
 
 @pytest.mark.anyio
@@ -44,7 +48,7 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
 ) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.EDITOR})
     first, second = cluster["n1"], cluster["n2"]
-    await first.writer.change({f"wwid/{A}": {"nodes": "n1,n2"}}, Expected())
+    await first.writer.change({f"wwid/{A}": {"nodes": "n1,n2"}}, ExpectedDigests())
     await cluster.converged()
     first.runner.observe([Cell(MULTIPATH_MAP, A, "healthy", (), {}, {}, 1.0)])
     second.runner.observe([Cell(MULTIPATH_MAP, A, "failed", ("no-paths",), {}, {}, 1.0)])
@@ -55,10 +59,10 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
         return str(first.status()["luns"][0]["state"])
 
     await eventually("the failure is seen", lambda: state() == "partial")
-    version = first.picture.version
+    version = first.view.version
     assert await second.members.set_maintenance("n2", True, reason="new HBA", expires_seconds=60) is not None, "editors may"
     await cluster.converged()
-    assert first.picture.version > version
+    assert first.view.version > version
     document = first.status()
     [lun] = document["luns"]
     assert lun["state"] == document["cluster_state"] == "healthy", "n2 does not count"
@@ -68,10 +72,10 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
     assert described["maintenance"]["reason"] == "new HBA" and described["maintenance"]["expires"] > described["maintenance"]["since"]
 
     later, steady = cluster_view.time.time() + 61, persistent_clock.boottime_ms() + 61_000
-    version = first.picture.version
+    version = first.view.version
     monkeypatch.setattr(cluster_view.time, "time", lambda: later)
     monkeypatch.setattr(persistent_clock, "boottime_ms", lambda: steady)
-    assert first.picture.version > version, "an unchanged tag would hide that it has ended"
+    assert first.view.version > version, "an unchanged tag would hide that it has ended"
     assert state() == "partial" and node_json(first.shown(), "n2")["maintenance"] is False
 
 
@@ -80,11 +84,11 @@ async def test_it_is_ended_changed_and_refused(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.OBSERVER})
     first = cluster["n1"]
     assert await first.members.set_maintenance("n2", False) is None, "there is nothing to end"
-    assert await first.members.set_maintenance("n2", True, dry_run=True) is None and not first.picture.maintenance()
+    assert await first.members.set_maintenance("n2", True, dry_run=True) is None and not first.view.maintenance()
     await first.members.set_maintenance("n2", True)
     await first.members.set_maintenance("n2", True, reason="longer", expires_seconds=10)
-    assert first.picture.maintenance()["n2"].reason == "longer" and first.log.edits[-1].edit.reason == "longer"
-    assert await first.members.set_maintenance("n2", False) is not None and not first.picture.maintenance()
+    assert first.view.maintenance()["n2"].reason == "longer" and first.log.edits[-1].edit.reason == "longer"
+    assert await first.members.set_maintenance("n2", False) is not None and not first.view.maintenance()
     with pytest.raises(UsageError) as unknown:
         await first.members.set_maintenance("n9", True)
     assert unknown.value.code == "not-found"
@@ -103,7 +107,7 @@ async def test_it_is_for_members_alone(memory_cluster: Any, state: MemberState, 
     await first.writer.record({"member/n2": member_value(msgspec.structs.replace(cluster["n2"].engine.member, state=state))})
     with pytest.raises(UsageError, match=words) as away:
         await first.members.set_maintenance("n2", True)
-    assert away.value.code == "not-found" and not first.picture.maintenance()
+    assert away.value.code == "not-found" and not first.view.maintenance()
 
 
 @pytest.mark.anyio
@@ -112,4 +116,4 @@ async def test_its_authors_clock_does_not_say_when_it_ends(memory_cluster: Any, 
     cluster, now = memory_cluster("n1", "n2"), cluster_view.time.time()
     await cluster["n2"].writer.record({PREFIX + "n2": maintenance_value("", now + ahead, now + ahead + 600)})
     await cluster.converged()
-    assert now + 599 <= cluster["n1"].picture.maintenance()["n2"].expires <= cluster_view.time.time() + 601
+    assert now + 599 <= cluster["n1"].view.maintenance()["n2"].expires <= cluster_view.time.time() + 601

@@ -8,8 +8,8 @@ import pytest
 
 from agent.view.expiry import timers
 from agent.view.expiry.maintenance import PREFIX, maintenance_value
-from agent.view.expiry.persistent_clock import Reading
-from agent.view.expiry.timers import KIND, Terms
+from agent.view.expiry.persistent_clock import ClockReading
+from agent.view.expiry.timers import TIMER_RECORD_KIND, ExpiryTimers
 from gossip.engine import Engine
 from gossip.events import Publish
 from store.errors import UnavailableError
@@ -30,8 +30,8 @@ class Host:
 
     @asynccontextmanager
     async def agent(self) -> AsyncIterator[None]:
-        self.node.picture.terms = Terms(self.node.engine, lambda: Reading(self.boot, self.steady, self.wall))
-        async with self.node.picture.terms.kept(self.records):
+        self.node.view.expiry_timers = ExpiryTimers(self.node.engine, lambda: ClockReading(self.boot, self.steady, self.wall))
+        async with self.node.view.expiry_timers.persisted(self.records):
             yield
 
     def passes(self, seconds: float) -> None:
@@ -45,7 +45,7 @@ class Host:
 
     @property
     def left(self) -> float:
-        return float(self.node.picture.terms.here(KEY, self.value).expires - self.wall)
+        return float(self.node.view.expiry_timers.local_period(KEY, self.value).expires - self.wall)
 
 
 @pytest.fixture
@@ -81,7 +81,7 @@ async def test_time_switched_off_counts_and_none_comes_back(host: Host, ran: int
 @pytest.mark.parametrize("notes", [{}, {"time": b"\xc1", KEY: b"?"}])
 async def test_what_is_found_without_a_note_does_not_begin_anew(host: Host, ahead: int, left: int, notes: dict[str, bytes]) -> None:
     await host.write(ahead)
-    await host.records.change(KIND, notes)
+    await host.records.change(TIMER_RECORD_KIND, notes)
     async with host.agent():
         assert host.left == left
 
@@ -93,7 +93,7 @@ async def test_nor_does_what_a_new_node_is_given(host: Host, monkeypatch: pytest
         monkeypatch.setattr(Engine, "member", member)
         await host.write(-DAY)
         assert host.left < 0
-        host.node.picture.news(Publish(settled=True))
+        host.node.view.on_change(Publish(settled=True))
         await host.write(-2 * DAY)
         assert host.left == 100
 
@@ -108,7 +108,7 @@ async def test_only_another_term_begins_anew_and_notes_go_with_their_key(host: H
         assert host.left == 100
     async with host.agent():
         await host.node.writer.record({KEY: None})
-    assert KEY not in await host.records.load(KIND)
+    assert KEY not in await host.records.load(TIMER_RECORD_KIND)
 
 
 async def test_it_is_written_down_before_any_stop_and_again_if_that_fails(
@@ -118,7 +118,7 @@ async def test_it_is_written_down_before_any_stop_and_again_if_that_fails(
 
     async def full(_kind: str, put: dict[str, bytes], _gone: Any) -> None:
         tried.append(KEY in put)
-        monkeypatch.setattr(timers, "MARK_SECONDS", 0.01)
+        monkeypatch.setattr(timers, "CLOCK_SAVE_SECONDS", 0.01)
         raise UnavailableError("the disk is full", code="disk-full")
 
     monkeypatch.setattr(host.records, "change", full)

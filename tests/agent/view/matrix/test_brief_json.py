@@ -7,42 +7,42 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.view.matrix.brief_json import brief_cell, brief_row
-from agent.view.matrix.cell_json import Since
+from agent.view.matrix.cell_json import StateSince
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell, pack
-from store.health.matrix import CellState, RollUp, Row, ShownCell
+from store.health.matrix import CellState, EffectiveCell, RollUp, Row
 
 PATHS = {"usable": 1, "active": 1, "standby": 0, "marginal": 0, "failed": 1, "visible": 2, "expected": 2, "expected_source": "learned"}
 DETAIL = {"alias": "told", "vendor": "PURE", "product": "FlashArray", "size_bytes": 2**30, "paths": PATHS}
 NOTHING = {"alias": None, "configured": True, "storages": [], "expected_nodes": []}
 
 
-def shown(state: str = "degraded", reasons: tuple[str, ...] = ("path-failed",), **detail: Any) -> ShownCell:
+def shown(state: str = "degraded", reasons: tuple[str, ...] = ("path-failed",), **detail: Any) -> EffectiveCell:
     cell = Cell(MULTIPATH_MAP, "w", state, reasons, DETAIL | detail)
-    return ShownCell(CellState(state), reasons, pack(cell))
+    return EffectiveCell(CellState(state), reasons, pack(cell))
 
 
 def test_a_cell() -> None:
     assert brief_cell(shown()) == ["degraded", 1, 2, ["path-failed"]]
     assert brief_cell(shown("healthy", ())) == ["healthy", 1, 2]
-    assert brief_cell(ShownCell(CellState.MISSING, ("not-reported",), None)) == ["missing", None, None, ["not-reported"]]
+    assert brief_cell(EffectiveCell(CellState.MISSING, ("not-reported",), None)) == ["missing", None, None, ["not-reported"]]
 
 
 def test_a_cell_that_is_not_known_now_says_what_it_was() -> None:
     cell = shown("healthy", ()).cell
-    assert brief_cell(ShownCell(CellState.UNKNOWN, ("reporter-offline",), cell)) == ["unknown", 1, 2, ["reporter-offline"], "healthy"]
+    assert brief_cell(EffectiveCell(CellState.UNKNOWN, ("reporter-offline",), cell)) == ["unknown", 1, 2, ["reporter-offline"], "healthy"]
 
 
 def test_flags_are_told_of_cells_that_have_any_worst_first() -> None:
     flags = ["single-failure-domain", "merged-luns"]
     assert brief_cell(shown("healthy", (), flags=flags)) == ["healthy", 1, 2, [], None, ["merged-luns", "single-failure-domain"]]
     assert brief_cell(shown("healthy", (), flags=[])) == ["healthy", 1, 2], "a cell without any is no longer for it"
-    offline = ShownCell(CellState.UNKNOWN, ("reporter-offline",), shown("healthy", (), flags=["io-hangs"]).cell)
+    offline = EffectiveCell(CellState.UNKNOWN, ("reporter-offline",), shown("healthy", (), flags=["io-hangs"]).cell)
     assert brief_cell(offline) == ["unknown", 1, 2, ["reporter-offline"], "healthy", ["io-hangs"]]
 
 
 def test_a_row_says_what_the_lun_is() -> None:
-    row = Row(MULTIPATH_MAP, "w", RollUp.DEGRADED, {"n2": shown(), "n1": ShownCell(CellState.PENDING, (), None)})
-    brief = brief_row(row, NOTHING | {"storages": ["san"]}, Since(0.0))
+    row = Row(MULTIPATH_MAP, "w", RollUp.DEGRADED, {"n2": shown(), "n1": EffectiveCell(CellState.PENDING, (), None)})
+    brief = brief_row(row, NOTHING | {"storages": ["san"]}, StateSince(0.0))
     assert brief == {
         "kind": MULTIPATH_MAP,
         "id": "w",
@@ -58,13 +58,13 @@ def test_a_row_says_what_the_lun_is() -> None:
         "expected_nodes": [],
         "cells": {"n2": ["degraded", 1, 2, ["path-failed"]], "n1": ["pending", None, None]},
     }
-    assert brief_row(row, NOTHING | {"alias": "mine"}, Since(0.0))["alias"] == "mine", "what is configured goes before what is told"
+    assert brief_row(row, NOTHING | {"alias": "mine"}, StateSince(0.0))["alias"] == "mine", "what is configured goes before what is told"
 
 
 def test_other_kinds_have_no_paths() -> None:
     cell = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"paths": PATHS, "alias": "x"})
-    row = Row(MULTIPATH_APPLY, "config", RollUp.HEALTHY, {"n1": ShownCell(CellState.HEALTHY, (), cell)})
-    brief = brief_row(row, {}, Since(0.0))
+    row = Row(MULTIPATH_APPLY, "config", RollUp.HEALTHY, {"n1": EffectiveCell(CellState.HEALTHY, (), cell)})
+    brief = brief_row(row, {}, StateSince(0.0))
     assert brief["cells"] == {"n1": ["healthy", None, None]} and "alias" not in brief
 
 
@@ -77,8 +77,8 @@ VALUES = st.recursive(
 
 @given(st.dictionaries(st.sampled_from(["alias", "vendor", "product", "size_bytes", "paths", "flags"]), VALUES))
 def test_a_cell_in_bad_faith(detail: dict[str, Any]) -> None:
-    cell = ShownCell(CellState.HEALTHY, (), pack(Cell(MULTIPATH_MAP, "w", "healthy", (), detail)))
-    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": cell}), NOTHING, Since(0.0))
+    cell = EffectiveCell(CellState.HEALTHY, (), pack(Cell(MULTIPATH_MAP, "w", "healthy", (), detail)))
+    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": cell}), NOTHING, StateSince(0.0))
     state, usable, expected, *more = brief["cells"]["n1"]
     assert more == [] or (more[:2] == [[], None] and more[2] and all(type(flag) is str for flag in more[2]))
     assert state == "healthy" and type(usable) is int and (expected is None or type(expected) is int)
@@ -90,6 +90,6 @@ def test_a_cell_in_bad_faith(detail: dict[str, Any]) -> None:
     "first", [{"alias": "x"}, {"product": "y", "paths": PATHS}, {}, {"vendor": "", "product": "", "alias": None, "size_bytes": 0}]
 )
 def test_what_one_node_does_not_tell_another_does(first: dict[str, Any]) -> None:
-    silent = ShownCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, "w", "healthy", (), first))
-    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": silent, "n2": shown()}), NOTHING, Since(0.0))
+    silent = EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, "w", "healthy", (), first))
+    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": silent, "n2": shown()}), NOTHING, StateSince(0.0))
     assert brief["vendor"] == "PURE" and brief["size_bytes"] == 2**30

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.view.matrix.cell_json import cell_json, faults, hanging, iso, lasting, row_json
+from agent.view.matrix.cell_json import approximate_duration, blocks_io, cell_json, format_timestamp, map_problem_codes, row_json
 from apply.cells.multipath_map import no_paths
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
-from store.health.matrix import CellState, RollUp, Row, ShownCell
+from store.health.matrix import CellState, EffectiveCell, RollUp, Row
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 plain = st.recursive(
@@ -29,17 +29,17 @@ names = st.sampled_from(["redundancy", "paths", "missing_paths", "path_list", "q
      (float("nan"), "1970-01-01T00:00:00Z"), (float("inf"), "1970-01-01T00:00:00Z")],
 )  # fmt: skip
 def test_times_are_rfc_3339_in_utc(seconds: float, text: str) -> None:
-    assert iso(seconds) == text
+    assert format_timestamp(seconds) == text
 
 
 @given(st.floats())
 def test_every_time_can_be_read_back(seconds: float) -> None:
-    assert datetime.strptime(iso(seconds), "%Y-%m-%dT%H:%M:%SZ")
+    assert datetime.strptime(format_timestamp(seconds), "%Y-%m-%dT%H:%M:%SZ")
 
 
 @given(plain | st.fixed_dictionaries(dict.fromkeys(no_paths(), plain)))
 def test_path_counts_are_complete_whatever_was_said(value: Any) -> None:
-    found = cell_json(ShownCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy", (), {"paths": value})), 1)["paths"]
+    found = cell_json(EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy", (), {"paths": value})), 1)["paths"]
     assert found.keys() == no_paths().keys()
     assert all(type(found[name]) is int for name in found if not name.startswith("expected"))
     assert found["expected"] is None or type(found["expected"]) is int
@@ -49,23 +49,23 @@ def test_path_counts_are_complete_whatever_was_said(value: Any) -> None:
 @given(st.dictionaries(names, plain), st.sampled_from([MULTIPATH_MAP, MULTIPATH_APPLY]))
 def test_any_cell_can_be_shown(detail: dict[str, Any], kind: str) -> None:
     cell = Cell(kind, "x", "healthy", ("a",), detail, {}, 5.0)
-    document = json.loads(msgspec.json.encode(cell_json(ShownCell(CellState.UNKNOWN, ("reporter-offline",), cell), 7)))
+    document = json.loads(msgspec.json.encode(cell_json(EffectiveCell(CellState.UNKNOWN, ("reporter-offline",), cell), 7)))
     assert document["state"] == "unknown" and document["reasons"] == ["reporter-offline"] and document["seq"] == 7
     assert document["last"] == {"state": "healthy", "reasons": ["a"]} and document["observed_at"] == "1970-01-01T00:00:05Z"
 
 
 def test_nothing_said_shows_as_nothing() -> None:
-    document = cell_json(ShownCell(CellState.MISSING, ("not-reported",), None), 0)
+    document = cell_json(EffectiveCell(CellState.MISSING, ("not-reported",), None), 0)
     assert document["paths"] == no_paths() and document["observed_at"] is None and "last" not in document
 
 
 def test_failed_paths_are_named_by_their_identities() -> None:
     listed = [{"id": "a", "class": "active"}, {"id": "b", "class": "failed"}, {"class": "failed"}, "odd", {"id": 7, "class": "failed"}]
     detail = {"paths": {**no_paths(), "failed": 3}, "path_list": listed}
-    shown = ShownCell(CellState.DEGRADED, (), Cell(MULTIPATH_MAP, A, "degraded", (), detail))
+    shown = EffectiveCell(CellState.DEGRADED, (), Cell(MULTIPATH_MAP, A, "degraded", (), detail))
     assert cell_json(shown, 1)["failed_paths"] == ["b"]
-    without = ShownCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy", (), {"paths": no_paths(), "path_list": listed}))
-    assert cell_json(without, 1)["failed_paths"] == cell_json(ShownCell(CellState.MISSING, (), None), 0)["failed_paths"] == []
+    without = EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy", (), {"paths": no_paths(), "path_list": listed}))
+    assert cell_json(without, 1)["failed_paths"] == cell_json(EffectiveCell(CellState.MISSING, (), None), 0)["failed_paths"] == []
 
 
 WHEN = "2026-07-03T12:46:00Z"
@@ -86,21 +86,21 @@ WHEN = "2026-07-03T12:46:00Z"
 )
 def test_the_acceptance_in_force(kind: str, told: Any, shown: Any) -> None:
     cell = Cell(kind, A, "healthy", (), {"acked": told})
-    assert cell_json(ShownCell(CellState.HEALTHY, (), cell), 1)["acked"] == shown
+    assert cell_json(EffectiveCell(CellState.HEALTHY, (), cell), 1)["acked"] == shown
 
 
 def test_a_believed_cell_has_no_last_word() -> None:
-    assert "last" not in cell_json(ShownCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy")), 1)
+    assert "last" not in cell_json(EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy")), 1)
 
 
 def test_an_outcome_keeps_its_detail_and_shows_as_its_cell() -> None:
     cell = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"state": "in-sync", "desired": "d"})
-    document = cell_json(ShownCell(CellState.HEALTHY, (), cell), 1)
+    document = cell_json(EffectiveCell(CellState.HEALTHY, (), cell), 1)
     assert document["state"] == "healthy" and document["desired"] == "d"
 
 
 def test_a_row_asks_for_the_position_of_each_cell() -> None:
-    shown = ShownCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy"))
+    shown = EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy"))
     document = row_json(Row(MULTIPATH_MAP, A, RollUp.HEALTHY, {"n1": shown, "n2": shown}), lambda node, kind, name: int(node[1]))
     assert {name: cell["seq"] for name, cell in document["nodes"].items()} == {"n1": 1, "n2": 2}
     assert (document["kind"], document["id"], document["state"]) == (MULTIPATH_MAP, A, "healthy")
@@ -110,7 +110,7 @@ def test_a_row_asks_for_the_position_of_each_cell() -> None:
     ("seconds", "words"), [(3.0, "3 s"), (119.0, "119 s"), (180.0, "3 minutes"), (8000.0, "2 hours"), (9e5, "10 days")]
 )
 def test_ages_are_said_as_people_say_them(seconds: float, words: str) -> None:
-    assert lasting(seconds) == words
+    assert approximate_duration(seconds) == words
 
 
 ANYTHING = st.recursive(
@@ -139,15 +139,15 @@ def cell(state: str, *reasons: str, **detail: Any) -> Cell:
     ],
 )
 def test_what_is_known_last_counts(of: Cell, found: set[str] | None) -> None:
-    assert faults(of) == found
+    assert map_problem_codes(of) == found
 
 
 @pytest.mark.parametrize("fault", ["io-hangs", "suspended"])
 def test_what_hangs(fault: str) -> None:
-    assert hanging(frozenset({"path-lost", fault})) and not hanging(frozenset({"path-lost"}))
+    assert blocks_io(frozenset({"path-lost", fault})) and not blocks_io(frozenset({"path-lost"}))
 
 
 @given(st.sampled_from(["unknown", "healthy"]), st.fixed_dictionaries({}, optional={"flags": ANYTHING, "last": ANYTHING}))
 def test_a_cell_in_another_form_is_no_fault_of_ours(state: str, detail: dict[str, Any]) -> None:
-    found = faults(cell(state, **detail))
+    found = map_problem_codes(cell(state, **detail))
     assert found is None or all(isinstance(fault, str) for fault in found)

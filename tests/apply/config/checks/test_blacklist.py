@@ -6,42 +6,45 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.checks.blacklist import loss_problem, losses, unchecked
-from apply.config.host_facts import Sighting
-from apply.simulated.conf_model import build
-from apply.simulated.conf_parser import parse as parse_as_daemon
-from apply.simulated.lun_file import Lun, LunPath, PathState
-from apply.syntax.reader import read
+from apply.config.checks.blacklist import blacklisted_lun_problem, blacklisted_luns, unverifiable_rules
+from apply.config.host_facts import ReportedLun
+from apply.simulated.conf_model import merge_config_files
+from apply.simulated.conf_parser import parse_conf_file as parse_as_daemon
+from apply.simulated.lun_file import LunSpec, PathCondition, PathSpec
+from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
 SEEN = {
-    A: [Sighting("n1", "PURE", "FlashArray", ("sdb", "sdc"), ("scsi:fcp",)), Sighting("n2", "PURE", "FlashArray", ("sdx",), ("scsi:fcp",))],
-    B: [Sighting("n1", "NETAPP", "LUN C-Mode", ("sdaa",), ("scsi:iscsi",))],
+    A: [
+        ReportedLun("n1", "PURE", "FlashArray", ("sdb", "sdc"), ("scsi:fcp",)),
+        ReportedLun("n2", "PURE", "FlashArray", ("sdx",), ("scsi:fcp",)),
+    ],
+    B: [ReportedLun("n1", "NETAPP", "LUN C-Mode", ("sdaa",), ("scsi:iscsi",))],
 }
 
 
 class Reported:
     """Nodes that said this."""
 
-    def __init__(self, seen: Mapping[str, Sequence[Sighting]]) -> None:
+    def __init__(self, seen: Mapping[str, Sequence[ReportedLun]]) -> None:
         self._seen = seen
 
     def oldest_tools(self) -> None:
         return None
 
-    def sightings(self, wwid: str) -> Sequence[Sighting]:
+    def lun_reports(self, wwid: str) -> Sequence[ReportedLun]:
         return self._seen.get(wwid, ())
 
-    def maps_besides(self, wwids: Collection[str]) -> Mapping[str, Sequence[Sighting]]:
+    def maps_except(self, wwids: Collection[str]) -> Mapping[str, Sequence[ReportedLun]]:
         return {}
 
 
-def lost(text: str, wwids: Sequence[str] = (A, B), seen: Mapping[str, Sequence[Sighting]] = SEEN) -> dict[str, str]:
+def lost(text: str, wwids: Sequence[str] = (A, B), seen: Mapping[str, Sequence[ReportedLun]] = SEEN) -> dict[str, str]:
     """WWID to what of it was matched."""
-    statements = read(text).children
-    return {wwid: what for loss in losses(statements, wwids, Reported(seen)).values() for wwid, what in loss.luns.items()}
+    statements = read_conf(text).children
+    return {wwid: what for loss in blacklisted_luns(statements, wwids, Reported(seen)).values() for wwid, what in loss.luns.items()}
 
 
 def blacklist(*rules: str) -> str:
@@ -89,17 +92,17 @@ def test_of_a_lun_that_nobody_sees_only_what_takes_everything_counts() -> None:
 
 
 def test_the_problem_is_at_the_rule_and_names_some_luns() -> None:
-    statements = read("#\n" + blacklist("\tdevnode sd")).children
+    statements = read_conf("#\n" + blacklist("\tdevnode sd")).children
     many = [f"36{n:031x}" for n in range(9)]
-    (loss,) = losses(statements, [A, *many], Reported(SEEN)).values()
-    problem = loss_problem(loss)
+    (loss,) = blacklisted_luns(statements, [A, *many], Reported(SEEN)).values()
+    problem = blacklisted_lun_problem(loss)
     assert (problem.code, problem.severity, problem.line, problem.column) == ("overrides-blacklist", Severity.ERROR, 3, 2)
     assert f"{many[0]}, {many[1]}, {many[2]} and 7 more LUNs" in problem.message and "blacklist_exceptions" in problem.hint
 
 
 def test_rules_about_properties_cannot_be_checked() -> None:
-    statements = read(blacklist('property "ID_X"', 'devnode "x"')).children
-    assert [(p.code, p.severity, p.line) for p in unchecked(statements)] == [("overrides-unchecked", Severity.INFO, 2)]
+    statements = read_conf(blacklist('property "ID_X"', 'devnode "x"')).children
+    assert [(p.code, p.severity, p.line) for p in unverifiable_rules(statements)] == [("overrides-unchecked", Severity.INFO, 2)]
 
 
 words = st.sampled_from([".*", "^sd[ab]$", "!^sda", "sdb", "fcp", "!fcp", "scsi:", "PURE", "^P", "LUN", "!LUN", "(", "\\!x"])
@@ -113,8 +116,8 @@ rules = st.one_of(
 @given(st.lists(rules, max_size=3), st.lists(rules, max_size=2), st.sampled_from(["sda", "sdb", "sdab"]), st.sampled_from(["PURE", "LUN"]))
 def test_the_simulated_daemon_hides_the_same(black: list[str], white: list[str], dev: str, vendor: str) -> None:
     text = blacklist(*black) + exceptions(*white)
-    path = LunPath(dev, "8:0", (0, 0, 0, 0), "", "0x1", "", "0x2", "", "0x0", "scsi:fcp", PathState.READY, 1, False)
-    lun = Lun(A, vendor, "LUN 1", "1", "", 512, "0", False, ())
-    config = build([parse_as_daemon(text.encode(), "x.conf")])
-    seen = {A: [Sighting("n1", vendor, "LUN 1", (dev,), (path.protocol,))]}
-    assert (A in lost(text, [A], seen)) == config.blacklisted(lun, path)
+    path = PathSpec(dev, "8:0", (0, 0, 0, 0), "", "0x1", "", "0x2", "", "0x0", "scsi:fcp", PathCondition.READY, 1, False)
+    lun = LunSpec(A, vendor, "LUN 1", "1", "", 512, "0", False, ())
+    config = merge_config_files([parse_as_daemon(text.encode(), "x.conf")])
+    seen = {A: [ReportedLun("n1", vendor, "LUN 1", (dev,), (path.protocol,))]}
+    assert (A in lost(text, [A], seen)) == config.is_blacklisted(lun, path)

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.checks.validate import check_edit, check_overrides, refused
-from apply.config.host_facts import NoHosts, Sighting
-from apply.options.option import Version
+from apply.config.checks.validate import check_edit, check_overrides, has_errors
+from apply.config.host_facts import NoHostFacts, ReportedLun
+from apply.options.option import ToolsVersion
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 
@@ -16,28 +16,28 @@ A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
 
 
-class Reported(NoHosts):
+class Reported(NoHostFacts):
     """Nodes that said this."""
 
     def __init__(
         self,
-        seen: Mapping[str, Sequence[Sighting]],
-        tools: tuple[Version, str] | None = None,
-        maps: Mapping[str, Sequence[Sighting]] | None = None,
+        seen: Mapping[str, Sequence[ReportedLun]],
+        tools: tuple[ToolsVersion, str] | None = None,
+        maps: Mapping[str, Sequence[ReportedLun]] | None = None,
     ) -> None:
         self._seen, self._tools, self._maps = seen, tools, maps or {}
 
-    def oldest_tools(self) -> tuple[Version, str] | None:
+    def oldest_tools(self) -> tuple[ToolsVersion, str] | None:
         return self._tools
 
-    def sightings(self, wwid: str) -> Sequence[Sighting]:
+    def lun_reports(self, wwid: str) -> Sequence[ReportedLun]:
         return self._seen.get(wwid, ())
 
-    def maps_besides(self, wwids: Collection[str]) -> Mapping[str, Sequence[Sighting]]:
+    def maps_except(self, wwids: Collection[str]) -> Mapping[str, Sequence[ReportedLun]]:
         return {wwid: seen for wwid, seen in self._maps.items() if wwid not in wwids}
 
 
-SEEN = Reported({A: [Sighting("n1", "PURE", "FlashArray", ("sdb",), ("scsi:fcp",))]}, ((0, 9, 4), "n2"))
+SEEN = Reported({A: [ReportedLun("n1", "PURE", "FlashArray", ("sdb",), ("scsi:fcp",))]}, ((0, 9, 4), "n2"))
 
 
 def found(document: Mapping[str, Mapping[str, str]], text: str, code: str) -> list[Problem]:
@@ -128,29 +128,31 @@ HIDES_A = 'blacklist {\n\tdevnode "^sdb$"\n}\n'
 def test_overrides_that_hide_a_lun_are_refused() -> None:
     before: dict[str, dict[str, str]] = {f"wwid/{A}": {}, f"wwid/{B}": {}}
     problems = check_edit(before, before | {"overrides": {"text": HIDES_A}}, SEEN)
-    assert refused(problems) and [p.code for p in problems] == ["overrides-blacklist"] and A in problems[0].message
+    assert has_errors(problems) and [p.code for p in problems] == ["overrides-blacklist"] and A in problems[0].message
     assert [p.code for p in check_overrides(before, HIDES_A, SEEN)] == ["overrides-blacklist"]
-    assert not refused(check_edit({f"wwid/{A}": {"disable": "1"}}, {f"wwid/{A}": {"disable": "1"}, "overrides": {"text": HIDES_A}}, SEEN))
+    assert not has_errors(
+        check_edit({f"wwid/{A}": {"disable": "1"}}, {f"wwid/{A}": {"disable": "1"}, "overrides": {"text": HIDES_A}}, SEEN)
+    )
 
 
 def test_a_lun_that_the_overrides_hide_is_refused() -> None:
     before: dict[str, dict[str, str]] = {"overrides": {"text": HIDES_A}}
-    assert refused(check_edit(before, before | {f"wwid/{A}": {}}, SEEN))
-    assert refused(check_edit(before | {f"wwid/{A}": {"disable": "1"}}, before | {f"wwid/{A}": {}}, SEEN))
-    assert not refused(check_edit(before, before | {f"wwid/{B}": {}}, SEEN))
+    assert has_errors(check_edit(before, before | {f"wwid/{A}": {}}, SEEN))
+    assert has_errors(check_edit(before | {f"wwid/{A}": {"disable": "1"}}, before | {f"wwid/{A}": {}}, SEEN))
+    assert not has_errors(check_edit(before, before | {f"wwid/{B}": {}}, SEEN))
 
 
 def test_what_is_hidden_already_stands_in_nobodys_way() -> None:
     before: dict[str, dict[str, str]] = {"overrides": {"text": HIDES_A}, f"wwid/{A}": {}}
-    assert not refused(check_edit(before, before | {f"wwid/{B}": {}}, SEEN))
-    assert not refused(check_edit(before, {"overrides": {"text": HIDES_A}}, SEEN))
-    assert not refused(check_edit(before, before | {"overrides": {"text": f"# moved\n{HIDES_A}"}}, SEEN))
+    assert not has_errors(check_edit(before, before | {f"wwid/{B}": {}}, SEEN))
+    assert not has_errors(check_edit(before, {"overrides": {"text": HIDES_A}}, SEEN))
+    assert not has_errors(check_edit(before, before | {"overrides": {"text": f"# moved\n{HIDES_A}"}}, SEEN))
     worse = {"overrides": {"text": HIDES_A.replace("sdb", "sd[bc]")}}
-    assert refused(check_edit(before, before | worse, SEEN))
+    assert has_errors(check_edit(before, before | worse, SEEN))
 
 
 BOOT = "360000000000000000e00000000010001"
-USED = Reported({}, maps={BOOT: [Sighting("n3", "LOCAL", "RAID", ("sda",), (), "boot")], A: SEEN.sightings(A)})
+USED = Reported({}, maps={BOOT: [ReportedLun("n3", "LOCAL", "RAID", ("sda",), (), "boot")], A: SEEN.lun_reports(A)})
 
 
 @pytest.mark.parametrize(
@@ -166,20 +168,20 @@ USED = Reported({}, maps={BOOT: [Sighting("n3", "LOCAL", "RAID", ("sda",), (), "
 def test_overrides_that_hide_a_map_that_nobody_configured_are_refused(text: str, words: str) -> None:
     before: dict[str, dict[str, str]] = {f"wwid/{A}": {}}
     problems = check_edit(before, before | {"overrides": {"text": text}}, USED)
-    assert refused(problems) is bool(words) and all(words in p.message for p in problems)
+    assert has_errors(problems) is bool(words) and all(words in p.message for p in problems)
     hiding = before | {"overrides": {"text": text}}
-    assert not refused(check_edit(hiding, hiding | {f"wwid/{B}": {}}, USED)), "it stands already"
-    assert not refused(check_edit(hiding, hiding | {"overrides": {"text": f"# moved\n{text}"}}, USED))
+    assert not has_errors(check_edit(hiding, hiding | {f"wwid/{B}": {}}, USED)), "it stands already"
+    assert not has_errors(check_edit(hiding, hiding | {"overrides": {"text": f"# moved\n{text}"}}, USED))
 
 
 def test_a_lun_that_goes_may_be_hidden_by_a_rule_that_stands() -> None:
     before = {f"wwid/{A}": {}, "overrides": {"text": 'blacklist {\n\twwid ".*"\n}\n'}}
-    assert not refused(check_edit(before, {"overrides": before["overrides"]}, USED))
+    assert not has_errors(check_edit(before, {"overrides": before["overrides"]}, USED))
 
 
 def test_a_disabled_lun_that_has_a_map_is_not_hidden() -> None:
     before = {f"wwid/{A}": {"disable": "1"}}
-    assert refused(check_edit(before, before | {"overrides": {"text": HIDES_A}}, USED))
+    assert has_errors(check_edit(before, before | {"overrides": {"text": HIDES_A}}, USED))
 
 
 @pytest.mark.parametrize(
@@ -194,7 +196,7 @@ def test_a_disabled_lun_that_has_a_map_is_not_hidden() -> None:
     ],
 )
 def test_a_new_lun_that_has_a_map_of_another_name_is_told(name: str, alias: str, hint: str) -> None:
-    hosts = Reported({A: [Sighting("n1", name=name)]})
+    hosts = Reported({A: [ReportedLun("n1", name=name)]})
     section = {"alias": alias} if alias else {}
     for before in ({}, {f"wwid/{A}": section | {"disable": "1"}}):
         problems = [p for p in check_edit(before, {f"wwid/{A}": section}, hosts) if p.code == "alias-changed"]

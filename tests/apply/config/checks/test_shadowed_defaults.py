@@ -4,29 +4,29 @@ from collections.abc import Sequence
 
 import pytest
 
-from apply.config.checks.shadowed_defaults import remarks_on_defaults
-from apply.config.host_facts import Array, NoHosts
-from apply.config.model import build
+from apply.config.checks.shadowed_defaults import advise_defaults
+from apply.config.host_facts import ArrayModel, NoHostFacts
+from apply.config.model import build_model
 
-NETAPP = Array(
+NETAPP = ArrayModel(
     "NETAPP", "LUN", {"no_path_retry": "queue", "prio": "ontap", "path_checker": "tur", "features": "2 pg_init_retries 50"}, True
 )
-DGC = Array("DGC", "VRAID", {"prio": "emc", "detect_checker": "no"})
-PURE = Array("PURE", "FlashArray", {"prio": "alua"})
+DGC = ArrayModel("DGC", "VRAID", {"prio": "emc", "detect_checker": "no"})
+PURE = ArrayModel("PURE", "FlashArray", {"prio": "alua"})
 
 
-class Attached(NoHosts):
-    def __init__(self, *arrays: Array) -> None:
+class Attached(NoHostFacts):
+    def __init__(self, *arrays: ArrayModel) -> None:
         self._arrays = arrays
 
-    def arrays(self) -> Sequence[Array]:
+    def arrays(self) -> Sequence[ArrayModel]:
         return self._arrays
 
 
-def told(level: int, *arrays: Array, overrides: str = "", **defaults: str) -> list[tuple[str, str, str]]:
+def told(level: int, *arrays: ArrayModel, overrides: str = "", **defaults: str) -> list[tuple[str, str, str]]:
     options = {name.replace("_", "-"): value for name, value in defaults.items()}
     document = {"defaults": options, **({"overrides": {"text": overrides}} if overrides else {})}
-    found = remarks_on_defaults(build(document, {}, level), Attached(*arrays))
+    found = advise_defaults(build_model(document, {}, level), Attached(*arrays))
     return [(problem.option, problem.severity.value, f"{problem.message}; {problem.hint}") for problem in found]
 
 

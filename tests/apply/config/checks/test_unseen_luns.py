@@ -2,9 +2,9 @@
 
 from collections.abc import Collection
 
-from apply.config.checks.unseen_luns import mistyped, nobody_sees
-from apply.config.host_facts import NoHosts
-from apply.config.model import build
+from apply.config.checks.unseen_luns import check_mistyped_wwids, check_unseen_luns
+from apply.config.host_facts import NoHostFacts
+from apply.config.model import build_model
 from store.codes.entry import Severity
 
 A = "3600140500000000c0000000000000003"
@@ -12,16 +12,16 @@ B = "3600140500000000d0000000000000004"
 SLIP = f"{B[:20]}7{B[21:]}"
 
 
-class Seeing(NoHosts):
+class Seeing(NoHostFacts):
     def __init__(self, *wwids: str) -> None:
         self._wwids = wwids
 
-    def seen(self) -> Collection[str] | None:
+    def visible_wwids(self) -> Collection[str] | None:
         return self._wwids
 
 
 def hints(before: dict[str, dict[str, str]], *new: str, seen: tuple[str, ...] = (A, B)) -> dict[str, str]:
-    found = list(nobody_sees(before, before | {f"wwid/{wwid}": {} for wwid in new}, Seeing(*seen)))
+    found = list(check_unseen_luns(before, before | {f"wwid/{wwid}": {} for wwid in new}, Seeing(*seen)))
     assert all(problem.code == "lun-not-seen" and problem.severity is Severity.WARNING for problem in found)
     return {problem.key.removeprefix("wwid/"): problem.hint for problem in found}
 
@@ -36,24 +36,28 @@ def test_the_nearest_that_is_seen_and_not_listed_is_named() -> None:
 
 def test_nothing_is_said_of_old_ones_nor_while_no_node_tells() -> None:
     assert hints({f"wwid/{SLIP}": {}}) == {}
-    assert list(nobody_sees({}, {f"wwid/{SLIP}": {}}, NoHosts())) == []
+    assert list(check_unseen_luns({}, {f"wwid/{SLIP}": {}}, NoHostFacts())) == []
 
 
 def test_many_are_told_together() -> None:
-    found = list(nobody_sees({}, {f"wwid/36{n:031}": {} for n in range(4096)}, Seeing()))
+    found = list(check_unseen_luns({}, {f"wwid/36{n:031}": {} for n in range(4096)}, Seeing()))
     assert len(found) == 5 and "4092 more of the new LUNs" in found[-1].message and len(found[-1].message) < 500
 
 
 def test_an_odd_length_is_said() -> None:
-    [problem] = nobody_sees({}, {"wwid/36001405000": {}}, Seeing())
+    [problem] = check_unseen_luns({}, {"wwid/36001405000": {}}, Seeing())
     assert "a WWID that begins with 36 has 33 digits; this has 11" in problem.message
 
 
 def test_what_older_versions_kept_as_it_was_typed_is_told_while_nobody_sees_it() -> None:
     colons = ":".join(A[at : at + 2] for at in range(1, 33, 2))
     stored = {f"wwid/{wwid}": {} for wwid in (A, colons, B[:-1], "t10.ATA_____X", "1IET_00010001", "eui.0025385b71b0a1c2")}
-    found = {problem.key.removeprefix("wwid/"): problem for problem in mistyped(build(stored, {}), Seeing(A))}
+    found = {problem.key.removeprefix("wwid/"): problem for problem in check_mistyped_wwids(build_model(stored, {}), Seeing(A))}
     assert found.keys() == {colons, B[:-1]}
     assert found[colons].hint == f"it means {A}: add it under that, and `pathmesh lun rm {colons}`"
     assert "33 digits; this has 32" in found[B[:-1]].message
-    assert list(mistyped(build(stored, {}), Seeing(colons, B[:-1]))) == list(mistyped(build(stored, {}), NoHosts())) == []
+    assert (
+        list(check_mistyped_wwids(build_model(stored, {}), Seeing(colons, B[:-1])))
+        == list(check_mistyped_wwids(build_model(stored, {}), NoHostFacts()))
+        == []
+    )

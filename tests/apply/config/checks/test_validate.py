@@ -2,10 +2,10 @@
 
 import pytest
 
-from apply.config.checks.validate import canonical, check_edit, check_overrides, refused
-from apply.config.host_facts import NoHosts, Sighting
+from apply.config.checks.validate import canonical_document, check_edit, check_overrides, has_errors
+from apply.config.host_facts import NoHostFacts, ReportedLun
 from apply.options.option import Scope
-from apply.options.tables import TABLES
+from apply.options.tables import OPTION_TABLES
 from store.codes.entry import Severity
 from store.errors import UsageError
 from store.section_config import MAX_WWIDS, parse, to_document, write
@@ -47,11 +47,11 @@ def test_what_others_stand_on_is_refused_by_their_names(removed, under):
     assert problem.message == f"storage data stands on {under}, which cannot be removed under it"
     assert "pathmesh storage rm data" in problem.hint
     del after["storage/data"]
-    assert not refused(check_edit(BASE, after))
+    assert not has_errors(check_edit(BASE, after))
 
 
 def test_a_lun_under_a_storage_of_proxmox_is_told_of_when_it_goes():
-    class Told(NoHosts):
+    class Told(NoHostFacts):
         def proxmox_storages(self):
             return {B: {"vmdata"}}
 
@@ -72,9 +72,9 @@ def test_the_map_of_a_removed_or_disabled_lun_is_said_to_be_removed(section):
 
 
 def test_a_lun_without_an_alias_loses_its_map_too_and_a_disabled_one_has_none():
-    class Seeing(NoHosts):
+    class Seeing(NoHostFacts):
         def sightings(self, wwid):
-            return [Sighting("n1", name=wwid)]
+            return [ReportedLun("n1", name=wwid)]
 
     assert [problem.code for problem in check_edit({f"wwid/{A}": {}}, {}, Seeing())] == ["map-removed"]
     assert check_edit({f"wwid/{A}": {"disable": "1"}}, {}, Seeing()) == []
@@ -128,7 +128,7 @@ def test_a_lun_goes_together_with_what_stands_on_it():
     [told] = [each for each in check_edit(BASE, {key: BASE[key] for key in BASE if key != f"wwid/{A}"}) if each.severity is Severity.ERROR]
     assert f"a ({A})" in told.message and "pathmesh storage rm data" in told.hint
     without = {key: BASE[key] for key in BASE if key != f"wwid/{A}"}
-    assert not refused(check_edit(without, without | {"defaults": {}})), "what lacks its LUN already is in nobody's way"
+    assert not has_errors(check_edit(without, without | {"defaults": {}})), "what lacks its LUN already is in nobody's way"
 
 
 @pytest.mark.parametrize(
@@ -180,19 +180,19 @@ def test_faults_that_were_there_do_not_refuse_another_edit():
     assert check_edit(before, before | {"defaults": {"no-path-retry": "7"}}) == []
     assert check_edit(before, before | {f"wwid/{B}": before[f"wwid/{B}"] | {"comment": "x"}}) == []
     worse = check_edit(before, before | {f"wwid/{B}": before[f"wwid/{B}"] | {"verbosity": "2"}})
-    assert [problem.code for problem in worse] == ["not-per-lun"] and refused(worse)
+    assert [problem.code for problem in worse] == ["not-per-lun"] and has_errors(worse)
 
 
 def test_a_fault_can_be_mended():
     before = BASE | {f"wwid/{B}": {"alias": "a"}}
-    assert not refused(check_edit(before, BASE))
+    assert not has_errors(check_edit(before, BASE))
 
 
 def test_limits():
     many = {f"wwid/36{n:031x}": {} for n in range(MAX_WWIDS + 1)}
     assert [(p.code, p.severity) for p in check_edit({}, many)] == [("too-many-luns", Severity.ERROR)]
     more = many | {f"wwid/{A}": {}}
-    assert check_edit(more, many) == [] and refused(check_edit(many, more))
+    assert check_edit(more, many) == [] and has_errors(check_edit(many, more))
     large = {f"wwid/36{n:031x}": {"comment": "x" * 65536} for n in range(65)}
     assert [p.code for p in check_edit({}, large)] == ["config-too-large"]
 
@@ -206,7 +206,7 @@ def test_canonical_names_and_values():
         "storage/new": {"type": "zfs", "some_thing": "ON"},
         "overrides": {"text": "a_b"},
     }
-    assert canonical(document) == {
+    assert canonical_document(document) == {
         "defaults": {"fast-io-fail-tmo": "5", "detect-prio": "yes", "nosuch-thing": "ON", "verbosity": "9"},
         f"wwid/{A}": {"nodes": "a,b"},
         f"wwid/{B}": {"disable": "1"},
@@ -219,17 +219,17 @@ def test_canonical_names_and_values():
 def test_one_option_in_both_spellings_is_refused():
     for options in ({"no-path-retry": "1", "no_path_retry": "2"}, {"no_path_retry": "1", "no-path-retry": "2"}):
         with pytest.raises(UsageError, match="given twice"):
-            canonical({"defaults": options})
+            canonical_document({"defaults": options})
 
 
 def test_a_document_with_every_default_passes_and_survives_its_text():
     excluded = {"prio", "max-polling-interval"}
     document = {
-        "defaults": {o.name: o.default for o in TABLES[Scope.DEFAULTS].values() if o.default and o.name not in excluded},
+        "defaults": {o.name: o.default for o in OPTION_TABLES[Scope.DEFAULTS].values() if o.default and o.name not in excluded},
         f"wwid/{A}": {"comment": "x: 1\n2", "nodes": "n1,n2"},
     }
-    assert not refused(check_edit({}, document))
-    assert to_document(parse(write(document))) == canonical(document)
+    assert not has_errors(check_edit({}, document))
+    assert to_document(parse(write(document))) == canonical_document(document)
 
 
 def test_queueing_in_features_is_harmless_beside_a_number_of_checks():

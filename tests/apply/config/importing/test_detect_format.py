@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.host_facts import NOBODY, Hosts, NoHosts, Sighting
-from apply.config.importing.detect_format import Kind, kind_of, read_file
-from apply.config.importing.own_format import Sections
-from apply.config.model import build
+from apply.config.host_facts import NO_HOST_FACTS, HostFacts, NoHostFacts, ReportedLun
+from apply.config.importing.detect_format import FileFormat, detect_file_format, read_import_file
+from apply.config.importing.own_format import ImportedSections
+from apply.config.model import build_model
 from apply.options.problems import Problem
 from store.document import Document, Options, config_keys
 from store.errors import UsageError
@@ -54,45 +54,47 @@ DOCUMENT: Document = {"defaults": {"no-path-retry": "12"}, f"wwid/{A}": {"alias"
 
 
 @dataclass
-class Seen(NoHosts):
+class Seen(NoHostFacts):
     """Nodes that see some LUNs."""
 
     wwids: set[str] = field(default_factory=set)
 
-    def sightings(self, wwid: str) -> Sequence[Sighting]:
-        return [Sighting("n1")] if wwid in self.wwids else []
+    def lun_reports(self, wwid: str) -> Sequence[ReportedLun]:
+        return [ReportedLun("n1")] if wwid in self.wwids else []
 
 
-def brought(text: str, document: Document | None = None, hosts: Hosts = NOBODY) -> tuple[Mapping[str, Options | None], tuple[Problem, ...]]:
-    kind = kind_of(text)
+def brought(
+    text: str, document: Document | None = None, hosts: HostFacts = NO_HOST_FACTS
+) -> tuple[Mapping[str, Options | None], tuple[Problem, ...]]:
+    kind = detect_file_format(text)
     assert kind is not None
-    found = read_file(kind, text)
-    return (found.sections, found.notes) if isinstance(found, Sections) else found(document or {}, hosts, build)
+    found = read_import_file(kind, text)
+    return (found.sections, found.notes) if isinstance(found, ImportedSections) else found(document or {}, hosts, build_model)
 
 
 @pytest.mark.parametrize(
     ("text", "kind"),
     [
-        ("defaults {\n}\n", Kind.MULTIPATH_CONF),
-        ("devnode_blacklist {\n\tdevnode sda\n}\n", Kind.MULTIPATH_CONF),
-        (f"wwid: {A}\n\talias x\n", Kind.SECTION_CONFIG),
-        ("lvm: vmdata\n\tvgname vmdata\n", Kind.SECTION_CONFIG),
-        ('{"sections": []}', Kind.JSON),
-        (BINDINGS, Kind.BINDINGS),
-        (f"data1 {A}\n", Kind.BINDINGS),
-        (f"data1 = {A}\ndata2\t{B}  \nfoo\n", Kind.BINDINGS),
-        *((text, Kind.SECTION_CONFIG) for text in (f"wwid: {A}, {B}\n", f"wwid {A}\n\talias x\n")),
-        (f"multipath {{\n\twwid {A}\n}}\n", Kind.MULTIPATH_CONF),
-        (WWIDS, Kind.WWIDS),
-        (STORAGE_CFG, Kind.STORAGE_CFG),
-        ("lvm: vmdata\n\tvgname vmdata\n\tsaferemove 1\n", Kind.STORAGE_CFG),
+        ("defaults {\n}\n", FileFormat.MULTIPATH_CONF),
+        ("devnode_blacklist {\n\tdevnode sda\n}\n", FileFormat.MULTIPATH_CONF),
+        (f"wwid: {A}\n\talias x\n", FileFormat.SECTION_CONFIG),
+        ("lvm: vmdata\n\tvgname vmdata\n", FileFormat.SECTION_CONFIG),
+        ('{"sections": []}', FileFormat.JSON),
+        (BINDINGS, FileFormat.BINDINGS),
+        (f"data1 {A}\n", FileFormat.BINDINGS),
+        (f"data1 = {A}\ndata2\t{B}  \nfoo\n", FileFormat.BINDINGS),
+        *((text, FileFormat.SECTION_CONFIG) for text in (f"wwid: {A}, {B}\n", f"wwid {A}\n\talias x\n")),
+        (f"multipath {{\n\twwid {A}\n}}\n", FileFormat.MULTIPATH_CONF),
+        (WWIDS, FileFormat.WWIDS),
+        (STORAGE_CFG, FileFormat.STORAGE_CFG),
+        ("lvm: vmdata\n\tvgname vmdata\n\tsaferemove 1\n", FileFormat.STORAGE_CFG),
         *((text, None) for text in ("", "# x\n", "127.0.0.1 localhost\n", "keyboard: de\n", "[node]\nname = 1\n", "a,b;c\n")),
         ('config {\n}\ndevices {\n\tdir = "/dev"\n}\nallocation {\n}\nlog {\n}\n', None),
         ("server {\n\tlisten 80;\n}\n", None),
     ],
 )
-def test_each_is_known_by_its_content(text: str, kind: Kind | None) -> None:
-    assert kind_of(text) is kind
+def test_each_is_known_by_its_content(text: str, kind: FileFormat | None) -> None:
+    assert detect_file_format(text) is kind
 
 
 def test_names_of_maps_become_aliases() -> None:
@@ -137,7 +139,7 @@ def test_storages_of_proxmox() -> None:
 @pytest.mark.parametrize("link", ["scsi-", "dm-uuid-mpath-"])
 def test_a_base_names_its_lun_by_either_link(link: str) -> None:
     group = f"lvm: guests\n\tvgname guests\n\tbase san:0.0.12.{link}{A}\n"
-    assert kind_of(group) is Kind.STORAGE_CFG
+    assert detect_file_format(group) is FileFormat.STORAGE_CFG
     changes, told = brought(f"iscsi: san\n\tportal 10.0.1.1\n\ttarget iqn.2001-05.com.example:san\n\n{group}", DOCUMENT)
     assert (changes["storage/guests"]["base"], changes["storage/san"]["wwids"], list(told)) == (f"san:{A}", A, [])
 
@@ -214,14 +216,14 @@ def test_what_is_written_every_reader_reads_back(luns: Document, others: Documen
 
 @given(st.text(st.sampled_from('ab:/# \n\t{}"=[],.13') | st.characters(), max_size=60))
 def test_no_text_is_more_than_refused(text: str) -> None:
-    kind = kind_of(text)
+    kind = detect_file_format(text)
     if kind is not None:
         try:
-            found = read_file(kind, text)
+            found = read_import_file(kind, text)
         except UsageError:
             return
-        if not isinstance(found, Sections):
-            found(DOCUMENT, NOBODY, build)
+        if not isinstance(found, ImportedSections):
+            found(DOCUMENT, NO_HOST_FACTS, build_model)
 
 
 @pytest.mark.parametrize(
@@ -237,13 +239,13 @@ def test_no_text_is_more_than_refused(text: str) -> None:
 )
 def test_a_volume_group_of_which_each_node_has_its_own_is_skipped(lines: str, node_count: int, taken: bool) -> None:
     """Once imported, the LUN of each node's group would be expected on all nodes of the storage."""
-    found = read_file(Kind.STORAGE_CFG, f"lvm: own\n\tvgname own\n{lines}", node_count)
-    assert not isinstance(found, Sections)
-    changes, notes = found({**DOCUMENT, "storage/san": {"type": "multipath"}}, NOBODY, build)
+    found = read_import_file(FileFormat.STORAGE_CFG, f"lvm: own\n\tvgname own\n{lines}", node_count)
+    assert not isinstance(found, ImportedSections)
+    changes, notes = found({**DOCUMENT, "storage/san": {"type": "multipath"}}, NO_HOST_FACTS, build_model)
     assert ("storage/own" in changes) == taken
     assert [note.line for note in notes if "storage own is skipped" in note.message] == ([] if taken else [1])
 
 
 def test_a_file_with_only_plugin_storages_is_a_storage_cfg():
-    assert kind_of("vendor_plugin: flash\n\taddress 192.0.2.1\n\tcontent images,rootdir\n") is Kind.STORAGE_CFG
-    assert kind_of("name: example\nspec:\n  content: images\n  shared: 1\n") is None
+    assert detect_file_format("vendor_plugin: flash\n\taddress 192.0.2.1\n\tcontent images,rootdir\n") is FileFormat.STORAGE_CFG
+    assert detect_file_format("name: example\nspec:\n  content: images\n  shared: 1\n") is None

@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.host_facts import NOBODY
-from apply.config.importing.merging import combined, lacking
-from apply.config.importing.multipath_conf import read_multipath_conf, settle
-from apply.syntax.overrides import check
-from apply.syntax.reader import Statement, read
+from apply.config.host_facts import NO_HOST_FACTS
+from apply.config.importing.merging import merge_sections, missing_statements
+from apply.config.importing.multipath_conf import plan_import, read_multipath_conf
+from apply.syntax.overrides import check_overrides_text
+from apply.syntax.reader import Statement, read_conf
 from store.codes.entry import Severity
 
 
@@ -21,7 +21,7 @@ PRESENT = f"# ours\ndevices {{\n{device('ACME', 'no_path_retry 12')}}}\n\noverri
 
 
 def brought(file: str, present: str = PRESENT) -> tuple[str, list[str]]:
-    changes, told = settle(read_multipath_conf(file), {"overrides": {"text": present}}, NOBODY)
+    changes, told = plan_import(read_multipath_conf(file), {"overrides": {"text": present}}, NO_HOST_FACTS)
     return (changes.get("overrides") or {"text": present})["text"], [note.message for note in told]
 
 
@@ -53,7 +53,7 @@ def test_rules_add_up() -> None:
 
 def test_what_would_hide_luns_is_left_out_by_its_own_line() -> None:
     document = {"overrides": {"text": PRESENT}, "wwid/3624a9370e92ace0b12e941bf000cb4d5": {}}
-    changes, told = settle(read_multipath_conf('blacklist {\n\tdevnode "^ram"\n\tdevnode ".*"\n}\n'), document, NOBODY)
+    changes, told = plan_import(read_multipath_conf('blacklist {\n\tdevnode "^ram"\n\tdevnode ".*"\n}\n'), document, NO_HOST_FACTS)
     assert changes == {"overrides": {"text": PRESENT + 'blacklist {\n\tdevnode "^ram"\n}\n'}}
     assert [(note.code, note.line) for note in told] == [("overrides-blacklist", 3)]
 
@@ -80,15 +80,15 @@ def said(text: str) -> set[tuple[str, ...]]:
         inside = {found for child in statement.children for found in all_of(child, *place, statement.keyword)}
         return inside | ({(*place, statement.keyword, statement.value)} if statement.value is not None else set())
 
-    return all_of(read(text))
+    return all_of(read_conf(text))
 
 
 @given(_sections, _sections)
 def test_nothing_that_is_there_is_lost_and_all_else_is_taken_or_told(present: str, file: str) -> None:
-    new, held = lacking(list(read(file).sections()), present)
-    text = "".join(f"{line}\n" for line, _ in combined(new, present))
+    new, held = missing_statements(list(read_conf(file).sections()), present)
+    text = "".join(f"{line}\n" for line, _ in merge_sections(new, present))
     rest = iter(text.split("\n"))
     assert all(line in rest for line in present.removesuffix("\n").split("\n")), "each line is there, in its order"
-    assert not [problem for problem in check(text) if problem.severity is Severity.ERROR]
+    assert not [problem for problem in check_overrides_text(text) if problem.severity is Severity.ERROR]
     assert said(present) <= said(text) and (held or said(file) <= said(text))
-    assert lacking(list(read(file).sections()), text)[0] == []
+    assert missing_statements(list(read_conf(file).sections()), text)[0] == []

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.checks.validate import check_edit, refused
-from apply.config.host_facts import NOBODY
-from apply.config.importing.multipath_conf import Imported, is_multipath_conf, read_multipath_conf, settle
-from apply.config.model import build
-from apply.config.reservations import shared_keys
+from apply.config.checks.validate import check_edit, has_errors
+from apply.config.host_facts import NO_HOST_FACTS
+from apply.config.importing.multipath_conf import ImportedFile, is_multipath_conf, plan_import, read_multipath_conf
+from apply.config.model import build_model
+from apply.config.reservations import check_shared_keys
 from store.codes.entry import Severity
 from store.section_config import write
 
@@ -94,7 +94,7 @@ devices {
 """
 
 
-def notes(found: Imported) -> list[tuple[int, str]]:
+def notes(found: ImportedFile) -> list[tuple[int, str]]:
     return [(note.line, note.code) for note in found.notes]
 
 
@@ -103,7 +103,7 @@ def test_the_file_of_mpathconf_is_all_pinned() -> None:
     assert found.sections == {"defaults": {}} and found.overrides == ""
     assert notes(found) == [(3, "pinned-option"), (4, "pinned-option")]
     assert found.notes[0].message.startswith("line 3, column 2: user_friendly_names is not taken") and "bindings" in found.notes[0].hint
-    assert settle(found, {}, NOBODY)[0] == {}
+    assert plan_import(found, {}, NO_HOST_FACTS)[0] == {}
 
 
 def test_a_file_in_the_style_of_the_wiki() -> None:
@@ -122,7 +122,7 @@ def test_a_file_in_the_style_of_the_wiki() -> None:
     assert found.overrides == rules
     assert notes(found) == [(6, "import-exception"), (18, "refused-option"), (19, "refused-option"), (22, "pinned-option")]
     assert B in found.notes[0].message and found.notes[0].hint == f"pathmesh lun add {B}" and found.notes[0].severity is Severity.INFO
-    changes, _ = settle(found, {}, NOBODY)
+    changes, _ = plan_import(found, {}, NO_HOST_FACTS)
     assert changes["overrides"] == {"text": rules}
 
 
@@ -187,7 +187,7 @@ def test_what_is_left_behind_is_told_with_its_line(text: str, line: int, code: s
     told = [note for note in found.notes if (note.line, note.code) == (line, code)]
     assert any(words in note.message + note.hint for note in told), found.notes
     assert all(note.message.startswith(f"line {note.line}, column {note.column}: ") and len(note.message) < 300 for note in found.notes)
-    assert not refused(check_edit({}, {k: v for k, v in settle(found, {}, NOBODY)[0].items() if v is not None}))
+    assert not has_errors(check_edit({}, {k: v for k, v in plan_import(found, {}, NO_HOST_FACTS)[0].items() if v is not None}))
 
 
 def test_what_is_good_beside_a_fault_is_taken() -> None:
@@ -271,7 +271,7 @@ def test_the_line_ends_and_the_mark_of_other_systems_are_tolerated() -> None:
 def test_what_cannot_stand_together_is_left_out() -> None:
     luns = "".join(f"\tmultipath {{\n\t\twwid {wwid}\n\t\talias same\n\t}}\n" for wwid in (A, B))
     found = read_multipath_conf(f"multipaths {{\n{luns}}}\ndefaults {{\n\tprio_args x\n\tmarginal_path_err_sample_time 200\n}}\n")
-    changes, told = settle(found, {}, NOBODY)
+    changes, told = plan_import(found, {}, NO_HOST_FACTS)
     assert sorted(changes.items()) == [(f"wwid/{B}", {"alias": "same"}), (f"wwid/{A}", {})] or sorted(changes.items()) == [
         (f"wwid/{B}", {}),
         (f"wwid/{A}", {"alias": "same"}),
@@ -286,20 +286,20 @@ def test_what_the_document_says_beside_stays() -> None:
         "storage/san": {"type": "multipath"},
         "overrides": {"text": "devices {\n}\n"},
     }
-    changes, told = settle(
-        read_multipath_conf(VDSM + f"multipaths {{\nmultipath {{\nwwid {A}\nno_path_retry 4\n}}\n}}\n"), document, NOBODY
+    changes, told = plan_import(
+        read_multipath_conf(VDSM + f"multipaths {{\nmultipath {{\nwwid {A}\nno_path_retry 4\n}}\n}}\n"), document, NO_HOST_FACTS
     )
     assert changes.keys() == {"defaults", f"wwid/{A}", "overrides"}
     assert changes[f"wwid/{A}"] == {"alias": "mine", "comment": "x", "no-path-retry": "4"}
     assert (changes["defaults"] or {})["min-paths"] == "1"
     assert changes["overrides"] == {"text": "devices {\n}\n" + read_multipath_conf(VDSM).overrides} and told == ()
     same = document | {"overrides": {"text": read_multipath_conf(VDSM).overrides}}
-    assert settle(read_multipath_conf(VDSM), same, NOBODY)[1] == ()
+    assert plan_import(read_multipath_conf(VDSM), same, NO_HOST_FACTS)[1] == ()
 
 
 def test_an_import_does_not_hide_the_luns_of_the_document() -> None:
     found = read_multipath_conf('blacklist {\n\tdevnode ".*"\n\tdevnode "^ram"\n}\n')
-    changes, told = settle(found, {f"wwid/{A}": {}}, NOBODY)
+    changes, told = plan_import(found, {f"wwid/{A}": {}}, NO_HOST_FACTS)
     assert changes == {"overrides": {"text": 'blacklist {\n\tdevnode "^ram"\n}\n'}}
     assert [(note.code, note.line) for note in told] == [("overrides-blacklist", 2)]
 
@@ -335,11 +335,11 @@ pieces = st.sampled_from(
 @given(st.one_of(st.lists(pieces, max_size=25).map("\n".join), st.text(max_size=80)), st.booleans())
 def test_whatever_is_imported_can_be_written(text: str, beside: bool) -> None:
     document = {f"wwid/{B}": {"alias": "x"}, "defaults": {"prio": "alua"}} if beside else {}
-    changes, told = settle(read_multipath_conf(text), document, NOBODY)
+    changes, told = plan_import(read_multipath_conf(text), document, NO_HOST_FACTS)
     after = {**document, **{key: value for key, value in changes.items() if value is not None}}
     problems = check_edit(document, after)
-    assert not refused(problems), problems
-    assert not [p for p in build(after, {}).problems if p.severity is Severity.ERROR]
+    assert not has_errors(problems), problems
+    assert not [p for p in build_model(after, {}).problems if p.severity is Severity.ERROR]
     write(after)
     assert all("\n" not in note.message for note in told)
 
@@ -359,10 +359,10 @@ def test_a_key_that_is_stored_for_all_is_named() -> None:
         for key, value in options.items():
             section = {"defaults": "defaults", "a": f"wwid/{A}", "b": f"wwid/{B}"}[key]
             document[section] = {**document[section], "reservation-key": value}
-        return [problem.message.partition(":")[0] for problem in shared_keys(build(document, {}))]
+        return [problem.message.partition(":")[0] for problem in check_shared_keys(build_model(document, {}))]
 
     assert named() == named(defaults="file", a="file") == []
-    (problem,) = shared_keys(build({"overrides": {"text": "defaults {\n\treservation_key 0x1\n}\n"}}, {}))
+    (problem,) = check_shared_keys(build_model({"overrides": {"text": "defaults {\n\treservation_key 0x1\n}\n"}}, {}))
     assert problem.key == "defaults"
     assert named(defaults="0x1", a="0x2") == ["defaults"] and named(a="0x2", b="0x3") == [f"LUN {B}, a"]
 

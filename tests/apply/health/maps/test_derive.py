@@ -8,27 +8,27 @@ import msgspec
 import pytest
 
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
-from apply.cells.multipath_map import ToldAcceptance
+from apply.cells.multipath_map import ReportedAcceptance
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun
-from apply.health.baseline import Acceptance, Baseline, accept
-from apply.health.maps.derive import Derived
-from apply.health.maps.inputs import HostView
-from apply.multipathd.topology import Map, Path, PathGroup, Topology, parse, parse_paths
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance
+from apply.health.maps.derive import DerivedCells
+from apply.health.maps.inputs import PollInputs
+from apply.multipathd.topology import DaemonPath, Map, PathGroup, Topology, parse_paths, parse_topology
 from store.health.cells import content_hash
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, model, only, poll, view
 
 CAPTURES = FilePath(__file__).parents[3] / "data" / "captures"
 
 
-def captured(name: str, now: float, **changes: Any) -> HostView:
+def captured(name: str, now: float, **changes: Any) -> PollInputs:
     folder = CAPTURES / name
     sizes = {W: 64 << 20}
     # The captured listing has the columns of the tools' own test format; ours are picked from it.
     rows = [line.split("|") for line in (folder / "paths_raw_format.out").read_text().splitlines()]
     seen = parse_paths("".join(f"{r[0]}|{r[1]}|{r[2]}|{r[9]}|{r[12]}|{r[10]}|{r[8]}\n" for r in rows))
     return msgspec.structs.replace(
-        view([], now), topology=parse((folder / "maps.json.out").read_bytes()), seen=seen, sizes=sizes, **changes
+        view([], now), topology=parse_topology((folder / "maps.json.out").read_bytes()), lun_paths=seen, sizes=sizes, **changes
     )
 
 
@@ -103,7 +103,7 @@ def test_only_standby_paths_serve_nothing_although_the_daemon_counts_them() -> N
 
 def test_a_lost_path_is_named_and_renumbering_is_no_loss() -> None:
     both = view([a_map(fc("sda"), fc("sdb"))])
-    renamed = view([a_map(Path("sdx", "8:1", "active", "running", "ready", host_wwpn="0xa", target_wwpn="0xaaaa"), fc("sdb"))], 10.0)
+    renamed = view([a_map(DaemonPath("sdx", "8:1", "active", "running", "ready", host_wwpn="0xa", target_wwpn="0xaaaa"), fc("sdb"))], 10.0)
     lost = view([a_map(fc("sdb"))], 20.0)
     derived = poll(both, renamed, lost)
     assert cell(derived[1]).state == "healthy"
@@ -115,7 +115,7 @@ def test_a_lost_path_is_named_and_renumbering_is_no_loss() -> None:
 
 
 def test_acceptance_clears_a_lost_path() -> None:
-    accepted = {W: accept(LEARNED[W], Acceptance("dot", ("fc:0xb>0xbbbb",)), 0.0)}
+    accepted = {W: apply_acceptance(LEARNED[W], Acceptance("dot", ("fc:0xb>0xbbbb",)), 0.0)}
     found = only(view([a_map(fc("sdb"))]), baselines=accepted)
     assert (found.state, found.reasons) == ("healthy", ())
     assert found.detail["paths"]["expected_source"] == "accepted"
@@ -123,7 +123,7 @@ def test_acceptance_clears_a_lost_path() -> None:
 
 def test_the_acceptance_in_force_is_told() -> None:
     given = Acceptance("n1/7", ("fc:0xb>0xbbbb",), 1e9 + 60.0, "two ports\nare enough", "n2")
-    accepted = {W: accept(LEARNED[W], given, 0.0)}
+    accepted = {W: apply_acceptance(LEARNED[W], given, 0.0)}
     told = {"id": "n1/7", "by": "n2", "reason": "two ports\ufffdare enough", "expires": 1e9 + 60.0}
     there, gone = [a_map(fc("sdb"))], view([], 30.0)
     one, missing, late = poll(view(there), gone, view(there, 70.0), baselines=accepted)
@@ -135,8 +135,8 @@ def test_the_acceptance_in_force_is_told() -> None:
 
 
 def test_an_acceptance_without_end_is_told_as_one() -> None:
-    endless = accept(Baseline(), Acceptance("dot", (), float("inf")), 0.0).told_acceptance()
-    assert endless == ToldAcceptance("dot", "", "", 0.0), "a cell with an infinite number is refused by everybody"
+    endless = apply_acceptance(Baseline(), Acceptance("dot", (), float("inf")), 0.0).reported_acceptance()
+    assert endless == ReportedAcceptance("dot", "", "", 0.0), "a cell with an infinite number is refused by everybody"
 
 
 @pytest.mark.parametrize(
@@ -168,7 +168,7 @@ def test_more_paths_than_peers_have_are_a_flag() -> None:
     assert (found.state, found.detail["flags"]) == ("healthy", ["more-than-peers"])
     assert only(view(two, peer_sizes={W: (1,)})).detail["flags"] == ["unlike-peer"], "of two nodes nobody knows which is wrong"
     assert only(view(two, peer_sizes={W: (2, 2, 1)})).detail["flags"] == []
-    accepted = {W: accept(Baseline(), Acceptance("dot", LEARNED[W].identities), 0.0)}
+    accepted = {W: apply_acceptance(Baseline(), Acceptance("dot", LEARNED[W].identities), 0.0)}
     assert only(view(two, peer_sizes={W: (1, 1)}), baselines=accepted).detail["flags"] == [], "a person said that it is right"
 
 
@@ -200,7 +200,7 @@ def test_while_a_node_learns_the_others_know_more() -> None:
 
 
 def test_a_lost_path_is_forgotten_after_the_days_that_were_set() -> None:
-    def polled(present: Sequence[Map], **changes: Any) -> list[Derived]:
+    def polled(present: Sequence[Map], **changes: Any) -> list[DerivedCells]:
         return poll(*(view(present, 3600.0 * n, model=model(forget_after_days=1), **changes) for n in range(26)), baselines=LEARNED)
 
     one = polled([a_map(fc("sda"))])
@@ -391,7 +391,7 @@ def test_counters_and_countdowns_are_no_content() -> None:
 
 
 def test_single_failure_domain_is_a_flag() -> None:
-    same = Path("sdb", "8:1", "active", "running", "ready", host_wwpn="0xa", target_wwpn="0xbbbb")
+    same = DaemonPath("sdb", "8:1", "active", "running", "ready", host_wwpn="0xa", target_wwpn="0xbbbb")
     found = only(view([a_map(fc("sda"), same)]))
     assert (found.state, found.detail["flags"]) == ("healthy", ["single-failure-domain"])
 
@@ -404,7 +404,9 @@ def test_hostile_text_is_bounded() -> None:
 
 
 def test_too_many_paths_and_maps_are_cut_and_counted() -> None:
-    many = tuple(Path(f"sd{n}", "8:0", "active", "running", "ready", host_wwpn=f"0x{n:02x}", target_wwpn=f"0x{n:02x}") for n in range(40))
+    many = tuple(
+        DaemonPath(f"sd{n}", "8:0", "active", "running", "ready", host_wwpn=f"0x{n:02x}", target_wwpn=f"0x{n:02x}") for n in range(40)
+    )
     found = only(view([Map(uuid=W, name=W, dm_st="active", path_groups=(PathGroup(paths=many),))]))
     assert (len(found.detail["path_list"]), found.detail["paths"]["visible"]) == (32, 40)
     (derived,) = poll(view([Map(uuid=f"36{n:06}", name="x") for n in range(4100)], model=model(Lun("x")), expected={}))

@@ -7,10 +7,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.health.baseline import Acceptance, Baseline, accept, decode, encode
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance, decode_baseline, encode_baseline
 from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX, confirmation_options, read_disk_acceptances, size_options
-from apply.health.disk_identity import Confirmation, normalized
-from apply.health.maps.derive import Memory, derive
+from apply.health.disk_identity import DiskConfirmation, normalized
+from apply.health.maps.derive import PollState, derive_map_cells
 from apply.health.maps.disk_risks import DiskAcceptance
 from apply.multipathd.topology import parse_paths
 from store.health.cells import Cell
@@ -24,7 +24,7 @@ class Host:
     """One node whose LUN has two paths."""
 
     def __init__(self) -> None:
-        self.memory = Memory()
+        self.memory = PollState()
         self.baselines: Mapping[str, Baseline] = {}
         self.accepted: dict[str, DiskAcceptance] = {}
         self.now = 0.0
@@ -33,7 +33,7 @@ class Host:
         """Poll three times, so that the hold-down has passed."""
         for _ in range(3):
             self.now += 1
-            derived = derive(view(maps, self.now, disk_acceptances=dict(self.accepted), **changes), self.memory, self.baselines)
+            derived = derive_map_cells(view(maps, self.now, disk_acceptances=dict(self.accepted), **changes), self.memory, self.baselines)
             self.memory, self.baselines = derived.memory, derived.baselines
         return cell(derived)
 
@@ -43,8 +43,8 @@ class Host:
         return self.poll(BOTH, seen=parse_paths(rows), sizes={W: (map_gib or gib) * GIB}, **changes)
 
     def restart(self) -> None:
-        self.memory = Memory()
-        self.baselines = {wwid: decode(encode(baseline)) or Baseline() for wwid, baseline in self.baselines.items()}
+        self.memory = PollState()
+        self.baselines = {wwid: decode_baseline(encode_baseline(baseline)) or Baseline() for wwid, baseline in self.baselines.items()}
 
 
 @pytest.fixture
@@ -63,7 +63,7 @@ def test_a_lun_that_is_smaller_after_a_restart_has_shrunk_until_its_size_is_back
 
 def test_accepting_paths_accepts_neither_a_size_nor_a_disk(host: Host) -> None:
     host.see(64)
-    host.baselines = {W: accept(host.baselines[W], Acceptance("a:1", host.baselines[W].identities), 0.0)}
+    host.baselines = {W: apply_acceptance(host.baselines[W], Acceptance("a:1", host.baselines[W].identities), 0.0)}
     assert host.see(40).reasons == ("lun-shrunk",)
     assert host.see(64, serials="AB").reasons == ("merged-luns",)
 
@@ -118,7 +118,7 @@ def test_e_series_arrays_report_one_serial_number_per_controller(host: Host, arr
 
 
 def test_a_confirmation_covers_only_its_lun_and_its_serial_numbers(host: Host) -> None:
-    confirmed = DiskAcceptance(Confirmation(frozenset("AB")))
+    confirmed = DiskAcceptance(DiskConfirmation(frozenset("AB")))
     host.accepted["36other"] = confirmed
     assert host.see(serials="AB").reasons == ("merged-luns",)
     host.accepted[W] = confirmed
@@ -128,7 +128,7 @@ def test_a_confirmation_covers_only_its_lun_and_its_serial_numbers(host: Host) -
 
 @given(st.lists(st.text()), st.lists(st.text()), st.integers(1, 2**63))
 def test_acceptances_are_read_as_they_were_written(serials: list[str], products: list[str], size: int) -> None:
-    confirmation = Confirmation(normalized(serials), normalized(products))
+    confirmation = DiskConfirmation(normalized(serials), normalized(products))
     acks = {DISK_PREFIX + W: ("a:1", confirmation_options(confirmation)), SIZE_PREFIX + W: ("a:2", size_options(size))}
     assert read_disk_acceptances(acks) == {W: DiskAcceptance(confirmation, size, "a:2")}
 

@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 
 from apply.config.expected_nodes import ExpectedNodes
-from apply.config.model import Model, build
-from apply.health.baseline import Acceptance, Baseline, accept
-from apply.health.maps.derive import Memory, derive
-from apply.health.maps.inputs import HostView
+from apply.config.model import Model, build_model
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance
+from apply.health.maps.derive import PollState, derive_map_cells
+from apply.health.maps.inputs import PollInputs
 from apply.host.path_facts import IscsiPortal, NoFacts
-from apply.multipathd.topology import Map, Path, PathGroup, Topology
+from apply.multipathd.topology import DaemonPath, Map, PathGroup, Topology
 from store.health.cells import Cell
 
 W = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -29,17 +29,17 @@ class Sessions(NoFacts):
 
 def model(**lun: str) -> Model:
     tgt = {"type": "iscsi", "target": IQN, "portals": f"{P1},{P2}", "multipath": "1", "wwids": W}
-    return build({"defaults": {"learn-window": "600", "min-paths": "1"}, f"wwid/{W}": lun, "storage/tgt": tgt}, {})
+    return build_model({"defaults": {"learn-window": "600", "min-paths": "1"}, f"wwid/{W}": lun, "storage/tgt": tgt}, {})
 
 
 def cell(*devs: str, baseline: Baseline | None = None, made: Model | None = None) -> Cell:
     usual = {"dm_st": "active", "chk_st": "ready", "dev_st": "running", "dev_t": "8:0", "host_adapter": "10.0.0.5"}
-    paths = tuple(Path(dev=dev, target_wwnn=IQN, **usual) for dev in devs)  # type: ignore[arg-type]
+    paths = tuple(DaemonPath(dev=dev, target_wwnn=IQN, **usual) for dev in devs)  # type: ignore[arg-type]
     found = Map(uuid=W, name=W, dm_st="active", sysfs="dm-0", path_groups=(PathGroup(group=1, paths=paths),))
     topology = Topology((found,) if devs else ())
     expected = {W: ExpectedNodes(frozenset({"n1"}), "storage-chain")}
-    view = HostView("n1", 0.0, 1e9, made or model(), expected, topology, facts=Sessions())
-    [only] = derive(view, Memory(), {W: baseline or Baseline()}).cells
+    view = PollInputs("n1", 0.0, 1e9, made or model(), expected, topology, facts=Sessions())
+    [only] = derive_map_cells(view, PollState(), {W: baseline or Baseline()}).cells
     return only
 
 
@@ -72,7 +72,7 @@ def test_a_map_that_is_not_there_misses_every_portal() -> None:
 
 
 def test_what_a_person_says_goes_before_portals() -> None:
-    accepted = accept(Baseline(), Acceptance("a:1", (FIRST,)), 0.0)
+    accepted = apply_acceptance(Baseline(), Acceptance("a:1", (FIRST,)), 0.0)
     assert (cell("sda", baseline=accepted).state, expectation(cell("sda", baseline=accepted))) == ("healthy", (1, "accepted", []))
     for value, wanted in (("1", (1, "configured", [])), ("none", (None, "none", []))):
         found = cell("sda", made=model(**{"expected-paths": value}))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apply.health.baseline import Acceptance, Baseline, accept, prefer
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance, record_priority
 from apply.multipathd.topology import PathGroup
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, only, poll, view
 
@@ -40,13 +40,13 @@ def test_a_fall_is_told_until_somebody_accepts_it() -> None:
     derived = poll(view(high), view(low, 10.0))
     assert [cell(one).reasons for one in derived] == [(), ("no-optimized",)]
     assert cell(derived[1]).detail["priority"] == 7
-    accepted = {W: accept(derived[1].baselines[W], Acceptance("dot", LEARNED[W].identities), 0.0)}
+    accepted = {W: apply_acceptance(derived[1].baselines[W], Acceptance("dot", LEARNED[W].identities), 0.0)}
     assert only(view(low, peer_priorities={W: 7}), baselines=accepted).state == "healthy"
 
 
 def test_only_a_higher_priority_is_news() -> None:
-    assert prefer(Baseline(priority=5), 5) == prefer(Baseline(priority=5), 1) == Baseline(priority=5)
-    assert prefer(Baseline(), 5) == Baseline(priority=5)
+    assert record_priority(Baseline(priority=5), 5) == record_priority(Baseline(priority=5), 1) == Baseline(priority=5)
+    assert record_priority(Baseline(), 5) == Baseline(priority=5)
 
 
 def grouped_map(*groups, **words):

@@ -12,13 +12,13 @@ from hypothesis import strategies as st
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Storage
 from apply.health.baseline import Baseline
-from apply.health.disk_identity import Confirmation
-from apply.health.maps.derive import Memory, Rest, derive
+from apply.health.disk_identity import DiskConfirmation
+from apply.health.maps.derive import PollState, UnchangedMaps, derive_map_cells
 from apply.health.maps.disk_risks import DiskAcceptance
 from apply.health.maps.inputs import same_for_health
 from apply.health.observation import NOT_OBSERVED
 from apply.host.path_facts import IscsiPortal, NoFacts
-from apply.multipathd.topology import Path, parse_paths
+from apply.multipathd.topology import DaemonPath, parse_paths
 from store.codes.maps import MAP_DIFFERS
 from tests.apply.health.maps.views import W, a_map, cell, fc, model, poll, view
 
@@ -31,15 +31,15 @@ class Kernel(NoFacts):
     def __init__(self, version: int) -> None:
         self.version = version
 
-    def tokens(self) -> Mapping[str, object]:
+    def cache_tokens(self) -> Mapping[str, object]:
         return dict.fromkeys(("sda", "sdb", "sdc"), self.version)
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         return IscsiPortal(f"10.0.0.{self.version}", 3260, 1)
 
 
-def session(dev: str) -> Path:
-    return Path(dev, "8:0", "active", "running", "ready", target_wwnn=IQN, host_adapter="10.0.0.9")
+def session(dev: str) -> DaemonPath:
+    return DaemonPath(dev, "8:0", "active", "running", "ready", target_wwnn=IQN, host_adapter="10.0.0.9")
 
 
 MAPS = [
@@ -73,7 +73,7 @@ CHANGES: dict[str, list[Any]] = {
     "sizes": [{W: 64 << 30}, {W: 128 << 30}],
     "path_sizes": [{W: {"sda": 32 << 30}}],
     "peer_sizes": [{W: (2, 2)}, {W: (4, 4)}],
-    "disk_acceptances": [{W: DiskAcceptance(Confirmation(frozenset({"S1", "S2"})), 32 << 30, "a:1")}],
+    "disk_acceptances": [{W: DiskAcceptance(DiskConfirmation(frozenset({"S1", "S2"})), 32 << 30, "a:1")}],
     "peer_priorities": [{W: 500}],
     "sessions": [frozenset({(IQN, "10.0.0.7:3260")})],
     "learning": [False, True],
@@ -89,9 +89,9 @@ def timeless(cells):
     return [msgspec.structs.replace(each, observed_at=0.0) for each in cells]
 
 
-def compare(polls: list[dict[str, Any]]) -> Memory:
+def compare(polls: list[dict[str, Any]]) -> PollState:
     """What a poll does not name is as it was at the one before."""
-    memory, now = Memory(), 0.0
+    memory, now = PollState(), 0.0
     present: dict[str, Any] = {"maps": MAPS[1], "facts": Kernel(1), "model": MODELS[0], "seen": LISTS[0], "seconds": 1.0, "set_back": 0.0}
     known: Mapping[str, Baseline] = {}
     for each in polls:
@@ -99,14 +99,16 @@ def compare(polls: list[dict[str, Any]]) -> Memory:
         now += present["seconds"]
         seen = view(present["maps"], now, **{name: value for name, value in present.items() if name not in ("maps", "seconds", "set_back")})
         seen = msgspec.structs.replace(seen, wall=seen.wall - present["set_back"])
-        found = derive(seen, memory, known)
-        anew = derive(seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, told={}, rest=Rest()), known)
+        found = derive_map_cells(seen, memory, known)
+        anew = derive_map_cells(
+            seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, cell_cache={}, unchanged=UnchangedMaps()), known
+        )
         assert timeless(found.cells) == timeless(anew.cells) and found.baselines == anew.baselines
         memory, known = found.memory, found.baselines
-        assert (memory.paths, memory.shown, memory.disks) == (anew.memory.paths, anew.memory.shown, anew.memory.disks)
+        assert (memory.paths, memory.holds, memory.disks) == (anew.memory.paths, anew.memory.holds, anew.memory.disks)
         if seen.topology is not None:
             assert memory.observed == anew.memory.observed
-            assert {*memory.rest.cells, *memory.rest.timed, *memory.told, *memory.disks} == seen.topology.by_wwid.keys()
+            assert {*memory.unchanged.cells, *memory.unchanged.timers, *memory.cell_cache, *memory.disks} == seen.topology.by_wwid.keys()
     return memory
 
 
@@ -116,8 +118,8 @@ def test_a_poll_with_a_memory_tells_what_one_without_does(polls: list[tuple[dict
 
 
 def test_each_single_change_reaches_a_map_at_rest() -> None:
-    rest = compare(REST).rest
-    assert W in rest.cells and not rest.restless
+    rest = compare(REST).unchanged
+    assert W in rest.cells and not rest.dirty
     pasts: list[list[dict[str, Any]]] = [
         [],
         [{"model": MODELS[2]}],  # paths wait to be learned
@@ -149,8 +151,10 @@ def test_from_each_model_to_each_other() -> None:
     for one, other in itertools.product(MODELS, MODELS):
         before = poll(*(view(MAPS[1], model=one) for _ in range(2)))[-1]
         seen = view(MAPS[1], model=other)
-        anew = derive(seen, msgspec.structs.replace(before.memory, told={}, rest=Rest()), before.baselines).cells
-        assert derive(seen, before.memory, before.baselines).cells == anew
+        anew = derive_map_cells(
+            seen, msgspec.structs.replace(before.memory, cell_cache={}, unchanged=UnchangedMaps()), before.baselines
+        ).cells
+        assert derive_map_cells(seen, before.memory, before.baselines).cells == anew
         assert anew == before.cells or not same_for_health(one, other)
 
 

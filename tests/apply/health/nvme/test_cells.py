@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.health.baseline import Acceptance, Baseline, accept
+from apply.health.baseline import Acceptance, Baseline, apply_acceptance
 from apply.health.classify import PathClass, PathMemory
-from apply.health.nvme.cells import Controller, Namespace, NvmeKey, Subsystem, live, observe_nvme, path_class
+from apply.health.nvme.cells import Controller, Namespace, NvmeKey, Subsystem, classify_nvme_path, live_controllers, observe_nvme
 from apply.health.nvme.sysfs import NvmeSysfs
 from store.health.cells import Cell, content_hash
 
@@ -115,7 +115,7 @@ def test_disks_of_this_host_alone_and_discovery_are_left_out(host: Host) -> None
     ],
 )
 def test_the_class_of_a_path(controller: str, ana: str, expected: tuple[PathClass, str]) -> None:
-    assert path_class(controller, ana) == expected
+    assert classify_nvme_path(controller, ana) == expected
 
 
 def subsystem(first: str = "live", second: str | None = "live", *namespaces: tuple[str, str], firmware: str = "1") -> Subsystem:
@@ -200,7 +200,7 @@ def test_a_subsystem_that_the_kernel_gave_up_has_failed_until_that_is_accepted()
 
 
 def test_the_acceptance_in_force_is_told() -> None:
-    accepted = {NQN: accept(Baseline((ONE, TWO)), Acceptance("n1/7", (ONE,), 0.0, "one is enough", "n2"), 0.0)}
+    accepted = {NQN: apply_acceptance(Baseline((ONE, TWO)), Acceptance("n1/7", (ONE,), 0.0, "one is enough", "n2"), 0.0)}
     told = {"id": "n1/7", "by": "n2", "reason": "one is enough", "expires": 0.0}
     for found in ([subsystem("live", None)], []):
         [cell] = observe_nvme(found, accepted, {}, 0.0, 1e9).cells
@@ -209,7 +209,7 @@ def test_the_acceptance_in_force_is_told() -> None:
 
 def test_equal_connections_are_counted() -> None:
     twice = Subsystem(NQN, "M", "S", "1", "numa", (Controller("nvme0", ONE, "tcp", "live"), Controller("nvme1", ONE, "tcp", "live")), ())
-    assert live(twice) == {ONE, f"{ONE}#2"}
+    assert live_controllers(twice) == {ONE, f"{ONE}#2"}
 
 
 BOTH = ("optimized", "optimized")
@@ -279,6 +279,6 @@ def test_the_nsid_is_read_and_not_taken_from_the_device_name(host: Host) -> None
 
 @pytest.mark.parametrize(("non_optimized", "reasons"), [(True, ()), (False, ("no-optimized",))])
 def test_accepting_ends_the_warning_that_no_path_is_optimized(non_optimized: bool, reasons: tuple[str, ...]) -> None:
-    baseline = accept(Baseline(), Acceptance("a:1", (ONE, TWO), non_optimized=non_optimized), 1e9)
+    baseline = apply_acceptance(Baseline(), Acceptance("a:1", (ONE, TWO), non_optimized=non_optimized), 1e9)
     [cell] = observe_nvme([subsystem("live", "live", ("non-optimized", "non-optimized"))], {NQN: baseline}, {}, 0.0, 1e9).cells
     assert cell.reasons == reasons

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from apply.config.model import Model, OwnDefaults
-from apply.health.baseline import OFF_HOURS, Acceptance
-from apply.health.collect import BASELINES, Context, HealthCollector
-from apply.health.nvme.cells import MOST_NAMESPACES, Controller, Namespace, Subsystem
+from apply.config.model import Model, PathmeshDefaults
+from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance
+from apply.health.collect import BASELINES, HealthCollector, PollContext
+from apply.health.nvme.cells import MAX_NAMESPACES, Controller, Namespace, Subsystem
 from apply.multipathd.client import NotInstalled
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.kv import MemoryRecords
@@ -32,7 +32,7 @@ class Host:
         self.nqn = nqn
         self.now = 1e9
         self.records = MemoryRecords()
-        self.model = Model(settings=OwnDefaults(learn_window_seconds=learn_window, forget_after_days=1), empty=False)
+        self.model = Model(settings=PathmeshDefaults(learn_window_seconds=learn_window, forget_after_days=1), empty=False)
         self.acceptances: dict[str, Acceptance] = {}
         self.subsystems: tuple[Subsystem, ...] = ()
         self.restart()
@@ -41,7 +41,7 @@ class Host:
         self.collector = HealthCollector(
             NoDaemon(),
             self.records,
-            lambda: Context("n1", self.model, acceptances=self.acceptances),
+            lambda: PollContext("n1", self.model, acceptances=self.acceptances),
             nvme=lambda: self.subsystems,
             notes=tuple,
             monotonic=lambda: self.now,
@@ -92,7 +92,7 @@ async def test_a_namespace_is_identified_by_its_wwid() -> None:
 async def test_a_subsystem_that_vanishes_before_its_controllers_are_learned_is_reported(nqn: str) -> None:
     host = Host(nqn, learn_window=600)
     await host.sees({1: "eui.a"})
-    for _ in range(OFF_HOURS + 2):
+    for _ in range(UNCONFIGURED_RETENTION_HOURS + 2):
         host.now += 3600
         cell = await host.sees(None)
     assert (cell.id, cell.state, lost(cell)) == (nqn, "failed", {1: "eui.a"})
@@ -124,11 +124,11 @@ async def test_a_namespace_that_one_controller_stops_presenting_is_degraded_unti
 
 async def test_more_lost_namespaces_than_a_cell_lists_are_counted() -> None:
     host = Host()
-    await host.sees({nsid: f"eui.{nsid}" for nsid in range(1, MOST_NAMESPACES + 2)})
+    await host.sees({nsid: f"eui.{nsid}" for nsid in range(1, MAX_NAMESPACES + 2)})
     cell = await host.sees({})
-    assert (len(lost(cell)), cell.detail["lost_namespace_count"]) == (MOST_NAMESPACES, MOST_NAMESPACES + 1)
+    assert (len(lost(cell)), cell.detail["lost_namespace_count"]) == (MAX_NAMESPACES, MAX_NAMESPACES + 1)
     host.accept(*lost(cell).values())
-    assert list(lost(await host.sees({}))) == [MOST_NAMESPACES + 1]
+    assert list(lost(await host.sees({}))) == [MAX_NAMESPACES + 1]
 
 
 async def test_the_released_record_is_read() -> None:

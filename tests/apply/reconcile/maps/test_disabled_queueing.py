@@ -3,8 +3,8 @@
 import pytest
 
 from apply.multipathd.snapshot import MapState
-from apply.reconcile.maps.disabled_queueing import must_disable_again, not_queueing, queueing_settings
-from apply.syntax.reader import read
+from apply.reconcile.maps.disabled_queueing import must_disable_again, queueing_settings, record_not_queueing
+from apply.syntax.reader import read_conf
 
 
 @pytest.mark.parametrize(
@@ -28,9 +28,9 @@ from apply.syntax.reader import read
 def test_whether_queueing_must_be_disabled_again(
     settings: tuple[str, str], active_paths: int, queued_seconds: int, after: str, expected: bool
 ) -> None:
-    config = read(f"defaults {{\npolling_interval 5\nno_path_retry {settings[0]}\n}}\n")
+    config = read_conf(f"defaults {{\npolling_interval 5\nno_path_retry {settings[0]}\n}}\n")
     before = MapState("a", "dm-0", 512, "off", False, active_paths, queued_seconds, False)
-    record = not_queueing(config, {"361": before}, {"361": ("LAB", "SAN")}).get("361")
+    record = record_not_queueing(config, {"361": before}, {"361": ("LAB", "SAN")}).get("361")
     state = before._replace(queueing=after, queues=after != "off")
     assert (record is not None and must_disable_again(record, state, settings[1])) is expected
 
@@ -40,5 +40,5 @@ def test_the_setting_follows_the_precedence_of_multipathd() -> None:
     devices = f"devices {{\n{device('^NET', 'queue')}{device('NETAPP', 30)}{device('PURE', 'fail')}}}\n"
     text = f"defaults {{\nno_path_retry 3\n}}\n{devices}multipaths {{\nmultipath {{\nwwid 361\nno_path_retry 5\n}}\n}}\n"
     arrays = {"361": ("PURE", "X"), "362": ("NETAPP", "LUN"), "363": ("PURE", "X"), "364": ("LAB", "SAN")}
-    assert list(queueing_settings(read(text), arrays).values()) == ["5", "30", "fail", "3"]
-    assert list(queueing_settings(read(text + "overrides {\nno_path_retry 9\n}\n"), arrays).values()) == ["5", "9", "9", "9"]
+    assert list(queueing_settings(read_conf(text), arrays).values()) == ["5", "30", "fail", "3"]
+    assert list(queueing_settings(read_conf(text + "overrides {\nno_path_retry 9\n}\n"), arrays).values()) == ["5", "9", "9", "9"]

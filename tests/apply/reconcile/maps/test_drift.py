@@ -3,9 +3,9 @@
 import pytest
 
 from apply.files.main_file import MainFile
-from apply.multipathd.topology import Live, Map, Path, PathGroup, Topology
-from apply.reconcile.maps.drift import differences
-from apply.syntax.reader import read
+from apply.multipathd.topology import DaemonPath, DaemonSnapshot, Map, PathGroup, Topology
+from apply.reconcile.maps.drift import find_drift
+from apply.syntax.reader import read_conf
 
 W = "361"
 
@@ -18,13 +18,13 @@ def told(options: dict[str, str], *groups: int, failed: int = 0, effective: dict
         for n in range(count):
             words = ("failed", "faulty") if left > 0 else ("active", "ready")
             left -= 1
-            paths.append(Path(dev=f"sd{number}{n}", dev_t="8:0", dm_st=words[0], dev_st="running", chk_st=words[1]))
+            paths.append(DaemonPath(dev=f"sd{number}{n}", dev_t="8:0", dm_st=words[0], dev_st="running", chk_st=words[1]))
         made.append(PathGroup(selector=fields.get("selector", "service-time 0"), paths=tuple(paths)))
     words = {"queueing": "-", "features": "0", **{key: value for key, value in fields.items() if key != "selector"}}
     live = Map(uuid=W, name="a", path_groups=tuple(made), **words)  # type: ignore[arg-type]
     block = "".join(f'{key} "{value}"\n' for key, value in (options if effective is None else effective).items())
-    config = read(f'multipaths {{\nmultipath {{\nwwid "{W}"\n{block}}}\n}}\n')
-    return differences(MainFile(luns={W: options}), Live(7, config, Topology((live,)), {})).get(W, "")
+    config = read_conf(f'multipaths {{\nmultipath {{\nwwid "{W}"\n{block}}}\n}}\n')
+    return find_drift(MainFile(luns={W: options}), DaemonSnapshot(7, config, Topology((live,)), {})).get(W, "")
 
 
 @pytest.mark.parametrize(

@@ -11,10 +11,10 @@ import pytest
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
 from apply.files.host_paths import HostPaths
-from apply.files.render import render
-from apply.multipathd.control import Daemon, Timing
+from apply.files.render import render_drop_ins
+from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.maps.reconfigure_guard import RESUME_SECONDS
-from apply.reconcile.plan import Desired
+from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import SIDE_EFFECT_SECONDS, Reconciler
 from store.kv import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.anyio
 DATA, OTHER, FOREIGN = (f"3600000000000000{n}" for n in "abc")
 DEVICES = {DATA: ("sdaa", "sdab"), OTHER: ("sdba", "sdbb"), FOREIGN: ("sdca", "sdcb")}
 SIZE, LARGER, SMALLER = 64 << 20, 96 << 20, 32 << 20
-TIMING = Timing(5.0, 0.05, 0.005)
+TIMING = DaemonTiming(5.0, 0.05, 0.005)
 QUEUES = "1 queue_if_no_path"
 
 
@@ -75,7 +75,7 @@ class Host(SimulatedHost):
             self.hooks.pop(point, lambda: None)()
 
         return Reconciler(
-            self.paths, self, self.records, lambda: self.now, timing=TIMING, in_use=self, reach=reach, node="n1", **self.extras
+            self.paths, self, self.records, lambda: self.now, timing=TIMING, in_use=self, failpoint=reach, node="n1", **self.extras
         )
 
     async def apply(self, *luns: Lun, now: bool = False, force: bool = False, overrides: str = "") -> ApplyOutcome:
@@ -92,9 +92,11 @@ class Host(SimulatedHost):
         return [command for command in self.asked if not command.startswith("show ")]
 
 
-def desired(*luns: Lun, overrides: str = "") -> Desired:
+def desired(*luns: Lun, overrides: str = "") -> DesiredState:
     model, digest = Model(luns={lun.wwid: lun for lun in luns}, overrides=overrides, empty=not luns), str((luns, overrides))
-    return Desired(digest, render(model, digest=digest, tools_version=(0, 9, 4)), model.enabled, True, empty=model.empty)
+    return DesiredState(
+        digest, render_drop_ins(model, digest=digest, tools_version=(0, 9, 4)), model.enabled_wwids, True, empty=model.empty
+    )
 
 
 def data(retry: str = "5") -> Lun:
@@ -319,9 +321,9 @@ async def test_restoring_queueing_waits_for_io_that_it_would_lose(host: Host) ->
 async def test_wrong_queueing_that_somebody_else_caused_is_repaired_only_on_request(host: Host) -> None:
     host.use(DATA)
     host.change("sdaa", size_bytes=LARGER)
-    daemon = Daemon(host.client, TIMING)
-    await daemon.tell()
-    await daemon.idle()
+    daemon = DaemonControl(host.client, TIMING)
+    await daemon.reconfigure()
+    await daemon.wait_idle()
     host.change("sdab", size_bytes=LARGER)
     await host.client.ask("resize map data")
     outcome = await host.apply(data(), other())
@@ -378,14 +380,14 @@ async def test_disabled_queueing_stays_disabled(host: Host, name: str, state: st
 
 
 async def test_disabled_queueing_survives_a_reconfigure_that_multipathd_delays(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def delay(_: Daemon) -> None:
+    async def delay(_: DaemonControl) -> None:
         return None
 
     await host.client.ask("disablequeueing map data")
     with monkeypatch.context() as patch:
-        patch.setattr(Daemon, "tell", delay)
+        patch.setattr(DaemonControl, "reconfigure", delay)
         await host.apply(data(), Lun(OTHER, "other"))
-    await Daemon(host.client, TIMING).tell()
+    await DaemonControl(host.client, TIMING).reconfigure()
     await host.apply(data(), Lun(OTHER, "other"))
     assert await host.show("data", "%Q %f") == "off 0"
 
@@ -427,7 +429,7 @@ async def test_queueing_is_disabled_again_after_a_crash_unless_that_was_long_ago
 
     await host.client.ask("disablequeueing map data")
     with monkeypatch.context() as patch, pytest.raises(Crash):
-        patch.setattr(Daemon, "idle", die)
+        patch.setattr(DaemonControl, "wait_idle", die)
         await host.apply(data(), other("13"))
     host.now += downtime
     await host.apply(data(), other("13"))

@@ -4,9 +4,9 @@ import pytest
 
 from apply.files.main_file import MainFile
 from apply.multipathd.client import CommandFailed
-from apply.multipathd.topology import Live, Map, Topology
-from apply.reconcile.maps.registrations import Keys, keys_in_use
-from apply.syntax.reader import read
+from apply.multipathd.topology import DaemonSnapshot, Map, Topology
+from apply.reconcile.maps.registrations import ReservationKeys, check_reservation_keys
+from apply.syntax.reader import read_conf
 
 pytestmark = pytest.mark.anyio
 A, B = "361", "362"
@@ -17,8 +17,8 @@ def main(key: str | None = None, for_all: str | None = None) -> MainFile:
     return MainFile({} if for_all is None else {"reservation_key": for_all}, {A: {"wwid": A} | own, B: {"wwid": B}})
 
 
-def live(text: str) -> Live:
-    return Live(1, read(text), Topology((Map(uuid=A, name="a"), Map(uuid=B, name="b"))), {})
+def live(text: str) -> DaemonSnapshot:
+    return DaemonSnapshot(1, read_conf(text), Topology((Map(uuid=A, name="a"), Map(uuid=B, name="b"))), {})
 
 
 PRINTED = f"defaults {{\n}}\nmultipaths {{\n\tmultipath {{\n\t\twwid {A}\n\t\treservation_key 0x1\n\t}}\n}}\n"
@@ -36,7 +36,9 @@ async def held(
             raise CommandFailed(question)
         return f"{answer}\n"
 
-    errors = await keys_in_use(Keys(before), Keys(after, {} if free is None else {"reservation_key": free}), live(text), ask)
+    errors = await check_reservation_keys(
+        ReservationKeys(before), ReservationKeys(after, {} if free is None else {"reservation_key": free}), live(text), ask
+    )
     assert asked or not errors
     return [error.wwid for error in errors if error.code == "key-registered"]
 

@@ -11,13 +11,13 @@ import pytest
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
 from apply.files.host_paths import HostPaths
-from apply.files.render import render
+from apply.files.render import render_drop_ins
 from apply.multipathd.client import MultipathdClient
-from apply.multipathd.control import Timing
-from apply.reconcile.maps.repair import MapCare
-from apply.reconcile.plan import Desired
+from apply.multipathd.control import DaemonTiming
+from apply.reconcile.maps.repair import MapRepairer
+from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
-from apply.simulated.server import serve
+from apply.simulated.server import serve_simulated_host
 from store.errors import UnavailableError
 from store.kv import MemoryRecords
 
@@ -61,9 +61,11 @@ class Host:
     async def converge(self, *luns: Lun, force: bool = False, **defaults: str) -> ApplyOutcome:
         self.asked.clear()
         model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, empty=not (luns or defaults))
-        rendered = render(model, digest=str((luns, defaults)), tools_version=(0, 9, 4))
-        agent = Reconciler(self.paths, self, self.records, lambda: 1e6, timing=Timing(5.0, 0.3, 0.005), in_use=self)
-        return await agent.converge(Desired(str((luns, defaults)), rendered, model.enabled, True, empty=model.empty), force=force)
+        rendered = render_drop_ins(model, digest=str((luns, defaults)), tools_version=(0, 9, 4))
+        agent = Reconciler(self.paths, self, self.records, lambda: 1e6, timing=DaemonTiming(5.0, 0.3, 0.005), in_use=self)
+        return await agent.converge(
+            DesiredState(str((luns, defaults)), rendered, model.enabled_wwids, True, empty=model.empty), force=force
+        )
 
     async def reason(self, wwid: str, name: str = "") -> str:
         """What uses a map."""
@@ -101,7 +103,9 @@ async def host(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[
 @asynccontextmanager
 async def running(host: Host) -> AsyncIterator[Host]:
     ready, root = asyncio.Event(), host.root
-    task = asyncio.create_task(serve(str(root / "sock"), root / "multipath", root / "luns.toml", root / "multipathd", ready=ready.set))
+    task = asyncio.create_task(
+        serve_simulated_host(str(root / "sock"), root / "multipath", root / "luns.toml", root / "multipathd", ready=ready.set)
+    )
     await asyncio.wait_for(ready.wait(), 10)
     try:
         yield host
@@ -263,7 +267,7 @@ async def test_a_map_that_is_gone_is_owed_nothing(host: Host) -> None:
 async def test_an_agent_that_died_before_it_looked_again_mends_all_the_same(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     await host.converge(Lun(OURS))
     host.sees(failed=["sdba"])
-    monkeypatch.setattr(MapCare, "attend", never)
+    monkeypatch.setattr(MapRepairer, "repair", never)
     with pytest.raises(Killed):
         await host.converge(Lun(OURS), polling_interval="7")
     monkeypatch.undo()

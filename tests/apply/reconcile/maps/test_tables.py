@@ -2,14 +2,14 @@
 
 from apply.health.classify import PathClass
 from apply.health.observation import MapView, PathView
-from apply.multipathd.topology import Map, Path
-from apply.reconcile.maps.tables import Act, Owed, act, after_load, table_of
+from apply.multipathd.topology import DaemonPath, Map
+from apply.reconcile.maps.tables import PendingRepair, RepairAction, after_load, next_repair_action, table_of
 
 
 def view(*groups: str, failed: str = "") -> MapView:
     """A map whose paths are letters, a word a group."""
     paths = [
-        PathView(path, PathClass.FAILED if path in failed else PathClass.ACTIVE, "", number, Path())
+        PathView(path, PathClass.FAILED if path in failed else PathClass.ACTIVE, "", number, DaemonPath())
         for number, group in enumerate(groups, 1)
         for path in group
     ]
@@ -17,12 +17,12 @@ def view(*groups: str, failed: str = "") -> MapView:
 
 
 def test_a_path_that_fails_while_its_map_is_loaded_costs_no_try() -> None:
-    owed = Owed(before=table_of(view("ab")), left=table_of(view("a", "b")), queueing="-")
-    assert act(owed, view("a", "b")) is Act.LOAD
+    owed = PendingRepair(before=table_of(view("ab")), left=table_of(view("a", "b")), queueing="-")
+    assert next_repair_action(owed, view("a", "b")) is RepairAction.LOAD
     again = after_load(owed, view("b", "a", failed="b"))
     assert again is not None and not again.tried
-    assert act(again, view("b", "a", failed="b")) is Act.WAIT
-    assert act(again, view("b", "a")) is Act.LOAD
+    assert next_repair_action(again, view("b", "a", failed="b")) is RepairAction.WAIT
+    assert next_repair_action(again, view("b", "a")) is RepairAction.LOAD
     assert after_load(again, view("ab")) is None
     unhelped = after_load(again, view("b", "a"))
-    assert unhelped is not None and act(unhelped, view("b", "a")) is Act.WAIT
+    assert unhelped is not None and next_repair_action(unhelped, view("b", "a")) is RepairAction.WAIT

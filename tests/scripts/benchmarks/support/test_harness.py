@@ -6,7 +6,7 @@ import threading
 import time
 from pathlib import Path
 
-from scripts.benchmarks.support.harness import Wire, cpu_seconds
+from scripts.benchmarks.support.harness import TimedClient, cpu_seconds
 
 
 def test_cpu_time_is_exact() -> None:
@@ -25,15 +25,15 @@ def test_a_connection_is_opened_by_the_first_request_and_again_once_the_server_h
                     connection.sendall(f"HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n{number}".encode())
             ended.set()
 
-    wire = Wire(tmp_path / "sock")  # nothing listens yet
+    wire = TimedClient(tmp_path / "sock")  # nothing listens yet
     with socket.socket(socket.AF_UNIX) as listening:
         listening.bind(str(tmp_path / "sock"))
         listening.listen()
         server = threading.Thread(target=serve, daemon=True)
         server.start()
-        answers = [wire.ask("GET", "/").body]
+        answers = [wire.request("GET", "/").body]
         assert ended.wait(20)
-        answers += [wire.ask("GET", "/").body, wire.ask("GET", "/").body]
+        answers += [wire.request("GET", "/").body, wire.request("GET", "/").body]
         wire.close()
         server.join(20)
     assert answers == [b"1", b"2", b"2"]

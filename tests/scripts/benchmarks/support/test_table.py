@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scripts.benchmarks.support.table import Judged, Row, Target, percentile, rows_json, table, target_text
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target, percentile, rows_json, table, target_text
 
 VALUES = st.lists(st.floats(0.001, 1e5), min_size=1, max_size=200)
 
@@ -30,32 +30,32 @@ def test_percentile_counts_as_the_limit_does(count: int, share: float, expected:
 @pytest.mark.parametrize(
     ("values", "target", "limit", "holds"),
     [
-        ((7.9, 8.0, 90.0), Target(Judged.RATIO, 8), (1.0, 1.0, 5.0), True),
-        ((8.1,), Target(Judged.RATIO, 8), (1.0,), False),
-        ((1.0, 2.0, 99.0), Target(Judged.MEDIAN, 2), (), True),
-        ((1.0, 2.1, 99.0), Target(Judged.MEDIAN, 2), (), False),
-        ((1.0, 2.0, 2.5), Target(Judged.WORST, 2), (), False),
-        ((1.0, 2.0), Target(Judged.WORST, 2), (), True),
-        ((100.0,), Target(Judged.SHARE, 100), (), True),
-        ((99.9,), Target(Judged.SHARE, 100), (), False),
+        ((7.9, 8.0, 90.0), Target(Statistic.RATIO, 8), (1.0, 1.0, 5.0), True),
+        ((8.1,), Target(Statistic.RATIO, 8), (1.0,), False),
+        ((1.0, 2.0, 99.0), Target(Statistic.MEDIAN, 2), (), True),
+        ((1.0, 2.1, 99.0), Target(Statistic.MEDIAN, 2), (), False),
+        ((1.0, 2.0, 2.5), Target(Statistic.WORST, 2), (), False),
+        ((1.0, 2.0), Target(Statistic.WORST, 2), (), True),
+        ((100.0,), Target(Statistic.SHARE, 100), (), True),
+        ((99.9,), Target(Statistic.SHARE, 100), (), False),
         ((5.0,), Target(), (1.0,), None),
     ],
 )
 def test_what_is_held_against_the_target(values: tuple[float, ...], target: Target, limit: tuple[float, ...], holds: bool | None) -> None:
-    assert Row("x", "ms", values, target, limit).holds is holds
+    assert ResultRow("x", "ms", values, target, limit).meets_target is holds
 
 
 def test_ratio_without_a_limit_is_no_verdict() -> None:
-    row = Row("x", "ms", (1.0,), Target(Judged.RATIO, 8))
+    row = ResultRow("x", "ms", (1.0,), Target(Statistic.RATIO, 8))
     assert row.ratio is None
-    assert row.holds is None
+    assert row.meets_target is None
 
 
 def test_table_lines_up_and_says_what_is_over() -> None:
     rows = [
-        Row("quick", "ms", (1.0, 2.0, 3.0), Target(Judged.RATIO, 8), (0.5, 1.0, 1.5)),
-        Row("slow and with a long name", "ms", (16.0, 17.25, 18.0), Target(Judged.MEDIAN, 15), note="why it is slow"),
-        Row("shown", "kB/s", (1234.5,)),
+        ResultRow("quick", "ms", (1.0, 2.0, 3.0), Target(Statistic.RATIO, 8), (0.5, 1.0, 1.5)),
+        ResultRow("slow and with a long name", "ms", (16.0, 17.25, 18.0), Target(Statistic.MEDIAN, 15), note="why it is slow"),
+        ResultRow("shown", "kB/s", (1234.5,)),
     ]
     lines = table(rows).splitlines()
     assert lines[2].split() == ["quick", "3", "2", "ms", "3", "3", "1", "2.0", "<=", "8", "x", "limit", "ok"]
@@ -68,22 +68,22 @@ def test_table_lines_up_and_says_what_is_over() -> None:
 @pytest.mark.parametrize(
     ("target", "text"),
     [
-        (Target(Judged.RATIO, 8), "<= 8 x limit"),
-        (Target(Judged.MEDIAN, 0.3), "<= 0.300 ms"),
-        (Target(Judged.WORST, 85), "<= 85 ms (worst)"),
-        (Target(Judged.SHARE, 100), ">= 100 ms"),
+        (Target(Statistic.RATIO, 8), "<= 8 x limit"),
+        (Target(Statistic.MEDIAN, 0.3), "<= 0.300 ms"),
+        (Target(Statistic.WORST, 85), "<= 85 ms (worst)"),
+        (Target(Statistic.SHARE, 100), ">= 100 ms"),
         (Target(), "-"),
     ],
 )
 def test_targets_read_well(target: Target, text: str) -> None:
-    assert target_text(Row("x", "ms", (1.0,), target)) == text
+    assert target_text(ResultRow("x", "ms", (1.0,), target)) == text
 
 
 @given(st.lists(st.tuples(VALUES, VALUES | st.just([])), min_size=1, max_size=5))
 def test_json_holds_what_the_table_shows(given_rows: list[tuple[list[float], list[float]]]) -> None:
-    rows = [Row(f"r{n}", "ms", tuple(v), Target(Judged.RATIO, 8), tuple(limit)) for n, (v, limit) in enumerate(given_rows)]
+    rows = [ResultRow(f"r{n}", "ms", tuple(v), Target(Statistic.RATIO, 8), tuple(limit)) for n, (v, limit) in enumerate(given_rows)]
     for row, document in zip(rows, json.loads(json.dumps(rows_json(rows))), strict=True):
         assert document["median"] == row.median
         assert document["max"] == max(row.values)
         assert (document["ratio"] is None) is (not row.limit)
-        assert document["holds"] is row.holds
+        assert document["holds"] is row.meets_target

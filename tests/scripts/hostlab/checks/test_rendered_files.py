@@ -2,9 +2,9 @@
 
 import pytest
 
-from apply.files.render import MAIN, OVERRIDES
-from scripts.hostlab.checks.dropin import Verdict
-from scripts.hostlab.checks.rendered_files import objections
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN
+from scripts.hostlab.checks.dropin import ParserResult
+from scripts.hostlab.checks.rendered_files import unexpected_warnings
 
 RELEASE = (0, 9, 4)
 MAIN_TEXT = b"""# Written by pathmesh.
@@ -32,18 +32,18 @@ overrides {
 	purge_disconnected yes
 }
 """
-FILES = {MAIN: MAIN_TEXT, OVERRIDES: OVERRIDES_TEXT}
+FILES = {MAIN_DROP_IN: MAIN_TEXT, OVERRIDES_DROP_IN: OVERRIDES_TEXT}
 
 
 def objected(line: str, release: tuple[int, int, int] = RELEASE) -> bool:
-    return bool(objections(FILES, Verdict((line,), ""), release))
+    return bool(unexpected_warnings(FILES, ParserResult((line,), ""), release))
 
 
 @pytest.mark.parametrize(
     ("name", "line", "newer"),
     [
-        *((MAIN, line, newer) for line, newer in ((1, False), (5, True), (6, True), (7, False), (11, False), (12, True))),
-        *((OVERRIDES, line, newer) for line, newer in ((5, False), (8, True))),
+        *((MAIN_DROP_IN, line, newer) for line, newer in ((1, False), (5, True), (6, True), (7, False), (11, False), (12, True))),
+        *((OVERRIDES_DROP_IN, line, newer) for line, newer in ((5, False), (8, True))),
     ],
 )
 def test_a_word_that_came_later_is_no_fault(name: str, line: int, newer: bool) -> None:
@@ -53,12 +53,12 @@ def test_a_word_that_came_later_is_no_fault(name: str, line: int, newer: bool) -
 
 
 def test_what_our_check_has_said_too_is_no_fault() -> None:
-    assert not objected(f"conf.d/{OVERRIDES} line 6, invalid keyword in the overrides section: bogus")
-    assert not objected(f"conf.d/{OVERRIDES} line 7, invalid keyword in the overrides section: auto_resize")
-    assert objected(f"conf.d/{OVERRIDES} line 4, missing '}}'")
+    assert not objected(f"conf.d/{OVERRIDES_DROP_IN} line 6, invalid keyword in the overrides section: bogus")
+    assert not objected(f"conf.d/{OVERRIDES_DROP_IN} line 7, invalid keyword in the overrides section: auto_resize")
+    assert objected(f"conf.d/{OVERRIDES_DROP_IN} line 4, missing '}}'")
 
 
 def test_anything_else_is_a_fault() -> None:
     for line in ("conf.d/10-foreign.conf line 5, x", "multipath.conf line 5, x", "out of memory"):
         assert objected(line)
-    assert objections(FILES, Verdict((), ""), RELEASE) == []
+    assert unexpected_warnings(FILES, ParserResult((), ""), RELEASE) == []

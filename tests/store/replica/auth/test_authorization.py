@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.replica.auth.authorization import CLUSTER_KEY, Authors
+from store.replica.auth.authorization import CLUSTER_KEY, AuthorTable
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, SignedEdit, decode_edit
@@ -18,14 +18,14 @@ def cluster(scribe: Any) -> Replica:
     """An admin n1, an editor n2, an observer n3, an admin n4."""
     replica: Replica = scribe.replica(scribe.founding("n1"))
     for name, role in (("n2", Role.EDITOR), ("n3", Role.OBSERVER), ("n4", Role.ADMIN)):
-        replica.commit(scribe.registration("n1", scribe.member(name, role), replica.fold.clock))
+        replica.commit(scribe.registration("n1", scribe.member(name, role), replica.registers.clock))
     return replica
 
 
 def own(scribe: Any, replica: Replica, member: Member, *, life: str = "", author: str = "", **options: str) -> SignedEdit:
     """An edit by a member of its own registration."""
     value = {**member_value(member), **options}
-    edit: SignedEdit = scribe.edit(author or member.name, {MEMBER_PREFIX + member.name: value}, replica.fold.clock, life=life)
+    edit: SignedEdit = scribe.edit(author or member.name, {MEMBER_PREFIX + member.name: value}, replica.registers.clock, life=life)
     return edit
 
 
@@ -42,7 +42,7 @@ def test_a_member_may_leave_and_say_where_it_is(scribe: Any, role: Role, life: s
     assert replica.admit(left) is Admission.READY
     replica.commit(left)
     assert replica.registry.by_name[name].state is MemberState.LEFT
-    assert replica.voided == 0
+    assert replica.void_count == 0
 
 
 @pytest.mark.parametrize(
@@ -70,53 +70,53 @@ def test_it_may_change_nobody_else_and_nothing_beside(scribe: Any) -> None:
     replica = cluster(scribe)
     other = own(scribe, replica, scribe.member("n3", Role.OBSERVER, MemberState.LEFT), author="n2")
     mine = {MEMBER_PREFIX + "n2": member_value(scribe.member("n2", Role.EDITOR, MemberState.LEFT))}
-    more = scribe.edit("n2", {**mine, "defaults": {"x": "1"}}, replica.fold.clock)
-    gone = scribe.edit("n2", {MEMBER_PREFIX + "n2": None}, replica.fold.clock)
+    more = scribe.edit("n2", {**mine, "defaults": {"x": "1"}}, replica.registers.clock)
+    gone = scribe.edit("n2", {MEMBER_PREFIX + "n2": None}, replica.registers.clock)
     assert all(replica.is_void(edit) for edit in (other, more, gone))
-    assert not replica.is_void(scribe.edit("n2", mine, replica.fold.clock))
+    assert not replica.is_void(scribe.edit("n2", mine, replica.registers.clock))
 
 
 @pytest.mark.parametrize("state", [MemberState.LEFT, MemberState.RETIRED])
 def test_who_left_does_not_come_back(scribe: Any, state: MemberState) -> None:
     replica = cluster(scribe)
     n1 = scribe.actor("n1")
-    before = dict(replica.fold.clock)
-    replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, state), replica.fold.clock))
+    before = dict(replica.registers.clock)
+    replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, state), replica.registers.clock))
     replica.commit(own(scribe, replica, scribe.member("n2", Role.EDITOR)))  # it says that it is there, knowing that it left
     replica.commit(scribe.registration("n4", scribe.member("n2", Role.EDITOR), before))  # and another says so, not knowing
     assert replica.registry.by_name["n2"].state is state
     assert not replica.registry.by_name["n2"].active
-    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 anew"), replica.fold.clock))
+    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 anew"), replica.registers.clock))
     assert replica.registry.by_name["n2"].active
-    assert replica.fold.clock[n1] == 6
+    assert replica.registers.clock[n1] == 6
 
 
 def test_a_name_goes_from_who_is_gone_to_who_is_there(scribe: Any) -> None:
     """Also if somebody who had not heard of it wrote of the old holder at the same time."""
     replica = cluster(scribe)
-    before = dict(replica.fold.clock)
-    replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, MemberState.RETIRED), replica.fold.clock))
-    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 anew"), replica.fold.clock))
+    before = dict(replica.registers.clock)
+    replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, MemberState.RETIRED), replica.registers.clock))
+    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 anew"), replica.registers.clock))
     replica.commit(scribe.edit("n2", {MEMBER_PREFIX + "n2": member_value(scribe.member("n2", Role.EDITOR))}, before))
-    assert replica.fold.conflicts == ["member/n2"]
+    assert replica.registers.conflicts == ["member/n2"]
     assert replica.registry.by_name["n2"].actor == scribe.actor("n2 anew")
     assert replica.registry.contested == ()
 
 
 def test_a_session_actor_needs_no_admission_and_has_its_owners_rights(scribe: Any) -> None:
     replica = cluster(scribe)
-    good = scribe.edit("n2", {"defaults": {"x": "1"}}, replica.fold.clock, life="one")
+    good = scribe.edit("n2", {"defaults": {"x": "1"}}, replica.registers.clock, life="one")
     assert good.edit.actor != good.edit.owner == scribe.actor("n2")
     assert replica.admit(good) is Admission.READY
     assert replica.signer(good) == scribe.signing_key("n2")
-    assert replica.knows(good.edit.owner) and not replica.knows(good.edit.actor)
+    assert replica.was_admitted(good.edit.owner) and not replica.was_admitted(good.edit.actor)
     replica.commit(good)
-    assert replica.fold.siblings("defaults")[0].dot == Dot(scribe.session("n2", "one"), 1)
-    forged = scribe.edit("n2", {"defaults": {"x": "2"}}, replica.fold.clock, life="two", signer="n4")
+    assert replica.registers.siblings("defaults")[0].dot == Dot(scribe.session("n2", "one"), 1)
+    forged = scribe.edit("n2", {"defaults": {"x": "2"}}, replica.registers.clock, life="two", signer="n4")
     assert replica.admit(forged) is Admission.REFUSED
-    assert replica.is_void(scribe.edit("n2", {CLUSTER_KEY: None}, replica.fold.clock, life="two"))
-    assert replica.admit(scribe.edit("n3", {"defaults": {}}, replica.fold.clock, life="one")) is Admission.REFUSED
-    assert replica.admit(scribe.edit("n9", {"defaults": {}}, replica.fold.clock, life="one")) is Admission.REFUSED
+    assert replica.is_void(scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock, life="two"))
+    assert replica.admit(scribe.edit("n3", {"defaults": {}}, replica.registers.clock, life="one")) is Admission.REFUSED
+    assert replica.admit(scribe.edit("n9", {"defaults": {}}, replica.registers.clock, life="one")) is Admission.REFUSED
 
 
 def test_a_cluster_is_not_founded_by_a_session(scribe: Any) -> None:
@@ -127,9 +127,9 @@ def test_a_cluster_is_not_founded_by_a_session(scribe: Any) -> None:
 def test_the_excess_of_an_owner_counts_over_all_its_sessions(scribe: Any) -> None:
     replica = cluster(scribe)
     for n in range(limit("void_edits")):
-        replica.commit(scribe.edit("n2", {CLUSTER_KEY: None}, replica.fold.clock, life=f"{n % 3}"))
-    assert replica.admit(scribe.edit("n2", {CLUSTER_KEY: None}, replica.fold.clock, life="another")) is Admission.REFUSED
-    assert replica.admit(scribe.edit("n2", {"defaults": {}}, replica.fold.clock, life="another")) is Admission.READY
+        replica.commit(scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock, life=f"{n % 3}"))
+    assert replica.admit(scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock, life="another")) is Admission.REFUSED
+    assert replica.admit(scribe.edit("n2", {"defaults": {}}, replica.registers.clock, life="another")) is Admission.READY
 
 
 @given(st.randoms(use_true_random=False))
@@ -140,7 +140,7 @@ def test_sessions_that_go_too_far_side_by_side_are_cut_off_alike_in_every_order(
     for life in "ab":
         side = start.copy()
         for _ in range(limit("void_edits") + 2):
-            edit = scribe.edit("n2", {CLUSTER_KEY: None}, side.fold.clock, life=life)
+            edit = scribe.edit("n2", {CLUSTER_KEY: None}, side.registers.clock, life=life)
             edits.append(edit)
             if side.admit(edit) is Admission.READY:
                 side.commit(edit)
@@ -159,7 +159,7 @@ def test_sessions_that_go_too_far_side_by_side_are_cut_off_alike_in_every_order(
             elif verdict is Admission.REFUSED:
                 refused.add(edit.dot)
     assert refused == {edit.dot for edit in edits if edit.edit.counter > limit("void_edits")}
-    assert replica.voided == 2 * limit("void_edits")
+    assert replica.void_count == 2 * limit("void_edits")
 
 
 @settings(max_examples=2 * settings().max_examples)
@@ -175,12 +175,12 @@ def test_the_registry_is_the_same_read_bit_by_bit(scribe: Any, random: Any) -> N
         who = random.choice(["n2", "n3", "one", "two"])
         member = scribe.member(name, random.choice(list(Role)), random.choice(list(MemberState)), actor=who)
         changes = {MEMBER_PREFIX + name: member_value(member)} if random.random() < 0.9 else {MEMBER_PREFIX + name: None}
-        edit = scribe.edit(by, changes, replica.fold.clock, lamport=replica.fold.lamport + 1)
+        edit = scribe.edit(by, changes, replica.registers.clock, lamport=replica.registers.lamport + 1)
         replica.commit(edit)
         edits.append(edit)
         if random.random() < 0.3:
             other = replicas[1 - at]
-            for raw in replica.since(other.fold.clock, 10**9)[0]:
+            for raw in replica.edits_since(other.registers.clock, 10**9)[0]:
                 other.commit(decode_edit(raw))
         for r in replicas:
             whole = scribe.replica(*r.edits())
@@ -190,15 +190,15 @@ def test_the_registry_is_the_same_read_bit_by_bit(scribe: Any, random: Any) -> N
             assert r.registry.active == whole.registry.active
             assert r.registry.by_key == whole.registry.by_key
             assert r.authors == whole.authors
-            assert r._authors.since == whole._authors.since
+            assert r._authors.admitted_at == whole._authors.admitted_at
 
 
 def test_a_copy_is_independent(scribe: Any) -> None:
-    table = Authors()
+    table = AuthorTable()
     copy = table.copy()
     edit = scribe.founding("n1").edit
-    copy.learn(edit)
-    copy.went_beyond(edit)
-    assert table.known == {} and table.beyond == {} and table.since == {} and not table.witnesses
+    copy.record(edit)
+    copy.record_unauthorized(edit)
+    assert table.admissions == {} and table.unauthorized == {} and table.admitted_at == {} and not table.witnesses
     assert copy.witnesses == {edit.dot}
     assert edit.kind == CHANGE

@@ -3,8 +3,9 @@
 import msgspec
 import pytest
 
-from gossip.wire.keys import NodeKeys, verify
-from store.replica.auth.key_rotation import ballot, curve_key_of, possession, replacement_value, succession_value, successor_actor
+from gossip.wire.ed25519 import verify_signature
+from gossip.wire.keys import NodeKeys
+from store.replica.auth.key_rotation import ballot, curve_key_of, possession_message, replacement_value, rotation_value, successor_actor
 from store.replica.auth.members import Role
 from store.replica.replica import Admission
 
@@ -14,20 +15,22 @@ def succession(scribe, name, role, seed="new", voters=(), members="", curve=""):
     curve = curve or curve_key_of(key)
     new = msgspec.structs.replace(scribe.member(name, role), actor=successor_actor(name, key, curve), curve_key=curve, signing_key=key)
     votes = [scribe.actor(voter) + scribe.sign(voter, ballot(former, map(scribe.actor, members))) for voter in voters]
-    return new, {f"member/{name}": succession_value(new, former, key + scribe.sign(seed, possession(former, new.actor)), votes)}
+    return new, {f"member/{name}": rotation_value(new, former, key + scribe.sign(seed, possession_message(former, new.actor)), votes)}
 
 
 def test_real_keys_prove_that_they_are_held():
-    keys, proof = NodeKeys.succeeding("n1", bytes(16))
+    keys, proof = NodeKeys.generate_for_rotation("n1", bytes(16))
     assert curve_key_of(proof[:32]) == keys.mesh_public
-    assert verify(proof[:32], possession(bytes(16), successor_actor("n1", keys.signing_public, keys.mesh_public)), proof[32:])
+    assert verify_signature(
+        proof[:32], possession_message(bytes(16), successor_actor("n1", keys.signing_public, keys.mesh_public)), proof[32:]
+    )
 
 
 def test_a_member_goes_on_with_new_keys_and_the_old_one_writes_no_more(story, scribe):
     s = story(e="editor")
     new, changes = succession(scribe, "e", Role.EDITOR)
     s.write("e", {"defaults": {}}, s.write("e", changes))
-    assert s.replica().registry.by_name["e"] == new and s.replica().fold.value("defaults") is None
+    assert s.replica().registry.by_name["e"] == new and s.replica().registers.value("defaults") is None
 
 
 def test_what_the_old_key_dates_back_falls_and_no_host_follows_by_itself(story, scribe):
@@ -37,7 +40,7 @@ def test_what_the_old_key_dates_back_falls_and_no_host_follows_by_itself(story, 
     s.write("e", changes, before)
     stolen = s.write("e", {"defaults": {"no_path_retry": "fail"}}, before)
     replica = s.replica()
-    assert replica.fold.value("defaults") == {"no_path_retry": "5"} and replica.registry.by_name["e"] == new
+    assert replica.registers.value("defaults") == {"no_path_retry": "5"} and replica.registry.by_name["e"] == new
     assert replica.unconfirmed == {stolen.dot: ("defaults",)}
 
 
@@ -45,7 +48,7 @@ def test_two_ways_from_one_key_stand_as_a_conflict_and_keep_what_either_has_seen
     s = story(e="editor")
     s.write("e", succession(scribe, "e", Role.EDITOR)[1], s.write("e", {"defaults": {}}))
     s.write("e", succession(scribe, "e", Role.EDITOR, "thief")[1])
-    assert "member/e" in s.replica().fold.conflicts and not s.replica().fallen
+    assert "member/e" in s.replica().registers.conflicts and not s.replica().revoked
 
 
 def test_a_change_that_falls_keeps_nothing(story, scribe):
@@ -53,7 +56,7 @@ def test_a_change_that_falls_keeps_nothing(story, scribe):
     changed, stolen = s.write("e", succession(scribe, "e", Role.EDITOR)[1]), s.write("e", {"defaults": {}})
     s.end("f", "e", changed, stolen)
     s.write("e", succession(scribe, "e", Role.EDITOR, "thief")[1], stolen)
-    assert s.replica().fold.value("defaults") is None
+    assert s.replica().registers.value("defaults") is None
 
 
 @pytest.mark.parametrize("order", [1, -1])
@@ -85,7 +88,7 @@ def test_after_a_leak_the_keys_that_the_thief_made_end_too(story, scribe):
     s.write("e", {"defaults": {}})
     new, _ = succession(scribe, "e", Role.EDITOR)
     s.write("f", {"member/e": replacement_value(new, scribe.actor("e"))})
-    assert s.replica().registry.by_name["e"] == new and s.replica().fold.value("defaults") is None
+    assert s.replica().registry.by_name["e"] == new and s.replica().registers.value("defaults") is None
 
 
 @pytest.mark.parametrize(

@@ -9,19 +9,19 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from store.replica.auth.members import (
-    Ending,
     Member,
     MemberState,
     Registry,
+    RemovalRecord,
     Role,
-    fold_member,
     may_author,
     member_value,
     read_member,
     read_registry,
+    resolve_member,
 )
 from store.replica.clocks import Dot
-from store.replica.registers import Fold, Sibling
+from store.replica.registers import RegisterMap, Sibling
 
 OPTIONS = frozenset({"actor", "curve-key", "signing-key", "endpoint", "role", "state"})
 STATES, ROLES = st.sampled_from(MemberState), st.sampled_from(Role)
@@ -79,7 +79,7 @@ def test_of_two_nodes_with_one_name_the_one_let_in_first_keeps_it(scribe: Any) -
     first, second = scribe.member("n4", actor="one"), scribe.member("n4", actor="two")
     siblings = [sibling(Dot(scribe.actor("s1"), 1), 5, first), sibling(Dot(scribe.actor("s2"), 1), 6, second)]
     for order in permutations(siblings):
-        assert fold_member("n4", order) == first
+        assert resolve_member("n4", order) == first
 
 
 def test_equal_numbers_are_decided_by_the_joining_actor(scribe: Any) -> None:
@@ -87,37 +87,37 @@ def test_equal_numbers_are_decided_by_the_joining_actor(scribe: Any) -> None:
     smaller = min(one, two, key=lambda m: m.actor)
     siblings = [sibling(Dot(scribe.actor("s1"), 1), 5, one), sibling(Dot(scribe.actor("s2"), 1), 5, two)]
     for order in permutations(siblings):
-        assert fold_member("n4", order) == smaller
+        assert resolve_member("n4", order) == smaller
 
 
 def test_a_later_change_does_not_cost_the_name(scribe: Any) -> None:
     """The holder's registration was changed (its number is greater now) while another was let in elsewhere."""
     holder, other = scribe.member("n4", Role.EDITOR, actor="one"), scribe.member("n4", actor="two")
     siblings = [sibling(Dot(scribe.actor("s1"), 7), 9, holder), sibling(Dot(scribe.actor("s2"), 1), 6, other)]
-    assert fold_member("n4", siblings, {holder.actor: 5, other.actor: 6}) == holder
+    assert resolve_member("n4", siblings, {holder.actor: 5, other.actor: 6}) == holder
 
 
 def test_of_one_actors_siblings_the_most_final_wins(scribe: Any) -> None:
     by = [scribe.member("n4", state=state) for state in (MemberState.JOINED, MemberState.LEFT, MemberState.RETIRED)]
     siblings = [sibling(Dot(scribe.actor(f"s{n}"), 1), 9 - n, m) for n, m in enumerate(by)]
     for order in permutations(siblings):
-        assert fold_member("n4", order) == by[2]
+        assert resolve_member("n4", order) == by[2]
     for order in permutations(siblings[:2]):
-        assert fold_member("n4", order) == by[1]
+        assert resolve_member("n4", order) == by[1]
 
 
 def test_a_deletion_or_damage_removes_no_member(scribe: Any) -> None:
     member = scribe.member("n4")
     damaged = Sibling(Dot(scribe.actor("s3"), 1), 1, "n", 0.0, "", {"actor": "?"})
     deleted = sibling(Dot(scribe.actor("s2"), 1), 9, None)
-    assert fold_member("n4", [deleted, damaged, sibling(Dot(scribe.actor("s1"), 1), 5, member)]) == member
-    assert fold_member("n4", [damaged]) is None
+    assert resolve_member("n4", [deleted, damaged, sibling(Dot(scribe.actor("s1"), 1), 5, member)]) == member
+    assert resolve_member("n4", [damaged]) is None
 
 
 def test_the_registry_is_sorted_and_knows_the_contested(scribe: Any) -> None:
     one, two, n1 = scribe.member("n4", actor="one"), scribe.member("n4", actor="two"), scribe.member("n1")
     left = scribe.member("n2", state=MemberState.LEFT)
-    fold = Fold(
+    fold = RegisterMap(
         {},
         {
             "member/n4": (sibling(Dot(scribe.actor("s1"), 1), 5, one), sibling(Dot(scribe.actor("s2"), 1), 6, two)),
@@ -132,7 +132,7 @@ def test_the_registry_is_sorted_and_knows_the_contested(scribe: Any) -> None:
     assert registry.contested == (two,)
     assert registry.by_key[n1.curve_key] == n1
     assert registry.by_actor[one.actor] == one
-    ending = Ending(MemberState.RETIRED, Dot(scribe.actor("s3"), 1))
+    ending = RemovalRecord(MemberState.RETIRED, Dot(scribe.actor("s3"), 1))
     retired = read_registry(fold, {one.actor: ending, two.actor: ending})
     assert retired.by_name["n4"].state is MemberState.RETIRED
     assert retired.contested == ()

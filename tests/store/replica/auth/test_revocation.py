@@ -6,12 +6,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.replica.auth.members import MemberState, Role, ended_value, member_value
-from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
+from store.replica.auth.members import MemberState, Role, member_value, retirement_value
+from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, CONFIRMATION_VALUE
 from store.replica.feature_level import LEVEL_KEY, level_value
 from store.replica.replica import Admission
 from store.replica.snapshot import make_snapshot, read_snapshot
-from store.replica.snapshot_merge import absorb
+from store.replica.snapshot_merge import merge_snapshot
 
 LUN = "wwid/1"
 GOOD, BAD = {"alias": "good"}, {"alias": "bad"}
@@ -26,21 +26,21 @@ def test_an_edit_that_has_seen_any_ending_of_its_author_is_void(story, evict):
     s = story(a="admin", t="admin")
     for ending in (s.end("f", "t", evict=evict), s.end("a", "t", evict=evict)):
         s.write("t", {LUN: BAD}, ending)
-    assert s.replica().fold.value(LUN) is None
+    assert s.replica().registers.value(LUN) is None
 
 
 def test_what_a_retired_member_wrote_before_it_knew_is_kept(story):
     s = story(t="editor")
     s.end("f", "t", evict=False)
     s.write("t", {LUN: GOOD})
-    assert s.replica().fold.value(LUN) == GOOD
+    assert s.replica().registers.value(LUN) == GOOD
 
 
 def test_an_ending_of_a_lower_level_keeps_its_meaning(story):
     s = story(2, t="editor")
     raised = s.write("f", {LEVEL_KEY: level_value(3)}, s.end("f", "t"))
     s.write("t", {LUN: BAD}, raised)
-    assert s.replica().fold.value(LUN) == BAD
+    assert s.replica().registers.value(LUN) == BAD
 
 
 def test_what_an_eviction_has_not_seen_falls_with_whom_it_let_in(story):
@@ -51,7 +51,7 @@ def test_what_an_eviction_has_not_seen_falls_with_whom_it_let_in(story):
     forged = s.write("p", {LUN: BAD}, puppet)
     s.end("p", "f", puppet, evict=False)
     replica = s.replica()
-    assert (replica.fold.value(LUN), active(replica)) == (GOOD, "f")
+    assert (replica.registers.value(LUN), active(replica)) == (GOOD, "f")
     assert replica.registry.by_name["p"].state is MemberState.RETIRED and replica.unconfirmed == {forged.dot: (LUN,)}
 
 
@@ -59,7 +59,7 @@ def test_a_level_and_unknown_edits_fall_too(story):
     s = story(t="admin")
     s.write("t", {LUN: BAD}, s.write("t", {LEVEL_KEY: level_value(99)}), kind="later")
     s.end("f", "t")
-    assert (s.replica().fold.level, s.replica().unknown_kinds) == (3, 0)
+    assert (s.replica().registers.level, s.replica().unknown_kinds) == (3, 0)
 
 
 @pytest.mark.parametrize(
@@ -82,7 +82,7 @@ def test_nobody_gains_standing_by_a_small_lamport_number(story, scribe):
 
 def test_a_decoy_in_its_place_saves_no_admin(story, scribe):
     s, decoy = story(t="admin"), scribe.member("t", actor="decoy")
-    evicted = s.write("f", {"member/t": ended_value(decoy, evicted=True)}, s.write("t", {"member/t": member_value(decoy)}))
+    evicted = s.write("f", {"member/t": retirement_value(decoy, evicted=True)}, s.write("t", {"member/t": member_value(decoy)}))
     s.end("t", "f", evicted)
     assert active(s.replica()) == "f"
 
@@ -92,17 +92,18 @@ def test_an_evicted_admin_cannot_give_a_member_another_key(story, scribe):
     hijacked = msgspec.structs.replace(scribe.member("a"), signing_key=scribe.signing_key("t"))
     seen = s.admit("f", "a"), s.write("t", {"member/a": member_value(hijacked)}, lamport=1), s.end("f", "t")
     s.write("a", {LUN: GOOD}, *seen)
-    assert s.replica().fold.value(LUN) == GOOD
+    assert s.replica().registers.value(LUN) == GOOD
 
 
 @pytest.mark.parametrize(
-    ("author", "changes", "settles"), [("f", {CONFIRMED_KEY: CONFIRMED}, True), ("f", {LUN: BAD}, True), ("e", {LUN: GOOD}, False)]
+    ("author", "changes", "settles"),
+    [("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, True), ("f", {LUN: BAD}, True), ("e", {LUN: GOOD}, False)],
 )
 def test_an_admin_that_has_seen_the_fall_settles_it(story, author, changes, settles):
     s = story(t="editor", e="editor")
     forged, evicted = s.write("t", {LUN: BAD}), s.end("f", "t")
-    s.write("f", {CONFIRMED_KEY: CONFIRMED}, evicted)
-    assert s.replica().collect(s.clock(*s.log)) is None
+    s.write("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, evicted)
+    assert s.replica().plan_compaction(s.clock(*s.log)) is None
     s.write(author, changes, forged, evicted)
     assert bool(s.replica().unconfirmed) is not settles
 
@@ -112,15 +113,15 @@ def test_a_node_that_was_away_writes_nothing_again_that_fell(story, scribe):
     away = scribe.replica(*s.log, scribe.edit("t", {LUN: BAD}, s.clock()))
     s.write("f", {"defaults": None}, s.end("f", "t"))
     others = s.replica()
-    others.collected(others.collect(others.fold.clock))
-    absorbed = absorb(away, read_snapshot(make_snapshot(others), scribe.cluster, scribe.verify, {}))
-    assert not absorbed.late and absorbed.replica.fold.value(LUN) is None
+    others.apply_compaction(others.collect(others.registers.clock))
+    absorbed = merge_snapshot(away, read_snapshot(make_snapshot(others), scribe.cluster, scribe.verify, {}))
+    assert not absorbed.late and absorbed.replica.registers.value(LUN) is None
 
 
 def test_a_value_is_shown_under_who_signed_it(story):
     s = story(t="editor")
     s.write("t", {LUN: BAD}, name="f")
-    assert s.replica().fold.winner(LUN).author == s.by_snapshot(s.replica()).fold.winner(LUN).author == "t"
+    assert s.replica().registers.winner(LUN).author == s.by_snapshot(s.replica()).registers.winner(LUN).author == "t"
 
 
 @pytest.mark.parametrize(("level", "verdict"), [(2, Admission.READY), (3, Admission.REFUSED)])
@@ -155,8 +156,8 @@ def test_neither_order_nor_collecting_changes_what_falls(story, scribe, random):
         act()
     collecting, count, stable = scribe.replica(*s.log), len(s.log), random.sample(s.log, 3)
     for part in (stable[:1], stable):
-        if (collection := collecting.collect(s.clock(*part))) is not None:
-            collecting.collected(collection)
+        if (collection := collecting.plan_compaction(s.clock(*part))) is not None:
+            collecting.apply_compaction(collection)
             collecting = s.by_snapshot(collecting)
     for _ in range(8):
         act(*stable)
@@ -165,5 +166,5 @@ def test_neither_order_nor_collecting_changes_what_falls(story, scribe, random):
         signed = random.choice([signed for signed in waiting if collecting.admit(signed) is Admission.READY])
         collecting.commit(signed)
         waiting.remove(signed)
-    restarted = collecting.anew(collecting.edits(), collecting.base)
+    restarted = collecting.rebuild(collecting.edits(), collecting.checkpoint)
     assert s.shown(scribe.replica(*s.log)) == s.shown(collecting) == s.shown(restarted) == s.shown(s.by_snapshot(collecting))
