@@ -46,9 +46,6 @@ settings.register_profile("thorough", settings.get_profile("quick"), max_example
 settings.register_profile("searching", settings.get_profile("thorough"), derandomize=False, print_blob=True)
 settings.load_profile("quick")
 
-# Who is started in the background of a shell ignores SIGINT, and so would every process that a test starts.
-signal.signal(signal.SIGINT, signal.default_int_handler)
-
 
 class Scribe:
     """Makes members and signed edits. Signatures are hashes over the public key, so they are quick and still cannot pass for another's."""
@@ -198,7 +195,7 @@ def story() -> type[Story]:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Files with long tests come first: last, they would run alone, beside cores with nothing to do."""
-    long = {item.path for item in items for mark in ("slow", "thorough") if item.get_closest_marker(mark)}
+    long = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: item.path not in long)
 
 

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import random
 import signal
 import socket
 import subprocess
@@ -14,12 +13,12 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from scripts.cluster.client import Answer, Client
+from scripts.cluster.ports import free_ports
 from scripts.cluster.relay import Relays, process_of_port
 
 PATHMESH = Path(sys.executable).with_name("pathmesh")
 START_SECONDS = 120.0
 """The startup timeout. Starting many processes together on a busy machine can take this long."""
-_CHANCE = random.SystemRandom()
 """Independent of the generator that tests seed, because parallel tests would otherwise pick the same ports."""
 _Found = TypeVar("_Found")
 
@@ -45,19 +44,6 @@ def wait_for(what: str, look: Callable[[], _Found], seconds: float = 20.0, every
         if time.monotonic() > deadline:
             raise NotReached(f"{what}: not within {seconds:g} s; last seen: {str(last_result)[:500]}")
         time.sleep(every)
-
-
-def free_ports(count: int) -> list[int]:
-    """Loopback ports that are free now, from below those that the kernel gives to connections: until they are used, nobody gets one."""
-    found: list[int] = []
-    with contextlib.ExitStack() as held:
-        while len(found) < count:
-            port = _CHANCE.randrange(10_000, 32_000)
-            each = held.enter_context(socket.socket())
-            with contextlib.suppress(OSError):
-                each.bind(("127.0.0.1", port))
-                found.append(port)
-    return found
 
 
 @dataclass

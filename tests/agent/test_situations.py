@@ -24,7 +24,7 @@ from scripts.reference.situations import GROUP, SITUATIONS, SUBSYSTEM, Situation
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
 from tests.agent.pasting import check_syntax, commands_in
 
-pytestmark = [pytest.mark.slow, pytest.mark.thorough]
+pytestmark = pytest.mark.slow
 
 POOL, WAITS = "3600140500000000a0000000000000001", "3600140500000000b0000000000000002"
 """A LUN whose I/O ends with errors when all paths are gone, and one whose I/O waits."""

@@ -25,6 +25,7 @@ def test_a_new_text_gives_nobody_access_to_maps(line: str) -> None:
     assert check_edit(stored, stored | {f"wwid/{A}": {}}) == [], "it stands in the way of nothing else"
 
 
+@pytest.mark.slow
 def test_a_stored_text_stays_on_the_host(tmp_path: Path, settings_in: Any, live_node: Any, plant_edits: Any) -> None:
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")

@@ -86,6 +86,7 @@ def test_without_a_service_manager_nothing_is_sent(monkeypatch: pytest.MonkeyPat
     notify("READY=1")
 
 
+@pytest.mark.slow
 def test_the_agent_leaves_no_core_dump() -> None:
     program = """
 import pathlib, resource, types

@@ -108,6 +108,7 @@ def told(node: Any, code: str = "config-behind") -> set[str]:
     return {place for place, codes in places.items() if code in codes}
 
 
+@pytest.mark.slow
 def test_what_a_newer_version_wrote_freezes_the_host_until_the_upgrade(life: Life, monkeypatch: pytest.MonkeyPatch) -> None:
     node = life.start()
     peer = Peer(node)
@@ -159,6 +160,7 @@ def test_a_level_that_this_version_does_not_speak_freezes_the_host_too(life: Lif
     assert files(node) == before
 
 
+@pytest.mark.slow
 def test_a_level_is_raised_only_when_every_member_reports_that_it_speaks_it(life: Life, monkeypatch: pytest.MonkeyPatch) -> None:
     node = life.start()
     peer = Peer(node)

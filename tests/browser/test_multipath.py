@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from scripts.cluster.nodes import Node, free_ports, wait_for
+from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.ports import free_ports
 from scripts.cluster.relay import Relays
 from scripts.cluster.sample import LUN_A, LUN_B, device, path_id
 

@@ -6,10 +6,14 @@ from typing import Any
 
 import pytest
 
-from agent.settings.file import Settings, load_settings
+from agent.settings.file import Settings
+from agent.settings.file import load_settings
 from agent.statedir.backup import create_backup
 from agent.statedir.restore import restore_node
-from scripts.cluster.nodes import Node, free_ports, together, wait_for
+from scripts.cluster.nodes import Node
+from scripts.cluster.nodes import together
+from scripts.cluster.nodes import wait_for
+from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
 
 pytestmark = pytest.mark.slow
@@ -40,7 +44,7 @@ def problems(node: Node) -> dict[str, str]:
     return {each["code"]: each["message"] for each in node.get("/v1/status")["config"]["problems"]}
 
 
-@pytest.mark.parametrize("roles", [pytest.param((), marks=pytest.mark.thorough), ("editor",)], ids=["alone", "two"])
+@pytest.mark.parametrize("roles", [(), ("editor",)], ids=["alone", "two"])
 def test_when_all_have_forgotten_a_lun_it_stays_until_somebody_says(members: Any, tree: Any, roles: tuple[str, ...]) -> None:
     nodes = members(*roles, hosts=True).nodes
     first = nodes[0]

@@ -188,14 +188,11 @@ def stored(node: Node, scratch: Path) -> Stored:
     return Stored(base[0] if base else None, kept, gone)
 
 
-def crashes() -> list[Any]:
-    """Where the agent dies: one place of each way to get there, and all of them with --all."""
-    places = sorted(name for name, drive in DRIVES.items() if drive is not collect)
-    first = {DRIVES[name]: name for name in reversed(places)}
-    return [pytest.param(name, marks=() if first[DRIVES[name]] == name else pytest.mark.thorough) for name in places]
+def crashes() -> list[str]:
+    """Return the failpoints outside log compaction."""
+    return sorted(name for name, drive in DRIVES.items() if drive is not collect)
 
 
-@pytest.mark.thorough
 @pytest.mark.parametrize("name", [name for name, drive in DRIVES.items() if drive is collect])
 def test_a_collection_was_or_was_not(node: Node, name: str, tmp_path: Path) -> None:
     """One transaction: no edit is ever in neither place, none in both, and the configuration is the same throughout."""

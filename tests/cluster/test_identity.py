@@ -11,10 +11,11 @@ from typing import Any
 
 import pytest
 
-from scripts.cluster.nodes import Node, free_ports, wait_for
+from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
 
-pytestmark = [pytest.mark.slow, pytest.mark.thorough]
+pytestmark = pytest.mark.slow
 _numbers = count(1)
 
 

@@ -6,11 +6,13 @@ import signal
 import pytest
 
 from agent.statedir.key_change import read_key_change
-from scripts.cluster.nodes import free_ports, together, wait_for
+from scripts.cluster.nodes import together
+from scripts.cluster.nodes import wait_for
+from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
 from store.failpoints import FAILPOINTS
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 def reaches(writer, *readers, comment):

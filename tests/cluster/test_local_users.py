@@ -10,7 +10,7 @@ import pytest
 
 from scripts.cluster.nodes import Cluster, running
 
-pytestmark = [pytest.mark.thorough, pytest.mark.skipif(os.geteuid() != 0, reason="only root can be somebody else")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="only root can be somebody else")]
 
 HOLD = """
 import os, socket, sys

@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from gossip.join.tokens import JoinToken
-from scripts.cluster.nodes import Node, free_ports, wait_for
+from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
 
 pytestmark = pytest.mark.slow
@@ -107,7 +108,6 @@ def _fields(token: JoinToken) -> tuple[Any, ...]:
     return tuple(getattr(token, name) for name in token.__struct_fields__)
 
 
-@pytest.mark.thorough
 def test_after_a_restart_nobody_is_believed_who_was_not_heard(cluster: list[Node]) -> None:
     first, second, third, _ = cluster
     for node in (first, second, third):

@@ -20,7 +20,8 @@ from click.testing import CliRunner
 
 from agent.cli.root import root
 from agent.reports.metrics import METRICS
-from scripts.cluster.nodes import Cluster, Node, free_ports, running, wait_for
+from scripts.cluster.nodes import Cluster, Node, running, wait_for
+from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
 
 pytestmark = pytest.mark.slow

@@ -15,7 +15,7 @@ from scripts.cluster.sample import LUN_A, LUN_B
 PAUSE_SECONDS = 25.0
 TRAFFIC_SECONDS = 0.1
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 def states(node: Node) -> dict[str, str]:

@@ -7,7 +7,7 @@ import pytest
 
 from scripts.cluster.nodes import Cluster, running, wait_for
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 def test_a_write_right_after_a_start_builds_on_what_was_missed(tmp_path: Path) -> None:

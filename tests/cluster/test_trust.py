@@ -4,10 +4,11 @@ import json
 
 import pytest
 
-from scripts.cluster.nodes import free_ports, together, wait_for
+from scripts.cluster.nodes import together, wait_for
+from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
 
-pytestmark = pytest.mark.thorough
+pytestmark = pytest.mark.slow
 
 
 def findings(node):

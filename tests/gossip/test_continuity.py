@@ -337,6 +337,7 @@ def test_its_own_edits_come_late_and_stand_as_conflicts(world: Make) -> None:
     assert w.nodes["n3"].codes()["late-edits"] == 1
 
 
+@pytest.mark.slow
 def test_late_edits_survive_a_kill_at_any_moment(world: Make) -> None:
     for moment in range(0, 400, 40):
         w, saved = behind(world)
@@ -363,6 +364,7 @@ def test_an_observers_node_takes_a_snapshot_too(world: Make) -> None:
 # -- many -----------------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [70])
 def test_in_a_large_cluster_few_connections_carry_an_edit_to_all_at_once(world: Make, count: int) -> None:
     w = world(count, seed=1)
@@ -376,6 +378,7 @@ def test_in_a_large_cluster_few_connections_carry_an_edit_to_all_at_once(world: 
     assert w.made("n7", request)
 
 
+@pytest.mark.slow
 def test_a_member_outside_the_view_is_hosted_while_it_talks(world: Make) -> None:
     w = world(70, seed=1)
     w.check_ages = False
@@ -389,6 +392,7 @@ def test_a_member_outside_the_view_is_hosted_while_it_talks(world: Make) -> None
     assert engine.peers[key].guest
 
 
+@pytest.mark.slow
 def test_beyond_the_bound_the_guest_that_is_silent_longest_goes(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     w = world(70, seed=1)
     mesh = w.nodes["n1"].engine.mesh

@@ -80,6 +80,7 @@ def test_starting_flaps_nothing(world: Make) -> None:
             assert Freshness.SUSPECT not in seen
 
 
+@pytest.mark.slow
 def test_the_liveness_of_many_nodes_does_not_flap(world: Make) -> None:
     w = world(20, seed=5)
     w.check_ages = False
@@ -149,6 +150,7 @@ def test_what_was_deleted_stays_deleted(world: Make) -> None:
     assert w.converged()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(25))
 def test_after_any_faults_all_nodes_agree_and_nothing_is_lost(world: Make, seed: int) -> None:
     """Loss, repetition, reordering, refusals, failing disks, kills, partitions; edits and reports all the while."""
@@ -217,6 +219,7 @@ def test_a_one_way_partition_stops_nobody(world: Make) -> None:
     assert w.all_see(Freshness.FRESH), "the third vouches for the first"
 
 
+@pytest.mark.slow
 def test_a_node_that_was_down_catches_up_from_a_thousand_edits(world: Make) -> None:
     w = world(3, seed=1).settled()
     w.check_ages = False
@@ -512,6 +515,7 @@ def test_a_report_that_was_not_pushed_is_pulled(world: Make) -> None:
     w.until(lambda: w.shown("n2", "n1") == {"m1": "healthy"}, 4_000)
 
 
+@pytest.mark.slow
 def test_a_report_larger_than_one_answer_reaches_a_newcomer(world: Make) -> None:
     w = world(2, seed=1).settled()
     cells = tuple(Cell("multipath.map", f"m{n}", "healthy", detail={"path_list": ["x" * 90] * 60}) for n in range(2_600))
@@ -524,6 +528,7 @@ def test_a_report_larger_than_one_answer_reaches_a_newcomer(world: Make) -> None
     assert w.until(lambda: len(w.shown("n2", "n1")) == len(cells), 10_000) <= 3_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("slow", [1, 10])
 def test_health_that_waits_to_be_read_is_not_asked_for_again(world: Make, slow: int) -> None:
     w = world(10, seed=3).settled()

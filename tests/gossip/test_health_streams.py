@@ -379,6 +379,7 @@ def test_a_refusal_is_forgotten_with_its_actor(scribe: Any, sites: tuple[Site, S
     assert two.health.refused == {}
 
 
+@pytest.mark.slow
 def test_the_largest_report_there_can_be_gets_through(sites: tuple[Site, Site, Site]) -> None:
     """As many LUNs with as many paths as are reported, as long as a host really names them."""
     one, two, _ = sites
@@ -415,6 +416,7 @@ def test_a_beat_counts_only_with_its_nodes_signature(sites: tuple[Site, Site, Si
     assert two.health.merge_heartbeat("n9", true, two.registry, 0) is MergeResult.OLD
 
 
+@pytest.mark.slow
 def test_a_stream_that_only_changes_never_reaches_its_limit(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
     for n in range(60):

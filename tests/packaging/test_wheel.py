@@ -15,6 +15,8 @@ from packaging.version import Version
 from agent import __version__
 from agent.web.files import load_files
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("agent", "apply", "gossip", "store")
 moved = runpy.run_path(str(ROOT / "packaging/wheel/layout.py"))["moved"]

@@ -48,7 +48,7 @@ def test_a_fault_of_either_is_the_exit_status(project: Path, lint: int, tests: i
 
 def test_all_leaves_out_only_what_needs_more_than_this_machine_has_or_a_night(project: Path) -> None:
     (few, *_), (many, *_) = run(project)[1], run(project, "--all")[1]
-    assert "-m not (nightly or lab or browser or thorough)" in few and "--hypothesis-profile" not in few
+    assert "-m not (nightly or lab or browser or slow)" in few and "--hypothesis-profile" not in few
     assert "-m not (nightly or lab or browser)" in many and "--hypothesis-profile=thorough" in many
 
 

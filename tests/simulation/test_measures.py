@@ -18,7 +18,7 @@ def test_who_missed_an_edit_has_it_before_several_pulls() -> None:
     assert measure_propagation(8, edits=60, loss=0.2).max_ms <= 800
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_a_hundred_nodes_have_an_edit_soon() -> None:
     world = connected_world(100)
     assert measure_propagation(100, edits=50, world=world).p99_ms <= 50

@@ -240,6 +240,7 @@ def test_edits_arrive_through_a_network_that_loses_a_fifth() -> None:
     story.converge(20)
 
 
+@pytest.mark.slow
 def test_nobody_calls_a_running_node_offline_while_a_fifth_is_lost() -> None:
     story = SimulatedCluster(8)
     story.check.health.strict_liveness = True
@@ -248,6 +249,7 @@ def test_nobody_calls_a_running_node_offline_while_a_fifth_is_lost() -> None:
     story.converge()
 
 
+@pytest.mark.slow
 def test_nobody_calls_a_running_node_offline_while_others_are_stopped() -> None:
     story = SimulatedCluster(8)
     story.check.health.strict_liveness = True

@@ -46,23 +46,24 @@ def held(outcomes: list[RunResult]) -> list[RunResult]:
     return outcomes
 
 
+@pytest.mark.slow
 def test_a_few_seeds_under_every_fault() -> None:
     held(list(run_all([RunPlan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 11)], 1)))
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_five_nodes_under_every_fault(five_nodes: list[RunResult]) -> None:
     held(five_nodes)
     assert len({outcome.trace for outcome in five_nodes}) == len(five_nodes) == 200
     assert sum(outcome.edits for outcome in five_nodes) > 4_000
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_two_hundred_nodes(two_hundred_nodes: list[RunResult]) -> None:
     held(two_hundred_nodes)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_many_seeds_take_the_rare_paths(five_nodes: list[RunResult], two_hundred_nodes: list[RunResult]) -> None:
     assert set(ALWAYS) < set(COVERAGE_EVENTS)
     happened = sum((outcome.coverage for outcome in (*five_nodes, *two_hundred_nodes)), Counter[str]())
@@ -78,6 +79,7 @@ def simulated(hash_seed: str, *words: str) -> list[str]:
     return done.stdout.splitlines()
 
 
+@pytest.mark.slow
 def test_a_seed_is_one_trace_in_every_process() -> None:
     lines = [simulated(hash_seed, "--seed", "4", "--steps", "50", "--churn") for hash_seed in ("1", "2")]
     assert lines[0][-1] == lines[1][-1]
@@ -86,7 +88,7 @@ def test_a_seed_is_one_trace_in_every_process() -> None:
     assert simulated("1", "--seed", "5", "--steps", "50", "--churn")[-1] != lines[0][-1]
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("churn", [False, True])
 def test_nothing_follows_the_order_of_a_set(churn: bool) -> None:
     """Edits must not come in the order in which one process happens to hash."""
@@ -94,6 +96,7 @@ def test_nothing_follows_the_order_of_a_set(churn: bool) -> None:
     assert len({simulated(hash_seed, *words)[-1] for hash_seed in ("1", "4")}) == 1
 
 
+@pytest.mark.slow
 def test_many_seeds_are_one_trace_whoever_runs_them() -> None:
     words = ("--seed", "1", "--seeds", "4", "--steps", "20")
     assert simulated("3", *words, "--jobs", "1")[-1] == simulated("4", *words, "--jobs", "2")[-1]

@@ -11,8 +11,10 @@ import subprocess
 import time
 from collections.abc import Iterator
 
-from scripts.benchmarks.support.harness import WAIT_SECONDS, scratch_directory
-from scripts.cluster.nodes import free_ports, wait_for
+from scripts.benchmarks.support.harness import WAIT_SECONDS
+from scripts.benchmarks.support.harness import scratch_directory
+from scripts.cluster.nodes import wait_for
+from scripts.cluster.ports import free_ports
 
 _MARK = base64.b64encode(b"mark").decode()
 

@@ -20,7 +20,7 @@ from agent.access.name_service import LOOKUP_CACHE_SECONDS, NameService
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
 from agent.statedir.bootstrap import init_cluster
-from scripts.cluster.nodes import free_ports
+from scripts.cluster.ports import free_ports
 
 NOBODY = 65534
 ADMINS = grp.getgrgid(1).gr_name

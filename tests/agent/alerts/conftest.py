@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 from aiosmtpd.controller import Controller
 
-from scripts.cluster.nodes import free_ports
+from scripts.cluster.ports import free_ports
 
 
 class Mailbox:

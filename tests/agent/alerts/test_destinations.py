@@ -111,6 +111,7 @@ def test_a_name_service_that_hangs_does_not_hold_up_the_mail(monkeypatch: pytest
     released.set()
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 @pytest.mark.filterwarnings("ignore:Session.login_data")
 async def test_tls_and_login(mailbox: Any, hook: Any, tls: ssl.SSLContext, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -128,6 +129,7 @@ async def test_tls_and_login(mailbox: Any, hook: Any, tls: ssl.SSLContext, tmp_p
     assert "refused user or password" in await tried(**login)
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 async def test_webhook(hook: Any, tmp_path: Path) -> None:
     server, file = hook(), tmp_path / "url"

@@ -126,6 +126,7 @@ def test_a_sent_alert_is_stored_although_the_agent_stops_while_the_database_is_b
     assert len(lone.run(send_and_stop())) == len(posts.got) == 1
 
 
+@pytest.mark.slow
 def test_without_a_destination_a_test_is_refused_and_nothing_is_loaded(lone: Any) -> None:
     answer = lone.ask("POST", "/v1/alerts/test")
     assert answer.status == 422 and b"alerts.mail_to" in answer.body

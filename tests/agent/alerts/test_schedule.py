@@ -208,6 +208,7 @@ def test_a_flapping_lun_that_gets_worse_is_reported(world: World) -> None:
     assert paths(world) == [("n3", 1)] and "one path left" in world.last["subject"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("failed_for", "up_for"), [(60, 60), (3, 100), (1, 20)])
 def test_a_path_that_keeps_flapping_is_not_reported_again_and_again(world: World, failed_for: int, up_for: int) -> None:
     world.run(10, *flapping(4))

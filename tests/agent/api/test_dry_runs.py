@@ -101,6 +101,7 @@ def test_every_operation_with_a_dry_run_is_here() -> None:
     assert flagged == {case.operation for case in CASES} | ON_THE_HOST | WITH_PEERS | WITH_PATHS | {"POST /v1/conflicts/{key:path}/resolve"}
 
 
+@pytest.mark.slow
 def test_a_dry_run_says_what_the_write_does(
     tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any, map_cell: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -78,6 +78,7 @@ def stored(node: Any) -> dict[str, Any]:
     return found | {"digests": (node.digest(), node.digest("/v1/overrides")), "clock": node.get("/v1/dump")["clock"]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("operation", "name"), FLAGGED)
 def test_a_flag_without_a_value_is_true(filled: Any, operation: Operation, name: str) -> None:
     dry = "dry_run=true&" if DRY_RUN in operation.query and name != "dry_run" else ""
@@ -87,6 +88,7 @@ def test_a_flag_without_a_value_is_true(filled: Any, operation: Operation, name:
         assert {k: v for k, v in answer.json.items() if k not in VOLATILE} == {k: v for k, v in true.json.items() if k not in VOLATILE}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("operation", "name"), FLAGGED)
 def test_a_flag_is_true_or_false_and_said_once(filled: Any, operation: Operation, name: str) -> None:
     for query in (f"{name}=maybe", f"{name}=%20", f"{name}=true&{name}=false", f"{name}=false&{name}"):
@@ -95,6 +97,7 @@ def test_a_flag_is_true_or_false_and_said_once(filled: Any, operation: Operation
         assert answer.json["detail"].startswith(f"{name}: "), answer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("operation", [o for o in OPERATIONS if DRY_RUN in o.query], ids=lambda o: f"{o.method} {o.path}")
 def test_a_misspelt_dry_run_writes_nothing(filled: Any, operation: Operation) -> None:
     for query in ("dry-run", "dryrun=true", "DRY_RUN=true", "dry_run;reason=x", "dry_run%20=true"):

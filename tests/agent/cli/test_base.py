@@ -185,6 +185,7 @@ def test_nobody_reading_is_no_traceback(spawn: Spawn, fake_agent: Any) -> None:
     assert result.stdout.strip() in ("0", "141")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
 def test_a_closed_stream_is_as_one_that_leads_nowhere(fake_agent: Any, tmp_path: Path, closed: str) -> None:
     fake_agent.document = {f"wwid/{name}": {"alias": name} for name in ("a", "b")}
@@ -216,6 +217,7 @@ def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
     assert "agent.cli.commands.lun" not in loaded
 
 
+@pytest.mark.slow
 def test_the_agent_does_not_load_rich_where_it_is_installed(tmp_path: Path) -> None:
     """structlog would, and each agent would hold 3 MB more."""
     (tmp_path / "rich").mkdir()

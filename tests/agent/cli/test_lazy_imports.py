@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 PROGRAM = """
 import sys
 from agent.cli.lazy_imports import UNUSED, defer_unused
@@ -30,5 +32,6 @@ for name in UNUSED:
 """
 
 
+@pytest.mark.slow
 def test_deferred_modules_are_loaded_when_they_are_used(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "-c", PROGRAM, tmp_path], check=True, timeout=60)

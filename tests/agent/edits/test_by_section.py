@@ -111,6 +111,7 @@ def pieces(document: Any) -> list[DiffChunk]:
     return [DiffChunk(key, to_display_text(write({key: document[key]})).splitlines()) for key in config_keys(document)]
 
 
+@pytest.mark.slow
 @settings(max_examples=2 * settings().max_examples)
 @given(seeds, st.booleans())
 def test_an_edit_of_a_few_sections_is_judged_as_by_the_whole(random: Random, stored: bool) -> None:

@@ -230,6 +230,7 @@ async def test_members_that_come_and_go_are_told(memory_cluster: Any, scribe: An
     assert told == [("member-retired", "n2"), ("member-left", "n3")]
 
 
+@pytest.mark.slow
 async def test_a_node_that_is_lost_is_told_and_its_cells_in_one_event(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     luns = [f"3{n:032x}" for n in range(100)]
@@ -293,6 +294,7 @@ async def test_a_cell_that_changes_is_told_with_its_lun(memory_cluster: Any, eve
     assert watched.take() == []
 
 
+@pytest.mark.slow
 async def test_a_port_that_comes_and_goes_under_many_luns_is_told_once(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node, now = memory_cluster("n1")["n1"], [1000.0]
     monkeypatch.setattr("agent.events.producer.time.monotonic", lambda: now[0])

@@ -21,6 +21,7 @@ def no_collector() -> Iterator[None]:
     gc.enable()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("no_collector")
 @pytest.mark.parametrize("host", ["no-tools", "daemon-down", "works"])
 def test_replaced_configurations_are_freed(tmp_path: Path, settings_in: Any, live_node: Any, host: str) -> None:

@@ -1,8 +1,10 @@
 """What holds of the members until somebody acts."""
 
 from agent.statedir.bootstrap import init_cluster
+import pytest
 
 
+@pytest.mark.slow
 def test_names_that_differ_only_in_case_are_told_until_one_is_retired(tmp_path, settings_in, plant_edits, live_node):
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")

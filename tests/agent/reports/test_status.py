@@ -79,6 +79,7 @@ async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually
     assert len({d["config"]["edits"] for d in documents.values()}) == 1
 
 
+@pytest.mark.slow
 async def test_what_a_lost_node_said_is_kept_beside_unknown(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await everybody(cluster, eventually)
@@ -147,6 +148,7 @@ def some_edit(chance: Random) -> dict[str, Any]:
     return {key: chance.choice([None, *values[key]])}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 async def test_what_is_kept_equals_what_is_worked_out_anew(
     memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch, seed: int

@@ -19,6 +19,7 @@ def test_random_sequences(scribe: Any) -> None:
     run_state_machine_as_test(partial(Sequences, scribe), settings=settings(max_examples=examples, stateful_step_count=12))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_known_sequences(scribe: Any, scenario: Scenario) -> None:
     play(scribe, scenario)

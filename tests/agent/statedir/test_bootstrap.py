@@ -302,6 +302,7 @@ def test_a_node_that_was_retired_before_its_answer_came_begins_anew(
     join_cluster(settings, made(sponsor), "ended")
 
 
+@pytest.mark.slow
 def test_a_token_from_standard_input_is_in_no_process_list(tmp_path: Path, settings_in: Any, sponsor: Any) -> None:
     command = [sys.executable, "-m", "agent.cli", "--config", str(settings_in(tmp_path).source), "join", "-", "--name", "piped"]
     done = subprocess.run(command, input=made(sponsor, role="observer") + "\n", capture_output=True, text=True, timeout=120, check=False)
@@ -321,6 +322,7 @@ def assert_registered(settings: Any, sponsor: Any, name: str) -> None:
     assert member["actor"] == read_watermark(settings.node.state_dir).birth.actor.hex()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("setup.")])
 def test_a_killed_join_can_be_repeated_with_the_same_token(tmp_path: Path, settings_in: Any, sponsor: Any, failpoint: str) -> None:
     settings, token, name = settings_in(tmp_path), made(sponsor), failpoint.replace(".", "-")
@@ -329,6 +331,7 @@ def test_a_killed_join_can_be_repeated_with_the_same_token(tmp_path: Path, setti
     assert_registered(settings, sponsor, name)
 
 
+@pytest.mark.slow
 def test_a_killed_init_can_be_repeated_with_incomplete_keys(tmp_path: Path, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
     killed(settings, "setup.keys", "init", "--name", "n1")

@@ -97,6 +97,7 @@ def test_rows_are_of_one_moment_and_hold_up_no_writer(node: Settings) -> None:
         assert {table for table, _ in found.rows()} == {"edits", "meta"}
 
 
+@pytest.mark.slow
 def test_memory_does_not_grow_with_the_database(node: Settings, file: Path, tmp_path: Path) -> None:
     restore_node(node, file)  # what is loaded once does not count
     file.unlink()
@@ -190,6 +191,7 @@ def test_tokens_and_what_was_under_way_on_the_host_do_not_come_back(node: Settin
     assert sql(node.node.state_dir, "SELECT kind FROM records WHERE id = 'x'") == [("terms",)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("restore.")])
 def test_a_crash_leaves_the_former_node_or_the_restored_one(node: Settings, file: Path, tmp_path: Path, failpoint: str) -> None:
     state = node.node.state_dir
@@ -218,6 +220,7 @@ def files_with_keys(settings: Settings, original: Settings) -> set[str]:
 INSTALLED = {"keys/mesh.key", "keys/join.key", "keys/signing.key"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("failpoint", "left"),
     [("restore.prepared", set()), ("restore.decided", {"state/restoring/keys.backup"}), ("restore.half", INSTALLED)],
@@ -238,6 +241,7 @@ def test_a_killed_restore_leaves_keys_only_once_it_is_committed(
     assert files_with_keys(spare, node) == (INSTALLED if left else set()) and not list(spare.node.state_dir.glob("*restor*"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [KeyboardInterrupt(), OSError(errno.ENOSPC, "No space left on device")], ids=["ctrl-c", "error"])
 @pytest.mark.parametrize("occupied", [False, True], ids=["new-host", "same-host"])
 def test_a_restore_that_fails_at_any_sync_is_complete_or_undone(

@@ -20,7 +20,8 @@ from agent.api.app import OPERATIONS
 from agent.api.routes import Access
 from agent.statedir.bootstrap import init_cluster
 from agent.web.headers import SECURITY_HEADERS
-from scripts.cluster.nodes import free_ports, wait_for
+from scripts.cluster.nodes import wait_for
+from scripts.cluster.ports import free_ports
 from store.limits import limit
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"

@@ -13,7 +13,8 @@ import pytest
 
 from agent.statedir.bootstrap import init_cluster
 from agent.web.connections import PageProtocol
-from scripts.cluster.nodes import free_ports, wait_for
+from scripts.cluster.nodes import wait_for
+from scripts.cluster.ports import free_ports
 from store.limits import limit
 
 SOON = 0.3
@@ -135,6 +136,7 @@ def test_a_login_must_be_sent_in_time(web_node: Any, monkeypatch: pytest.MonkeyP
         assert trickled(connection, b" ") >= SOON / 2
 
 
+@pytest.mark.slow
 def test_a_body_in_time_is_taken_and_the_connection_goes_on(web_node: Any, cookie: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """What is refused before its body came does not end the connection, and idling is no head that is owed."""
     monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", LATER)

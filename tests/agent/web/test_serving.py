@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from agent.statedir.bootstrap import init_cluster
-from scripts.cluster.nodes import free_ports, wait_for
+from scripts.cluster.nodes import wait_for
+from scripts.cluster.ports import free_ports
 
 
 def test_a_port_that_is_taken_is_told_and_tried_again(

@@ -108,6 +108,7 @@ def test_overrides_come_after_the_luns_that_they_may_be_about() -> None:
     assert [sorted({*new} - {*old}) for old, new in pairwise(made({}, after, 30))] == [["defaults"], [WWID_PREFIX + "3600a"], [OVERRIDES]]
 
 
+@pytest.mark.slow
 def test_all_luns_are_replaced_within_the_bounds() -> None:
     """4,096 others with the same names, under as many storages: none can be added before one is gone."""
     old, new = ([f"3600{letter}{n:027x}" for n in range(limit("wwid_sections"))] for letter in "ab")

@@ -3,6 +3,7 @@
 import time
 from pathlib import PurePath
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -23,6 +24,7 @@ def test_the_difference_has_exactly_what_goes_and_comes(old: list[tuple[int, lis
     assert bool(found) or before == after
 
 
+@pytest.mark.slow
 def test_an_option_of_every_lun_changes() -> None:
     luns = {f"wwid/3600{number:028x}": {"alias": f"l{number}x", "no-path-retry": "12", "prio": "alua"} for number in range(4096)}
     old, new = (

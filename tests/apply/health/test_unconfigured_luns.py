@@ -30,6 +30,7 @@ def test_disks_of_one_host(wwid: str, paths: int, places: list[str], local: bool
     assert is_local(wwid, paths, places) is local
 
 
+@pytest.mark.slow
 def test_all_luns_are_told_as_far_as_a_stream_has_room() -> None:
     """Also with the longest names that there are."""
     rows = "".join(f"{n:0>127}|0:0:0:{n}|sd{n}{p:02}|2.0T|[orphan]|SN{n}|{'V' * 8},{'P' * 16}\n" for n in range(5000) for p in range(40))

@@ -47,6 +47,7 @@ async def maps_after(root: Path, release: str, configurations: Sequence[Configur
         return sorted((await host.client.ask('show maps raw format "%w %n %Q %f"')).splitlines()), host.active
 
 
+@pytest.mark.slow
 @settings(max_examples=max(1, settings().max_examples // 4), deadline=None)
 @given(st.lists(st.tuples(CONFIGURATIONS, st.booleans()), min_size=1, max_size=3), CONFIGURATIONS, st.sampled_from(["0.9.4", "0.11.1"]))
 @example([({A: ("x", None)}, True), ({}, False)], {B: ("x", None)}, "0.11.1")

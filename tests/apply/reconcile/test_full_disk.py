@@ -58,7 +58,7 @@ async def test_a_lun_gets_no_line_without_its_drop_in(old_host: Any, monkeypatch
         assert [error.code for error in outcome.errors] == ["write-failed"] and not old_host.reconfigures
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("before", [BEFORE, (*BEFORE, Lun(B, "two"))], ids=["added", "swapped"])
 async def test_all_or_nothing_whenever_the_disk_gets_full(another_host: Any, before: tuple[Lun, ...]) -> None:
     wanted = (Lun(A, "two"), Lun(B, "one" if len(before) > 1 else "new"))

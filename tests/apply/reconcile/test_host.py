@@ -818,6 +818,7 @@ async def reached(tmp_path: Path, case: Case) -> tuple[Host, list[str], Mapping[
         return start, list(host.points), await host.state()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 async def test_a_crash_at_any_point_is_survived(tmp_path: Path, case: str) -> None:
     wanted = CASES[case].wanted
@@ -837,6 +838,7 @@ async def test_a_crash_at_any_point_is_survived(tmp_path: Path, case: str) -> No
             assert await host.state() == end, f"after a crash at {point} (call {number})"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES)
 async def test_after_a_crash_another_configuration_may_be_wanted(tmp_path: Path, case: str) -> None:
     wanted = CASES[case].wanted
@@ -953,7 +955,7 @@ def nothing_between(host: Host, case: Case) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("every", [False, pytest.param(True, marks=pytest.mark.thorough)], ids=["telling", "every"])
+@pytest.mark.parametrize("every", [False, True], ids=["telling", "every"])
 @pytest.mark.parametrize("case", CASES)
 async def test_a_crash_at_every_step_leaves_the_old_or_the_new_state(tmp_path: Path, case: str, every: bool) -> None:
     wanted, back = CASES[case].wanted, CASES[case].before

@@ -225,6 +225,7 @@ async def test_a_host_that_has_our_files_gets_no_other_ones_by_itself(old_host: 
         assert old_host.files() == before and before.keys() == {MAIN_DROP_IN}
 
 
+@pytest.mark.slow
 async def test_a_crash_at_any_point_of_the_first_write_costs_no_name(another_host: Any) -> None:
     async def prepared() -> Any:
         host = another_host()

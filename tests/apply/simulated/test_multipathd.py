@@ -598,6 +598,7 @@ def test_the_whole_configuration_shows_every_section(two: Any) -> None:
     assert 'wwid "other"' not in two.ask("show config local")
 
 
+@pytest.mark.slow
 def test_a_thousand_luns_are_listed_quickly(host: Any, lun: Make) -> None:
     letters = [a + b + c for a in "abcdefghij" for b in "abcdefghijklmnopqrst" for c in "abcdefghijklmnopqrst"]
     devices = iter(f"sd{x}" for x in letters)

@@ -18,6 +18,7 @@ from gossip.join.server import JoinServer
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken, TokenStore
 from gossip.wire.keys import NodeKeys
+from scripts.cluster.ports import free_ports
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.kv import MemoryRecords
 from store.replica.auth.members import Role
@@ -72,12 +73,6 @@ async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
     async with asyncio.timeout(seconds):
         while not condition():
             await asyncio.sleep(0.005)
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def stranger(context: zmq.Context[zmq.Socket[bytes]], endpoint: str) -> zmq.Socket[bytes]:
@@ -160,13 +155,14 @@ async def test_joining_with_a_real_book_of_tokens_tells_every_case_apart() -> No
         assert (await failure(expired)).code == TokenCode.EXPIRED
 
 
+@pytest.mark.slow
 @pytest.mark.anyio
 async def test_the_next_endpoint_is_tried_when_one_is_refused_or_mute_or_has_no_name() -> None:
     listening = socket.create_server(("127.0.0.1", 0))
     mute = f"tcp://127.0.0.1:{listening.getsockname()[1]}"
     try:
         async with sponsor() as (server, token):
-            several = (f"tcp://127.0.0.1:{free_port()}", "tcp://no-such-host.invalid:7947", mute, server.endpoint)
+            several = (f"tcp://127.0.0.1:{free_ports(1)[0]}", "tcp://no-such-host.invalid:7947", mute, server.endpoint)
             assert await request_join(msgspec.structs.replace(token, endpoints=several), request(token), 4) == WELCOME
     finally:
         listening.close()
@@ -175,7 +171,7 @@ async def test_the_next_endpoint_is_tried_when_one_is_refused_or_mute_or_has_no_
 @pytest.mark.anyio
 async def test_nobody_reached_names_every_endpoint_and_why() -> None:
     listening = socket.create_server(("127.0.0.1", 0))
-    refused, mute = f"tcp://127.0.0.1:{free_port()}", f"tcp://127.0.0.1:{listening.getsockname()[1]}"
+    refused, mute = f"tcp://127.0.0.1:{free_ports(1)[0]}", f"tcp://127.0.0.1:{listening.getsockname()[1]}"
     try:
         error = await failure(msgspec.structs.replace(TOKEN, endpoints=(refused, mute)), timeout=1)
     finally:

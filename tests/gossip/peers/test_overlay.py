@@ -29,6 +29,7 @@ def test_a_small_cluster_is_a_full_mesh(count: int) -> None:
         assert view.peers == set(names(count)) - {name}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [FULL + 1, 100, 200, 1000])
 def test_a_large_one_is_bounded_and_mutual(count: int) -> None:
     found = views(count)
@@ -70,6 +71,7 @@ def test_one_that_comes_changes_hardly_any_other_connection() -> None:
     assert changed <= 30, "of more than 4,000"
 
 
+@pytest.mark.slow
 @settings(max_examples=20)
 @given(st.integers(FULL + 1, 300), st.randoms(use_true_random=False), st.floats(0, 0.25))
 def test_the_graph_stays_whole_while_nodes_are_down(count: int, random: Random, share: float) -> None:

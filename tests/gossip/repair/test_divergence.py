@@ -24,7 +24,6 @@ from store.replica.edits import LATE, RESOLVE, SignedEdit
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from store.replica.replica import Replica
 
-THOROUGH = pytest.mark.thorough
 WHOLE = settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
 
 
@@ -239,7 +238,8 @@ def test_any_mixture_of_keys(scribe: Any, fates: dict[str, tuple[str, str]], at_
     assert pair.run() <= most_messages(len(fates), len(fates))
 
 
-@pytest.mark.parametrize("place", [0, pytest.param(1, marks=THOROUGH), pytest.param(4_999, marks=THOROUGH), 9_999])
+@pytest.mark.slow
+@pytest.mark.parametrize("place", [0, 1, 4_999, 9_999])
 @pytest.mark.parametrize("fate", ["collected", "stale"])
 def test_one_key_of_ten_thousand(scribe: Any, place: int, fate: str) -> None:
     fates = {f"wwid/{n:08}": ("plain", "a") for n in range(10_000)}
@@ -247,7 +247,8 @@ def test_one_key_of_ten_thousand(scribe: Any, place: int, fate: str) -> None:
     assert Pair(scribe, fates).run() <= 2 * 2 * 7
 
 
-@pytest.mark.parametrize("count", [1_000, pytest.param(10_000, marks=THOROUGH)])
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [1_000, pytest.param(10_000, marks=pytest.mark.slow)])
 def test_keys_that_all_differ(scribe: Any, count: int) -> None:
     every = (*HONEST[:3], *DAMAGE)
     fates = {f"wwid/{n:08}": (every[n % len(every)], "ab"[n // 64 % 2]) for n in range(count)}
@@ -541,6 +542,7 @@ LISTED = st.builds(ListedKey, KEY, HASH, st.lists(st.builds(ListedSibling, ACTOR
 PART = st.builds(RangePart, st.integers(0, 3), st.booleans(), SPLIT, st.lists(LISTED, max_size=3).map(tuple))
 
 
+@pytest.mark.slow
 @WHOLE
 @given(data=st.data(), answer=st.booleans())
 def test_no_message_makes_anybody_fail(known: Pair, data: st.DataObject, answer: bool) -> None:
@@ -609,6 +611,7 @@ def test_more_siblings_than_are_listed_are_frozen_if_they_differ(scribe: Any) ->
     assert a.frozen == b.frozen == {"k"}
 
 
+@pytest.mark.slow
 def test_a_comparison_that_gathers_too_much_goes_on_in_the_next(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(LIMITS, "repair_bytes", Limit(4_000, "bytes", "", ""))
     pair = Pair(scribe, {f"k{n:04}": ("collected", "a") for n in range(1_500)})

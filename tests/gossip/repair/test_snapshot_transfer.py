@@ -211,6 +211,7 @@ def test_a_third_peer_waits_until_one_is_served() -> None:
     assert server.answer("a", Fetch(started[0].id, STEP), 100).wait_ms  # b is not done
 
 
+@pytest.mark.slow
 def test_who_dawdles_gives_way_and_who_is_silent_is_forgotten() -> None:
     server, _ = serving(image(100 * STEP))
     now = 0
@@ -230,6 +231,7 @@ def test_who_dawdles_gives_way_and_who_is_silent_is_forgotten() -> None:
     assert quiet.answer("c", Fetch(b"", 0), TRANSFER_IDLE_MS).data
 
 
+@pytest.mark.slow
 def test_dawdling_is_bounded_at_the_client_too() -> None:
     """One chunk each 14 seconds is progress, but no transfer."""
     server, _ = serving(image(300 * STEP))
@@ -388,6 +390,7 @@ def test_no_peer_makes_the_client_fail_or_grow(chunks: list[tuple[Chunk, int]]) 
     assert client.progress == (0, 0)
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.tuples(

@@ -58,6 +58,7 @@ def odd_cases() -> Iterator[tuple[bytes, bytes, bytes]]:
         yield key[1], data, signed(key, nonce, data, more)
 
 
+@pytest.mark.slow
 def test_odd_signatures_are_judged_as_before() -> None:
     verdicts: Counter[tuple[bool, bool]] = Counter()
     for case in odd_cases():

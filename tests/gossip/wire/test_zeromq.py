@@ -24,6 +24,7 @@ from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import MessageReceived, PeerDown, PeerUp, Transport, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from scripts.cluster.namespaces import why_not
+from scripts.cluster.ports import free_ports
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 
@@ -318,6 +319,7 @@ async def test_a_client_without_curve_is_not_heard() -> None:
         assert node.events == []
 
 
+@pytest.mark.slow
 async def test_hundreds_of_strangers_leave_nothing_behind() -> None:
     with nodes(1) as (node,):
 
@@ -544,6 +546,7 @@ STALLED_PROGRAM = textwrap.dedent(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("ping_ms", "stall_seconds"), [(0, 4.5), (50, 0.5)], ids=["a peer", "a peer that pings"])
 async def test_a_node_that_was_paused_and_then_stalls_survives_that_a_peer_has_hung_up(ping_ms: int, stall_seconds: float) -> None:
     # With a queue that gets full, libzmq 4.3.5 aborts here: for the peer's ZMTP PING, or for its own, which would be due every 2 s.
@@ -610,6 +613,7 @@ ANSWERED_PROGRAM = textwrap.dedent(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ping_ms", [0, 50])
 async def test_a_node_survives_a_peer_that_answers_and_hangs_up(ping_ms: int) -> None:
     keys = NodeKeys.generate()
@@ -863,13 +867,11 @@ async def test_a_peer_that_restarts_on_its_port_is_found_again() -> None:
 
 
 async def test_a_peer_that_starts_late_is_found() -> None:
-    with nodes(1) as (a,), socket.socket() as reserved:
-        reserved.bind(("127.0.0.1", 0))
-        endpoint = f"tcp://127.0.0.1:{reserved.getsockname()[1]}"
+    with nodes(1) as (a,):
+        endpoint = f"tcp://127.0.0.1:{free_ports(1)[0]}"
         late = NodeKeys.generate()
         a.transport.add_peer(late.mesh_public, endpoint)
         await asyncio.sleep(0.15)  # long enough for one attempt to be refused; the test holds without it too
-        reserved.close()
         b = Node(endpoint, late)
         try:
             b.allowed.add(a.key)
@@ -881,14 +883,12 @@ async def test_a_peer_that_starts_late_is_found() -> None:
 async def test_a_peer_that_is_heard_is_connected_to_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(link, "RECONNECT_MS", 3_600_000)
     monkeypatch.setattr(link, "RECONNECT_MAX_MS", 3_600_000)
-    with nodes(1) as (a,), socket.socket() as reserved:
-        reserved.bind(("127.0.0.1", 0))
-        endpoint = f"tcp://127.0.0.1:{reserved.getsockname()[1]}"
+    with nodes(1) as (a,):
+        endpoint = f"tcp://127.0.0.1:{free_ports(1)[0]}"
         late = NodeKeys.generate()
         a.allowed.add(late.mesh_public)
         a.transport.add_peer(late.mesh_public, endpoint)
         await asyncio.sleep(0.15)  # long enough for the one attempt to be refused; the test holds without it too
-        reserved.close()
         b = Node(endpoint, late)
         try:
             b.meet(a)
@@ -902,6 +902,7 @@ async def test_a_peer_that_is_heard_is_connected_to_at_once(monkeypatch: pytest.
             b.transport.close()
 
 
+@pytest.mark.slow
 async def test_a_peer_that_is_heard_and_not_reached_is_not_tried_all_the_time(monkeypatch: pytest.MonkeyPatch) -> None:
     opened: list[float] = []
     with nodes(2) as (a, b), socket.socket() as shut:

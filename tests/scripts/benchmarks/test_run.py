@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 def test_the_smallest_run_measures_every_row_beside_its_limit(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "scripts.benchmarks.run", "--try", "--json", str(tmp_path / "out.json")],

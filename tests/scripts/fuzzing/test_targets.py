@@ -43,6 +43,7 @@ def test_samples_are_taken_and_nonsense_is_not(name: str) -> None:
     assert samples and all(map(check, samples)) and not check(b"}\xc1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", TARGETS)
 @settings(max_examples=2 * settings().max_examples, derandomize=True)
 @given(st.data())
@@ -59,7 +60,7 @@ def test_damaged_samples_break_no_parser(name: str, drawn: st.DataObject) -> Non
     bounded(check, data)
 
 
-@pytest.mark.thorough
+@pytest.mark.slow
 @pytest.mark.parametrize("name", TARGETS)
 def test_no_number_and_no_nesting_is_too_much(name: str) -> None:
     """Chance seldom hits the very place, so each is tried."""
@@ -87,6 +88,7 @@ FOUND = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("what", FOUND)
 def test_what_once_broke_a_parser(what: str) -> None:
     name, data = FOUND[what]

@@ -93,6 +93,7 @@ def test_an_edit_that_comes_back_leaves_the_history_and_another_of_its_number_do
         assert [raw for _, raw in connection.execute(history_query(None, 10)).all()] == [made[1].raw]
 
 
+@pytest.mark.slow
 @given(seed=st.integers(0, 100_000), most=st.integers(1, 12))
 def test_whatever_is_rebased_nothing_is_lost_doubled_or_out_of_order(scribe: Any, seed: int, most: int) -> None:
     random = Random(seed)

@@ -537,6 +537,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["gone", "log"])
 @pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("store.rebase.")])
 async def test_a_kill_leaves_base_and_log_fitting_together(tmp_path: Path, scribe: Any, failpoint: str, way: str) -> None:
@@ -638,7 +639,7 @@ async def test_a_file_that_cannot_be_set_aside_is_a_clear_error(reachable: Path)
     assert (directory / DATABASE_FILE_NAME).exists()
 
 
-@pytest.mark.parametrize("places", [(18, 47), pytest.param(range(100), marks=pytest.mark.thorough)], ids=["versions", "all"])
+@pytest.mark.parametrize("places", [(18, 47), pytest.param(range(100), marks=pytest.mark.slow)], ids=["versions", "all"])
 async def test_a_flipped_bit_in_the_header_is_harmless_or_told_as_damage(tmp_path: Path, places: Any) -> None:
     async with opened(tmp_path) as database:
         await database.put_meta({"a": b"1"})

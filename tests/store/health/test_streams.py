@@ -498,6 +498,7 @@ def test_plain(detail: Any, plain: bool) -> None:
     assert not is_plain_json(cell("m1", observed_at=float("nan")))
 
 
+@pytest.mark.slow
 def test_cells_that_are_gone_do_not_pile_up() -> None:
     source = own()
     half = limit("stream_cells") // 2 + 1

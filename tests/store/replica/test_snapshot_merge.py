@@ -303,6 +303,7 @@ def lost_deletion(plain: Replica, edit: SignedEdit, key: str) -> bool:
     return was_there and len(found) == 1 and found[0].value is None and not covers(edit.edit.context, found[0].dot)
 
 
+@pytest.mark.slow
 @settings(max_examples=2 * settings().max_examples)
 @given(st.randoms(use_true_random=False))
 def test_nothing_vanishes_overwrites_or_returns(scribe: Any, random: Random) -> None:

@@ -193,6 +193,7 @@ async def test_an_edit_beyond_its_authors_rights_is_void(memory_cluster: Any, sc
 # -- what was collected -----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 async def test_collected_edits_are_told_from_the_archive(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     shelf = Shelf()

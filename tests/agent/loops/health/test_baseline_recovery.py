@@ -163,6 +163,7 @@ JSON = st.recursive(
 )
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.text(max_size=4), JSON))
 def test_whatever_a_peer_offers_is_survived(detail: dict[str, Any]) -> None:
     held = stream("n1", Cell(REMEMBERED_PATHS, "n2/0", "healthy", (), detail))

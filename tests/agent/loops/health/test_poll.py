@@ -299,6 +299,7 @@ async def test_a_node_whose_word_is_not_fresh_is_no_measure(peers: Peers, report
     assert peers.counted() == [2, 4]
 
 
+@pytest.mark.slow
 async def test_what_is_wrong_with_a_map_is_known_on_while_polls_fail(memory_cluster: Any, tmp_path: Path) -> None:
     cluster = memory_cluster("n1")
     await configure(cluster)

@@ -141,6 +141,7 @@ async def test_a_removal_names_what_stays(site: Site) -> None:
     assert f"iscsiadm -m node -T {IQN} -p {ONE} --logout" in told.hint and "-o delete" in told.hint
 
 
+@pytest.mark.slow
 def test_doctor_names_the_command_that_allows_it(tmp_path: Path, settings_in: Any, live_node: Any) -> None:
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")

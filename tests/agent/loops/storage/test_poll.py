@@ -196,6 +196,7 @@ async def test_that_nothing_uses_a_map_is_not_told_for_long_once_nobody_looks(ri
     monkeypatch.undo()
 
 
+@pytest.mark.slow
 async def test_a_look_that_gets_no_further_vouches_for_nothing(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     """What stands on the maps is seen, and the rest fails: nobody is told what was seen, so it is not new."""
     rig.program("dmsetup", "echo 253 0 0")
@@ -395,6 +396,7 @@ async def test_an_opener_that_stays_is_told(rig: Rig) -> None:
     await rig.until("it is gone, and that is seen while I/O hangs too", lambda: rig.loop._uses.get(A) == ())
 
 
+@pytest.mark.slow
 async def test_one_fault_does_not_end_the_loop(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(poll, "count_iscsi_sessions", lambda _: 1 / 0)
     await rig.look(3)

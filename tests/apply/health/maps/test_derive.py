@@ -403,6 +403,7 @@ def test_hostile_text_is_bounded() -> None:
     assert len(found.detail["alias"]) == 256
 
 
+@pytest.mark.slow
 def test_too_many_paths_and_maps_are_cut_and_counted() -> None:
     many = tuple(
         DaemonPath(f"sd{n}", "8:0", "active", "running", "ready", host_wwpn=f"0x{n:02x}", target_wwpn=f"0x{n:02x}") for n in range(40)

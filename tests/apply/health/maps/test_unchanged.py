@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 import msgspec
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -117,6 +118,7 @@ def test_a_poll_with_a_memory_tells_what_one_without_does(polls: list[tuple[dict
     compare([each for each, times in polls for _ in range(times)])
 
 
+@pytest.mark.slow
 def test_each_single_change_reaches_a_map_at_rest() -> None:
     rest = compare(REST).unchanged
     assert W in rest.cells and not rest.dirty

@@ -162,6 +162,7 @@ def test_sessions_that_go_too_far_side_by_side_are_cut_off_alike_in_every_order(
     assert replica.void_count == 2 * limit("void_edits")
 
 
+@pytest.mark.slow
 @settings(max_examples=2 * settings().max_examples)
 @given(st.randoms(use_true_random=False))
 def test_the_registry_is_the_same_read_bit_by_bit(scribe: Any, random: Any) -> None:

@@ -62,6 +62,7 @@ def test_a_level_and_unknown_edits_fall_too(story):
     assert (s.replica().registers.level, s.replica().unknown_kinds) == (3, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("evictions", "left"),
     [("ab ba", "acf"), ("fa af", "bcf"), ("ab bc ca", "acf"), ("ab ba ca", "bcf"), ("bc cb ba af fa", "bf")],
@@ -131,6 +132,7 @@ def test_an_own_registration_has_a_size_limit(story, scribe, level, verdict):
     assert s.replica().admit(s.write("o", {"member/o": large})) is verdict
 
 
+@pytest.mark.slow
 @settings(max_examples=5 * settings().max_examples)
 @given(random=st.randoms(use_true_random=False))
 def test_neither_order_nor_collecting_changes_what_falls(story, scribe, random):
