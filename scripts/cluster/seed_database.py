@@ -4,10 +4,8 @@ import contextlib
 from collections.abc import AsyncIterator, Mapping
 
 from agent.settings.file import Settings
-from agent.statedir.node_identity import NodeIdentity
-from agent.statedir.node_identity import decode_node_identity
-from agent.statedir.watermark import Watermark
-from agent.statedir.watermark import write_watermark
+from agent.statedir.node_identity import NodeIdentity, decode_node_identity
+from agent.statedir.watermark import Watermark, write_watermark
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
 from scripts.cluster.ports import free_ports

@@ -37,8 +37,7 @@ from gossip.wire.transport import TransportEvent
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.ports import free_ports
 from scripts.cluster.seed_database import seed_database
-from scripts.simulation.memory_transport import MemoryNetwork
-from scripts.simulation.memory_transport import MemoryTransport
+from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.document import Options
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell

@@ -6,13 +6,10 @@ from typing import Any
 
 import pytest
 
-from agent.settings.file import Settings
-from agent.settings.file import load_settings
+from agent.settings.file import Settings, load_settings
 from agent.statedir.backup import create_backup
 from agent.statedir.restore import restore_node
-from scripts.cluster.nodes import Node
-from scripts.cluster.nodes import together
-from scripts.cluster.nodes import wait_for
+from scripts.cluster.nodes import Node, together, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
 

@@ -6,8 +6,7 @@ import signal
 import pytest
 
 from agent.statedir.key_change import read_key_change
-from scripts.cluster.nodes import together
-from scripts.cluster.nodes import wait_for
+from scripts.cluster.nodes import together, wait_for
 from scripts.cluster.ports import free_ports
 from scripts.cluster.sample import LUN_A, LUN_B
 from store.failpoints import FAILPOINTS

@@ -9,20 +9,10 @@ from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 
 from scripts.benchmarks.interfaces.status import status_rows
-from scripts.benchmarks.support.harness import TimedClient
-from scripts.benchmarks.support.harness import TimedReply
-from scripts.benchmarks.support.harness import WAIT_SECONDS
-from scripts.benchmarks.support.harness import log_progress
-from scripts.benchmarks.support.harness import rss_mb
-from scripts.benchmarks.support.harness import scratch_directory
+from scripts.benchmarks.support.harness import WAIT_SECONDS, TimedClient, TimedReply, log_progress, rss_mb, scratch_directory
 from scripts.benchmarks.support.many_engines import run_members
-from scripts.benchmarks.support.table import ResultRow
-from scripts.benchmarks.support.table import Statistic
-from scripts.benchmarks.support.table import Target
-from scripts.cluster.nodes import Cluster
-from scripts.cluster.nodes import Node
-from scripts.cluster.nodes import running
-from scripts.cluster.nodes import wait_for
+from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.ports import free_ports
 
 LUNS = 1_000

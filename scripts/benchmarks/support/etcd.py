@@ -11,8 +11,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 
-from scripts.benchmarks.support.harness import WAIT_SECONDS
-from scripts.benchmarks.support.harness import scratch_directory
+from scripts.benchmarks.support.harness import WAIT_SECONDS, scratch_directory
 from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
 

@@ -1,7 +1,8 @@
 """What holds of the members until somebody acts."""
 
-from agent.statedir.bootstrap import init_cluster
 import pytest
+
+from agent.statedir.bootstrap import init_cluster
 
 
 @pytest.mark.slow
