@@ -144,7 +144,7 @@ async def put_config(node: Node, request: Request) -> Response:
                 reason=reason,
                 dry_run=query_flag(request, "dry_run"),
                 may_empty=not is_text,  # `"sections": []` is an explicit request, but an empty text may be an accident
-                known=True,  # the document may be a saved copy of an earlier configuration
+                stored=True,  # the document may be a saved copy of an earlier configuration
             )
     except EditRejected as error:
         if is_text and any(problem.code == "unknown-storage-type" for problem in error.problems):  # storage.cfg has the same syntax
