@@ -100,7 +100,7 @@ def map_samples() -> Iterator[tuple[str, Cell]]:
         for dev in ("sda", "sdb")
     ]
     lun_paths = {LUN: LunPaths(LUN, {"sda": "1:0:0:1"}, True, "PURE", "FlashArray", 2**36, frozenset({"1G", "2G"}), frozenset({"x"}))}
-    yield "map-iscsi", cell_after_polls(sample_view(sample_map(*sessions), facts=IscsiFacts(), seen=lun_paths, sizes={}))
+    yield "map-iscsi", cell_after_polls(sample_view(sample_map(*sessions), facts=IscsiFacts(), lun_paths=lun_paths, sizes={}))
 
 
 def subsystem_samples() -> Iterator[tuple[str, Cell]]:
