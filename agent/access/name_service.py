@@ -4,15 +4,14 @@ import asyncio
 import grp
 import os
 import pwd
-import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import Future
-from queue import SimpleQueue
 from typing import Any, NamedTuple, TypeVar, cast
 
 from store.codes.cluster import NAMES_UNAVAILABLE
 from store.errors import UnavailableError
+from store.threads import DaemonExecutor
 
 LOOKUP_CACHE_SECONDS = 3.0
 """How long the result of a lookup is cached."""
@@ -72,8 +71,7 @@ class NameService:
         self._clock = clock
         self._cache: dict[tuple[Any, int | str], _Lookup] = {}
         self._gids: dict[str, int | None] = {}
-        self._queue: SimpleQueue[tuple[Future[Any], Callable[[Any], Any], int | str]] = SimpleQueue()
-        self._started = False
+        self._executor = DaemonExecutor(2, "names")
 
     async def query(self, lookup: Callable[[_Key], _Answer], key: _Key) -> _Answer:
         """Return `lookup(key)` for a uid or a name. Raises UnavailableError `names-unavailable` on a timeout or an OSError."""
@@ -81,7 +79,7 @@ class NameService:
         self._cache = {query: entry for query, entry in self._cache.items() if not entry.is_expired(now)}
         entry = self._cache.get((lookup, key))
         if entry is None:
-            entry = self._cache[lookup, key] = _Lookup(now, self._submit(lookup, key))
+            entry = self._cache[lookup, key] = _Lookup(now, self._executor.submit(self._look_up, lookup, key))
         try:
             if not entry.future.done():
                 remaining = entry.started_at + LOOKUP_TIMEOUT_SECONDS - now
@@ -120,26 +118,9 @@ class NameService:
         """Return the last result of `gid` for a group without a lookup, or `default` if there is none."""
         return self._gids.get(group, default)
 
-    def _submit(self, lookup: Callable[[Any], Any], key: int | str) -> Future[Any]:
-        if not self._started:
-            self._started = True
-            for _ in range(2):
-                threading.Thread(target=self._run_worker, name="names", daemon=True).start()
-        future: Future[Any] = Future()
-        self._queue.put((future, lookup, key))
-        return future
-
-    def _run_worker(self) -> None:
-        while True:
-            future, lookup, key = self._queue.get()
-            if not future.set_running_or_notify_cancel():
-                continue
-            try:
-                answer = lookup(key)
-            except Exception as error:  # pass the error to the caller and keep the thread alive
-                future.set_exception(error)
-            else:
-                future.set_result((self._clock(), answer))
+    def _look_up(self, lookup: Callable[[_Key], _Answer], key: _Key) -> tuple[float, _Answer]:
+        answer = lookup(key)
+        return self._clock(), answer
 
 
 host_name_service = NameService()

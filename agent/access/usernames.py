@@ -5,7 +5,6 @@ of another user's name, nor the access checks in `agent.access.name_service`.
 """
 
 import asyncio
-import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -14,6 +13,7 @@ from dataclasses import dataclass
 from agent.access import name_service
 from store.limits import limit
 from store.replica.audit_user import sanitize_user_name
+from store.threads import start_daemon
 
 USERNAME_CACHE_SECONDS = 60.0
 """How long a resolved name is used before it is looked up again."""
@@ -45,7 +45,7 @@ class UsernameCache:
         if user.refresh_at is not None and user.refresh_at <= now:
             user.refresh_at = None
             try:
-                threading.Thread(target=self._look_up, args=(uid, user), name="person", daemon=True).start()
+                start_daemon("person", self._look_up, uid, user)
             except RuntimeError:  # no thread can be started: the write proceeds without a fresh name
                 user.refresh_at = now
 

@@ -13,7 +13,6 @@ import smtplib
 import socket
 import ssl
 import stat
-import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from email.message import EmailMessage
@@ -35,6 +34,7 @@ from apply.host.run_command import HostProgramRunner
 from store.codes.host import PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import PathmeshError
 from store.text_decoding import InvalidText, read_text
+from store.threads import start_daemon
 
 _ID_HASH_ITERATIONS = 50_000
 """PBKDF2 iterations for destination ids. Nodes compare ids to recognise a shared destination, and guessing a URL from one must be
@@ -228,15 +228,13 @@ class _ThreadedSender:
     async def __call__(self, message: AlertMessage) -> None:
         if self._result is not None and not self._result.done():
             raise DeliveryError("an earlier try still waits for its answer")
-        outcome = self._result = Future()
-        outcome.set_running_or_notify_cancel()
         try:
-            threading.Thread(target=lambda: outcome.set_result(self._attempt(message)), name="alert", daemon=True).start()
+            self._result = start_daemon("alert", self._attempt, message)
         except RuntimeError:
-            outcome.set_result(DeliveryError("no thread can be started"))
+            raise DeliveryError("no thread can be started") from None
         try:
             async with asyncio.timeout(self._timeout):
-                error = await asyncio.wrap_future(outcome)
+                error = await asyncio.wrap_future(self._result)
         except TimeoutError as timeout:
             error = DeliveryError(_describe_error(timeout))
         if error is not None:

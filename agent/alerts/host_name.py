@@ -2,7 +2,8 @@
 
 import contextlib
 import socket
-import threading
+
+from store.threads import start_daemon
 
 DNS_TIMEOUT_SECONDS = 3.0
 """How long a mail waits for the name service. A DNS outage must not use up the time that the delivery needs."""
@@ -13,11 +14,10 @@ def full_host_name(seconds: float = DNS_TIMEOUT_SECONDS) -> str:
     short = socket.gethostname()
     if "." in short:
         return short
-    resolved: list[str] = []
-    lookup = threading.Thread(target=lambda: resolved.append(_resolve(short)), name="host-name", daemon=True)
-    lookup.start()
-    lookup.join(seconds)
-    return resolved[0] if resolved else short
+    try:
+        return start_daemon("host-name", _resolve, short).result(seconds)
+    except TimeoutError:
+        return short
 
 
 def _resolve(short: str) -> str:

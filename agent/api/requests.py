@@ -1,6 +1,5 @@
 """Request parsing for API handlers: size-limited bodies, `If-Match` digests and query parameters. Also builds JSON responses."""
 
-import asyncio
 import re
 from codecs import BOM_UTF8
 from collections.abc import Collection, Mapping
@@ -29,6 +28,7 @@ from store.text_decoding import (
     finish_decoding,
     has_undecoded_bytes,
 )
+from store.threads import run_in_thread
 
 _Body = TypeVar("_Body")
 OptionValues = dict[str, str | int | bool]
@@ -114,7 +114,7 @@ async def body_text(request: Request, own_words: FreeTextLocator) -> str:
 
     Raises UsageError: `malformed` with the positions of undecodable input, or `unsupported-type` unless the body is `text/plain`.
     """
-    return await asyncio.to_thread(finish_decoding, await body_partly_decoded(request), own_words)
+    return await run_in_thread(finish_decoding, await body_partly_decoded(request), own_words)
 
 
 async def body_partly_decoded(request: Request) -> str:

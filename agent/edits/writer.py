@@ -22,7 +22,6 @@ from agent.edits.empty_input_check import check_config_not_emptied, check_overri
 from agent.edits.host_facts import ReportedHostFacts
 from agent.edits.lun_changes import LunChange
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
-from agent.edits.worker_thread import run_in_worker
 from agent.view.cluster_view import ClusterView
 from apply.config.login_portals import PortalPolicy
 from apply.options.problems import Problem
@@ -35,6 +34,7 @@ from store.errors import ConflictError, UnavailableError, UsageError
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
+from store.threads import run_in_worker
 
 MAX_INLINE_SECTIONS = 256
 """The largest number of sections that is validated on the event loop. Validating them blocks the loop for about 20 ms."""

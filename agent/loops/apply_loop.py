@@ -45,6 +45,7 @@ from store.kv import Records
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY
 from store.replica.feature_level import LEVEL_KEY
 from store.section_config import apply_digest, config_digest, text_digest
+from store.threads import run_in_thread
 
 DRIFT_CHECK_SECONDS = 60.0
 """How often a host that is in sync is checked, to detect manual changes."""
@@ -324,11 +325,11 @@ class ApplyLoop:
                 version = await self._tools_version()
             except MultipathdError as error:
                 version_error = error.detached()
-        host_files = await asyncio.to_thread(self._host_files)
+        host_files = await run_in_thread(self._host_files)
         render_for_host = partial(render_drop_ins, model, digest=config.apply_digest, tools_version=version, host_files=host_files)
         return DesiredState(
             digest=config.apply_digest,
-            rendered=await asyncio.to_thread(render_for_host),
+            rendered=await run_in_thread(render_for_host),
             allow_list=model.enabled_wwids,
             may_remove=await self._removal_gate.may_remove(config, explicit=explicit),
             retained=_retained_wwids(config),

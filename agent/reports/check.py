@@ -1,6 +1,5 @@
 """The report for `pathmesh check`: a monitoring result for the cluster or for a part of it."""
 
-import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
@@ -18,6 +17,7 @@ from store.codes.revocation import KEY_REPLACED
 from store.errors import UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, Freshness, RollUp, Row
+from store.threads import run_in_thread
 
 _STALE_VIEW_CODES = frozenset({JOINING, CATCHING_UP, LEFT, RETIRED, NAME_TAKEN, KEY_REPLACED})
 
@@ -65,9 +65,9 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
     if on is not None:
         if on not in part.reporters and not in_maintenance:
             raise UsageError(f"no node named {on[:80]!r} is a member", code="not-found", hint="see `pathmesh node ls`")
-        part = await asyncio.to_thread(scope_to_node, part, on)
+        part = await run_in_thread(scope_to_node, part, on)
     if storage is not None:
-        part = await asyncio.to_thread(scope_to_storage, part, _find_storage(node, storage, on))
+        part = await run_in_thread(scope_to_storage, part, _find_storage(node, storage, on))
     if lun is not None:
         part = _scope_to_lun(node, part, lun)
 
@@ -86,7 +86,7 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
             else overall
         )
 
-    return await asyncio.to_thread(document)
+    return await run_in_thread(document)
 
 
 def _find_storage(node: Node, name: str, on: str | None) -> Mapping[str, Any]:

@@ -1,6 +1,5 @@
 """Prometheus metrics for this node's cells and a few cluster-wide values. An unknown value has no sample."""
 
-import asyncio
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -24,6 +23,7 @@ from apply.config.model import Model
 from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, EffectiveCell, Freshness, count_states
+from store.threads import run_in_thread
 
 _STATUS_LEGEND = "0 OK, 1 warning, 2 critical, 3 unknown"
 _PATH_METRICS = {
@@ -94,7 +94,7 @@ async def metrics_text(node: Node) -> bytes:
     if name in node.view.node_names():
         _add_host_samples(scrape, node_json(node, name))
     storages = [entry for entry in storages_json(node) if name in entry["status"]]
-    return await asyncio.to_thread(_render, scrape, whole, node.view.config.model, storages)
+    return await run_in_thread(_render, scrape, whole, node.view.config.model, storages)
 
 
 def _render(scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Mapping[str, Any]]) -> bytes:

@@ -1,6 +1,5 @@
 """Rendering of another node's multipath configuration files from the information that the cluster has about that node."""
 
-import asyncio
 from typing import Any
 
 from agent.edits.host_facts import parse_tools_version
@@ -8,6 +7,7 @@ from agent.edits.writer import problem_json
 from agent.view.cluster_view import ClusterView
 from apply.files.render import render_drop_ins
 from store.errors import UsageError
+from store.threads import run_in_thread
 
 
 async def render_for_node(view: ClusterView, name: str) -> dict[str, Any]:
@@ -20,7 +20,7 @@ async def render_for_node(view: ClusterView, name: str) -> dict[str, Any]:
         raise UsageError(f"no node named {name[:80]!r}", code="not-found", hint="see `pathmesh node ls`")
     config, reported = view.config, view.node_facts(name).tools_version
     version = parse_tools_version(reported)
-    rendered = await asyncio.to_thread(render_drop_ins, config.model, digest=config.apply_digest, tools_version=version)
+    rendered = await run_in_thread(render_drop_ins, config.model, digest=config.apply_digest, tools_version=version)
     return {
         "other_node": name,
         "tools_version": reported if version else None,

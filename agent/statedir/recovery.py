@@ -14,7 +14,6 @@
 The only member of a cluster has no peers that could fill a new database, so it does not start without its old database.
 """
 
-import asyncio
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -55,6 +54,7 @@ from store.replica.auth.members import Member, registered_members
 from store.replica.checkpoint import decode_checkpoint
 from store.replica.edits import EditError, decode_edit
 from store.replica.replica import Replica
+from store.threads import run_in_thread
 
 BACKUP_META_KEY = "backup"
 """The `meta` key that marks a database as restored from a backup. Its value is the time of the backup."""
@@ -203,7 +203,7 @@ async def _detect_original(directory: Path, watermark: Watermark, keys: NodeKeys
     from gossip.wire.clone_probe import holds_mesh_key
 
     own = next((member for member in watermark.members if member.name == watermark.birth.name), None)
-    if own is None or not await asyncio.to_thread(holds_mesh_key, own.endpoint, keys):
+    if own is None or not await run_in_thread(holds_mesh_key, own.endpoint, keys):
         return ()
     try:
         atomic_file.write(directory / COPY_MARKER, b"")

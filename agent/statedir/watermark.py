@@ -17,7 +17,6 @@ If the whole state directory is restored, the two files agree. Only the peers ca
 import asyncio
 import hashlib
 from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Annotated
 
@@ -30,6 +29,7 @@ from store.codes.files import GUARD_NOT_WRITTEN, GUARD_UNREADABLE
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import Member
 from store.replica.clocks import ACTOR_BYTES, Vector, dominates, join_clocks, meet_clocks
+from store.threads import WorkerThread
 
 WATERMARK_FILE = "guard"
 COUNTER_BLOCK = 64
@@ -138,7 +138,7 @@ class WatermarkFile:
         """The durable counter from which to reserve the next block, or 0 if enough counters are reserved."""
         self._state_dir = state_dir
         self._lock = asyncio.Lock()
-        self._executor = ThreadPoolExecutor(1, thread_name_prefix="guard")
+        self._worker = WorkerThread("watermark")
         self._flush_task: asyncio.Task[None] | None = None
 
     async def reserve(self, last: int, durable: int = 0) -> None:
@@ -206,7 +206,7 @@ class WatermarkFile:
         except PathmeshError as error:
             log.warning("guard not written", why=error.message)
         finally:
-            self._executor.shutdown()
+            self._worker.shutdown(wait=True)
 
     def _schedule_flush(self) -> None:
         if self._flush_task is None:
@@ -246,5 +246,5 @@ class WatermarkFile:
 
     async def _write(self, **changes: object) -> None:
         updated = msgspec.structs.replace(self.watermark, **changes)
-        await asyncio.get_running_loop().run_in_executor(self._executor, write_watermark, self._state_dir, updated)
+        await self._worker.run(write_watermark, self._state_dir, updated)
         self.watermark = updated

@@ -40,6 +40,7 @@ from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, CellView
 from store.health.matrix import CellState, Freshness, Row, RowInputs
 from store.health.streams import StoredEntry
 from store.replica.auth.members import MemberState
+from store.threads import run_in_thread
 
 ROW_KINDS = tuple(DIAGNOSERS)
 VIEW_BATCH_SIZE = 256
@@ -160,7 +161,7 @@ class ClusterView(ReportedCells):
                 config = self.config
                 if len(config.document) <= VIEW_BATCH_SIZE or config.document is self._prepared:
                     return
-                await asyncio.to_thread(self._prepare, config)
+                await run_in_thread(self._prepare, config)
                 self._prepared = config.document
 
     def _prepare(self, config: ConfigView) -> None:

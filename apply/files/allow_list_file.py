@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import TypeVar
 
 from apply.files.allow_list import Addition, AllowList, active_lines
-from apply.host.threads import run_uninterrupted
 from store import atomic_file
 from store.codes.host import WRITE_FAILED, WWIDS_READONLY
 from store.errors import UnavailableError
+from store.threads import run_uninterrupted
 
 ALLOW_LIST_LOCK_SECONDS = 30.0
 """How long to wait for the lock, as the tools do."""

@@ -48,7 +48,7 @@ from store.document import keys_not_in
 from store.errors import PathmeshError, abbreviate_list
 from store.health.cells import Cell
 from store.kv import Records
-from store.worker_thread import WorkerThread
+from store.threads import WorkerThread
 
 BASELINES = "baseline"
 NON_OPTIMIZED = "non-optimized"
@@ -123,7 +123,7 @@ class HealthCollector:
     ) -> None:
         self._client = client
         self._poller = DaemonPoller(conversation or (lambda: contextlib.nullcontext(client)), reply_cache or ReplyCache())
-        self._worker = WorkerThread("health")  # a dedicated thread, because a sysfs read may hang
+        self._worker = WorkerThread("health", may_hang=True)  # a dedicated thread, because a sysfs read may hang
         weakref.finalize(self, self._worker.shutdown)
         self._records = records
         self._context = context

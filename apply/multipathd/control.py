@@ -17,6 +17,7 @@ from apply.syntax.incremental_reader import read_incrementally
 from apply.syntax.reader import Statement, read_conf
 from store.codes.host import RECONFIGURE_FAILED, RECONFIGURE_PENDING
 from store.errors import UnavailableError
+from store.threads import run_in_thread
 
 _Result = TypeVar("_Result")
 
@@ -83,7 +84,7 @@ class DaemonControl:
                 await daemon.ask(PATHS_COMMAND),
             )
         if self.last is None or replies != self._last_replies:  # otherwise keep the snapshot and everything derived from it
-            self.last, self._last_replies = await asyncio.to_thread(self._parse_replies, *replies), replies
+            self.last, self._last_replies = await run_in_thread(self._parse_replies, *replies), replies
         self.reconfigure_sent = False
         return self.last
 
@@ -101,14 +102,14 @@ class DaemonControl:
         """Return the present state of all maps and paths, with rounded sizes. Raises MultipathdError."""
         with self._conversation() as daemon:
             maps, paths = await daemon.ask(MAP_STATES_COMMAND), await daemon.ask(PATH_STATES_COMMAND)
-        snapshot = await asyncio.to_thread(parse_map_states, maps, paths)
+        snapshot = await run_in_thread(parse_map_states, maps, paths)
         if not snapshot.maps and maps.strip() not in ("", "ok"):
             raise MalformedReply(f"multipathd's answer to `{MAP_STATES_COMMAND}` cannot be parsed")
         return snapshot
 
     async def config(self) -> Statement:
         """Return the effective configuration with all built-in device entries. Raises MultipathdError."""
-        return await asyncio.to_thread(read_conf, await self._client.ask("show config"))
+        return await run_in_thread(read_conf, await self._client.ask("show config"))
 
     async def ask(self, command: str) -> str:
         """Send one command and return the reply. Raises MultipathdError."""

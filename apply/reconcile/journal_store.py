@@ -8,10 +8,10 @@ import msgspec
 
 from apply.cells.apply_outcome import ApplyOutcome
 from apply.files.ownership_file import OwnershipFile, OwnershipRecord
-from apply.host.threads import run_uninterrupted
 from apply.memo import cache_last_call
 from apply.reconcile.journal import CommittedFiles, Journal, JournalState, OwnedLine
 from store.kv import Records
+from store.threads import run_uninterrupted
 
 JOURNAL_KIND = "apply"
 OWNERSHIP_KIND = "apply.owned"

@@ -4,7 +4,6 @@
 that. In addition, the overrides may hide such maps, and a newly configured LUN may already have a map under another name.
 """
 
-import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -30,6 +29,7 @@ from apply.reconcile.unmanaged_maps import affected_maps, names_of_absent_luns
 from apply.syntax.reader import Statement, read_conf
 from apply.volumes.in_use import UsageCheck, fstab_mount_point
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
+from store.threads import run_in_thread
 
 
 async def preflight_errors(
@@ -38,7 +38,7 @@ async def preflight_errors(
     """Return the errors that forbid writing. `accept_renames` permits renaming a map, but not hiding its paths or breaking the boot."""
     errors = []
     if _unassigned_names(attempt.names, live.names):
-        errors = await asyncio.to_thread(check_name_conflicts, attempt.names, live, paths.mapper, paths.sysfs, attempt.reassigned)
+        errors = await run_in_thread(check_name_conflicts, attempt.names, live, paths.mapper, paths.sysfs, attempt.reassigned)
     if OVERRIDES_DROP_IN in attempt.plan.install:
         before, after = attempt.saved_overrides, attempt.desired.rendered.overrides
         errors.extend(hidden_by_overrides(live, attempt.managed, before, after, map(read_conf, paths.foreign_files().values())))
@@ -228,7 +228,7 @@ async def with_names_in_use(
     if desired.rendering is None:
         return desired, {}
     names = {}
-    for wwid, name in (await asyncio.to_thread(leaving_names, desired, verified, owned)).items():
+    for wwid, name in (await run_in_thread(leaving_names, desired, verified, owned)).items():
         if use := await in_use.reason(wwid, name):
             names[wwid] = (name, use)
     if not names:

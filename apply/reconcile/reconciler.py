@@ -83,6 +83,7 @@ from store.codes.host import (
 from store.errors import PathmeshError
 from store.failpoints import failpoint as real_reach
 from store.kv import Records
+from store.threads import run_in_thread
 
 SIDE_EFFECT_SECONDS = 900.0
 """How long the side effects of an apply stay among the notes, unless an admin applies again."""
@@ -258,7 +259,7 @@ class Reconciler:
         saved = rollback_files(records, backups, present)
         desired, names = await with_names_in_use(desired, saved, records.owned, self._in_use)
         if desired.rendered.with_overrides is not None:
-            desired = replace(desired, rendered=await asyncio.to_thread(keeping_overrides, desired.rendered, saved.get(OVERRIDES_DROP_IN)))
+            desired = replace(desired, rendered=await run_in_thread(keeping_overrides, desired.rendered, saved.get(OVERRIDES_DROP_IN)))
         preserved = preserved_names(records, saved, present, self._paths)
         desired, waiting = await with_preserved_names(desired, preserved, self._paths, self._in_use, accept_renames=self._accept_renames)
         files = {name: file.content for name, file in present.items()}

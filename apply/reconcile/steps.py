@@ -4,7 +4,6 @@ The reconciler decides when each step runs and what its result means. Any step m
 finds the remaining work in the journal or on disk.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
 from typing import Protocol
@@ -17,7 +16,6 @@ from apply.files.dropins import DropIns, FailpointHook
 from apply.files.friendly_names import names_in_drop_in
 from apply.files.host_paths import HostPaths
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, RenderedFile
-from apply.host.threads import run_uninterrupted
 from apply.host.udev import UdevNotifier
 from apply.multipathd.control import DaemonControl, ReconfigureFailed
 from apply.multipathd.topology import DaemonSnapshot
@@ -26,6 +24,7 @@ from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_alia
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.verify import VerifyResult, WantedState, verify_host
 from store.codes.host import UDEV_NOT_TOLD
+from store.threads import run_in_thread, run_uninterrupted
 
 
 class ReconfigureGuard(Protocol):
@@ -163,7 +162,7 @@ class ReconcileSteps:
             overrides=rendered.overrides,
             allow_list=str(self._paths.wwids),
             working=attempt.journal.working if attempt.journal else {},
-            attached=await asyncio.to_thread(self._attached),
+            attached=await run_in_thread(self._attached),
             local_files=self._paths.later_files(),
             others=_preserved_names(attempt),
         )

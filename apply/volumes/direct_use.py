@@ -1,18 +1,18 @@
 """Detection of programs that use a path device directly instead of through its multipath map."""
 
-import asyncio
 from collections.abc import Collection
 from pathlib import Path
 
 from apply.volumes.in_use import HostUsageCheck
 from apply.volumes.usage import find_openers
+from store.threads import run_in_thread
 
 _DAEMON = "multipathd"
 
 
 async def direct_use(devices: Collection[str], root: Path = Path("/")) -> str:
     """Return what uses one of these disks or their partitions, or an empty string. `root` contains /sys, /proc and /dev."""
-    return await asyncio.to_thread(_direct_use, devices, root)
+    return await run_in_thread(_direct_use, devices, root)
 
 
 def _direct_use(devices: Collection[str], root: Path) -> str:

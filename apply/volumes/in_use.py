@@ -5,7 +5,6 @@ a non-zero open count. A map that does not exist is in use if fstab refers to it
 entry still applies while the paths are down.
 """
 
-import asyncio
 import contextlib
 import re
 from collections.abc import Callable, Collection
@@ -15,6 +14,7 @@ from typing import Protocol
 from apply.host.run_command import HostProgramRunner, ProgramRunner
 from apply.host.sysfs import Sysfs
 from store.errors import UnavailableError
+from store.threads import run_in_thread
 
 OPEN_COUNT_PROBE_SECONDS = 5.0
 _MAX_COUNT_ATTEMPTS = 3
@@ -47,7 +47,7 @@ class HostUsageCheck:
         self._programs = programs or HostProgramRunner()
 
     async def reason(self, wwid: str, name: str = "") -> str:
-        usage = await asyncio.to_thread(self._use_from_files, wwid, name)
+        usage = await run_in_thread(self._use_from_files, wwid, name)
         return await self._open_count(wwid) if usage is None else usage
 
     def _use_from_files(self, wwid: str, name: str) -> str | None:

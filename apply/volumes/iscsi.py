@@ -15,6 +15,7 @@ from store.codes.entry import Code
 from store.codes.host import PERMISSION
 from store.codes.storages import ISCSID_DOWN, LOGIN_FAILED, LOGIN_REFUSED, PORTAL_UNREACHABLE
 from store.errors import UnavailableError
+from store.threads import run_in_thread
 
 LOGIN_SECONDS = 150.0
 """Longer than open-iscsi's own login timeout, which is 8 attempts of 15 s by default. A login is never killed half-way."""
@@ -59,15 +60,15 @@ async def login(programs: ProgramRunner, target: str, portal: str, interface: st
     with _translate_os_errors(label):
         record = await programs.run(*node, seconds=RECORD_SECONDS)
         if record.status == _NO_RECORDS:
-            replaced = await asyncio.to_thread(replaced_settings, root, target, portal)
+            replaced = await run_in_thread(replaced_settings, root, target, portal)
             output = await programs.run_modifying(*node, "--op", "new", seconds=RECORD_SECONDS)
             if output.status:
                 raise _iscsiadm_error(output, target, portal)
             if replaced:
                 await _update_records(root, records, replaced, label)
-        file = await asyncio.to_thread(chap_file.read_chap_file, credentials)
+        file = await run_in_thread(chap_file.read_chap_file, credentials)
         chap = file.login(target, portal)
-        if chap is not None and not (await asyncio.to_thread(count_iscsi_sessions, root))[target.lower(), portal, interface.lower()]:
+        if chap is not None and not (await run_in_thread(count_iscsi_sessions, root))[target.lower(), portal, interface.lower()]:
             await _update_records(root, records, _chap_settings("node.session.auth", chap), label)
         output = await programs.run_modifying(*node, "--login", seconds=LOGIN_SECONDS)
         if output.status not in (0, _SESSION_EXISTS):
@@ -82,7 +83,7 @@ async def prepare_discovery(programs: ProgramRunner, portal: str, chap: ChapCred
     """
     values, label = _chap_settings("discovery.sendtargets.auth", chap), f"discovery at {portal}"
     with _translate_os_errors(label):
-        if not await asyncio.to_thread(discovery_records, root, portal):
+        if not await run_in_thread(discovery_records, root, portal):
             new = ("iscsiadm", "--mode", "discoverydb", "--type", "sendtargets", "--portal", portal, "--op", "new")
             output = await programs.run_modifying(*new, seconds=RECORD_SECONDS)
             if output.status:
@@ -111,7 +112,7 @@ async def _update_records(root: Path, find: Callable[[], list[Path]], values: Ma
         return all(update_iscsi_record(root, record, values) for record in records)
 
     deadline = time.monotonic() + ISCSI_LOCK_SECONDS
-    while not await asyncio.to_thread(put_all):
+    while not await run_in_thread(put_all):
         if time.monotonic() > deadline:
             hint = "if no iscsiadm runs, remove /run/lock/iscsi/lock.write"
             raise UnavailableError(f"{label}: open-iscsi's records are locked all the time", code=LOGIN_FAILED, hint=hint)

@@ -3,7 +3,6 @@
 No command is forced or answered with `yes`. If LVM prompts before overwriting something, it gets no answer and aborts.
 """
 
-import asyncio
 import re
 from collections.abc import Sequence
 from functools import partial
@@ -16,6 +15,7 @@ from apply.volumes.usage import classify_device
 from apply.volumes.vg_report import AUTOACTIVATION, PVS_FIELDS, LvmReport, parse_report
 from store.codes.storages import LVM_FAILED, LVM_GARBAGE, PROBE_FAILED
 from store.errors import UnavailableError
+from store.threads import run_in_thread
 
 REPORT_SECONDS = 30.0
 CHANGE_SECONDS = 120.0
@@ -54,7 +54,7 @@ class Lvm:
         except UnavailableError:
             self._version = ()  # the installed version may have changed
             raise
-        return await asyncio.to_thread(parse_report, text, partial(classify_device, root=self._root))
+        return await run_in_thread(parse_report, text, partial(classify_device, root=self._root))
 
     async def supports_autoactivation_flag(self) -> bool:
         """Return whether this LVM version can disable autoactivation per volume group."""

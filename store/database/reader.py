@@ -13,6 +13,8 @@ from urllib.parse import quote
 
 from sqlalchemy import URL, AsyncAdaptedQueuePool, Executable
 
+from store.threads import run_in_thread
+
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncEngine
 
@@ -50,7 +52,7 @@ class ReadConnection:
         if self._closed:
             raise RuntimeError(f"{self._path} is closed")
         if self._engine is None:
-            self._engine = await asyncio.to_thread(self._create_engine)  # the imports would block the event loop for 0.1 s
+            self._engine = await run_in_thread(self._create_engine)  # the imports would block the event loop for 0.1 s
         async with self._engine.connect() as connection:
             return (await connection.execute(query)).all()
 

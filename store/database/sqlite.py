@@ -47,7 +47,7 @@ from store.errors import UnavailableError
 from store.failpoints import failpoint
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
-from store.worker_thread import WorkerThread
+from store.threads import WorkerThread
 
 logger = logging.getLogger(__name__)
 
@@ -111,7 +111,7 @@ class Database:
 
         The directory gets mode 0700. If another program has locked the file, this and every later call wait for up to `busy_ms`.
         """
-        worker = WorkerThread()
+        worker = WorkerThread("store")
         try:
             return await worker.run(_open, cls, state_dir, worker, busy_ms)
         except BaseException:

@@ -25,7 +25,6 @@ from agent.api.requests import (
 from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, Access, Operation
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import line_numbers_by_wwid, storages_by_wwid
-from agent.edits.worker_thread import parse_in_worker, run_in_worker
 from agent.edits.writer import MAX_INLINE_SECTIONS, ChangeFunction, EditRejected, ExpectedDigests, problem_json
 from agent.node import Node
 from agent.view.config_view import ConfigView
@@ -43,6 +42,7 @@ from store.errors import UsageError
 from store.limits import limit
 from store.section_config import free_text_start, parse, to_document
 from store.text_decoding import InvalidText
+from store.threads import parse_in_worker, run_in_worker
 
 _DEFAULTS_ID = "global"
 

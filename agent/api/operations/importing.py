@@ -12,7 +12,6 @@ from agent.api.routes import DRY_RUN_REASON, Access, Operation
 from agent.edits.empty_input_check import NoSection
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import headers_by_wwid, line_numbers_by_wwid
-from agent.edits.worker_thread import parse_in_worker, run_in_worker
 from agent.edits.writer import EditRejected, ExpectedDigests, problem_json
 from agent.node import Node
 from apply.config.effective_changes import effective_changes, truncate_changes
@@ -25,6 +24,7 @@ from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.document import OVERRIDES, WWID_PREFIX
 from store.errors import UsageError
+from store.threads import parse_in_worker, run_in_worker
 
 
 async def post_import(node: Node, request: Request) -> Response:

@@ -1,6 +1,5 @@
 """API operations that scan for new LUNs, show a LUN and its paths, and accept changed paths."""
 
-import asyncio
 from typing import Annotated, Any
 
 import msgspec
@@ -23,6 +22,7 @@ from agent.view.matrix.cell_json import cell_json, map_json
 from apply.health.unconfigured_luns import is_local
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import EffectiveCell
+from store.threads import run_in_thread
 
 
 class AcceptBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -143,7 +143,7 @@ async def post_accept_paths(node: Node, request: Request) -> Response:
 async def post_accept_adapter(node: Node, request: Request) -> Response:
     """Accept a replaced adapter. The response lists each affected LUN under `accepted`, or under `left_out` with the reason."""
     body, dry_run = await body_as(request, AdapterBody), query_flag(request, "dry_run")
-    ports, baselines = await asyncio.to_thread(host_ports), await node.host.baselines()
+    ports, baselines = await run_in_thread(host_ports), await node.host.baselines()
     result = await accept_adapter(node.view, node.writer, baselines, ports, reason=body.reason, shown=body.shown, dry_run=dry_run)
     luns = node.view.config.model.luns
     response: dict[str, Any] = {"node": node.identity.name, "accepted": [], "left_out": []}

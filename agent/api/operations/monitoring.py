@@ -1,6 +1,5 @@
 """API operations for monitoring systems. Their code is imported on first use, because many agents never need it."""
 
-import asyncio
 from importlib import import_module
 
 from starlette.requests import Request
@@ -9,6 +8,7 @@ from starlette.responses import Response
 from agent.api.requests import json_response, query_flag
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.node import Node
+from store.threads import run_in_thread
 
 
 async def get_check(node: Node, request: Request) -> Response:
@@ -25,7 +25,7 @@ async def get_metrics(node: Node, _: Request) -> Response:
 
 
 async def _metrics(node: Node) -> bytes:
-    await asyncio.to_thread(import_module, "prometheus_client")  # import in a thread, to keep the event loop responsive
+    await run_in_thread(import_module, "prometheus_client")  # import in a thread, to keep the event loop responsive
     from agent.reports.metrics import metrics_text
 
     return await metrics_text(node)

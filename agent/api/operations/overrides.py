@@ -9,7 +9,6 @@ from agent.api.requests import body_text, etag_header, if_match_digest, json_res
 from agent.api.routes import DRY_RUN_REASON, PREVIEW_QUERY, Access, Operation
 from agent.edits.draft_preview import prepare_preview
 from agent.edits.empty_input_check import check_overrides_not_emptied
-from agent.edits.worker_thread import run_in_worker
 from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests, WriteResult, problem_json
 from agent.node import Node
 from apply.config.checks.validate import check_overrides
@@ -17,6 +16,7 @@ from apply.config.importing.detect_format import FileFormat, other_format_hint
 from apply.syntax.lexer import conf_comment_start
 from store.document import OVERRIDES, Changes, Document
 from store.errors import UsageError
+from store.threads import run_in_worker
 
 
 async def preview_field(node: Node, request: Request, result: WriteResult) -> dict[str, Any]:

@@ -1,7 +1,5 @@
 """The API operation that searches for LUNs."""
 
-import asyncio
-
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -12,6 +10,7 @@ from agent.view.reported_cells import CellsSnapshot
 from agent.view.search import search
 from store.errors import UsageError
 from store.limits import limit
+from store.threads import run_in_thread
 
 
 async def get_search(node: Node, request: Request) -> Response:
@@ -21,7 +20,7 @@ async def get_search(node: Node, request: Request) -> Response:
         raise UsageError(f"q has {len(text)} characters; at most {max_chars} are sought", code="malformed", hint="give one name or number")
     async with node.search_lock:
         aliases = await node.history.aliases()
-        return json_response({"luns": await asyncio.to_thread(search, text, node.view.config.document, aliases, CellsSnapshot(node.view))})
+        return json_response({"luns": await run_in_thread(search, text, node.view.config.document, aliases, CellsSnapshot(node.view))})
 
 
 OPERATIONS = (

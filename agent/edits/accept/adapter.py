@@ -1,6 +1,5 @@
 """Acceptance of a replaced host adapter, for each local LUN that has new paths in place of those through the old adapter."""
 
-import asyncio
 import hashlib
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
@@ -18,6 +17,7 @@ from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM
 from store.health.matrix import CellState
 from store.limits import limit
 from store.replica.clocks import Dot
+from store.threads import run_in_thread
 
 
 class AcceptedAdapter(NamedTuple):
@@ -59,7 +59,7 @@ async def accept_adapter(
             peers = [count for by_wwid in peer_cells if wwid in by_wwid and (count := len(by_wwid[wwid].read(MapDetail).path_list))]
             yield wwid, block_if_hiding_problems(replacement, cells[wwid].reasons if wwid in cells else (), peers)
 
-    luns = await asyncio.to_thread(lambda: dict(check_replacements()))
+    luns = await run_in_thread(lambda: dict(check_replacements()))
     accepted = {wwid: replacement for wwid, replacement in luns.items() if not replacement.obstacle}
     digest = hashlib.sha256(msgspec.json.encode(accepted)).hexdigest()
     if shown not in (None, digest):

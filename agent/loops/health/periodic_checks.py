@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 import structlog
 
 from agent.loops.health.clock_check import ClockCheck
+from store.threads import run_in_thread
 
 HOST_CHECK_SECONDS = 60.0
 
@@ -51,7 +52,7 @@ class PeriodicChecks:
         notes: list[str] = []
         for check in self._checks:
             try:
-                notes += await asyncio.to_thread(check)
+                notes += await run_in_thread(check)
             except Exception as error:  # the host's files can contain anything
                 log.error("host not checked", why=str(error), exc_info=True)
         notes += self._peer_notes()

@@ -42,6 +42,7 @@ from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import UnavailableError, UsageError, abbreviate_list
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Freshness
+from store.threads import run_in_thread
 
 _MAX_LISTED = 4
 """The maximum number of nodes or devices that a message lists."""
@@ -90,7 +91,7 @@ class StorageActions:
             expected = self._view.config.expected
             wanted = named or [wwid for wwid in resolve_volumes(model, storage, None) if self._name in expected[wwid].nodes]
             ready = [
-                {"volid": f"{storage_id}:{wwid}", "wwid": wwid, "path": await asyncio.to_thread(check_device, wwid, self._root)}
+                {"volid": f"{storage_id}:{wwid}", "wwid": wwid, "path": await run_in_thread(check_device, wwid, self._root)}
                 for wwid in dict.fromkeys(wanted)
             ]
             for volume in ready:
@@ -150,7 +151,7 @@ class StorageActions:
             group, wwid = self._checked_target(storage_id)
             lvm = self._checked_lvm()
             await self._check_caught_up()
-            device = await asyncio.to_thread(check_device, wwid, self._root)
+            device = await run_in_thread(check_device, wwid, self._root)
             report = await lvm.report()
             check_creation(report, wwid, group, ())  # first, because LVM's report gives more specific errors
             if os.path.lexists(self._root / "dev" / group):

@@ -3,11 +3,11 @@
 An unexplained open count matters only if two consecutive polls see it, because tools that probe a device open it briefly.
 """
 
-import asyncio
 from collections.abc import Mapping
 from pathlib import Path
 
 from apply.volumes.usage import HostUsage, find_openers
+from store.threads import run_in_thread
 
 OPENER_SCAN_POLLS = 30
 """The number of polls between scans of all processes' open files, which are expensive. A changed count also triggers a scan."""
@@ -49,7 +49,7 @@ class OpenerTracker:
         )
         self._polls_since_scan += 1
         if (persistent, own_pids) != self._scan_inputs or self._polls_since_scan >= OPENER_SCAN_POLLS:
-            programs = await asyncio.to_thread(find_openers, persistent.keys(), self._root, own_pids)
+            programs = await run_in_thread(find_openers, persistent.keys(), self._root, own_pids)
             self._scan_inputs, self._polls_since_scan = (persistent, own_pids), 0
             fallback = () if own_pids else ("process",)
             named = {number: tuple(f"open:{program}" for program in programs.get(number, fallback)) for number in persistent}

@@ -3,7 +3,6 @@
 Kernel files and device-mapper are read in every poll. LVM is queried less often (see `agent.loops.storage.lvm_cache`).
 """
 
-import asyncio
 import math
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -39,6 +38,7 @@ from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, changed_by_identity, content_hash, mark_unknown
 from store.limits import limit
+from store.threads import run_in_thread
 
 OPEN_COUNT_TIMEOUT_SECONDS = 10.0
 OWN_READERS_WAIT_SECONDS = 2.0
@@ -196,12 +196,12 @@ class StorageLoop:
         config = (await self._desired_config() if self._desired_config is not None else None) or self._view.config
         started, model = self._monotonic(), self._view.config.model
         local_storages = self._local_storages()
-        self._usage = await asyncio.to_thread(scan_usage, self._root)
+        self._usage = await run_in_thread(scan_usage, self._root)
         own_pids = await programs.wait_for_readers(OWN_READERS_WAIT_SECONDS)
         await self._openers.update(self._usage, await _open_counts(self._usage, programs), own_pids)
         lvm_storages = [storage for storage in local_storages if storage.type == Scope.LVM]
         await lvm_cache.refresh(self._usage, self._maps, lvm_storages, self._shared_groups(model, lvm_storages))
-        session_counts = await asyncio.to_thread(count_iscsi_sessions, self._root)
+        session_counts = await run_in_thread(count_iscsi_sessions, self._root)
         self._targets = frozenset(target for target, _, _ in session_counts)
         # A node that is not an active member never logs in automatically.
         login_storages = [
@@ -209,7 +209,7 @@ class StorageLoop:
             for candidate in config.model.storages.values()
             if self._state.name in config.members and is_enabled_on(candidate, self._state.name)
         ]
-        credentials = await asyncio.to_thread(chap_file.read_chap_file, self._state.settings.chap_file)
+        credentials = await run_in_thread(chap_file.read_chap_file, self._state.settings.chap_file)
         allowed = await self._allowed()
         self._logins.start(login_storages, session_counts, programs, credentials, allowed)
         self._discoveries.start(login_targets(login_storages, allowed), programs, credentials)

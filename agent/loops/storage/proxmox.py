@@ -31,6 +31,7 @@ from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, Cell, mark_unknown
 from store.kv import Records
 from store.limits import limit
+from store.threads import run_in_thread
 
 _LUNS = "luns"
 _RESERVED_BYTES = 4096
@@ -76,8 +77,8 @@ class ProxmoxLoop:
     async def poll(self) -> None:
         """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs if they changed."""
         if self._storages.lvm_state is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
-            self._pools = await asyncio.to_thread(pools_on, self._storages.wwids_by_device_number, self._root)
-            self._imported = await asyncio.to_thread(imported_pools, self._root)
+            self._pools = await run_in_thread(pools_on, self._storages.wwids_by_device_number, self._root)
+            self._imported = await run_in_thread(imported_pools, self._root)
         if self._luns != self._saved_luns:
             self._saved_luns = dict(self._luns)
             await save_proxmox_record(self._records, _LUNS, msgspec.json.encode(self._saved_luns))

@@ -8,7 +8,6 @@
 The data for a repair is stored before `reconfigure` is sent, so that `resume` can make the repair after a crash or a timeout.
 """
 
-import asyncio
 import contextlib
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Protocol
@@ -29,6 +28,7 @@ from apply.volumes.in_use import UsageCheck
 from store.codes.host import MAP_AT_RISK
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
+from store.threads import run_in_thread
 
 RECONFIGURE_KIND = "apply.reconfigure"
 _KEY = "last"
@@ -136,7 +136,7 @@ class MapGuard:
     async def snapshot(self) -> MapStates:
         """Return the present state of all maps and paths. Raises MultipathdError."""
         rounded = await self._daemon.read_map_states()
-        return rounded if self._kernel is None else await asyncio.to_thread(_with_exact_sizes, rounded, self._kernel)
+        return rounded if self._kernel is None else await run_in_thread(_with_exact_sizes, rounded, self._kernel)
 
     async def _risks(self, attempt: Attempt, snapshot: MapStates) -> list[ApplyError]:
         errors = []

@@ -7,7 +7,6 @@ There are three repairs. Each is made once, and never on a map that is suspended
 - A configured LUN stops queueing if nothing configures queueing any more.
 """
 
-import asyncio
 from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
@@ -35,6 +34,7 @@ from store.codes.maps import MAP_DIFFERS
 from store.document import changed_keys
 from store.errors import PathmeshError
 from store.kv import Records
+from store.threads import run_in_thread
 
 REPAIRS_KIND = "apply.maps"
 RENAME_RELOADS_SINCE = (0, 9, 5)
@@ -183,7 +183,7 @@ class MapRepairer:
 
     async def _views(self, live: DaemonSnapshot) -> Mapping[str, MapView]:
         expected = {wwid: repair.before.paths for wwid, repair in (self._pending or {}).items() if repair.before is not None}
-        self._observed = await asyncio.to_thread(
+        self._observed = await run_in_thread(
             observe_maps, live.topology, live.lun_paths, self._facts, {}, {}, 0.0, expected, self._observed
         )
         return self._observed.maps

@@ -1,11 +1,13 @@
 """Blocking work is finished before its caller goes on, also a caller that was cancelled."""
 
 import asyncio
+import subprocess
+import sys
 import threading
 
 import pytest
 
-from apply.host.threads import run_uninterrupted
+from store.threads import WorkerThread, run_uninterrupted
 
 pytestmark = pytest.mark.anyio
 
@@ -46,3 +48,29 @@ async def test_a_cancelled_caller_waits_for_the_end(fails: bool) -> None:
     with pytest.raises(asyncio.CancelledError):
         await task
     assert ended.is_set()
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("may_hang", [False, True])
+async def test_a_worker_runs_calls_in_order_and_skips_cancelled_ones(may_hang):
+    worker, gate, ran = WorkerThread("test", may_hang=may_hang), threading.Event(), []
+    waits, fails = worker.run(gate.wait, 20), worker.run(int, "x")
+    calls = [worker.run(ran.append, number) for number in range(3)]
+    calls[1].cancel()
+    await asyncio.sleep(0)  # the loop passes the cancellation on to the executor
+    worker.shutdown()
+    gate.set()
+    await calls[2]
+    assert await waits and isinstance(fails.exception(), ValueError) and ran == [0, 2]
+    with pytest.raises(RuntimeError):
+        worker.run(int)
+
+
+def test_hanging_daemon_calls_do_not_block_exit():
+    program = """
+import threading
+from store.threads import DaemonExecutor, start_daemon
+start_daemon("test", threading.Event().wait)
+DaemonExecutor(2, "test").submit(threading.Event().wait)
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=30)

@@ -1,0 +1,121 @@
+"""Running blocking or CPU-heavy work in threads. No other module starts a thread.
+
+- `run_in_thread` is the usual case. It uses the event loop's shared pool.
+- `run_uninterrupted` is for writes that must not continue after their caller was cancelled.
+- `run_in_worker` is for CPU-heavy request work.
+- `WorkerThread` is for a resource that needs its calls in order, on one thread.
+- `start_daemon` and `DaemonExecutor` are for calls that may hang, such as DNS lookups and sysfs reads. Python waits for the threads
+  of a `ThreadPoolExecutor` before it exits, but not for these.
+"""
+
+import asyncio
+import threading
+from collections.abc import Callable
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from functools import partial
+from queue import SimpleQueue
+from typing import Any, Concatenate, ParamSpec, TypeVar
+
+_Params = ParamSpec("_Params")
+_Result = TypeVar("_Result")
+
+MAX_INLINE_TEXT_CHARS = 32 * 1024
+"""The longest text, in characters, that is parsed on the event loop. Parsing it blocks the loop for about 10 ms."""
+
+run_in_thread = asyncio.to_thread
+"""Run a function in the event loop's shared pool. If the caller is cancelled, a call that has started still runs to its end."""
+
+
+async def run_uninterrupted(work: Callable[_Params, _Result], *args: _Params.args, **kwargs: _Params.kwargs) -> _Result:
+    """Run `work` in a thread. A cancellation is deferred until it is done, so that nothing is written after the caller has exited."""
+    future = asyncio.get_running_loop().run_in_executor(None, partial(work, *args, **kwargs))
+    cancelled: asyncio.CancelledError | None = None
+    while not future.done():
+        try:
+            await asyncio.wait([future])
+        except asyncio.CancelledError as error:
+            cancelled = error
+    if cancelled is not None:
+        future.exception()  # retrieve any exception, or the loop would log it as never retrieved
+        raise cancelled
+    return future.result()
+
+
+def start_daemon(name: str, work: Callable[..., _Result], *args: Any) -> Future[_Result]:
+    """Run `work` in a new daemon thread. The future cannot be cancelled. Raises RuntimeError if no thread can be started."""
+    future: Future[_Result] = Future()
+    future.set_running_or_notify_cancel()
+    threading.Thread(target=_complete, args=(future, partial(work, *args)), name=name, daemon=True).start()
+    return future
+
+
+def _complete(future: Future[_Result], work: Callable[[], _Result]) -> None:
+    try:
+        future.set_result(work())
+    except BaseException as error:
+        future.set_exception(error)
+
+
+class DaemonExecutor(Executor):
+    """An executor with a fixed number of daemon threads, which start with the first call. `shutdown` never waits for them."""
+
+    def __init__(self, threads: int, name: str) -> None:
+        self._calls: SimpleQueue[tuple[Future[Any], Callable[[], Any]] | None] = SimpleQueue()
+        self._unstarted = [threading.Thread(target=self._serve, name=name, daemon=True) for _ in range(threads)]
+        self._is_shut_down = False
+
+    def submit(self, work: Callable[_Params, _Result], /, *args: _Params.args, **kwargs: _Params.kwargs) -> Future[_Result]:
+        if self._is_shut_down:
+            raise RuntimeError("cannot schedule new futures after shutdown")
+        while self._unstarted:
+            self._unstarted[-1].start()
+            self._unstarted.pop()
+        future: Future[_Result] = Future()
+        self._calls.put((future, partial(work, *args, **kwargs)))
+        return future
+
+    def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
+        self._is_shut_down = True
+        self._calls.put(None)
+
+    def _serve(self) -> None:
+        while call := self._calls.get():
+            if call[0].set_running_or_notify_cancel():
+                _complete(*call)
+            del call  # release the result while the thread is idle
+        self._calls.put(None)  # stop the next thread
+
+
+class WorkerThread:
+    """One thread that runs calls in order. A call that is cancelled before it starts is skipped."""
+
+    def __init__(self, name: str, *, may_hang: bool = False) -> None:
+        """With `may_hang`, the process can exit while a call is still running."""
+        self._executor = DaemonExecutor(1, name) if may_hang else ThreadPoolExecutor(1, name)
+
+    def run(self, work: Callable[_Params, _Result], *args: _Params.args, **kwargs: _Params.kwargs) -> asyncio.Future[_Result]:
+        """Queue a call immediately and return a future for its result. Raises RuntimeError after `shutdown`."""
+        return asyncio.get_running_loop().run_in_executor(self._executor, partial(work, *args, **kwargs))
+
+    def shutdown(self, *, wait: bool = False) -> None:
+        """Stop the thread once the queued calls have finished."""
+        self._executor.shutdown(wait)
+
+
+_request_worker = WorkerThread("requests")
+
+
+async def run_in_worker(work: Callable[_Params, _Result], *args: _Params.args, **kwargs: _Params.kwargs) -> _Result:
+    """Run CPU-heavy request work, such as validating thousands of LUNs. `work` must not use data that can change while it runs.
+
+    Python runs only one thread at a time, and each additional busy thread would increase the event loop's latency. All such work
+    therefore shares one thread, regardless of the number of clients.
+    """
+    return await _request_worker.run(work, *args, **kwargs)
+
+
+async def parse_in_worker(
+    parse: Callable[Concatenate[str, _Params], _Result], text: str, *args: _Params.args, **kwargs: _Params.kwargs
+) -> _Result:
+    """Parse a text with `run_in_worker`. A short text is parsed inline, so that it does not queue behind long jobs."""
+    return parse(text, *args, **kwargs) if len(text) <= MAX_INLINE_TEXT_CHARS else await run_in_worker(parse, text, *args, **kwargs)
