@@ -1,4 +1,4 @@
-"""User-facing exceptions, with one base class that every interface of the program handles.
+"""User-facing exceptions, with one base class that every interface of the program handles, and helpers for their messages.
 
 PathmeshError            an error that a user can act on: a one-line message, a stable code, a hint
 ├── UsageError           the request is malformed or refused (bad option, bad WWID, bad settings)
@@ -20,6 +20,16 @@ def escape_unprintable(error: object) -> str:
 def abbreviate_list(names: Sequence[str], max_shown: int) -> str:
     """Join the first `max_shown` names and count the rest, as in "a, b and 3 more"."""
     return ", ".join(names[:max_shown]) + (f" and {len(names) - max_shown} more" if len(names) > max_shown else "")
+
+
+def describe_bad_value(value: str, rule: str, cause: object = "") -> str:
+    """Describe an invalid value, as text that follows the option's name. Pass `cause` if `rule` alone does not explain the error."""
+    return f"cannot be {quote_for_message(value)}: {f'{cause}; ' if str(cause) else ''}it must be {rule}"
+
+
+def quote_for_message(text: str) -> str:
+    """Quote user input for a message: on one line, with non-ASCII letters preserved, and truncated if it is long."""
+    return repr(text if len(text) <= 60 else text[:57] + "...")
 
 
 def _default_hint(code: str) -> str:

@@ -133,7 +133,7 @@ def _agent_finding(code: Code, node: str) -> Finding:
 
 def _strip_node_prefix(original: Finding) -> Finding:
     """Strip the node list that the diagnosis prepends to a message. An alert lists the affected nodes itself."""
-    return original._replace(message=original.message.split(": ", 1)[-1]) if original.nodes else original
+    return original._replace(message=original.ungrouped_message) if original.nodes else original
 
 
 def _namespaces(node_finding: Finding, effective: EffectiveCell | None) -> frozenset[str]:

@@ -9,10 +9,10 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.edits.history.log import ChangedSince
-from agent.edits.writer import ConflictOpen, EditRejected, StaleDigest, problem_json
-from apply.options.problems import Problem
+from agent.edits.writer import ConflictOpen, EditRejected, StaleDigest
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.files import CLONED
+from store.codes.finding import finding_at
 from store.codes.host import INTERNAL, PURGE_FAILED, STOPPING
 from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED
 from store.codes.table import CODE_TABLE
@@ -109,9 +109,9 @@ async def handle_pathmesh_error(_: Request, error: Exception) -> Response:
     elif isinstance(error, ChangedSince):
         extra["key"], extra["edit"] = error.key, error.edit
     elif isinstance(error, EditRejected):
-        extra["problems"] = [problem_json(p) for p in error.problems]
+        extra["problems"] = [p.problem_json() for p in error.problems]
     elif isinstance(error, InvalidText):
-        extra["problems"] = [problem_json(Problem(error.code, "", str(i), line=i.line, column=i.column)) for i in error.issues]
+        extra["problems"] = [finding_at(error.code, "", str(i), line=i.line, column=i.column).problem_json() for i in error.issues]
     return problem_response(http_status_of(error), error.code, error.message, error.hint, **extra)
 
 

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_apply import ApplyDetail, ReportedError
 from store.codes.entry import Code, Severity
-from store.codes.finding import Finding, Subject
+from store.codes.finding import Finding, finding
 from store.codes.host import APPLY_BEHIND, MAP_AT_RISK
 from store.codes.table import CODE_TABLE, hint_for, lookup_code, needs_action
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
@@ -13,7 +13,7 @@ from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagno
 
 def diagnose_apply(_id: str, cells: Mapping[str, EffectiveCell], _expectation: Expectation, excluded: Collection[str]) -> RowDiagnosis:
     """Diagnose the apply results of all nodes. Identical problems on several nodes become one finding."""
-    nodes_by_problem: dict[tuple[Code, Severity, str, str], list[str]] = {}
+    nodes_by_problem: dict[Finding, list[str]] = {}
     for node, cell in sorted(cells.items()):
         if node in excluded or cell.cell is None or cell.state is CellState.UNKNOWN:
             continue
@@ -28,19 +28,19 @@ def diagnose_apply(_id: str, cells: Mapping[str, EffectiveCell], _expectation: E
             nodes_by_problem.setdefault(_behind_problem(cause), []).append(node)
         for error in errors:
             severity = CODE_TABLE[MAP_AT_RISK].severity if error.code == MAP_AT_RISK else Severity.ERROR  # waiting is not a failure
-            nodes_by_problem.setdefault((Code(error.code), severity, error.message, _hint(error)), []).append(node)
+            nodes_by_problem.setdefault(_to_finding(error, severity), []).append(node)
         for note in notes:
-            nodes_by_problem.setdefault((Code(note.code), CODE_TABLE[Code(note.code)].severity, note.message, _hint(note)), []).append(node)
-    return RowDiagnosis(cells, tuple(Finding(*problem, Subject.NODE, (), tuple(nodes)) for problem, nodes in nodes_by_problem.items()))
+            nodes_by_problem.setdefault(_to_finding(note, CODE_TABLE[Code(note.code)].severity), []).append(node)
+    return RowDiagnosis(cells, tuple(problem._replace(nodes=tuple(nodes)) for problem, nodes in nodes_by_problem.items()))
 
 
-def _hint(error: ReportedError) -> str:
-    return error.hint or hint_for(error.code)
+def _to_finding(error: ReportedError, severity: Severity) -> Finding:
+    return Finding(Code(error.code), error.message, error.hint or hint_for(error.code), severity)
 
 
-def _behind_problem(cause: ReportedError | None) -> tuple[Code, Severity, str, str]:
-    """Return the code, severity, message and hint for a node that is behind, including the cause if the node reports one."""
-    entry = CODE_TABLE[APPLY_BEHIND]
+def _behind_problem(cause: ReportedError | None) -> Finding:
+    """Return the finding for a node that is behind, including the cause if the node reports one."""
+    behind = finding(APPLY_BEHIND)
     if cause is None:
-        return APPLY_BEHIND, entry.severity, entry.description, entry.hint
-    return APPLY_BEHIND, entry.severity, f"{entry.description}: {cause.message}", _hint(cause) or entry.hint
+        return behind
+    return finding(APPLY_BEHIND, f"{behind.message}: {cause.message}", cause.hint or hint_for(cause.code))

@@ -59,7 +59,7 @@ def _is_resolved(code: Code, effective: EffectiveCell) -> bool:
 def _build_finding(code: Code, subject: Subject, name: str, nodes: Sequence[str], cells: Mapping[str, EffectiveCell]) -> Finding:
     if lookup_code(code) is None:
         hint = "another version says so: its own documents have the code"
-        return Finding(code, Severity.WARNING, code, hint, subject, (name,), tuple(nodes))
+        return Finding(code, code, hint, Severity.WARNING, subject, (name,), tuple(nodes))
     result = finding(code, about=subject, ids=(name,), nodes=nodes)
     if subject is not Subject.LUN or not placeholders(result.hint):
         return result

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from agent.diagnosis.grouping import group_findings
-from apply.options.problems import Problem
 from store.codes.cluster import CONFLICTS
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
@@ -46,7 +45,7 @@ class Evidence:
     rows: Mapping[str, Mapping[str, Row]]
     reporters: Mapping[str, Freshness]
     notes: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    problems: Sequence[Problem] = ()
+    problems: Sequence[Finding] = ()
     conflicts: Sequence[str] = ()
     own: Sequence[Finding] = ()
     recent: Sequence[Finding] = ()
@@ -114,7 +113,7 @@ def _config_findings(evidence: Evidence) -> Iterator[Finding]:
         for prefix, kind in ((WWID_PREFIX, Subject.LUN), (STORAGE_PREFIX, Subject.STORAGE)):
             if problem.key.startswith(prefix):
                 subject, name = kind, problem.key.removeprefix(prefix)
-        yield Finding(Code(problem.code), problem.severity, problem.message, problem.hint, subject, (name,) if name else ())
+        yield problem._replace(about=subject, ids=(name,) if name else ())
     if evidence.conflicts:
         count = len(evidence.conflicts)
         noun = "entry was" if count == 1 else "entries were"

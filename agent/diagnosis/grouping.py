@@ -35,7 +35,8 @@ def _merge(findings: Sequence[Finding], name_of: Callable[[str], str]) -> Iterat
         )
         location = " on ".join(filter(str.strip, (title, abbreviate_list(nodes, _MAX_LISTED))))
         message = f"{location}: {first.message}" if location else first.message
-        yield first._replace(message=message, ids=ids, nodes=nodes, arguments=arguments.get(ids[0], ()) if ids else ())
+        first_arguments = arguments.get(ids[0], ()) if ids else ()
+        yield first._replace(message=message, ungrouped_message=first.message, ids=ids, nodes=nodes, arguments=first_arguments)
 
 
 def _groups(findings: Sequence[Finding]) -> list[_Group]:

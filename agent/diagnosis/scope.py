@@ -5,7 +5,6 @@ from dataclasses import replace
 
 from agent.diagnosis.cluster import Evidence
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
-from apply.options.problems import Problem
 from store.codes.finding import Finding
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
 from store.codes.table import needs_action
@@ -80,7 +79,7 @@ def scope_to_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -
 
 def evidence_per_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:
     """Yield the row of each LUN and NVMe subsystem with the evidence that concerns it."""
-    problems: dict[str, list[Problem]] = {}
+    problems: dict[str, list[Finding]] = {}
     for problem in evidence.problems:
         problems.setdefault(problem.key, []).append(problem)
     conflicts = set(evidence.conflicts)

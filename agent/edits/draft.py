@@ -19,8 +19,8 @@ from apply.config.login_portals import PortalPolicy, check_leftover_sessions, ch
 from apply.config.model import EditOrder, Model, build_model
 from apply.config.model_cache import ModelBuilder, ModelCache
 from apply.config.split_edit import IndivisibleEditError, edit_bytes, split_changes
-from apply.options.problems import Problem
 from store.codes.entry import Severity
+from store.codes.finding import Finding
 from store.codes.settings import DETECTED_INSTEAD, OVERRIDES_ACCESS
 from store.document import OVERRIDES, STORAGE_PREFIX, Changes, Document, in_document
 from store.errors import UsageError
@@ -50,14 +50,14 @@ class Draft:
     changes: Changes
     after: Document
     """The configuration and the overrides after the changes, by key."""
-    problems: tuple[Problem, ...]
+    problems: tuple[Finding, ...]
     parts: tuple[Changes, ...]
     """The changes of each edit to make. Empty if nothing changes or the draft has errors."""
     excerpt: AffectedSections | None = None
     """The sections that were validated, or None if the whole configuration was."""
 
     @property
-    def errors(self) -> list[Problem]:
+    def errors(self) -> list[Finding]:
         """The problems that cause the write to be rejected."""
         return [problem for problem in self.problems if problem.severity is Severity.ERROR]
 
@@ -68,7 +68,7 @@ class DraftSummary:
 
     digest: str
     overrides_digest: str
-    warnings: tuple[Problem, ...]
+    warnings: tuple[Finding, ...]
     diff: str
     luns: tuple[LunChange, ...]
 
@@ -88,7 +88,7 @@ def make_draft(
     if stored:
         problems = _downgrade_for_stored(problems)
     if stored and whole:  # one side of a conflict: it may already be in effect, and the conflict must remain resolvable
-        problems = tuple(replace(p, severity=Severity.WARNING) if p.code == OVERRIDES_ACCESS else p for p in problems)
+        problems = tuple(p._replace(severity=Severity.WARNING) if p.code == OVERRIDES_ACCESS else p for p in problems)
     unsplit = Draft(changes, after, problems, ())
     if unsplit.errors or not changes:
         return unsplit
@@ -128,8 +128,8 @@ def _effective_changes(before: Document, changes: Changes, *, whole: bool = Fals
     return {key: value for key, value in changes.items() if whole or not in_document(key) or before.get(key) != value}
 
 
-def _downgrade_for_stored(problems: tuple[Problem, ...]) -> tuple[Problem, ...]:
-    return tuple(replace(p, severity=Severity.WARNING) if p.code == DETECTED_INSTEAD else p for p in problems)
+def _downgrade_for_stored(problems: tuple[Finding, ...]) -> tuple[Finding, ...]:
+    return tuple(p._replace(severity=Severity.WARNING) if p.code == DETECTED_INSTEAD else p for p in problems)
 
 
 def summarize_draft(before: Document, validated: Draft, context: ValidationContext) -> DraftSummary:
@@ -150,7 +150,7 @@ def summarize_draft(before: Document, validated: Draft, context: ValidationConte
     )
 
 
-def _portal_problems(before: Document, after: Document, changes: Changes, context: ValidationContext) -> list[Problem]:
+def _portal_problems(before: Document, after: Document, changes: Changes, context: ValidationContext) -> list[Finding]:
     """Report portals that nodes will not log in to, and portals that they will stay logged in to."""
     if not any("portals" in document.get(key, ()) for key in changes for document in (before, after)):
         return []

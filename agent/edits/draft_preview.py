@@ -10,7 +10,6 @@ from pathlib import PurePosixPath
 from typing import Any
 
 from agent.edits.host_facts import parse_tools_version
-from agent.edits.writer import problem_json
 from agent.view.cluster_view import ClusterView
 from apply.config.model import Model
 from apply.files.render import render_diff, render_drop_ins
@@ -50,7 +49,7 @@ def _render_preview(
                 "nodes": nodes,
                 "tools_version": None if version is None else ".".join(map(str, version)),
                 "diff": render_diff(_DROP_IN_DIR, present, new),
-                "skipped": [problem_json(problem) for problem in new.skipped],
+                "skipped": [problem.problem_json() for problem in new.skipped],
             }
         )
     allowed, wanted = before.enabled_wwids, model.enabled_wwids

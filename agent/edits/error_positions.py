@@ -2,10 +2,9 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import replace
 
 from agent.edits.writer import EditRejected
-from apply.options.problems import Problem
+from store.codes.finding import Finding
 
 
 @contextmanager
@@ -24,5 +23,5 @@ def with_line_numbers(get_lines: Callable[[], Mapping[tuple[str, str], int]]) ->
         raise EditRejected(sorted(problems, key=lambda problem: problem.line)) from None
 
 
-def _with_line(problem: Problem, line: int) -> Problem:
-    return problem if problem.line or not line else replace(problem, message=f"line {line}: {problem.message}", line=line)
+def _with_line(problem: Finding, line: int) -> Finding:
+    return problem if problem.line or not line else problem._replace(message=f"line {line}: {problem.message}", line=line)

@@ -24,11 +24,11 @@ from agent.edits.lun_changes import LunChange
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
 from agent.view.cluster_view import ClusterView
 from apply.config.login_portals import PortalPolicy
-from apply.options.problems import Problem
 from gossip.engine import Engine
 from gossip.events import LocalEdit
 from gossip.runner import Runner
 from store.codes.cluster import STORAGE_FAILED
+from store.codes.finding import Finding
 from store.document import OVERRIDES, Changes, Options, in_document, is_config_key
 from store.errors import ConflictError, UnavailableError, UsageError
 from store.replica.auth.members import Role
@@ -45,7 +45,7 @@ ChangeFunction = Callable[[Mapping[str, Options]], Changes]
 class EditRejected(UsageError):
     """The edit failed validation. `problems` lists all errors."""
 
-    def __init__(self, problems: list[Problem]) -> None:
+    def __init__(self, problems: list[Finding]) -> None:
         first = problems[0]
         more = f" (and {len(problems) - 1} more)" if len(problems) > 1 else ""
         super().__init__(f"{first.message}{more}", code=first.code, hint=first.hint)
@@ -115,7 +115,7 @@ class WriteResult:
         return tuple(sorted(self.draft.changes))
 
     @property
-    def warnings(self) -> tuple[Problem, ...]:
+    def warnings(self) -> tuple[Finding, ...]:
         """The warnings about the write."""
         return self.summary.warnings
 
@@ -142,24 +142,11 @@ class WriteResult:
             "edit": str(self.edit) if self.edit else None,
             "edits": list(map(str, self.edits)),
             "changed": list(self.changed),
-            "warnings": [problem_json(p) for p in self.warnings],
+            "warnings": [p.problem_json() for p in self.warnings],
             "diff": self.diff,
             "luns": [lun.json() for lun in self.luns],
             "dry_run": self.dry_run,
         }
-
-
-def problem_json(problem: Problem) -> dict[str, Any]:
-    """Return the JSON form of a problem. The line and column are included if the problem refers to a position in a text."""
-    return {
-        "code": problem.code,
-        "key": problem.key,
-        "option": problem.option,
-        "message": problem.message,
-        "hint": problem.hint,
-        "severity": problem.severity.value,
-        **({"line": problem.line, "column": problem.column} if problem.line else {}),
-    }
 
 
 class EditWriter:

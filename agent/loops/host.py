@@ -10,7 +10,6 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from agent.edits.writer import problem_json
 from agent.loops.apply_loop import ApplyLoop
 from agent.loops.debounce import Debouncer
 from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
@@ -228,7 +227,7 @@ class Host:
         return {
             "files": {name: file.content.decode() for name, file in sorted(rendered.files.items())},
             "diff": render_diff(self._paths.conf_dir, {name: file.content for name, file in current.items()}, rendered),
-            "skipped": [problem_json(p) for p in rendered.skipped],
+            "skipped": [p.problem_json() for p in rendered.skipped],
             **_preview_json(preview),
         }
 

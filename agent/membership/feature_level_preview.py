@@ -3,15 +3,14 @@
 from dataclasses import dataclass, replace
 from typing import Any
 
-from agent.edits.writer import problem_json
 from agent.view.cluster_view import ClusterView
 from apply.config.checks.shadowed_defaults import advise_defaults
 from apply.config.defaults_placement import place_defaults
 from apply.config.effective_changes import LunSettingsChange, effective_changes, truncate_changes
 from apply.config.host_facts import HostFacts
 from apply.config.recheck_wwid import level_change_notices
-from apply.options.problems import Problem
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS
 from store.errors import abbreviate_list
 from store.replica.registers import RegisterMap
@@ -24,7 +23,7 @@ class LevelChanges:
     luns: tuple[LunSettingsChange, ...]
     more_luns: int
     sections: tuple[str, ...]
-    remarks: tuple[Problem, ...]
+    remarks: tuple[Finding, ...]
 
     def json(self) -> dict[str, Any]:
         """Return the JSON form used in API responses."""
@@ -32,7 +31,7 @@ class LevelChanges:
             "luns": [lun.json() for lun in self.luns],
             "more_luns": self.more_luns,
             "sections": list(self.sections),
-            "warnings": [problem_json(problem) for problem in self.remarks],
+            "warnings": [problem.problem_json() for problem in self.remarks],
         }
 
 
@@ -52,10 +51,10 @@ def level_changes(target: int, registers: RegisterMap, view: ClusterView, hosts:
     )
 
 
-def _unmanaged_map_remarks(options: set[str]) -> list[Problem]:
+def _unmanaged_map_remarks(options: set[str]) -> list[Finding]:
     """Report the `defaults` options that will stop applying to unmanaged maps. Until then they apply unless overridden."""
     if not options:
         return []
     names = abbreviate_list([name.replace("_", "-") for name in sorted(options)], 10)
     message = f"{names}: maps of LUNs that are not configured go by `defaults` no longer, where they did"
-    return [Problem("defaults-for-luns", DEFAULTS, message, severity=Severity.INFO)]
+    return [finding_at("defaults-for-luns", DEFAULTS, message, severity=Severity.INFO)]

@@ -48,7 +48,7 @@ def check_offline(config: Path | None) -> list[Finding]:
 
 
 def _error_finding(error: PathmeshError) -> Finding:
-    return Finding(Code(error.code), Severity.ERROR, error.message, error.hint)
+    return Finding(Code(error.code), error.message, error.hint)
 
 
 def _check_keys(settings: Settings) -> Iterator[Finding]:

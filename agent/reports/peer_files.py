@@ -3,7 +3,6 @@
 from typing import Any
 
 from agent.edits.host_facts import parse_tools_version
-from agent.edits.writer import problem_json
 from agent.view.cluster_view import ClusterView
 from apply.files.render import render_drop_ins
 from store.errors import UsageError
@@ -26,5 +25,5 @@ async def render_for_node(view: ClusterView, name: str) -> dict[str, Any]:
         "tools_version": reported if version else None,
         "files": {file: output.content.decode() for file, output in sorted(rendered.files.items())},
         "diff": None,
-        "skipped": [problem_json(problem) for problem in rendered.skipped],
+        "skipped": [problem.problem_json() for problem in rendered.skipped],
     }

@@ -8,7 +8,6 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from agent.edits.writer import problem_json
 from agent.node import Node
 from agent.reports.diagnose import current_diagnosis
 from agent.reports.nvme import subsystem_json
@@ -91,7 +90,7 @@ def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
             "overrides_digest": config.overrides_digest,
             "edits": len(node.runner.engine.replica),
             "conflicts": len(config.conflicts),
-            "problems": [problem_json(p) for p in config.problems] + [finding.problem() for finding in diagnosis.local_findings],
+            "problems": [p.problem_json() for p in config.problems] + [finding.problem_json() for finding in diagnosis.local_findings],
         },
         "findings": [finding.json() for finding in diagnosis.findings],
         "counts": count_states(rows.values()),

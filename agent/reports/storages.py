@@ -3,7 +3,6 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from agent.edits.writer import problem_json
 from agent.node import Node
 from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
@@ -67,7 +66,7 @@ def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, v
         "luns": [{"wwid": w, "state": rows[w].state.value if w in rows else "unknown"} for w in sorted(luns)],
         "status": status,
         "findings": [finding.json() for finding in row.findings] if row is not None else [],
-        "problems": [problem_json(p) for p in config.problems if p.key == STORAGE_PREFIX + storage.id],
+        "problems": [p.problem_json() for p in config.problems if p.key == STORAGE_PREFIX + storage.id],
     }
 
 

@@ -12,7 +12,7 @@ from apply.config.expected_nodes import NO_PROXMOX_USERS, ExpectedNodes, Proxmox
 from apply.config.model import Model, build_model
 from apply.config.model_cache import ModelBuilder
 from apply.config.reservations import check_shared_keys
-from apply.options.problems import Problem
+from store.codes.finding import Finding
 from store.document import OVERRIDES, Document, Options
 from store.errors import UsageError
 from store.replica.feature_level import rendering_level
@@ -96,7 +96,7 @@ class ConfigView:
         return model if model.level == self.level else replace(model, level=self.level)
 
     @cached_property
-    def _expected(self) -> tuple[Mapping[str, ExpectedNodes], tuple[Problem, ...]]:
+    def _expected(self) -> tuple[Mapping[str, ExpectedNodes], tuple[Finding, ...]]:
         return expected_nodes(self.model, self.members, self.inferred_groups, self._proxmox)
 
     @property
@@ -105,6 +105,6 @@ class ConfigView:
         return self._expected[0]
 
     @cached_property
-    def problems(self) -> tuple[Problem, ...]:
+    def problems(self) -> tuple[Finding, ...]:
         """The problems in the configuration that need an admin's attention."""
         return (*self.model.problems, *self._expected[1], *(check_shared_keys(self.model) if len(self.members) > 1 else ()))

@@ -11,8 +11,8 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from apply.config.model import Lun, Model, Storage
-from apply.options.problems import Problem
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 
 
@@ -65,7 +65,7 @@ def expected_nodes(
     members: Collection[str],
     inferred: Mapping[str, frozenset[str]] = NO_INFERRED_VGS,
     proxmox: ProxmoxUsers = NO_PROXMOX_USERS,
-) -> tuple[Mapping[str, ExpectedNodes], tuple[Problem, ...]]:
+) -> tuple[Mapping[str, ExpectedNodes], tuple[Finding, ...]]:
     """Return the expected nodes of every LUN by WWID, and warnings about listed nodes that are not members.
 
     `inferred` maps a WWID to the volume groups that nodes report on its map. It is used for `lvm` storages without a base.
@@ -168,11 +168,11 @@ def _union(storages: Collection[Storage], members: frozenset[str]) -> frozenset[
     return frozenset().union(*(_nodes(storage, members) for storage in storages))
 
 
-def _unknown_node_warnings(model: Model, members: frozenset[str]) -> list[Problem]:
+def _unknown_node_warnings(model: Model, members: frozenset[str]) -> list[Finding]:
     node_lists = [(WWID_PREFIX + lun.wwid, f"LUN {lun.wwid}", lun.nodes) for lun in model.luns.values() if lun.nodes]
     node_lists += [(STORAGE_PREFIX + s.id, f"storage {s.id}", s.nodes) for s in model.storages.values() if s.nodes]
     return [
-        Problem(
+        finding_at(
             "unknown-node",
             key,
             f"{title}: {', '.join(sorted(nodes - members))} is no member of this cluster",

@@ -11,8 +11,8 @@ from ipaddress import ip_address, ip_network
 
 from apply.config.expected_portals import is_enabled_on, target_of
 from apply.config.model import Model, Storage
-from apply.options.problems import Problem
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.storages import PORTAL_NOT_ALLOWED, SESSIONS_STAY
 from store.document import STORAGE_PREFIX
 from store.errors import abbreviate_list
@@ -53,7 +53,7 @@ def allow_portals_hint(portals: Iterable[str]) -> str:
 
 def check_unapproved_portals(
     before: Model, written: Iterable[Storage], members: Collection[str], allowed: PortalPolicy, *, admin: bool
-) -> Iterator[Problem]:
+) -> Iterator[Finding]:
     """Report the portals of the `written` storages that are not allowed, as far as the writing node knows.
 
     An admin's edit allows every portal that it names. It is therefore rejected if it merely carries over an unapproved portal,
@@ -70,7 +70,9 @@ def check_unapproved_portals(
                     f"storage {storage.id}: no admin has allowed {abbreviate_list(sorted(carried), _MAX_LISTED)}, "
                     f"and this edit would in passing"
                 )
-                yield Problem(PORTAL_NOT_ALLOWED, key, message, "portals", f"{allow_portals_hint(carried)}; else take it out of `portals`")
+                yield finding_at(
+                    PORTAL_NOT_ALLOWED, key, message, "portals", f"{allow_portals_hint(carried)}; else take it out of `portals`"
+                )
             portals.intersection_update(allowed.decided)
         if portals:
             nodes = abbreviate_list(sorted(node for node in members if is_enabled_on(storage, node)), _MAX_LISTED) or "its nodes"
@@ -79,10 +81,10 @@ def check_unapproved_portals(
                 f"{abbreviate_list(sorted(portals), _MAX_LISTED)} before an admin allows it, "
                 "unless the node's own multipath.iscsi_portals does"
             )
-            yield Problem(PORTAL_NOT_ALLOWED, key, message, "portals", allow_portals_hint(portals), Severity.WARNING)
+            yield finding_at(PORTAL_NOT_ALLOWED, key, message, "portals", allow_portals_hint(portals), Severity.WARNING)
 
 
-def check_leftover_sessions(before: Model, after: Model, members: Collection[str]) -> Iterator[Problem]:
+def check_leftover_sessions(before: Model, after: Model, members: Collection[str]) -> Iterator[Finding]:
     """Report the sessions and open-iscsi records that remain on hosts although no storage uses their target and portal any more."""
     in_use = {(target.name, portal) for target in map(target_of, after.storages.values()) if target for portal in target.portals}
     for storage in before.storages.values():
@@ -96,4 +98,4 @@ def check_leftover_sessions(before: Model, after: Model, members: Collection[str
         command = shlex.join(["iscsiadm", "-m", "node", "-T", target.name, "-p", removed[0]])
         hint = f"on each node, once nothing uses their paths: `{command} --logout`, then `{command} -o delete`"
         hint += ". Do the same for the other portals" if len(removed) > 1 else ""
-        yield Problem(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)
+        yield finding_at(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)

@@ -9,11 +9,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property
 
 from apply.config.wwid_digits import WwidDigits
-from apply.options.problems import quote_for_message
 from apply.options.wwid import check_wwid, parse_wwid
 from apply.options.wwid_notations import PARTITION, interpret_wwid, naa_length_error, strip_decoration
 from store.document import WWID_PREFIX, Document
-from store.errors import UsageError, abbreviate_list
+from store.errors import UsageError, abbreviate_list, quote_for_message
 
 DeviceNamesByNode = Mapping[str, Mapping[str, str]]
 """By node: its device names, each with the WWID of its LUN."""

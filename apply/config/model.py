@@ -14,12 +14,12 @@ from typing import Literal
 from apply.config.option_conflicts import check_option_conflicts
 from apply.options.lookup import STORAGE_TYPES, check_option, conf_value, storage_scope
 from apply.options.option import Scope
-from apply.options.problems import Problem
 from apply.options.tables import OPTION_TABLES, STORAGE_TYPE_INFO
 from apply.options.values import STORAGE_ID, split_list
 from apply.options.wwid import check_wwid
 from apply.syntax import overrides as overrides_text
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options
 from store.errors import UsageError
 from store.replica.feature_level import FIRST_LEVEL
@@ -96,7 +96,7 @@ class Model:
     """The text of the overrides, or "" if there is none or it has errors."""
     overrides_invalid: bool = False
     """Whether the text has errors. If so, each host keeps its current overrides."""
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[Finding, ...] = ()
     empty: bool = True
     """Whether the document requires nothing of a host: it has no defaults, enabled LUN or overrides. Storages do not count."""
     order_dependent: bool = False
@@ -122,7 +122,7 @@ def build_model(document: Document, order: EditOrder, level: int = FIRST_LEVEL, 
     keeps it. A key that is not in `order` sorts first. `level` is the cluster's feature level. `reusable` contains further LUNs, by
     WWID, that are known to have no problem and no name clash in this document.
     """
-    problems: list[Problem] = []
+    problems: list[Finding] = []
     sections: dict[str, dict[str, str]] = {}
     for key in sorted(document):
         scope = _scope(key, document[key], problems)
@@ -157,7 +157,7 @@ def build_model(document: Document, order: EditOrder, level: int = FIRST_LEVEL, 
     )
 
 
-def _scope(key: str, options: Options, problems: list[Problem]) -> Scope | None:
+def _scope(key: str, options: Options, problems: list[Finding]) -> Scope | None:
     """Return the scope of a section. For a section that this version cannot interpret, add a problem and return None."""
     if key == DEFAULTS:
         return Scope.DEFAULTS
@@ -165,28 +165,28 @@ def _scope(key: str, options: Options, problems: list[Problem]) -> Scope | None:
         try:
             check_wwid(key.removeprefix(WWID_PREFIX))
         except UsageError as error:
-            problems.append(Problem(error.code, key, error.message, hint=error.hint))
+            problems.append(finding_at(error.code, key, error.message, hint=error.hint))
             return None
         return Scope.WWID
     if key.startswith(STORAGE_PREFIX):
         return _storage_scope(key, options, problems)
     if key != OVERRIDES:
-        problems.append(Problem("unknown-section", key, f"this version knows no entry {key!r}", severity=Severity.WARNING))
+        problems.append(finding_at("unknown-section", key, f"this version knows no entry {key!r}", severity=Severity.WARNING))
     return None
 
 
-def _storage_scope(key: str, options: Options, problems: list[Problem]) -> Scope | None:
+def _storage_scope(key: str, options: Options, problems: list[Finding]) -> Scope | None:
     name, kind = key.removeprefix(STORAGE_PREFIX), options.get("type", "")
     if not STORAGE_ID.fullmatch(name):
         verb = "is too short for" if len(name) < 2 else "cannot be"
         message = f"{name!r} {verb} a storage id: 2 or more letters, digits and . _ -, beginning with a letter, ending with none of . _ -"
-        problems.append(Problem("bad-storage-id", key, message))
+        problems.append(finding_at("bad-storage-id", key, message))
         return None
     scope = storage_scope(kind)
     if scope is None:
         hint = f"types are {', '.join(STORAGE_TYPES)}; a stored entry that a newer version wrote is kept as it is"
         message = f"this version knows no storage type {kind!r}"
-        problems.append(Problem("unknown-storage-type", key, message, "type", hint, Severity.WARNING))
+        problems.append(finding_at("unknown-storage-type", key, message, "type", hint, Severity.WARNING))
     return scope
 
 
@@ -196,7 +196,7 @@ def _is_opaque_storage(key: str, options: Options) -> bool:
     return key.startswith(STORAGE_PREFIX) and not is_known_type and bool(STORAGE_ID.fullmatch(key.removeprefix(STORAGE_PREFIX)))
 
 
-def _valid_options(key: str, scope: Scope, options: Options, problems: list[Problem]) -> dict[str, str]:
+def _valid_options(key: str, scope: Scope, options: Options, problems: list[Finding]) -> dict[str, str]:
     """Return the valid options of a section in canonical form, and add a problem for each invalid or missing one."""
     valid: dict[str, str] = {}
     for name in sorted(options):
@@ -210,14 +210,14 @@ def _valid_options(key: str, scope: Scope, options: Options, problems: list[Prob
         except UsageError as error:
             valid.pop(name, None)
             severity = Severity.WARNING if error.code == "unknown-option" else Severity.ERROR
-            problems.append(Problem(error.code, key, f"{_title(key)}: {error.message}", name, error.hint, severity))
+            problems.append(finding_at(error.code, key, f"{_title(key)}: {error.message}", name, error.hint, severity))
     for option in OPTION_TABLES[scope].values():
         if option.required and option.name not in options:
-            problems.append(Problem("missing-option", key, f"{_title(key)}: {option.name} is missing", option.name, option.note))
+            problems.append(finding_at("missing-option", key, f"{_title(key)}: {option.name} is missing", option.name, option.note))
     return valid
 
 
-def _build_luns(sections: Mapping[str, dict[str, str]], order: EditOrder, problems: list[Problem]) -> tuple[dict[str, Lun], bool]:
+def _build_luns(sections: Mapping[str, dict[str, str]], order: EditOrder, problems: list[Finding]) -> tuple[dict[str, Lun], bool]:
     """Return the LUNs by WWID, and whether any of them clashed over a name.
 
     In a clash, an enabled LUN takes precedence over a disabled one, and otherwise the earlier one wins.
@@ -245,7 +245,7 @@ def _build_luns(sections: Mapping[str, dict[str, str]], order: EditOrder, proble
     return luns, by_order
 
 
-def _distinct_wwids(keys: list[str], problems: list[Problem]) -> list[str]:
+def _distinct_wwids(keys: list[str], problems: list[Finding]) -> list[str]:
     """Drop the keys that differ from an earlier one only by case. One of the two is a mistake, but it is unknown which."""
     first_by_lowercase: dict[str, str] = {}
     distinct = []
@@ -255,11 +255,11 @@ def _distinct_wwids(keys: list[str], problems: list[Problem]) -> list[str]:
             distinct.append(key)
             continue
         message = f"{_title(key)} differs from {_title(other)} by upper and lower case only"
-        problems.append(Problem("wwid-case", key, message, hint="remove the one that no node sees"))
+        problems.append(finding_at("wwid-case", key, message, hint="remove the one that no node sees"))
     return distinct
 
 
-def _drop_bad_aliases(keys: list[str], sections: Mapping[str, dict[str, str]], problems: list[Problem]) -> None:
+def _drop_bad_aliases(keys: list[str], sections: Mapping[str, dict[str, str]], problems: list[Finding]) -> None:
     wwids = {key.removeprefix(WWID_PREFIX) for key in keys}
     owners: dict[str, str] = {}
     for key in keys:
@@ -268,11 +268,11 @@ def _drop_bad_aliases(keys: list[str], sections: Mapping[str, dict[str, str]], p
             continue
         if alias in wwids and alias != key.removeprefix(WWID_PREFIX):
             message = f"{_title(key)}: alias {alias!r} is the WWID of another LUN"
-            problems.append(Problem("alias-is-wwid", key, message, "alias", "choose another name"))
+            problems.append(finding_at("alias-is-wwid", key, message, "alias", "choose another name"))
             del sections[key]["alias"]
         elif owners.setdefault(alias, key) != key:
             message = f"{_title(key)}: alias {alias!r} belongs to {_title(owners[alias])} already"
-            problems.append(Problem("duplicate-alias", key, message, "alias", "choose another name"))
+            problems.append(finding_at("duplicate-alias", key, message, "alias", "choose another name"))
             del sections[key]["alias"]
 
 
@@ -331,14 +331,14 @@ def _build_storage(key: str, options: Mapping[str, str]) -> Storage:
     )
 
 
-def _without_broken_bases(storages: Mapping[str, Storage], problems: list[Problem]) -> dict[str, Storage]:
+def _without_broken_bases(storages: Mapping[str, Storage], problems: list[Finding]) -> dict[str, Storage]:
     """Return the storages, with the base removed from each whose base is missing or circular."""
     result: dict[str, Storage] = {}
     for storage in storages.values():
         error = "" if storage.base is None else _base_error(storage, storages)
         if error:
             key = STORAGE_PREFIX + storage.id
-            problems.append(Problem("broken-base", key, f"storage {storage.id}: {error}", "base"))
+            problems.append(finding_at("broken-base", key, f"storage {storage.id}: {error}", "base"))
             storage = Storage(storage.id, storage.type, storage.enabled, storage.nodes, None, storage.wwids, storage.options)
         result[storage.id] = storage
     return result
@@ -361,7 +361,7 @@ def _base_error(storage: Storage, storages: Mapping[str, Storage]) -> str:
     return ""
 
 
-def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) -> Iterator[Problem]:
+def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) -> Iterator[Finding]:
     """Yield warnings about the LUNs and bases that storages refer to."""
     for storage in storages.values():
         if not storage.enabled:
@@ -387,8 +387,8 @@ def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) 
             yield warn("base-not-on-node", f"it is on {extra_nodes}, its base {base.id!r} is not", "nodes")
 
 
-def _warning(key: str, title: str) -> Callable[[str, str, str], Problem]:
-    return lambda code, message, option: Problem(code, key, f"{title}: {message}", option, severity=Severity.WARNING)
+def _warning(key: str, title: str) -> Callable[[str, str, str], Finding]:
+    return lambda code, message, option: finding_at(code, key, f"{title}: {message}", option, severity=Severity.WARNING)
 
 
 def _title(key: str) -> str:

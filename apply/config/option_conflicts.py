@@ -6,8 +6,8 @@ therefore rejected. If concurrent edits create one, the option named in the prob
 
 from collections.abc import Iterator, Mapping
 
-from apply.options.problems import Problem
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS
 
 MARGINAL = (
@@ -25,7 +25,7 @@ DEV_LOSS_WITHOUT_FAST_FAIL = 600
 DEFAULT_POLLING_INTERVAL = 5
 
 
-def check_option_conflicts(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> list[Problem]:
+def check_option_conflicts(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> list[Finding]:
     """Return the conflicts among a section's valid options. Each problem names one option to omit.
 
     `defaults` are the options that a LUN inherits. They are empty for the `defaults` section itself.
@@ -43,14 +43,14 @@ def enabled_options(options: Mapping[str, str], names: tuple[str, ...]) -> list[
     return [name for name in names if options.get(name, "no") != "no"]
 
 
-def _check_prio(key: str, options: Mapping[str, str]) -> Iterator[Problem]:
+def _check_prio(key: str, options: Mapping[str, str]) -> Iterator[Finding]:
     prio = options.get("prio")
     if prio is None and "prio-args" in options:
-        yield Problem(
+        yield finding_at(
             "prio-args", key, "prio-args is set without a prio in the same entry, which it would be for", "prio-args", "set prio as well"
         )
     if prio in PRIO_NEEDS_ARGS and "prio-args" not in options:
-        yield Problem(
+        yield finding_at(
             "prio-args",
             key,
             f"prio {prio} is set without prio-args in the same entry, and does not work without",
@@ -59,7 +59,7 @@ def _check_prio(key: str, options: Mapping[str, str]) -> Iterator[Problem]:
         )
 
 
-def _check_path_errors(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
+def _check_path_errors(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Finding]:
     effective = {**defaults, **options}
     marginal = [name for name in MARGINAL if name in options]
     missing = [name for name in MARGINAL if name not in effective]
@@ -78,21 +78,21 @@ def _check_path_errors(key: str, options: Mapping[str, str], defaults: Mapping[s
         yield from _problem_per_option("marginal-path-excludes", key, [*enabled_options(options, tuple(marginal)), *legacy], message)
 
 
-def _check_polling(options: Mapping[str, str]) -> Iterator[Problem]:
+def _check_polling(options: Mapping[str, str]) -> Iterator[Finding]:
     interval = int(options.get("polling-interval", DEFAULT_POLLING_INTERVAL))
     longest = options.get("max-polling-interval")
     if longest is not None and int(longest) < interval:
         message = f"max-polling-interval {longest} is below polling-interval {interval}"
-        yield Problem("polling-interval", DEFAULTS, message, "max-polling-interval", "raise it, or leave it out")
+        yield finding_at("polling-interval", DEFAULTS, message, "max-polling-interval", "raise it, or leave it out")
 
 
-def _check_timeouts(options: Mapping[str, str]) -> Iterator[Problem]:
+def _check_timeouts(options: Mapping[str, str]) -> Iterator[Finding]:
     loss = options.get("dev-loss-tmo")
     if options.get("fast-io-fail-tmo") != "off" or loss is None:
         return
     if loss == "infinity" or int(loss) > DEV_LOSS_WITHOUT_FAST_FAIL:
         message = f"dev-loss-tmo {loss} is above {DEV_LOSS_WITHOUT_FAST_FAIL}, the most with fast-io-fail-tmo off"
-        yield Problem("dev-loss-tmo", DEFAULTS, message, "dev-loss-tmo", "set fast-io-fail-tmo to a number")
+        yield finding_at("dev-loss-tmo", DEFAULTS, message, "dev-loss-tmo", "set fast-io-fail-tmo to a number")
 
 
 def fast_io_fail_conflict(options: Mapping[str, str]) -> str:
@@ -106,6 +106,6 @@ def fast_io_fail_conflict(options: Mapping[str, str]) -> str:
     return f"fast-io-fail-tmo {fail} is not below dev-loss-tmo {loss}, so it never acts"
 
 
-def _problem_per_option(code: str, key: str, names: list[str], message: str) -> Iterator[Problem]:
+def _problem_per_option(code: str, key: str, names: list[str], message: str) -> Iterator[Finding]:
     for name in names:
-        yield Problem(code, key, message, name, severity=Severity.ERROR)
+        yield finding_at(code, key, message, name, severity=Severity.ERROR)

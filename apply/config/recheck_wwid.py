@@ -10,11 +10,11 @@ from collections.abc import Iterable, Iterator
 from apply.config.host_facts import HostFacts
 from apply.config.model import Model
 from apply.options.option import Scope, ToolsVersion
-from apply.options.problems import Problem
 from apply.options.tables import OPTION_TABLES
 from apply.syntax.reader import Statement, read_conf
 from apply.syntax.same_value import same_value
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.settings import RECHECK_WWID_DEFAULT
 from store.document import DEFAULTS
 from store.replica.feature_level import RECHECK_WWID_LEVEL
@@ -42,7 +42,7 @@ def is_recommended(model: Model, in_effect: Statement, host_files: Iterable[str]
     return model.level < RECHECK_WWID_LEVEL and bool(model.enabled_wwids) and disabled and _is_undecided(model, host_files)
 
 
-def level_change_notices(before: Model, after: Model, hosts: HostFacts) -> Iterator[Problem]:
+def level_change_notices(before: Model, after: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Describe the new default to an admin who raises the level from that of `before` to that of `after`."""
     if not before.level < RECHECK_WWID_LEVEL <= after.level or _is_configured(after):
         return
@@ -56,7 +56,7 @@ def level_change_notices(before: Model, after: Model, hosts: HostFacts) -> Itera
     if oldest is not None and oldest[0] < _OPTION.since:
         message += f" Nodes with multipath-tools older than {'.'.join(map(str, _OPTION.since))}, such as {oldest[1]}, do not get it."
     hint = "To keep the check disabled, run `pathmesh defaults set recheck-wwid=no` before you raise the level."
-    yield Problem(RECHECK_WWID_DEFAULT, DEFAULTS, message, _OPTION.name, hint, Severity.INFO)
+    yield finding_at(RECHECK_WWID_DEFAULT, DEFAULTS, message, _OPTION.name, hint, Severity.INFO)
 
 
 def _is_undecided(model: Model, host_files: Iterable[str]) -> bool:

@@ -26,11 +26,11 @@ from apply.files.main_file import MainFile
 from apply.memo import PerKeyCache, truthy_keys
 from apply.options.lookup import spelling_for_version
 from apply.options.option import Option, Scope, ToolsVersion
-from apply.options.problems import Problem
 from apply.options.tables import OPTION_TABLES, PINNED
 from apply.syntax.incremental_reader import intern_section
 from apply.syntax.reader import EMPTY_CONF, Statement, read_conf
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.host import RENDER_UNSUPPORTED_OPTION
 from store.document import DEFAULTS, WWID_PREFIX
 from store.replica.feature_level import ALL_RELEASES_LEVEL
@@ -59,7 +59,7 @@ class Rendered:
     """
 
     files: Mapping[str, RenderedFile]
-    skipped: tuple[Problem, ...]
+    skipped: tuple[Finding, ...]
     main: MainFile = field(default_factory=MainFile)
     overrides: Statement = EMPTY_CONF
     with_overrides: "Callable[[str], Rendered] | None" = field(default=None, compare=False)
@@ -77,7 +77,7 @@ def render_drop_ins(
     """
     if model.empty and not retained:
         return Rendered({}, ())
-    skipped: list[Problem] = []
+    skipped: list[Finding] = []
     main = _build_main_file(model, tools_version, skipped, retained)
     if recheck_wwid.gets_default(model, tools_version, host_files):
         main = replace(main, defaults={**main.defaults, recheck_wwid.KEYWORD: "yes"})
@@ -117,7 +117,7 @@ def _contains_reservation_key(model: Model) -> bool:
     return "reservation_key" in model.defaults or any(_has_key_cache(model.luns).values())
 
 
-def _build_main_file(model: Model, version: ToolsVersion | None, skipped: list[Problem], retained: Mapping[str, str]) -> MainFile:
+def _build_main_file(model: Model, version: ToolsVersion | None, skipped: list[Finding], retained: Mapping[str, str]) -> MainFile:
     defaults: Mapping[str, str] = {}
     placed = PlacedDefaults()
     if not model.empty:
@@ -142,13 +142,13 @@ def _build_main_file(model: Model, version: ToolsVersion | None, skipped: list[P
 @lru_cache(maxsize=2)
 def _lun_caches(
     version: ToolsVersion | None, level: int, common: tuple[tuple[str, str], ...]
-) -> tuple[PerKeyCache[Lun, Mapping[str, str]], PerKeyCache[Lun, tuple[Problem, ...]]]:
+) -> tuple[PerKeyCache[Lun, Mapping[str, str]], PerKeyCache[Lun, tuple[Finding, ...]]]:
     """Return caches of each LUN's section (empty if disabled) and skipped options. `common` applies unless a LUN overrides it."""
 
-    def render_lun(lun: Lun) -> tuple[Mapping[str, str], tuple[Problem, ...]]:
+    def render_lun(lun: Lun) -> tuple[Mapping[str, str], tuple[Finding, ...]]:
         if not lun.enabled:
             return _EMPTY, ()
-        skipped: list[Problem] = []
+        skipped: list[Finding] = []
         options = _supported_options(WWID_PREFIX + lun.wwid, Scope.WWID, level, lun.options, version, skipped)
         alias = {} if lun.alias is None else {"alias": lun.alias}
         return intern_section({**dict(common), **options, "wwid": lun.wwid, **alias}), tuple(skipped)
@@ -170,7 +170,7 @@ _HELD_BACK: Mapping[str, ToolsVersion] = {
 
 
 def _supported_options(
-    key: str, scope: Scope, level: int, options: Mapping[str, str], version: ToolsVersion | None, skipped: list[Problem]
+    key: str, scope: Scope, level: int, options: Mapping[str, str], version: ToolsVersion | None, skipped: list[Finding]
 ) -> dict[str, str]:
     """Return the options in this release's spelling. Unsupported options are omitted and added to `skipped`."""
     result: dict[str, str] = {}
@@ -186,7 +186,7 @@ def _supported_options(
         if spelled is not None:
             message = f"{option.name} {value} is left out on this node"
             hint = f"`pathmesh cluster level --raise {ALL_RELEASES_LEVEL}` puts it in"
-        skipped.append(Problem(RENDER_UNSUPPORTED_OPTION, key, message, option.name, hint, Severity.WARNING))
+        skipped.append(finding_at(RENDER_UNSUPPORTED_OPTION, key, message, option.name, hint, Severity.WARNING))
     return result
 
 

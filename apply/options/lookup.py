@@ -9,10 +9,9 @@ from functools import lru_cache
 from apply.options.option import Option, OptionGroup, Refusal, Scope, ToolsVersion
 from apply.options.portals import PortalList
 from apply.options.precedence import Precedence, precedence_of
-from apply.options.problems import describe_bad_value, quote_for_message
 from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS, REFUSED_PER_LUN, STORAGE_TYPE_INFO
 from apply.options.values import Choice, Comment, Integer, NameList, NumericFlag, Printable, Selector, ValueType, YesNo
-from store.errors import UsageError
+from store.errors import UsageError, describe_bad_value, quote_for_message
 from store.section_config import MAX_VALUE_BYTES
 
 STORAGE_TYPES: tuple[str, ...] = tuple(sorted(scope.value for scope in STORAGE_TYPE_INFO))

@@ -4,8 +4,8 @@ import re
 from dataclasses import dataclass
 from ipaddress import ip_address
 
-from apply.options.problems import quote_for_message
 from apply.options.values import split_list
+from store.errors import quote_for_message
 
 DEFAULT_PORT = 3260
 DEFAULT_INTERFACE = "default"

@@ -11,8 +11,8 @@ from typing import Protocol
 
 from apply.options.posix_regex import compile_regex
 from apply.options.posix_regex_parser import ExpressionError
-from apply.options.problems import quote_for_message
 from store.booleans import parse_bool
+from store.errors import quote_for_message
 from store.section_config import MAX_VALUE_BYTES
 
 NODE_NAME_PATTERN = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?")

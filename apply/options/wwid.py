@@ -7,10 +7,9 @@ import re
 from dataclasses import dataclass
 from functools import lru_cache
 
-from apply.options.problems import quote_for_message
 from apply.options.values import WWID_PATTERN
 from apply.options.wwid_notations import interpret_wwid
-from store.errors import UsageError
+from store.errors import UsageError, quote_for_message
 
 RESERVED = frozenset({"global", "defaults"})
 DM_WWID_LIMIT = 122

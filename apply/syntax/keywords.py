@@ -16,9 +16,9 @@ from apply.options.multipath import DEFAULTS_ONLY, PER_MAP
 from apply.options.option import Option, Scope, ToolsVersion
 from apply.options.posix_regex import compile_regex
 from apply.options.posix_regex_parser import ExpressionError
-from apply.options.problems import describe_bad_value, quote_for_message
 from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS
 from apply.options.values import Choice, Features, Selector, ValueType
+from store.errors import describe_bad_value, quote_for_message
 
 INT_MAX = 2**31 - 1
 UINT_MAX = 2**32 - 1

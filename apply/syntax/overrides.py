@@ -11,14 +11,15 @@ from functools import lru_cache
 
 from apply.options.lookup import canonical_name
 from apply.options.posix_regex import compile_regex
-from apply.options.problems import Problem, quote_for_message
 from apply.options.tables import PINNED, REFUSED_OPTIONS
 from apply.syntax.keywords import FILE_GRAMMAR, SYNONYMS, Expression, SectionGrammar, ValueEffect, closest_keyword
 from apply.syntax.reader import Statement, parse_conf
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.settings import OVERRIDES_ACCESS
 from store.codes.table import hint_for
 from store.document import OVERRIDES
+from store.errors import quote_for_message
 from store.limits import limit
 
 MAX_OVERRIDES_BYTES = limit("value_bytes")
@@ -37,25 +38,25 @@ _FILTERS = ("blacklist", "blacklist_exceptions")
 _WHOLE_FILE = "a whole multipath.conf is taken over with `pathmesh config import FILE`"
 
 
-def check_overrides_text(text: str) -> tuple[Problem, ...]:
+def check_overrides_text(text: str) -> tuple[Finding, ...]:
     """Return all problems of an overrides text, sorted by line. A text with an error is not rendered at all.
 
     Stored texts are validated with this function too, so it must never become stricter. Add new rules to `check_new_overrides`.
     """
     if len(text.encode(errors="replace")) > MAX_OVERRIDES_BYTES:
-        return (Problem("overrides-too-large", OVERRIDES, f"the text is larger than {MAX_OVERRIDES_BYTES} bytes", "text"),)
+        return (finding_at("overrides-too-large", OVERRIDES, f"the text is larger than {MAX_OVERRIDES_BYTES} bytes", "text"),)
     return _check_cached(text)
 
 
 @lru_cache(maxsize=16)
-def _check_cached(text: str) -> tuple[Problem, ...]:
+def _check_cached(text: str) -> tuple[Finding, ...]:
     root, errors = parse_conf(text)
     syntax_problems = (_problem_at_position("overrides-syntax", *error) for error in errors)
     return limit_problems([*_check_characters(text), *syntax_problems, *_Checker().check_section("", FILE_GRAMMAR, root.children)])
 
 
 @lru_cache(maxsize=16)
-def check_new_overrides(text: str, severity: Severity = Severity.ERROR) -> tuple[Problem, ...]:
+def check_new_overrides(text: str, severity: Severity = Severity.ERROR) -> tuple[Finding, ...]:
     """Return the additional problems for which a newly written text is rejected. An already stored text stays in effect despite them."""
     statements = [child for section in parse_conf(text)[0].sections("defaults") for child in section.children if child.keyword in _ACCESS]
     reason = "can open every map on every host to a user; access to maps belongs to udev rules"
@@ -67,28 +68,28 @@ def check_new_overrides(text: str, severity: Severity = Severity.ERROR) -> tuple
     )
 
 
-def limit_problems(problems: Sequence[Problem]) -> tuple[Problem, ...]:
+def limit_problems(problems: Sequence[Finding]) -> tuple[Finding, ...]:
     """Limit the problems to a readable number, sorted by line. Errors have priority, and a final entry counts the omitted problems."""
     most_severe = sorted(problems, key=lambda problem: problem.severity is not Severity.ERROR)[:MAX_FINDINGS]
     listed = sorted(most_severe, key=lambda problem: (problem.line, problem.column))
     if len(problems) > len(listed):
         text = f"there are {len(problems) - len(listed)} more findings"
-        listed.append(Problem("overrides-more", OVERRIDES, text, "text", severity=Severity.INFO))
+        listed.append(finding_at("overrides-more", OVERRIDES, text, "text", severity=Severity.INFO))
     return tuple(listed)
 
 
 def problem_at(
     code: str, statement: Statement, message: str, hint: str = "", severity: Severity = Severity.ERROR, *, value: bool = False
-) -> Problem:
+) -> Finding:
     """Return a problem located at a statement or, with `value`, at its value."""
     column = statement.value_column if value else statement.column
-    return Problem(code, OVERRIDES, f"line {statement.line}, column {column}: {message}", "text", hint, severity, statement.line, column)
+    return finding_at(code, OVERRIDES, f"line {statement.line}, column {column}: {message}", "text", hint, severity, statement.line, column)
 
 
 # -- syntax -----------------------------------------------------------------------------------------------------------
 
 
-def _check_characters(text: str) -> Iterator[Problem]:
+def _check_characters(text: str) -> Iterator[Finding]:
     for line, content in enumerate(text.split("\n"), start=1):
         try:
             size = len(content.encode())
@@ -121,8 +122,8 @@ def _bare_non_ascii(line: str) -> int:
     return 0
 
 
-def _problem_at_position(code: str, line: int, column: int, message: str) -> Problem:
-    return Problem(code, OVERRIDES, f"line {line}, column {column}: {message}", "text", line=line, column=column)
+def _problem_at_position(code: str, line: int, column: int, message: str) -> Finding:
+    return finding_at(code, OVERRIDES, f"line {line}, column {column}: {message}", "text", line=line, column=column)
 
 
 # -- semantics --------------------------------------------------------------------------------------------------------
@@ -135,7 +136,7 @@ class _Checker:
         self._guesses = 0
         self._states = 0
 
-    def check_section(self, name: str, grammar: SectionGrammar, statements: Sequence[Statement]) -> Iterator[Problem]:
+    def check_section(self, name: str, grammar: SectionGrammar, statements: Sequence[Statement]) -> Iterator[Finding]:
         """Yield the problems in the statements of one section."""
         first_lines: dict[str, int] = {}
         if name == "":
@@ -157,7 +158,7 @@ class _Checker:
                 yield from self._check_value(name, grammar, statement)
                 yield from _check_queueing(statement, retries=any(sibling.keyword == "no_path_retry" for sibling in statements))
 
-    def _check_subsection(self, name: str, grammar: SectionGrammar, statement: Statement) -> Iterator[Problem]:
+    def _check_subsection(self, name: str, grammar: SectionGrammar, statement: Statement) -> Iterator[Finding]:
         keyword = statement.keyword
         if name == "" and keyword == "multipaths":
             message = "options of single LUNs do not belong here"
@@ -174,7 +175,7 @@ class _Checker:
             hint = f"did you mean {similar}?" if similar else f"sections {where}: {', '.join(offered) or 'none'}"
             yield problem_at("overrides-syntax", statement, f"there is no section {quote_for_message(keyword)} {where}", hint)
 
-    def _check_value(self, section: str, grammar: SectionGrammar, statement: Statement) -> Iterator[Problem]:
+    def _check_value(self, section: str, grammar: SectionGrammar, statement: Statement) -> Iterator[Finding]:
         keyword, value = statement.keyword, statement.value or ""
         spec = grammar.keywords.get(keyword)
         name = canonical_name(keyword)
@@ -218,7 +219,7 @@ class _Checker:
 _PINNED = {name.replace("-", "_"): (value, *(["0"] if value == "no" else [])) for name, value in PINNED.items()}
 
 
-def _check_incomplete(parent: str, statement: Statement) -> Iterator[Problem]:
+def _check_incomplete(parent: str, statement: Statement) -> Iterator[Finding]:
     """Report a section that multipathd drops because it does not specify what it applies to."""
     if statement.keyword == "device":
         missing = {"vendor", "product"} - statement.values("vendor", "product").keys()
@@ -235,7 +236,7 @@ def _check_incomplete(parent: str, statement: Statement) -> Iterator[Problem]:
         yield problem_at("overrides-incomplete", statement, message, "such as type scsi:fcp", Severity.WARNING)
 
 
-def _check_intervals(statements: Sequence[Statement]) -> Iterator[Problem]:
+def _check_intervals(statements: Sequence[Statement]) -> Iterator[Finding]:
     """Report a max_polling_interval below polling_interval, in which case multipathd uses the maximum for both."""
     intervals: dict[str, tuple[int, Statement]] = {}
     for section in statements:
@@ -256,7 +257,7 @@ def _protocol_types(protocol: Statement) -> list[str]:
     return [child.value for child in protocol.children if child.keyword == "type" and child.value is not None]
 
 
-def _check_duplicate_devices(statements: Sequence[Statement]) -> Iterator[Problem]:
+def _check_duplicate_devices(statements: Sequence[Statement]) -> Iterator[Finding]:
     """Report devices with the same vendor, product and revision. multipathd merges them, and later values take precedence."""
     first_lines: dict[tuple[str | None, ...], int] = {}
     for device in statements:
@@ -270,7 +271,7 @@ def _check_duplicate_devices(statements: Sequence[Statement]) -> Iterator[Proble
         first_lines.setdefault(key, device.line)
 
 
-def _check_queueing(statement: Statement, *, retries: bool) -> Iterator[Problem]:
+def _check_queueing(statement: Statement, *, retries: bool) -> Iterator[Finding]:
     """Report a setting that queues I/O indefinitely. `queue_if_no_path` has no effect if the section sets no_path_retry (`retries`)."""
     keyword, value = statement.keyword, statement.value or ""
     if (keyword == "no_path_retry" and value == "queue") or (keyword == "features" and "queue_if_no_path" in value.split() and not retries):

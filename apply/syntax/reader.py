@@ -18,9 +18,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from apply.options.problems import quote_for_message
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar
 from apply.syntax.lexer import CONF_LINE_BYTES, ConfLine, Token, TokenKind, is_brace, split_conf_lines, tokenise, value_of
+from store.errors import quote_for_message
 from store.limits import limit
 
 # multipathd treats these words as section headers wherever they occur.

@@ -1,4 +1,8 @@
-"""Findings: problems and notices, each with its cause, the affected resources and nodes, and a hint."""
+"""Findings: the one internal type for "something is wrong", with the cause, the affected resources and nodes, and a hint.
+
+Diagnoses, validation results, apply errors and alarms are all findings. They become something else only where they are stored, sent
+or returned as JSON.
+"""
 
 from collections.abc import Iterable
 from enum import StrEnum
@@ -25,9 +29,9 @@ class Finding(NamedTuple):
     """One problem or notice, with a hint on what to do."""
 
     code: Code
-    severity: Severity
     message: str
     hint: str = ""
+    severity: Severity = Severity.ERROR
     about: Subject = Subject.NODE
     ids: tuple[str, ...] = ()
     """The affected LUNs (by WWID), storages or subsystems (by NQN), if any."""
@@ -38,6 +42,14 @@ class Finding(NamedTuple):
 
     The hint stays a template until it is shown, so that findings of different LUNs can be grouped, and split by node.
     """
+    ungrouped_message: str = ""
+    """Of a grouped finding: `message` without the names of the LUNs and nodes that grouping puts before it."""
+    key: str = ""
+    """Of a validation result: the section of the configuration."""
+    option: str = ""
+    line: int = 0
+    """Of a validation result for a text: the 1-based position, with which `message` then begins. Otherwise 0, as is `column`."""
+    column: int = 0
 
     def instructions(self) -> str:
         """Return the hint for display. Its commands have the arguments of the first LUN and node, and say where to run them."""
@@ -70,10 +82,17 @@ class Finding(NamedTuple):
             "nodes": list(self.nodes),
         }
 
-    def problem(self) -> dict[str, Any]:
-        """Return the JSON form that the status uses in its list of problems."""
-        hint = self.instructions()
-        return {"code": self.code, "key": "", "option": "", "message": self.message, "hint": hint, "severity": self.severity}
+    def problem_json(self) -> dict[str, Any]:
+        """Return the JSON form that the API uses in its lists of problems and warnings."""
+        return {
+            "code": self.code,
+            "key": self.key,
+            "option": self.option,
+            "message": self.message,
+            "hint": self.instructions(),
+            "severity": self.severity.value,
+            **({"line": self.line, "column": self.column} if self.line else {}),
+        }
 
 
 def finding(
@@ -91,4 +110,14 @@ def finding(
     Pass `message` and `hint` to give case-specific details, and `severity` if the case is more or less severe than usual.
     """
     entry = CODE_TABLE[code]
-    return Finding(code, severity or entry.severity, message or entry.description, hint or entry.hint, about, tuple(ids), tuple(nodes))
+    return Finding(code, message or entry.description, hint or entry.hint, severity or entry.severity, about, tuple(ids), tuple(nodes))
+
+
+def finding_at(
+    code: str, key: str, message: str, option: str = "", hint: str = "", severity: Severity = Severity.ERROR, line: int = 0, column: int = 0
+) -> Finding:
+    """Create a validation result for the section `key` of the configuration. It takes no defaults from the code table.
+
+    An edit that introduces an error is rejected. If concurrent edits produce an error anyway, the option is ignored.
+    """
+    return Finding(Code(code), message, hint, severity, key=key, option=option, line=line, column=column)

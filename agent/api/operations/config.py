@@ -25,7 +25,7 @@ from agent.api.requests import (
 from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, Access, Operation
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import line_numbers_by_wwid, storages_by_wwid
-from agent.edits.writer import MAX_INLINE_SECTIONS, ChangeFunction, EditRejected, ExpectedDigests, problem_json
+from agent.edits.writer import MAX_INLINE_SECTIONS, ChangeFunction, EditRejected, ExpectedDigests
 from agent.node import Node
 from agent.view.config_view import ConfigView
 from agent.view.lun_names import lun_names
@@ -35,8 +35,8 @@ from apply.config.importing.own_format import all_issues, section_positions
 from apply.options.lookup import storage_scope
 from apply.options.normalize import normalize_option_name, option_texts
 from apply.options.option import Scope
-from apply.options.problems import Problem
 from apply.options.tables import OPTION_TABLES
+from store.codes.finding import finding_at
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys, is_config_key
 from store.errors import UsageError
 from store.limits import limit
@@ -115,7 +115,7 @@ async def get_config(node: Node, request: Request) -> Response:
         {
             "digest": config.digest,
             "sections": [_section_json(key, config.document[key]) for key in config_keys(config.document)],
-            "problems": [problem_json(p) for p in config.problems],
+            "problems": [p.problem_json() for p in config.problems],
             "conflicts": list(config.conflicts),
         },
         etag_header(config.digest),
@@ -175,7 +175,7 @@ async def post_edits(node: Node, request: Request) -> Response:
                 _require_entry(document, key)
                 changes[key] = None
             elif change.new and key in document:
-                raise EditRejected([Problem("there-already", change.key, f"{change.key[:200]} is there already, as {key}")])
+                raise EditRejected([finding_at("there-already", change.key, f"{change.key[:200]} is there already, as {key}")])
             else:
                 changes[key] = _patched(document.get(key), key, change.set, change.delete)
         return changes

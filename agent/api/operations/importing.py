@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -12,7 +11,7 @@ from agent.api.routes import DRY_RUN_REASON, Access, Operation
 from agent.edits.empty_input_check import NoSection
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import headers_by_wwid, line_numbers_by_wwid
-from agent.edits.writer import EditRejected, ExpectedDigests, problem_json
+from agent.edits.writer import EditRejected, ExpectedDigests
 from agent.node import Node
 from apply.config.effective_changes import effective_changes, truncate_changes
 from apply.config.host_facts import HostFacts
@@ -20,8 +19,8 @@ from apply.config.importing.detect_format import FileFormat, detect_file_format,
 from apply.config.importing.own_format import ImportedSections, merge_into_document
 from apply.config.importing.size_limits import check_size
 from apply.config.model import Model
-from apply.options.problems import Problem
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.document import OVERRIDES, WWID_PREFIX
 from store.errors import UsageError
 from store.threads import parse_in_worker, run_in_worker
@@ -47,11 +46,11 @@ async def post_import(node: Node, request: Request) -> Response:
             if not parsed.sections:
                 raise NoSection("there is no section in it: nothing to take over", "")
             changes, merge_notes = merge_into_document(headers_by_wwid(parsed.sections, node.view), config.document)
-            notes: Sequence[Problem] = (*parsed.notes, *merge_notes, *parsed.unmentioned_notes(changes, config.document))
+            notes: Sequence[Finding] = (*parsed.notes, *merge_notes, *parsed.unmentioned_notes(changes, config.document))
         else:
             changes, notes = await run_in_worker(parsed, config.document, hosts, models)
             if kind in (FileFormat.BINDINGS, FileFormat.WWIDS) and notes and not changes:
-                raise EditRejected([replace(note, severity=Severity.ERROR) for note in notes])
+                raise EditRejected([note._replace(severity=Severity.ERROR) for note in notes])
         places = parsed.positions if isinstance(parsed, ImportedSections) else {}
         with with_line_numbers(lambda: line_numbers_by_wwid(places, node.view)):
             result = await node.writer.change(
@@ -63,17 +62,17 @@ async def post_import(node: Node, request: Request) -> Response:
             )
     changed = await run_in_worker(lambda: [*_effect_notes(before, models(result.after, config.order), hosts)])
     notes = (*notes, *changed)
-    details = {"format": kind.code, "format_words": kind.description, "notes": [problem_json(note) for note in notes]}
+    details = {"format": kind.code, "format_words": kind.description, "notes": [note.problem_json() for note in notes]}
     return json_response(result.json() | details, etag_header(result.digest))
 
 
-def _effect_notes(before: Model, after: Model, hosts: HostFacts) -> Iterator[Problem]:
+def _effect_notes(before: Model, after: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Yield a note for each LUN whose effective settings change, as far as this node knows."""
     listed, more = truncate_changes(effective_changes(before, after, hosts))
     for effect in listed:
-        yield Problem("import-changes", WWID_PREFIX + effect.wwid, str(effect), severity=Severity.INFO)
+        yield finding_at("import-changes", WWID_PREFIX + effect.wwid, str(effect), severity=Severity.INFO)
     if more:
-        yield Problem("import-changes", "", f"and {more} more LUNs", severity=Severity.INFO)
+        yield finding_at("import-changes", "", f"and {more} more LUNs", severity=Severity.INFO)
 
 
 def _unknown_format_error(text: str) -> NoSection:

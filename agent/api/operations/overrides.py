@@ -9,7 +9,7 @@ from agent.api.requests import body_text, etag_header, if_match_digest, json_res
 from agent.api.routes import DRY_RUN_REASON, PREVIEW_QUERY, Access, Operation
 from agent.edits.draft_preview import prepare_preview
 from agent.edits.empty_input_check import check_overrides_not_emptied
-from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests, WriteResult, problem_json
+from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests, WriteResult
 from agent.node import Node
 from apply.config.checks.validate import check_overrides
 from apply.config.importing.detect_format import FileFormat, other_format_hint
@@ -62,7 +62,7 @@ async def delete_overrides(node: Node, request: Request) -> Response:
 async def post_overrides_check(node: Node, request: Request) -> Response:
     text = await body_text(request, conf_comment_start)
     problems = await run_in_worker(check_overrides, node.view.config.document, text, node.writer.hosts.snapshot())
-    return json_response({"problems": [problem_json(problem) for problem in problems]})
+    return json_response({"problems": [problem.problem_json() for problem in problems]})
 
 
 async def _write_overrides(node: Node, request: Request, change: Changes | ChangeFunction, digest: str) -> Response:

@@ -6,16 +6,15 @@ one array model.
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 
 from apply.config.host_facts import ArrayModel, HostFacts
 from apply.config.model import Lun, Model
 from apply.memo import PerKeyCache, truthy_keys
-from apply.options.problems import Problem
 from apply.syntax.effective_value import array_settings
 from apply.syntax.lexer import quote
 from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.settings import DETECTED_INSTEAD, DETECTED_ON_SOME
 from store.document import WWID_PREFIX, Document
 
@@ -28,7 +27,7 @@ _DETECT_KEYWORDS: Mapping[str, str] = {"prio": "detect_prio", "path_grouping_pol
 _POLICY_DETECTED_SINCE = (0, 9, 6)
 
 
-def check_ignored_options(model: Model, hosts: HostFacts) -> Iterator[Problem]:
+def check_ignored_options(model: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Report the LUN options that have no effect, for the arrays that this node knows."""
     explicit = _explicit_keywords(model.luns)
     for wwid in sorted(truthy_keys(explicit)):
@@ -72,16 +71,16 @@ def node_without_policy_detection(hosts: HostFacts) -> str:
     return oldest[1] if oldest is not None and oldest[0] < _POLICY_DETECTED_SINCE else ""
 
 
-def _problem(lun: Lun, array: ArrayModel, keyword: str, old_node: str) -> Problem:
+def _problem(lun: Lun, array: ArrayModel, keyword: str, old_node: str) -> Finding:
     name, value = keyword.replace("_", "-"), lun.options[keyword]
     where = f" with multipath-tools 0.9.6 and later (node {old_node} has older ones)" if old_node else ""
     message = f"{lun.alias or lun.wwid}: {name} {value} has no effect{where}: {array.name} says by ALUA how its paths are used"
     section = f"devices {{ device {{ vendor {quote(array.vendor)} product {quote(array.product)} {_DETECT_KEYWORDS[keyword]} no }} }}"
     hint = f"leave it out; or switch that off for all LUNs of this kind of array, in the overrides: {section}"
-    return Problem(DETECTED_ON_SOME if old_node else DETECTED_INSTEAD, WWID_PREFIX + lun.wwid, message, name, hint, Severity.WARNING)
+    return finding_at(DETECTED_ON_SOME if old_node else DETECTED_INSTEAD, WWID_PREFIX + lun.wwid, message, name, hint, Severity.WARNING)
 
 
-def escalate_if_newly_set(problem: Problem, before: Document, after: Document) -> Problem:
+def escalate_if_newly_set(problem: Finding, before: Document, after: Document) -> Finding:
     """Escalate the problem to an error if the edit itself sets the ineffective option. Otherwise return it unchanged."""
     old_value, new_value = (document.get(problem.key, {}).get(problem.option) for document in (before, after))
-    return replace(problem, severity=Severity.ERROR) if problem.code == DETECTED_INSTEAD and old_value != new_value else problem
+    return problem._replace(severity=Severity.ERROR) if problem.code == DETECTED_INSTEAD and old_value != new_value else problem

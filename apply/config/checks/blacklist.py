@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 
 from apply.config.host_facts import HostFacts, ReportedLun
 from apply.options.posix_regex import Regex, try_compile_regex
-from apply.options.problems import Problem
 from apply.syntax.overrides import problem_at
 from apply.syntax.reader import Statement
 from store.codes.entry import Severity
+from store.codes.finding import Finding
 
 _PROPERTIES = ("DEVNAME", "DEVPATH", "DEVTYPE", "MAJOR", "MINOR", "SUBSYSTEM", "ID_SERIAL")
 """The udev properties that every path has. Nodes do not report properties."""
@@ -94,13 +94,13 @@ def _record_match(matches: dict[tuple[str, ...], BlacklistMatch], wwid: str, hit
         matches[rule.key] = BlacklistMatch(rule, {**(matches[rule.key].luns if rule.key in matches else {}), wwid: matched})
 
 
-def blacklisted_lun_problem(loss: BlacklistMatch) -> Problem:
+def blacklisted_lun_problem(loss: BlacklistMatch) -> Finding:
     """Return the problem for a rule that excludes allow-listed LUNs."""
     hint = f"narrow it, or add a {loss.rule.criterion} rule for them to blacklist_exceptions; an exception for the WWID does not help"
     return problem_at("overrides-blacklist", loss.rule.statement, describe_blacklist_match(loss), hint)
 
 
-def blacklisted_map_problem(loss: BlacklistMatch) -> Problem:
+def blacklisted_map_problem(loss: BlacklistMatch) -> Finding:
     """Return the problem for a rule that excludes unmanaged maps."""
     message = f"{describe_blacklist_match(loss)}, which nodes use without a configured LUN"
     hint = f"narrow it, or add a {loss.rule.criterion} rule for them to blacklist_exceptions"
@@ -114,7 +114,7 @@ def describe_blacklist_match(loss: BlacklistMatch) -> str:
     return f"this {loss.rule.criterion} rule takes the paths of {', '.join(listed)}" + (f" and {more} more LUNs" if more else "")
 
 
-def unverifiable_rules(statements: Sequence[Statement]) -> Iterator[Problem]:
+def unverifiable_rules(statements: Sequence[Statement]) -> Iterator[Finding]:
     """Report the rules whose effect cannot be determined."""
     for rule in _rules(statements, "blacklist"):
         if rule.criterion == "property":

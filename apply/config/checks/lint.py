@@ -8,10 +8,10 @@ from apply.config.option_conflicts import DEFAULT_POLLING_INTERVAL, SAN_PATH_ERR
 from apply.config.reservations import check_shared_keys
 from apply.options.lookup import spelling_for_version
 from apply.options.option import Scope, ToolsVersion
-from apply.options.problems import Problem
 from apply.options.tables import OPTION_TABLES
 from apply.options.wwid import DM_WWID_LIMIT, AliasType
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.host import RESTART_REQUIRED
 from store.codes.settings import MAP_REMOVED
 from store.codes.table import hint_for
@@ -20,7 +20,7 @@ from store.document import DEFAULTS, WWID_PREFIX
 _BY_KEYWORD = {scope: {option.keyword: option for option in OPTION_TABLES[scope].values()} for scope in (Scope.DEFAULTS, Scope.WWID)}
 
 
-def lint(model: Model) -> list[Problem]:
+def lint(model: Model) -> list[Finding]:
     """Return all advice about a model. The result is deterministic, so the advice for two models can be compared."""
     problems = [*_lint_defaults(model)]
     for lun in model.luns.values():
@@ -28,9 +28,9 @@ def lint(model: Model) -> list[Problem]:
     return [*problems, *check_shared_keys(model)]
 
 
-def advise_change(before: Model, after: Model, hosts: HostFacts = NO_HOST_FACTS) -> list[Problem]:
+def advise_change(before: Model, after: Model, hosts: HostFacts = NO_HOST_FACTS) -> list[Finding]:
     """Return advice about the transition from one model to another."""
-    problems: list[Problem] = []
+    problems: list[Finding] = []
     for wwid in sorted({*before.luns, *after.luns}):
         old, new = (model.luns.get(wwid) for model in (before, after))
         if old is not None and old.enabled:
@@ -44,7 +44,7 @@ def advise_change(before: Model, after: Model, hosts: HostFacts = NO_HOST_FACTS)
     return problems
 
 
-def _check_rename(old: Lun, new: Lun) -> Iterator[Problem]:
+def _check_rename(old: Lun, new: Lun) -> Iterator[Finding]:
     """Warn if a map is renamed."""
     wwid, hint = old.wwid, "use /dev/disk/by-id/dm-uuid-mpath-<WWID>, which stays"
     if old.alias != new.alias:
@@ -52,7 +52,7 @@ def _check_rename(old: Lun, new: Lun) -> Iterator[Problem]:
         yield _warning("alias-changed", WWID_PREFIX + wwid, message, "alias", hint)
 
 
-def _check_removal(lun: Lun, hosts: HostFacts) -> Iterator[Problem]:
+def _check_removal(lun: Lun, hosts: HostFacts) -> Iterator[Finding]:
     """Describe what happens to the map of a LUN that is removed or disabled, unless it has no alias and no node sees it."""
     if lun.alias is None and not hosts.lun_reports(lun.wwid):
         return
@@ -63,7 +63,7 @@ def _check_removal(lun: Lun, hosts: HostFacts) -> Iterator[Problem]:
     yield _warning(MAP_REMOVED, WWID_PREFIX + lun.wwid, message, hint=hint_for(MAP_REMOVED))
 
 
-def _check_adoption(lun: Lun, hosts: HostFacts) -> Iterator[Problem]:
+def _check_adoption(lun: Lun, hosts: HostFacts) -> Iterator[Finding]:
     """Warn about existing maps that are renamed because their LUN is newly configured."""
     wanted = lun.alias or lun.wwid
     present = {report.name: report.node for report in hosts.lun_reports(lun.wwid) if report.name not in ("", wanted)}
@@ -82,7 +82,7 @@ def keep_name_hint(wwid: str, name: str) -> str:
         return f"{name!r} is one host's name and cannot be an alias: add {wwid} under another one when nothing uses the map"
 
 
-def check_unsupported_options(model: Model, hosts: HostFacts) -> list[Problem]:
+def check_unsupported_options(model: Model, hosts: HostFacts) -> list[Finding]:
     """Report the options that the oldest multipath-tools in the cluster does not support. They are omitted on that node."""
     oldest = hosts.oldest_tools() if model.defaults or any(lun.options for lun in model.luns.values()) else None
     if oldest is None:
@@ -99,7 +99,7 @@ def check_unsupported_options(model: Model, hosts: HostFacts) -> list[Problem]:
     return problems
 
 
-def _lint_defaults(model: Model) -> Iterator[Problem]:
+def _lint_defaults(model: Model) -> Iterator[Finding]:
     options = model.defaults
     yield from _check_queueing(DEFAULTS, options.get("no_path_retry"), options.get("features"))
     yield from _lint_section(DEFAULTS, options, {})
@@ -121,7 +121,7 @@ def _lint_defaults(model: Model) -> Iterator[Problem]:
     yield from _check_min_paths(DEFAULTS, model.settings.min_paths, model.settings.expected_paths)
 
 
-def _lint_lun(lun: Lun, model: Model) -> Iterator[Problem]:
+def _lint_lun(lun: Lun, model: Model) -> Iterator[Finding]:
     key = WWID_PREFIX + lun.wwid
     if len(lun.wwid) > DM_WWID_LIMIT:
         message = f"the WWID is longer than the {DM_WWID_LIMIT} characters that a device-mapper device can carry"
@@ -137,7 +137,7 @@ def _lint_lun(lun: Lun, model: Model) -> Iterator[Problem]:
         yield from _check_min_paths(key, min_paths, expected)
 
 
-def _lint_section(key: str, own: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
+def _lint_section(key: str, own: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Finding]:
     """Yield advice about options that can occur both in `defaults` and in a LUN's section."""
     if not own:
         return
@@ -156,7 +156,7 @@ def _lint_section(key: str, own: Mapping[str, str], defaults: Mapping[str, str])
         yield _info("max-sectors-kb", key, message, "max-sectors-kb")
 
 
-def _check_queueing(key: str, retry: str | None, features: str | None, inherited: str | None = None) -> Iterator[Problem]:
+def _check_queueing(key: str, retry: str | None, features: str | None, inherited: str | None = None) -> Iterator[Finding]:
     """Warn about unbounded queueing. `queue_if_no_path` has no effect if no-path-retry is set here or inherited from `defaults`."""
     hint = "a number of checks bounds it"
     if retry == "queue":
@@ -167,18 +167,18 @@ def _check_queueing(key: str, retry: str | None, features: str | None, inherited
         yield _warning("queueing", key, message, "features", "use no-path-retry with a number of checks")
 
 
-def _check_min_paths(key: str, min_paths: int, expected: int | str) -> Iterator[Problem]:
+def _check_min_paths(key: str, min_paths: int, expected: int | str) -> Iterator[Finding]:
     if isinstance(expected, int) and min_paths > expected:
         message = f"min-paths {min_paths} is above expected-paths {expected}, so the LUN is always degraded"
         yield _warning("min-paths", key, message, "min-paths")
 
 
-def _warning(code: str, key: str, message: str, option: str = "", hint: str = "") -> Problem:
-    return Problem(code, key, message, option, hint, Severity.WARNING)
+def _warning(code: str, key: str, message: str, option: str = "", hint: str = "") -> Finding:
+    return finding_at(code, key, message, option, hint, Severity.WARNING)
 
 
-def _info(code: str, key: str, message: str, option: str = "", hint: str = "") -> Problem:
-    return Problem(code, key, message, option, hint, Severity.INFO)
+def _info(code: str, key: str, message: str, option: str = "", hint: str = "") -> Finding:
+    return finding_at(code, key, message, option, hint, Severity.INFO)
 
 
 def _release(version: ToolsVersion) -> str:

@@ -15,17 +15,17 @@ from apply.config.host_facts import HostFacts
 from apply.config.model import Model
 from apply.config.option_conflicts import fast_io_fail_conflict
 from apply.options.option import Scope, ToolsVersion
-from apply.options.problems import Problem
 from apply.options.tables import OPTION_TABLES
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, first_release
 from apply.syntax.overrides import check_overrides_text, limit_problems, problem_at
 from apply.syntax.reader import Statement, read_conf
 from store.codes.entry import Severity
+from store.codes.finding import Finding
 
 _DEFAULTS_OPTIONS = frozenset(option.keyword for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered)
 
 
-def advise_overrides(model: Model, hosts: HostFacts) -> list[Problem]:
+def advise_overrides(model: Model, hosts: HostFacts) -> list[Finding]:
     """Return all advice about a model's overrides. None of it rejects an edit."""
     if not model.overrides:
         return []
@@ -39,7 +39,7 @@ def advise_overrides(model: Model, hosts: HostFacts) -> list[Problem]:
     return list(limit_problems(problems))
 
 
-def check_blacklist_change(before: Model, after: Model, hosts: HostFacts) -> list[Problem]:
+def check_blacklist_change(before: Model, after: Model, hosts: HostFacts) -> list[Finding]:
     """Report the blacklist rules that exclude paths as a result of the change from `before` to `after`.
 
     Unmanaged maps are checked only if the overrides change, because other changes do not affect them.
@@ -61,7 +61,7 @@ def check_blacklist_change(before: Model, after: Model, hosts: HostFacts) -> lis
     return problems
 
 
-def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator[Problem]:
+def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator[Finding]:
     """Report which of several settings of a keyword applies. The order is a LUN's own section, `overrides`, `devices`, `defaults`."""
     devices = [device for section in statements if section.keyword == "devices" for device in section.children if device.value is None]
     for device in devices:
@@ -95,7 +95,7 @@ def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator
                     )
 
 
-def _check_timeouts(root: Statement, model: Model) -> Iterator[Problem]:
+def _check_timeouts(root: Statement, model: Model) -> Iterator[Finding]:
     """Report sections that set one remote port timeout in conflict with the other, wherever the other is set."""
     overrides = root.merged("overrides")
     devices = [device for parent in root.sections("devices") for device in parent.sections("device")]
@@ -110,18 +110,18 @@ def _check_timeouts(root: Statement, model: Model) -> Iterator[Problem]:
             )
 
 
-def _check_shadowed_devices(setting: Statement, devices: Sequence[Statement]) -> Iterator[Problem]:
+def _check_shadowed_devices(setting: Statement, devices: Sequence[Statement]) -> Iterator[Finding]:
     lines = [str(d.line) for d in devices if d.values(setting.keyword).get(setting.keyword, setting.value) != setting.value]
     if lines:
         line_list = ", ".join(lines[:5]) + (", …" if len(lines) > 5 else "")
         yield _precedence_problem(setting, f"{setting.keyword} {setting.value!r} goes before that of the device in line {line_list}")
 
 
-def _precedence_problem(setting: Statement, message: str, hint: str = "") -> Problem:
+def _precedence_problem(setting: Statement, message: str, hint: str = "") -> Finding:
     return problem_at("overrides-winner", setting, message, hint, Severity.INFO)
 
 
-def _check_unsupported(grammar: SectionGrammar, statements: Sequence[Statement], tools: ToolsVersion, node: str) -> Iterator[Problem]:
+def _check_unsupported(grammar: SectionGrammar, statements: Sequence[Statement], tools: ToolsVersion, node: str) -> Iterator[Finding]:
     """Report the keywords, values and sections that the oldest node's multipath-tools does not support."""
     for statement in statements:
         inner = grammar.sections.get(statement.keyword)

@@ -8,11 +8,11 @@ from apply.config.host_facts import ArrayModel, HostFacts
 from apply.config.model import Model
 from apply.options.option import Scope
 from apply.options.precedence import Precedence, precedence_of
-from apply.options.problems import Problem
 from apply.options.tables import OPTION_TABLES
 from apply.syntax.reader import read_conf
 from apply.syntax.same_value import same_value
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.settings import ALL_PORTS, ARRAY_KEEPS_ITS_OWN
 from store.document import DEFAULTS
 from store.errors import abbreviate_list
@@ -22,7 +22,7 @@ _BY_ALUA = "as it says by ALUA"
 _PER_LUN = {option.keyword for option in OPTION_TABLES[Scope.WWID].values()}
 
 
-def advise_defaults(model: Model, hosts: HostFacts) -> Iterator[Problem]:
+def advise_defaults(model: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Report the values of `defaults` that do not take effect, and those that apply beyond the configured LUNs."""
     root = read_conf(model.overrides)
     overridden = overridden_keywords(root).union(root.merged("defaults"))
@@ -39,10 +39,10 @@ def advise_defaults(model: Model, hosts: HostFacts) -> Iterator[Problem]:
                 yield _shadowed_problem(name, value, shadowing, _workaround_hint(keyword, detected=_BY_ALUA in shadowing.values()))
         elif precedence is Precedence.PORTS:
             message = f"{name} {value} holds for all remote ports of a host, also for those of the disk that it boots from"
-            yield Problem(ALL_PORTS, DEFAULTS, message, name, severity=Severity.INFO)
+            yield finding_at(ALL_PORTS, DEFAULTS, message, name, severity=Severity.INFO)
 
 
-def defaults_needing_level(model: Model, hosts: HostFacts) -> Iterator[Problem]:
+def defaults_needing_level(model: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Report the defaults that this node's arrays shadow only because the cluster is below feature level `DEFAULTS_PER_LUN_LEVEL`."""
     for problem in advise_defaults(model, hosts) if model.level < DEFAULTS_PER_LUN_LEVEL else ():
         if problem.severity is Severity.WARNING and precedence_of(problem.option.replace("-", "_")) is not Precedence.ARRAYS:
@@ -59,13 +59,13 @@ def _shadowing_value(model: Model, hosts: HostFacts, array: ArrayModel, keyword:
     return "" if array_value is None or same_value(keyword, value, array_value) else array_value
 
 
-def _shadowed_problem(name: str, value: str, shadowing: Mapping[str, str], hint: str) -> Problem:
+def _shadowed_problem(name: str, value: str, shadowing: Mapping[str, str], hint: str) -> Finding:
     if not shadowing:
         message = f"{name} {value} is only a default: an array for which multipath-tools have a value of its own keeps that"
-        return Problem(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.INFO)
+        return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.INFO)
     arrays = abbreviate_list([f"{array} ({array_value})" for array, array_value in shadowing.items()], 5)
     message = f"{name} {value} is only a default, and these arrays keep their own value: {arrays}"
-    return Problem(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.WARNING)
+    return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.WARNING)
 
 
 def _workaround_hint(keyword: str, *, detected: bool) -> str:

@@ -1,17 +1,16 @@
 """Warnings about LUNs that no node sees, either because they were added in advance or because the WWID is mistyped."""
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 
 from apply.config.host_facts import HostFacts
 from apply.config.lun_names import closest_name
 from apply.config.model import Model
 from apply.config.wwid_digits import WwidDigits
 from apply.memo import cache_last_call
-from apply.options.problems import Problem
 from apply.options.values import split_list
 from apply.options.wwid_notations import interpret_wwid, naa_length_error
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.settings import LUN_NOT_SEEN, NO_WWID
 from store.codes.table import hint_for
 from store.document import STORAGE_PREFIX, WWID_PREFIX, Document
@@ -21,7 +20,7 @@ _MAX_LISTED = 4
 """The maximum number of LUNs that get a warning of their own."""
 
 
-def check_unseen_luns(before: Document, after: Document, hosts: HostFacts) -> Iterator[Problem]:
+def check_unseen_luns(before: Document, after: Document, hosts: HostFacts) -> Iterator[Finding]:
     """Warn about new LUNs that no node sees, and suggest a similar LUN. Yield nothing until a node has reported its LUNs."""
     new = [key.removeprefix(WWID_PREFIX) for key in sorted(after.keys() - before.keys()) if key.startswith(WWID_PREFIX)]
     visible = hosts.visible_wwids() if new else None
@@ -40,13 +39,13 @@ def check_unseen_luns(before: Document, after: Document, hosts: HostFacts) -> It
             state = "allow-listed already" if WWID_PREFIX + suggestion in after else "seen and not allow-listed"
             hint = f"did you mean {suggestion}, which is {state}?"
         suffix = f"; {error}" if error else ""
-        yield Problem(LUN_NOT_SEEN, WWID_PREFIX + wwid, f"LUN {wwid}: no node sees it{suffix}", hint=hint, severity=Severity.WARNING)
+        yield finding_at(LUN_NOT_SEEN, WWID_PREFIX + wwid, f"LUN {wwid}: no node sees it{suffix}", hint=hint, severity=Severity.WARNING)
     if len(unseen) > _MAX_LISTED:
         message = f"no node sees {len(unseen) - _MAX_LISTED} more of the new LUNs: {abbreviate_list(unseen[_MAX_LISTED:], _MAX_LISTED)}"
-        yield Problem(LUN_NOT_SEEN, WWID_PREFIX.rstrip("/"), message, severity=Severity.WARNING)
+        yield finding_at(LUN_NOT_SEEN, WWID_PREFIX.rstrip("/"), message, severity=Severity.WARNING)
 
 
-def with_suggestions(problems: Iterable[Problem], after: Document, hosts: HostFacts) -> Iterator[Problem]:
+def with_suggestions(problems: Iterable[Finding], after: Document, hosts: HostFacts) -> Iterator[Finding]:
     """Add "did you mean" to the problems of storages whose `wwids` or `base` contain a visible LUN's digits in another notation."""
     digits: WwidDigits | None = None
     for problem in problems:
@@ -56,10 +55,10 @@ def with_suggestions(problems: Iterable[Problem], after: Document, hosts: HostFa
             value, words = after.get(problem.key, {}).get(problem.option, ""), problem.message.split()
             names = [value.partition(":")[2]] if problem.option == "base" else split_list(value)
             suggestion = next((digits.contained_in(name) for name in names if name in words), None)
-        yield replace(problem, hint=f"did you mean {suggestion}?") if suggestion else problem
+        yield problem._replace(hint=f"did you mean {suggestion}?") if suggestion else problem
 
 
-def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Problem]:
+def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Warn about stored LUNs that no node sees because their WWID is incomplete or in another notation."""
     suspects = {wwid: interpret_wwid(wwid) for wwid in _suspicious_wwids(model.enabled_wwids)}
     visible = hosts.visible_wwids() if suspects else None
@@ -71,7 +70,7 @@ def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Problem]:
         suggestions = parsed.suggestions or parsed.wwids
         message = f"LUN {wwid}: no disk has this as its WWID{f': {parsed.error}' if parsed.error else ''}"
         add = f"it means {' or '.join(suggestions)}: add it under that, and" if suggestions else "add the LUN that is meant, and"
-        yield Problem(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add} `pathmesh lun rm {wwid}`", severity=Severity.WARNING)
+        yield finding_at(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add} `pathmesh lun rm {wwid}`", severity=Severity.WARNING)
 
 
 @cache_last_call

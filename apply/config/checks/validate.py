@@ -5,7 +5,6 @@ sections. These never block an unrelated change.
 """
 
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 
 from apply.config.affected_sections import AffectedSections, find_affected_sections
 from apply.config.checks import alua_autodetect
@@ -19,11 +18,11 @@ from apply.config.reservations import keyed_luns
 from apply.options.lookup import storage_scope
 from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope
-from apply.options.problems import Problem
 from apply.syntax import overrides as overrides_text
 from apply.syntax.overrides import limit_problems
 from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.codes.settings import OVERRIDES_ACCESS
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, changed_keys, config_keys
 from store.errors import UsageError, abbreviate_list
@@ -42,7 +41,7 @@ def canonical_document(document: Document) -> dict[str, dict[str, str]]:
     return {key: _canonical_section(key, document[key]) for key in document}
 
 
-def check_edit(before: Document, after: Document, hosts: HostFacts = NO_HOST_FACTS, models: ModelBuilder = build_model) -> list[Problem]:
+def check_edit(before: Document, after: Document, hosts: HostFacts = NO_HOST_FACTS, models: ModelBuilder = build_model) -> list[Finding]:
     """Return the problems that an edit introduces. The edit must be rejected if any of them is an ERROR."""
     if (too_many := _check_lun_count(before, after)) is not None:
         return [too_many]  # the cost of all other checks grows with the number of LUNs
@@ -72,14 +71,14 @@ def sections_to_check(model: Model, text: str, before: Document, after: Document
     return None if adds and len(after) > MAX_WWIDS and _check_lun_count(before, after) else affected
 
 
-def check_affected_sections(affected: AffectedSections, hosts: HostFacts) -> list[Problem]:
+def check_affected_sections(affected: AffectedSections, hosts: HostFacts) -> list[Finding]:
     """Return the problems that an edit introduces, given the result of `sections_to_check`."""
     return _introduced_problems(*affected, hosts, [])
 
 
 def _introduced_problems(
-    before: Document, after: Document, old: Model, new: Model, hosts: HostFacts, size_problems: list[Problem]
-) -> list[Problem]:
+    before: Document, after: Document, old: Model, new: Model, hosts: HostFacts, size_problems: list[Finding]
+) -> list[Finding]:
     """Return the problems of `new` that `old` did not have. `size_problems` concern the size of the whole configuration."""
     globals_changed = (old.defaults, old.overrides) != (new.defaults, new.overrides)
     problems = [
@@ -98,7 +97,7 @@ def _introduced_problems(
         return []
     existing = {*old.problems, *_advice(old, hosts, of_defaults=globals_changed)}
     return [
-        replace(problem, severity=Severity.ERROR)
+        problem._replace(severity=Severity.ERROR)
         if problem.code in _UNKNOWN
         else alua_autodetect.escalate_if_newly_set(problem, before, after)
         for problem in dict.fromkeys(problems)
@@ -106,7 +105,7 @@ def _introduced_problems(
     ]
 
 
-def check_overrides(document: Document, text: str, hosts: HostFacts = NO_HOST_FACTS) -> list[Problem]:
+def check_overrides(document: Document, text: str, hosts: HostFacts = NO_HOST_FACTS) -> list[Finding]:
     """Return all problems that `text` would have as the overrides of `document`, sorted by line."""
     problems = overrides_text.check_overrides_text(text)
     if any(problem.severity is Severity.ERROR for problem in problems):
@@ -121,7 +120,7 @@ def check_overrides(document: Document, text: str, hosts: HostFacts = NO_HOST_FA
     )
 
 
-def _reword_removed_base(problem: Problem, before: Document, after: Document) -> Problem:
+def _reword_removed_base(problem: Finding, before: Document, after: Document) -> Finding:
     """Reword a missing-base problem if it is the edit that removes the base."""
     if problem.code != "broken-base" or problem.key not in after:
         return problem
@@ -131,13 +130,13 @@ def _reword_removed_base(problem: Problem, before: Document, after: Document) ->
     return _base_in_use_problem(problem.key.removeprefix(STORAGE_PREFIX), f"storage {base}")
 
 
-def _base_in_use_problem(storage: str, base: str) -> Problem:
+def _base_in_use_problem(storage: str, base: str) -> Finding:
     message = f"storage {storage} stands on the {base}, which cannot be removed under it"
     hint = f"first `pathmesh storage rm {storage}`, or give it another base; or both in one edit: `pathmesh config edit`"
-    return Problem("broken-base", STORAGE_PREFIX + storage, message, "base", hint)
+    return finding_at("broken-base", STORAGE_PREFIX + storage, message, "base", hint)
 
 
-def _check_removed_luns(before: Document, after: Document, new: Model) -> Iterator[Problem]:
+def _check_removed_luns(before: Document, after: Document, new: Model) -> Iterator[Finding]:
     """Report the storages whose LUN the edit removes. Disabled storages count too, as they do when a base storage is removed."""
     for storage in new.storages.values():
         if storage.base is None or not new.storages[storage.base[0]].offers_maps:
@@ -149,7 +148,7 @@ def _check_removed_luns(before: Document, after: Document, new: Model) -> Iterat
             yield _base_in_use_problem(storage.id, f"LUN {lun}")
 
 
-def _check_proxmox_storages(before: Document, after: Document, hosts: HostFacts) -> Iterator[Problem]:
+def _check_proxmox_storages(before: Document, after: Document, hosts: HostFacts) -> Iterator[Finding]:
     """Report removed LUNs that have Proxmox VE storages. This is only a warning, because those storages may be gone already."""
     removed = [key for key in before if key.startswith(WWID_PREFIX) and key not in after]
     storages = hosts.proxmox_storages() if removed else {}
@@ -158,12 +157,12 @@ def _check_proxmox_storages(before: Document, after: Document, hosts: HostFacts)
         if wwid in storages:
             names = abbreviate_list(sorted(storages[wwid]), 4)
             message = f"LUN {wwid} is removed while Proxmox VE has the storage {names} on it: its map goes as soon as it is free"
-            yield Problem(
+            yield finding_at(
                 "under-proxmox", key, message, hint="remove the storage there first, or add the LUN again", severity=Severity.WARNING
             )
 
 
-def _advice(model: Model, hosts: HostFacts, *, of_defaults: bool) -> list[Problem]:
+def _advice(model: Model, hosts: HostFacts, *, of_defaults: bool) -> list[Finding]:
     return [
         *lint(model),
         *check_unsupported_options(model, hosts),
@@ -199,26 +198,26 @@ def _scope(key: str, options: Options) -> Scope | None:
     return storage_scope(options.get("type", "")) if key.startswith(STORAGE_PREFIX) else None
 
 
-def _check_lun_count(before: Document, after: Document) -> Problem | None:
+def _check_lun_count(before: Document, after: Document) -> Finding | None:
     """Return a problem if the number of LUNs grows and exceeds the limit."""
     old, new = (sum(key.startswith(WWID_PREFIX) for key in document) for document in (before, after))
     if new <= max(MAX_WWIDS, old):
         return None
-    return Problem("too-many-luns", WWID_PREFIX.rstrip("/"), f"{new} LUNs are more than {MAX_WWIDS}")
+    return finding_at("too-many-luns", WWID_PREFIX.rstrip("/"), f"{new} LUNs are more than {MAX_WWIDS}")
 
 
-def _text_size(document: Document) -> tuple[int, list[Problem]]:
+def _text_size(document: Document) -> tuple[int, list[Finding]]:
     """Return the size of the canonical text in bytes, and a problem for each section that cannot be written as text."""
     size, problems = 0, []
     for key in config_keys(document):
         try:
             size += len(write_section(key, document[key]).encode())
         except UsageError as error:
-            problems.append(Problem(error.code, key, error.message))
+            problems.append(finding_at(error.code, key, error.message))
     return size, problems
 
 
-def _check_limits(before: Document, after: Document) -> Iterator[Problem]:
+def _check_limits(before: Document, after: Document) -> Iterator[Finding]:
     """Report the limits that the edit exceeds, or exceeds further than before."""
     size, problems = _text_size(after)
     if size <= MAX_CONFIG_BYTES and not problems:
@@ -226,9 +225,9 @@ def _check_limits(before: Document, after: Document) -> Iterator[Problem]:
     old_size, old_problems = _text_size(before)
     yield from (problem for problem in problems if problem not in old_problems)
     if size > max(MAX_CONFIG_BYTES, old_size):
-        yield Problem("config-too-large", "config", f"the configuration has {size} bytes, more than {MAX_CONFIG_BYTES}")
+        yield finding_at("config-too-large", "config", f"the configuration has {size} bytes, more than {MAX_CONFIG_BYTES}")
 
 
-def has_errors(problems: list[Problem]) -> bool:
+def has_errors(problems: list[Finding]) -> bool:
     """Whether an edit with these problems must be refused."""
     return any(problem.severity is Severity.ERROR for problem in problems)

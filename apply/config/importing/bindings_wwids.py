@@ -13,12 +13,11 @@ from apply.config.model_cache import ModelBuilder
 from apply.config.wwid_digits import WwidDigits
 from apply.options.normalize import normalize_option_value
 from apply.options.option import Scope
-from apply.options.problems import quote_for_message
 from apply.options.wwid import parse_wwid
 from apply.syntax.reader import Statement
 from store.codes.entry import Severity
 from store.document import WWID_PREFIX, Document
-from store.errors import UsageError
+from store.errors import UsageError, quote_for_message
 
 _WWIDS_LINE = re.compile(r"/([^/\s]+)/")
 _FRIENDLY_NAME = re.compile(r"mpath[a-z]+(?:-part\d+)?")

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from apply.options.problems import quote_for_message
 from apply.syntax.keywords import FILE_GRAMMAR, SYNONYMS
 from apply.syntax.lexer import is_brace, quote, split_conf_lines, tokenise
 from apply.syntax.reader import Statement, read_conf
+from store.errors import quote_for_message
 
 MergedLine = tuple[str, Statement | None]
 """A line of the overrides and the imported statement that it comes from, which is None for an existing line."""

@@ -20,7 +20,6 @@ from apply.config.reservations import KEY_PER_NODE_HINT, SHARED_KEY_REASON
 from apply.options.lookup import conf_value, find_option
 from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope
-from apply.options.problems import Problem
 from apply.options.tables import OPTION_TABLES, PINNED
 from apply.options.wwid import check_wwid, parse_wwid
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, ValueEffect, closest_keyword
@@ -30,6 +29,7 @@ from apply.syntax.overrides import limit_problems
 from apply.syntax.reader import ConfSyntaxError, Statement, parse_conf
 from store.booleans import parse_bool
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX, Document, Options
 from store.errors import UsageError
 
@@ -47,7 +47,7 @@ _MAX_HINTS = 1000
 _FRIENDLY_NAMES_HINT = "maps are named by their WWID, or by an alias: give the LUNs aliases; present names are in /etc/multipath/bindings"
 
 
-ImportChanges = tuple[dict[str, Options | None], tuple[Problem, ...]]
+ImportChanges = tuple[dict[str, Options | None], tuple[Finding, ...]]
 Importer = Callable[[Document, HostFacts, ModelBuilder], ImportChanges]
 """A function that returns the changes that import a file into a document, and notes on the skipped parts."""
 
@@ -59,7 +59,7 @@ class ImportedFile:
     sections: dict[str, dict[str, str]] = field(default_factory=dict)
     override_sections: list[Statement] = field(default_factory=list)
     """The sections that become overrides, one for each name."""
-    notes: list[Problem] = field(default_factory=list)
+    notes: list[Finding] = field(default_factory=list)
     positions: dict[tuple[str, str], Statement] = field(default_factory=dict)
     has_known_section: bool = False
     """Whether the file contains any section that multipathd knows."""
@@ -80,7 +80,7 @@ class ImportedFile:
     ) -> None:
         """Add a note about a position in the file."""
         text = f"line {position.line}, column {position.column}: {message}"
-        self.notes.append(Problem(code, key, text, hint=hint, severity=severity, line=position.line, column=position.column))
+        self.notes.append(finding_at(code, key, text, hint=hint, severity=severity, line=position.line, column=position.column))
 
 
 def is_multipath_conf(text: str) -> bool:
@@ -317,7 +317,7 @@ def _without(statements: Sequence[Statement], dropped_ids: set[int]) -> list[Sta
     ]
 
 
-def _reason(problem: Problem) -> str:
+def _reason(problem: Finding) -> str:
     """Return a problem's message without its position, which refers to the rendered overrides and not to the file."""
     return problem.message.removeprefix(f"line {problem.line}, column {problem.column}: ")
 
@@ -342,7 +342,7 @@ def _note_exceptions(imported: ImportedFile) -> None:
 # -- conflicts with the document --------------------------------------------------------------------------------------
 
 
-def _drop_cause(draft: ImportedFile, document: Mapping[str, Options], problem: Problem) -> bool:
+def _drop_cause(draft: ImportedFile, document: Mapping[str, Options], problem: Finding) -> bool:
     """Drop the imported item that causes `problem` and add a note. Return False if the file did not cause the problem."""
     key, option = problem.key, problem.option
     if key == OVERRIDES and problem.line and draft.override_sections:

@@ -10,10 +10,10 @@ from typing import Any
 from apply.options.lookup import storage_scope
 from apply.options.normalize import normalize_option_name, normalize_option_value, option_texts
 from apply.options.option import Scope
-from apply.options.problems import Problem, quote_for_message
 from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, config_keys
-from store.errors import UsageError, abbreviate_list
+from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.section_config import DEFAULTS_ID, MAX_ISSUES, ParsedConfig, Section, parse, to_document
 from store.text_bounds import check_json_nesting
 from store.text_decoding import InvalidText, Issue
@@ -24,20 +24,20 @@ class ImportedSections:
     """The sections of a file. `positions` gives the lines of sections (option "") and of options, if the format has lines."""
 
     sections: Mapping[str, Mapping[str, str]]
-    notes: tuple[Problem, ...] = ()
+    notes: tuple[Finding, ...] = ()
     positions: Mapping[tuple[str, str], int] = field(default_factory=dict)
 
-    def unmentioned_notes(self, changes: Changes, document: Document) -> Iterator[Problem]:
+    def unmentioned_notes(self, changes: Changes, document: Document) -> Iterator[Finding]:
         """Yield a note on the sections of the document that the file does not mention."""
         rest = [key.removeprefix(WWID_PREFIX) for key in config_keys(document) if key not in changes]
         if rest:
             message = f"what the file does not name stays: {abbreviate_list(rest, 3)}"
-            yield Problem(
+            yield finding_at(
                 "import-stays", "", message, hint="`pathmesh config apply` replaces the whole configuration", severity=Severity.INFO
             )
 
 
-def merge_into_document(sections: Document, document: Document) -> tuple[Changes, list[Problem]]:
+def merge_into_document(sections: Document, document: Document) -> tuple[Changes, list[Finding]]:
     """Return the changes that add the file's options to the existing entries, and notes on the options that the file does not mention.
 
     `sections` are a file's sections with each LUN under its WWID. A storage that changes its type is replaced, because the options
@@ -50,7 +50,7 @@ def merge_into_document(sections: Document, document: Document) -> tuple[Changes
         others = {name: value for name, value in existing.items() if name not in mentioned}
         if others and key.startswith(STORAGE_PREFIX) and options.get("type") != existing.get("type"):
             message = f"storage {key.removeprefix(STORAGE_PREFIX)} changes its type and loses these options: {', '.join(sorted(others))}"
-            notes.append(Problem("import-replaces", key, message, severity=Severity.WARNING))
+            notes.append(finding_at("import-replaces", key, message, severity=Severity.WARNING))
             others = {}
         elif others:
             preserved.append(f"{key.removeprefix(WWID_PREFIX)} ({', '.join(sorted(others))})")
@@ -58,7 +58,7 @@ def merge_into_document(sections: Document, document: Document) -> tuple[Changes
     if preserved:
         message = f"options that the file does not mention are kept: {abbreviate_list(preserved, 3)}"
         hint = "To remove options, run `pathmesh config edit` on this node"
-        notes.append(Problem("import-keeps", "", message, hint=hint, severity=Severity.INFO))
+        notes.append(finding_at("import-keeps", "", message, hint=hint, severity=Severity.INFO))
     return changes, notes
 
 
@@ -67,7 +67,9 @@ def read_section_config(text: str) -> ImportedSections:
     parsed = parse(text, lenient=True)
     if parsed.issues:
         raise InvalidText(all_issues(parsed))
-    notes = tuple(Problem("import-syntax", "", f"line {n.line}: {n.message}", severity=Severity.WARNING, line=n.line) for n in parsed.notes)
+    notes = tuple(
+        finding_at("import-syntax", "", f"line {n.line}: {n.message}", severity=Severity.WARNING, line=n.line) for n in parsed.notes
+    )
     # The parser drops `disable 0`, which in an import must enable an entry that is disabled.
     mention_disable = {section.key for section in parsed.sections if "disable" in section.option_lines}
     sections = {key: {"disable": "0", **options} if key in mention_disable else options for key, options in to_document(parsed).items()}

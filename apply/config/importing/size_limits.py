@@ -2,9 +2,8 @@
 
 import re
 
-from apply.options.problems import quote_for_message
 from apply.syntax.reader import Statement, read_conf
-from store.errors import UsageError
+from store.errors import UsageError, quote_for_message
 from store.limits import limit
 from store.text_decoding import InvalidText, Issue
 

@@ -6,10 +6,9 @@ import pytest
 
 from agent.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.diagnosis.rows import DIAGNOSERS
-from apply.options.problems import Problem
 from store.codes.cluster import FROZEN, STORAGE_FAILED
 from store.codes.entry import Code, Severity
-from store.codes.finding import finding
+from store.codes.finding import finding, finding_at
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness, RollUp, Row
 
@@ -87,7 +86,7 @@ def test_a_node_that_is_not_heard_is_said_once(judged: Any, reporter: Freshness)
 
 
 def test_what_the_configuration_lacks_is_said_of_what_it_is_about() -> None:
-    problem = Problem("broken-base", "storage/vm", "its base is gone", "base", "correct it", Severity.WARNING)
+    problem = finding_at("broken-base", "storage/vm", "its base is gone", "base", "correct it", Severity.WARNING)
     found = cluster(problems=[problem], conflicts=["defaults", "wwid/361"])
     assert [(each.code, each.about, each.ids) for each in found.findings] == [
         ("conflicts", "cluster", ()),

@@ -60,7 +60,7 @@ def first(cluster: Any, tmp_path: Any, settings_in: Any) -> Any:
 
 def problems(node: Any) -> list[dict[str, Any]]:
     """What the status says of the node that is asked."""
-    return [each.problem() for each in current_diagnosis(node).local_findings]
+    return [each.problem_json() for each in current_diagnosis(node).local_findings]
 
 
 def codes(findings: list[Finding]) -> list[str]:

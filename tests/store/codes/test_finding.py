@@ -2,26 +2,25 @@
 
 from store.codes.cluster import DIVERGED
 from store.codes.entry import Severity
-from store.codes.finding import Finding, Subject, finding
+from store.codes.finding import Finding, Subject, finding, finding_at
 from store.codes.table import CODE_TABLE
 
 
 def test_a_finding_says_the_same_in_both_forms() -> None:
-    found = Finding("frozen", Severity.ERROR, "two keys differ", "write them anew", nodes=("n1",))
+    found = Finding("frozen", "two keys differ", "write them anew", Severity.ERROR, nodes=("n1",))
     told = {"code": "frozen", "severity": "error", "message": "two keys differ", "hint": "write them anew"}
     assert found.json() == {**told, "about": "node", "ids": [], "nodes": ["n1"]}
-    assert found.problem() == {**told, "key": "", "option": ""}, "it is about no section of the configuration"
+    assert found.problem_json() == {**told, "key": "", "option": ""}, "it is about no section of the configuration"
 
 
 def test_a_finding_says_what_the_table_has_unless_the_case_is_known_better() -> None:
     entry = CODE_TABLE[DIVERGED]
-    assert finding(DIVERGED) == (DIVERGED, entry.severity, entry.description, entry.hint, Subject.NODE, (), (), ())
-    assert finding(DIVERGED, "n1 and n2", "look", Severity.INFO, ids="a", nodes="b")[1:] == (
-        "info",
-        "n1 and n2",
-        "look",
-        "node",
-        ("a",),
-        ("b",),
-        (),
-    )
+    assert finding(DIVERGED) == Finding(DIVERGED, entry.description, entry.hint, entry.severity, Subject.NODE, (), (), ())
+    specific = finding(DIVERGED, "n1 and n2", "look", Severity.INFO, ids="a", nodes="b")
+    assert specific == Finding(DIVERGED, "n1 and n2", "look", Severity.INFO, Subject.NODE, ("a",), ("b",), ())
+
+
+def test_a_validation_result_has_a_position_only_in_a_text() -> None:
+    plain = {"code": "bad-value", "key": "defaults", "option": "prio", "message": "m", "hint": "", "severity": "error"}
+    assert finding_at("bad-value", "defaults", "m", "prio").problem_json() == plain
+    assert finding_at("bad-value", "defaults", "m", "prio", line=2, column=5).problem_json() == {**plain, "line": 2, "column": 5}

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from apply.config.checks.validate import check_edit, check_overrides, has_errors
 from apply.config.host_facts import NoHostFacts, ReportedLun
 from apply.options.option import ToolsVersion
-from apply.options.problems import Problem
 from store.codes.entry import Severity
+from store.codes.finding import Finding
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
@@ -40,7 +40,7 @@ class Reported(NoHostFacts):
 SEEN = Reported({A: [ReportedLun("n1", "PURE", "FlashArray", ("sdb",), ("scsi:fcp",))]}, ((0, 9, 4), "n2"))
 
 
-def found(document: Mapping[str, Mapping[str, str]], text: str, code: str) -> list[Problem]:
+def found(document: Mapping[str, Mapping[str, str]], text: str, code: str) -> list[Finding]:
     return [p for p in check_overrides(document, text, SEEN) if p.code == code]
 
 

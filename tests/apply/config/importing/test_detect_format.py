@@ -12,7 +12,7 @@ from apply.config.host_facts import NO_HOST_FACTS, HostFacts, NoHostFacts, Repor
 from apply.config.importing.detect_format import FileFormat, detect_file_format, read_import_file
 from apply.config.importing.own_format import ImportedSections
 from apply.config.model import build_model
-from apply.options.problems import Problem
+from store.codes.finding import Finding
 from store.document import Document, Options, config_keys
 from store.errors import UsageError
 from store.section_config import write
@@ -65,7 +65,7 @@ class Seen(NoHostFacts):
 
 def brought(
     text: str, document: Document | None = None, hosts: HostFacts = NO_HOST_FACTS
-) -> tuple[Mapping[str, Options | None], tuple[Problem, ...]]:
+) -> tuple[Mapping[str, Options | None], tuple[Finding, ...]]:
     kind = detect_file_format(text)
     assert kind is not None
     found = read_import_file(kind, text)
