@@ -15,14 +15,11 @@ def main() -> NoReturn:
     imports, and all objects are frozen before exit.
     """
     gc.disable()
-    from agent.cli.fast_status import parse_plain_agent, parse_plain_status, run_agent, run_status
+    from agent.cli.fast_status import parse_plain_status, run_status
 
     try:
         if (console := parse_plain_status(sys.argv[1:], os.environ)) is not None:
             sys.exit(run_status(console))
-        if (console := parse_plain_agent(sys.argv[1:], os.environ)) is not None:
-            gc.enable()
-            sys.exit(run_agent(console))
         from agent.cli.root import root
 
         gc.freeze()

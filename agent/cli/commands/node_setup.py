@@ -10,7 +10,6 @@ import click
 from agent.cli.base import CliUsageError, Command, CommandGroup, exit_with
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.fast_status import load_and_run_agent
 from agent.cli.output import format_value
 
 if TYPE_CHECKING:
@@ -106,7 +105,12 @@ def _read_token() -> str:
 @click.pass_obj
 def agent(console: Console) -> None:
     """Run the agent of this node in the foreground, as the systemd unit does."""
-    exit_with(load_and_run_agent(console))
+    settings = console.settings()
+    # structlog imports rich if it is installed, but the agent never uses it. Hiding it saves 4 MB, 5 % of an idle agent's memory.
+    sys.modules.setdefault("rich", None)  # type: ignore[arg-type]
+    from agent.main import run_daemon
+
+    exit_with(run_daemon(settings))
 
 
 @click.group(cls=CommandGroup)

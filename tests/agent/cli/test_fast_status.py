@@ -1,4 +1,4 @@
-"""The short way to `status` and `agent` reads a command line as click does, or not at all."""
+"""The short way to `status` reads a command line as click does, or not at all."""
 
 from itertools import product
 
@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from agent.cli.console import Console
-from agent.cli.fast_status import parse_plain_agent, parse_plain_status
+from agent.cli.fast_status import parse_plain_status
 from agent.cli.root import root
 
 WORDS = ("status", "--json", "--socket", "--config", "/a_b", "", "--", "--help", "-v", "agent")
@@ -18,13 +18,12 @@ WORDS = ("status", "--json", "--socket", "--config", "/a_b", "", "--", "--help",
 def test_what_it_takes_means_the_same_to_click(environment: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
     shown: list[Console] = []
     monkeypatch.setattr("agent.cli.commands.status.show_status", shown.append)
-    monkeypatch.setattr("agent.cli.commands.node_setup.load_and_run_agent", lambda console: shown.append(console) or 0)
     unset = dict.fromkeys(("PATHMESH_SOCKET", "PATHMESH_CONFIG"))
     for words in (words for length in range(5) for words in product(WORDS, repeat=length)):
-        if (console := parse_plain_status(words, environment) or parse_plain_agent(words, environment)) is not None:
+        if (console := parse_plain_status(words, environment)) is not None:
             assert CliRunner().invoke(root, words, env=unset | environment).exit_code == 0
             assert vars(shown[-1]) == vars(console), words
-    assert len(shown) == 3 * (1 + 2 * len(WORDS))
+    assert len(shown) == 2 * (1 + 2 * len(WORDS))
 
 
 def test_it_knows_every_variable_that_click_reads() -> None:

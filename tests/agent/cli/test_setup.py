@@ -26,7 +26,7 @@ ONE = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001
 def addresses(monkeypatch):
     has = dict(ONE)
     for module in ("agent.cli.setup.address", "agent.settings.own_addresses"):
-        monkeypatch.setattr(f"{module}.present", lambda: [InterfaceAddress(ip_address(ip), name) for ip, name in has.items()])
+        monkeypatch.setattr(f"{module}.interface_addresses", lambda: [InterfaceAddress(ip_address(ip), name) for ip, name in has.items()])
     monkeypatch.setattr("agent.statedir.bootstrap._routed_address", lambda: None)
     return has
 
