@@ -6,8 +6,6 @@ from typing import NamedTuple
 
 from starlette.responses import Response
 
-from agent.web.bundler import ENTRY, bundle_modules
-
 STATIC = Path(__file__).with_name("static")
 MEDIA_TYPES = {
     ".html": "text/html; charset=utf-8",
@@ -33,17 +31,9 @@ class StaticFile(NamedTuple):
 
 
 def load_files(directory: Path = STATIC) -> dict[str, StaticFile]:
-    """Return the files to serve from `directory`, by relative path, with the JavaScript modules bundled."""
-    texts = read_sources(directory)
-    if ENTRY in texts:
-        texts |= bundle_modules({name: text for name, text in texts.items() if name.endswith(".js")})
-    return {name: make_static_file(Path(name).suffix, text.encode()) for name, text in texts.items()}
-
-
-def read_sources(directory: Path = STATIC) -> dict[str, str]:
-    """Return the unmodified text of every file below `directory` that has a served type."""
+    """Return the files to serve from `directory`, by relative path."""
     paths = (path for path in sorted(directory.rglob("*")) if path.suffix in MEDIA_TYPES and path.is_file())
-    return {path.relative_to(directory).as_posix(): path.read_text(encoding="utf-8") for path in paths}
+    return {path.relative_to(directory).as_posix(): make_static_file(path.suffix, path.read_bytes()) for path in paths}
 
 
 def make_static_file(suffix: str, data: bytes) -> StaticFile:

@@ -241,13 +241,13 @@ def test_an_early_answer_that_is_old_is_asked_for_anew(cluster: Any, visit: Any)
     held: list[Route] = []
     asked: list[str] = []
     page.on("request", lambda request: asked.append(request.url) if "/v1/matrix" in request.url else None)
-    page.route("**/static/first.js", lambda route: held.append(route))
+    page.route("**/static/live.js", lambda route: held.append(route))
     page.add_init_script(TAKEN)
     page.goto(f"http://127.0.0.1:{n1.web_port}/", wait_until="commit")
     page.wait_for_function("() => window.taken")
     page.evaluate("() => { const now = Date.now; Date.now = () => now() + 6000; }")
     assert len(asked) == 1
-    page.unroute("**/static/first.js")  # which lets go what is held
+    page.unroute("**/static/live.js")  # which lets go what is held
     shows(page, LUN_A, "n1", "healthy")
     assert len(asked) >= 2 and asked[1].endswith("/v1/matrix?brief=true")
 

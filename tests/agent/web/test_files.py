@@ -1,26 +1,26 @@
 """The page's files: all there, nothing from elsewhere, nothing inline, both languages the same."""
 
 import json
+import posixpath
 import re
 from pathlib import Path
 
 import pytest
 
 from agent.events.kinds import EVENT_KINDS
-from agent.web.bundler import BUNDLE, bundle_modules
-from agent.web.files import MEDIA_TYPES, STATIC, load_files, read_sources
+from agent.web.files import MEDIA_TYPES, STATIC, load_files
 from agent.web.icons import badge_icons
 from agent.web.page import CODES, EVENTS, page_files
 from store.codes.table import CODE_TABLE
 
 FILES = page_files()
-TEXT = {name: file.data.decode() for name, file in FILES.items() if name != BUNDLE} | read_sources()
+TEXT = {name: file.data.decode() for name, file in FILES.items()}
 SCRIPTS = [name for name in TEXT if name.endswith(".js")]
 PAGES = [name for name in FILES if name.endswith(".html")]
 
 
 def test_every_file_is_served() -> None:
-    made = {CODES, EVENTS, BUNDLE, *badge_icons()}
+    made = {CODES, EVENTS, *badge_icons()}
     assert {path.relative_to(STATIC).as_posix() for path in STATIC.rglob("*") if path.is_file()} == set(FILES) - made
     assert {"index.html", "login.html", "main.js", "style.css"} <= set(FILES)
     assert all(file.etag.startswith('"') and file.media_type in MEDIA_TYPES.values() for file in FILES.values())
@@ -33,22 +33,8 @@ def test_the_first_paint_asks_at_once_for_what_it_needs_and_for_no_more() -> Non
         if name not in needed:
             needed.add(name)
             targets = re.findall(r'^(?:import|export) .*from "([^"]+)";', FILES[name].data.decode(), re.MULTILINE)
-            todo += [target.removeprefix("/static/") for target in targets]
+            todo += [posixpath.normpath(posixpath.join(posixpath.dirname(name), target)) for target in targets]
     assert set(re.findall(r'"/static/([^"]+\.js)"', TEXT["index.html"])) == needed, "see the modulepreload links of index.html"
-    assert TEXT["index.html"].count("/static/") <= 7, "beside the icon, no more than a browser has connections"
-
-
-@pytest.mark.parametrize(
-    "line", ["export let a = 1;", "export { a };", 'import { a as b } from "./c.js";', "await a();", 'const a = import("./c.js");']
-)
-def test_what_would_mean_something_else_when_joined_is_refused(line: str) -> None:
-    with pytest.raises(ValueError, match=r"a/b\.js: cannot be joined"):
-        bundle_modules({"main.js": 'import { a } from "./a/b.js";', "a/b.js": line})
-
-
-def test_modules_that_import_each_other_are_not_joined() -> None:
-    with pytest.raises(ValueError, match="cycle"):
-        bundle_modules({"main.js": 'import { a } from "./a.js";', "a.js": 'import { b } from "./main.js";'})
 
 
 def test_nothing_that_is_no_file_of_the_page_is_served(tmp_path: Path) -> None:

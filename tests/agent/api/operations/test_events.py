@@ -123,7 +123,7 @@ def test_a_silent_stream_beats(lone: Any, monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_the_page_misses_no_beat_and_does_not_wait_longer_for_them_than_for_a_reporter() -> None:
-    script = load_files()["first.js"].data.decode()
+    script = load_files()["live.js"].data.decode()
     found = re.search(r"SILENCE_MS = ([\d_]+);", script)
     assert found is not None and 2000 * _KEEPALIVE_SECONDS < int(found[1]) < STALE_MS
 
