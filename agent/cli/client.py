@@ -22,6 +22,12 @@ MAX_BODY_BYTES = 256 * 1024 * 1024
 TEXT = "text/plain"
 JSON = "application/json"
 
+WWIDS_ROUTE = "/v1/config/wwids"
+STORAGES_ROUTE = "/v1/config/storages"
+DEFAULTS_ROUTE = "/v1/config/defaults"
+EDITS_ROUTE = "/v1/config/edits"
+OVERRIDES_ROUTE = "/v1/overrides"
+
 _UNRESERVED = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~")
 
 
@@ -51,6 +57,11 @@ class Response(NamedTuple):
 def percent_encode(part: str) -> str:
     """Percent-encode one path segment or query value (RFC 3986: everything but the unreserved characters)."""
     return "".join(chr(byte) if byte in _UNRESERVED else f"%{byte:02X}" for byte in part.encode())
+
+
+def section_path(base: str, name: str) -> str:
+    """Return the API path of one configuration section."""
+    return f"{base}/{percent_encode(name)}"
 
 
 class AgentClient:

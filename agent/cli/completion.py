@@ -12,9 +12,9 @@ from typing import Any
 import click
 from click.shell_completion import BashComplete, CompletionItem, ZshComplete, add_completion_class, shell_complete
 
+from agent.cli.client import DEFAULTS_ROUTE, STORAGES_ROUTE, WWIDS_ROUTE, section_path
 from agent.cli.console import Console
 from agent.cli.screens.filters import LUN_STATES
-from agent.cli.writes import DEFAULTS_ROUTE, STORAGES_ROUTE, WWIDS_ROUTE, canonical_option_name, section_path
 from store.errors import PathmeshError, UsageError
 
 CandidateSource = Callable[[click.Context, str], Iterable[str]]
@@ -129,7 +129,7 @@ def _assignments(ctx: click.Context, prefix: str) -> list[str]:
     if name == "nodes":
         *chosen, _ = value.split(",")
         return [head + ",".join([*chosen, node]) for node in _nodes(ctx, "") if node not in chosen]
-    return [head + word for word in options.get(canonical_option_name(name), ())]
+    return [head + word for word in options.get(name.replace("_", "-"), ())]
 
 
 def _bash_assignment_name() -> str:

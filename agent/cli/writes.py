@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 import click
 
 from agent.cli.base import CliUsageError, IntParamType, exit_with
-from agent.cli.client import AgentClient, percent_encode
+from agent.cli.client import DEFAULTS_ROUTE, AgentClient
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.output import printable_line, short_digest
@@ -29,11 +29,6 @@ from store.text_decoding import FreeTextLocator, InvalidText, read_text
 
 _Callback = TypeVar("_Callback", bound=Callable[..., Any])
 
-WWIDS_ROUTE = "/v1/config/wwids"
-STORAGES_ROUTE = "/v1/config/storages"
-DEFAULTS_ROUTE = "/v1/config/defaults"
-EDITS_ROUTE = "/v1/config/edits"
-OVERRIDES_ROUTE = "/v1/overrides"
 
 _CONTENT_ERROR_STATUSES = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HTTPStatus.UNPROCESSABLE_ENTITY)
 
@@ -175,11 +170,6 @@ def parse_assignments(words: tuple[str, ...]) -> dict[str, str]:
 def canonical_option_name(name: str) -> str:
     """Return the canonical spelling of a configuration option."""
     return name.strip().replace("_", "-")
-
-
-def section_path(base: str, name: str) -> str:
-    """Return the API path of one configuration section."""
-    return f"{base}/{percent_encode(name)}"
 
 
 def print_write_result(console: Console, result: Mapping[str, Any], *, subject: str = "") -> None:

@@ -10,13 +10,11 @@ from typing import Any
 import click
 
 from agent.cli.base import CliUsageError, Command, exit_with
-from agent.cli.client import AgentClient, percent_encode
+from agent.cli.client import DEFAULTS_ROUTE, OVERRIDES_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_CONFLICT, ApiError
 from agent.cli.output import printable, printable_line
 from agent.cli.writes import (
-    DEFAULTS_ROUTE,
-    WWIDS_ROUTE,
     WriteOptions,
     canonical_option_name,
     check_digest,
@@ -25,11 +23,9 @@ from agent.cli.writes import (
     preview_and_write,
     print_write_result,
     read_document,
-    section_path,
     source_name,
     write_options,
 )
-from agent.cli.writes import OVERRIDES_ROUTE as OVERRIDES_PATH
 from store.booleans import format_author, strip_punctuation
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
@@ -85,7 +81,7 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
         problem = "--take and --value are both given" if take is not None else "it is not said what to keep"
         raise CliUsageError(f"{problem}: give either --take or --value")
     client = console.client()
-    check_digest(client, write, OVERRIDES_PATH if key == OVERRIDES else DEFAULTS_ROUTE)
+    check_digest(client, write, OVERRIDES_ROUTE if key == OVERRIDES else DEFAULTS_ROUTE)
     open_conflicts = {entry["key"]: entry for entry in client.get("/v1/conflicts")["conflicts"]}
     key = key if key in open_conflicts else _lun_key(client, key)
     conflict = open_conflicts.get(key)

@@ -3,16 +3,9 @@
 import click
 
 from agent.cli.base import CommandGroup
+from agent.cli.client import DEFAULTS_ROUTE
 from agent.cli.console import Console
-from agent.cli.writes import (
-    DEFAULTS_ROUTE,
-    WriteOptions,
-    canonical_option_name,
-    digest_for,
-    parse_assignments,
-    print_write_result,
-    write_options,
-)
+from agent.cli.writes import WriteOptions, canonical_option_name, digest_for, parse_assignments, print_write_result, write_options
 
 
 @click.group(cls=CommandGroup)

@@ -6,7 +6,7 @@ from typing import Any
 import click
 
 from agent.cli.base import CliUsageError, CommandGroup
-from agent.cli.client import AgentClient, percent_encode
+from agent.cli.client import EDITS_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
 from agent.cli.commands.lun_disk import accept_size, confirm_disk
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
@@ -17,8 +17,6 @@ from agent.cli.screens.nvme import nvme_list_lines, show_subsystem
 from agent.cli.screens.sort_order import last_path_nodes, lun_rank
 from agent.cli.screens.watch import show_list, watch_options
 from agent.cli.writes import (
-    EDITS_ROUTE,
-    WWIDS_ROUTE,
     Duration,
     WriteOptions,
     canonical_option_name,
@@ -30,7 +28,6 @@ from agent.cli.writes import (
     preview_and_write,
     print_write_result,
     resolve_digest,
-    section_path,
     write_options,
 )
 from agent.diagnosis.rank import LAST_PATH_LABEL

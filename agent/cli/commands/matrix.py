@@ -7,12 +7,11 @@ from typing import Any, NamedTuple
 import click
 
 from agent.cli.base import Command
-from agent.cli.client import percent_encode
+from agent.cli.client import WWIDS_ROUTE, percent_encode
 from agent.cli.console import Console
 from agent.cli.screens.filters import StatusFilter
 from agent.cli.screens.matrix import NO_RESOURCES_MESSAGE, matrix_screen
 from agent.cli.screens.watch import poll_and_show, watch_options
-from agent.cli.writes import WWIDS_ROUTE
 
 
 class _MatrixData(NamedTuple):

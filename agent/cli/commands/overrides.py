@@ -3,11 +3,10 @@
 import click
 
 from agent.cli.base import CommandGroup, exit_with
-from agent.cli.client import TEXT
+from agent.cli.client import OVERRIDES_ROUTE, TEXT
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
 from agent.cli.writes import (
-    OVERRIDES_ROUTE,
     WriteOptions,
     digest_for,
     errors_with_filename,

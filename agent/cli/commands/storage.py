@@ -9,19 +9,16 @@ from typing import Any
 import click
 
 from agent.cli.base import CliUsageError, CommandGroup
-from agent.cli.client import percent_encode
+from agent.cli.client import EDITS_ROUTE, STORAGES_ROUTE, percent_encode, section_path
 from agent.cli.console import Console
 from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_counts, format_size, format_value
 from agent.cli.writes import (
-    EDITS_ROUTE,
-    STORAGES_ROUTE,
     WriteOptions,
     canonical_option_name,
     digest_for,
     hint_if_exists,
     parse_assignments,
     print_write_result,
-    section_path,
     write_options,
 )
 from store.errors import UsageError, abbreviate_list
