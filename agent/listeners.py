@@ -7,7 +7,7 @@ import contextlib
 import socket
 
 from agent.api.server import bind_socket
-from agent.settings.file import ApiSettings
+from agent.settings.schema import ApiSettings
 from agent.web.serving import bind_port
 
 

@@ -44,7 +44,7 @@ from agent.membership.members import MemberAdmin
 from agent.membership.removal import MemberRemoval
 from agent.membership.restored_copy import announce_clone, is_original_running, restored_copy_error
 from agent.node import Node
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.applied_clock import AppliedClock
 from agent.statedir.bootstrap import advertised_endpoint
 from agent.statedir.health_writeback import HealthWriteback

@@ -19,7 +19,7 @@ from agent.membership.key_rotation import KeyRotation
 from agent.membership.leave import Departure
 from agent.membership.members import MemberAdmin
 from agent.membership.removal import MemberRemoval
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.clock_skew import ClockSkew
 from agent.view.cluster_view import ClusterView

@@ -11,7 +11,7 @@ from pathlib import Path
 import structlog
 
 from agent.journald import is_journal, with_priority
-from agent.settings.file import LogSettings
+from agent.settings.schema import LogSettings
 
 
 class _JournalFormatter(logging.Formatter):

@@ -28,7 +28,7 @@ import msgspec
 
 from agent.alerts.host_name import full_host_name
 from agent.alerts.message import AlertMessage
-from agent.settings.file import AlertsSettings
+from agent.settings.schema import AlertsSettings
 from agent.settings.value_types import is_url
 from apply.host.run_command import HostProgramRunner
 from store.codes.host import PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT

@@ -14,7 +14,7 @@ from agent.cli.screens.group_warnings import group_problems
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
-    from agent.settings.file import Settings
+    from agent.settings.schema import Settings
 
 DEFAULT_CONFIG = "/etc/pathmesh/pathmesh.toml"
 DEFAULT_SOCKET = "/run/pathmesh/pathmesh.sock"

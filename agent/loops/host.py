@@ -22,7 +22,7 @@ from agent.loops.storage.allowed_portals import AllowedPortals
 from agent.loops.storage.poll import StorageLoop
 from agent.loops.storage.proxmox import ProxmoxLoop
 from agent.loops.storage.proxmox_cfg_watch import StorageCfgWatcher
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.applied_clock import AppliedClock
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from agent.settings.file import MultipathSettings
+from agent.settings.schema import MultipathSettings
 from apply.cells.apply_outcome import ApplyOutcome
 from store.health.cells import Cell
 

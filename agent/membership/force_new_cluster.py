@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
 from agent.loops.storage.allowed_portals import PORTAL_RECORD_KIND as PORTALS
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir import applied_clock, watermark
 from agent.statedir.bootstrap import found_cluster
 from agent.statedir.node_identity import encode_node_identity

@@ -21,7 +21,7 @@ from agent.edits.writer import EditWriter
 from agent.membership.admins import admin_names, require_admin
 from agent.membership.offline_requests import KEY_REQUEST_PREFIX, VOTE_PREFIX, decode_offline_requests, encode_offline_request
 from agent.membership.removal import MemberRemoval
-from agent.settings.file import NodeSettings
+from agent.settings.schema import NodeSettings
 from agent.statedir.key_change import KeyChange, prepare_key_change, read_key_change, write_key_change
 from agent.statedir.new_identity_hints import rejoin_steps
 from agent.statedir.node_identity import NodeIdentity

@@ -4,7 +4,7 @@ Such a copy is read-only and makes no connections. If it stayed connected, its p
 reboot of the original. A marker file keeps the copy in this state until an admin runs `pathmesh member take-over`.
 """
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.recovery import COPY_MARKER, OpenedState, open_state
 from gossip.engine import Engine
 from gossip.wire import codec

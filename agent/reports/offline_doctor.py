@@ -7,8 +7,9 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from agent.settings.file import DEFAULT_PATH, Settings
+from agent.settings.file import DEFAULT_PATH
 from agent.settings.file import check_settings as check_settings
+from agent.settings.schema import Settings
 from agent.statedir.node_identity import decode_node_identity
 from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME
 from agent.statedir.watermark import Watermark, WatermarkDamaged, read_watermark

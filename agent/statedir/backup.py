@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from agent import __version__
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.backup_format import BackupLabel, pack_backup
 from agent.statedir.node_identity import decode_node_identity, not_a_member_error
 from agent.statedir.recovery import load_keys

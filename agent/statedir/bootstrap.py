@@ -11,7 +11,7 @@ import time
 from enum import Enum
 from pathlib import Path
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.new_identity_hints import set_aside_command
 from agent.statedir.node_identity import NodeIdentity, encode_node_identity
 from agent.statedir.recovery import COPY_MARKER

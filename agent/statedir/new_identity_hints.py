@@ -2,7 +2,7 @@
 
 import shlex
 
-from agent.settings.file import NodeSettings
+from agent.settings.schema import NodeSettings
 
 
 def set_aside_command(node: NodeSettings) -> str:

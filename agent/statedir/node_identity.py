@@ -2,7 +2,7 @@
 
 import msgspec
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from store.codes.files import DATABASE_CORRUPT, NOT_A_MEMBER
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError

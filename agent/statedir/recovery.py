@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.applied_clock import RESTORE_KIND
 from agent.statedir.key_change import KeyChange, identity_after_change, install_decided_keys, watermark_after_change
 from agent.statedir.new_identity_hints import set_aside_command

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 from sqlalchemy.exc import OperationalError, SQLAlchemyError
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.applied_clock import RESTORE_KIND
 from agent.statedir.backup_format import BackupLabel, damaged_backup_error, unpack_backup
 from agent.statedir.key_change import keys_from_files, read_key_change

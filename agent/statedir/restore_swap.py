@@ -12,7 +12,7 @@ from contextlib import suppress
 from itertools import count
 from pathlib import Path
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir import watermark
 from agent.statedir.backup_format import BackupLabel, pack_backup, unpack_backup
 from agent.statedir.key_change import KEY_FILES

@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import AsyncIterator, Mapping
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.node_identity import NodeIdentity, decode_node_identity
 from agent.statedir.watermark import Watermark, write_watermark
 from gossip.wire.ed25519 import verify_signature

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.backup import create_backup
 from agent.statedir.backup_format import pack_backup, unpack_backup
 from agent.statedir.bootstrap import init_cluster

@@ -22,7 +22,8 @@ from agent.membership.members import MemberAdmin
 from agent.membership.removal import MemberRemoval
 from agent.node import Node
 from agent.reports.status import _document, lun_json
-from agent.settings.file import Settings, load_settings
+from agent.settings.file import load_settings
+from agent.settings.schema import Settings
 from agent.statedir.bootstrap import init_cluster
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.cluster_view import ClusterView

@@ -13,7 +13,7 @@ import pytest
 import structlog
 
 from agent.cli.console import Console
-from agent.settings.file import LogSettings
+from agent.settings.schema import LogSettings
 from agent.systemd import configure_logging, notify
 from store.errors import UsageError
 
@@ -91,7 +91,7 @@ def test_the_agent_leaves_no_core_dump() -> None:
     program = """
 import pathlib, resource, types
 from agent import main
-from agent.settings.file import LogSettings
+from agent.settings.schema import LogSettings
 async def tell(_):
     print(*resource.getrlimit(resource.RLIMIT_CORE), int(pathlib.Path("/proc/self/coredump_filter").read_text(), 16))
 main._main = tell

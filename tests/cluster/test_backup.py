@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from agent.settings.file import Settings, load_settings
+from agent.settings.file import load_settings
+from agent.settings.schema import Settings
 from agent.statedir.backup import create_backup
 from agent.statedir.restore import restore_node
 from scripts.cluster.nodes import Node, together, wait_for

@@ -12,7 +12,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from agent.settings.file import Settings, load_settings
+from agent.settings.file import load_settings
+from agent.settings.schema import Settings
 from agent.statedir import bootstrap
 from gossip.join.messages import JoinCode, JoinReply, JoinRequest
 from gossip.join.token_text import TokenCode

@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir.node_identity import NodeIdentity, decode_node_identity
 from gossip.wire.ed25519 import verify_signature
 from scripts.golden import databases, sample_members

@@ -13,7 +13,7 @@ from agent.cli.errors import EXIT_FAILED
 from agent.cli.output import format_value
 
 if TYPE_CHECKING:
-    from agent.settings.file import Settings
+    from agent.settings.schema import Settings
 
 _address_option = click.option(
     "--address",
@@ -127,7 +127,7 @@ def check(console: Console) -> None:
     """
     from agent.settings.file import DEFAULT_PATH
     from agent.settings.file import check_settings as check_file
-    from agent.settings.file import effective_settings as values_of
+    from agent.settings.schema import effective_settings as values_of
 
     path = Path(console.config) if console.config else None
     loaded, errors = check_file(path)

@@ -6,8 +6,8 @@ import click
 
 from agent.cli.base import CliUsageError
 from agent.cli.setup.terminal import Terminal
-from agent.settings.file import GossipSettings
 from agent.settings.own_addresses import InterfaceAddress, external_addresses, host_of, interface_addresses, listens_on, with_host
+from agent.settings.schema import GossipSettings
 from agent.settings.value_types import WILDCARDS
 
 

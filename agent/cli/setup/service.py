@@ -6,6 +6,7 @@ from pathlib import Path
 
 from agent.cli.setup.terminal import Terminal
 from agent.settings import file
+from agent.settings.schema import Settings
 from store.codes.cluster import AGENT_UNREACHABLE
 from store.errors import UnavailableError
 
@@ -18,7 +19,7 @@ SYSTEMCTL_SECONDS = 120
 """Timeout for `systemctl`. It exceeds the unit's TimeoutStartSec."""
 
 
-def start_blocker(settings: file.Settings) -> str:
+def start_blocker(settings: Settings) -> str:
     """Return the reason why the unit cannot be started for this node, or an empty string if it can."""
     if settings.source is not None and settings.source.resolve() != file.DEFAULT_PATH.resolve():
         return f"the unit reads {file.DEFAULT_PATH}, not {settings.source}"
@@ -29,7 +30,7 @@ def start_blocker(settings: file.Settings) -> str:
     return _try_command("systemctl cat pathmesh")
 
 
-def confirm_start(settings: file.Settings, terminal: Terminal) -> bool:
+def confirm_start(settings: Settings, terminal: Terminal) -> bool:
     """Ask whether to start the unit. Lines that were typed or pasted ahead are meant for the shell and do not count as an answer."""
     if start_blocker(settings) or terminal.has_line():
         return False

@@ -12,7 +12,7 @@ from agent.cli.setup.maps import preview_map_changes
 from agent.cli.setup.terminal import open_terminal
 from agent.settings import file
 from agent.settings.append import adding_settings
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 
 
 def set_up_node(

@@ -18,7 +18,8 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from agent.alerts.destinations import DeliveryError, configured_destinations
 from agent.alerts.host_name import full_host_name
-from agent.settings.file import AlertsSettings, check_settings, effective_settings
+from agent.settings.file import check_settings
+from agent.settings.schema import AlertsSettings, effective_settings
 
 MESSAGE = {"subject": "größer", "text": "ä\n.\nend\n"}
 

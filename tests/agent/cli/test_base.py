@@ -17,6 +17,7 @@ from agent.cli import console
 from agent.cli.base import CommandGroup
 from agent.cli.root import root
 from agent.settings import file as settings
+from agent.settings import schema
 
 Run = Callable[..., Result]
 Spawn = Callable[..., "subprocess.CompletedProcess[str]"]
@@ -123,7 +124,7 @@ def test_the_socket_of_the_settings_file_is_used(run: Run, fake_agent: Any, tmp_
 
 def test_the_shortcuts_repeat_the_settings_defaults() -> None:
     assert str(settings.DEFAULT_PATH) == console.DEFAULT_CONFIG
-    assert str(settings.ApiSettings().socket) == console.DEFAULT_SOCKET
+    assert str(schema.ApiSettings().socket) == console.DEFAULT_SOCKET
 
 
 def test_an_agent_that_is_not_there_is_status_3_with_a_hint(run: Run, tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ import pytest
 
 from agent.loops.apply_loop import DRIFT_CHECK_SECONDS, ApplyLoop
 from agent.loops.shared_state import HostState
-from agent.settings.file import MultipathSettings
+from agent.settings.schema import MultipathSettings
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.reconcile.backoff import INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS
 from store.kv import MemoryRecords

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from agent.membership.restored_copy import replace_original
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir import key_change
 from agent.statedir.backup import create_backup
 from agent.statedir.bootstrap import init_cluster, join_cluster

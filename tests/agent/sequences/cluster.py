@@ -24,7 +24,7 @@ from agent.loops.health.poll import PollLoop
 from agent.loops.host import Host
 from agent.loops.shared_state import HostState
 from agent.membership.members import MemberAdmin
-from agent.settings.file import GossipSettings, MultipathSettings, NodeSettings, Settings
+from agent.settings.schema import GossipSettings, MultipathSettings, NodeSettings, Settings
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.cluster_view import ClusterView
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState

@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.settings import file as settings
+from agent.settings import schema
 from store.errors import UnavailableError, UsageError
 from store.replica.auth.members import is_node_name
 
@@ -27,7 +28,7 @@ def refusal(tmp_path: Path, text: str) -> UsageError:
 def test_without_the_default_file_every_value_is_its_default(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(settings, "DEFAULT_PATH", tmp_path / "absent.toml")
     loaded = settings.load_settings()
-    assert loaded == settings.Settings()
+    assert loaded == schema.Settings()
     assert loaded.source is None
     assert loaded.api.socket == Path("/run/pathmesh/pathmesh.sock")
     assert loaded.api.mode == 0o660
@@ -74,7 +75,7 @@ def test_values_of_every_kind_arrive_typed(tmp_path: Path) -> None:
             """,
         )
     )
-    assert loaded.node == settings.NodeSettings(name="n1", state_dir=Path("/srv/pm"))
+    assert loaded.node == schema.NodeSettings(name="n1", state_dir=Path("/srv/pm"))
     assert loaded.gossip.listen == "tcp://[::1]:7001"
     assert loaded.gossip.join_listen == "tcp://*:7002"
     assert loaded.gossip.advertise == "tcp://storage-1.example:7001"
@@ -189,7 +190,7 @@ def test_a_file_of_windows_says_the_same(tmp_path: Path, encoding: str) -> None:
 @pytest.mark.parametrize(("host", "name"), [("pve1.example.org", "pve1"), ("my_host", "my-host"), ("-.x", "node"), ("a" * 80, "a" * 63)])
 def test_the_default_name_is_always_a_node_name(monkeypatch: pytest.MonkeyPatch, host: str, name: str) -> None:
     monkeypatch.setattr("socket.gethostname", lambda: host)
-    assert settings.Settings().node.name == name
+    assert schema.Settings().node.name == name
     assert is_node_name(name)
 
 
@@ -197,12 +198,12 @@ def test_the_default_name_is_always_a_node_name(monkeypatch: pytest.MonkeyPatch,
 def test_any_host_name_gives_a_node_name(host: str) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("socket.gethostname", lambda: host)
-        assert is_node_name(settings.Settings().node.name)
+        assert is_node_name(schema.Settings().node.name)
 
 
 @given(st.from_regex(r"[A-Za-z0-9-]{0,66}", fullmatch=True) | st.text(max_size=8))
 def test_a_name_is_accepted_exactly_if_the_cluster_would_accept_it(name: str) -> None:
-    kind = next(row for row in dataclasses.fields(settings.NodeSettings) if row.name == "name").metadata["kind"]
+    kind = next(row for row in dataclasses.fields(schema.NodeSettings) if row.name == "name").metadata["kind"]
     try:
         accepted = kind.parse(name) == name
     except ValueError:
@@ -214,12 +215,12 @@ _values = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(max_size=20),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=5), inner, max_size=3),
 )
-_rows = [(table, row.name) for table, cls in settings.SETTINGS_TABLES.items() for row in dataclasses.fields(cls)]
+_rows = [(table, row.name) for table, cls in schema.SETTINGS_TABLES.items() for row in dataclasses.fields(cls)]
 
 
 @given(st.sampled_from(_rows), _values)
 def test_every_kind_returns_its_type_or_refuses(row: tuple[str, str], value: object) -> None:
-    table = settings.SETTINGS_TABLES[row[0]]
+    table = schema.SETTINGS_TABLES[row[0]]
     kind = next(field for field in dataclasses.fields(table) if field.name == row[1]).metadata["kind"]
     try:
         parsed = kind.parse(value)
@@ -229,11 +230,11 @@ def test_every_kind_returns_its_type_or_refuses(row: tuple[str, str], value: obj
 
 
 def test_every_default_is_accepted_by_its_own_kind() -> None:
-    for name, values in settings.effective_settings(settings.Settings()).items():
-        for row in dataclasses.fields(settings.SETTINGS_TABLES[name]):
+    for name, values in schema.effective_settings(schema.Settings()).items():
+        for row in dataclasses.fields(schema.SETTINGS_TABLES[name]):
             value = values[row.name]
             if value is not None:
-                assert row.metadata["kind"].parse(value) == getattr(getattr(settings.Settings(), name), row.name)
+                assert row.metadata["kind"].parse(value) == getattr(getattr(schema.Settings(), name), row.name)
 
 
 def test_durations_and_sizes_name_their_unit() -> None:
@@ -244,13 +245,13 @@ def test_durations_and_sizes_name_their_unit() -> None:
 
 def test_settings_are_immutable() -> None:
     with pytest.raises(dataclasses.FrozenInstanceError):
-        settings.Settings().log.level = "debug"  # type: ignore[misc]
+        schema.Settings().log.level = "debug"  # type: ignore[misc]
 
 
 @pytest.mark.parametrize(("value", "path"), [("", None), ("/srv/pve/storage.cfg", Path("/srv/pve/storage.cfg"))])
 def test_a_file_that_may_be_none(tmp_path: Path, value: str, path: Path | None) -> None:
     loaded = settings.load_settings(written(tmp_path, f'[proxmox]\nstorage_cfg = "{value}"'))
-    assert loaded.proxmox.storage_cfg == path and settings.effective_settings(loaded)["proxmox"] == {"storage_cfg": value or None}
+    assert loaded.proxmox.storage_cfg == path and schema.effective_settings(loaded)["proxmox"] == {"storage_cfg": value or None}
     assert 'or "" for none' in refusal(tmp_path, '[proxmox]\nstorage_cfg = "storage.cfg"').message
 
 

@@ -18,7 +18,7 @@ import msgspec
 import pytest
 
 from agent.loops import apply_loop, last_applied
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from agent.statedir import applied_clock, backup_format, key_change
 from agent.statedir.backup import create_backup
 from agent.statedir.backup_format import pack_backup, unpack_backup

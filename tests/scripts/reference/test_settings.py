@@ -5,7 +5,8 @@ import tomllib
 from dataclasses import fields
 from pathlib import Path
 
-from agent.settings.file import SETTINGS_TABLES, check_settings, effective_settings
+from agent.settings.file import check_settings
+from agent.settings.schema import SETTINGS_TABLES, effective_settings
 from scripts.reference import settings
 
 

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from agent.settings.file import Settings
+from agent.settings.schema import Settings
 from gossip.join.messages import JoinReply
 from gossip.join.token_text import decode_token_text, encode_token_text
 from store.errors import UnavailableError, UsageError

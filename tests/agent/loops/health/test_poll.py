@@ -14,7 +14,7 @@ from agent.loops.health import baseline_recovery
 from agent.loops.health import poll as poll_loop
 from agent.loops.health.poll import BOOT_GRACE_SECONDS, PollLoop
 from agent.loops.shared_state import HostState
-from agent.settings.file import MultipathSettings
+from agent.settings.schema import MultipathSettings
 from agent.view.expiry.maintenance import PREFIX, maintenance_value
 from apply.cells.apply_outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.cells.node_facts import NodeFacts

@@ -13,7 +13,7 @@ from agent.loops.shared_state import HostState
 from agent.loops.storage import actions
 from agent.loops.storage.actions import StorageActions
 from agent.loops.storage.poll import STORAGE_STALE_SECONDS, StorageLoop
-from agent.settings.file import MultipathSettings
+from agent.settings.schema import MultipathSettings
 from apply.cells.apply_outcome import ApplyError
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import build_model

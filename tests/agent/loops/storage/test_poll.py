@@ -13,7 +13,7 @@ from agent.loops.shared_state import HostState
 from agent.loops.storage import poll
 from agent.loops.storage.lvm_cache import LVM_REFRESH_POLLS
 from agent.loops.storage.poll import StorageLoop
-from agent.settings.file import MultipathSettings
+from agent.settings.schema import MultipathSettings
 from apply.config.login_portals import PortalPolicy
 from apply.config.model import build_model
 from apply.host.run_command import HostProgramRunner
