@@ -53,7 +53,7 @@ from agent.statedir.watermarked_log import WatermarkedLog
 from agent.systemd import configure_logging, forbid_core_dumps, notify
 from agent.view.clock_skew import ClockSkew
 from agent.view.cluster_view import ClusterView
-from agent.web.serving import PageService, PortService
+from agent.web.serving import MetricsService, PageService, PortService
 from gossip.engine import Engine
 from gossip.events import Alarm, Publish
 from gossip.join.server import JoinServer
@@ -149,8 +149,6 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
 def _metrics_service(node: Node, listeners: Listeners) -> PortService | None:
     if node.settings.metrics.listen is None:
         return None
-    from agent.web.metrics_port import MetricsService
-
     return MetricsService(node.settings.metrics.listen, listeners.metrics, node)
 
 

@@ -46,7 +46,7 @@ COMMAND_SECTIONS = {
     },
     "Tools": {
         "simulate-host": "agent.cli.commands.simulate:simulate_host",
-        "record": "agent.cli.commands.record:record",
+        "record": "agent.cli.commands.dump:record",
     },
 }
 

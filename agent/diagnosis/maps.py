@@ -12,7 +12,7 @@ from msgspec import UNSET, UnsetType
 
 from agent.diagnosis.cells import IMPAIRED_STATES, cell_findings
 from agent.diagnosis.disks import DATA_RISK_CODES, DiskDetail, DiskReport, compare_reports, describe_disks
-from agent.diagnosis.learning import fewer_paths_than_peers, is_learning
+from agent.diagnosis.redundancy import fewer_paths_than_peers, is_learning
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject
 from store.codes.maps import (

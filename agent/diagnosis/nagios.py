@@ -7,9 +7,8 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from agent.diagnosis.cluster import RESOURCE_KINDS, ClusterDiagnosis, Evidence, diagnose_cluster
-from agent.diagnosis.learning import is_learning
 from agent.diagnosis.rank import LAST_PATH_LABEL, is_last_path
-from agent.diagnosis.redundancy import KINDS_WITH_PATHS, path_counts, rank_affected_nodes, usable_paths
+from agent.diagnosis.redundancy import KINDS_WITH_PATHS, is_learning, path_counts, rank_affected_nodes, usable_paths
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity

@@ -5,10 +5,10 @@ This module does not access the running node. A large draft can therefore be com
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
+from enum import Enum
 from itertools import accumulate, pairwise
 
 from agent.edits.diff import edit_diff
-from agent.edits.lun_changes import LunChange, lun_changes
 from agent.view.config_text_cache import ConfigTextCache
 from apply.config.affected_sections import AffectedSections, is_small_change
 from apply.config.checks.unseen_luns import check_unseen_luns, with_suggestions
@@ -22,10 +22,49 @@ from apply.config.split_edit import IndivisibleEditError, edit_bytes, split_chan
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.settings import DETECTED_INSTEAD, OVERRIDES_ACCESS
-from store.document import OVERRIDES, STORAGE_PREFIX, Changes, Document, in_document
+from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, in_document
 from store.errors import UsageError
 from store.limits import limit
 from store.section_config import text_digest
+
+
+class LunChangeKind(Enum):
+    """The effect of a write on an existing LUN."""
+
+    REMOVED = "removed"
+    """The LUN is no longer on the allow-list."""
+    DISABLED = "disabled"
+    """The LUN's section remains, but no host creates a map for it."""
+    CHANGED = "changed"
+    """The LUN's options change."""
+
+
+@dataclass(frozen=True, slots=True)
+class LunChange:
+    """The effect of a write on one LUN. `alias` is the alias before the write."""
+
+    wwid: str
+    alias: str | None
+    becomes: LunChangeKind
+
+    def json(self) -> dict[str, str | None]:
+        """Return the JSON form used in the response to a write."""
+        return {"wwid": self.wwid, "alias": self.alias, "becomes": self.becomes.value}
+
+
+def lun_changes(before: Document, after: Document) -> tuple[LunChange, ...]:
+    """Return the changes to the LUNs in `before`, sorted by WWID. Unchanged and new LUNs are omitted."""
+    return tuple(
+        LunChange(key.removeprefix(WWID_PREFIX), before[key].get("alias"), _change_kind(before[key], after.get(key)))
+        for key in sorted(before)
+        if key.startswith(WWID_PREFIX) and after.get(key) != before[key]
+    )
+
+
+def _change_kind(before: Options, after: Options | None) -> LunChangeKind:
+    if after is None:
+        return LunChangeKind.REMOVED
+    return LunChangeKind.DISABLED if "disable" in after and "disable" not in before else LunChangeKind.CHANGED
 
 
 @dataclass(frozen=True, slots=True)

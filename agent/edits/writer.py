@@ -17,10 +17,9 @@ from functools import partial
 from typing import Any
 
 from agent.access.usernames import acting_user
-from agent.edits.draft import Draft, DraftSummary, ValidationContext, make_draft, make_small_draft, summarize_draft
+from agent.edits.draft import Draft, DraftSummary, LunChange, ValidationContext, make_draft, make_small_draft, summarize_draft
 from agent.edits.empty_input_check import check_config_not_emptied, check_overrides_not_emptied
 from agent.edits.host_facts import ReportedHostFacts
-from agent.edits.lun_changes import LunChange
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
 from agent.view.cluster_view import ClusterView
 from apply.config.login_portals import PortalPolicy

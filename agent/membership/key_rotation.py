@@ -23,8 +23,7 @@ from agent.membership.offline_requests import KEY_REQUEST_PREFIX, VOTE_PREFIX, d
 from agent.membership.removal import MemberRemoval
 from agent.settings.schema import NodeSettings
 from agent.statedir.key_change import KeyChange, prepare_key_change, read_key_change, write_key_change
-from agent.statedir.new_identity_hints import rejoin_steps
-from agent.statedir.node_identity import NodeIdentity
+from agent.statedir.node_identity import NodeIdentity, rejoin_steps
 from gossip.engine import Engine
 from gossip.peers.failure_detector import PeerStatus
 from gossip.sync.actor_choice import Continuity

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Iterator
 from agent.edits.history.edit_json import short_edit_id
 from agent.membership.admins import admin_names
 from agent.node import Node
-from agent.statedir.new_identity_hints import rejoin_steps
+from agent.statedir.node_identity import rejoin_steps
 from agent.view.matrix.cell_json import approximate_duration
 from gossip.sync import quotas
 from gossip.sync.actor_choice import Continuity

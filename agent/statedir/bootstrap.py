@@ -12,8 +12,7 @@ from enum import Enum
 from pathlib import Path
 
 from agent.settings.schema import Settings
-from agent.statedir.new_identity_hints import set_aside_command
-from agent.statedir.node_identity import NodeIdentity, encode_node_identity
+from agent.statedir.node_identity import NodeIdentity, encode_node_identity, set_aside_command
 from agent.statedir.recovery import COPY_MARKER
 from agent.statedir.restore_swap import finish_if_interrupted
 from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME

@@ -1,8 +1,10 @@
-"""The node's identity (name, actor and cluster) and its stored form."""
+"""The node's identity (name, actor and cluster), its stored form, and the hints that tell an admin how to replace it."""
+
+import shlex
 
 import msgspec
 
-from agent.settings.schema import Settings
+from agent.settings.schema import NodeSettings, Settings
 from store.codes.files import DATABASE_CORRUPT, NOT_A_MEMBER
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError
@@ -43,3 +45,17 @@ def decode_node_identity(data: bytes | None, settings: Settings) -> NodeIdentity
         raise UnavailableError(
             f"{settings.node.state_dir / DATABASE_FILE_NAME}: damaged node record: {error}", code=DATABASE_CORRUPT
         ) from None
+
+
+def set_aside_command(node: NodeSettings) -> str:
+    """Return a shell command, in backticks, that stops the agent and moves the node's state and keys into a new directory."""
+    directories = shlex.join(str(path) for path in (node.state_dir, node.keys_dir) if path.exists())
+    return f'`systemctl stop pathmesh && mv {directories} "$(mktemp -d ~/pathmesh-old.XXXXXX)"`'
+
+
+def rejoin_steps(node: NodeSettings, name: str, *, rename: bool = False) -> str:
+    """Return the steps that let this host join again. With `rename`, the admin has to choose another name."""
+    join = "`pathmesh join -` with another name in `--name`" if rename else f"`pathmesh join - --name {shlex.quote(name)}`"
+    return (
+        f"run {set_aside_command(node)} on {name} (this host), then {join}, and paste a token from `pathmesh token create` on an admin node"
+    )

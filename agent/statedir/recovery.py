@@ -25,8 +25,7 @@ import msgspec
 from agent.settings.schema import Settings
 from agent.statedir.applied_clock import RESTORE_KIND
 from agent.statedir.key_change import KeyChange, identity_after_change, install_decided_keys, watermark_after_change
-from agent.statedir.new_identity_hints import set_aside_command
-from agent.statedir.node_identity import NodeIdentity, decode_node_identity, encode_node_identity, not_a_member_error
+from agent.statedir.node_identity import NodeIdentity, decode_node_identity, encode_node_identity, not_a_member_error, set_aside_command
 from agent.statedir.restore_swap import finish_if_interrupted
 from agent.statedir.watermark import COUNTER_BLOCK, Watermark, WatermarkDamaged, WatermarkFile, read_watermark, write_watermark
 from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME

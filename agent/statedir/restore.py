@@ -18,7 +18,7 @@ from agent.settings.schema import Settings
 from agent.statedir.applied_clock import RESTORE_KIND
 from agent.statedir.backup_format import BackupLabel, damaged_backup_error, unpack_backup
 from agent.statedir.key_change import keys_from_files, read_key_change
-from agent.statedir.new_identity_hints import set_aside_command
+from agent.statedir.node_identity import set_aside_command
 from agent.statedir.recovery import BACKUP_META_KEY, OpenedState, open_staged
 from agent.statedir.restore_swap import RESTORE_PREPARING_DIR, commit_restore, finish_restore, read_key_files
 from agent.statedir.watermark import Watermark, WatermarkDamaged, read_watermark, write_watermark

@@ -4,10 +4,12 @@ import json
 
 from agent.events.kinds import EVENT_KINDS
 from agent.web.files import StaticFile, load_files, make_static_file
-from agent.web.icons import badge_icons
 from store.codes.table import CODE_TABLE
 
 CODES, EVENTS = "strings/codes.js", "strings/events.js"
+_STYLES = {"failed": ("#b1231c", "#fff", 3), "degraded": ("#f1bb4e", "#000", 16)}
+"""Background colour, text colour and corner radius per state. One is a square and one a disc, so they differ in more than colour."""
+_COUNTS = {**{str(count): str(count) for count in range(1, 10)}, "many": "9+"}
 
 
 def page_files() -> dict[str, StaticFile]:
@@ -33,3 +35,16 @@ def _events_module() -> str:
 
 def _js_module(comment: str, content: object) -> str:
     return f"// {comment}\n\nexport default {json.dumps(content, ensure_ascii=False, separators=(',', ':'))};\n"
+
+
+def badge_icons() -> dict[str, str]:
+    """Return the SVG source of each favicon with a problem count, by path. The page may not display images that it generates itself."""
+    return {
+        f"icons/{state}-{name}.svg": (
+            f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="{radius}" fill="{background}"/>'
+            f'<text x="16" y="24" text-anchor="middle" font-family="sans-serif" font-size="22" font-weight="700" fill="{foreground}">'
+            f"{count}</text></svg>"
+        )
+        for state, (background, foreground, radius) in _STYLES.items()
+        for name, count in _COUNTS.items()
+    }

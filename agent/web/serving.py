@@ -6,13 +6,19 @@ import os
 import socket
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from functools import partial
 
 import structlog
+from starlette.applications import Starlette
+from starlette.routing import Route
 from starlette.types import ASGIApp
 
 from agent.access.logins import Logins
+from agent.api.operations.monitoring import get_metrics
 from agent.api.server import LocalServer, make_server
+from agent.node import Node
 from agent.web.connections import PageProtocol, detach_session
+from store.codes.cluster import METRICS_FAILED
 from store.limits import limit
 
 BIND_RETRY_SECONDS = 10.0
@@ -98,3 +104,19 @@ class PageService(PortService):
     def _detach_session(self, session_id: str) -> None:
         if self._server is not None:
             detach_session(self._server.server_state.connections, session_id)
+
+
+class MetricsService(PortService):
+    """The service that Prometheus scrapes. It requires no login, so it serves `GET /metrics` and no other part of the API."""
+
+    description = "the page of metrics"
+
+    def __init__(self, listen: str, port: Callable[[str], socket.socket], node: Node) -> None:
+        super().__init__(listen, port, Starlette(routes=[Route("/metrics", partial(get_metrics, node))]), lambda: None)
+        self._unserved = node.port_errors
+
+    def _report_bind_error(self, reason: str) -> None:
+        if reason:
+            self._unserved[METRICS_FAILED] = f"metrics.listen {self._listen}: {reason}: the metrics are not served"
+        else:
+            self._unserved.pop(METRICS_FAILED, None)

@@ -8,15 +8,18 @@ from starlette.responses import Response
 from agent.api.requests import etag_header, json_response, query_int
 from agent.api.routes import Access, Operation, ParameterKind, QueryParam
 from agent.api.startup_gate import is_caught_up
+from agent.edits.host_facts import parse_tools_version
 from agent.node import Node
-from agent.reports.peer_files import render_for_node
 from agent.reports.status import apply_json, node_json, status_body
+from agent.view.cluster_view import ClusterView
 from agent.view.matrix.cell_json import cell_json, map_json
 from apply.cells.multipath_map import MapDetail
+from apply.files.render import render_drop_ins
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
 from store.health.matrix import EffectiveCell, Freshness, effective_cell
+from store.threads import run_in_thread
 
 
 async def get_status(node: Node, _: Request) -> Response:
@@ -31,11 +34,11 @@ async def get_nodes(node: Node, _: Request) -> Response:
 
 
 async def get_node(node: Node, request: Request) -> Response:
-    return json_response(node_json(node, _node_name(node, request)))
+    return json_response(node_json(node, _require_node(node.view, request.path_params["name"])))
 
 
 async def get_node_maps(node: Node, request: Request) -> Response:
-    return json_response(maps_document(node, _node_name(node, request)))
+    return json_response(maps_document(node, _require_node(node.view, request.path_params["name"])))
 
 
 def maps_document(node: Node, name: str) -> dict[str, Any]:
@@ -64,9 +67,8 @@ def maps_document(node: Node, name: str) -> dict[str, Any]:
     return {"node": name, "reporter": freshness.value, "age_seconds": view.age_seconds(name), "maps": maps}
 
 
-def _node_name(node: Node, request: Request) -> str:
-    name: str = request.path_params["name"]
-    if name not in node.view.node_names():
+def _require_node(view: ClusterView, name: str) -> str:
+    if name not in view.node_names():
         raise UsageError(f"no node named {name[:80]!r}", code="not-found", hint="see `pathmesh node ls`")
     return name
 
@@ -74,9 +76,28 @@ def _node_name(node: Node, request: Request) -> str:
 # -- apply, tracing and probes ----------------------------------------------------------------------------------------
 
 
+async def _render_for_node(view: ClusterView, name: str) -> dict[str, Any]:
+    """Render the configuration for the multipath-tools version that a node reported, or else for the newest version.
+
+    Only that node knows its files on disk. The result therefore has no `diff`, and lacks the settings that the node retains for
+    maps in use. Raises `UsageError` (`not-found`) for an unknown node.
+    """
+    _require_node(view, name)
+    config, reported = view.config, view.node_facts(name).tools_version
+    version = parse_tools_version(reported)
+    rendered = await run_in_thread(render_drop_ins, config.model, digest=config.apply_digest, tools_version=version)
+    return {
+        "other_node": name,
+        "tools_version": reported if version else None,
+        "files": {file: output.content.decode() for file, output in sorted(rendered.files.items())},
+        "diff": None,
+        "skipped": [problem.problem_json() for problem in rendered.skipped],
+    }
+
+
 async def get_render(node: Node, request: Request) -> Response:
     name = request.query_params.get("node", node.identity.name)
-    return json_response(await (node.host.render() if name == node.identity.name else render_for_node(node.view, name)))
+    return json_response(await (node.host.render() if name == node.identity.name else _render_for_node(node.view, name)))
 
 
 async def get_apply(node: Node, _: Request) -> Response:

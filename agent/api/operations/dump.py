@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import re
 from collections.abc import Callable
 from typing import Any
 
@@ -18,7 +19,6 @@ from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.node import Node
 from agent.reports.diagnose import current_diagnosis
 from agent.reports.doctor import doctor_findings
-from agent.reports.redact import redact_reservation_keys
 from agent.reports.status import status_body
 from agent.reports.storages import storages_json
 from apply.cells.multipath_map import MapDetail
@@ -28,6 +28,20 @@ from store.health.matrix import Freshness
 from store.limits import limit
 
 DUMP_SCHEMA_VERSION = 1
+_OPTION_MENTION = re.compile(rb'reservation[-_]key(?:","before":(?:null|"[\w:]*"),"after":(?:null|"[\w:]*")|(?:[^"\\]|\\[^n])*)')
+"""Matches a change of the option in the history, or the rest of a line that names the option in a file or a message."""
+_KEY = re.compile(
+    rb"""(?x)
+    ( ^reservation.key (?:[ =]|\\t)+ | ["'] | \b(?=0[xX]) )
+    (?:0[xX])? [0-9a-fA-F]{1,16} \b
+    """
+)
+"""Matches hex digits that directly follow the option's name, are quoted, or start with 0x."""
+
+
+def redact_reservation_keys(document: bytes) -> bytes:
+    """Replace each key in compact JSON with `(hidden)`. The JSON is not parsed, because a dump is large and arrives as encoded pieces."""
+    return _OPTION_MENTION.sub(lambda match: _KEY.sub(rb"\1(hidden)", match[0]), document)
 
 
 async def _status(node: Node) -> msgspec.Raw:

@@ -1,4 +1,4 @@
-"""API operations that scan for new LUNs, show a LUN and its paths, and accept changed paths."""
+"""API operations on LUNs: scanning, showing a LUN and its paths, and accepting changed paths, serial numbers or sizes."""
 
 from typing import Annotated, Any
 
@@ -7,10 +7,12 @@ from msgspec import UNSET, Meta
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import body_as, json_response, query_flag
+from agent.api.requests import ReasonText, body_as, json_response, query_flag
 from agent.api.routes import DRY_RUN, Access, Operation
+from agent.diagnosis.disks import identity_of
 from agent.diagnosis.grouping import group_findings
 from agent.edits.accept.adapter import accept_adapter
+from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
 from agent.edits.accept.paths import AcceptedPaths, accept_paths, lost_lun_hint
 from agent.loops.health.hba_ports import host_ports
@@ -19,10 +21,32 @@ from agent.reports.nvme import find_namespace, subsystem_json
 from agent.reports.status import lun_json
 from agent.view.lun_names import lun_names
 from agent.view.matrix.cell_json import cell_json, map_json
+from apply.health.disk_identity import DiskConfirmation
 from apply.health.unconfigured_luns import is_local
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import EffectiveCell
 from store.threads import run_in_thread
+
+
+class ShownDisk(msgspec.Struct, forbid_unknown_fields=True):
+    """The serial numbers and product names that a dry run returned."""
+
+    serials: list[str]
+    products: list[str]
+
+
+class ConfirmDiskBody(msgspec.Struct, forbid_unknown_fields=True):
+    """With `shown`, the request is refused unless the nodes still report exactly these values."""
+
+    shown: ShownDisk | None = None
+    reason: ReasonText = ""
+
+
+class AcceptSizeBody(msgspec.Struct, forbid_unknown_fields=True):
+    """With `size_bytes`, the request is refused unless the LUN has shrunk to exactly this size."""
+
+    size_bytes: int | None = None
+    reason: ReasonText = ""
 
 
 class AcceptBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -33,7 +57,7 @@ class AcceptBody(msgspec.Struct, forbid_unknown_fields=True):
 
     nodes: list[str] | None = None
     shown: dict[str, list[str]] | None = None
-    reason: Annotated[str, Meta(max_length=4096)] = ""
+    reason: ReasonText = ""
     expires_seconds: Annotated[int, Meta(ge=1, le=10 * 365 * 86400)] | None = None
 
 
@@ -41,7 +65,7 @@ class AdapterBody(msgspec.Struct, forbid_unknown_fields=True):
     """With `shown` (the digest that a dry run returned), the request is refused unless it accepts exactly what that dry run listed."""
 
     shown: str | None = None
-    reason: Annotated[str, Meta(max_length=4096)] = ""
+    reason: ReasonText = ""
 
 
 async def get_scan(node: Node, _: Request) -> Response:
@@ -104,6 +128,27 @@ async def get_lun_paths(node: Node, request: Request) -> Response:
     return json_response({"kind": kind, "wwid": wwid, "nodes": nodes})
 
 
+async def post_confirm_disk(node: Node, request: Request) -> Response:
+    """Confirm a disk. The response lists the confirmed values as `shown`, and each node's report as `nodes`."""
+    body, dry_run = await body_as(request, ConfirmDiskBody), query_flag(request, "dry_run")
+    wwid = lun_names(node.view).resolve_existing(request.path_params["wwid"], writing=True)
+    shown = DiskConfirmation(frozenset(body.shown.serials), frozenset(body.shown.products)) if body.shown else None
+    result = await confirm_disk(node.view, node.writer, wwid, shown=shown, reason=body.reason, dry_run=dry_run)
+    nodes = {name: {key: sorted(values) for key, values in identity_of([disk])._asdict().items()} for name, disk in result.disks.items()}
+    confirmed = {key: sorted(values) for key, values in result.confirmation._asdict().items()}
+    edit = str(result.edit) if result.edit else None
+    return json_response({"wwid": wwid, "shown": confirmed, "nodes": nodes, "edit": edit, "dry_run": dry_run})
+
+
+async def post_accept_size(node: Node, request: Request) -> Response:
+    """Accept a smaller size without resizing any map. The response has `size_bytes`, and each node's map size as `map_sizes`."""
+    body, dry_run = await body_as(request, AcceptSizeBody), query_flag(request, "dry_run")
+    wwid = lun_names(node.view).resolve_existing(request.path_params["wwid"], writing=True)
+    result = await accept_size(node.view, node.writer, wwid, shown=body.size_bytes, reason=body.reason, dry_run=dry_run)
+    edit = str(result.edit) if result.edit else None
+    return json_response({"wwid": wwid, "size_bytes": result.size, "map_sizes": result.map_sizes, "edit": edit, "dry_run": dry_run})
+
+
 async def post_accept_paths(node: Node, request: Request) -> Response:
     body = await body_as(request, AcceptBody)
     wwid, namespace = _resolve_lun(node, request, writing=True)
@@ -158,6 +203,24 @@ async def post_accept_adapter(node: Node, request: Request) -> Response:
 
 
 OPERATIONS = (
+    Operation(
+        "POST",
+        "/v1/luns/{wwid}/confirm-disk",
+        post_confirm_disk,
+        "Confirm that the serial numbers of a LUN belong to one disk",
+        Access.WRITE,
+        ConfirmDiskBody,
+        query=DRY_RUN,
+    ),
+    Operation(
+        "POST",
+        "/v1/luns/{wwid}/accept-size",
+        post_accept_size,
+        "Accept the size to which a LUN has shrunk",
+        Access.WRITE,
+        AcceptSizeBody,
+        query=DRY_RUN,
+    ),
     Operation("GET", "/v1/luns/scan", get_scan, "LUNs that are seen and not allow-listed"),
     Operation("GET", "/v1/luns/{wwid}/paths", get_lun_paths, "A LUN's paths on each node, also of a native NVMe subsystem by its NQN"),
     Operation(

@@ -21,7 +21,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from agent.cli.root import root
-from agent.edits.lun_changes import lun_changes
+from agent.edits.draft import lun_changes
 from store import section_config
 from store.text_decoding import read_text
 

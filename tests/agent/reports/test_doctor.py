@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from agent.edits import host_facts
-from agent.edits.local_multipathd import LocalMultipathd
+from agent.edits.host_facts import LocalMultipathd
 from agent.reports import doctor
 from agent.reports.diagnose import current_diagnosis
 from agent.reports.doctor import doctor_findings

@@ -9,8 +9,7 @@ import pytest
 
 from agent.events.kinds import EVENT_KINDS
 from agent.web.files import MEDIA_TYPES, STATIC, load_files
-from agent.web.icons import badge_icons
-from agent.web.page import CODES, EVENTS, page_files
+from agent.web.page import CODES, EVENTS, badge_icons, page_files
 from store.codes.table import CODE_TABLE
 
 FILES = page_files()

@@ -68,7 +68,7 @@ def test_a_disk_that_is_full_leaves_no_file(run: Run, recorded: None, tmp_path: 
         def write(self, _: bytes) -> None:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
-    monkeypatch.setattr("agent.cli.commands.record.os.fdopen", Full)
+    monkeypatch.setattr("agent.cli.commands.dump.os.fdopen", Full)
     file = tmp_path / "file"
     result = run("record", str(file))
     assert result.exit_code == 1

@@ -1,6 +1,6 @@
 """What the node's own multipathd goes by for a LUN: its own section, `overrides`, `devices`, then `defaults`."""
 
-from agent.edits.local_multipathd import LocalMultipathd
+from agent.edits.host_facts import LocalMultipathd
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
 from apply.syntax.reader import read_conf
 

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from agent.reports.redact import redact_reservation_keys
+from agent.api.operations.dump import redact_reservation_keys
 
 
 @pytest.mark.parametrize("key", ["0x1", "0XFEED", "123abc"])
