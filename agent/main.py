@@ -55,7 +55,7 @@ from agent.view.clock_skew import ClockSkew
 from agent.view.cluster_view import ClusterView
 from agent.web.serving import MetricsService, PageService, PortService
 from gossip.engine import Engine
-from gossip.events import Alarm, Publish
+from gossip.events import Publish
 from gossip.join.server import JoinServer
 from gossip.join.tokens import TokenStore
 from gossip.recording.recorder import EngineOptions, Recording, initial_image, running_image
@@ -65,6 +65,7 @@ from gossip.wire.ed25519 import verify_signature
 from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import Knocked, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
+from store.codes.finding import Finding
 from store.database.sqlite import DatabaseRecords
 from store.errors import PathmeshError
 from store.health.storage_format import DELTA_ROW_SUFFIX, decode_stream
@@ -199,7 +200,7 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         await stack.enter_async_context(view.expiry_timers.persisted(DatabaseRecords(database)))
         await stack.enter_async_context(view.state_times.persisted(DatabaseRecords(database)))
         for notice in state.notices:
-            alarms.raise_alarm(*notice)
+            alarms.raise_alarm(notice)
 
         if listeners is None:
             listeners = stack.enter_context(contextlib.closing(Listeners(settings.api)))
@@ -242,9 +243,9 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         )
         stack.callback(dispatcher.flush)
 
-        def on_alarm(alarm: Alarm) -> None:
+        def on_alarm(alarm: Finding) -> None:
             dispatcher.flush()
-            alarms.raise_alarm(alarm.code, alarm.message, alarm.hint)
+            alarms.raise_alarm(alarm)
             event_producer.on_alarm(alarm)
 
         def has_reserved_counter() -> bool:
@@ -317,7 +318,7 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
         await events.save()
         stop_event_stack.callback(event_producer.on_stop)
         for notice in state.notices:
-            event_producer.on_alarm(Alarm(notice.code, notice.message))
+            event_producer.on_alarm(notice)
         yield RunningAgent(node, server, local_socket, page, health_writeback)
 
 

@@ -13,7 +13,7 @@ import msgspec
 
 from gossip.wire.messages import WireMessage
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
-from store.codes.entry import Code
+from store.codes.finding import Finding
 from store.document import Options
 from store.health.cells import Cell
 from store.replica.clocks import Dot
@@ -203,13 +203,5 @@ class Rejected:
     message: str
 
 
-@dataclass(frozen=True, slots=True)
-class Alarm:
-    """A condition to report to the operator. If `hint` is empty, the hint from the code table applies."""
-
-    code: Code
-    message: str
-    hint: str = ""
-
-
-EngineEffect = Send | Commit | Rebase | SetEpoch | Publish | Connect | Disconnect | Remake | Accepted | Rejected | Alarm
+EngineEffect = Send | Commit | Rebase | SetEpoch | Publish | Connect | Disconnect | Remake | Accepted | Rejected | Finding
+"""A `Finding` is an alarm for the operator. If its `hint` is empty, the hint from the code table applies."""

@@ -14,7 +14,6 @@ import msgspec
 from gossip.engine import TICK_MS, Engine
 from gossip.events import (
     Accepted,
-    Alarm,
     Commit,
     CommitFailed,
     Committed,
@@ -41,6 +40,7 @@ from gossip.wire import codec
 from gossip.wire.messages import SESSION_BYTES
 from gossip.wire.transport import Transport, TransportEvent
 from store.codes.cluster import MESSAGE_TOO_LARGE, STORAGE_FAILED
+from store.codes.finding import Finding
 from store.codes.host import STOPPING
 from store.document import Options
 from store.errors import PathmeshError, UnavailableError
@@ -109,7 +109,7 @@ class Runner:
         log: DurableLog,
         *,
         published: Callable[[Publish], None],
-        alarmed: Callable[[Alarm], None],
+        alarmed: Callable[[Finding], None],
         recording: Recording | None = None,
         reserved: Callable[[], bool] = lambda: False,
     ) -> None:
@@ -289,7 +289,7 @@ class Runner:
                     future = self._requests.pop(effect.request)
                     if not future.done():
                         future.set_exception(PathmeshError(effect.message, code=effect.code))
-                case Alarm():
+                case Finding():
                     self._on_alarm(effect)
 
     def _send(self, effect: Send, blocked: set[str]) -> list[EngineEffect]:
@@ -299,7 +299,7 @@ class Runner:
                 frames = codec.encode_message(effect.message, self._session)
             except codec.BadMessage as error:
                 # The engine stays within the limits, so this should not happen. Dropping a message is better than stopping the node.
-                return [Alarm(MESSAGE_TOO_LARGE, f"not sent: {error}")]
+                return [Finding(MESSAGE_TOO_LARGE, f"not sent: {error}")]
             blocked.update(key for key in effect.keys if key not in blocked and not self._transport.send(key, frames))
         effects: list[EngineEffect] = []
         for key in blocked.intersection(effect.keys):
@@ -346,7 +346,7 @@ class Runner:
                 await self._log.set_epoch(epoch)
             except PathmeshError as error:
                 if not alarm_raised:
-                    self._on_alarm(Alarm(STORAGE_FAILED, error.message))
+                    self._on_alarm(Finding(STORAGE_FAILED, error.message))
                     alarm_raised = True
                 await asyncio.sleep(EPOCH_RETRY_SECONDS)
             else:

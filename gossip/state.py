@@ -7,10 +7,11 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from gossip.causal_stability import MemberClocks
-from gossip.events import Alarm, EngineEffect, Publish, Send
+from gossip.events import EngineEffect, Publish, Send
 from gossip.health_streams import HealthStreams
 from gossip.wire.messages import SESSION_BYTES, WireMessage
 from store.codes.entry import Code
+from store.codes.finding import Finding
 from store.replica.auth.members import Member
 from store.replica.clocks import Dot
 from store.replica.edits import Verify
@@ -75,8 +76,8 @@ class EngineState:
             self.effects.append(Send(targets, message))
 
     def alarm(self, code: Code, message: str, hint: str = "") -> None:
-        """Queue an `Alarm` effect."""
-        self.effects.append(Alarm(code, message, hint))
+        """Queue an alarm for the operator."""
+        self.effects.append(Finding(code, message, hint))
 
     def publish(self, *, keys: Iterable[str] = (), health: Iterable[str] = (), standing: Iterable[str] = ()) -> None:
         """Queue a `Publish` effect."""

@@ -17,21 +17,22 @@ class Alarms:
 
     def __init__(self) -> None:
         self._log = structlog.get_logger("alarm")
-        self._recent: OrderedDict[Code, tuple[float, int, str, str]] = OrderedDict()
+        self._recent: OrderedDict[Code, tuple[float, int, Finding]] = OrderedDict()
+        """By code: the time of the latest alarm, the number of alarms, and the latest alarm."""
 
-    def raise_alarm(self, code: Code, message: str, hint: str = "") -> None:
+    def raise_alarm(self, alarm: Finding) -> None:
         """Record and log an alarm."""
-        count = self._recent.pop(code, (0.0, 0, "", ""))[1] + 1
-        self._recent[code] = (time.monotonic(), count, message, hint)
+        count = self._recent.pop(alarm.code)[1] + 1 if alarm.code in self._recent else 1
+        self._recent[alarm.code] = (time.monotonic(), count, alarm)
         while len(self._recent) > MAX_ALARM_CODES:
             self._recent.popitem(last=False)
-        self._log.warning(message, code=code, count=count)
+        self._log.warning(alarm.message, code=alarm.code, count=count)
 
     def findings(self) -> list[Finding]:
-        """Return the recent alarms as findings."""
+        """Return the recent alarms, with the severities and default hints from the code table."""
         now = time.monotonic()
         return [
-            finding(code, f"{message} ({count} times)" if count > 1 else message, hint)
-            for code, (at, count, message, hint) in self._recent.items()
+            finding(alarm.code, f"{alarm.message} ({count} times)" if count > 1 else alarm.message, alarm.hint)
+            for at, count, alarm in self._recent.values()
             if now - at < ALARM_VISIBLE_SECONDS
         ]

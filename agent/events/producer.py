@@ -18,9 +18,10 @@ from agent.events.log import EventLog
 from agent.events.matrix_events import EventDraft, MatrixEvents
 from agent.view.cluster_view import ClusterView
 from gossip.engine import Engine
-from gossip.events import Alarm, Publish
+from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.booleans import format_author
+from store.codes.finding import Finding
 from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.audit_user import audit_user_of
@@ -95,7 +96,7 @@ class EventProducer:
         for name in change.health:
             self._check_health(name)
 
-    def on_alarm(self, alarm: Alarm) -> None:
+    def on_alarm(self, alarm: Finding) -> None:
         """Log an alarm, unless the same alarm was logged recently."""
         now, key = time.monotonic(), (alarm.code, alarm.message)
         self._recent_alarms = {logged: at for logged, at in self._recent_alarms.items() if now - at < ALARM_REPEAT_SECONDS}

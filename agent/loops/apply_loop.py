@@ -19,7 +19,6 @@ from agent.statedir.applied_clock import AppliedClock
 from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
 from apply.cells.apply_outcome import (
-    ApplyError,
     ApplyOutcome,
     ApplyState,
     mark_pending,
@@ -31,12 +30,13 @@ from apply.config.model import build_model
 from apply.files.render import render_drop_ins
 from apply.multipathd.client import MultipathdError
 from apply.multipathd.facts import DaemonVersion
-from apply.reconcile.attempt import ApplyPreview, to_apply_error
+from apply.reconcile.attempt import ApplyPreview, to_finding
 from apply.reconcile.backoff import Backoff
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from gossip.engine import Engine
 from gossip.events import Publish
+from store.codes.finding import Finding
 from store.codes.host import INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
 from store.codes.revocation import EDITS_FELL
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key
@@ -221,7 +221,7 @@ class ApplyLoop:
         try:
             desired_config = await self.desired_config()
             if desired_config is None:
-                hold_reason = hold_reason or ApplyError(
+                hold_reason = hold_reason or Finding(
                     EDITS_FELL, "edits fell, and it is not known which of them this host has: it stays as it is"
                 )
             config = desired_config or config
@@ -268,7 +268,7 @@ class ApplyLoop:
             desired = replace(desired, may_harm=True)
         return await self._reconciler.converge(desired, force=force)
 
-    def _held_outcome(self, digest: str, reason: ApplyError) -> ApplyOutcome:
+    def _held_outcome(self, digest: str, reason: Finding) -> ApplyOutcome:
         """Return the outcome for an apply that is on hold."""
         before = self._state.outcome or ApplyOutcome(ApplyState.PENDING, digest, since=time.time())
         notes = merge_error_history([reason], before.notes, time.time(), counted=False)
@@ -277,11 +277,7 @@ class ApplyLoop:
         return msgspec.structs.replace(before, desired=digest, notes=notes, changed=False)
 
     def _failed_outcome(self, digest: str, cause: Exception) -> ApplyOutcome:
-        error = (
-            to_apply_error(cause)
-            if isinstance(cause, PathmeshError)
-            else ApplyError(INTERNAL, f"a fault of pathmesh: {type(cause).__name__}")
-        )
+        error = to_finding(cause) if isinstance(cause, PathmeshError) else Finding(INTERNAL, f"a fault of pathmesh: {type(cause).__name__}")
         before = self._state.outcome or ApplyOutcome(ApplyState.FAILED, digest)
         errors = merge_error_history([error], before.errors, time.time(), counted=True)
         return msgspec.structs.replace(before, state=ApplyState.FAILED, desired=digest, errors=errors, changed=False)

@@ -28,7 +28,6 @@ from agent.view.cluster_view import ClusterView
 from agent.view.config_view import ConfigView
 from agent.view.connectivity import Connectivity
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
-from apply.cells.apply_outcome import ApplyError
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.config.model import Model
 from apply.files.dropins import DropIns
@@ -51,6 +50,7 @@ from apply.volumes.in_use import HostUsageCheck
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
+from store.codes.finding import Finding
 from store.codes.table import hint_for
 from store.health.cells import Cell
 from store.kv import Records
@@ -260,5 +260,5 @@ def _preview_json(preview: ApplyPreview) -> dict[str, Any]:
     }
 
 
-def _error_json(error: ApplyError) -> dict[str, str]:
+def _error_json(error: Finding) -> dict[str, str]:
     return {"code": error.code, "message": error.message, "hint": error.hint or hint_for(error.code)}

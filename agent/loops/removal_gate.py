@@ -2,9 +2,9 @@
 
 from agent.statedir.applied_clock import AppliedClock
 from agent.view.config_view import ConfigView
-from apply.cells.apply_outcome import ApplyError
 from gossip.engine import Engine
 from store.codes.cluster import CONFIG_BEHIND, FROZEN, LEFT, LEVEL_ABOVE
+from store.codes.finding import Finding
 from store.codes.revocation import EDITS_DAMAGED
 from store.replica import feature_level
 from store.replica.auth.members import MemberState
@@ -19,23 +19,23 @@ class RemovalGate:
         self._engine = engine
         self._applied_clock = applied_clock
 
-    def hold_reason(self) -> ApplyError | None:
+    def hold_reason(self) -> Finding | None:
         """Return why the host must stay unchanged regardless of the configuration, or None if it may be changed."""
         engine = self._engine
         if engine.member is not None and engine.member.state is MemberState.LEFT:
-            return ApplyError(LEFT, "this node has left the cluster: its host stays as it is")
+            return Finding(LEFT, "this node has left the cluster: its host stays as it is")
         if engine.damaged:
-            return ApplyError(EDITS_DAMAGED, "edits are damaged on this node's disk: the host stays as it is until they are fetched again")
+            return Finding(EDITS_DAMAGED, "edits are damaged on this node's disk: the host stays as it is until they are fetched again")
         if engine.config_behind:
             message = "the configuration holds edits of a newer version, which this one cannot apply: the host stays as it is"
-            return ApplyError(CONFIG_BEHIND, message)
+            return Finding(CONFIG_BEHIND, message)
         if (present := engine.replica.registers.level) > feature_level.MAX_LEVEL:
             message = f"the cluster is at level {present}, this version speaks up to {feature_level.MAX_LEVEL}: the host stays as it is"
-            return ApplyError(LEVEL_ABOVE, message)
+            return Finding(LEVEL_ABOVE, message)
         if engine.frozen:
             keys = ", ".join(sorted(engine.frozen)[:5])
             message = f"this node and a peer differ beyond repair in {len(engine.frozen)} keys ({keys}): the host stays as it is"
-            return ApplyError(FROZEN, message)
+            return Finding(FROZEN, message)
         return None
 
     async def may_remove(self, config: ConfigView, *, explicit: bool = False) -> bool:

@@ -18,7 +18,6 @@ import os
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
 
 import msgspec
 
@@ -33,7 +32,6 @@ from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys
 from store import atomic_file
 from store.codes.cluster import CLONE
-from store.codes.entry import Code
 from store.codes.files import (
     DATABASE_CORRUPT,
     DATABASE_DAMAGED,
@@ -44,6 +42,7 @@ from store.codes.files import (
     KEY_MISSING,
     STATE_DIR,
 )
+from store.codes.finding import Finding
 from store.codes.revocation import KEY_FOREIGN
 from store.database.sqlite import DATABASE_FILE_NAME, Database, StoredState
 from store.errors import UnavailableError, UsageError
@@ -69,14 +68,6 @@ _NO_PEERS_HINT = (
 _RECOVERS_HINT = "it goes on by itself: it fetches what it lacks from its peers, and its next edits carry a new actor"
 
 
-class StartupNotice(NamedTuple):
-    """A condition found at startup that an admin should know about."""
-
-    code: Code
-    message: str
-    hint: str = ""
-
-
 @dataclass(frozen=True, slots=True)
 class OpenedState:
     """The node's persistent state, opened and verified.
@@ -93,7 +84,7 @@ class OpenedState:
     epoch: int
     watermark_file: WatermarkFile
     restored: bool
-    notices: tuple[StartupNotice, ...] = ()
+    notices: tuple[Finding, ...] = ()
     is_copy: bool = False
     """Whether this node has ever found its original running. See `agent.membership.restored_copy`."""
 
@@ -152,14 +143,14 @@ async def _open_existing(
         remembered = tuple(m for m in previous.members if m.name not in replica.registry.by_name)
         others = {m.name for m in (*members, *remembered)} - {identity.name}
         hint = _RECOVERS_HINT if others else _NO_PEERS_HINT
-        notices: tuple[StartupNotice, ...] = ()
+        notices: tuple[Finding, ...] = ()
         if watermark is None:
-            notices = (StartupNotice(GUARD_MISSING, _watermark_missing_message(directory, watermark_error), hint),)
+            notices = (Finding(GUARD_MISSING, _watermark_missing_message(directory, watermark_error), hint),)
         elif BACKUP_META_KEY in loaded.meta and await database.load_records(RESTORE_KIND):
             message = f"{database.path}: restored from the backup of {loaded.meta[BACKUP_META_KEY].decode()}"
-            notices = (StartupNotice(DATABASE_RESTORED, message, _FROM_BACKUP_HINT),)
+            notices = (Finding(DATABASE_RESTORED, message, _FROM_BACKUP_HINT),)
         elif not watermark.is_consistent_with(epoch, clock):
-            notices = (StartupNotice(DATABASE_RESTORED, _rollback_message(database, watermark, epoch, counter), hint),)
+            notices = (Finding(DATABASE_RESTORED, _rollback_message(database, watermark, epoch, counter), hint),)
         restored = bool(notices) or previous.restored
         updated = Watermark(
             identity,
@@ -197,7 +188,7 @@ def _is_copy(directory: Path) -> bool:
     return os.path.lexists(directory / COPY_MARKER)
 
 
-async def _detect_original(directory: Path, watermark: Watermark, keys: NodeKeys) -> tuple[StartupNotice, ...]:
+async def _detect_original(directory: Path, watermark: Watermark, keys: NodeKeys) -> tuple[Finding, ...]:
     """Mark this node as a copy and return the alarm, if another process answers with its key at its registered address."""
     from gossip.wire.clone_probe import holds_mesh_key
 
@@ -208,7 +199,7 @@ async def _detect_original(directory: Path, watermark: Watermark, keys: NodeKeys
         atomic_file.write(directory / COPY_MARKER, b"")
     except OSError as error:
         raise UnavailableError(f"{directory / COPY_MARKER}: cannot be written: {error.strerror}", code=STATE_DIR) from None
-    return (StartupNotice(CLONE, f"this node is a clone: it came from a backup of {own.name}, which still runs at {own.endpoint}"),)
+    return (Finding(CLONE, f"this node is a clone: it came from a backup of {own.name}, which still runs at {own.endpoint}"),)
 
 
 async def _recreate_database(settings: Settings, watermark: Watermark, damage: UnavailableError | None) -> OpenedState:
@@ -227,12 +218,12 @@ async def _recreate_database(settings: Settings, watermark: Watermark, damage: U
             hint=f"Keep the file and restore a backup. To start over instead, run {set_aside_command(settings.node)} on this host, "
             f"then `pathmesh init --name {watermark.birth.name}`.",
         )
-    notice = StartupNotice(DATABASE_LOST, f"{cause}: a new one was made", _RECOVERS_HINT)
+    notice = Finding(DATABASE_LOST, f"{cause}: a new one was made", _RECOVERS_HINT)
     # A journal that outlived its database would be replayed into the new one.
     left_over = any((directory / f"{DATABASE_FILE_NAME}{part}").exists() for part in ("-wal", "-shm"))
     quarantined = Database.quarantine(directory, cause) if left_over or damage is not None else None
     if damage is not None:
-        notice = StartupNotice(DATABASE_DAMAGED, f"{cause}: it is kept as {quarantined}, and a new one was made", _RECOVERS_HINT)
+        notice = Finding(DATABASE_DAMAGED, f"{cause}: it is kept as {quarantined}, and a new one was made", _RECOVERS_HINT)
     identity = msgspec.structs.replace(watermark.birth, bootstrap=watermark.members)
     updated = msgspec.structs.replace(watermark, birth=identity, epoch=watermark.epoch + 1, least=0, restored=True)
     notices = (notice, *(await _detect_original(directory, updated, keys) if _is_copy(directory) else ()))

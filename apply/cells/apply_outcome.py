@@ -1,7 +1,7 @@
 """The outcome of this host's last reconcile, and the health cell that reports it to the other nodes."""
 
 import enum
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from functools import lru_cache
 
@@ -10,6 +10,7 @@ from msgspec import UNSET
 
 from apply.cells.multipath_apply import ApplyDetail, ReportedError
 from store.codes.entry import Code
+from store.codes.finding import Finding
 from store.codes.host import APPLY_BEHIND, WWID_CREATE_FAILED
 from store.codes.table import hint_for, needs_action
 from store.health.cells import MULTIPATH_APPLY, Cell
@@ -35,7 +36,7 @@ class ApplyState(enum.StrEnum):
 
 
 class ApplyError(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One error or note from a reconcile.
+    """The stored form of a finding from a reconcile, with its history. `merge_error_history` creates it.
 
     `since` is the time of its first occurrence, in unix seconds. `count` is the number of consecutive failed reconciles in which it
     occurred. `wwid` is the affected LUN, or empty if there is none or more than one.
@@ -47,6 +48,10 @@ class ApplyError(msgspec.Struct, frozen=True, omit_defaults=True):
     since: float = 0.0
     count: int = 1
     wwid: str = ""
+
+    def to_finding(self) -> Finding:
+        """Return the error without its history."""
+        return Finding(self.code, self.message, self.hint, ids=(self.wwid,) if self.wwid else ())
 
 
 class ApplyOutcome(msgspec.Struct, frozen=True):
@@ -88,8 +93,8 @@ def mark_pending(outcome: ApplyOutcome, desired: str, now: float) -> ApplyOutcom
     return msgspec.structs.replace(outcome, state=ApplyState.PENDING, desired=desired, since=since)
 
 
-def merge_error_history(errors: Sequence[ApplyError], before: Iterable[ApplyError], now: float, *, counted: bool) -> tuple[ApplyError, ...]:
-    """Return the errors with the time of their first occurrence and, if `counted`, an incremented count.
+def merge_error_history(errors: Iterable[Finding], before: Iterable[ApplyError], now: float, *, counted: bool) -> tuple[ApplyError, ...]:
+    """Convert findings to their stored form, with the time of their first occurrence and, if `counted`, an incremented count.
 
     An error continues an earlier one if code and message are equal. An error without a hint gets the hint from the table of codes.
     """
@@ -98,7 +103,7 @@ def merge_error_history(errors: Sequence[ApplyError], before: Iterable[ApplyErro
     for error in dict.fromkeys(errors):
         old = previous.get((error.code, error.message))
         since, count = (now, 1) if old is None else (old.since, old.count + counted)
-        result.append(msgspec.structs.replace(error, hint=error.hint or hint_for(error.code), since=since, count=count))
+        result.append(ApplyError(error.code, error.message, error.hint or hint_for(error.code), since, count, error.wwid))
     return tuple(result)
 
 

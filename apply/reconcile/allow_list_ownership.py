@@ -11,7 +11,6 @@ from pathlib import Path
 
 import msgspec
 
-from apply.cells.apply_outcome import ApplyError
 from apply.files.allow_list_file import WwidsChanged, WwidsError, append_to_allow_list, disable, read_allow_list, truncate_allow_list
 from apply.files.dropins import FailpointHook
 from apply.reconcile.backoff import MAX_BACKOFF_SECONDS
@@ -19,6 +18,7 @@ from apply.reconcile.journal import AppendIntent, Journal, JournalState, OwnedLi
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.plan import ReconcilePlan
 from apply.volumes.in_use import UsageCheck
+from store.codes.finding import Finding
 from store.codes.host import PRUNE_DEFERRED, WRITE_FAILED
 from store.document import keys_not_in
 from store.errors import PathmeshError
@@ -33,7 +33,7 @@ class PruneDecision:
     """The lines that may be removed now, and an error for each line that may not."""
 
     ready: tuple[str, ...]
-    deferred: tuple[ApplyError, ...]
+    deferred: tuple[Finding, ...]
 
 
 class AllowListOwnership:
@@ -136,7 +136,7 @@ class AllowListOwnership:
 
     async def forget(
         self, owned: Mapping[str, OwnedLine], wwids: Collection[str], others: Collection[str]
-    ) -> tuple[tuple[str, ...], tuple[ApplyError, ...]]:
+    ) -> tuple[tuple[str, ...], tuple[Finding, ...]]:
         """Delete the rows of removed lines after a reconfigure. Return their WWIDs, and an error for each line that came back.
 
         multipathd rewrites the line of a map that is in use. Such a line stays managed, and its removal is retried later. `others`
@@ -150,5 +150,5 @@ class AllowListOwnership:
         return gone, tuple(_deferred(wwid, "in use: multipathd put it back") for wwid in restored)
 
 
-def _deferred(wwid: str, cause: str) -> ApplyError:
-    return ApplyError(PRUNE_DEFERRED, f"{wwid} stays in the allow-list: {cause}", wwid=wwid)
+def _deferred(wwid: str, cause: str) -> Finding:
+    return Finding(PRUNE_DEFERRED, f"{wwid} stays in the allow-list: {cause}", ids=(wwid,))

@@ -6,7 +6,7 @@ from functools import cached_property
 
 import msgspec
 
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, merge_error_history
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState, merge_error_history
 from apply.files.allow_list import AllowList
 from apply.files.header import with_body
 from apply.files.main_file import MainFile, read_main_file
@@ -16,6 +16,7 @@ from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
 from apply.reconcile.plan import DesiredState, ReconcilePlan, names_to_free
 from apply.reconcile.verify import VerifyResult, working_maps
 from apply.syntax.reader import Statement, read_conf
+from store.codes.finding import Finding
 from store.codes.host import INTERNAL, PRUNE_DEFERRED, RESTART_REQUIRED
 from store.document import keys_not_in
 from store.errors import PathmeshError, UnavailableError
@@ -50,8 +51,8 @@ class Attempt:
     prunable: tuple[str, ...] = ()
     added: tuple[str, ...] = ()
     removed: tuple[str, ...] = ()
-    deferred: tuple[ApplyError, ...] = ()
-    notes: list[ApplyError] = field(default_factory=list)
+    deferred: tuple[Finding, ...] = ()
+    notes: list[Finding] = field(default_factory=list)
     changed: bool = False
     reassigned: Mapping[str, str] = field(default_factory=dict)
     sacrificed: frozenset[str] = frozenset()
@@ -83,11 +84,11 @@ class Attempt:
         return self.desired.allow_list.union(self.records.owned, self.retained_names)
 
     @property
-    def postponed(self) -> tuple[ApplyError, ...]:
+    def postponed(self) -> tuple[Finding, ...]:
         """The postponed removals: an error for each line, and for each retained name whose line is not already reported."""
         reported = {error.wwid for error in self.deferred}
         names = (
-            ApplyError(PRUNE_DEFERRED, f"{wwid} keeps its name {name!r}: in use: {use}", wwid=wwid)
+            Finding(PRUNE_DEFERRED, f"{wwid} keeps its name {name!r}: in use: {use}", ids=(wwid,))
             for wwid, (name, use) in self.retained_names.items()
             if wwid not in reported
         )
@@ -161,16 +162,16 @@ def _known_hashes(attempt: Attempt, name: str, present: bytes | None) -> tuple[s
     return tuple(reversed([*dict.fromkeys(reversed(hashes))][:MAX_KNOWN_HASHES]))
 
 
-def to_apply_error(error: PathmeshError) -> ApplyError:
+def to_finding(error: PathmeshError) -> Finding:
     """Convert an exception to an outcome error. A request rejected as malformed came from Pathmesh, so it is an internal error."""
-    return ApplyError(error.code if isinstance(error, UnavailableError) else INTERNAL, error.message, error.hint)
+    return Finding(error.code if isinstance(error, UnavailableError) else INTERNAL, error.message, error.hint)
 
 
 def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> ApplyOutcome:
     """Return the outcome after verification. A postponed removal is listed as an error but does not fail the apply."""
     notes = [*attempt.notes, *findings.notes]
     if attempt.restart_pid:
-        notes.append(ApplyError(RESTART_REQUIRED, "marginal_pathgroups fpin changed"))
+        notes.append(Finding(RESTART_REQUIRED, "marginal_pathgroups fpin changed"))
     attempt.notes = list(dict.fromkeys(notes))
     state = ApplyState.FAILED if findings.errors else ApplyState.IN_SYNC
     if attempt.desired.empty and attempt.postponed and not findings.errors:
@@ -179,9 +180,7 @@ def verified_outcome(attempt: Attempt, findings: VerifyResult, now: float) -> Ap
     return final_outcome(attempt, state, [*findings.errors, *attempt.postponed], now, applied=applied)
 
 
-def final_outcome(
-    attempt: Attempt, state: ApplyState, errors: Collection[ApplyError], now: float, *, applied: bool = False
-) -> ApplyOutcome:
+def final_outcome(attempt: Attempt, state: ApplyState, errors: Collection[Finding], now: float, *, applied: bool = False) -> ApplyOutcome:
     """Return the outcome of an attempt that ends now. `applied` means that the desired configuration is in effect."""
     outcome = next_outcome(attempt.desired, attempt.records, state, errors, attempt.notes, applied=applied, now=now)
     return msgspec.structs.replace(outcome, added=attempt.added, removed=attempt.removed, changed=attempt.changed)
@@ -191,8 +190,8 @@ def next_outcome(
     desired: DesiredState,
     records: JournalState,
     state: ApplyState,
-    errors: Collection[ApplyError],
-    notes: Collection[ApplyError] = (),
+    errors: Collection[Finding],
+    notes: Collection[Finding] = (),
     *,
     applied: bool = False,
     now: float,
@@ -205,8 +204,8 @@ def next_outcome(
         desired.digest,
         digest,
         at,
-        merge_error_history(list(errors), last.errors, now, counted=state is ApplyState.FAILED),
-        merge_error_history(list(notes), last.notes, now, counted=False),
+        merge_error_history(errors, last.errors, now, counted=state is ApplyState.FAILED),
+        merge_error_history(notes, last.notes, now, counted=False),
         since=last.since if last.state is state and records.outcome else now,
         keeps_names=True,
     )
@@ -231,11 +230,11 @@ class ApplyPreview:
 
     append: tuple[str, ...] = ()
     disable: tuple[str, ...] = ()
-    deferred: tuple[ApplyError, ...] = ()
+    deferred: tuple[Finding, ...] = ()
     renamed: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     made: tuple[str, ...] = ()
     released: tuple[str, ...] = ()
-    refused: tuple[ApplyError, ...] = ()
+    refused: tuple[Finding, ...] = ()
     daemon: bool = True
     kept_names: Mapping[str, str] = field(default_factory=dict)
     friendly_names: RenderedFile | None = None
@@ -249,8 +248,8 @@ def build_preview(
     names: Mapping[str, str],
     live: DaemonSnapshot | None,
     *,
-    deferred: Sequence[ApplyError] = (),
-    refused: Sequence[ApplyError] = (),
+    deferred: Sequence[Finding] = (),
+    refused: Sequence[Finding] = (),
 ) -> ApplyPreview:
     """Build a preview. `names` are the wanted map names of all allow-listed LUNs, by WWID."""
     present = live.names if live is not None else {}

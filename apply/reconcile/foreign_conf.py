@@ -7,24 +7,24 @@ be reloaded.
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 
-from apply.cells.apply_outcome import ApplyError
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, ValueEffect
 from apply.syntax.overrides import MAX_OVERRIDES_BYTES
 from apply.syntax.reader import ConfSyntaxError, Statement, parse_conf
+from store.codes.finding import Finding
 from store.codes.host import LOCAL_FILE_BROKEN
 
 MAX_ERRORS_PER_FILE = 3
 """The number of errors per file that are listed individually. A final note counts the rest."""
 
 
-def check_foreign_files(files: Mapping[str, str]) -> Iterator[ApplyError]:
+def check_foreign_files(files: Mapping[str, str]) -> Iterator[Finding]:
     """Yield a note for each of the first errors in each file. `files` maps paths to texts. Implausibly large files are skipped."""
     for path, text in files.items():
         errors = _file_errors(text) if len(text) <= MAX_OVERRIDES_BYTES else ()
         for message in errors[:MAX_ERRORS_PER_FILE]:
-            yield ApplyError(LOCAL_FILE_BROKEN, f"{path}, {message}")
+            yield Finding(LOCAL_FILE_BROKEN, f"{path}, {message}")
         if len(errors) > MAX_ERRORS_PER_FILE:
-            yield ApplyError(LOCAL_FILE_BROKEN, f"{path}: {len(errors) - MAX_ERRORS_PER_FILE} more faults")
+            yield Finding(LOCAL_FILE_BROKEN, f"{path}: {len(errors) - MAX_ERRORS_PER_FILE} more faults")
 
 
 @lru_cache(maxsize=64)

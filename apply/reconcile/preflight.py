@@ -11,7 +11,7 @@ from types import MappingProxyType
 
 import msgspec
 
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome
+from apply.cells.apply_outcome import ApplyOutcome
 from apply.config.checks.blacklist import BlacklistMatch, blacklisted_unmanaged_maps, describe_blacklist_match, new_matches
 from apply.config.checks.lint import keep_name_hint
 from apply.config.host_facts import ReportedLun
@@ -28,13 +28,14 @@ from apply.reconcile.plan import DesiredState, abbreviate_names, leaving_names
 from apply.reconcile.unmanaged_maps import affected_maps, names_of_absent_luns
 from apply.syntax.reader import Statement, read_conf
 from apply.volumes.in_use import UsageCheck, fstab_mount_point
+from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 from store.threads import run_in_thread
 
 
 async def preflight_errors(
     attempt: Attempt, live: DaemonSnapshot, paths: HostPaths, in_use: UsageCheck, *, accept_renames: bool
-) -> list[ApplyError]:
+) -> list[Finding]:
     """Return the errors that forbid writing. `accept_renames` permits renaming a map, but not hiding its paths or breaking the boot."""
     errors = []
     if _unassigned_names(attempt.names, live.names):
@@ -91,14 +92,14 @@ def legacy_refusal(attempt: Attempt) -> ApplyOutcome | None:
     return msgspec.structs.replace(old, errors=tuple(errors))
 
 
-def check_fstab_names(renamed: Mapping[str, str], fstab: str) -> list[ApplyError]:
+def check_fstab_names(renamed: Mapping[str, str], fstab: str) -> list[Finding]:
     """Return an error for each map that would lose the name by which fstab mounts it. `renamed` maps WWIDs to current names."""
     return [
-        ApplyError(
+        Finding(
             FOREIGN_MAP_AFFECTED,
             f"the map {name!r} of {wwid} would lose the name by which fstab has it for {place}: this host would not come up again",
             "let /etc/fstab mount it by UUID= first (`lsblk -o NAME,UUID`), or leave multipath.accept_renames off",
-            wwid=wwid,
+            ids=(wwid,),
         )
         for wwid, name in sorted(renamed.items())
         if (place := fstab_mount_point(fstab, name))
@@ -107,7 +108,7 @@ def check_fstab_names(renamed: Mapping[str, str], fstab: str) -> list[ApplyError
 
 def hidden_by_overrides(
     live: DaemonSnapshot, managed: Collection[str], before: Statement, after: Statement, others: Iterable[Statement]
-) -> list[ApplyError]:
+) -> list[Finding]:
     """Return errors for the unmanaged maps that the new overrides would hide and the previous ones did not.
 
     `others` are all foreign files, whose blacklist exceptions also apply.
@@ -133,9 +134,9 @@ def _reported_lun(mpath: Map, lun: LunPaths | None) -> ReportedLun:
     )
 
 
-def _hidden_error(loss: BlacklistMatch) -> ApplyError:
+def _hidden_error(loss: BlacklistMatch) -> Finding:
     message = f"the overrides would hide maps that are not configured here: {describe_blacklist_match(loss)}"
-    return ApplyError(FOREIGN_MAP_AFFECTED, message, "narrow the rule, or add an exception for them to the overrides")
+    return Finding(FOREIGN_MAP_AFFECTED, message, "narrow the rule, or add an exception for them to the overrides")
 
 
 def renamed_luns(names: Mapping[str, str], verified: Collection[str], live: DaemonSnapshot, preserved: Mapping[str, str]) -> dict[str, str]:
@@ -153,19 +154,19 @@ def renamed_luns(names: Mapping[str, str], verified: Collection[str], live: Daem
     }
 
 
-def renamed_in_use_error(wwid: str, present: str, wanted: str, use: str) -> ApplyError:
+def renamed_in_use_error(wwid: str, present: str, wanted: str, use: str) -> Finding:
     """Return the error for a map that would be renamed while it is in use."""
     message = f"the map {present!r} of {wwid} would be renamed to {wanted!r} while it is in use: {use}"
     hint = f"{keep_name_hint(wwid, present)}, or set multipath.accept_renames = true on this node: then it is renamed while it is in use"
-    return ApplyError(FOREIGN_MAP_AFFECTED, message, hint, wwid=wwid)
+    return Finding(FOREIGN_MAP_AFFECTED, message, hint, ids=(wwid,))
 
 
-def _affected_errors(maps: Mapping[str, str], fate: str) -> list[ApplyError]:
+def _affected_errors(maps: Mapping[str, str], fate: str) -> list[Finding]:
     if not maps:
         return []
     names = abbreviate_names(f"{name} ({wwid})" if name != wwid else name for wwid, name in maps.items())
     return [
-        ApplyError(
+        Finding(
             FOREIGN_MAP_AFFECTED,
             f"maps that are not configured here would be {fate}: {names}",
             "no file can keep them: let go of them, or set multipath.accept_renames = true",
@@ -175,7 +176,7 @@ def _affected_errors(maps: Mapping[str, str], fate: str) -> list[ApplyError]:
 
 def check_name_conflicts(
     names: Mapping[str, str], live: DaemonSnapshot, mapper: Path, sysfs: Path, reassigned: Mapping[str, str] = MappingProxyType({})
-) -> list[ApplyError]:
+) -> list[Finding]:
     """Return an error for each wanted name that another device on this host has and will keep. See `Attempt` for `reassigned`."""
     errors = []
     for wwid, name, holder in _unassigned_names(names, live.names):
@@ -208,14 +209,14 @@ def _other_device(node: Path, wwid: str, sysfs: Path) -> str:
     return "" if uuid == f"mpath-{wwid}" else f"{node}{f' ({uuid})' if uuid else ''}"
 
 
-def _conflict_error(wwid: str, name: str, other: str) -> ApplyError:
-    return ApplyError(ALIAS_CONFLICT, f"alias {name!r} of {wwid} is taken on this host by {other}")
+def _conflict_error(wwid: str, name: str, other: str) -> Finding:
+    return Finding(ALIAS_CONFLICT, f"alias {name!r} of {wwid} is taken on this host by {other}")
 
 
-def _still_in_use_error(wwid: str, name: str, holder: str, use: str) -> ApplyError:
+def _still_in_use_error(wwid: str, name: str, holder: str, use: str) -> Finding:
     message = f"alias {name!r} of {wwid} still belongs to the map of the removed LUN {holder}, which is in use: {use}"
     hint = "Stop using the old map, or choose another alias. The apply is retried automatically."
-    return ApplyError(ALIAS_CONFLICT, message, hint, wwid=wwid)
+    return Finding(ALIAS_CONFLICT, message, hint, ids=(wwid,))
 
 
 async def with_names_in_use(

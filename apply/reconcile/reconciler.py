@@ -45,7 +45,7 @@ from apply.multipathd.facts import CommandClient
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.allow_list_ownership import AllowListOwnership
-from apply.reconcile.attempt import ApplyPreview, Attempt, build_preview, final_outcome, next_outcome, to_apply_error
+from apply.reconcile.attempt import ApplyPreview, Attempt, build_preview, final_outcome, next_outcome, to_finding
 from apply.reconcile.foreign_conf import check_foreign_files
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
@@ -70,6 +70,7 @@ from apply.reconcile.transaction import ApplyTransaction
 from apply.reconcile.unmanaged_maps import preserve_unmanaged_maps, preserved_names, with_preserved_names
 from apply.reconcile.verify import MAX_APPLY_ERRORS, truncate_errors
 from apply.volumes.in_use import NullUsageCheck, UsageCheck
+from store.codes.finding import Finding
 from store.codes.host import (
     FOREIGN_OR_EDITED_FILE,
     MAP_AT_RISK,
@@ -181,7 +182,7 @@ class Reconciler:
                 outcome = self._with_drift(attempt, outcome, *await self._repairer.repair(attempt))
             except PathmeshError as error:
                 state = ApplyState.PENDING if isinstance(error, ReconfigurePending) else ApplyState.FAILED
-                outcome = next_outcome(desired, records, state, [to_apply_error(error)], now=self._clock())
+                outcome = next_outcome(desired, records, state, [to_finding(error)], now=self._clock())
             outcome = self._with_side_effects(outcome, side_effects, None if force else records.outcome)
             if outcome != records.outcome:
                 await self._store.record(outcome)
@@ -192,7 +193,7 @@ class Reconciler:
         """The WWIDs of the maps that need attention as soon as all their paths are usable. See `MapRepairer`."""
         return self._repairer.awaiting_paths
 
-    def _with_drift(self, attempt: Attempt, outcome: ApplyOutcome, notes: list[ApplyError], differing: frozenset[str]) -> ApplyOutcome:
+    def _with_drift(self, attempt: Attempt, outcome: ApplyOutcome, notes: list[Finding], differing: frozenset[str]) -> ApplyOutcome:
         """Return the outcome with the drift of individual maps. Drift does not fail the apply and is reported in the maps' cells."""
         # A wait for one map, or one missing map, can last long and must not hide what the other maps do.
         of_single_maps = bool(outcome.errors) and all(error.code in (MAP_AT_RISK, WWID_CREATE_FAILED) for error in outcome.errors)
@@ -202,7 +203,7 @@ class Reconciler:
         drift_notes = merge_error_history(truncate_errors(notes), before, self._clock(), counted=False)
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *drift_notes), differing=differing)
 
-    def _with_side_effects(self, outcome: ApplyOutcome, new: Sequence[ApplyError], previous: ApplyOutcome | None) -> ApplyOutcome:
+    def _with_side_effects(self, outcome: ApplyOutcome, new: Sequence[Finding], previous: ApplyOutcome | None) -> ApplyOutcome:
         """Return the outcome with notes about the side effects of this apply and of recent ones."""
         now = self._clock()
         earlier = [note for note in previous.notes if note.code in (MAP_CHANGED, MAP_HARMED)] if previous else []
@@ -218,7 +219,7 @@ class Reconciler:
         others = (note for note in outcome.notes if note.code not in (MAP_CHANGED, MAP_HARMED))
         return msgspec.structs.replace(outcome, notes=(*others, *list(distinct.values())[: MAX_APPLY_ERRORS + 1]))
 
-    def _postponed(self, attempt: Attempt, causes: Collection[ApplyError]) -> ApplyOutcome:
+    def _postponed(self, attempt: Attempt, causes: Collection[Finding]) -> ApplyOutcome:
         """Return the outcome of an attempt that must not run `reconfigure` now. A purge fails, so that it does not count as done."""
         return final_outcome(attempt, ApplyState.FAILED if attempt.desired.empty else ApplyState.PENDING, causes, self._clock())
 
@@ -228,10 +229,10 @@ class Reconciler:
         with contextlib.suppress(MultipathdError):
             attempt.before = await self._daemon.read()
         await self._steps.check_prunable(attempt)
-        refused: list[ApplyError] = []
+        refused: list[Finding] = []
         if attempt.plan.hold is not PlanHold.NOTHING:
             blocked = self._blocked_outcome(attempt)
-            refused = [*blocked.errors, *blocked.notes]
+            refused = [error.to_finding() for error in (*blocked.errors, *blocked.notes)]
         elif attempt.before is not None:
             await preserve_unmanaged_maps(attempt, attempt.before, self._paths, self._in_use, accept_renames=self._accept_renames)
             refused = await self._preflight(attempt, attempt.before)
@@ -268,10 +269,10 @@ class Reconciler:
         attempt = Attempt(desired, records, plan, wanted_names(desired), saved, force, {**names, **waiting}, preserved)
         reassigned = reassigned_names(desired, attempt.saved_main)
         attempt.reassigned = {wwid: await self._in_use.reason(wwid, name) for wwid, name in reassigned.items()}
-        attempt.notes.extend(ApplyError(RENDER_UNSUPPORTED_OPTION, problem.message, problem.hint) for problem in desired.rendered.skipped)
+        attempt.notes.extend(Finding(RENDER_UNSUPPORTED_OPTION, problem.message, problem.hint) for problem in desired.rendered.skipped)
         attempt.notes.extend(check_foreign_files(self._paths.foreign_files()))
         if self._store.mirror_error:
-            attempt.notes.append(ApplyError(WRITE_FAILED, f"{self._store.mirror_error}: a node that joins again would not know its lines"))
+            attempt.notes.append(Finding(WRITE_FAILED, f"{self._store.mirror_error}: a node that joins again would not know its lines"))
         return attempt
 
     async def _attempt(self, attempt: Attempt) -> ApplyOutcome:
@@ -301,7 +302,7 @@ class Reconciler:
             return self._postponed(attempt, risks)
         return await self._transaction.write(attempt)
 
-    async def _retain_queueing(self, attempt: Attempt, live: DaemonSnapshot) -> list[ApplyError]:
+    async def _retain_queueing(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
         """Retain `no_path_retry` for LUNs with queued I/O. Return errors for the maps that the managed file cannot protect.
 
         An unused map has no queued I/O.
@@ -327,7 +328,7 @@ class Reconciler:
     def _blocked_outcome(self, attempt: Attempt) -> ApplyOutcome:
         if attempt.plan.hold is PlanHold.FOREIGN:
             paths = ", ".join(str(self._paths.conf_dir / name) for name in attempt.plan.foreign)
-            error = ApplyError(FOREIGN_OR_EDITED_FILE, f"{paths}: not what was last written here")
+            error = Finding(FOREIGN_OR_EDITED_FILE, f"{paths}: not what was last written here")
             return final_outcome(attempt, ApplyState.FAILED, [error], self._clock())
         message = "The apply is waiting: something would be taken away from this host, and this node's database may be out of date."
         hint = (
@@ -337,7 +338,7 @@ class Reconciler:
         if attempt.desired.empty and attempt.records.inherited:
             message = "nothing is configured, and what this host has was written when something was: it stays"
             hint = "configure its LUNs, or take everything off this host with `pathmesh apply --now`"
-        attempt.notes.append(ApplyError(PRUNE_DEFERRED, message, hint))
+        attempt.notes.append(Finding(PRUNE_DEFERRED, message, hint))
         return final_outcome(attempt, ApplyState.PENDING, [], self._clock())
 
     def _is_verified(self, attempt: Attempt) -> bool:
@@ -355,15 +356,15 @@ class Reconciler:
         if not attempt.desired.empty:
             if attempt.desired.needed:
                 raise error.detached()
-            attempt.notes.append(to_apply_error(error))
+            attempt.notes.append(to_finding(error))
             return final_outcome(attempt, ApplyState.NOT_APPLICABLE, [], self._clock())
         await self._steps.check_prunable(attempt)
         if attempt.plan.has_changes or attempt.must_reconfigure or attempt.prunable:
             await self._transaction.tear_down_without_daemon(attempt)
-        attempt.notes.append(to_apply_error(error))
+        attempt.notes.append(to_finding(error))
         return final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self._clock())
 
-    async def _preflight(self, attempt: Attempt, live: DaemonSnapshot) -> list[ApplyError]:
+    async def _preflight(self, attempt: Attempt, live: DaemonSnapshot) -> list[Finding]:
         await add_unverified_aliases(attempt, live, self._paths, self._in_use)
         errors = await preflight_errors(attempt, live, self._paths, self._in_use, accept_renames=self._accept_renames)
         wanted = attempt.desired.rendered

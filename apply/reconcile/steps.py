@@ -10,7 +10,6 @@ from typing import Protocol
 
 import msgspec
 
-from apply.cells.apply_outcome import ApplyError
 from apply.files.allow_list_file import read_allow_list
 from apply.files.dropins import DropIns, FailpointHook
 from apply.files.friendly_names import names_in_drop_in
@@ -23,6 +22,7 @@ from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_aliases
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.verify import VerifyResult, WantedState, verify_host
+from store.codes.finding import Finding
 from store.codes.host import UDEV_NOT_TOLD
 from store.threads import run_in_thread, run_uninterrupted
 
@@ -209,7 +209,7 @@ class ReconcileSteps:
         luns = attempt.before.lun_paths if attempt.before else {}
         error = await self._udev.trigger_change(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
         self._failed_triggers = self._failed_triggers.union(wwids) if error else self._failed_triggers.difference(wwids)
-        note = ApplyError(UDEV_NOT_TOLD, f"udev could not be told to look again at the paths of LUNs: {error}")
+        note = Finding(UDEV_NOT_TOLD, f"udev could not be told to look again at the paths of LUNs: {error}")
         if error and note not in attempt.notes:
             attempt.notes.append(note)
 

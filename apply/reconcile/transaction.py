@@ -8,14 +8,14 @@ from dataclasses import replace
 
 import msgspec
 
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.files.dropins import FailpointHook, WriteFailed
 from apply.files.host_paths import HostPaths
 from apply.files.render import RenderedFile, hashes_of
 from apply.multipathd.client import DaemonTimeout, MultipathdError
 from apply.multipathd.control import ReconfigureFailed, ReconfigurePending
 from apply.reconcile.allow_list_ownership import AllowListOwnership
-from apply.reconcile.attempt import Attempt, final_outcome, to_apply_error, verified_outcome
+from apply.reconcile.attempt import Attempt, final_outcome, to_finding, verified_outcome
 from apply.reconcile.journal import CommittedFiles
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.maps.drift import wrong_queueing
@@ -27,6 +27,7 @@ from apply.reconcile.steps import ReconcileSteps
 from apply.reconcile.unmanaged_maps import allows_luns_automatically
 from apply.reconcile.verify import VerifyResult
 from apply.volumes.in_use import UsageCheck
+from store.codes.finding import Finding
 from store.codes.host import WWID_CREATE_FAILED
 
 UNCHANGED_PATIENCE = 0.2
@@ -105,7 +106,7 @@ class ApplyTransaction:
             return False
         return attempt.force or not await self._map_guard.check(attempt)
 
-    async def _queued_io_errors(self, attempt: Attempt) -> list[ApplyError]:
+    async def _queued_io_errors(self, attempt: Attempt) -> list[Finding]:
         """Return an error for each used map whose queued I/O a `reconfigure` would fail, although the managed files are unchanged."""
         if attempt.before is None:
             return []
@@ -133,9 +134,9 @@ class ApplyTransaction:
             raise ReconfigurePending(error.message) from error
         except WriteFailed as error:
             await self._steps.withdraw(attempt)
-            return await self._roll_back(attempt, [to_apply_error(error)])
+            return await self._roll_back(attempt, [to_finding(error)])
         except (ReconfigureFailed, MultipathdError) as error:
-            return await self._roll_back(attempt, [to_apply_error(error)])
+            return await self._roll_back(attempt, [to_finding(error)])
         if findings.broken:
             return await self._roll_back(attempt, findings.errors)
         self._failpoint("apply.verified")
@@ -188,7 +189,7 @@ class ApplyTransaction:
         self._failpoint("apply.done")
         return outcome
 
-    async def _roll_back(self, attempt: Attempt, errors: Collection[ApplyError]) -> ApplyOutcome:
+    async def _roll_back(self, attempt: Attempt, errors: Collection[Finding]) -> ApplyOutcome:
         """Restore the verified files and reconfigure the daemon. Added lines stay.
 
         The journal is closed only after the daemon has read the restored files. Until then it runs the bad configuration, so the
@@ -198,7 +199,7 @@ class ApplyTransaction:
             await self._steps.restore(attempt)
         except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending, MapsAtRisk) as error:
             await self._store.open(msgspec.structs.replace(attempt.open_journal, told=False))
-            causes = error.errors if isinstance(error, MapsAtRisk) else [to_apply_error(error)]
+            causes = error.errors if isinstance(error, MapsAtRisk) else [to_finding(error)]
             return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self._clock())
         outcome = final_outcome(attempt, ApplyState.FAILED, errors, self._clock())
         await self._store.commit(outcome, self._committed_files(attempt, attempt.saved))

@@ -9,7 +9,6 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import PurePath
 
-from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
 from apply.files.render import OVERRIDES_DROP_IN
 from apply.health.classify import PathClass, is_usable, path_classes
@@ -19,6 +18,7 @@ from apply.reconcile.plan import abbreviate_names
 from apply.syntax.keywords import SYNONYMS
 from apply.syntax.reader import EMPTY_CONF, Statement, read_conf
 from apply.syntax.same_value import same_value
+from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, OVERRIDDEN_LOCALLY, RECONFIGURE_FAILED, WWID_BLACKLISTED, WWID_CREATE_FAILED, WWID_NOT_VISIBLE
 from store.document import changed_keys, keys_not_in
 
@@ -35,13 +35,13 @@ _usable_cache = PerKeyCache(is_usable)
 class VerifyResult:
     """The differences between the wanted and the effective state, by grade."""
 
-    broken: tuple[ApplyError, ...] = ()
-    overridden: tuple[ApplyError, ...] = ()
-    luns: tuple[ApplyError, ...] = ()
-    notes: tuple[ApplyError, ...] = ()
+    broken: tuple[Finding, ...] = ()
+    overridden: tuple[Finding, ...] = ()
+    luns: tuple[Finding, ...] = ()
+    notes: tuple[Finding, ...] = ()
 
     @property
-    def errors(self) -> tuple[ApplyError, ...]:
+    def errors(self) -> tuple[Finding, ...]:
         """All differences except the notes."""
         return (*self.broken, *self.overridden, *self.luns)
 
@@ -80,7 +80,7 @@ def verify_host(wanted: WantedState, live: DaemonSnapshot) -> VerifyResult:
     )
 
 
-def _lost_maps(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
+def _lost_maps(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     """Return errors for the maps that worked, whose paths still exist, and that the new configuration removed or made unusable.
 
     multipathd does not list blacklisted paths, so the kernel's view counts too. If the kernel does not report a WWID, its paths may
@@ -94,16 +94,16 @@ def _lost_maps(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
         loss = _describe_loss(live.maps.get(wwid)) if attached else ""
         if loss:
             message = f"map {name} ({wwid}) {loss} when the configuration was loaded"
-            errors.append(ApplyError(RECONFIGURE_FAILED, message, hint, wwid=wwid))
+            errors.append(Finding(RECONFIGURE_FAILED, message, hint, ids=(wwid,)))
     return errors
 
 
-def _lost_names(wanted: WantedState, live: DaemonSnapshot) -> Iterator[ApplyError]:
+def _lost_names(wanted: WantedState, live: DaemonSnapshot) -> Iterator[Finding]:
     """Yield errors for unmanaged maps that were renamed although their names are preserved. Their users depend on those names."""
     for wwid, name in sorted(wanted.others.items()):
         if (actual := live.names.get(wwid, name)) != name:
             message = f"map {name} ({wwid}), which is not configured here, was renamed to {actual!r} when the configuration was loaded"
-            yield ApplyError(RECONFIGURE_FAILED, message, "journalctl -u multipathd says why it did not keep the name", wwid=wwid)
+            yield Finding(RECONFIGURE_FAILED, message, "journalctl -u multipathd says why it did not keep the name", ids=(wwid,))
 
 
 def working_maps(live: DaemonSnapshot) -> Mapping[str, str]:
@@ -122,7 +122,7 @@ def _describe_loss(new: Map | None) -> str:
     return "" if PathClass.FAILED in classes else "has no path any more that multipathd can check"
 
 
-def _overridden(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
+def _overridden(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     effective, free_form = live.config.merged("defaults"), wanted.overrides.merged("defaults")
     errors = [
         _not_effective(wanted, key, value, effective.get(key))
@@ -154,19 +154,19 @@ def _overridden(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
     return errors
 
 
-def _not_effective(wanted: WantedState, key: str, value: str, effective: str | None, wwid: str = "") -> ApplyError:
+def _not_effective(wanted: WantedState, key: str, value: str, effective: str | None, wwid: str = "") -> Finding:
     where = [name for name, text in sorted(wanted.local_files.items()) if re.search(rf"^\s*{re.escape(key)}\s", text, re.MULTILINE)]
     of = f" of {wwid}" if wwid else ""
     actual = "not set" if effective is None else f"{effective!r}"
-    return ApplyError(
+    return Finding(
         OVERRIDDEN_LOCALLY,
         f"{key}{of} is {actual} instead of {value!r}" + (f", set by {where[-1]}" if where else ""),
         f"remove `{key}` from {where[-1]}" if where else "look for the setting in /etc/multipath/conf.d, or run `multipathd reconfigure`",
-        wwid=wwid,
+        ids=(wwid,) if wwid else (),
     )
 
 
-def _shadowed_overrides(wanted: WantedState, live: DaemonSnapshot) -> Iterator[ApplyError]:
+def _shadowed_overrides(wanted: WantedState, live: DaemonSnapshot) -> Iterator[Finding]:
     """Yield errors for free-form overrides that a later foreign file overrides in turn.
 
     A difference is reported only if such a file exists, because multipathd omits options that its release does not know and prints
@@ -190,12 +190,12 @@ def _shadowed_overrides(wanted: WantedState, live: DaemonSnapshot) -> Iterator[A
 
 def _shadowed_options(
     where: str, wanted: Mapping[str, str], actual: Mapping[str, str], files: Mapping[str, Mapping[str, str]]
-) -> Iterator[ApplyError]:
+) -> Iterator[Finding]:
     for key, value in sorted(wanted.items()):
         sources = [name for name, values in files.items() if key in values]
         if sources and key in actual and not same_value(key, value, actual[key]):
             message = f"{key} {where} of the overrides is {actual[key]!r} instead of {value!r}, set by {sources[-1]}"
-            yield ApplyError(OVERRIDDEN_LOCALLY, message, f"remove `{key}` from {sources[-1]}")
+            yield Finding(OVERRIDDEN_LOCALLY, message, f"remove `{key}` from {sources[-1]}")
 
 
 def _devices(root: Statement) -> dict[tuple[str, str, str], dict[str, str]]:
@@ -214,42 +214,42 @@ def _canonical_keywords(values: Mapping[str, str]) -> dict[str, str]:
     return {SYNONYMS.get(key, key): value for key, value in values.items()}
 
 
-def _wrong_names(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
+def _wrong_names(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     """Return errors for the names that multipathd refused. A name that a foreign file sets is reported as an override instead."""
     blocks = live.luns
     return [
-        ApplyError(
+        Finding(
             ALIAS_CONFLICT,
             f"the map of {wwid} is named {live.names[wwid]!r} instead of {name!r}",
             "multipathd refused the name; journalctl -u multipathd says by what it is used",
-            wwid=wwid,
+            ids=(wwid,),
         )
         for wwid, name in sorted(live.name_mismatches(wanted.names).items())
         if live.names[wwid] != blocks.get(wwid, {}).get("alias")
     ]
 
 
-def _without_map(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
+def _without_map(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     errors = []
     for wwid in sorted(keys_not_in(wanted.names, live.maps)):
         if wwid in live.lun_paths:
             message = f"the paths of {wwid} are visible, but multipathd made no map of them"
-            errors.append(ApplyError(WWID_CREATE_FAILED, message, wwid=wwid))
+            errors.append(Finding(WWID_CREATE_FAILED, message, ids=(wwid,)))
         elif wwid in wanted.attached:
             message = f"the disks of {wwid} are attached, but multipathd does not look at them"
-            errors.append(ApplyError(WWID_BLACKLISTED, message, wwid=wwid))
+            errors.append(Finding(WWID_BLACKLISTED, message, ids=(wwid,)))
     return errors
 
 
-def _not_visible(wanted: WantedState, live: DaemonSnapshot) -> list[ApplyError]:
+def _not_visible(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     hidden = keys_not_in(keys_not_in(keys_not_in(wanted.names, live.maps), live.lun_paths), wanted.attached)
     if not hidden:
         return []
-    return [ApplyError(WWID_NOT_VISIBLE, f"no path to {abbreviate_names(hidden)}")]
+    return [Finding(WWID_NOT_VISIBLE, f"no path to {abbreviate_names(hidden)}")]
 
 
-def truncate_errors(errors: list[ApplyError]) -> list[ApplyError]:
+def truncate_errors(errors: list[Finding]) -> list[Finding]:
     """Truncate a list of errors of one kind, appending an error that counts the omitted ones."""
     if len(errors) <= MAX_APPLY_ERRORS:
         return errors
-    return [*errors[:MAX_APPLY_ERRORS], ApplyError(errors[MAX_APPLY_ERRORS].code, f"and {len(errors) - MAX_APPLY_ERRORS} more of the kind")]
+    return [*errors[:MAX_APPLY_ERRORS], Finding(errors[MAX_APPLY_ERRORS].code, f"and {len(errors) - MAX_APPLY_ERRORS} more of the kind")]

@@ -12,7 +12,6 @@ from random import Random
 
 from gossip.events import (
     Accepted,
-    Alarm,
     Commit,
     Connect,
     Disconnect,
@@ -28,6 +27,7 @@ from gossip.events import (
 from gossip.recording.recorder import EngineImage, RecordingError, load_recording, start_from_image
 from gossip.wire.ed25519 import verify_signature
 from scripts.simulation.world.trace import LEGEND, RunTrace, describe_traced_event
+from store.codes.finding import Finding
 from store.replica.edits import Verify
 
 EFFECTS_LEGEND = (
@@ -98,7 +98,7 @@ def _summarize_effects(effects: Iterable[EngineEffect]) -> str:
                 words.append(f"a{effect.request}")
             case Rejected():
                 words.append(f"r{effect.request} {effect.code}")
-            case Alarm():
+            case Finding():
                 words.append(f"! {effect.code}: {effect.message}")
     words += [f"> {name} x{count}" for name, count in sent.items()]
     return f"  [{'; '.join(words)}]" if words else ""

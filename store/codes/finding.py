@@ -51,6 +51,11 @@ class Finding(NamedTuple):
     """Of a validation result for a text: the 1-based position, with which `message` then begins. Otherwise 0, as is `column`."""
     column: int = 0
 
+    @property
+    def wwid(self) -> str:
+        """Of an apply error: the affected LUN, or empty if there is none or more than one."""
+        return self.ids[0] if len(self.ids) == 1 else ""
+
     def instructions(self) -> str:
         """Return the hint for display. Its commands have the arguments of the first LUN and node, and say where to run them."""
         if not self.nodes:

@@ -209,7 +209,7 @@ def _memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[Signe
 
     member = engine.replica.registry.by_name[name]
     transport = MemoryTransport(network, member.curve_key, member.endpoint, engine.allowed, received)
-    runner = Runner(engine, transport, memory_log, published=publish, alarmed=lambda alarm: alarms.raise_alarm(alarm.code, alarm.message))
+    runner = Runner(engine, transport, memory_log, published=publish, alarmed=alarms.raise_alarm)
     writer = EditWriter(engine, runner, picture)
     birth = NodeIdentity(name, identity.actor, scribe.cluster, "test")
     members = MemberAdmin(engine, writer, picture, TokenStore(MemoryRecords()), birth)

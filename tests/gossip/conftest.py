@@ -19,7 +19,6 @@ from gossip.causal_stability import MemberClocks
 from gossip.engine import TICK_MS, Engine
 from gossip.events import (
     Accepted,
-    Alarm,
     Commit,
     CommitFailed,
     Committed,
@@ -54,6 +53,7 @@ from gossip.sync.holdback_queue import HoldbackQueue
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest, Hello, WireMessage
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
+from store.codes.finding import Finding
 from store.document import Options
 from store.health.cells import Cell
 from store.health.matrix import Freshness
@@ -103,7 +103,7 @@ class Node:
     links: dict[str, Link] = field(default_factory=dict)
     accepted: dict[int, Dot] = field(default_factory=dict)
     rejected: dict[int, Rejected] = field(default_factory=dict)
-    alarms: list[Alarm] = field(default_factory=list)
+    alarms: list[Finding] = field(default_factory=list)
     published: list[Publish] = field(default_factory=list)
     on_disk: set[Dot] = field(default_factory=set)
     standings: list[tuple[int, str, Freshness]] = field(default_factory=list)
@@ -371,7 +371,7 @@ class World:
                     node.accepted[effect.request] = effect.dot
                 case Rejected():
                     node.rejected[effect.request] = effect
-                case Alarm():
+                case Finding():
                     node.alarms.append(effect)
                 case Publish():
                     node.published.append(effect)

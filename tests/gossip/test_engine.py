@@ -9,7 +9,7 @@ import pytest
 
 from gossip.causal_stability import clock_hash
 from gossip.engine import Engine
-from gossip.events import Alarm, Commit, CommitFailed, Committed, EngineEffect, LocalEdit, LocalSnapshot, Publish, Rejected, Send, Tick
+from gossip.events import Commit, CommitFailed, Committed, EngineEffect, LocalEdit, LocalSnapshot, Publish, Rejected, Send, Tick
 from gossip.peers.connections import DEPARTURE_GRACE_MS
 from gossip.peers.failure_detector import PeerStatus
 from gossip.state import EngineIdentity
@@ -18,6 +18,7 @@ from gossip.wire.codec import encode_message
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.messages import MESSAGE_TYPES, Alive, Beat, Chunk, Delta, Digest, Fetch, Hello, Ping, Pong, Probe, StreamVersion
 from gossip.wire.transport import MessageReceived
+from store.codes.finding import Finding
 from store.health.cells import Cell
 from store.health.matrix import Freshness
 from store.health.streams import OwnStream
@@ -1296,7 +1297,7 @@ def test_a_lone_engine_needs_nobody(scribe: Any) -> None:
     assert engine.replica.registers.value("defaults") == {"x": "1"}
     assert not any(isinstance(e, Send) for e in effects)
     for now in range(0, 20_000, 250):
-        assert not any(isinstance(e, Send | Alarm) for e in engine.handle(Tick(), now))
+        assert not any(isinstance(e, Send | Finding) for e in engine.handle(Tick(), now))
 
 
 def test_every_class_of_messages_is_taken_by_one_part(scribe: Any) -> None:

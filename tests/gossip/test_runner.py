@@ -10,7 +10,6 @@ import pytest
 from gossip.causal_stability import clock_hash
 from gossip.engine import Engine
 from gossip.events import (
-    Alarm,
     Committed,
     EngineEffect,
     EngineEvent,
@@ -31,6 +30,7 @@ from gossip.state import EngineIdentity
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest, Hello, Ping, WireMessage
 from gossip.wire.transport import Frames, MessageReceived, PeerUp
+from store.codes.finding import Finding
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import Cell
 from store.replica.auth.members import member_value
@@ -112,7 +112,7 @@ class Bench:
         self.engine = Engine(identity, Replica("c1", scribe.verify, log), {}, Random(1), boottime_ms())
         self.transport, self.log = FakeTransport(), FakeLog()
         self.published: list[Publish] = []
-        self.alarms: list[Alarm] = []
+        self.alarms: list[Finding] = []
         self.runner = Runner(self.engine, self.transport, self.log, published=self.published.append, alarmed=self.alarms.append)
         self.peer = scribe.member("n2")
         self.task: asyncio.Task[None] | None = None

@@ -2,10 +2,10 @@
 
 from collections.abc import Awaitable, Callable, Collection
 
-from apply.cells.apply_outcome import ApplyError
 from apply.multipathd.control import DaemonControl
 from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.sizes import sizes_differ
+from store.codes.finding import Finding
 from store.codes.host import WWID_CREATE_FAILED
 from store.document import keys_not_in
 
@@ -22,7 +22,7 @@ class MissingMaps:
         self._direct_use = direct_use
         self._node = node
 
-    async def create(self, configured: Collection[str]) -> tuple[bool, dict[str, ApplyError]]:
+    async def create(self, configured: Collection[str]) -> tuple[bool, dict[str, Finding]]:
         """Run `add map` for each configured LUN that had paths but no map in the last snapshot. Raises MultipathdError.
 
         Returns whether any map was requested, and an error for each LUN that was skipped, by WWID. A LUN is skipped while one of its path
@@ -46,6 +46,6 @@ class MissingMaps:
                 requested = True
         return requested, skipped
 
-    def _skipped(self, wwid: str, cause: str, action: str) -> ApplyError:
+    def _skipped(self, wwid: str, cause: str, action: str) -> Finding:
         hint = f"{action}, then run `pathmesh apply --now` on {self._node}."
-        return ApplyError(WWID_CREATE_FAILED, f"The map of {wwid} was not created: {cause}.", hint, wwid=wwid)
+        return Finding(WWID_CREATE_FAILED, f"The map of {wwid} was not created: {cause}.", hint, ids=(wwid,))

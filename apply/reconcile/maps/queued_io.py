@@ -7,11 +7,11 @@ any more, all queued I/O fails at that moment. Such a LUN therefore keeps the op
 from collections.abc import Mapping
 from dataclasses import replace
 
-from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, has_path, path_classes
 from apply.memo import PerKeyCache, truthy_keys
 from apply.multipathd.topology import DaemonSnapshot, Map
+from store.codes.finding import Finding
 from store.codes.host import WAITING_IO
 from store.codes.table import hint_for
 
@@ -56,10 +56,10 @@ def with_retained_queueing(main: MainFile, values: Mapping[str, str]) -> MainFil
     return replace(main, luns={**main.luns, **retained})
 
 
-def queued_io_errors(names: Mapping[str, str]) -> list[ApplyError]:
+def queued_io_errors(names: Mapping[str, str]) -> list[Finding]:
     """Return an error for each map (WWID to name) whose option cannot be retained, because the managed file has no section for it."""
     loses = "waits for a path, and would be lost if multipathd read its files now"
     return [
-        ApplyError(WAITING_IO, f"I/O on the map {name} {loses}", hint_for(WAITING_IO, MAP=name), wwid=wwid)
+        Finding(WAITING_IO, f"I/O on the map {name} {loses}", hint_for(WAITING_IO, MAP=name), ids=(wwid,))
         for wwid, name in sorted(names.items())
     ]

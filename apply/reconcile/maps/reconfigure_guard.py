@@ -14,7 +14,6 @@ from typing import Protocol
 
 import msgspec
 
-from apply.cells.apply_outcome import ApplyError
 from apply.multipathd.client import DaemonTimeout
 from apply.multipathd.control import DaemonControl, ReconfigurePending
 from apply.multipathd.snapshot import MapStates, PathState
@@ -25,6 +24,7 @@ from apply.reconcile.maps.side_effects import side_effects
 from apply.reconcile.maps.sizes import maps_at_risk, sizes_differ
 from apply.reconcile.verify import truncate_errors
 from apply.volumes.in_use import UsageCheck
+from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
@@ -49,7 +49,7 @@ class KernelSizes(Protocol):
 class MapsAtRisk(UnavailableError):
     """A `reconfigure` was not run because it would damage maps. `errors` has one entry for each of them."""
 
-    def __init__(self, errors: Sequence[ApplyError]) -> None:
+    def __init__(self, errors: Sequence[Finding]) -> None:
         super().__init__(errors[0].message, code=MAP_AT_RISK, hint=errors[0].hint)
         self.errors = errors
 
@@ -82,7 +82,7 @@ class MapGuard:
         self._completed = False
         """Whether multipathd became idle after the last `reconfigure` of this process."""
 
-    async def check(self, attempt: Attempt) -> list[ApplyError]:
+    async def check(self, attempt: Attempt) -> list[Finding]:
         """Return why the attempt must not run `reconfigure` now. Raises MultipathdError."""
         return await self._risks(attempt, await self.snapshot())
 
@@ -108,7 +108,7 @@ class MapGuard:
         with contextlib.suppress(PathmeshError):
             await self._repeat_disabling()
 
-    async def finish(self, attempt: Attempt) -> list[ApplyError]:
+    async def finish(self, attempt: Attempt) -> list[Finding]:
         """Return notes about the side effects of the attempt. If multipathd is unreachable, a later attempt reports them."""
         if self._first is None or not self._completed:
             return []
@@ -138,7 +138,7 @@ class MapGuard:
         rounded = await self._daemon.read_map_states()
         return rounded if self._kernel is None else await run_in_thread(_with_exact_sizes, rounded, self._kernel)
 
-    async def _risks(self, attempt: Attempt, snapshot: MapStates) -> list[ApplyError]:
+    async def _risks(self, attempt: Attempt, snapshot: MapStates) -> list[Finding]:
         errors = []
         for wwid, error in sorted(maps_at_risk(snapshot, self._node).items()):
             removed = wwid in attempt.prunable and not await self._in_use.reason(wwid, snapshot.maps[wwid].name)

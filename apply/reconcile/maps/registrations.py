@@ -8,12 +8,12 @@ from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
-from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
 from apply.memo import PerKeyCache, truthy_keys
 from apply.multipathd.client import CommandFailed
 from apply.multipathd.topology import DaemonSnapshot
 from apply.syntax.same_value import same_value
+from store.codes.finding import Finding
 from store.codes.host import KEY_REGISTERED
 from store.codes.table import hint_for
 
@@ -35,9 +35,7 @@ class ReservationKeys(NamedTuple):
         return self.main.luns.get(wwid, {}).get(_KEY) or self.defaults.get(_KEY) or self.main.defaults.get(_KEY)
 
 
-async def check_reservation_keys(
-    before: ReservationKeys, after: ReservationKeys, live: DaemonSnapshot, ask: SendCommand
-) -> list[ApplyError]:
+async def check_reservation_keys(before: ReservationKeys, after: ReservationKeys, live: DaemonSnapshot, ask: SendCommand) -> list[Finding]:
     """Return an error for each map whose key would change and that is registered, or whose registration status is unavailable."""
     blocks, defaults = live.luns, live.config.merged("defaults").get(_KEY)
     errors, keyed = [], _has_key_cache(blocks)
@@ -53,7 +51,7 @@ async def check_reservation_keys(
         if await _query(ask, f"getprstatus map {mpath.name}") not in _NOT_REGISTERED:
             becomes = "none" if wanted is None else "another"
             message = f"the map {mpath.name!r} is registered with its reservation key, which would become {becomes}"
-            errors.append(ApplyError(KEY_REGISTERED, message, hint_for(KEY_REGISTERED, MAP=mpath.name), wwid=wwid))
+            errors.append(Finding(KEY_REGISTERED, message, hint_for(KEY_REGISTERED, MAP=mpath.name), ids=(wwid,)))
     return errors
 
 

@@ -11,7 +11,6 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
-from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
 from apply.files.render import OVERRIDES_DROP_IN
 from apply.health.observation import NOT_OBSERVED, MapView, observe_maps
@@ -30,6 +29,7 @@ from apply.reconcile.maps.tables import (
     before_reconfigure,
     next_repair_action,
 )
+from store.codes.finding import Finding
 from store.codes.maps import MAP_DIFFERS
 from store.document import changed_keys
 from store.errors import PathmeshError
@@ -81,7 +81,7 @@ class MapRepairer:
         degraded = {wwid: views[wwid] for wwid, fine in in_order.items() if not fine}
         await self._store(before_reconfigure(pending, degraded, _regrouped(attempt, degraded)))
 
-    async def repair(self, attempt: Attempt) -> tuple[list[ApplyError], frozenset[str]]:
+    async def repair(self, attempt: Attempt) -> tuple[list[Finding], frozenset[str]]:
         """Perform the due repairs. Return notes about the configured maps that still drift, and their WWIDs.
 
         The daemon is queried only if a repair is pending, or if no snapshot since the last `reconfigure` has shown all maps in
@@ -107,7 +107,7 @@ class MapRepairer:
             live = self._daemon.last or attempt.before
         drift = find_drift(attempt.desired.rendered.main, live) | self._abandoned_repairs(live)
         drift.update({wwid: queued_io_message(live.names[wwid]) for wwid in attempt.queueing if wwid in live.names})
-        notes = [ApplyError(MAP_DIFFERS, f"map {live.names[wwid]}: {text}", wwid=wwid) for wwid, text in sorted(drift.items())]
+        notes = [Finding(MAP_DIFFERS, f"map {live.names[wwid]}: {text}", ids=(wwid,)) for wwid, text in sorted(drift.items())]
         return notes, frozenset(drift)
 
     async def _is_unharmed(self, first: DaemonSnapshot, live: DaemonSnapshot) -> bool:

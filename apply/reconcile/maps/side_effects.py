@@ -5,7 +5,6 @@ Path groups are not compared here: `apply.reconcile.maps.tables` repairs them, a
 
 from collections.abc import Iterator, Mapping
 
-from apply.cells.apply_outcome import ApplyError
 from apply.files.render import OVERRIDES_DROP_IN, rendered_text
 from apply.multipathd.snapshot import MapState, MapStates, PathState
 from apply.multipathd.topology import QUEUE_FEATURE
@@ -13,12 +12,13 @@ from apply.reconcile.attempt import Attempt
 from apply.reconcile.maps.sizes import map_title
 from apply.reconcile.plan import abbreviate_names
 from store.codes.entry import Code
+from store.codes.finding import Finding
 from store.codes.host import MAP_CHANGED, MAP_HARMED
 
 SideEffect = tuple[Code, str]
 
 
-def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[ApplyError]:
+def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[Finding]:
     """Return a note for each unrequested difference between the two snapshots."""
     notes = []
     for wwid, old in sorted(before.maps.items()):
@@ -29,12 +29,12 @@ def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[
             continue
         else:
             changes = [*_map_changes(attempt, wwid, old, new), *_path_changes(old_paths, new_paths)]
-        notes += [ApplyError(code, f"Side effect of an apply on {map_title(wwid, old)}: {text}.", wwid=wwid) for code, text in changes]
+        notes += [Finding(code, f"Side effect of an apply on {map_title(wwid, old)}: {text}.", ids=(wwid,)) for code, text in changes]
     for wwid in sorted(after.maps.keys() - before.maps.keys()):
         # A LUN that had no path before has arrived in the meantime, and would have got its map without the apply.
         if wwid in before.paths and wwid not in attempt.names and not (attempt.desired.empty or _is_leaving(attempt, wwid)):
             message = f"Side effect of an apply on {map_title(wwid, after.maps[wwid])}: multipathd created the map, which was missing."
-            notes.append(ApplyError(MAP_CHANGED, message, wwid=wwid))
+            notes.append(Finding(MAP_CHANGED, message, ids=(wwid,)))
     return notes
 
 

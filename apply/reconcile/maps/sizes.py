@@ -7,9 +7,9 @@ than the map, multipathd shrinks the map. A path of size 0 belongs to an unmappe
 import shlex
 from collections.abc import Iterable, Mapping
 
-from apply.cells.apply_outcome import ApplyError
 from apply.multipathd.snapshot import MapState, MapStates, PathState
 from apply.reconcile.plan import abbreviate_names
+from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK
 
 
@@ -18,7 +18,7 @@ def sizes_differ(paths: Mapping[str, PathState]) -> bool:
     return len({path.size for path in paths.values()} - {0}) > 1
 
 
-def maps_at_risk(snapshot: MapStates, node: str) -> dict[str, ApplyError]:
+def maps_at_risk(snapshot: MapStates, node: str) -> dict[str, Finding]:
     """Return an error for each map that a `reconfigure` would damage, by WWID. `node` is the name of this host, for the hints."""
     errors = {}
     for wwid, state in snapshot.maps.items():
@@ -35,7 +35,7 @@ def map_title(wwid: str, state: MapState) -> str:
     return f"map {wwid}" if state.name == wwid else f"map {state.name} ({wwid})"
 
 
-def _shrunk(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:
+def _shrunk(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> Finding:
     message = (
         f"The apply is waiting for {map_title(wwid, state)}: its LUN is smaller than the map on {_smaller(state, paths)}. "
         "Applying would shrink the map."
@@ -44,10 +44,10 @@ def _shrunk(wwid: str, state: MapState, paths: Mapping[str, PathState], node: st
         f"Restore the size of the LUN on the array, then {_rescan(paths, node)}. The apply continues automatically. "
         f"If the smaller size is intended, run `pathmesh apply --now --force` on {node}."
     )
-    return ApplyError(MAP_AT_RISK, message, hint, wwid=wwid)
+    return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
 
 
-def _partly_smaller(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:
+def _partly_smaller(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> Finding:
     """Return the error for a LUN that has shrunk, or that has grown while a path was down. Only a rescan shows which of the two it is."""
     message = (
         f"The apply is waiting for {map_title(wwid, state)}: its paths differ in size (smaller than the map on {_smaller(state, paths)}). "
@@ -57,14 +57,14 @@ def _partly_smaller(wwid: str, state: MapState, paths: Mapping[str, PathState], 
         f"Restore any failed paths, and the size of the LUN if it has shrunk on the array. Then {_rescan(paths, node)}. "
         "The apply continues automatically."
     )
-    return ApplyError(MAP_AT_RISK, message, hint, wwid=wwid)
+    return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
 
 
 def _smaller(state: MapState, paths: Mapping[str, PathState]) -> str:
     return abbreviate_names(device for device, path in paths.items() if 0 < path.size < state.size)
 
 
-def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:
+def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> Finding:
     largest = max(path.size for path in paths.values())
     stale = [device for device, path in paths.items() if 0 < path.size < largest]
     message = (
@@ -75,7 +75,7 @@ def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], no
         f"Restore any failed paths and {_rescan(stale, node)}. Then run `multipathd resize map {shlex.quote(state.name)}` there. "
         "The apply continues automatically."
     )
-    return ApplyError(MAP_AT_RISK, message, hint, wwid=wwid)
+    return Finding(MAP_AT_RISK, message, hint, ids=(wwid,))
 
 
 def _rescan(devices: Iterable[str], node: str) -> str:

@@ -17,7 +17,6 @@ from collections import defaultdict
 
 from gossip.events import (
     Accepted,
-    Alarm,
     Commit,
     Committed,
     EngineEffect,
@@ -37,6 +36,7 @@ from scripts.simulation.world.disk import SimulatedDisk
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import AgeErrors, Frame
 from scripts.simulation.world.world import World
+from store.codes.finding import Finding
 from store.document import in_document
 from store.limits import limit
 
@@ -105,7 +105,7 @@ class Checker(CheckpointChecks):
                     self.world.coverage["commit failed after the push"] += 1
                     if effect.code != "outcome-unknown":
                         self.fail(1, machine, f"request {effect.request} is rejected, but peers may have its edit")
-            case Alarm():
+            case Finding():
                 self._check_alarm(machine, effect)
             case Publish():
                 self.health.published(machine, effect)
@@ -159,7 +159,7 @@ class Checker(CheckpointChecks):
             self.fail(1, machine, "an edit is sent before it is durable")
         self.early |= edit.bit
 
-    def _check_alarm(self, machine: Machine, alarm: Alarm) -> None:
+    def _check_alarm(self, machine: Machine, alarm: Finding) -> None:
         """Check for false clone and restore alarms. A peer whose hello is corrupted cannot be identified, so that is tolerated."""
         clone_plausible = self.world.coverage["garbage sent"] or any(m.clone for m in self.world.machines.values())
         if alarm.code in ("clone", "cloned") and not clone_plausible:

@@ -5,9 +5,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from gossip.engine import Engine
-from gossip.events import Alarm, Commit, EngineEvent, Rebase, Rejected
+from gossip.events import Commit, EngineEvent, Rebase, Rejected
 from scripts.simulation.world.disk import MachineImage, SimulatedDisk, SimulatedWatermark
 from scripts.simulation.world.network import Frame, SimulatedLink
+from store.codes.finding import Finding
 from store.replica.auth.members import Member
 from store.replica.clocks import Dot
 from store.replica.feature_level import TRUST_LEVEL
@@ -61,7 +62,7 @@ class Machine:
     accepted: dict[int, Dot] = field(default_factory=dict)
     """The dot of the edit that each request produced."""
     rejected: dict[int, Rejected] = field(default_factory=dict)
-    alarms: list[Alarm] = field(default_factory=list)
+    alarms: list[Finding] = field(default_factory=list)
     counters: Counter[str] = field(default_factory=Counter)
     """The sum of the engine counters of earlier incarnations."""
 

@@ -5,7 +5,6 @@ from collections.abc import Callable, Sequence
 
 from gossip.events import (
     Accepted,
-    Alarm,
     Commit,
     Connect,
     Disconnect,
@@ -26,6 +25,7 @@ from scripts.simulation.world.network import SimulatedLink
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.shared_state import WorldState
 from scripts.simulation.world.storage import SimulatedStorage
+from store.codes.finding import Finding
 
 _NEVER = 2**62
 
@@ -107,7 +107,7 @@ class SimulatedRunner:
                     machine.accepted[effect.request] = effect.dot
                 case Rejected():
                     machine.rejected[effect.request] = effect
-                case Alarm():
+                case Finding():
                     machine.alarms.append(effect)
                     world.coverage[f"alarm {effect.code}"] += 1
                     world.trace.note(world.now, machine.label, "!", f"{effect.code}: {effect.message}")

@@ -4,6 +4,7 @@ import pytest
 
 from agent.events.alarms import ALARM_VISIBLE_SECONDS, MAX_ALARM_CODES, Alarms
 from store.codes.cluster import BAD_PEER, DIVERGED
+from store.codes.finding import Finding
 from store.codes.table import CODE_TABLE
 
 
@@ -16,10 +17,10 @@ def now(monkeypatch: pytest.MonkeyPatch) -> list[float]:
 
 def test_an_alarm_is_a_finding_as_the_table_has_it(now: list[float]) -> None:
     alarms = Alarms()
-    alarms.raise_alarm(DIVERGED, "n1 and n2 differ")
-    alarms.raise_alarm(BAD_PEER, "n3 sent x", "look")
+    alarms.raise_alarm(Finding(DIVERGED, "n1 and n2 differ"))
+    alarms.raise_alarm(Finding(BAD_PEER, "n3 sent x", "look"))
     hint = CODE_TABLE[DIVERGED].hint
-    assert [found[:4] for found in alarms.findings()] == [
+    assert [(found.code, found.severity, found.message, found.hint) for found in alarms.findings()] == [
         ("diverged", "error", "n1 and n2 differ", hint),
         ("bad-peer", "warning", "n3 sent x", "look"),
     ]
@@ -28,16 +29,16 @@ def test_an_alarm_is_a_finding_as_the_table_has_it(now: list[float]) -> None:
 def test_the_same_one_is_counted_and_shows_its_last_text(now: list[float]) -> None:
     alarms = Alarms()
     for n in range(3):
-        alarms.raise_alarm(BAD_PEER, f"peer n{n}")
+        alarms.raise_alarm(Finding(BAD_PEER, f"peer n{n}"))
     [found] = alarms.findings()
     assert found.message == "peer n2 (3 times)"
 
 
 def test_old_ones_are_not_shown(now: list[float]) -> None:
     alarms = Alarms()
-    alarms.raise_alarm(BAD_PEER, "x")
+    alarms.raise_alarm(Finding(BAD_PEER, "x"))
     now[0] += ALARM_VISIBLE_SECONDS - 1
-    alarms.raise_alarm(DIVERGED, "y")
+    alarms.raise_alarm(Finding(DIVERGED, "y"))
     assert [found.code for found in alarms.findings()] == [BAD_PEER, DIVERGED]
     now[0] += 1
     assert [found.code for found in alarms.findings()] == [DIVERGED]
@@ -46,6 +47,6 @@ def test_old_ones_are_not_shown(now: list[float]) -> None:
 def test_the_oldest_is_forgotten_beyond_the_bound(now: list[float]) -> None:
     alarms, codes = Alarms(), [*CODE_TABLE][: MAX_ALARM_CODES + 2]
     for code in codes:
-        alarms.raise_alarm(code, "x")
-    alarms.raise_alarm(codes[2], "again")
+        alarms.raise_alarm(Finding(code, "x"))
+    alarms.raise_alarm(Finding(codes[2], "again"))
     assert [found.code for found in alarms.findings()] == [*codes[3:], codes[2]]

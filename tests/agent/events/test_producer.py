@@ -17,8 +17,9 @@ from agent.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.events.log import EventLog
 from agent.events.producer import EventProducer
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
-from gossip.events import Alarm, Publish
+from gossip.events import Publish
 from gossip.peers.failure_detector import FailureDetector
+from store.codes.finding import Finding
 from store.document import WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
@@ -367,16 +368,16 @@ async def test_an_apply_is_told_when_its_state_or_its_faults_change(memory_clust
 async def test_an_alarm_is_told_once_in_a_while(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     watched = Watched(memory_cluster("n1")["n1"])
     for _ in range(5):
-        watched.sources.on_alarm(Alarm("bad-peer", "peer n2 sent garbage"))
-    watched.sources.on_alarm(Alarm("bad-peer", "peer n3 sent garbage"))
+        watched.sources.on_alarm(Finding("bad-peer", "peer n2 sent garbage"))
+    watched.sources.on_alarm(Finding("bad-peer", "peer n3 sent garbage"))
     told = watched.of("alarm")
     assert [(e["code"], e["message"]) for e in told] == [("bad-peer", "peer n2 sent garbage"), ("bad-peer", "peer n3 sent garbage")]
     monkeypatch.setattr("agent.events.producer.ALARM_REPEAT_SECONDS", 0.0)
-    watched.sources.on_alarm(Alarm("bad-peer", "peer n2 sent garbage"))
+    watched.sources.on_alarm(Finding("bad-peer", "peer n2 sent garbage"))
     assert len(watched.of("alarm")) == 1
     monkeypatch.undo()
     for n in range(500):
-        watched.sources.on_alarm(Alarm("flood", str(n)))
+        watched.sources.on_alarm(Finding("flood", str(n)))
     assert len(watched.take()) <= limit("events_at_once")
 
 

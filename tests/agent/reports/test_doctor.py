@@ -126,7 +126,7 @@ async def test_what_the_engine_says_of_itself(
     shows(monkeypatch, attribute, value)
     assert codes(persistent_findings(first)) == [code] and code in codes(doctor_findings(first))
     assert [p["code"] for p in problems(first)] == [code], "it stands in the status"
-    first.alarms.raise_alarm(code, "the same as an alarm")
+    first.alarms.raise_alarm(Finding(code, "the same as an alarm"))
     assert [p["code"] for p in problems(first)] == [code], "and only once"
     assert codes(doctor_findings(first)).count(code) == 1
 
@@ -138,15 +138,15 @@ async def test_a_node_that_is_out(first: Any, monkeypatch: pytest.MonkeyPatch, s
 
 
 async def test_alarms_of_the_last_hour_are_told_too(first: Any) -> None:
-    first.alarms.raise_alarm("equivocation", "twice", "stop one")
+    first.alarms.raise_alarm(Finding("equivocation", "twice", "stop one"))
     assert codes(doctor_findings(first)) == ["equivocation"] == [p["code"] for p in problems(first)]
 
 
 async def test_a_database_that_came_back_is_one_finding(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     shows(monkeypatch, "continuity", Continuity.RESTORED)
-    first.alarms.raise_alarm("restored", "its database is an older copy")
+    first.alarms.raise_alarm(Finding("restored", "its database is an older copy"))
     assert codes(doctor_findings(first)) == ["restored"] == [p["code"] for p in problems(first)]
-    first.alarms.raise_alarm("database-lost", "the database is gone: a new one was made", "it goes on by itself")
+    first.alarms.raise_alarm(Finding("database-lost", "the database is gone: a new one was made", "it goes on by itself"))
     assert codes(doctor_findings(first)) == ["database-lost"] == [p["code"] for p in problems(first)]
     shows(monkeypatch, "member", msgspec.structs.replace(first.runner.engine.member, state=MemberState.LEFT))
     assert codes(doctor_findings(first)) == ["left"] == [p["code"] for p in problems(first)]
@@ -276,7 +276,7 @@ async def test_a_level_that_this_version_does_not_speak(first: Any, cluster: Any
 
 async def test_the_worst_comes_first(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     first.clock_skew.offsets = lambda: {"n2": 1e6}
-    first.alarms.raise_alarm("edits-void", "void", "versions")
+    first.alarms.raise_alarm(Finding("edits-void", "void", "versions"))
     shows(monkeypatch, "config_behind", True)
     assert [finding.severity for finding in doctor_findings(first)] == ["error", "warning", "info"]
 

@@ -12,6 +12,7 @@ from agent.reports.status import node_json, status_body
 from agent.view.cluster_view import ClusterView
 from agent.view.expiry.maintenance import maintenance_value
 from gossip.events import Publish
+from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
@@ -122,7 +123,7 @@ async def test_retired_nodes_are_left_out(memory_cluster: Any, eventually: Any) 
 
 async def test_problems_of_the_configuration_and_alarms_stand_together(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    node.alarms.raise_alarm("diverged", "differs")
+    node.alarms.raise_alarm(Finding("diverged", "differs"))
     await node.runner.submit({"storage/vg": {"type": "lvm", "base": f"gone:{A}", "vgname": "v"}})
     codes = [p["code"] for p in node.status()["config"]["problems"]]
     assert codes[-1] == "diverged" and "broken-base" in codes

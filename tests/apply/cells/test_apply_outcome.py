@@ -3,6 +3,7 @@
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, mark_pending, merge_error_history, reported_clock
 from apply.cells.multipath_apply import APPLIED_CLOCK
 from apply.reconcile.backoff import Backoff
+from store.codes.finding import Finding
 from store.health.cells import content_hash
 from store.limits import limit
 
@@ -86,11 +87,11 @@ def test_the_cell_tells_up_to_which_edits_it_applied_unless_those_are_of_too_man
 
 
 def test_the_same_fault_keeps_its_time_and_is_counted() -> None:
-    first = merge_error_history([ApplyError("a", "m"), ApplyError("a", "m"), ApplyError("b", "m")], (), 10.0, counted=True)
+    first = merge_error_history([Finding("a", "m"), Finding("a", "m"), Finding("b", "m")], (), 10.0, counted=True)
     assert first == (ApplyError("a", "m", "", 10.0, 1), ApplyError("b", "m", "", 10.0, 1))
-    second = merge_error_history([ApplyError("b", "m", "new hint"), ApplyError("a", "other")], first, 20.0, counted=True)
+    second = merge_error_history([Finding("b", "m", "new hint"), Finding("a", "other")], first, 20.0, counted=True)
     assert second == (ApplyError("b", "m", "new hint", 10.0, 2), ApplyError("a", "other", "", 20.0, 1))
-    assert merge_error_history([ApplyError("b", "m")], second, 30.0, counted=False)[0].count == 2
+    assert merge_error_history([Finding("b", "m")], second, 30.0, counted=False)[0].count == 2
 
 
 def test_a_row_of_edits_does_not_make_pending_young_again() -> None:

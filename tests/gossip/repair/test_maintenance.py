@@ -6,9 +6,10 @@ from typing import Any
 import pytest
 
 from gossip.causal_stability import clock_hash
-from gossip.events import Alarm, Rebase, Send
+from gossip.events import Rebase, Send
 from gossip.repair.maintenance import COMPACTION_CHECK_MS, DAMAGE_CHECK_MS, REPAIR_EVERY_MS, SNAPSHOT_BACKOFF_MS
 from gossip.wire.messages import Chunk, Digest, Fetch, Ranges
+from store.codes.finding import Finding
 from store.replica.checkpoint import decode_checkpoint
 from store.replica.edits import LATE, SignedEdit, decode_edit
 from store.replica.snapshot import make_snapshot
@@ -30,7 +31,7 @@ def rebases(parts: Any) -> list[Rebase]:
 
 
 def alarms(parts: Any) -> list[str]:
-    return [effect.code for effect in parts.effects() if isinstance(effect, Alarm)]
+    return [effect.code for effect in parts.effects() if isinstance(effect, Finding)]
 
 
 def look(parts: Any) -> list[Rebase]:
@@ -183,7 +184,7 @@ def test_what_only_the_client_had_written_comes_late_as_another_actor(scribe: An
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
     effects = client.effects()
-    assert "late-edits" in [e.code for e in effects if isinstance(e, Alarm)]
+    assert "late-edits" in [e.code for e in effects if isinstance(e, Finding)]
     ((rebase),) = [e for e in effects if isinstance(e, Rebase)]
     (late,) = client.upkeep.late_edits
     assert late.edit.kind == LATE and late.dot.actor != unseen.dot.actor and late.edit.owner == unseen.edit.owner
@@ -279,7 +280,7 @@ def test_another_state_is_told_once_and_looked_into_now_and_then(parts: Make) ->
     peer, other = p.open("n2"), p.open("n3")
     p.upkeep.compare(peer, b"o" * 32, p.now)
     effects = p.effects()
-    assert [e.code for e in effects if isinstance(e, Alarm)] == ["diverged"] and p.upkeep.diverged == {"n2"}
+    assert [e.code for e in effects if isinstance(e, Finding)] == ["diverged"] and p.upkeep.diverged == {"n2"}
     assert sum(isinstance(e, Send) and isinstance(e.message, Ranges) for e in effects) == 1
     for ms in range(0, REPAIR_EVERY_MS, 1_000):
         p.upkeep.compare(peer, b"o" * 32, p.now + ms)
@@ -334,7 +335,7 @@ def compared(sound: Any, other: Any) -> list[str]:
     sound.upkeep.compare(there, b"o" * 32, sound.now)
     while True:
         effects = sound.effects()
-        told += [effect.code for effect in effects if isinstance(effect, Alarm)]
+        told += [effect.code for effect in effects if isinstance(effect, Finding)]
         questions = [effect.message for effect in effects if isinstance(effect, Send) and isinstance(effect.message, Ranges)]
         if not questions:
             return told

@@ -5,9 +5,10 @@ from typing import Any
 
 import pytest
 
-from gossip.events import Accepted, Alarm, Commit, CommitFailed, LocalEdit, Rejected
+from gossip.events import Accepted, Commit, CommitFailed, LocalEdit, Rejected
 from gossip.sync.actor_choice import Continuity
 from gossip.wire.messages import Delta
+from store.codes.finding import Finding
 from store.limits import limit
 from store.replica.auth.members import MemberState
 
@@ -54,10 +55,10 @@ def test_an_operator_hears_of_the_first_of_several_failures(parts: Make) -> None
     p = parts("n2")
     p.commits.record_disk_failure("disk full")
     p.commits.record_disk_failure("disk full")
-    assert len(asked(p, Alarm)) == 1
+    assert len(asked(p, Finding)) == 1
     p.commits.record_disk_success()
     p.commits.record_disk_failure("disk full")
-    assert len(asked(p, Alarm)) == 1
+    assert len(asked(p, Finding)) == 1
 
 
 def test_who_may_not_write_can_know_it_before_anything_is_made(scribe: Any, parts: Make) -> None:

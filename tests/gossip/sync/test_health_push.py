@@ -10,10 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.events import Alarm, LocalSnapshot, Publish, SetEpoch
+from gossip.events import LocalSnapshot, Publish, SetEpoch
 from gossip.peers.heartbeats import STALE_MS
 from gossip.sync.health_push import EPOCH_JUMP_INTERVAL_MS, HEALTH_FANOUT, HEALTH_PUSH_INTERVAL_MS, MAX_EPOCH_JUMP
 from gossip.wire.messages import Delta, Digest, StreamVersion
+from store.codes.finding import Finding
 from store.health.cells import Cell
 from store.health.matrix import Freshness
 from store.health.streams import HealthDelta, OwnStream
@@ -109,7 +110,7 @@ def test_health_that_is_too_large_is_cut_and_that_is_said(parts: Make, monkeypat
     cells = tuple(Cell(MAP, f"{n}", "healthy", (), {"paths": ["p"] * 50}) for n in range(3))
     for _ in range(2):
         p.pulse.on_snapshot(LocalSnapshot(cells), p.now)
-    assert [effect.code for effect in p.effects() if isinstance(effect, Alarm)] == ["health-cut"]
+    assert [effect.code for effect in p.effects() if isinstance(effect, Finding)] == ["health-cut"]
     assert all("truncated" in cell.reasons for cell in p.state.health.own.stream.cells())
 
 
@@ -225,7 +226,7 @@ def test_two_contents_of_one_position_call_an_operator_once(scribe: Any, parts: 
     p.effects()
     for _ in range(3):
         take(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
-    assert [effect.code for effect in p.effects() if isinstance(effect, Alarm)] == ["equivocation"]
+    assert [effect.code for effect in p.effects() if isinstance(effect, Finding)] == ["equivocation"]
     assert shown(p, "n3") == {"a": "healthy"}
 
 
@@ -237,7 +238,7 @@ def test_a_map_beyond_the_limit_is_refused_and_not_asked_for_again(scribe: Any, 
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(delta.size - 1, old.unit, old.reason, old.effect, old.counter))
     take(p, delta)
     take(p, delta)
-    assert [effect.code for effect in p.effects() if isinstance(effect, Alarm)] == ["health-oversized"]
+    assert [effect.code for effect in p.effects() if isinstance(effect, Finding)] == ["health-oversized"]
     p.pull.request(peer, p.now)
     assert [digest.refused for _, digest in p.sent(Digest)] == [{"n3": delta.head.content}]
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from scripts.cluster.nodes import wait_for
+from store.codes.finding import Finding
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_APPLY, NODE_FACTS, Cell
 from store.health.matrix import CellState, Freshness, RollUp
@@ -228,7 +229,7 @@ def test_a_cell_that_makes_no_sense_spoils_nothing(api: Any, nonsense: Any) -> N
 
 
 def test_alarms_show_as_problems(api: Any) -> None:
-    api.call(lambda: api.node.alarms.raise_alarm("diverged", "n1 and n2 differ"))
+    api.call(lambda: api.node.alarms.raise_alarm(Finding("diverged", "n1 and n2 differ")))
     problems = api.get("/v1/status")["config"]["problems"]
     fits(problems, [PROBLEM])
     assert any(p["code"] == "diverged" and "n1 and n2 differ" in p["message"] for p in problems)

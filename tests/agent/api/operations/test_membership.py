@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from agent.membership import feature_level
+from store.codes.finding import Finding
 from store.replica.auth.members import MemberState
 
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
@@ -104,7 +105,7 @@ def test_leaving_is_tried_without_being_done(lone: Any) -> None:
 
 def test_the_doctor_finds_nothing_wrong_and_then_something(lone: Any) -> None:
     assert lone.get("/v1/doctor") == {"node": "n1", "findings": []}
-    lone.call(lambda: lone.node.alarms.raise_alarm("edits-void", "void", "versions"))
+    lone.call(lambda: lone.node.alarms.raise_alarm(Finding("edits-void", "void", "versions")))
     told = {"code": "edits-void", "severity": "warning", "message": "void", "hint": "versions"}
     assert lone.get("/v1/doctor")["findings"] == [{**told, "about": "node", "ids": [], "nodes": ["n1"]}]
 

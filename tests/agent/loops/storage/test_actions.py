@@ -21,6 +21,7 @@ from apply.host.run_command import HostProgramRunner
 from apply.options.wwid import device_path
 from apply.volumes.checks import check_device
 from apply.volumes.vg_report import PVS_FIELDS
+from store.codes.finding import Finding
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
@@ -54,7 +55,7 @@ class Used:
 class Known:
     """What this node knows of the cluster."""
 
-    why: ApplyError | None = None
+    why: Finding | None = None
     whole = True
 
     def held(self) -> ApplyError | None:
@@ -262,7 +263,7 @@ async def test_a_group_that_another_node_has_already_is_not_made_again(rig: Rig)
 
 
 def _held(rig: Rig) -> None:
-    rig.known.why = ApplyError("config-behind", "m", "h")
+    rig.known.why = Finding("config-behind", "m", "h")
 
 
 def _ignorant(rig: Rig) -> None:
