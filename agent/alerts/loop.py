@@ -19,6 +19,7 @@ from agent.node import Node
 from agent.reports.node_findings import persistent_findings
 from store.codes.entry import Severity
 from store.codes.files import CLONED
+from store.codes.finding import encode_note
 from store.codes.host import ALERT_FAILED
 from store.errors import PathmeshError
 from store.health.cells import Cell
@@ -170,7 +171,7 @@ class Alerts:
             except DeliveryError as error:
                 log.warning("alert not sent", destination=label, kind=due.kind.value, why=error.reason)
                 channel.schedule.record_failure(time.monotonic())
-                channel.error, failure = f"{ALERT_FAILED}: an alert could not be sent: {label}: {error.reason}", error
+                channel.error, failure = encode_note(ALERT_FAILED, f"an alert could not be sent: {label}: {error.reason}"), error
             else:
                 log.info("alert sent", destination=label, kind=due.kind.value)
                 channel.schedule.record_success(due, time.monotonic(), time.time())

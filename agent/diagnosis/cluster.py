@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from agent.diagnosis.grouping import group_findings
 from store.codes.cluster import CONFLICTS
 from store.codes.entry import Code, Severity
-from store.codes.finding import Finding, Subject, finding
+from store.codes.finding import Finding, Subject, decode_note, finding
 from store.codes.host import APPLY_BEHIND, DAEMON_CODES, DISABLED_CMDLINE, MODULE_MISSING
 from store.codes.maps import REPORTER_OFFLINE, REPORTER_STALE, REPORTER_UNHEARD
-from store.codes.table import CODE_TABLE, lookup_code, needs_action, worst_first
+from store.codes.table import lookup_code, needs_action, worst_first
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
@@ -128,12 +128,11 @@ def _unreachable_findings(reporters: Mapping[str, Freshness]) -> Iterator[Findin
 
 
 def _note_findings(evidence: Evidence) -> Iterator[Finding]:
-    """Yield findings for the `code: message` notes that nodes report about themselves.
+    """Yield findings for the notes that nodes report about themselves.
 
     A host that neither has nor needs multipath contributes no findings about multipath.
     """
     for node, notes in sorted(evidence.notes.items()):
-        for note in notes:
-            code, _, message = note.partition(": ")
-            if lookup_code(code) is not None and needs_action(code):
-                yield finding(Code(code), message or CODE_TABLE[Code(code)].description, nodes=(node,))
+        for note in map(decode_note, notes):
+            if lookup_code(note.code) is not None and needs_action(note.code):
+                yield note._replace(nodes=(node,))

@@ -15,6 +15,7 @@ from apply.config.checks.alua_autodetect import check_ignored_options
 from apply.config.checks.shadowed_defaults import defaults_needing_level
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from store.codes.cluster import LEVEL_ABOVE
+from store.codes.finding import decode_note, encode_note
 from store.codes.host import ALERT_FAILED
 from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Freshness
@@ -60,7 +61,7 @@ def _notes(node: Node, name: str) -> list[str]:
     """Return the notes that a node reports about itself. If it does not need multipath, only failed alerts are relevant."""
     notes = node.view.node_facts(name).notes
     if _needs_no_multipath(node, name):
-        return [note for note in notes if note.startswith(ALERT_FAILED)]
+        return [note for note in notes if decode_note(note).code == ALERT_FAILED]
     return [*notes, *_feature_level_notes(node, name)]
 
 
@@ -71,7 +72,7 @@ def _feature_level_notes(node: Node, name: str) -> Iterator[str]:
     """
     level, supported = node.view.config.level, node.view.node_facts(name).level
     if supported is not UNSET and supported < level:
-        yield f"{LEVEL_ABOVE}: the cluster is at level {level}, the version there speaks up to {supported}"
+        yield encode_note(LEVEL_ABOVE, f"the cluster is at level {level}, the version there speaks up to {supported}")
 
 
 def _needs_no_multipath(node: Node, name: str) -> bool:

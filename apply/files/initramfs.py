@@ -15,6 +15,7 @@ from pathlib import Path
 
 from apply.files.friendly_names import aliases_in, parse_bindings
 from apply.files.host_paths import HostPaths
+from store.codes.finding import encode_note
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 
 _HOOK = "usr/share/initramfs-tools/hooks/multipath"
@@ -49,7 +50,7 @@ class Initramfs:
             changed.append("configuration (conf.d)")
         if not changed:
             return []
-        return [f"{INITRAMFS_STALE}: {self._image} holds an older {' and '.join(changed)}; when it suits: update-initramfs -u"]
+        return [encode_note(INITRAMFS_STALE, f"{self._image} holds an older {' and '.join(changed)}; when it suits: update-initramfs -u")]
 
     def _missing_name_notes(self, built: int) -> list[str]:
         """Return a warning for each map name in a `root=` argument that the image does not define."""
@@ -59,7 +60,9 @@ class Initramfs:
         drop_in_only = {name: wwid for path in self._drop_ins() for wwid, name in aliases_in(_text(path)).items() if name not in in_image}
         wanted = {name: file for file in _BOOT_FILES for name in _ROOT.findall(_text(self._root / file))}
         return [
-            f"{BOOT_NAME}: /{file} has root=/dev/mapper/{name}, and {self._image} does not know that name of {drop_in_only[name]}"
+            encode_note(
+                BOOT_NAME, f"/{file} has root=/dev/mapper/{name}, and {self._image} does not know that name of {drop_in_only[name]}"
+            )
             for name, file in sorted(wanted.items())
             if name in drop_in_only
         ]

@@ -12,6 +12,7 @@ from pathlib import Path
 from apply.files.host_paths import HostPaths
 from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN
 from apply.syntax.reader import Statement, read_conf
+from store.codes.finding import encode_note
 from store.codes.host import DUPLICATE_MULTIPATH_OWNER
 from store.errors import abbreviate_list
 
@@ -47,7 +48,9 @@ def other_manager_notes(paths: HostPaths) -> tuple[str, ...]:
         overlap = _overlap(managed, read_conf(text)) if owner else []
         if overlap:
             both = abbreviate_list(overlap, 3)
-            notes.append(f"{DUPLICATE_MULTIPATH_OWNER}: {path} is written by {owner} and sets {both} too: let one of the two do it")
+            notes.append(
+                encode_note(DUPLICATE_MULTIPATH_OWNER, f"{path} is written by {owner} and sets {both} too: let one of the two do it")
+            )
     return tuple(notes)
 
 

@@ -43,6 +43,7 @@ from apply.host.path_facts import NoFacts, PathFacts
 from apply.multipathd.facts import CommandClient, DaemonFacts, DaemonVersion, facts_cell, host_notes, read_version
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import sanitize
+from store.codes.finding import encode_note
 from store.codes.maps import SESSION_WITHOUT_PATH
 from store.document import keys_not_in
 from store.errors import PathmeshError, abbreviate_list
@@ -370,7 +371,9 @@ def _apply_acceptances(baselines: Mapping[str, Baseline], acceptances: Mapping[s
 
 def _diskless_note(sessions: Sequence[IscsiSession]) -> str:
     names = abbreviate_list([f"{session.target} at {session.portal}" for session in sessions], 3)
-    return f"{SESSION_WITHOUT_PATH}: logged in without any disk: {names}; the array's masking, or a rescan: iscsiadm -m session --rescan"
+    return encode_note(
+        SESSION_WITHOUT_PATH, f"logged in without any disk: {names}; the array's masking, or a rescan: iscsiadm -m session --rescan"
+    )
 
 
 def _lost_note(lost: Sequence[str]) -> str:

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, fill_placeholders, name_host, placeholders
-from store.codes.table import CODE_TABLE
+from store.codes.table import CODE_TABLE, lookup_code
 
 _MAX_NAMED_HOSTS = 3
 
@@ -126,3 +126,14 @@ def finding_at(
     An edit that introduces an error is rejected. If concurrent edits produce an error anyway, the option is ignored.
     """
     return Finding(Code(code), message, hint, severity, key=key, option=option, line=line, column=column)
+
+
+def encode_note(code: Code, message: str) -> str:
+    """Return the form in which a node's cell carries a note about that node. A note without details is just its code."""
+    return f"{code}: {message}"
+
+
+def decode_note(note: str) -> Finding:
+    """Return a note from a node's cell as a finding, with the defaults from the code table unless the code is from another version."""
+    code, _, message = note.partition(": ")
+    return finding(Code(code), message) if lookup_code(code) is not None else Finding(Code(code), message)

@@ -28,6 +28,7 @@ from agent.cli.screens.sort_order import cell_rank, last_path_nodes, lun_rank, o
 from agent.diagnosis.rank import LAST_PATH_LABEL
 from store.booleans import format_author
 from store.codes.cluster import CONFLICTS
+from store.codes.finding import decode_note
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.codes.table import describe_code, hint_for
 from store.errors import abbreviate_list
@@ -309,7 +310,7 @@ def _node_messages(console: Console, document: Mapping[str, Any], reported: Coll
                     console, level, f": {printable(name)}: {code}: {message}", printable_line(str(error.get("hint") or ""))
                 )
         for note in node.get("notes") or ():
-            if (str(note).partition(": ")[0], name) not in reported:
+            if (decode_note(str(note)).code, name) not in reported:
                 yield f"  note: {printable(name)}: {printable_line(describe_code(str(note)))}"
                 if hint := hint_for(str(note)):
                     yield f"    hint: {hint}"

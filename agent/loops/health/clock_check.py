@@ -4,6 +4,7 @@ import time
 from collections.abc import Callable, Mapping
 
 from gossip.runner import boottime_ms
+from store.codes.finding import encode_note
 from store.codes.host import CLOCK_SKEW
 
 SKEW_RAISE_SECONDS = 30.0
@@ -52,7 +53,9 @@ class ClockCheck:
             return ""
         direction = "behind" if behind > in_front else "ahead of"
         if disagreeing > half:
-            return f"{CLOCK_SKEW}: this node's wall clock is {_BOUND} {direction} most others': is its time synchronised?"
+            return encode_note(CLOCK_SKEW, f"this node's wall clock is {_BOUND} {direction} most others': is its time synchronised?")
         if was_set:
-            return f"{CLOCK_SKEW}: this node's wall clock was set, and is {_BOUND} {direction} others': is it right?"
-        return "" if self._agreed else f"{CLOCK_SKEW}: wall clocks of this node and others are {_BOUND} apart: is their time synchronised?"
+            return encode_note(CLOCK_SKEW, f"this node's wall clock was set, and is {_BOUND} {direction} others': is it right?")
+        if self._agreed:
+            return ""
+        return encode_note(CLOCK_SKEW, f"wall clocks of this node and others are {_BOUND} apart: is their time synchronised?")

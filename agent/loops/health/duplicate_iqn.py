@@ -8,6 +8,7 @@ from pathlib import Path
 
 from agent.view.cluster_view import ClusterView
 from apply.host.iscsi_sessions import initiator_names
+from store.codes.finding import encode_note
 from store.codes.host import SAME_INITIATOR
 
 
@@ -29,4 +30,6 @@ class DuplicateIqnCheck:
         """Return a note for each name that a peer also uses. All affected nodes produce the same text."""
         peers = [node for node in self._view.fresh_nodes() if node != self._name]
         peer_names = {name for node in peers if self.names for name in self._view.node_facts(node).initiators or ()}
-        return [f"{SAME_INITIATOR}: several hosts have the iSCSI initiator name {name}" for name in self.names if name in peer_names]
+        return [
+            encode_note(SAME_INITIATOR, f"several hosts have the iSCSI initiator name {name}") for name in self.names if name in peer_names
+        ]

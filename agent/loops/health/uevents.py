@@ -11,6 +11,7 @@ from collections.abc import Callable
 import structlog
 
 from apply.host.kernel_events import KernelMonitor, drain_events, open_monitor
+from store.codes.finding import encode_note
 from store.codes.host import NO_KERNEL_EVENTS
 from store.errors import UnavailableError
 from store.threads import run_in_thread
@@ -101,7 +102,7 @@ class UeventWatcher:
                 reason = await self._listen()
                 if loop.time() - started >= UEVENT_BACKOFF_RESET_SECONDS:
                     wait = self._retry
-                self._set_note(f"{NO_KERNEL_EVENTS}: {reason}; the steady rhythm alone finds what moved")
+                self._set_note(encode_note(NO_KERNEL_EVENTS, f"{reason}; the steady rhythm alone finds what moved"))
                 await asyncio.sleep(wait)
                 wait = min(2 * wait, UEVENT_MAX_RETRY_SECONDS)
         finally:

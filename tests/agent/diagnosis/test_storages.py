@@ -84,7 +84,7 @@ def test_sessions_that_are_missing(judged: Any) -> None:
     fault = {"code": "portal-unreachable", "message": "m", "hint": "h"}
     cell = told("degraded", "session-missing", "portal-unreachable", **missing | {"errors": [fault]})
     [found] = judged({"n1": cell, "n2": cell}, expected=("n1", "n2")).findings
-    assert found[:4] == ("portal-unreachable", "warning", "m", "h") and found.nodes == ("n1", "n2")
+    assert found[:4] == ("portal-unreachable", "m", "h", "warning") and found.nodes == ("n1", "n2")
 
 
 def test_a_file_of_credentials_that_is_not_used_is_told_with_and_without_sessions(judged: Any) -> None:

@@ -2,7 +2,7 @@
 
 from store.codes.cluster import DIVERGED
 from store.codes.entry import Severity
-from store.codes.finding import Finding, Subject, finding, finding_at
+from store.codes.finding import Finding, Subject, decode_note, encode_note, finding, finding_at
 from store.codes.table import CODE_TABLE
 
 
@@ -24,3 +24,10 @@ def test_a_validation_result_has_a_position_only_in_a_text() -> None:
     plain = {"code": "bad-value", "key": "defaults", "option": "prio", "message": "m", "hint": "", "severity": "error"}
     assert finding_at("bad-value", "defaults", "m", "prio").problem_json() == plain
     assert finding_at("bad-value", "defaults", "m", "prio", line=2, column=5).problem_json() == {**plain, "line": 2, "column": 5}
+
+
+def test_a_note_is_decoded_with_the_defaults_from_the_table() -> None:
+    assert encode_note(DIVERGED, "n1: differs") == "diverged: n1: differs"
+    assert decode_note("diverged: n1: differs") == finding(DIVERGED, "n1: differs")
+    assert decode_note("diverged") == finding(DIVERGED)
+    assert decode_note("from-a-newer-version: text") == Finding("from-a-newer-version", "text")
