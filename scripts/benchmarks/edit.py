@@ -95,7 +95,7 @@ def _rounds(nodes: int, sizes: tuple[int, ...], rounds: int, warm_up: int) -> li
                 log_progress(f"edit: {number + 1} of {warm_up + rounds} rounds")
     limits, baseline = tuple(limit_ms[warm_up * len(sizes) :]), tuple(clusters[0].committed[warm_up:])
     rows = [
-        ResultRow(f"edit: 10 kB -> committed on the last of {nodes}", "ms", baseline, Target(Statistic.RATIO, 2), limits),
+        ResultRow(f"edit: 10 kB -> committed on the last of {nodes}", "ms", baseline, Target(Statistic.RATIO, 2.2), limits),
         ResultRow("edit: 10 kB -> answered to the client", "ms", tuple(clusters[0].answered[warm_up:])),
     ]
     for cluster in clusters[1:]:

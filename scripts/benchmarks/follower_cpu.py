@@ -8,7 +8,7 @@ from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import DaemonControl, DaemonTiming
 from scripts.benchmarks.interfaces.matrix import NEVER_MS, allow_luns, write_many_luns, wwid
 from scripts.benchmarks.support.harness import WAIT_SECONDS, cpu_seconds, scratch_directory
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
 LUNS = 1_000
@@ -36,7 +36,7 @@ def measure(quick: bool) -> list[ResultRow]:
                     f"{whole:.0f} ms in all: {read:.0f} are one read-back of its host, and {idle:.0f} it takes in that time without an edit"
                 )
                 net_ms = tuple(whole - idle - read for whole, idle, read in rounds)
-                rows.append(ResultRow(f"follow: CPU for {name} among {LUNS:,}", "ms", net_ms, Target(Statistic.MEDIAN, 50), note=note))
+                rows.append(ResultRow(f"follow: CPU for {name} among {LUNS:,}", "ms", net_ms, CPU_TARGET, note=note))
     return rows
 
 

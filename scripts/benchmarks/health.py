@@ -12,7 +12,7 @@ import msgspec
 
 from scripts.benchmarks.limit import Limit
 from scripts.benchmarks.support.harness import WAIT_SECONDS, BenchTraceEntry, CpuMeter, TraceReader, log_progress, scratch_directory
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.health.storage_format import decode_stream
@@ -66,12 +66,10 @@ def measure(quick: bool) -> list[ResultRow]:
             "health: CPU of an agent",
             "s/min",
             tuple(cpu.values()),
-            Target(Statistic.MEDIAN, 0.8),
+            CPU_TARGET,
             note="the simulated hosts' own CPU is left out",
         ),
-        ResultRow(
-            "health:   of it polling an unchanged host each second", "s/min", tuple(polling.values()), Target(Statistic.MEDIAN, 0.35)
-        ),
+        ResultRow("health:   of it polling an unchanged host each second", "s/min", tuple(polling.values()), CPU_TARGET),
         ResultRow("health:   of it the changes", "s/min", extra),
     ]
 

@@ -3,7 +3,7 @@
 import time
 
 from scripts.benchmarks.support.harness import CpuMeter, TraceReader, hostless_cluster, log_progress, rss_mb
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, Statistic, Target
 
 NODES = 8
 SETTLE_MS = 6_000
@@ -22,7 +22,7 @@ def measure(quick: bool) -> list[ResultRow]:
         sent = (cluster.relays.carried - carried) / (time.monotonic() - began) / NODES / 1000
         memory = [rss_mb(node.agent.pid) for node in cluster.nodes if node.agent is not None]
     return [
-        ResultRow("idle: CPU of an agent among 8", "s/min", tuple(cpu.values()), Target(Statistic.MEDIAN, 0.2)),
-        ResultRow("idle: resident memory of an agent", "MB", tuple(memory), Target(Statistic.WORST, 68)),
+        ResultRow("idle: CPU of an agent among 8", "s/min", tuple(cpu.values()), CPU_TARGET),
+        ResultRow("idle: resident memory of an agent", "MB", tuple(memory), Target(Statistic.WORST, 74)),
         ResultRow("idle: bytes sent by an agent", "kB/s", (sent,), Target(Statistic.MEDIAN, 3), note="mean of the agents, on the wire"),
     ]

@@ -21,7 +21,7 @@ from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, DaemonSnapsh
 from apply.reconcile.maps.drift import find_drift
 from apply.syntax.reader import read_conf
 from scripts.benchmarks.support.harness import log_progress, scratch_directory
-from scripts.benchmarks.support.table import ResultRow, Statistic, Target
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, Statistic, Target
 from store.health.streams import OwnStream
 from store.kv import MemoryRecords
 
@@ -40,12 +40,10 @@ def measure(quick: bool) -> list[ResultRow]:
         polls, sent = asyncio.run(_polls(directory, *USUAL, rounds=rounds * 5))
     assert not sent, "an unchanged poll has news"
     return [
-        ResultRow(f"parse and classify {MANY[0]} x {MANY[1]}", "ms CPU", tuple(large), Target(Statistic.MEDIAN, 250)),
+        ResultRow(f"parse and classify {MANY[0]} x {MANY[1]}", "ms CPU", tuple(large), CPU_TARGET),
         ResultRow(f"parse and classify {LARGEST[0]:,} x {LARGEST[1]}", "ms CPU", tuple(most), note=f"{size / 1e6:.0f} MB of JSON"),
         ResultRow(f"memory for that of {LARGEST[0]:,} x {LARGEST[1]}, at its peak", "MB", (megabytes,), Target(Statistic.MEDIAN, 256)),
-        ResultRow(
-            f"an unchanged poll of {USUAL[0]} x {USUAL[1]}", "ms CPU", tuple(polls), Target(Statistic.MEDIAN, 15), note="nothing is sent"
-        ),
+        ResultRow(f"an unchanged poll of {USUAL[0]} x {USUAL[1]}", "ms CPU", tuple(polls), CPU_TARGET, note="nothing is sent"),
     ]
 
 

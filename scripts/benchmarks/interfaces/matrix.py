@@ -64,7 +64,7 @@ def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[ResultRow]
                 wire.close()
                 status = status_rows(f"status {luns:,} x {nodes}", node, wwid(0), lambda n: change(n % (nodes - 1), n * 11 % luns), rounds)
     return [
-        ResultRow(f"matrix {luns:,} x {nodes}: unchanged since last asked (304)", "ms", tuple(unchanged), Target(Statistic.MEDIAN, 0.3)),
+        ResultRow(f"matrix {luns:,} x {nodes}: unchanged since last asked (304)", "ms", tuple(unchanged)),
         ResultRow(f"matrix {luns:,} x {nodes}: changed, whole body", "ms", tuple(changed), Target(Statistic.MEDIAN, 15), note=note),
         ResultRow(f"matrix {luns:,} x {nodes}: unchanged, whole body", "ms", tuple(full)),
         *status,

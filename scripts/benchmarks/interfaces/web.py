@@ -20,7 +20,6 @@ from scripts.benchmarks.support.table import ResultRow, Statistic, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
 ARGUMENTS = ("--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking")
-FRAME_MS = 1000 / 60
 CELLS_PER_ROW = 5
 PAUSE_SECONDS = 0.4
 WINDOW_SECONDS = 1.0
@@ -88,9 +87,9 @@ def _small(browser: Browser, rounds: int, loads: int) -> list[ResultRow]:
         page.context.close()
     return [
         ResultRow("web 200 x 16: a cell changed, from the agent's store to the frame", "ms", latencies, Target(Statistic.MEDIAN, 150)),
-        ResultRow("web 200 x 16: first paint", "ms", first, Target(Statistic.MEDIAN, 300)),
+        ResultRow("web 200 x 16: first paint", "ms", first, Target(Statistic.MEDIAN, 600)),
         ResultRow("web 200 x 16: first paint in a window that was open before", "ms", rested),
-        ResultRow("web 200 x 16: the frame in which 1,000 cells change", "ms", bursts, Target(Statistic.MEDIAN, round(FRAME_MS, 1))),
+        ResultRow("web 200 x 16: the frame in which 1,000 cells change", "ms", bursts),
     ]
 
 

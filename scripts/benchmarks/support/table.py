@@ -11,6 +11,7 @@ class Statistic(Enum):
     """The statistic of a row that is compared with its target."""
 
     RATIO = "median / limit"
+    BASELINE = "median / baseline"
     MEDIAN = "median"
     WORST = "worst"
     SHARE = "share"
@@ -25,6 +26,10 @@ class Target:
     bound: float = 0.0
 
 
+CPU_TARGET = Target(Statistic.BASELINE, 1.15)
+"""The target of the rows that measure CPU time."""
+
+
 @dataclass(frozen=True, slots=True)
 class ResultRow:
     """One measurement. `values` are in `unit`. `limit` optionally holds the raw limit's rounds from the same run, in the same unit."""
@@ -35,6 +40,8 @@ class ResultRow:
     target: Target = Target()
     limit: tuple[float, ...] = ()
     note: str = ""
+    baseline: float | None = None
+    """The median of the same row at the baseline's revision, if that was measured."""
 
     @property
     def median(self) -> float:
@@ -51,6 +58,8 @@ class ResultRow:
         match self.target.statistic:
             case Statistic.RATIO:
                 return self.ratio
+            case Statistic.BASELINE:
+                return self.median / self.baseline if self.baseline else None
             case Statistic.MEDIAN:
                 return self.median
             case Statistic.WORST:
@@ -81,6 +90,8 @@ def target_text(row: ResultRow) -> str:
     match row.target.statistic:
         case Statistic.RATIO:
             return f"<= {bound} x limit"
+        case Statistic.BASELINE:
+            return f"<= {bound} x baseline"
         case Statistic.MEDIAN:
             return f"<= {bound} {row.unit}"
         case Statistic.WORST:
@@ -93,12 +104,12 @@ def target_text(row: ResultRow) -> str:
 
 def table(rows: Sequence[ResultRow]) -> str:
     """Format the rows as an aligned text table, followed by their notes."""
-    head = ("what", "n", "median", "p99", "max", "limit", "ratio", "target", "")
+    head = ("what", "n", "median", "p99", "max", "limit", "ratio", "baseline", "target", "")
     lines = [head, *(_cells(row) for row in rows)]
     widths = [max(len(line[column]) for line in lines) for column in range(len(head))]
     text = [
         "  ".join(
-            cell.ljust(width) if column in (0, 7, 8) else cell.rjust(width)
+            cell.ljust(width) if column in (0, 8, 9) else cell.rjust(width)
             for column, (cell, width) in enumerate(zip(line, widths, strict=True))
         )
         for line in lines
@@ -121,6 +132,7 @@ def rows_json(rows: Iterable[ResultRow]) -> list[dict[str, Any]]:
             "limit_median": median(row.limit) if row.limit else None,
             "limit_p99": percentile(row.limit, 0.99) if row.limit else None,
             "ratio": row.ratio,
+            "baseline_median": row.baseline,
             "judged": row.target.statistic.value,
             "target": row.target.bound if row.meets_target is not None else None,
             "holds": row.meets_target,
@@ -140,6 +152,7 @@ def _cells(row: ResultRow) -> tuple[str, ...]:
         "-" if single else _number(max(row.values)),
         _number(median(row.limit)) if row.limit else "-",
         f"{row.ratio:.1f}" if row.ratio is not None else "-",
+        _number(row.baseline) if row.baseline is not None else "-",
         target_text(row),
         {True: "ok", False: "OVER", None: ""}[row.meets_target],
     )

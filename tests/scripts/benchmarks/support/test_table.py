@@ -58,9 +58,9 @@ def test_table_lines_up_and_says_what_is_over() -> None:
         ResultRow("shown", "kB/s", (1234.5,)),
     ]
     lines = table(rows).splitlines()
-    assert lines[2].split() == ["quick", "3", "2", "ms", "3", "3", "1", "2.0", "<=", "8", "x", "limit", "ok"]
+    assert lines[2].split() == ["quick", "3", "2", "ms", "3", "3", "1", "2.0", "-", "<=", "8", "x", "limit", "ok"]
     assert lines[3].endswith("<= 15 ms      OVER")
-    assert lines[4].split() == ["shown", "1", "1234", "kB/s", "-", "-", "-", "-", "-"]
+    assert lines[4].split() == ["shown", "1", "1234", "kB/s", "-", "-", "-", "-", "-", "-"]
     assert lines[5:] == ["slow and with a long name: why it is slow"]
     assert len({line.index(word) for line, word in zip(lines[2:4], ("<= 8", "<= 15"), strict=True)}) == 1
 

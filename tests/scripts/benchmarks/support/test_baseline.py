@@ -1,0 +1,35 @@
+"""The comparison of benchmark rows with an earlier revision."""
+
+import json
+
+import pytest
+
+from scripts.benchmarks.support.baseline import Baseline
+from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, table
+
+
+def baseline_that_reports(directory, result):
+    """Return a baseline whose benchmark writes `result` and exits as if it had missed a target."""
+    script = directory / "scripts" / "bench"
+    script.parent.mkdir()
+    script.write_text(f"#!/bin/sh\necho '{json.dumps(result)}' > \"$3\"\nexit 1\n")
+    script.chmod(0o755)
+    return Baseline("abc123", directory)
+
+
+def test_cpu_rows_may_be_15_percent_above_the_row_of_the_same_name(tmp_path):
+    baseline = baseline_that_reports(tmp_path, {"failed": [], "rows": [{"name": "b", "median": 10}, {"name": "a", "median": 100}]})
+    rows = [ResultRow(name, "ms", (value,), CPU_TARGET) for name, value in (("a", 114), ("b", 11.6), ("new", 5))]
+    compared = baseline.add_to(rows, "idle", quick=True)
+    assert [row.meets_target for row in compared] == [True, False, None]
+    assert table(compared).splitlines()[3].split()[-6:] == ["10", "<=", "1.15", "x", "baseline", "OVER"]
+
+
+def test_a_benchmark_that_fails_at_the_baseline_is_an_error(tmp_path):
+    with pytest.raises(OSError, match="failed at the baseline abc123"):
+        baseline_that_reports(tmp_path, {"failed": ["idle"], "rows": []}).add_to([], "idle", quick=True)
+
+
+def test_an_unknown_revision_is_an_error(tmp_path):
+    with pytest.raises(OSError, match="no-such-revision is not in the git history"):
+        Baseline("no-such-revision", tmp_path).add_to([], "idle", quick=True)
