@@ -10,14 +10,13 @@ from itertools import accumulate, pairwise
 
 from agent.edits.diff import edit_diff
 from agent.view.config_text_cache import ConfigTextCache
-from apply.config.affected_sections import AffectedSections, is_small_change
 from apply.config.checks.unseen_luns import check_unseen_luns, with_suggestions
 from apply.config.checks.validate import canonical_document, check_affected_sections, check_edit, has_errors, sections_to_check
 from apply.config.expected_nodes import expected_nodes
 from apply.config.host_facts import NO_HOST_FACTS, HostFacts
 from apply.config.login_portals import PortalPolicy, check_leftover_sessions, check_unapproved_portals
 from apply.config.model import EditOrder, Model, build_model
-from apply.config.model_cache import ModelBuilder, ModelCache
+from apply.config.model_cache import AffectedSections, ModelBuilder, ModelCache, is_small_change
 from apply.config.split_edit import IndivisibleEditError, edit_bytes, split_changes
 from store.codes.entry import Severity
 from store.codes.finding import Finding

@@ -6,7 +6,7 @@ from typing import Any
 from agent.edits.writer import EditWriter
 from agent.membership.admins import require_admin
 from agent.view.cluster_view import ClusterView
-from apply.config.checks.shadowed_defaults import advise_defaults
+from apply.config.checks.shadowed_options import advise_defaults
 from apply.config.defaults_placement import place_defaults
 from apply.config.effective_changes import LunSettingsChange, effective_changes, truncate_changes
 from apply.config.host_facts import HostFacts

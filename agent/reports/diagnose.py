@@ -11,8 +11,7 @@ from agent.reports.node_findings import persistent_findings, recent_alarms
 from agent.view.cluster_view import ROW_KINDS
 from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_apply import ApplyDetail
-from apply.config.checks.alua_autodetect import check_ignored_options
-from apply.config.checks.shadowed_defaults import defaults_needing_level
+from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.finding import decode_note, encode_note

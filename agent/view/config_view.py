@@ -8,10 +8,10 @@ from dataclasses import replace
 from functools import cached_property
 
 from agent.view.expiry.maintenance import Maintenance, read_maintenance
+from apply.config.checks.lint import check_shared_keys
 from apply.config.expected_nodes import NO_PROXMOX_USERS, ExpectedNodes, ProxmoxUsers, expected_nodes
 from apply.config.model import Model, build_model
 from apply.config.model_cache import ModelBuilder
-from apply.config.reservations import check_shared_keys
 from store.codes.finding import Finding
 from store.document import OVERRIDES, Document, Options
 from store.errors import UsageError

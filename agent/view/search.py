@@ -14,8 +14,7 @@ from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.view.reported_cells import ReportedCells
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from apply.cells.nvme_subsystem import SubsystemDetail
-from apply.config.lun_names import closest_name
-from apply.config.wwid_digits import WwidDigits
+from apply.config.lun_names import WwidDigits, closest_name
 from apply.options.wwid_notations import PARTITION, interpret_wwid, strip_decoration
 from store.document import WWID_PREFIX, Document
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView

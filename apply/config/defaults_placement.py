@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from apply.config.model import Model
-from apply.options.precedence import Precedence, precedence_of
+from apply.options.multipath import Precedence, precedence_of
 from apply.syntax.keywords import SYNONYMS
 from apply.syntax.reader import Statement, read_conf
 from store.replica.feature_level import DEFAULTS_PER_LUN_LEVEL

@@ -5,13 +5,13 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from apply.config.checks.alua_autodetect import autodetected_keywords
+from apply.config.checks.shadowed_options import autodetected_keywords
 from apply.config.defaults_placement import overridden_keywords, place_defaults
 from apply.config.host_facts import ArrayModel, HostFacts
 from apply.config.model import Model
 from apply.options.multipath import PER_MAP
+from apply.syntax.effective_value import same_value
 from apply.syntax.reader import read_conf
-from apply.syntax.same_value import same_value
 from store.limits import limit
 
 _PER_MAP = frozenset(option.keyword for option in PER_MAP.values())

@@ -5,14 +5,15 @@ host's device name (`sdb`, `dm-3`, `/dev/mapper/mpatha`). A device name is resol
 writes if another node uses the same name for a different LUN.
 """
 
+import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property
 
-from apply.config.wwid_digits import WwidDigits
 from apply.options.wwid import check_wwid, parse_wwid
 from apply.options.wwid_notations import PARTITION, interpret_wwid, naa_length_error, strip_decoration
 from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, abbreviate_list, quote_for_message
+from store.limits import limit
 
 DeviceNamesByNode = Mapping[str, Mapping[str, str]]
 """By node: its device names, each with the WWID of its LUN."""
@@ -20,6 +21,12 @@ DeviceNamesByNode = Mapping[str, Mapping[str, str]]
 _DEVICE_PREFIXES = ("/dev/disk/by-id/dm-name-", "/dev/mapper/", "/dev/", "dm-name-")
 _MAX_TYPO_LENGTH = 2
 """The maximum number of adjacent characters that may differ in a typo."""
+
+_PUNCTUATION = re.compile(r"[^0-9a-z]")
+_NUMERIC_WWID = re.compile(r"(?:[23]|eui|uuid)([0-9a-f]{16}|[0-9a-f]{32})")
+"""The identifier without the prefix that Linux adds, which arrays and hypervisors do not show."""
+_MIN_IDENTIFIER_LENGTH = 12
+"""A shorter identifier could occur in a text by chance."""
 
 
 class LunNames:
@@ -193,3 +200,32 @@ def _variants(text: str) -> tuple[str, ...]:
     word = strip_decoration(text)
     bare = next((word.removeprefix(folder) for folder in _DEVICE_PREFIXES if word.startswith(folder)), word)
     return tuple(dict.fromkeys((text, word, bare, bare if bare == word else PARTITION.sub("", bare))))
+
+
+class WwidDigits:
+    """An index of WWIDs by their identifiers, ignoring case and punctuation.
+
+    It finds the LUN in a text such as `san:WWID`, a WWID with dashes, or VMware's `vml.…`. A match is only ever suggested to the user.
+    It never selects a LUN, because the rest of the text is not understood.
+    """
+
+    def __init__(self, wwids: Iterable[str]) -> None:
+        self._wwids = {_identifier(wwid): wwid for wwid in sorted(wwids)}
+        self._lengths = sorted({len(identifier) for identifier in self._wwids if len(identifier) >= _MIN_IDENTIFIER_LENGTH}, reverse=True)
+
+    def contained_in(self, text: str) -> str | None:
+        """Return the WWID with the longest identifier that the text contains, unless that WWID is the text itself."""
+        plain = _strip_punctuation(text[: limit("wwid_search_chars")])
+        pieces = (plain[start : start + length] for length in self._lengths for start in range(len(plain) - length + 1))
+        wwid = next((self._wwids[piece] for piece in pieces if piece in self._wwids), None)
+        return None if wwid == text else wwid
+
+
+def _strip_punctuation(text: str) -> str:
+    return _PUNCTUATION.sub("", text.lower())
+
+
+def _identifier(wwid: str) -> str:
+    plain = _strip_punctuation(wwid)
+    numeric = _NUMERIC_WWID.fullmatch(plain)
+    return numeric[1] if numeric else plain

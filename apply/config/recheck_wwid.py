@@ -11,8 +11,8 @@ from apply.config.host_facts import HostFacts
 from apply.config.model import Model
 from apply.options.option import Scope, ToolsVersion
 from apply.options.tables import OPTION_TABLES
+from apply.syntax.effective_value import same_value
 from apply.syntax.reader import Statement, read_conf
-from apply.syntax.same_value import same_value
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.codes.settings import RECHECK_WWID_DEFAULT

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from functools import lru_cache
 
+from apply.options.multipath import Precedence, precedence_of
 from apply.options.option import Option, OptionGroup, Refusal, Scope, ToolsVersion
 from apply.options.portals import PortalList
-from apply.options.precedence import Precedence, precedence_of
 from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS, REFUSED_PER_LUN, STORAGE_TYPE_INFO
 from apply.options.values import Choice, Comment, Integer, NameList, NumericFlag, Printable, Selector, ValueType, YesNo
 from store.errors import UsageError, describe_bad_value, quote_for_message

@@ -15,9 +15,9 @@ from apply.health.classify import PathClass, is_usable, path_classes
 from apply.memo import PerKeyCache
 from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.plan import abbreviate_names
+from apply.syntax.effective_value import same_value
 from apply.syntax.keywords import SYNONYMS
 from apply.syntax.reader import EMPTY_CONF, Statement, read_conf
-from apply.syntax.same_value import same_value
 from store.codes.finding import Finding
 from store.codes.host import ALIAS_CONFLICT, OVERRIDDEN_LOCALLY, RECONFIGURE_FAILED, WWID_BLACKLISTED, WWID_CREATE_FAILED, WWID_NOT_VISIBLE
 from store.document import changed_keys, keys_not_in

@@ -1,12 +1,31 @@
-"""The effective settings of a LUN, by the precedence rules of multipath.conf(5), from a daemon's or a user's configuration text."""
+"""The values that multipathd has in effect: which setting applies to a LUN, and whether it equals a written value.
+
+The precedence rules are those of multipath.conf(5). multipathd prints numbers, booleans and keys in its own spelling, and
+equivalence depends on the keyword. For example, `0` means `no` for a boolean and `fail` for no_path_retry, and is a distinct value
+for a timeout that can be `off`. Both values are therefore parsed with the keyword's option type. Source: the behaviour of
+multipath-tools 0.9.4.
+"""
 
 from collections.abc import Mapping
 
+from apply.options.option import Scope
 from apply.options.posix_regex import try_compile_regex
+from apply.options.tables import OPTION_TABLES
+from apply.options.values import ValueType, YesNo
 from apply.syntax.keywords import SYNONYMS
 from apply.syntax.reader import Statement
 
 _MATCH_KEYWORDS = ("vendor", "product")
+
+_MISPRINTED = frozenset({"force_sync", "retrigger_tries"})
+"""multipath-tools 0.9.4 always prints `yes` and `0` for these. It also prints `max` for a `max_fds` that equals the system limit."""
+
+_TYPES: Mapping[str, ValueType] = {
+    **{option.keyword: option.type for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered},
+    **dict.fromkeys(("user_friendly_names", "retain_attached_hw_handler"), YesNo()),
+}
+_VERBATIM = frozenset({"alias", "wwid", "vendor", "product", "revision", "product_blacklist", "prio_args", "enable_foreign"})
+"""Keywords whose values are compared verbatim."""
 
 
 def array_settings(config: Statement, vendor: str, product: str) -> dict[str, str]:
@@ -28,3 +47,29 @@ def effective_lun_settings(config: Statement, array: Mapping[str, str], own: Map
 def _matches(pattern: str | None, text: str) -> bool:
     rule = try_compile_regex(pattern) if pattern is not None else None
     return rule is not None and rule.matches(text)
+
+
+def same_value(key: str, wanted: str, actual: str | None) -> bool:
+    """Return whether `actual` (None if the keyword is not set) is equivalent to `wanted`."""
+    if actual is None:
+        return False
+    if key in _MISPRINTED or (key == "max_fds" and actual == "max"):
+        return True
+    if key == "reservation_key":
+        return _normalize_hex(wanted) == _normalize_hex(actual)
+    return wanted == actual or (key not in _VERBATIM and _canonical(key, wanted) == _canonical(key, actual))
+
+
+def _normalize_hex(value: str) -> str:
+    key, colon, flag = value.strip().lower().removeprefix("0x").partition(":")
+    return key.lstrip("0") + colon + flag
+
+
+def _canonical(key: str, value: str) -> str:
+    """Return the canonical value for the option. An invalid value only has its whitespace and leading zeros normalized."""
+    text = " ".join(value.split())
+    text = str(int(text)) if text.isascii() and text.isdecimal() else text
+    try:
+        return _TYPES[key].parse(text) if key in _TYPES else text
+    except ValueError:
+        return text

@@ -30,8 +30,8 @@ from agent.node import Node
 from agent.view.config_view import ConfigView
 from agent.view.lun_names import lun_names
 from apply.config.checks.validate import canonical_document
-from apply.config.importing.detect_format import FileFormat, other_format_hint
 from apply.config.importing.own_format import all_issues, section_positions
+from apply.config.importing.read_file import FileFormat, other_format_hint
 from apply.options.lookup import storage_scope
 from apply.options.normalize import normalize_option_name, option_texts
 from apply.options.option import Scope

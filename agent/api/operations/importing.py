@@ -15,9 +15,8 @@ from agent.edits.writer import EditRejected, ExpectedDigests
 from agent.node import Node
 from apply.config.effective_changes import effective_changes, truncate_changes
 from apply.config.host_facts import HostFacts
-from apply.config.importing.detect_format import FileFormat, detect_file_format, read_import_file
 from apply.config.importing.own_format import ImportedSections, merge_into_document
-from apply.config.importing.size_limits import check_size
+from apply.config.importing.read_file import FileFormat, check_size, detect_file_format, read_import_file
 from apply.config.model import Model
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at

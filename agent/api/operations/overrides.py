@@ -12,7 +12,7 @@ from agent.edits.empty_input_check import check_overrides_not_emptied
 from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests, WriteResult
 from agent.node import Node
 from apply.config.checks.validate import check_overrides
-from apply.config.importing.detect_format import FileFormat, other_format_hint
+from apply.config.importing.read_file import FileFormat, other_format_hint
 from apply.syntax.lexer import conf_comment_start
 from store.document import OVERRIDES, Changes, Document
 from store.errors import UsageError

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from agent.edits.writer import EditWriter
 from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
-from apply.config.wwid_digits import WwidDigits
+from apply.config.lun_names import WwidDigits
 from apply.health.collect import NON_OPTIMIZED
 from apply.health.identify_paths import is_stable_identity, single_failure_domain
 from store.codes.maps import FEWER_THAN_PEERS, MORE_THAN_PEERS, NO_OPTIMIZED, UNLIKE_PEER

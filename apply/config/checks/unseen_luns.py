@@ -3,9 +3,8 @@
 from collections.abc import Iterable, Iterator
 
 from apply.config.host_facts import HostFacts
-from apply.config.lun_names import closest_name
+from apply.config.lun_names import WwidDigits, closest_name
 from apply.config.model import Model
-from apply.config.wwid_digits import WwidDigits
 from apply.memo import cache_last_call
 from apply.options.values import split_list
 from apply.options.wwid_notations import interpret_wwid, naa_length_error

@@ -6,15 +6,12 @@ sections. These never block an unrelated change.
 
 from collections.abc import Collection, Iterator
 
-from apply.config.affected_sections import AffectedSections, find_affected_sections
-from apply.config.checks import alua_autodetect
-from apply.config.checks.lint import advise_change, check_unsupported_options, lint
+from apply.config.checks.lint import advise_change, check_unsupported_options, keyed_luns, lint
 from apply.config.checks.overrides import advise_overrides, check_blacklist_change
-from apply.config.checks.shadowed_defaults import advise_defaults
+from apply.config.checks.shadowed_options import advise_defaults, check_ignored_options, escalate_if_newly_set
 from apply.config.host_facts import NO_HOST_FACTS, HostFacts
 from apply.config.model import Model, build_model
-from apply.config.model_cache import ModelBuilder
-from apply.config.reservations import keyed_luns
+from apply.config.model_cache import AffectedSections, ModelBuilder, find_affected_sections
 from apply.options.lookup import storage_scope
 from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope
@@ -97,9 +94,7 @@ def _introduced_problems(
         return []
     existing = {*old.problems, *_advice(old, hosts, of_defaults=globals_changed)}
     return [
-        problem._replace(severity=Severity.ERROR)
-        if problem.code in _UNKNOWN
-        else alua_autodetect.escalate_if_newly_set(problem, before, after)
+        problem._replace(severity=Severity.ERROR) if problem.code in _UNKNOWN else escalate_if_newly_set(problem, before, after)
         for problem in dict.fromkeys(problems)
         if problem not in existing
     ]
@@ -168,7 +163,7 @@ def _advice(model: Model, hosts: HostFacts, *, of_defaults: bool) -> list[Findin
         *check_unsupported_options(model, hosts),
         *advise_overrides(model, hosts),
         *(advise_defaults(model, hosts) if of_defaults else ()),
-        *alua_autodetect.check_ignored_options(model, hosts),
+        *check_ignored_options(model, hosts),
     ]
 
 

@@ -8,9 +8,9 @@ from collections.abc import Iterator
 
 from apply.config.host_facts import HostFacts
 from apply.config.importing.multipath_conf import ImportChanges, ImportedFile, Importer, plan_import
+from apply.config.lun_names import WwidDigits
 from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
-from apply.config.wwid_digits import WwidDigits
 from apply.options.normalize import normalize_option_value
 from apply.options.option import Scope
 from apply.options.wwid import parse_wwid

@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from apply.config.checks.lint import KEY_PER_NODE_HINT, SHARED_KEY_REASON
 from apply.config.checks.validate import check_edit
 from apply.config.host_facts import HostFacts
 from apply.config.importing.merging import merge_sections, missing_statements, render_statements
 from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
-from apply.config.reservations import KEY_PER_NODE_HINT, SHARED_KEY_REASON
 from apply.options.lookup import conf_value, find_option
 from apply.options.normalize import normalize_option_name, normalize_option_value
 from apply.options.option import Scope

@@ -9,7 +9,7 @@ from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, is_usable, path_classes
 from apply.memo import PerKeyCache, truthy_keys
 from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot, Map
-from apply.syntax.same_value import same_value
+from apply.syntax.effective_value import same_value
 
 _IGNORED_FEATURES = frozenset({QUEUE_FEATURE, "retain_attached_hw_handler"})
 """Feature words that are controlled by other options."""

@@ -12,7 +12,7 @@ from apply.files.main_file import MainFile
 from apply.memo import PerKeyCache, truthy_keys
 from apply.multipathd.client import CommandFailed
 from apply.multipathd.topology import DaemonSnapshot
-from apply.syntax.same_value import same_value
+from apply.syntax.effective_value import same_value
 from store.codes.finding import Finding
 from store.codes.host import KEY_REGISTERED
 from store.codes.table import hint_for

@@ -10,8 +10,8 @@ from apply.config.model import build_model
 from apply.files.header import strip_header
 from apply.files.main_file import MainFile
 from apply.files.render import MAIN_DROP_IN, render_drop_ins
+from apply.options.multipath import Precedence, precedence_of
 from apply.options.option import Scope
-from apply.options.precedence import Precedence, precedence_of
 from apply.options.tables import OPTION_TABLES, PINNED
 
 A = "3600a098038314353763f505349676e35"

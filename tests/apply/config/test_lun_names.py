@@ -6,15 +6,28 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.lun_names import LunNames, closest_name
-from apply.options.wwid import device_path
+from apply.config.checks.unseen_luns import with_suggestions
+from apply.config.importing.bindings_wwids import read_bindings, read_wwids
+from apply.config.lun_names import LunNames, WwidDigits, closest_name
+from apply.config.model import build_model
+from apply.options.wwid import device_path, parse_wwid
 from store.errors import UsageError
+from tests.apply.config.checks.test_unseen_luns import Seeing, hints
 
 A = "3600140500000000c0000000000000003"
 B = "3600140500000000d0000000000000004"
 C = "3600140500000000e0000000000000005"
 EUI = "0025385b71b0a1c2"
 COLONS = ":".join(A[at : at + 2] for at in range(1, 33, 2))
+
+NETAPP = "3600a098038314353763f505349676e35"
+SIBLING = "3600a098038314353763f505349676e36"
+NOTATIONS = [
+    f"san:{NETAPP}",
+    "3600a0980-3831-4353-763f-505349676e35",
+    f"vml.0200010000{NETAPP[1:].upper()}4c554e20432d",
+    f"san:0.0.1.scsi-{NETAPP}",
+]
 
 
 def names(
@@ -144,3 +157,36 @@ def test_a_new_lun_of_an_odd_length_is_taken_as_it_stands() -> None:
 def test_the_nearest_name() -> None:
     assert closest_name("vmpool-a", ["vmpool-b", "vmpool-A", "vm"]) == "vmpool-A"
     assert closest_name("a", ["b"]) is None and closest_name("", ["b"]) is None and closest_name("data1", []) is None
+
+
+@given(st.text("gh.:-_/ ", min_size=1), st.lists(st.sampled_from(["", "-", ":", " "]), min_size=32, max_size=32), st.text("gh.:-_/ "))
+def test_the_digits_are_found_whatever_separates_or_surrounds_them(before: str, separators: list[str], after: str) -> None:
+    digits = "".join(digit + separator for digit, separator in zip(NETAPP[1:], separators, strict=True))
+    assert WwidDigits([SIBLING, NETAPP]).contained_in(before + digits + after) == NETAPP
+
+
+def test_other_kinds_of_wwid_are_found_and_weak_matches_are_not() -> None:
+    digits = WwidDigits([NETAPP, "eui.0025385b71b0a1c2", "1IET_00010001", "1abc"])
+    assert digits.contained_in("ns:00-25-38-5B-71-B0-A1-C2") == "eui.0025385b71b0a1c2"
+    assert digits.contained_in("san:1IET_00010001") == "1IET_00010001"
+    assert [digits.contained_in(text) for text in (NETAPP, SIBLING, "san:1abc", "")] == [None] * 4
+
+
+@pytest.mark.parametrize("text", NOTATIONS)
+def test_every_place_that_takes_a_wwid_suggests_the_visible_lun(text: str) -> None:
+    assert hints({}, text, seen=(NETAPP, SIBLING)) == {text: f"did you mean {NETAPP}, which is seen and not allow-listed?"}
+    assert hints({f"wwid/{NETAPP}": {}}, text, seen=(NETAPP, SIBLING)) == {text: f"did you mean {NETAPP}, which is allow-listed already?"}
+    suggestion = f"did you mean {NETAPP}?"
+    assert names(seen=(NETAPP, SIBLING)).hint(text) == names(NETAPP).hint(text) == suggestion
+    for importing in (read_wwids(f"/{text}/\n"), read_bindings(f"data {text}\n")):
+        assert [note.hint for note in importing({}, Seeing(NETAPP), build_model)[1]] == [suggestion]
+    document = {"storage/san": {"type": "multipath", "wwids": text}, "storage/vg": {"type": "lvm", "vgname": "vg", "base": f"san:{text}"}}
+    assert [problem.hint for problem in with_suggestions(build_model(document, {}).problems, document, Seeing(NETAPP))] == [suggestion] * 2
+
+
+def test_a_text_that_cannot_be_a_wwid_is_refused_with_the_suggestion() -> None:
+    with pytest.raises(UsageError) as typed:
+        names(seen=(NETAPP,)).resolve_new(f"LUN id/{NETAPP[1:]}")
+    with pytest.raises(UsageError) as imported:
+        parse_wwid(f"san/{NETAPP}")
+    assert typed.value.hint == imported.value.hint == f"did you mean {NETAPP}?"

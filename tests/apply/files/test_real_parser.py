@@ -12,10 +12,9 @@ from apply.options.option import Option, Scope
 from apply.options.tables import OPTION_TABLES
 from apply.options.values import Choice, Features, Integer, Printable, ReservationKey, Selector, ValueType, YesNo
 from apply.options.wwid import AliasType
-from apply.syntax.effective_value import array_settings, effective_lun_settings
+from apply.syntax.effective_value import array_settings, effective_lun_settings, same_value
 from apply.syntax.lexer import quote
 from apply.syntax.reader import read_conf
-from apply.syntax.same_value import same_value
 from scripts.hostlab.checks import dropin
 from scripts.hostlab.checks.rendered_files import UNSUPPORTED_VALUES
 

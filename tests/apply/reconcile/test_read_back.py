@@ -6,8 +6,8 @@ from apply.config.model import build_model
 from apply.files.render import MAIN_DROP_IN, render_drop_ins
 from apply.options.option import Option, Scope
 from apply.options.tables import OPTION_TABLES
+from apply.syntax.effective_value import same_value
 from apply.syntax.reader import read_conf
-from apply.syntax.same_value import same_value
 from scripts.hostlab.checks.dropin import check_files, why_not
 
 TOOLS = (0, 9, 4)

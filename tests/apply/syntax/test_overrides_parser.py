@@ -14,6 +14,7 @@ import pytest
 
 from apply.files.render import OVERRIDES_DROP_IN
 from apply.options.values import Choice, Features, Integer, ReservationKey
+from apply.syntax.effective_value import same_value
 from apply.syntax.keywords import (
     FILE_GRAMMAR,
     AnyText,
@@ -31,7 +32,6 @@ from apply.syntax.keywords import (
 from apply.syntax.lexer import quote
 from apply.syntax.overrides import check_overrides_text
 from apply.syntax.reader import Statement, read_conf
-from apply.syntax.same_value import same_value
 from scripts.hostlab.checks import dropin
 from scripts.hostlab.checks.rendered_files import UNSUPPORTED_VALUES, unexpected_warnings
 from store.codes.entry import Severity

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apply.config.checks.lint import check_shared_keys
 from apply.config.checks.validate import check_edit, has_errors
 from apply.config.host_facts import NO_HOST_FACTS
 from apply.config.importing.multipath_conf import ImportedFile, is_multipath_conf, plan_import, read_multipath_conf
 from apply.config.model import build_model
-from apply.config.reservations import check_shared_keys
 from store.codes.entry import Severity
 from store.section_config import write
 

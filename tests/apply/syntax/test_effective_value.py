@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES
-from apply.syntax.same_value import same_value
+from apply.syntax.effective_value import same_value
 
 EQUAL = [
     ("no_path_retry", "12", "12"),

@@ -1,6 +1,7 @@
 """Files from elsewhere: what each is taken for, and what it brings."""
 
 import json
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -9,12 +10,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.config.host_facts import NO_HOST_FACTS, HostFacts, NoHostFacts, ReportedLun
-from apply.config.importing.detect_format import FileFormat, detect_file_format, read_import_file
 from apply.config.importing.own_format import ImportedSections
+from apply.config.importing.read_file import FileFormat, check_size, detect_file_format, read_import_file
 from apply.config.model import build_model
 from store.codes.finding import Finding
 from store.document import Document, Options, config_keys
 from store.errors import UsageError
+from store.limits import limit
 from store.section_config import write
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -249,3 +251,34 @@ def test_a_volume_group_of_which_each_node_has_its_own_is_skipped(lines: str, no
 def test_a_file_with_only_plugin_storages_is_a_storage_cfg():
     assert detect_file_format("vendor_plugin: flash\n\taddress 192.0.2.1\n\tcontent images,rootdir\n") is FileFormat.STORAGE_CFG
     assert detect_file_format("name: example\nspec:\n  content: images\n  shared: 1\n") is None
+
+
+def conf(count: int, *, repeated: int = 1) -> str:
+    blocks = (f"\tmultipath {{\n\t\twwid 3600{n // repeated:028x}\n\t}}\n" for n in range(count))
+    return f"multipaths {{\n{''.join(blocks)}}}\n"
+
+
+def test_as_many_luns_as_there_may_be_are_read() -> None:
+    check_size(conf(limit("wwid_sections")))
+    check_size(conf(2 * limit("wwid_sections"), repeated=2))
+    check_size("".join(f"wwid: 3600{n:028x}\n\n" for n in range(limit("wwid_sections"))))
+
+
+def test_one_more_is_refused_with_its_line_and_at_once() -> None:
+    text = conf(50_000)
+    begun = time.process_time()
+    with pytest.raises(UsageError, match=r"^line 12291: more than 4096 LUNs; '36000+1000' is the first") as caught:
+        check_size(text)
+    assert caught.value.code == "too-many-luns" and time.process_time() - begun < 0.5
+
+
+def test_sections_of_our_own_format_are_counted_too() -> None:
+    with pytest.raises(UsageError, match=r"^line 8193: more than 4096 LUNs"):
+        check_size("".join(f"wwid: 3600{n:028x}\n\n" for n in range(limit("wwid_sections") + 1)))
+
+
+def test_a_file_of_endless_lines_is_refused() -> None:
+    check_size("#\n" * limit("import_lines"))
+    with pytest.raises(UsageError, match="131,073 lines") as caught:
+        check_size("#\n" * (limit("import_lines") + 1))
+    assert caught.value.code == "file-too-long"

@@ -1,4 +1,7 @@
-"""Detection of a file's format from its content, never from its name, and dispatch to the reader for that format."""
+"""The first step of an import: checking a file's size, detecting its format, and calling the reader for that format.
+
+The format is detected from the content, never from the file name. The size is checked first, so that rejecting a file is cheap.
+"""
 
 import re
 from collections.abc import Mapping
@@ -9,16 +12,20 @@ from apply.config.importing.bindings_wwids import read_bindings, read_wwids
 from apply.config.importing.multipath_conf import PARENT_SECTIONS, Importer, is_multipath_conf, plan_import, read_multipath_conf
 from apply.config.importing.own_format import ImportedSections, read_json, read_section_config
 from apply.config.importing.proxmox import read_proxmox
-from apply.config.importing.size_limits import check_sections, check_size
 from apply.options.lookup import STORAGE_TYPES, storage_scope
 from apply.options.normalize import normalize_option_name
 from apply.options.tables import OPTION_TABLES
 from apply.syntax import lexer
 from apply.syntax.keywords import FILE_GRAMMAR
-from apply.syntax.reader import read_conf
+from apply.syntax.reader import Statement, read_conf
 from apply.syntax.storage_cfg import PROXMOX_TYPES as PROXMOX_TYPES
 from store import section_config
-from store.text_decoding import FreeTextLocator, finish_decoding, hash_comment_start
+from store.errors import UsageError, quote_for_message
+from store.limits import limit
+from store.text_decoding import FreeTextLocator, InvalidText, Issue, finish_decoding, hash_comment_start
+
+_BLOCK = re.compile(r"^(?:[ \t]*multipath(?=[ \t{\r]|$)|wwid:)", re.MULTILINE)
+_WWID = re.compile(r"^[ \t]*wwid:?[ \t]+\"?([^\s\"]+)", re.MULTILINE)
 
 
 class FileFormat(Enum):
@@ -125,3 +132,36 @@ def read_import_file(kind: FileFormat, text: str, node_count: int = 1) -> Import
 def _multipath_conf(text: str) -> Importer:
     check_sections(text)
     return partial(plan_import, read_multipath_conf(text))
+
+
+def check_size(text: str) -> None:
+    """Raise UsageError `too-many-luns` or `file-too-long` if the file exceeds what a configuration can contain.
+
+    Only LUNs with a section are counted. A host's state files may list many more LUNs that no longer exist.
+    """
+    max_luns = limit("wwid_sections")
+    if sum(1 for _ in _BLOCK.finditer(text)) > max_luns:
+        wwids: set[str] = set()
+        for match in _WWID.finditer(text):
+            wwids.add(match[1])
+            if len(wwids) > max_luns:
+                line = text.count("\n", 0, match.start(1)) + 1
+                message = f"line {line}: more than {max_luns} LUNs; {quote_for_message(match[1])} is the first that is too much"
+                raise UsageError(message, code="too-many-luns", hint="a host carries no more; leave out those that are gone")
+    lines = text.count("\n")
+    if lines > limit("import_lines"):
+        message = f"the file has {lines:,} lines, and at most {limit('import_lines'):,} are read"
+        raise UsageError(message, code="file-too-long", hint="leave out what is not about multipath, or take it over in parts")
+
+
+def check_sections(text: str) -> None:
+    """Raise InvalidText for a multipath.conf whose sections are nested too deeply for the import, which recurses once per level."""
+    max_depth = limit("nesting_depth")
+    chains: list[tuple[Statement, ...]] = [(section,) for section in read_conf(text).sections()]
+    for _ in range(max_depth):
+        chains = [(*chain, section) for chain in chains for section in chain[-1].sections()]
+    if chains:
+        # A valid file has two levels, so the section on the second level is the first that should have been closed.
+        unclosed, too_deep = chains[0][1], chains[0][-1]
+        hint = f"Check whether the section {quote_for_message(unclosed.keyword)} in line {unclosed.line} lacks its closing brace"
+        raise InvalidText([Issue(too_deep.line, f"sections are nested too deeply (more than {max_depth} levels)")], hint=hint)

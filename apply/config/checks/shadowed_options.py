@@ -1,0 +1,154 @@
+"""Checks for options that have no effect because an array's own settings or ALUA autodetection shadow them.
+
+The hardware table's values for an array take precedence over `defaults`. On ALUA arrays, multipathd also ignores a LUN's own `prio`
+and `path-grouping-policy` unless `detect_prio` and `detect_pgpolicy` are off, and those cannot be set per LUN (multipath.conf(5)).
+Disabling them globally would change how the paths of all other LUNs are ranked, so the hint shows a section that disables them for
+one array model.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from apply.config.defaults_placement import overridden_keywords
+from apply.config.host_facts import ArrayModel, HostFacts
+from apply.config.model import Lun, Model
+from apply.memo import PerKeyCache, truthy_keys
+from apply.options.multipath import Precedence, precedence_of
+from apply.options.option import Scope
+from apply.options.tables import OPTION_TABLES
+from apply.syntax.effective_value import array_settings, same_value
+from apply.syntax.lexer import quote
+from apply.syntax.reader import read_conf
+from store.codes.entry import Severity
+from store.codes.finding import Finding, finding_at
+from store.codes.settings import ALL_PORTS, ARRAY_KEEPS_ITS_OWN, DETECTED_INSTEAD, DETECTED_ON_SOME
+from store.document import DEFAULTS, WWID_PREFIX, Document
+from store.errors import abbreviate_list
+from store.replica.feature_level import DEFAULTS_PER_LUN_LEVEL
+
+_DETECTED_VALUES: Mapping[str, frozenset[str]] = {
+    "prio": frozenset({"alua", "sysfs"}),
+    "path_grouping_policy": frozenset({"group_by_prio", "group_by_tpg"}),
+}
+"""The autodetected options, each with the values that are equivalent to autodetection."""
+_DETECT_KEYWORDS: Mapping[str, str] = {"prio": "detect_prio", "path_grouping_policy": "detect_pgpolicy"}
+_POLICY_DETECTED_SINCE = (0, 9, 6)
+
+_BY_ALUA = "as it says by ALUA"
+_PER_LUN = {option.keyword for option in OPTION_TABLES[Scope.WWID].values()}
+
+
+def check_ignored_options(model: Model, hosts: HostFacts) -> Iterator[Finding]:
+    """Report the LUN options that have no effect, for the arrays that this node knows."""
+    explicit = _explicit_keywords(model.luns)
+    for wwid in sorted(truthy_keys(explicit)):
+        lun, keywords, array = model.luns[wwid], explicit[wwid], hosts.array_of(wwid)
+        if array is not None:
+            detected = autodetected_keywords(model, array, lun.options)
+            for keyword in keywords:
+                if keyword in detected:
+                    yield _autodetected_problem(
+                        lun, array, keyword, _node_without_detection(hosts) if keyword == "path_grouping_policy" else ""
+                    )
+
+
+@PerKeyCache
+def _explicit_keywords(lun: Lun) -> tuple[str, ...]:
+    """Return the autodetected keywords for which an enabled LUN sets a different value."""
+    keywords = (
+        keyword for keyword in _DETECTED_VALUES if keyword in lun.options and not _equals_autodetected(keyword, lun.options[keyword])
+    )
+    return tuple(keywords) if lun.enabled else ()
+
+
+def _equals_autodetected(keyword: str, value: str) -> bool:
+    """Return whether a value equals what multipathd detects on ALUA arrays anyway."""
+    return value in _DETECTED_VALUES.get(keyword, ())
+
+
+def autodetected_keywords(model: Model, array: ArrayModel, options: Mapping[str, str]) -> frozenset[str]:
+    """Return the keywords that multipathd autodetects for this array, regardless of the LUN's options."""
+    if not array.alua:
+        return frozenset()
+    settings = {**model.defaults, **array.settings}
+    if model.overrides:
+        root = read_conf(model.overrides)
+        settings |= {**array_settings(root, array.vendor, array.product), **root.merged("overrides")}
+    by_alua = settings.get("detect_prio") != "no" or _equals_autodetected("prio", {**settings, **options}.get("prio", ""))
+    return frozenset(keyword for keyword, switch in _DETECT_KEYWORDS.items() if by_alua and settings.get(switch) != "no")
+
+
+def _node_without_detection(hosts: HostFacts) -> str:
+    """Return a node whose multipath-tools is too old to detect the grouping policy, or "" if there is none."""
+    oldest = hosts.oldest_tools()
+    return oldest[1] if oldest is not None and oldest[0] < _POLICY_DETECTED_SINCE else ""
+
+
+def _autodetected_problem(lun: Lun, array: ArrayModel, keyword: str, old_node: str) -> Finding:
+    name, value = keyword.replace("_", "-"), lun.options[keyword]
+    where = f" with multipath-tools 0.9.6 and later (node {old_node} has older ones)" if old_node else ""
+    message = f"{lun.alias or lun.wwid}: {name} {value} has no effect{where}: {array.name} says by ALUA how its paths are used"
+    section = f"devices {{ device {{ vendor {quote(array.vendor)} product {quote(array.product)} {_DETECT_KEYWORDS[keyword]} no }} }}"
+    hint = f"leave it out; or switch that off for all LUNs of this kind of array, in the overrides: {section}"
+    return finding_at(DETECTED_ON_SOME if old_node else DETECTED_INSTEAD, WWID_PREFIX + lun.wwid, message, name, hint, Severity.WARNING)
+
+
+def escalate_if_newly_set(problem: Finding, before: Document, after: Document) -> Finding:
+    """Escalate the problem to an error if the edit itself sets the ineffective option. Otherwise return it unchanged."""
+    old_value, new_value = (document.get(problem.key, {}).get(problem.option) for document in (before, after))
+    return problem._replace(severity=Severity.ERROR) if problem.code == DETECTED_INSTEAD and old_value != new_value else problem
+
+
+def advise_defaults(model: Model, hosts: HostFacts) -> Iterator[Finding]:
+    """Report the values of `defaults` that do not take effect, and those that apply beyond the configured LUNs."""
+    root = read_conf(model.overrides)
+    overridden = overridden_keywords(root).union(root.merged("defaults"))
+    arrays = hosts.arrays() if model.defaults else ()
+    for keyword, value in model.defaults.items():
+        precedence, name = precedence_of(keyword), keyword.replace("_", "-")
+        if keyword in overridden or precedence is Precedence.ALL:
+            continue
+        if precedence is Precedence.ARRAYS or model.level < DEFAULTS_PER_LUN_LEVEL:
+            shadowing = {
+                array.name: array_value for array in arrays if (array_value := _shadowing_value(model, hosts, array, keyword, value))
+            }
+            if shadowing or (not arrays and model.level >= DEFAULTS_PER_LUN_LEVEL):
+                yield _shadowed_problem(name, value, shadowing, _workaround_hint(keyword, detected=_BY_ALUA in shadowing.values()))
+        elif precedence is Precedence.PORTS:
+            message = f"{name} {value} holds for all remote ports of a host, also for those of the disk that it boots from"
+            yield finding_at(ALL_PORTS, DEFAULTS, message, name, severity=Severity.INFO)
+
+
+def defaults_needing_level(model: Model, hosts: HostFacts) -> Iterator[Finding]:
+    """Report the defaults that this node's arrays shadow only because the cluster is below feature level `DEFAULTS_PER_LUN_LEVEL`."""
+    for problem in advise_defaults(model, hosts) if model.level < DEFAULTS_PER_LUN_LEVEL else ():
+        if problem.severity is Severity.WARNING and precedence_of(problem.option.replace("-", "_")) is not Precedence.ARRAYS:
+            yield problem
+
+
+def _shadowing_value(model: Model, hosts: HostFacts, array: ArrayModel, keyword: str, value: str) -> str:
+    """Return the value that an array uses instead of a default, or "" if it uses the default."""
+    if keyword in autodetected_keywords(model, array, {}) and not (keyword == "path_grouping_policy" and _node_without_detection(hosts)):
+        return "" if _equals_autodetected(keyword, value) else _BY_ALUA
+    array_value = array.settings.get(keyword)
+    return "" if array_value is None or same_value(keyword, value, array_value) else array_value
+
+
+def _shadowed_problem(name: str, value: str, shadowing: Mapping[str, str], hint: str) -> Finding:
+    if not shadowing:
+        message = f"{name} {value} is only a default: an array for which multipath-tools have a value of its own keeps that"
+        return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.INFO)
+    arrays = abbreviate_list([f"{array} ({array_value})" for array, array_value in shadowing.items()], 5)
+    message = f"{name} {value} is only a default, and these arrays keep their own value: {arrays}"
+    return finding_at(ARRAY_KEEPS_ITS_OWN, DEFAULTS, message, name, hint, Severity.WARNING)
+
+
+def _workaround_hint(keyword: str, *, detected: bool) -> str:
+    """Return a hint on how to make the value take effect anyway."""
+    if precedence_of(keyword) is not Precedence.ARRAYS:
+        return (
+            f"`pathmesh cluster level --raise {DEFAULTS_PER_LUN_LEVEL}` puts it into effect on all LUNs; --dry-run says what that changes"
+        )
+    if keyword in _PER_LUN and not detected:
+        return f"where it must be another: pathmesh lun set LUN {keyword.replace('_', '-')}=…"
+    section = "where it must be another, put it into a device section of the overrides"
+    return f"{section}, and switch the detection off there" if detected else section

@@ -1,0 +1,120 @@
+"""Options of a LUN and of `defaults` that ALUA autodetection or an array's own settings shadow."""
+
+from collections.abc import Mapping, Sequence
+
+import pytest
+
+from apply.config.checks.shadowed_options import advise_defaults
+from apply.config.checks.validate import check_edit
+from apply.config.host_facts import ArrayModel, NoHostFacts
+from apply.config.model import build_model
+from apply.options.option import ToolsVersion
+
+A = "3600a098038314353763f505349676e35"
+KEY = f"wwid/{A}"
+SECTION = 'devices {{\n\tdevice {{\n\t\tvendor "NETAPP"\n\t\tproduct "LUN"\n\t\t{}\n\t}}\n}}\n'
+
+NETAPP = ArrayModel(
+    "NETAPP", "LUN", {"no_path_retry": "queue", "prio": "ontap", "path_checker": "tur", "features": "2 pg_init_retries 50"}, True
+)
+DGC = ArrayModel("DGC", "VRAID", {"prio": "emc", "detect_checker": "no"})
+PURE = ArrayModel("PURE", "FlashArray", {"prio": "alua"})
+
+
+class Attached(NoHostFacts):
+    def __init__(self, array: ArrayModel | None, tools: ToolsVersion = (0, 11, 1)) -> None:
+        self._array, self._tools = array, tools
+
+    def array_of(self, wwid: str) -> ArrayModel | None:
+        return self._array
+
+    def oldest_tools(self) -> tuple[ToolsVersion, str]:
+        return self._tools, "n3"
+
+
+ALUA = Attached(ArrayModel("NETAPP", "LUN", {"prio": "ontap"}, alua=True))
+
+
+def told(before: Mapping[str, Mapping[str, str]], after: Mapping[str, Mapping[str, str]], hosts: Attached = ALUA) -> list[tuple[str, str]]:
+    return [(p.severity.value, p.option) for p in check_edit(before, after, hosts) if p.code.startswith("detected-")]
+
+
+@pytest.mark.parametrize(("option", "value", "same"), [("prio", "const", "alua"), ("path-grouping-policy", "multibus", "group_by_prio")])
+def test_what_would_do_nothing_is_refused(option: str, value: str, same: str) -> None:
+    assert told({KEY: {}}, {KEY: {option: value}}) == [("error", option)]
+    (problem,) = [p for p in check_edit({KEY: {}}, {KEY: {option: value}}, ALUA) if p.option == option]
+    assert "NETAPP LUN" in problem.message and 'vendor "NETAPP" product "LUN" detect_' in problem.hint
+    assert told({KEY: {}}, {KEY: {option: same}}) == []
+    assert told({KEY: {}}, {KEY: {option: value}}, Attached(ArrayModel("LIO-ORG", "disk", {}))) == []
+    assert told({KEY: {}}, {KEY: {option: value}}, Attached(None)) == [], "nobody here knows the array"
+
+
+def test_what_is_stored_stands_in_nobodys_way() -> None:
+    stored = {KEY: {"prio": "const", "path-grouping-policy": "multibus"}}
+    assert told(stored, {KEY: stored[KEY] | {"no-path-retry": "5"}}) == []
+    assert told({**stored, "defaults": {"detect-prio": "no"}}, stored) == [("warning", "prio"), ("warning", "path-grouping-policy")]
+
+
+def test_it_holds_where_detection_is_off() -> None:
+    own = {KEY: {"prio": "const", "path-grouping-policy": "multibus"}}
+    assert told({}, {**own, "defaults": {"detect-prio": "no"}}) == [], "without ALUA's priorities nothing is detected of groups"
+    assert told({}, {**own, "overrides": {"text": SECTION.format("detect_prio no")}}) == []
+    policy = {KEY: {"path-grouping-policy": "multibus"}}
+    assert told({}, {**policy, "overrides": {"text": SECTION.format("detect_pgpolicy no")}}) == []
+    assert told({}, {**policy, "overrides": {"text": SECTION.format("detect_pgpolicy no").replace("NETAPP", "PURE")}}) != []
+    old = Attached(ArrayModel("NETAPP", "LUN", {}, alua=True), (0, 9, 4))
+    assert told({}, own, old) == [("error", "prio"), ("warning", "path-grouping-policy")], "the older tools go by it"
+
+
+class AttachedArrays(NoHostFacts):
+    def __init__(self, *arrays: ArrayModel) -> None:
+        self._arrays = arrays
+
+    def arrays(self) -> Sequence[ArrayModel]:
+        return self._arrays
+
+
+def advice(level: int, *arrays: ArrayModel, overrides: str = "", **defaults: str) -> list[tuple[str, str, str]]:
+    options = {name.replace("_", "-"): value for name, value in defaults.items()}
+    document = {"defaults": options, **({"overrides": {"text": overrides}} if overrides else {})}
+    found = advise_defaults(build_model(document, {}, level), AttachedArrays(*arrays))
+    return [(problem.option, problem.severity.value, f"{problem.message}; {problem.hint}") for problem in found]
+
+
+def test_what_a_map_can_have_needs_no_word_once_it_reaches_the_luns() -> None:
+    assert advice(2, NETAPP, PURE, no_path_retry="5", failback="10", polling_interval="7") == []
+    ((option, severity, text),) = advice(1, NETAPP, PURE, no_path_retry="5")
+    assert (option, severity) == ("no-path-retry", "warning")
+    assert "NETAPP LUN (queue)" in text and "PURE" not in text and "--raise 2" in text
+
+
+@pytest.mark.parametrize("level", [1, 2])
+def test_arrays_that_keep_their_own_are_named(level: int) -> None:
+    ((option, severity, text),) = advice(level, DGC, PURE, prio="alua")
+    assert (option, severity) == ("prio", "warning") and "DGC VRAID (emc)" in text and "PURE" not in text
+    assert "pathmesh lun set LUN prio=" in text and "--raise" not in text
+    assert advice(level, NETAPP, path_checker="tur") == []
+    assert "device section" in advice(level, NETAPP, path_checker="directio")[0][2]
+
+
+def test_without_a_word_of_the_daemon_it_is_told_that_arrays_may() -> None:
+    ((_, severity, text),) = advice(2, prio="alua")
+    assert severity == "info" and "keeps that" in text
+
+
+def test_what_holds_for_all_ports_says_so() -> None:
+    assert ["boots from" in text for *_, text in advice(2, NETAPP, dev_loss_tmo="60", fast_io_fail_tmo="9")] == [True, True]
+
+
+def test_what_the_overrides_set_is_their_matter() -> None:
+    assert advice(2, NETAPP, prio="alua", dev_loss_tmo="60", overrides="overrides {\n\tprio const\n\tdev_loss_tmo 90\n}\n") == []
+
+
+@pytest.mark.parametrize("level", [1, 2])
+def test_arrays_with_alua_say_some_of_it_themselves(level: int) -> None:
+    assert advice(level, NETAPP, prio="alua", path_grouping_policy="group_by_prio") == []
+    found = advice(level, NETAPP, prio="const", path_grouping_policy="multibus")
+    assert [option for option, *_ in found] == ["path-grouping-policy", "prio"] and all(
+        "by ALUA" in text and "detection off" in text for *_, text in found
+    )
+    assert "ontap" in advice(level, NETAPP, prio="const", detect_prio="no")[0][2]
