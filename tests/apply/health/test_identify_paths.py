@@ -141,7 +141,7 @@ def test_a_path_whose_device_is_gone_takes_no_lesser_identity() -> None:
             self.there = self.there and dev != "sdb"
             return super().ancestry(dev) if dev != "sdb" else None
 
-        def gone(self, dev: str, sysfs: str = "", wwid: str = "") -> bool:
+        def is_removed(self, dev: str, sysfs: str = "", wwid: str = "") -> bool:
             return dev == "sdb" and not self.there
 
     facts = Vanishing()

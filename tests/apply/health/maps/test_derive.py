@@ -239,12 +239,12 @@ def test_the_reasons_of_a_missing_map() -> None:
     orphan = parse_paths(f"{W}|0:0:0:1|sda|2.0T|[orphan]|SN1|PURE,FlashArray\n")
     failed = ApplyOutcome(ApplyState.FAILED, "d", errors=(ApplyError("wwid-create-failed", f"the paths of {W} are visible", wwid=W),))
     assert only(view([])).reasons == ("not-visible",)
-    assert only(view([], seen=orphan)).reasons == ("not-assembled",)
-    assert only(view([], seen=orphan, outcome=failed)).reasons == ("create-failed",)
+    assert only(view([], lun_paths=orphan)).reasons == ("not-assembled",)
+    assert only(view([], lun_paths=orphan, outcome=failed)).reasons == ("create-failed",)
     other = (ApplyError("wwid-create-failed", f"the paths of {W}0 are visible", wwid=f"{W}0"),)
-    assert only(view([], seen=orphan, outcome=ApplyOutcome(ApplyState.FAILED, "d", errors=other))).reasons == ("not-assembled",)
+    assert only(view([], lun_paths=orphan, outcome=ApplyOutcome(ApplyState.FAILED, "d", errors=other))).reasons == ("not-assembled",)
     assert only(view([], attached=frozenset({W}))).reasons == ("blacklisted",)
-    assert only(view([], seen=orphan)).detail["size_bytes"] == 2 << 40
+    assert only(view([], lun_paths=orphan)).detail["size_bytes"] == 2 << 40
 
 
 def test_a_missing_map_is_pending_for_a_while() -> None:
@@ -287,28 +287,28 @@ def test_a_map_that_is_missing_stays_so_whatever_is_applied() -> None:
 
 
 def test_a_daemon_that_starts_excuses_a_missing_map_for_a_while() -> None:
-    polls = poll(*(view([], now, doing=doing) for now, doing in ((0.0, "configure"), (59.0, "startup"), (61.0, "configure"))))
+    polls = poll(*(view([], now, daemon_status=doing) for now, doing in ((0.0, "configure"), (59.0, "startup"), (61.0, "configure"))))
     shown = [(cell(d).state, cell(d).reasons) for d in polls]
     assert shown == [("pending", ("daemon-starting",))] * 2 + [("missing", ("not-visible",))]
     for doing in ("idle", "running", "idle (pending reconfigure)", ""):
-        assert only(view([], doing=doing)).state == "missing"
-    assert only(view([a_map(fc("sda"), fc("sdb"))], doing="configure")).state == "healthy"
+        assert only(view([], daemon_status=doing)).state == "missing"
+    assert only(view([a_map(fc("sda"), fc("sdb"))], daemon_status="configure")).state == "healthy"
 
 
 def test_a_map_that_is_missing_stays_so_while_the_daemon_reads_its_files() -> None:
-    assert [cell(d).state for d in poll(view([]), view([], 10.0, doing="configure"))] == ["missing"] * 2
+    assert [cell(d).state for d in poll(view([]), view([], 10.0, daemon_status="configure"))] == ["missing"] * 2
 
 
 @pytest.mark.parametrize(("failure", "shown"), [("daemon-down", "pending"), ("not-installed", "pending"), ("daemon-timeout", "missing")])
 def test_only_a_daemon_that_was_gone_has_its_time_to_start_anew(failure: str, shown: str) -> None:
-    busy = view([], 0.0, doing="configure")
+    busy = view([], 0.0, daemon_status="configure")
     polls = poll(busy, view(None, 50.0, failure=failure), msgspec.structs.replace(busy, now=61.0))
     assert [cell(d).state for d in polls] == ["pending", "unknown", shown]
 
 
 def test_a_daemon_that_came_to_rest_has_its_time_anew() -> None:
-    there = view([a_map(fc("sda"), fc("sdb"))], 50.0, doing="idle")
-    polls = poll(view([], doing="configure"), there, view([], 61.0, doing="configure"))
+    there = view([a_map(fc("sda"), fc("sdb"))], 50.0, daemon_status="idle")
+    polls = poll(view([], daemon_status="configure"), there, view([], 61.0, daemon_status="configure"))
     assert [cell(d).state for d in polls] == ["pending", "healthy", "pending"]
 
 

@@ -40,7 +40,7 @@ class Host:
     def see(self, gib: int = 64, map_gib: int | None = None, serials: str = "AA", array: str = "PURE,FA", **changes: Any) -> Cell:
         size = f"{gib}G" if gib else "0.0K"
         rows = "".join(f"{W}|0:0:0:1|{dev}|{size}|a|{serial}|{array}\n" for dev, serial in zip(("sda", "sdb"), serials, strict=True))
-        return self.poll(BOTH, seen=parse_paths(rows), sizes={W: (map_gib or gib) * GIB}, **changes)
+        return self.poll(BOTH, lun_paths=parse_paths(rows), sizes={W: (map_gib or gib) * GIB}, **changes)
 
     def restart(self) -> None:
         self.memory = PollState()
@@ -76,9 +76,9 @@ def test_size_zero_is_not_a_smaller_size(host: Host) -> None:
 
 def test_an_exact_size_is_not_smaller_than_the_same_size_rounded_up(host: Host) -> None:
     seen, exact = parse_paths(f"{W}|0:0:0:1|sda|2.0T|a|A|PURE,FA\n"), 2010 * GIB
-    host.poll(BOTH, seen=seen, sizes={W: 2048 * GIB})
+    host.poll(BOTH, lun_paths=seen, sizes={W: 2048 * GIB})
     host.restart()
-    assert host.poll(BOTH, seen=seen, sizes={W: exact}, path_sizes={W: {"sda": exact}}).reasons == ()
+    assert host.poll(BOTH, lun_paths=seen, sizes={W: exact}, path_sizes={W: {"sda": exact}}).reasons == ()
 
 
 @pytest.mark.parametrize(("fault", "code"), [({"gib": 40, "map_gib": 64}, "lun-shrunk"), ({"serials": "AB"}, "merged-luns")])

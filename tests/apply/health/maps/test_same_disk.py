@@ -21,7 +21,7 @@ def said(first: str, second: str) -> dict[str, Any]:
         for dev, text in (("sda", first), ("sdb", second))
         for hcil, size, serial, name in [text.split()]
     ]
-    return {"seen": parse_paths("".join(rows))}
+    return {"lun_paths": parse_paths("".join(rows))}
 
 
 def judged(found: Cell) -> tuple[str, tuple[str, ...], list[str]]:
@@ -97,7 +97,7 @@ def test_what_the_paths_say_is_told_and_by_path_where_they_differ() -> None:
 
 def test_what_is_told_of_a_disk_is_bounded() -> None:
     rows = "".join(f"{W}|{n}:0:0:{n}|sd{chr(97 + n)}|{n + 10}G|a|{n:02}{'x' * 999}|V{n},P{n}\n" for n in range(20))
-    found = only(view(BOTH, seen=parse_paths(rows))).detail
+    found = only(view(BOTH, lun_paths=parse_paths(rows))).detail
     names = ("serials", "vendors", "products", "path_sizes", "lun_numbers")
     assert [len(found[name]) for name in names] == [8] * 5
     assert len(found["serials"][0]) == 256

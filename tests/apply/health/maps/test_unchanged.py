@@ -69,7 +69,7 @@ MODELS += [
 CHANGES: dict[str, list[Any]] = {
     "maps": MAPS,
     "facts": [Kernel(1), Kernel(2)],
-    "seen": [*LISTS, {}],
+    "lun_paths": [*LISTS, {}],
     "model": MODELS,
     "sizes": [{W: 64 << 30}, {W: 128 << 30}],
     "path_sizes": [{W: {"sda": 32 << 30}}],
@@ -93,7 +93,14 @@ def timeless(cells):
 def compare(polls: list[dict[str, Any]]) -> PollState:
     """What a poll does not name is as it was at the one before."""
     memory, now = PollState(), 0.0
-    present: dict[str, Any] = {"maps": MAPS[1], "facts": Kernel(1), "model": MODELS[0], "seen": LISTS[0], "seconds": 1.0, "set_back": 0.0}
+    present: dict[str, Any] = {
+        "maps": MAPS[1],
+        "facts": Kernel(1),
+        "model": MODELS[0],
+        "lun_paths": LISTS[0],
+        "seconds": 1.0,
+        "set_back": 0.0,
+    }
     known: Mapping[str, Baseline] = {}
     for each in polls:
         present |= each
@@ -162,10 +169,10 @@ def test_from_each_model_to_each_other() -> None:
 
 def test_a_path_that_the_kernel_lacks_is_gone_once_it_has_the_map() -> None:
     class WithMap(NoFacts):
-        def tokens(self) -> Mapping[str, object]:
+        def cache_tokens(self) -> Mapping[str, object]:
             return {"dm-0": object()}
 
-        def gone(self, dev: str, sysfs: str, wwid: str) -> bool:
+        def is_removed(self, dev: str, sysfs: str, wwid: str) -> bool:
             return True
 
     found = poll(view(MAPS[1]), view(MAPS[1]), view(MAPS[1], facts=WithMap()))
