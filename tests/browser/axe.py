@@ -1,4 +1,4 @@
-"""axe-core from its makers' npm package, at one version and checksum, fetched once into the user's cache."""
+"""A pinned version of axe-core, fetched once from its official npm package into the user's cache."""
 
 import hashlib
 import os
@@ -15,12 +15,15 @@ from playwright.sync_api import Page
 VERSION = "4.10.3"
 SHA256 = "0f2b4d7dcdf7d1219df8d1959ad68e565f51d14c3f0d88bb71cd59abeb956292"
 MORE_RULES = {name: {"enabled": True} for name in ("target-size", "label-content-name-mismatch")}
-"""Of WCAG 2.2 AA, and off by default. Best practices are on by default."""
+"""WCAG 2.2 AA rules that are disabled by default. The best-practice rules are enabled by default."""
 COLOURS = ["color-contrast", "link-in-text-block"]
 
 
 def source() -> str:
-    """The script. If it is not in the cache and there is no npm the test is skipped, or fails with PATHMESH_REQUIRE_BROWSER=1."""
+    """Return the axe-core script.
+
+    If it is not cached and npm is missing, skip the test, or fail with PATHMESH_REQUIRE_BROWSER=1.
+    """
     package = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "pathmesh-tests" / f"axe-core-{VERSION}.tgz"
     if not _is_pinned(package):
         _fetch(package)
@@ -53,7 +56,7 @@ def _fetch(package: Path) -> None:
 
 
 def broken_rules(page: Page, script: str) -> list[str]:
-    """What axe-core finds in what a page shows now: its default rules and WCAG 2.2 in the light, and those of colours in the dark."""
+    """Return the violations on the page: default and WCAG 2.2 rules in the light scheme, and colour rules in the dark one."""
     if not page.evaluate("() => 'axe' in window"):
         page.evaluate(f"() => {{ {script} }}")
     found = []

@@ -1,4 +1,4 @@
-"""A browser, a live cluster, and pages that are logged in and must end without a fault."""
+"""Fixtures for a browser, a live cluster, and logged-in pages that must finish without errors."""
 
 import os
 import re
@@ -30,7 +30,7 @@ CHECKS = Path(__file__).with_name("checks.js").read_text()
 SCREENSHOTS = Path(__file__).parents[2] / "docs" / "images"
 WAIT_MS = 10_000
 expect.set_options(timeout=WAIT_MS)
-# the browser's words for a connection that is refused or ends early; which one it is hangs on what it was doing just then
+# Chromium's errors for a refused or interrupted connection. Which one occurs depends on timing.
 LOST_CONNECTION = (
     r"net::ERR_(CONNECTION_|SOCKET_NOT_CONNECTED|EMPTY_RESPONSE|INCOMPLETE_CHUNKED_ENCODING|CONTENT_LENGTH_MISMATCH"
     r"|RESPONSE_HEADERS_TRUNCATED)"
@@ -38,7 +38,7 @@ LOST_CONNECTION = (
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """All tests beside this file are the browser's."""
+    """Add the `browser` marker to all tests in this directory."""
     for item in items:
         if Path(__file__).parent in item.path.parents:
             item.add_marker(pytest.mark.browser)
@@ -60,14 +60,14 @@ def browser() -> Iterator[Browser]:
 
 @dataclass(frozen=True)
 class Sample:
-    """A cluster and the configuration and the overrides that it began with."""
+    """A cluster with its initial configuration and overrides."""
 
     cluster: Cluster
     config: str
     overrides: str
 
     def settle(self) -> None:
-        """Until every node knows of every node that it is online, in sync and healthy with this configuration and all of its paths."""
+        """Wait until every node sees all nodes online, in sync and healthy, with the initial configuration and all paths."""
         wait_for("every node sees the sample, healthy", lambda: all(self._settled(node) for node in self.cluster.nodes), 60)
 
     def _settled(self, node: Node) -> bool:
@@ -85,14 +85,14 @@ class Sample:
             and node.get("/v1/rollout")["done"]
         )
 
-    def put_back(self) -> None:
-        """Give every host its paths and the cluster its configuration again."""
+    def restore(self) -> None:
+        """Restore the paths of every host and the initial configuration."""
         for node in self.cluster.nodes:
             for number in (0, 1):
                 for fabric in (1, 2):
                     node.ask_host(f"add path {device(number, fabric)}")
                     node.ask_host(f"reinstate path {device(number, fabric)}")
-        one_state(self.cluster)
+        wait_for_same_config(self.cluster)
         first = self.cluster.nodes[0]
         for path, text in (("/v1/config", self.config), ("/v1/overrides", self.overrides)):
             found = first.ask("GET", path, accept="text/plain")
@@ -101,8 +101,8 @@ class Sample:
                 assert answer.status == 200, answer
 
 
-def one_state(cluster: Cluster) -> None:
-    """Until every node has the same configuration."""
+def wait_for_same_config(cluster: Cluster) -> None:
+    """Wait until every node has the same configuration."""
 
     def same() -> bool:
         return len({(n.ask("GET", "/v1/config").digest, n.ask("GET", "/v1/overrides").digest) for n in cluster.nodes}) == 1
@@ -111,7 +111,7 @@ def one_state(cluster: Cluster) -> None:
 
 
 def config_text(node: Node) -> str:
-    """The configuration as a node has it."""
+    """Return the node's configuration as text."""
     return node.ask("GET", "/v1/config", accept="text/plain").body.decode()
 
 
@@ -128,15 +128,15 @@ def sample(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterat
 
 @pytest.fixture
 def cluster(sample: Sample) -> Iterator[Cluster]:
-    """The three nodes, settled; whatever a test does to the paths and to the configuration is undone."""
+    """The three nodes in their initial state. Changes to paths and configuration are undone after the test."""
     sample.settle()
     yield sample.cluster
-    sample.put_back()
+    sample.restore()
 
 
 @pytest.fixture
 def calm(cluster: Cluster, sample: Sample) -> Node:
-    """The first node, started anew: other tests' paths come and go so often that it tells only what is worse."""
+    """The first node, restarted to reset flap suppression. Other tests fail paths so often that it would report only deteriorations."""
     node = cluster.nodes[0]
     node.stop()
     node.start_agent()
@@ -146,29 +146,29 @@ def calm(cluster: Cluster, sample: Sample) -> Node:
 
 @dataclass
 class Visit:
-    """A page that is open. `allowed` are patterns of console messages that the test brings about: refusals, lost connections."""
+    """An open page. `allowed` lists patterns of console messages that the test causes, such as refusals and lost connections."""
 
     page: Page
     allowed: list[str] = field(default_factory=list)
-    faults: list[str] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
 
     def listen(self) -> None:
-        """Gather whatever goes wrong in the page."""
-        self.page.on("console", self._said)
-        self.page.on("pageerror", lambda fault: self.faults.append(f"error: {fault}"))
+        """Record the page's errors and console warnings."""
+        self.page.on("console", self._on_console)
+        self.page.on("pageerror", lambda error: self.errors.append(f"error: {error}"))
 
-    def _said(self, message: ConsoleMessage) -> None:
+    def _on_console(self, message: ConsoleMessage) -> None:
         if message.type in ("error", "warning"):
-            self.faults.append(f"{message.type}: {message.text}")
+            self.errors.append(f"{message.type}: {message.text}")
 
     def unexpected(self) -> list[str]:
-        """What went wrong and was not allowed to."""
-        return [fault for fault in self.faults if not any(re.search(pattern, fault) for pattern in self.allowed)]
+        """Return the recorded errors that match no allowed pattern."""
+        return [error for error in self.errors if not any(re.search(pattern, error) for pattern in self.allowed)]
 
 
 @pytest.fixture(scope="session")
 def login_link() -> Callable[[Node], str]:
-    """A new one-time link into a node's page."""
+    """Return a function that creates a one-time login link for a node."""
 
     def ask(node: Node) -> str:
         return str(node.ask("POST", "/v1/web/links").json["url"])
@@ -178,9 +178,9 @@ def login_link() -> Callable[[Node], str]:
 
 @pytest.fixture
 def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Callable[..., Visit]]:
-    """Opens a node's page of its own, logged in and live. At the end no page may have had a fault, or an error in its console.
+    """Return a function that opens a node's page in a new browser context, logged in and live.
 
-    `loses` is for pages whose connection the test takes away.
+    The test fails if a page had an unexpected error. Pass `loses` if the test interrupts the page's connection.
     """
     contexts, visits = [], []
 
@@ -203,14 +203,14 @@ def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Calla
     yield open_page
     for context in contexts:
         for page in context.pages:
-            page.unroute_all(behavior="ignoreErrors")  # what a page asks for to the end must not fail the next test
+            page.unroute_all(behavior="ignoreErrors")  # pending requests must not fail the next test
         context.close()
-    assert [fault for made in visits for fault in made.unexpected()] == []
+    assert [error for made in visits for error in made.unexpected()] == []
 
 
 @pytest.fixture(scope="session")
 def accessible() -> Callable[[Page], None]:
-    """Checks names, headings, ids, contrast and width of what a page shows now."""
+    """Return a function that checks the names, headings, ids, contrast and width of a page."""
 
     def check(page: Page) -> None:
         found = page.evaluate(CHECKS)
@@ -221,7 +221,7 @@ def accessible() -> Callable[[Page], None]:
 
 @pytest.fixture
 def axe() -> Iterator[Callable[[Page, str], None]]:
-    """Runs axe-core on what a page shows now, under a name. All that it found is told at the end of the test."""
+    """Return a function that runs axe-core on a page under a label. All violations are reported at the end of the test."""
     script = source()
     found: list[str] = []
     yield lambda page, name: found.extend(f"{name}, {each}" for each in broken_rules(page, script))
@@ -230,7 +230,7 @@ def axe() -> Iterator[Callable[[Page, str], None]]:
 
 @pytest.fixture(scope="session")
 def screenshot() -> Callable[[Page, str], None]:
-    """Keeps a picture of a page for the documents, if PATHMESH_SCREENSHOTS=1 asks for them."""
+    """Return a function that saves a screenshot for the documentation if PATHMESH_SCREENSHOTS=1 is set."""
 
     def take(page: Page, name: str) -> None:
         if os.environ.get("PATHMESH_SCREENSHOTS") == "1":

@@ -1,4 +1,4 @@
-"""No rule of axe-core is broken in any panel or dialog, light or dark. Conflicts are checked where they are made, in `test_conflicts`."""
+"""axe-core checks of every panel and dialog, in both colour schemes. Conflicts are checked in `test_conflicts`."""
 
 import re
 from collections.abc import Callable
@@ -16,8 +16,8 @@ Check = Callable[[Page, str], None]
 
 
 @pytest.fixture
-def asked(axe: Check) -> Callable[[Locator], None]:
-    """Opens a dialog by its button, checks it, and closes it by Back."""
+def check_dialog(axe: Check) -> Callable[[Locator], None]:
+    """Return a function that opens a dialog with its button, checks it, and closes it with Back."""
 
     def check(opener: Locator) -> None:
         page, address = opener.page, opener.page.url
@@ -46,7 +46,7 @@ def test_the_login(cluster: Cluster, visit: Any, axe: Check) -> None:
         assert rule in found, "what is broken is found"
 
 
-def test_multipath_nodes_history_and_events(cluster: Cluster, visit: Any, axe: Check, asked: Any) -> None:
+def test_multipath_nodes_history_and_events(cluster: Cluster, visit: Any, axe: Check, check_dialog: Any) -> None:
     n1, _, n3 = cluster.nodes
     body = {"changes": [{"key": f"wwid/{LUN_A}", "set": {"comment": "to be undone"}}]}
     assert n1.ask("POST", "/v1/config/edits", body, if_match=n1.ask("GET", "/v1/config").digest).status == 200
@@ -56,27 +56,27 @@ def test_multipath_nodes_history_and_events(cluster: Cluster, visit: Any, axe: C
     fewer = page.locator(".grid-detail").get_by_role("button", name=re.compile("Expect fewer paths.* n3"))
     fewer.wait_for()
     axe(page, "multipath")
-    asked(fewer)
+    check_dialog(fewer)
 
     page.goto(page.url.partition("#")[0] + "#/nodes?node=n3")
     page.locator(".maps .opener").first.click()
     page.wait_for_selector(".maps .path")
     axe(page, "nodes")
-    asked(page.get_by_role("switch").first)
+    check_dialog(page.get_by_role("switch").first)
 
     page.locator("#nav").get_by_role("link", name="History").click()
     page.locator(".entry .opener").first.click()
     page.wait_for_selector(".entry .change")
     axe(page, "history")
-    asked(page.get_by_role("button", name="Revert", exact=True))
+    check_dialog(page.get_by_role("button", name="Revert", exact=True))
 
     page.locator("#nav").get_by_role("link", name="Events").click()
     page.wait_for_selector(".event")
-    page.set_viewport_size({"width": 360, "height": 640})  # its links stand closest here
+    page.set_viewport_size({"width": 360, "height": 640})  # the links are closest together at this width
     axe(page, "events")
 
 
-def test_configuration(cluster: Cluster, visit: Any, axe: Check, asked: Any) -> None:
+def test_configuration(cluster: Cluster, visit: Any, axe: Check, check_dialog: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, "#/configuration?part=defaults", allowed=(STALE,)).page
     option(page, "polling-interval").fill("6")
@@ -97,11 +97,11 @@ def test_configuration(cluster: Cluster, visit: Any, axe: Check, asked: Any) -> 
         page.wait_for_selector(f".part:visible {ready}")
         axe(page, part)
     for name in ("Save", "Discard", "Log out"):
-        asked(page.get_by_role("button", name=name, exact=True))
+        check_dialog(page.get_by_role("button", name=name, exact=True))
     page.get_by_label("Overrides", exact=True).fill("# mine\n")
     write_overrides(n1, DEVICE)
-    asked(page.get_by_role("button", name="Compare"))
+    check_dialog(page.get_by_role("button", name="Compare"))
     page.get_by_label("Overrides", exact=True).fill("")
     expect(page.locator(".moved")).to_be_hidden()
     n1.run("defaults", "set", "polling-interval=9")
-    asked(page.get_by_role("button", name="Compare"))
+    check_dialog(page.get_by_role("button", name="Compare"))

@@ -1,4 +1,4 @@
-"""Configuration: what is typed is checked, previewed and saved as one edit; what others do meanwhile loses nothing of it."""
+"""The Configuration panel: validating, previewing and saving a draft as one edit, without losing it to concurrent edits."""
 
 import re
 from collections.abc import Callable
@@ -40,7 +40,7 @@ def nodes(cluster: Cluster) -> list[Node]:
 
 @pytest.fixture
 def panel(visit: Any) -> Callable[..., Page]:
-    """Opens a part of the panel at a node."""
+    """Return a function that opens a part of the panel on a node."""
 
     def open_part(node: Node, part: str = "defaults", **more: Any) -> Page:
         page: Page = visit(node, f"#/configuration?part={part}", **more).page
@@ -61,7 +61,7 @@ def option(page: Page, name: str) -> Locator:
 
 
 def field(page: Page, name: str) -> Locator:
-    """All that belongs to an option: its name, control, help and faults."""
+    """Return the container of an option, with its name, control, help and errors."""
     return page.locator(".part:visible .option", has=page.get_by_label(name, exact=True))
 
 
@@ -74,7 +74,7 @@ def saved(page: Page) -> None:
 
 
 def agree(page: Page) -> None:
-    """Until all is saved, also if there is a question first."""
+    """Wait until the draft is saved, confirming the dialog if one appears."""
     page.wait_for_selector(".save-bar[hidden], dialog[open]", state="attached")
     if page.get_by_role("dialog").count():
         page.get_by_role("dialog").get_by_role("button", name="Save").click()
@@ -129,7 +129,7 @@ def test_an_edit_is_saved_with_its_reason_in_one_edit_and_the_form_stays(nodes: 
     expect(page.locator(".option.changed")).to_have_count(0)
 
 
-def test_a_fault_stands_at_its_field_and_is_found_from_everywhere(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_an_error_is_shown_at_its_field_and_reachable_from_every_part(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0], allowed=(REFUSED,))
     option(page, "polling-interval").fill("9000")
     fault = field(page, "polling-interval").locator(".finding")
@@ -148,7 +148,7 @@ def test_a_fault_stands_at_its_field_and_is_found_from_everywhere(nodes: list[No
     saved(page)
 
 
-def test_a_lun_is_named_in_place_and_asked_about(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_a_lun_is_renamed_in_place_after_confirmation(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0], "luns")
     row = page.locator(f".lun-line[data-wwid='{LUN_A}']")
     expect(row).to_contain_text("PURE FlashArray · 64 GiB")
@@ -172,7 +172,7 @@ def test_a_lun_is_named_in_place_and_asked_about(nodes: list[Node], panel: Any, 
     expect(row).to_contain_text("min-paths 1")
 
 
-def test_a_fault_of_a_row_stands_in_it(nodes: list[Node], panel: Any) -> None:
+def test_an_error_in_a_row_is_shown_in_that_row(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], "luns", allowed=(REFUSED,))
     page.get_by_label(f"Name of {LUN_A}").fill("vmpool-b")
     row = page.locator(f".lun-line[data-wwid='{LUN_A}']")
@@ -183,7 +183,7 @@ def test_a_fault_of_a_row_stands_in_it(nodes: list[Node], panel: Any) -> None:
     saved(page)
 
 
-def test_luns_are_removed_and_those_that_are_seen_added_together(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_luns_are_removed_and_discovered_ones_added_together(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0], "storages")
     page.get_by_role("button", name="Remove san-lvm").click()
     go(page, "luns")
@@ -233,7 +233,7 @@ def test_a_lun_is_added_by_its_wwid(nodes: list[Node], panel: Any) -> None:
     assert sections(nodes[0])["360014050000000c00000000000000009"] == {"alias": "later"}
 
 
-def test_storages_show_their_chain_and_the_nodes_that_follow(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_storages_show_their_dependencies_and_derived_nodes(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0], "storages", allowed=(REFUSED,))
     card = page.locator(".storage", has=page.get_by_role("heading", name="san-lvm", exact=True))
     expect(card.locator(".chain li")).to_have_text(["lvmvg_san", "multipathsan", "LUNvmpool-a"])
@@ -254,7 +254,7 @@ def test_storages_show_their_chain_and_the_nodes_that_follow(nodes: list[Node], 
     assert sections(nodes[0])["box"] == {"portals": "10.0.0.1:3260", "target": "iqn.2001-05.com.example:box"}
 
 
-def test_overrides_bear_marks_where_they_are_wrong(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_errors_in_overrides_are_marked_at_their_lines(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0], "overrides")
     area = page.get_by_label("Overrides", exact=True)
     area.fill(DEVICE + "bogus x\n")
@@ -274,7 +274,7 @@ def test_overrides_bear_marks_where_they_are_wrong(nodes: list[Node], panel: Any
     assert newest(nodes[0])["reason"] == "the array's maker says so"
 
 
-def test_the_preview_tells_what_every_node_would_write_and_writes_nothing(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_the_preview_shows_the_files_of_every_node_and_writes_nothing(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0])
     before = nodes[0].ask("GET", "/v1/config").digest
     option(page, "polling-interval").fill("6")
@@ -295,11 +295,11 @@ def test_the_preview_tells_what_every_node_would_write_and_writes_nothing(nodes:
     expect(page.locator(".previewed").first).to_contain_text("Nothing is changed.")
 
 
-# -- one save is one moment --------------------------------------------------------------------------------------------
+# -- a save uses a snapshot of the draft -------------------------------------------------------------------------------
 
 
 class Held:
-    """The dry run that comes before a save, kept waiting until it is let go."""
+    """Delays the dry run that precedes a save until the test releases it."""
 
     def __init__(self, page: Page) -> None:
         self.page = page
@@ -325,7 +325,7 @@ class Held:
             self.routes.pop().continue_()
 
 
-def test_what_is_done_after_the_click_is_not_in_that_save(nodes: list[Node], panel: Any) -> None:
+def test_changes_made_after_the_click_are_not_part_of_the_save(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], "luns")
     held = Held(page)
     page.get_by_label(f"Name of {LUN_A}").fill("vm-new")
@@ -356,7 +356,7 @@ def test_what_is_done_after_the_click_is_not_in_that_save(nodes: list[Node], pan
     assert sections(nodes[0])[LUN_A] == {"alias": "vm-n"} and LUN_B in sections(nodes[0])
 
 
-def test_what_is_undone_after_the_click_is_a_change_of_what_was_saved(nodes: list[Node], panel: Any) -> None:
+def test_undoing_after_the_click_becomes_a_change_of_the_saved_state(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0])
     held = Held(page)
     option(page, "polling-interval").fill("7")
@@ -385,24 +385,24 @@ def test_overrides_that_are_half_typed_are_not_written(nodes: list[Node], panel:
     expect(page.get_by_label("Overrides", exact=True)).to_have_value("# half a li")
 
 
-# What is typed may be checked before the page has read what its lost write became: then the check is stale, too.
+# A draft may be validated before the page has read the result of its lost write. That validation is then stale too.
 LOST = r"ERR_FAILED|ERR_ABORTED"
 
 
 def lose_answers(page: Page, path: str, method: str) -> None:
-    """Let writes through, and lose what the agent says to them."""
+    """Forward writes to the agent and drop its responses."""
 
     def lose(route: Any) -> None:
         if route.request.method != method or "dry_run" in route.request.url:
             route.continue_()
             return
-        route.on_fetch()
+        route.fetch()
         route.abort()
 
     page.route(re.compile(re.escape(path)), lose)
 
 
-def test_overrides_are_cleared_once_it_is_said(nodes: list[Node], panel: Any) -> None:
+def test_overrides_are_cleared_after_confirmation(nodes: list[Node], panel: Any) -> None:
     write_overrides(nodes[0], DEVICE)
     page = panel(nodes[0], "overrides")
     page.get_by_label("Overrides", exact=True).fill("\n")
@@ -415,7 +415,7 @@ def test_overrides_are_cleared_once_it_is_said(nodes: list[Node], panel: Any) ->
     expect(page.get_by_label("Overrides", exact=True)).to_have_value("")
 
 
-def test_a_save_whose_answer_is_lost_is_a_save(nodes: list[Node], panel: Any) -> None:
+def test_a_save_whose_response_is_lost_counts_as_saved(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], allowed=(LOST, STALE))
     lose_answers(page, "/v1/config/edits", "POST")
     option(page, "polling-interval").fill("14")
@@ -455,7 +455,7 @@ def test_a_save_of_unknown_outcome_is_not_called_unsaved(nodes: list[Node], pane
     expect(page.locator(".moved")).to_be_hidden()
 
 
-def test_what_was_typed_after_a_lost_answer_stands_on_what_was_saved(nodes: list[Node], panel: Any) -> None:
+def test_changes_after_a_lost_response_are_based_on_the_saved_state(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], allowed=(LOST, STALE))
     lose_answers(page, "/v1/config/edits", "POST")
     held = Held(page)
@@ -470,10 +470,10 @@ def test_what_was_typed_after_a_lost_answer_stands_on_what_was_saved(nodes: list
     expect(page.locator(".save-bar")).not_to_contain_text("does not answer")
 
 
-# -- others at the same time ------------------------------------------------------------------------------------------
+# -- concurrent edits -------------------------------------------------------------------------------------------------
 
 
-def test_what_others_save_is_shown_while_nothing_is_typed(nodes: list[Node], panel: Any) -> None:
+def test_edits_by_others_are_shown_while_there_is_no_draft(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0])
     control = option(page, "polling-interval").element_handle()
     option(page, "polling-interval").focus()
@@ -483,7 +483,7 @@ def test_what_others_save_is_shown_while_nothing_is_typed(nodes: list[Node], pan
     saved(page)
 
 
-def test_two_browsers_edit_at_once_and_both_changes_are_kept(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_concurrent_edits_from_two_browsers_are_both_preserved(nodes: list[Node], panel: Any, accessible: Any) -> None:
     one, two = panel(nodes[0], allowed=(STALE,)), panel(nodes[1])
     unfold(one)
     unfold(two)
@@ -505,7 +505,7 @@ def test_two_browsers_edit_at_once_and_both_changes_are_kept(nodes: list[Node], 
     expect(clash).to_contain_text("11")
     accessible(one)
     view.get_by_role("button", name="Use this result").click()
-    expect(view).to_be_visible()  # nothing is chosen for anybody
+    expect(view).to_be_visible()  # nothing is chosen automatically
     view.get_by_role("button", name="Not now").click()
     assert option(one, "polling-interval").input_value() == "11"
     one.get_by_role("button", name="Compare").click()
@@ -520,7 +520,7 @@ def test_two_browsers_edit_at_once_and_both_changes_are_kept(nodes: list[Node], 
     expect(option(two, "polling-interval")).to_have_value("11")
 
 
-def test_a_lun_that_was_removed_meanwhile_is_asked_about(nodes: list[Node], panel: Any) -> None:
+def test_editing_a_concurrently_removed_lun_requires_a_decision(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], "luns", allowed=(STALE,))
     page.get_by_role("button", name=f"Options of {LUN_B}").click()
     unfold(page)
@@ -554,7 +554,7 @@ def test_texts_are_merged_line_by_line(nodes: list[Node], panel: Any, accessible
     assert nodes[0].get("/v1/overrides")["text"] == DEVICE.replace("retry 7", "retry 9")
 
 
-def test_the_same_from_both_sides_is_no_question(nodes: list[Node], panel: Any) -> None:
+def test_identical_changes_on_both_sides_need_no_decision(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], allowed=(STALE,))
     option(page, "polling-interval").fill("12")
     nodes[1].run("defaults", "set", "polling-interval=12")
@@ -563,10 +563,10 @@ def test_the_same_from_both_sides_is_no_question(nodes: list[Node], panel: Any) 
     expect(option(page, "polling-interval")).to_have_value("12")
 
 
-# -- what was typed is not lost ---------------------------------------------------------------------------------------
+# -- drafts are not lost ----------------------------------------------------------------------------------------------
 
 
-def test_what_is_not_saved_stays_in_other_panels_and_is_asked_about_before_it_goes(nodes: list[Node], panel: Any) -> None:
+def test_a_draft_survives_switching_panels_and_is_discarded_only_after_confirmation(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0])
     option(page, "polling-interval").click()
     page.keyboard.press("End")
@@ -589,7 +589,7 @@ def test_what_is_not_saved_stays_in_other_panels_and_is_asked_about_before_it_go
     assert option(page, "polling-interval").input_value() == "55"
 
 
-def test_a_reason_and_chosen_luns_are_asked_about_too(nodes: list[Node], panel: Any) -> None:
+def test_discarding_a_reason_or_selected_luns_requires_confirmation_too(nodes: list[Node], panel: Any) -> None:
     def leaves(page: Page) -> None:
         with page.expect_event("dialog") as asked:
             page.close(run_before_unload=True)
@@ -614,12 +614,12 @@ def test_a_reason_and_chosen_luns_are_asked_about_too(nodes: list[Node], panel: 
     leaves(page)
 
 
-def test_who_may_not_write_sees_all_and_changes_nothing(nodes: list[Node], visit: Any, accessible: Any) -> None:
+def test_a_read_only_user_sees_everything_and_can_change_nothing(nodes: list[Node], visit: Any, accessible: Any) -> None:
     made = visit(nodes[0])
     page = made.page
 
     def reader(route: Any) -> None:
-        answer = route.on_fetch()
+        answer = route.fetch()
         route.fulfill(response=answer, json=answer.json() | {"may_write": False})
 
     page.route("**/v1/whoami", reader)
@@ -641,7 +641,7 @@ def seen_wwid(number: int) -> str:
 
 
 def see(page: Page, count: int) -> None:
-    """Let the page believe that the nodes see so many LUNs."""
+    """Fake a scan result with `count` LUNs."""
     luns = [
         {"wwid": seen_wwid(n), "vendor": "ACME" if n % 2 else "PURE", "product": "Box", "size_bytes": 2**34, "nodes": {"n1": {"paths": 2}}}
         for n in range(count)
@@ -650,7 +650,7 @@ def see(page: Page, count: int) -> None:
 
 
 @pytest.mark.parametrize("size", [(1280, 800), (360, 740)], ids=["wide", "narrow"])
-def test_many_luns_are_found_named_and_added_and_the_question_begins_with_what_is_warned_about(
+def test_many_luns_are_found_named_and_added_and_the_dialog_lists_warnings_first(
     nodes: list[Node], panel: Any, accessible: Any, size: tuple[int, int]
 ) -> None:
     page = panel(nodes[0], viewport={"width": size[0], "height": size[1]})
@@ -688,7 +688,7 @@ def test_many_luns_are_found_named_and_added_and_the_question_begins_with_what_i
     expect(page.locator(".save-bar")).to_contain_text("61 entries changed")
 
 
-def test_wwids_stand_as_text_after_the_names(nodes: list[Node], panel: Any) -> None:
+def test_wwids_are_sorted_as_text_after_the_names(nodes: list[Node], panel: Any) -> None:
     digest = nodes[0].ask("GET", "/v1/config").digest
     wwids = [f"36001405100000000000000000000{tail}" for tail in ("0e9f", "0e10", "00b0")]
     body = {"changes": [{"key": f"wwid/{wwid}", "set": {}} for wwid in wwids]}
@@ -711,7 +711,7 @@ def test_a_row_stays_under_a_filter_while_its_name_is_typed(nodes: list[Node], p
     expect(page.locator(".lun-line")).to_have_count(1)
 
 
-def test_options_stand_in_groups_and_each_says_what_it_is_for(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_options_are_grouped_and_each_has_a_description(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0])
     model = nodes[0].get("/v1/options")["options"]["defaults"]
     parts = page.locator(".part:visible .option-part")
@@ -766,7 +766,7 @@ def test_sections_in_conflict_are_marked_and_lead_to_it(nodes: list[Node], panel
     expect(page.locator(".save-bar")).not_to_contain_text("pathmesh resolve")
 
 
-def test_a_storage_says_why_it_is_not_well(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_an_unhealthy_storage_shows_the_cause(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0])
     told: dict[str, Any] = nodes[0].get("/v1/storages")
     group = {"name": "vg_san", "size_bytes": 2**36, "free_bytes": 2**35, "active": True, "on": [LUN_A], "volumes": 3, "active_volumes": 2}
@@ -800,17 +800,17 @@ def test_a_storage_says_why_it_is_not_well(nodes: list[Node], panel: Any, access
     accessible(page)
 
 
-def test_a_fault_is_told_once_in_the_preview(nodes: list[Node], panel: Any) -> None:
+def test_an_error_is_shown_once_in_the_preview(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], allowed=(REFUSED,))
     option(page, "polling-interval").fill("9000")
     go(page, "preview")
     expect(page.locator(".previewed").first.get_by_text("must be a whole number 1 to 600")).to_have_count(1)
 
 
-# -- harmless, small, in another language -----------------------------------------------------------------------------
+# -- escaping, small screens and translations -------------------------------------------------------------------------
 
 
-def test_what_others_chose_to_write_is_text(nodes: list[Node], panel: Any, accessible: Any) -> None:
+def test_user_input_is_rendered_as_text(nodes: list[Node], panel: Any, accessible: Any) -> None:
     longest = "a" * 127
     digest = nodes[0].ask("GET", "/v1/config").digest
     hostile = MARKUP + "\u202ereversed"

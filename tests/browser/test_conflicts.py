@@ -1,4 +1,4 @@
-"""Conflicts: every value beside what they began from, one of them taken, or all merged, whatever the others do meanwhile."""
+"""The Conflicts panel: comparing siblings with their ancestor, choosing or merging them, and concurrent changes."""
 
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -38,8 +38,8 @@ def options_of(node: Node, wwid: str) -> Any:
 
 
 @pytest.fixture(scope="module")
-def divided(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three nodes that can be kept from hearing of each other."""
+def partitionable(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    """Three nodes that can be partitioned."""
     made = Cluster(tmp_path_factory.mktemp("d"), 3, relayed=True, web=True)
     write_sample_luns(made)
     with running(made):
@@ -48,34 +48,35 @@ def divided(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Itera
 
 
 @pytest.fixture
-def tear(divided: Cluster) -> Iterator[Callable[..., list[Node]]]:
-    """Lets the first node, and the others, write something that the other side has not heard of; ends what is left of it."""
-    first, *others = divided.nodes
+def create_conflict(partitionable: Cluster) -> Iterator[Callable[..., list[Node]]]:
+    """Return a function that creates conflicts by writing on both sides of a partition. Leftovers are resolved after the test."""
+    first, *others = partitionable.nodes
 
     def converged() -> bool:
         return (
-            len({(n.ask("GET", "/v1/config").digest, n.ask("GET", "/v1/overrides").digest, str(conflicts(n))) for n in divided.nodes}) == 1
+            len({(n.ask("GET", "/v1/config").digest, n.ask("GET", "/v1/overrides").digest, str(conflicts(n))) for n in partitionable.nodes})
+            == 1
         )
 
     def in_effect() -> bool:
-        # A LUN that a node has not made again yet stands above the others.
+        # A LUN whose map a node has not recreated yet would be sorted above the others.
         return converged() and all(
-            n.get("/v1/rollout")["done"] and n.get("/v1/status")["cluster_state"] == "healthy" for n in divided.nodes
+            n.get("/v1/rollout")["done"] and n.get("/v1/status")["cluster_state"] == "healthy" for n in partitionable.nodes
         )
 
     def write(left: Callable[[Node], None], right: Callable[[Node], None], keys: set[str]) -> list[Node]:
         wait_for("one state everywhere, in effect", in_effect, 40)
-        divided.partition([first], others)
+        partitionable.partition([first], others)
         try:
             left(first)
             right(others[0])
         finally:
-            divided.heal()
-        wait_for("the conflict everywhere", lambda: all(conflicts(n).keys() == keys for n in divided.nodes), 40)
-        return divided.nodes
+            partitionable.heal()
+        wait_for("the conflict everywhere", lambda: all(conflicts(n).keys() == keys for n in partitionable.nodes), 40)
+        return partitionable.nodes
 
     yield write
-    wait_for("one state everywhere", converged)  # what is ended here while another node's end of it is on its way is a conflict again
+    wait_for("one state everywhere", converged)  # resolving while another node's resolution is in transit would create a new conflict
     for key, found in conflicts(first).items():
         first.ask("POST", f"/v1/conflicts/{key.replace('/', '%2F')}/resolve", {"dots": [s["dot"] for s in found["siblings"]], "take": 1})
     wait_for("no conflict anywhere", lambda: converged() and not conflicts(first))
@@ -94,7 +95,7 @@ def card(page: Page, key: str) -> Locator:
 
 
 def rows(table: Locator) -> dict[str, list[str]]:
-    """The cells of a table by the row's head."""
+    """Return the cells of a table by row heading."""
     found = {}
     for row in table.locator("tbody tr").all():
         name, *cells = row.locator("th, td").all_inner_texts()
@@ -102,8 +103,8 @@ def rows(table: Locator) -> dict[str, list[str]]:
     return found
 
 
-def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any) -> None:
-    nodes = tear(
+def test_a_value_is_chosen_with_one_click(create_conflict: Any, visit: Any, accessible: Any) -> None:
+    nodes = create_conflict(
         lambda n: edit(n, A, "left is right", alias="left", comment="of the left"),
         lambda n: edit(n, A, MARKUP, alias="right", **{"min-paths": "1"}),
         {A},
@@ -123,7 +124,7 @@ def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any)
     winner = next(s["author"] for s in conflicts(nodes[0])[A]["siblings"] if s["winner"])
     assert "in effect" in heads[1 + order.index(winner)] and "in effect" not in heads[1 + order.index("n2" if winner == "n1" else "n1")]
     assert "left is right" in heads[1 + left] and re.search(r"\d\d:\d\d:\d\d", heads[1 + left])
-    # What the other side wrote is text.
+    # The other side's value is rendered as text, not markup.
     assert "<script>alert(1)</script>" in heads[1 + right] and "\\u202e" in heads[1 + right]
     assert page.evaluate("document.querySelectorAll('main script, main img').length") == 0
     accessible(page)
@@ -137,8 +138,8 @@ def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any)
     expect(page.get_by_role("link", name=re.compile("^Conflicts$"))).to_be_visible()
 
 
-def test_a_lun_with_an_open_conflict_is_marked_in_the_matrix_and_leads_to_it(tear: Any, visit: Any, accessible: Any) -> None:
-    nodes = tear(lambda n: edit(n, A, alias="left"), lambda n: edit(n, A, alias="right"), {A})
+def test_a_lun_with_an_open_conflict_is_marked_in_the_matrix_and_leads_to_it(create_conflict: Any, visit: Any, accessible: Any) -> None:
+    nodes = create_conflict(lambda n: edit(n, A, alias="left"), lambda n: edit(n, A, alias="right"), {A})
     page = visit(nodes[2]).page
     mark = page.locator(f".grid-row[data-key='multipath.map {LUN_A}'] a.conflicted")
     expect(mark).to_be_visible()
@@ -173,8 +174,8 @@ def test_a_lun_with_an_open_conflict_is_marked_in_the_matrix_and_leads_to_it(tea
     )
 
 
-def test_no_rule_of_axe_is_broken_and_the_focus_stays_in_the_panel(tear: Any, visit: Any, axe: Any) -> None:
-    nodes = tear(lambda n: edit(n, A, comment="left"), lambda n: edit(n, A, comment="right"), {A})
+def test_no_rule_of_axe_is_broken_and_the_focus_stays_in_the_panel(create_conflict: Any, visit: Any, axe: Any) -> None:
+    nodes = create_conflict(lambda n: edit(n, A, comment="left"), lambda n: edit(n, A, comment="right"), {A})
     page = visit(nodes[0], "#/conflicts").page
     card(page, A).get_by_role("button", name="Merge").click()
     axe(page, "conflicts")
@@ -184,8 +185,10 @@ def test_no_rule_of_axe_is_broken_and_the_focus_stays_in_the_panel(tear: Any, vi
     expect(page.locator("[data-panel=conflicts]:focus-within")).to_be_visible()
 
 
-def test_values_are_merged_option_by_option(tear: Any, visit: Any, accessible: Any) -> None:
-    nodes = tear(lambda n: edit(n, A, alias="left", comment="of the left"), lambda n: edit(n, A, alias="right", **{"min-paths": "1"}), {A})
+def test_values_are_merged_option_by_option(create_conflict: Any, visit: Any, accessible: Any) -> None:
+    nodes = create_conflict(
+        lambda n: edit(n, A, alias="left", comment="of the left"), lambda n: edit(n, A, alias="right", **{"min-paths": "1"}), {A}
+    )
     page = visit(nodes[1], "#/conflicts", allowed=(REFUSED,)).page
     card(page, A).get_by_role("button", name="Merge").click()
     merged = card(page, A).locator(".merge")
@@ -207,8 +210,8 @@ def test_values_are_merged_option_by_option(tear: Any, visit: Any, accessible: A
     assert options_of(nodes[1], LUN_A) == {"alias": "both", "comment": "of the left", "min-paths": "3"}
 
 
-def test_a_removal_is_a_value_too(tear: Any, visit: Any) -> None:
-    nodes = tear(lambda n: edit(n, B), lambda n: edit(n, B, alias="stays"), {B})
+def test_a_removal_is_a_value_too(create_conflict: Any, visit: Any) -> None:
+    nodes = create_conflict(lambda n: edit(n, B), lambda n: edit(n, B, alias="stays"), {B})
     page = visit(nodes[0], "#/conflicts").page
     expect(card(page, B).locator("table")).to_be_visible()
     told = rows(card(page, B).locator("table"))
@@ -218,9 +221,11 @@ def test_a_removal_is_a_value_too(tear: Any, visit: Any) -> None:
     assert nodes[0].ask("GET", f"/v1/config/wwids/{LUN_B}").status == 404
 
 
-def test_texts_are_merged_line_by_line_and_markers_are_refused(tear: Any, visit: Any, accessible: Any, divided: Cluster) -> None:
-    write_overrides(divided.nodes[0], TEXT)
-    nodes = tear(
+def test_texts_are_merged_line_by_line_and_markers_are_refused(
+    create_conflict: Any, visit: Any, accessible: Any, partitionable: Cluster
+) -> None:
+    write_overrides(partitionable.nodes[0], TEXT)
+    nodes = create_conflict(
         lambda n: write_overrides(n, TEXT.replace("retry 7", "retry 8")),
         lambda n: write_overrides(n, "# right\n" + TEXT.replace("retry 7", "retry 9")),
         {"overrides"},
@@ -241,8 +246,8 @@ def test_texts_are_merged_line_by_line_and_markers_are_refused(tear: Any, visit:
     assert nodes[0].get("/v1/overrides")["text"] == "# right\n" + TEXT.replace("retry 7", "retry 10")
 
 
-def test_a_merge_that_is_typed_outlives_what_others_do(tear: Any, visit: Any) -> None:
-    nodes = tear(lambda n: edit(n, A, alias="left"), lambda n: edit(n, A, alias="right"), {A})
+def test_a_draft_merge_survives_edits_by_others(create_conflict: Any, visit: Any) -> None:
+    nodes = create_conflict(lambda n: edit(n, A, alias="left"), lambda n: edit(n, A, alias="right"), {A})
     page = visit(nodes[0], "#/conflicts").page
     card(page, A).get_by_role("button", name="Merge").click()
     typed = card(page, A).locator(".merge").get_by_label("alias", exact=True)
@@ -258,8 +263,8 @@ def test_a_merge_that_is_typed_outlives_what_others_do(tear: Any, visit: Any) ->
     expect(page.locator(".conflict")).to_have_count(0)
 
 
-def test_a_write_that_a_conflict_refuses_leads_to_it(tear: Any, visit: Any) -> None:
-    nodes = tear(lambda n: edit(n, A, alias="left"), lambda n: edit(n, A, alias="right"), {A})
+def test_a_write_that_a_conflict_refuses_leads_to_it(create_conflict: Any, visit: Any) -> None:
+    nodes = create_conflict(lambda n: edit(n, A, alias="left"), lambda n: edit(n, A, alias="right"), {A})
     page = visit(nodes[0], "#/configuration?part=luns", allowed=(r"status of 409",)).page
     page.get_by_label(f"Name of {LUN_A}").fill("third")
     expect(page.locator(".save-bar .fault")).to_contain_text("changed on both sides")
@@ -268,8 +273,8 @@ def test_a_write_that_a_conflict_refuses_leads_to_it(tear: Any, visit: Any) -> N
 
 
 @pytest.mark.parametrize("options", [{"locale": "de-DE"}, {"color_scheme": "dark"}], ids=["german", "dark"])
-def test_a_conflict_is_accessible_on_a_small_screen(tear: Any, visit: Any, accessible: Any, options: dict[str, Any]) -> None:
-    nodes = tear(lambda n: edit(n, A, alias="a" * 127), lambda n: edit(n, A, alias="b" * 127, comment=MARKUP), {A})
+def test_a_conflict_is_accessible_on_a_small_screen(create_conflict: Any, visit: Any, accessible: Any, options: dict[str, Any]) -> None:
+    nodes = create_conflict(lambda n: edit(n, A, alias="a" * 127), lambda n: edit(n, A, alias="b" * 127, comment=MARKUP), {A})
     page = visit(nodes[0], "#/conflicts", viewport={"width": 360, "height": 740}, **options).page
     expect(card(page, A)).to_be_visible()
     take = card(page, A).locator("thead button").all()

@@ -1,4 +1,4 @@
-"""An open row: what is known now and what was known last, what is worth knowing although it works, and accepting paths."""
+"""The details of an expanded row: current and last known paths, flags of working LUNs, and accepting paths."""
 
 import re
 import signal
@@ -17,25 +17,25 @@ LATER = re.compile(r"accepted by \S+@n1 until .+: port 2 is <b>being</b> replace
 
 
 def opened(page: Any, wwid: str) -> Any:
-    """The content of a row, once it is open and its paths are there."""
+    """Expand a row, wait for its paths and return its content."""
     page.locator(f".grid-row[data-key='multipath.map {wwid}'] button.lun").click()
     page.wait_for_selector(".detail .path")
     return page.locator(".grid-detail").first
 
 
 def card(detail: Any, node: str) -> Any:
-    """What it says of one node."""
+    """Return the card of one node."""
     return detail.locator(".node-card", has=detail.page.locator(f"h3 :text-is('{node}')"))
 
 
 def ends(node: Node, fabric: int) -> str:
-    """A path as a line names it."""
+    """Return the text that the page shows for a path."""
     transport, _, rest = path_id(node, fabric).partition(":")
     return f"{transport} {rest.replace('>', ' → ')}"
 
 
 def parts(dialog: Any, node: str) -> dict[str, list[str]]:
-    """The paths that a dialog names for a node, by what becomes of them."""
+    """Return the paths that the dialog lists for a node, by state."""
     found = dialog.locator(f".accept-list section[data-node='{node}']")
     found.wait_for()
     return {state: found.locator(f".path[data-state={state}] .target").all_inner_texts() for state in ("active", "lost")}
@@ -46,12 +46,12 @@ def acks(node: Node) -> Any:
 
 
 @pytest.fixture
-def told(cluster: Any) -> Callable[..., None]:
-    """Has a page see other paths of a LUN: `change` gets the cells by node as the agent told them."""
+def alter_paths(cluster: Any) -> Callable[..., None]:
+    """Return a function that alters the paths a page receives for a LUN. `change` modifies the agent's cells, keyed by node."""
 
     def plant(page: Any, wwid: str, change: Callable[[dict[str, Any]], None]) -> None:
         def paths(route: Any) -> None:
-            document = route.on_fetch().json()
+            document = route.fetch().json()
             change(document["nodes"])
             route.fulfill(json=document)
 
@@ -60,10 +60,10 @@ def told(cluster: Any) -> Callable[..., None]:
     return plant
 
 
-# -- what is known ----------------------------------------------------------------------------------------------------
+# -- current and last known state -------------------------------------------------------------------------------------
 
 
-def test_paths_of_a_node_that_is_away_are_what_was_known_last(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_an_offline_node_shows_its_last_known_paths(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
     found = card(opened(page, LUN_A), "n2")
@@ -82,20 +82,20 @@ def test_paths_of_a_node_that_is_away_are_what_was_known_last(cluster: Any, visi
     cluster.wait_online()
 
 
-def test_ages_are_asked_for_anew(cluster: Any, visit: Any, told: Any) -> None:
+def test_ages_are_requested_again(cluster: Any, visit: Any, alter_paths: Any) -> None:
     page, ages = visit(cluster.nodes[0]).page, iter(range(10, 10_000, 10))
-    told(page, LUN_A, lambda nodes: nodes["n2"].update(age_seconds=float(next(ages))))
+    alter_paths(page, LUN_A, lambda nodes: nodes["n2"].update(age_seconds=float(next(ages))))
     found = card(opened(page, LUN_A), "n2").locator(".counts").element_handle()
     page.wait_for_function("(counts) => /as of [3-9]0 sec/.test(counts.innerText)", arg=found, timeout=15_000)
 
 
-def test_ages_count_on_while_the_agent_does_not_answer(cluster: Any, visit: Any) -> None:
+def test_ages_keep_increasing_while_the_agent_does_not_answer(cluster: Any, visit: Any) -> None:
     page, asked = visit(cluster.nodes[0]).page, []
 
     def once(route: Any) -> None:
         asked.append(route)
         if len(asked) == 1:
-            document = route.on_fetch().json()
+            document = route.fetch().json()
             document["nodes"]["n2"]["age_seconds"] = 20.0
             route.fulfill(json=document)
 
@@ -109,7 +109,7 @@ def test_ages_count_on_while_the_agent_does_not_answer(cluster: Any, visit: Any)
     asked[1].continue_()
 
 
-def test_flags_and_what_a_path_says_are_words(cluster: Any, visit: Any, told: Any, accessible: Any) -> None:
+def test_flags_and_path_states_are_shown_in_words(cluster: Any, visit: Any, alter_paths: Any, accessible: Any) -> None:
     def odd(nodes: dict[str, Any]) -> None:
         nodes["n1"]["flags"] = ["single-failure-domain", "of-another-version", "merged-luns"]
         nodes["n2"] |= {"state": "failed", "reasons": ["io-hangs"], "flags": ["io-hangs"], "queueing": "retry"}
@@ -119,7 +119,7 @@ def test_flags_and_what_a_path_says_are_words(cluster: Any, visit: Any, told: An
         nodes["n3"] |= {"state": "unknown", "reasons": ["daemon-down"], "flags": ["merged-luns"]}
 
     page = visit(cluster.nodes[0]).page
-    told(page, LUN_A, odd)
+    alter_paths(page, LUN_A, odd)
     detail = opened(page, LUN_A)
     flags = card(detail, "n1").locator(".reasons li[data-state]")
     assert flags.all_inner_texts() == [
@@ -143,7 +143,7 @@ def test_flags_and_what_a_path_says_are_words(cluster: Any, visit: Any, told: An
 # -- accepting --------------------------------------------------------------------------------------------------------
 
 
-def test_accepting_names_the_paths_and_is_told_afterwards(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_accepting_lists_the_paths_and_is_shown_afterwards(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1).page
     found = card(opened(page, LUN_B), "n3")
@@ -167,7 +167,7 @@ def test_accepting_names_the_paths_and_is_told_afterwards(cluster: Any, visit: A
     n3.ask_host(f"add path {device(1, 2)}")
 
 
-def test_what_is_accepted_is_what_the_dialog_shows(cluster: Any, visit: Any) -> None:
+def test_exactly_the_paths_in_the_dialog_are_accepted(cluster: Any, visit: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1, allowed=("409",)).page
     opened(page, LUN_B)
@@ -195,7 +195,7 @@ def _cell(viewer: Node, wwid: str, node: str) -> Any:
     return viewer.get(f"/v1/luns/{wwid}")["nodes"][node]
 
 
-def test_a_failure_is_not_accepted_away(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_accepting_does_not_hide_a_failure(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1, allowed=("422",)).page
     detail = opened(page, LUN_B)
@@ -235,7 +235,7 @@ def test_on_all_nodes_and_in_german(cluster: Any, visit: Any, accessible: Any) -
     }
 
 
-def test_a_fault_that_began_while_the_agent_was_away_is_since_before(cluster: Any, visit: Any) -> None:
+def test_a_problem_that_began_while_the_agent_was_down_is_shown_as_since_before(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     n1.stop()
     try:

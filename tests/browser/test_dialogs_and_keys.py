@@ -1,4 +1,4 @@
-"""What a save asks and what it does not, how a dialog is left, and where the keyboard is."""
+"""Confirmation dialogs of a save, closing dialogs, and keyboard focus."""
 
 from typing import Any
 
@@ -12,7 +12,7 @@ from tests.browser.test_configuration import Held, go, option, save, saved, sect
 
 @pytest.fixture
 def page(cluster: Cluster, visit: Any) -> Page:
-    """The configuration as it opens, come to from the matrix."""
+    """The Configuration panel in its initial state, opened from the matrix."""
     opened: Page = visit(cluster.nodes[0], "#/configuration").page
     expect(opened.locator(".lun-line:visible")).to_have_count(2)
     return opened
@@ -36,7 +36,7 @@ def test_thirty_renamed_luns_are_one_line_above_the_notes(cluster: Cluster, page
     expect(question.locator(".finding .finding:visible")).to_have_count(30)
 
 
-def test_a_note_is_no_question_and_the_focus_comes_back(page: Page) -> None:
+def test_a_note_needs_no_confirmation_and_the_focus_returns(page: Page) -> None:
     go(page, "defaults")
     page.get_by_label("Find an option").fill("recheck-wwid")
     option(page, "recheck-wwid").select_option("no")
@@ -47,7 +47,7 @@ def test_a_note_is_no_question_and_the_focus_comes_back(page: Page) -> None:
     expect(option(page, "recheck-wwid")).to_be_focused()
 
 
-def test_unticking_listed_is_asked_about_like_a_removal(cluster: Cluster, page: Page) -> None:
+def test_unticking_listed_requires_confirmation_like_a_removal(cluster: Cluster, page: Page) -> None:
     cluster.nodes[0].run("lun", "unset", LUN_B, "alias")
     expect(page.get_by_label(f"Name of {LUN_B}")).to_have_value("")
     listed = page.get_by_label(f"{LUN_B} is allow-listed")
@@ -63,7 +63,7 @@ def test_unticking_listed_is_asked_about_like_a_removal(cluster: Cluster, page: 
     assert sections(cluster.nodes[0])[LUN_B] == {"disable": "1"}
 
 
-def test_a_dialog_leaves_no_step_behind_and_stands_over_no_other_panel(cluster: Cluster, page: Page) -> None:
+def test_a_dialog_leaves_no_history_entry_and_covers_no_other_panel(cluster: Cluster, page: Page) -> None:
     address, dialog = page.url, page.locator("dialog")
     page.get_by_role("button", name=f"Remove {LUN_B}").click()
     for leave in (page.go_back, lambda: page.keyboard.press("Escape"), dialog.get_by_role("button", name="Cancel").click):

@@ -1,4 +1,4 @@
-"""Events: what happens comes on top and moves nothing; filters in the address; all that is kept can be searched."""
+"""The Events panel: live updates, filters in the URL, and searching all stored events."""
 
 import re
 from collections.abc import Callable
@@ -20,10 +20,10 @@ SILENT_STREAM = """
 """
 
 
-def kept(count: int, told: Callable[[int], dict[str, Any]]) -> Callable[[Any], None]:
-    """Answers as an agent that keeps so many events."""
+def stored_events(count: int, fields_of: Callable[[int], dict[str, Any]]) -> Callable[[Any], None]:
+    """Return a route handler that acts as an agent with `count` stored events."""
     events: list[dict[str, Any]] = [
-        {"cursor": number, "at": WHEN, "kind": "alarm", "message": f"event {number}", "code": "test"} | told(number)
+        {"cursor": number, "at": WHEN, "kind": "alarm", "message": f"event {number}", "code": "test"} | fields_of(number)
         for number in range(1, count + 1)
     ]
 
@@ -38,7 +38,7 @@ def kept(count: int, told: Callable[[int], dict[str, Any]]) -> Callable[[Any], N
 
 
 def opened(visit: Any, node: Any, answer: Callable[[Any], None], at: str = "#/events", **options: Any) -> Any:
-    """A page that holds these events and no others: what happens in the cluster meanwhile is not told to it."""
+    """Open a page that shows only these events and receives no live events from the cluster."""
     page = visit(node, **options).page
     page.add_init_script(SILENT_STREAM)
     page.route("**/v1/events?*", answer)
@@ -48,7 +48,7 @@ def opened(visit: Any, node: Any, answer: Callable[[Any], None], at: str = "#/ev
     return page
 
 
-def test_what_happens_comes_on_top_and_what_is_there_stays(calm: Any, visit: Any, accessible: Any) -> None:
+def test_new_events_appear_on_top_and_existing_ones_stay(calm: Any, visit: Any, accessible: Any) -> None:
     page = visit(calm, "#/events").page
     page.wait_for_selector(".event")
     first = page.locator(".event").first.element_handle()
@@ -73,7 +73,7 @@ def test_what_happens_comes_on_top_and_what_is_there_stays(calm: Any, visit: Any
     page.locator(".event:has-text('vmpool-b'):has-text('on n1 is healthy')").first.wait_for()
 
 
-def test_filters_are_kept_in_the_address(cluster: Any, visit: Any) -> None:
+def test_filters_are_stored_in_the_url(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, "#/events").page
     page.wait_for_selector(".event")
@@ -97,7 +97,7 @@ def test_filters_are_kept_in_the_address(cluster: Any, visit: Any) -> None:
     assert page.get_by_label("LUN, key or edit").input_value() == ""
 
 
-def test_an_event_leads_to_what_it_is_about(cluster: Any, visit: Any) -> None:
+def test_an_event_links_to_its_subject(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     edit = n1.get(f"/v1/history?limit=1&key=wwid/{LUN_B}")["edits"][0]["edit"]
     page = visit(n1, f"#/events?object={edit}").page
@@ -111,7 +111,7 @@ def test_an_event_leads_to_what_it_is_about(cluster: Any, visit: Any) -> None:
     page.wait_for_selector(".node[data-node=n1] .opened:visible")
 
 
-def test_held_the_list_stays_and_says_how_many_wait(calm: Any, visit: Any) -> None:
+def test_a_paused_list_stays_unchanged_and_counts_waiting_events(calm: Any, visit: Any) -> None:
     page = visit(calm, f"#/events?node=n1&object={LUN_A}").page
     page.wait_for_selector(".event")
     page.get_by_role("button", name="Hold").click()
@@ -127,8 +127,8 @@ def test_held_the_list_stays_and_says_how_many_wait(calm: Any, visit: Any) -> No
     assert int(page.locator(".event").first.get_attribute("data-cursor")) > int(before)
 
 
-def test_older_events_come_when_asked_for(cluster: Any, visit: Any) -> None:
-    page = opened(visit, cluster.nodes[0], kept(2300, lambda _: {}))
+def test_older_events_are_loaded_on_request(cluster: Any, visit: Any) -> None:
+    page = opened(visit, cluster.nodes[0], stored_events(2300, lambda _: {}))
     lines = page.locator(".event")
     assert lines.count() == 100 and page.locator(".panel-head:has-text('the newest')").last.is_visible()
     for shown in (200, 300, 400, 500, 600):
@@ -138,8 +138,8 @@ def test_older_events_come_when_asked_for(cluster: Any, visit: Any) -> None:
     page.wait_for_selector(".panel-head:has-text('events are kept on this node')")
 
 
-def test_all_that_is_kept_is_searched(cluster: Any, visit: Any) -> None:
-    answer = kept(3500, lambda number: {"message": "a needle"} if number == 17 else {})
+def test_all_stored_events_are_searched(cluster: Any, visit: Any) -> None:
+    answer = stored_events(3500, lambda number: {"message": "a needle"} if number == 17 else {})
     page = opened(visit, cluster.nodes[0], answer)
     page.get_by_label("Text", exact=True).fill("needle")
     page.wait_for_selector(".event[data-cursor='17']")
@@ -157,7 +157,7 @@ def test_a_hostile_event_is_text(cluster: Any, visit: Any, accessible: Any) -> N
         "wwid": HOSTILE,
         "after": HOSTILE,
     }
-    page = opened(visit, cluster.nodes[0], kept(3, lambda _: odd), viewport={"width": 360, "height": 800})
+    page = opened(visit, cluster.nodes[0], stored_events(3, lambda _: odd), viewport={"width": 360, "height": 800})
     line = page.locator(".event").first
     page.wait_for_selector(".event-what:has-text('<script>alert(1)</script>')")
     assert "\\u202egnp.exe" in line.inner_text() and "<b>kind</b>" in line.inner_text()
@@ -206,7 +206,7 @@ SAMPLES: dict[str, dict[str, Any]] = {
     "log-collected": {"edits": 2},
     "more": {"of": "cell", "count": 9},
 } | {kind: {"node": "n3"} for kind in ("member-joined", "member-left", "member-retired", "agent-stopped")}
-SAID = {
+EXPECTED_TEXTS = {
     "cell": "LUN vmpool-a on n2 is degraded, was healthy (a path has failed, of-a-later-version)",
     "path-lost": "LUN vmpool-b on n2 lost 7 paths: a, b, c, d and 3 more",
     "flapping": "On n2 vmpool-a comes and goes",
@@ -214,23 +214,23 @@ SAID = {
     "apply": "Configuration on n2: still in sync (x)",
     "edit": "n1 changed Defaults, LUN vmpool-a, Storage s and 4 more: why",
 }
-WORDS = """async (events) => {
+DESCRIBE_EVENTS = """async (events) => {
   const { describeEvent } = await import("/static/events/descriptions.js");
   const names = { of: (wwid) => (wwid.startsWith("3") && wwid.includes("00a00") ? "vmpool-a" : "vmpool-b") };
   return events.map((event) => describeEvent(event, names));
 }"""
 
 
-def test_every_kind_is_told_in_the_language_of_the_page_and_what_lacks_something_by_its_message(cluster: Any, visit: Any) -> None:
+def test_every_kind_is_translated_and_incomplete_events_fall_back_to_their_message(cluster: Any, visit: Any) -> None:
     assert set(SAMPLES) == set(EVENT_KINDS) - {"alarm"}
     page = visit(cluster.nodes[0]).page
     whole = [{"kind": kind, "message": "as told"} | sample for kind, sample in SAMPLES.items()]
-    said = dict(zip(SAMPLES, page.evaluate(WORDS, whole), strict=True))
+    said = dict(zip(SAMPLES, page.evaluate(DESCRIBE_EVENTS, whole), strict=True))
     assert all(found["localized"] and "as told" not in found["words"] and "{" not in found["words"] for found in said.values()), said
-    assert {kind: said[kind]["words"] for kind in SAID} == SAID
+    assert {kind: said[kind]["words"] for kind in EXPECTED_TEXTS} == EXPECTED_TEXTS
     lacking = [{"kind": kind, "message": "as told"} | dict.fromkeys(sample) for kind, sample in SAMPLES.items()]
     odd = [{"kind": kind, "message": "as told", "node": {"x": 1}} for kind in [*EVENT_KINDS, "of-a-later-version", "constructor"]]
-    assert all(found == {"words": "as told", "localized": False} for found in page.evaluate(WORDS, [*lacking, *odd]))
+    assert all(found == {"words": "as told", "localized": False} for found in page.evaluate(DESCRIBE_EVENTS, [*lacking, *odd]))
 
 
 def test_every_kind_of_event_has_a_group_and_words(cluster: Any, visit: Any) -> None:
@@ -245,7 +245,7 @@ def test_every_kind_of_event_has_a_group_and_words(cluster: Any, visit: Any) -> 
     assert set(EVENT_KINDS) < set(labels) and all(labels.values())
 
 
-def test_an_edit_on_three_nodes_is_one_line_and_a_fault_keeps_its_own(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_an_edit_on_three_nodes_is_one_line_and_a_failure_has_its_own(cluster: Any, visit: Any, accessible: Any) -> None:
     def apply(node: str, before: str, after: str, *codes: str) -> dict[str, Any]:
         return {"kind": "apply", "node": node, "before": before, "after": after, "codes": codes}
 
@@ -253,7 +253,7 @@ def test_an_edit_on_three_nodes_is_one_line_and_a_fault_keeps_its_own(cluster: A
     begun = [edit, *(apply(node, "in-sync", "pending") for node in ("n1", "n2", "n3"))]
     events = [*begun, *(apply(node, "pending", "in-sync") for node in ("n1", "n2", "n3"))]
     events += [*begun, apply("n1", "pending", "in-sync"), apply("n2", "pending", "failed", "x"), {"kind": "cell", **SAMPLES["cell"]}]
-    page = opened(visit, cluster.nodes[0], kept(len(events), lambda number: events[number - 1]))
+    page = opened(visit, cluster.nodes[0], stored_events(len(events), lambda number: events[number - 1]))
     lines, courses = page.locator(".event"), page.locator(".event summary")
     assert lines.evaluate_all("(all) => all.map((line) => line.dataset.kind)") == ["cell", "apply", "edit", "edit"]
     assert courses.all_inner_texts() == ["failed: n2 · being applied: n3 · 4 steps on the nodes", "6 steps on the nodes"]

@@ -1,4 +1,4 @@
-"""History: edits appear and grow old in place, differences, reverting, and how far an edit has come on each node."""
+"""The History panel: live updates, diffs, reverting, and the rollout of an edit on each node."""
 
 from typing import Any
 from urllib.parse import quote
@@ -15,7 +15,7 @@ DIFF = "([a, b]) => import('/static/history/diff.js').then((module) => module.di
 
 
 def change(node: Node, wwid: str, reason: str = "", **options: str) -> str:
-    """Set options of a LUN; the edit's name."""
+    """Set options of a LUN and return the name of the edit."""
     digest = node.get("/v1/config")["digest"]
     named = {name.replace("_", "-"): value for name, value in options.items()}
     answer = node.ask("PATCH", f"/v1/config/wwids/{wwid}", {"set": named, "reason": reason}, If_Match=f'"{digest}"')
@@ -28,22 +28,22 @@ def options_of(node: Node, wwid: str) -> dict[str, str]:
 
 
 def entry(page: Any, edit: str) -> Any:
-    """The edit in the list, once it is there."""
+    """Wait for an edit in the list and return its entry."""
     page.wait_for_selector(f".entry[data-edit='{edit}']")
     return page.locator(f".entry[data-edit='{edit}']")
 
 
 def opened(page: Any, edit: str) -> Any:
-    """The edit's content, once it is open and whole. One that the address names opens by itself."""
+    """Expand an edit and return its content once it is loaded. An edit named in the URL expands automatically."""
     found = entry(page, edit)
-    by_itself = quote(edit, safe="") in page.url
-    if not by_itself and found.locator(".opener").get_attribute("aria-expanded") == "false":
+    named_in_url = quote(edit, safe="") in page.url
+    if not named_in_url and found.locator(".opener").get_attribute("aria-expanded") == "false":
         found.locator(".opener").click()
     found.locator(".change").first.wait_for()
     return found.locator(".opened")
 
 
-def test_an_edit_appears_and_what_it_replaces_grows_old_in_place(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_a_new_edit_appears_and_the_replaced_one_is_marked_in_place(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n2, "#/history").page
     first = change(n1, LUN_B, "before", no_path_retry="5")
@@ -62,7 +62,7 @@ def test_an_edit_appears_and_what_it_replaces_grows_old_in_place(cluster: Any, v
     accessible(page)
 
 
-def test_how_far_an_edit_has_come_is_told_node_by_node(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_the_rollout_of_an_edit_is_shown_per_node(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1, "#/history").page
     page.wait_for_selector(".newest .rollout-nodes li")
@@ -101,7 +101,7 @@ def test_an_edit_is_reverted_after_its_effect_was_shown(cluster: Any, visit: Any
     page.wait_for_function("(element) => element.innerText.includes('superseded')", arg=entry(page, edit).element_handle())
 
 
-def test_a_revert_that_somebody_came_before_is_shown_anew_and_keeps_what_was_typed(cluster: Any, visit: Any) -> None:
+def test_a_revert_overtaken_by_another_edit_is_shown_again_with_its_input(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     edit = change(n1, LUN_B, no_path_retry="5")
     page = visit(n1, f"#/history?edit={edit}", allowed=("status of 412",)).page
@@ -117,7 +117,7 @@ def test_a_revert_that_somebody_came_before_is_shown_anew_and_keeps_what_was_typ
     assert "no-path-retry" not in options_of(n1, LUN_B) and options_of(n1, LUN_A)["no-path-retry"] == "9"
 
 
-def test_what_was_changed_again_is_not_reverted_and_the_way_leads_there(cluster: Any, visit: Any) -> None:
+def test_a_superseded_edit_is_not_reverted_and_links_to_the_later_one(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     edit, later = change(n1, LUN_B, no_path_retry="5"), change(n1, LUN_B, no_path_retry="6")
     page = visit(n1, f"#/history?edit={edit}", allowed=("status of 409",)).page
@@ -144,7 +144,7 @@ def test_overrides_are_compared_line_by_line(cluster: Any, visit: Any) -> None:
     assert diff.locator(".line").count() == 8
 
 
-def test_one_lun_by_its_name_in_the_address_and_one_that_nobody_knows(cluster: Any, visit: Any) -> None:
+def test_the_url_selects_a_lun_by_name_and_handles_an_unknown_name(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     edit = change(n1, LUN_B, no_path_retry="5")
     page = visit(n1, "#/history?key=vmpool-a", allowed=("status of 404",)).page
@@ -193,7 +193,7 @@ def test_edits_are_found_by_author_reason_and_what_they_changed(cluster: Any, vi
     page.wait_for_url(lambda url: url.endswith("#/history"))
 
 
-def test_older_edits_come_when_asked_for_and_stay(cluster: Any, visit: Any) -> None:
+def test_older_edits_are_loaded_on_request_and_stay(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     edits = [change(n1, LUN_B, no_path_retry=str(5 + number % 2)) for number in range(56)]
     page = visit(n1, "#/history").page
@@ -229,7 +229,7 @@ def test_in_german_and_dark_by_keyboard(cluster: Any, visit: Any, accessible: An
     accessible(page)
 
 
-def test_a_difference_gives_both_texts_back(cluster: Any, visit: Any) -> None:
+def test_both_texts_can_be_reconstructed_from_a_diff(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     texts = st.lists(st.sampled_from(["a", "b", "c", "", " a"]), max_size=12).map("\n".join)
 
@@ -244,7 +244,7 @@ def test_a_difference_gives_both_texts_back(cluster: Any, visit: Any) -> None:
     both()
 
 
-def test_who_removed_a_lun_is_told_by_its_name(cluster: Any, visit: Any) -> None:
+def test_the_author_of_a_removal_is_found_by_the_name_of_the_lun(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     n1.run("lun", "add", "360014050000000c00000000000000003", "--alias", "vm-03")
     n1.run("lun", "rm", "vm-03")

@@ -1,6 +1,6 @@
-"""What people come for, from the first screen on, and how many clicks it takes. The tenth job is all of these on a phone.
+"""Common user tasks, starting from the first screen, and the clicks each requires. Every task also runs at phone width.
 
-Typing into a field is no click. The pictures in the documents are taken here.
+Typing into a field does not count as a click. These tests take the screenshots for the documentation.
 """
 
 import re
@@ -54,7 +54,7 @@ def aliases(node: Node) -> dict[str, str]:
 
 @pytest.fixture(scope="module")
 def site(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """Three nodes that see 17 LUNs by four paths each."""
+    """Three nodes that see 17 LUNs through four paths each."""
     made = Cluster(tmp_path_factory.mktemp("j"), 3, relayed=True, web=True)
     for node in made.nodes:
         write_luns(node)
@@ -65,7 +65,7 @@ def site(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 
 @dataclass
 class Job:
-    """Somebody at the page of n1."""
+    """A user on the page of n1."""
 
     page: Page
     nodes: list[Node]
@@ -78,7 +78,7 @@ class Job:
         self.page.locator(within).get_by_role("button", name=name, exact=True).click()
 
     def sees(self, what: Locator, words: str | re.Pattern[str]) -> None:
-        """Without scrolling."""
+        """Assert that the element shows this text without scrolling."""
         expect(what).to_contain_text(words)
         expect(what).to_be_in_viewport(ratio=0.9)
         assert what.evaluate("(element) => element.scrollWidth <= element.clientWidth"), "it is cut off"
@@ -151,10 +151,10 @@ def test_maintenance(job: Job) -> None:
         job.nodes[0].ask("PUT", "/v1/members/n2/maintenance", {"on": False})
 
 
-def test_who_removed_a_lun(job: Job) -> None:
+def test_find_the_author_of_a_lun_removal(job: Job) -> None:
     n1, n2, _ = job.nodes
     edit(n2, removed(3), reason="the guest has moved")
-    wait_for("n1 has heard of it", lambda: wwid(3) not in aliases(n1))
+    wait_for("n1 has received the edit", lambda: wwid(3) not in aliases(n1))
     job.page.get_by_role("searchbox").fill("vm-03")
     job.page.locator(".hits").get_by_role("link", name="vm-03").click()
     for words in ("LUN vm-03 removed", re.compile(r"\w@n2"), "the guest has moved"):
@@ -175,7 +175,7 @@ def test_add_five_named_luns(job: Job, screenshot: Any) -> None:
     job.took(3)
 
 
-def test_take_one_away(job: Job) -> None:
+def test_remove_a_lun(job: Job) -> None:
     job.go("Configuration")
     job.press(f"Remove {wwid(5)}")
     job.press("Save", ".save-bar")
@@ -186,7 +186,7 @@ def test_take_one_away(job: Job) -> None:
     job.took(4)
 
 
-def test_settle_a_conflict(job: Job, site: Cluster) -> None:
+def test_resolve_a_conflict(job: Job, site: Cluster) -> None:
     n1, n2, n3 = job.nodes
     site.partition([n1], [n2, n3])
     try:

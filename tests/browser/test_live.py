@@ -1,4 +1,4 @@
-"""What the page does when it is not told all: reads that fail, hang or break off, a silent stream, modules that do not come."""
+"""The page under connection problems: failed, hung or truncated reads, a silent stream, and modules that fail to load."""
 
 import os
 import signal
@@ -50,7 +50,7 @@ def notices(page: Page) -> list[str]:
 # -- reads ------------------------------------------------------------------------------------------------------------
 
 
-def test_an_answer_that_breaks_off_is_asked_for_again(cluster: Any, visit: Any) -> None:
+def test_a_truncated_response_is_requested_again(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
     shows(page, LUN_A, "n2", "healthy")
@@ -61,7 +61,7 @@ def test_an_answer_that_breaks_off_is_asked_for_again(cluster: Any, visit: Any) 
     assert notices(page) == []
 
 
-def test_a_page_whose_reads_fail_is_not_live_and_says_so_until_they_succeed(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_a_page_whose_reads_fail_shows_that_it_is_not_live_until_they_succeed(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1, allowed=(FAILED,)).page
     shows(page, LUN_A, "n2", "healthy")
@@ -97,7 +97,7 @@ def test_the_first_read_is_tried_again_too(cluster: Any, visit: Any) -> None:
     page.wait_for_function("() => document.getElementById('who').textContent !== ''")
 
 
-def test_an_open_row_that_cannot_be_read_holds_the_page_only_while_it_is_open(cluster: Any, visit: Any) -> None:
+def test_an_unreadable_row_makes_the_page_stale_only_while_it_is_open(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0], allowed=("status of 503",)).page
     refused = '{"code": "busy", "detail": "the agent is busy"}'
     page.route(PATHS, lambda route: route.fulfill(status=503, content_type="application/problem+json", body=refused))
@@ -109,7 +109,7 @@ def test_an_open_row_that_cannot_be_read_holds_the_page_only_while_it_is_open(cl
     state(page, "live")
 
 
-def test_a_read_that_hangs_is_given_up_and_the_banner_says_what_may_be_the_cause(cluster: Any, visit: Any) -> None:
+def test_a_hung_read_times_out_and_the_banner_shows_possible_causes(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
     shows(page, LUN_A, "n2", "healthy")
@@ -143,27 +143,27 @@ def test_a_read_without_a_session_ends_the_stream(cluster: Any, visit: Any, logi
     shows(page, LUN_A, "n2", "degraded")
 
 
-def test_a_fault_of_the_page_stops_neither_a_loader_nor_who_else_listens(cluster: Any, visit: Any) -> None:
+def test_a_script_error_stops_neither_a_loader_nor_other_listeners(cluster: Any, visit: Any) -> None:
     opened = visit(cluster.nodes[0], allowed=(REPORTED,))
     found = opened.page.evaluate(
         """async (words) => {
           const { Emitter } = await import("/static/live.js");
           const { createLoader } = await import("/static/loaders.js");
-          const told = [];
+          const calls = [];
           const emitter = new Emitter();
           emitter.on("changed", () => { throw new Error(words); });
-          emitter.on("changed", (value) => told.push(value));
+          emitter.on("changed", (value) => calls.push(value));
           emitter.emit("changed", 1);
           window.broken = true;
           window.runs = 0;
           const ask = createLoader(async () => {
             window.runs += 1;
             if (window.broken) throw new TypeError(words);
-            told.push("loaded");
-          }, () => told.push("refused"));
+            calls.push("loaded");
+          }, () => calls.push("refused"));
           await ask();
-          window.told = told;
-          return told;
+          window.calls = calls;
+          return calls;
         }""",
         REPORTED,
     )
@@ -174,27 +174,27 @@ def test_a_fault_of_the_page_stops_neither_a_loader_nor_who_else_listens(cluster
     page.wait_for_function("() => window.runs === 2")
     page.evaluate("() => { window.broken = false; }")
     state(page, "live")
-    assert page.evaluate("() => window.told") == [1, "loaded"] and page.locator("#stale").is_hidden()
-    assert len([fault for fault in opened.faults if REPORTED in fault]) == 2, "both are reported, once"
+    assert page.evaluate("() => window.calls") == [1, "loaded"] and page.locator("#stale").is_hidden()
+    assert len([error for error in opened.errors if REPORTED in error]) == 2, "both are reported, once"
 
 
-def test_what_is_refused_is_not_asked_for_again(cluster: Any, visit: Any) -> None:
+def test_a_refused_request_is_not_retried(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     refused = page.evaluate(
         """async () => {
           const { createLoader } = await import("/static/loaders.js");
           const { Problem } = await import("/static/api.js");
-          const told = [];
+          const calls = [];
           const tried = [400, 401, 403, 404, 408, 413, 415, 421, 422, 429, 500, 503, 0].map((status) =>
-            createLoader(async () => { throw new Problem(status, {}); }, () => told.push(status))());
+            createLoader(async () => { throw new Problem(status, {}); }, () => calls.push(status))());
           await Promise.all(tried);
-          return told;
+          return calls;
         }"""
     )
     assert refused == [400, 403, 404, 413, 415, 421, 422]
 
 
-def test_overrides_that_the_agent_will_not_check_say_why_beside_them(cluster: Any, visit: Any) -> None:
+def test_overrides_that_the_agent_refuses_to_check_show_the_reason(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0], "#/configuration?part=overrides", allowed=("status of 413",)).page
     refused = '{"code": "too-large", "detail": "the text is too large", "hint": "make it smaller"}'
     answer = {"status": 413, "content_type": "application/problem+json", "body": refused}
@@ -206,7 +206,7 @@ def test_overrides_that_the_agent_will_not_check_say_why_beside_them(cluster: An
     area.fill("")
 
 
-def test_the_banner_tells_what_was_read_before_from_what_never_was(cluster: Any, visit: Any) -> None:
+def test_the_banner_distinguishes_stale_data_from_data_that_never_loaded(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1, allowed=(FAILED,)).page
     shows(page, LUN_A, "n2", "healthy")
@@ -219,7 +219,7 @@ def test_the_banner_tells_what_was_read_before_from_what_never_was(cluster: Any,
     assert "Not current: Multipath. Read last at" in said
 
 
-def test_what_is_behind_keeps_nothing_else_from_being_read(cluster: Any, visit: Any) -> None:
+def test_a_stale_resource_does_not_block_other_reads(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0], allowed=(FAILED,)).page
     shows(page, LUN_A, "n2", "healthy")
     page.locator(f".grid-row[data-key='multipath.map {LUN_A}'] button.lun").click()
@@ -235,7 +235,7 @@ def test_what_is_behind_keeps_nothing_else_from_being_read(cluster: Any, visit: 
     assert page.get_attribute("#connection", "data-state") == "stale"
 
 
-def test_an_early_answer_that_is_old_is_asked_for_anew(cluster: Any, visit: Any) -> None:
+def test_an_outdated_early_response_is_requested_again(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, log_in=True).page.context.new_page()
     held: list[Route] = []
@@ -252,7 +252,7 @@ def test_an_early_answer_that_is_old_is_asked_for_anew(cluster: Any, visit: Any)
     assert len(asked) >= 2 and asked[1].endswith("/v1/matrix?brief=true")
 
 
-def test_the_matrix_is_read_again_if_another_version_was_told_before_it_was_there(cluster: Any, visit: Any) -> None:
+def test_the_matrix_is_read_again_if_another_version_was_announced_before_it_arrived(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     shows(page, LUN_A, "n1", "healthy")
     versions = page.evaluate(
@@ -277,7 +277,7 @@ def test_the_matrix_is_read_again_if_another_version_was_told_before_it_was_ther
 # -- the stream -------------------------------------------------------------------------------------------------------
 
 
-def test_a_page_that_is_shown_again_does_not_say_that_it_is_live_before_it_is(cluster: Any, visit: Any) -> None:
+def test_a_page_that_becomes_visible_is_not_shown_as_live_too_early(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     shows(page, LUN_A, "n1", "healthy")
     held: list[Route] = []
@@ -291,7 +291,7 @@ def test_a_page_that_is_shown_again_does_not_say_that_it_is_live_before_it_is(cl
     assert page.locator("#stale").is_hidden()
 
 
-def test_a_silent_stream_is_none(cluster: Any, visit: Any) -> None:
+def test_a_silent_stream_counts_as_disconnected(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, loses=True).page
     shows(page, LUN_A, "n1", "healthy")
@@ -299,7 +299,7 @@ def test_a_silent_stream_is_none(cluster: Any, visit: Any) -> None:
     os.kill(process, signal.SIGSTOP)
     try:
         state(page, "stale", 25)
-        banner(page, "No connection to the agent since", seconds=25)  # a read that hangs is told before it
+        banner(page, "No connection to the agent since", seconds=25)  # a hung read is reported first
     finally:
         os.kill(process, signal.SIGCONT)
     state(page, "live", 20)
@@ -309,7 +309,7 @@ def test_a_silent_stream_is_none(cluster: Any, visit: Any) -> None:
 
 
 @pytest.mark.parametrize("missing", ["**/static/panels/events.js*", "**/static/lists.css"])
-def test_a_panel_that_cannot_be_loaded_says_so_and_comes_when_it_can(cluster: Any, visit: Any, accessible: Any, missing: str) -> None:
+def test_a_panel_that_fails_to_load_shows_an_error_and_loads_later(cluster: Any, visit: Any, accessible: Any, missing: str) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, log_in=True, allowed=(FAILED,)).page.context.new_page()
     page.route(missing, lambda route: route.abort())
@@ -327,7 +327,7 @@ def test_a_panel_that_cannot_be_loaded_says_so_and_comes_when_it_can(cluster: An
     assert page.locator("[data-panel=events] h1").count() == 1
 
 
-def test_all_panels_are_there_before_they_are_needed(cluster: Any, visit: Any) -> None:
+def test_all_panels_are_preloaded(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, allowed=(FAILED,)).page
     panels = ("configuration", "conflicts", "history", "nodes", "events")
@@ -351,13 +351,13 @@ def test_all_panels_are_there_before_they_are_needed(cluster: Any, visit: Any) -
         assert page.locator(f"[data-panel={panel}] .fault:visible").count() == 0
 
 
-def test_a_page_of_another_version_asks_to_be_loaded_anew(cluster: Any, visit: Any) -> None:
+def test_a_page_of_another_version_asks_for_a_reload(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, allowed=(FAILED,)).page
     page.wait_for_function("() => document.getElementById('who').textContent !== ''")
 
     def another(route: Route) -> None:
-        answer = route.on_fetch()
+        answer = route.fetch()
         route.fulfill(response=answer, json={**answer.json(), "version": "99.0"})
 
     page.route("**/v1/whoami", another)
@@ -376,10 +376,10 @@ def test_a_page_of_another_version_asks_to_be_loaded_anew(cluster: Any, visit: A
     assert notices(page) == []
 
 
-# -- what is told and asked -------------------------------------------------------------------------------------------
+# -- notices and dialogs ----------------------------------------------------------------------------------------------
 
 
-def test_a_dialog_cannot_be_left_while_what_it_began_is_going_on(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_a_dialog_cannot_be_closed_while_its_action_is_running(cluster: Any, visit: Any, accessible: Any) -> None:
     page = visit(cluster.nodes[0]).page
     page.evaluate(
         """async () => {
@@ -411,7 +411,7 @@ def test_a_dialog_cannot_be_left_while_what_it_began_is_going_on(cluster: Any, v
     assert page.locator("dialog").count() == 0
 
 
-def test_a_fault_is_told_once_however_often_it_comes_and_only_while_it_is_one(cluster: Any, visit: Any) -> None:
+def test_a_repeated_error_is_shown_once_and_only_while_it_lasts(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     page.evaluate(
         """async () => {
@@ -427,7 +427,7 @@ def test_a_fault_is_told_once_however_often_it_comes_and_only_while_it_is_one(cl
     assert notices(page) == []
 
 
-def test_what_an_action_failed_at_stays_when_the_page_is_live_again(cluster: Any, visit: Any) -> None:
+def test_the_error_of_an_action_stays_when_the_page_is_live_again(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     state(page, "live")
     page.evaluate(
@@ -442,13 +442,13 @@ def test_what_an_action_failed_at_stays_when_the_page_is_live_again(cluster: Any
     assert [said.split("\n")[0] for said in notices(page)] == ["not ended"]
 
 
-def test_a_rollout_that_waits_for_a_node_that_is_away_is_not_asked_for(cluster: Any, visit: Any) -> None:
+def test_a_rollout_that_waits_for_an_offline_node_is_not_polled(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     asked: list[str] = []
 
     def answered(route: Route) -> None:
         asked.append(route.request.url)
-        answer = route.on_fetch()
+        answer = route.fetch()
         body = answer.json()
         for node in body["nodes"]:
             if node["node"] == "n3":
@@ -464,7 +464,7 @@ def test_a_rollout_that_waits_for_a_node_that_is_away_is_not_asked_for(cluster: 
         if len(asked) >= 3:
             break
         page.wait_for_timeout(50)
-    assert len(asked) >= 3, "what a node that is heard does is followed"
+    assert len(asked) >= 3, "the progress of a reachable node is followed"
     reporter = "offline"
     before = -1
     while before != len(asked):  # until it rests
@@ -474,7 +474,7 @@ def test_a_rollout_that_waits_for_a_node_that_is_away_is_not_asked_for(cluster: 
     assert len(asked) == before
 
 
-def test_a_page_that_is_open_for_weeks_gathers_no_marks(cluster: Any, visit: Any) -> None:
+def test_a_long_lived_page_accumulates_no_marks(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     shows(page, LUN_B, "n1", "healthy")
     marks = page.evaluate(

@@ -1,4 +1,4 @@
-"""Who gets in, and what a stranger's page can do."""
+"""Login links, sessions, and protection against other origins."""
 
 import json
 import os
@@ -41,7 +41,7 @@ def test_a_link_works_once(cluster: Any, visit: Any, login_link: Any, accessible
     second.wait_for_url(f"{home(node)}/login")
 
 
-def test_a_wrong_link_and_none(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_a_wrong_or_missing_link_does_not_log_in(cluster: Any, visit: Any, accessible: Any) -> None:
     node = cluster.nodes[0]
     page = visit(node, log_in=False, allowed=("status of 40[13]",), locale="de-DE").page
     page.goto(f"{home(node)}/login#{'x' * 43}")
@@ -53,7 +53,7 @@ def test_a_wrong_link_and_none(cluster: Any, visit: Any, accessible: Any) -> Non
     accessible(page)
 
 
-def test_logging_out_ends_every_tab_and_a_new_link_takes_them_up_again(cluster: Any, visit: Any, login_link: Any, accessible: Any) -> None:
+def test_logging_out_ends_every_tab_and_a_new_link_resumes_them(cluster: Any, visit: Any, login_link: Any, accessible: Any) -> None:
     node = cluster.nodes[0]
     opened = visit(node, loses=True, allowed=("status of 401",))
     page, tab = opened.page, opened.page.context.new_page()
@@ -68,10 +68,10 @@ def test_logging_out_ends_every_tab_and_a_new_link_takes_them_up_again(cluster: 
     page.goto(login_link(node))
     page.wait_for_selector("#connection[data-state=live]", state="attached")
     tab.wait_for_selector("#connection[data-state=live]", state="attached")
-    assert tab.locator("#stale").is_hidden() and tab.evaluate("() => window.same"), "it went on by itself"
+    assert tab.locator("#stale").is_hidden() and tab.evaluate("() => window.same"), "the page resumed automatically"
 
 
-def test_who_is_logged_in_is_not_asked_to_log_in(cluster: Any, visit: Any) -> None:
+def test_a_logged_in_user_is_not_asked_to_log_in(cluster: Any, visit: Any) -> None:
     node = cluster.nodes[0]
     page = visit(node).page
     page.goto(f"{home(node)}/login")
@@ -79,7 +79,7 @@ def test_who_is_logged_in_is_not_asked_to_log_in(cluster: Any, visit: Any) -> No
     page.wait_for_url(lambda url: url.rstrip("/") == home(node))
 
 
-def test_a_place_is_kept_until_there_is_a_session(cluster: Any, visit: Any, login_link: Any) -> None:
+def test_the_requested_location_is_remembered_until_login(cluster: Any, visit: Any, login_link: Any) -> None:
     node, place = cluster.nodes[0], "/#/events?kind=edit"
     page = visit(node, log_in=False, allowed=("status of 40[13]",)).page
     asked: list[str] = []
@@ -91,7 +91,7 @@ def test_a_place_is_kept_until_there_is_a_session(cluster: Any, visit: Any, logi
     page.reload()
     page.wait_for_selector("#command:visible")
     assert f"POST {home(node)}/login" not in asked, "a place is no link"
-    page.goto(f"{home(node)}/login#{'x' * 43}")  # the same document: nothing is loaded anew
+    page.goto(f"{home(node)}/login#{'x' * 43}")  # the same document, so nothing is reloaded
     page.wait_for_selector("#what:has-text('not known')")
     page.wait_for_url(lambda url: url == f"{home(node)}/login{place[1:]}")  # the secret is gone from the address, the place is not
     page.goto(login_link(node))
@@ -100,7 +100,7 @@ def test_a_place_is_kept_until_there_is_a_session(cluster: Any, visit: Any, logi
     page.wait_for_selector(".panel[data-panel=events]:not([hidden])")
 
 
-def test_a_place_is_gone_to_once_another_tab_has_logged_in(cluster: Any, visit: Any, login_link: Any) -> None:
+def test_the_requested_location_opens_once_another_tab_has_logged_in(cluster: Any, visit: Any, login_link: Any) -> None:
     node = cluster.nodes[0]
     page = visit(node, log_in=False, allowed=("status of 401",)).page
     page.goto(f"{home(node)}/#/nodes")
@@ -114,7 +114,7 @@ def test_a_place_is_gone_to_once_another_tab_has_logged_in(cluster: Any, visit: 
 
 
 @pytest.mark.parametrize("place", ["//evil.example", "/\\evil.example", "/javascript:alert(1)", "/", "/%0d%0a/evil.example"])
-def test_a_place_is_one_of_the_page(cluster: Any, visit: Any, place: str) -> None:
+def test_only_locations_within_the_page_are_followed(cluster: Any, visit: Any, place: str) -> None:
     node = cluster.nodes[0]
     page = visit(node).page
     page.goto(f"{home(node)}/login#{place}")
@@ -140,9 +140,9 @@ print(answer.partition(b"\\r\\n\\r\\n")[2].decode())
 
 @pytest.fixture
 def reader_link(cluster: Any) -> Iterator[str]:
-    """A link that somebody asked for who may use the first node's socket and is nobody besides."""
+    """A login link requested by a user who can access the first node's socket and has no other privileges."""
     if os.geteuid() != 0:
-        pytest.skip("only root can be somebody else")
+        pytest.skip("only root can switch users")
     path = cluster.nodes[0].socket
     mode, directory = path.stat().st_mode, path.parent.stat().st_mode
     path.chmod(0o666)
@@ -156,7 +156,7 @@ def reader_link(cluster: Any) -> Iterator[str]:
         path.parent.chmod(directory)
 
 
-def test_who_may_only_read_sees_the_page_and_changes_nothing(cluster: Any, visit: Any, reader_link: str, accessible: Any) -> None:
+def test_a_read_only_user_sees_the_page_and_can_change_nothing(cluster: Any, visit: Any, reader_link: str, accessible: Any) -> None:
     node = cluster.nodes[0]
     page = visit(node, log_in=False, allowed=("status of 403",)).page
     page.goto(reader_link)
@@ -170,7 +170,7 @@ def test_who_may_only_read_sees_the_page_and_changes_nothing(cluster: Any, visit
 
 @pytest.fixture
 def evil_site() -> Iterator[str]:
-    """A site on another port of this host: the same site to a browser, and another origin. It does what a stranger could try."""
+    """A server on another port of this host. A browser treats it as the same site but a different origin."""
 
     class Page(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -194,7 +194,7 @@ def evil_site() -> Iterator[str]:
 def test_another_site_cannot_read_write_or_frame(cluster: Any, visit: Any, evil_site: str) -> None:
     node = cluster.nodes[0]
     before = node.ask("GET", "/v1/config").digest
-    opened = visit(node, allowed=("",))  # the browser says what it kept from the other site
+    opened = visit(node, allowed=("",))  # the browser logs the requests that it blocked
     page = opened.page.context.new_page()
     page.goto(evil_site)
     tries = """async (home) => {

@@ -1,4 +1,4 @@
-"""The page's three-way merges against what must hold of any: nothing of one side is lost, and nobody is overruled unasked."""
+"""Properties of the page's three-way merges: no change of either side is lost or overridden without confirmation."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -50,7 +50,7 @@ BEGIN = """async ([values, winner, ancestor]) => {
 
 @pytest.fixture(scope="module")
 def page(browser: Browser, sample: Any, login_link: Callable[..., str]) -> Iterator[Page]:
-    """A page whose modules can be called."""
+    """A page on which the tests can call JavaScript modules."""
     context = browser.new_context()
     made = context.new_page()
     made.goto(login_link(sample.cluster.nodes[0]))
@@ -60,7 +60,7 @@ def page(browser: Browser, sample: Any, login_link: Callable[..., str]) -> Itera
 
 
 def three_way(base: Any, mine: Any, theirs: Any, keep: bool) -> Any:
-    """What both want of one option or section; `keep` says whose wins where they differ."""
+    """Return the expected merge of one option or section. If both sides changed it, `keep` selects `mine`."""
     if mine in (base, theirs):
         return theirs
     return mine if theirs == base or keep else theirs
@@ -107,7 +107,7 @@ def test_documents(page: Page, base: Any, mine: Any, theirs: Any, keep: bool) ->
 
 @BROWSER
 @given(DOCUMENT, DOCUMENT)
-def test_the_changes_of_a_draft_make_what_is_wanted(page: Page, base: Any, wanted: Any) -> None:
+def test_the_changes_of_a_draft_produce_the_wanted_document(page: Page, base: Any, wanted: Any) -> None:
     changes = page.evaluate(MERGE, [base, wanted, base, True])["changes"]
     result = {key: dict(options) for key, options in base.items()}
     for change in changes:
@@ -121,47 +121,47 @@ def test_the_changes_of_a_draft_make_what_is_wanted(page: Page, base: Any, wante
     assert {k: v for k, v in result.items() if k != "defaults" or v} == {k: v for k, v in wanted.items() if k != "defaults" or v}
 
 
-def there(document: Any) -> Any:
-    """A document without an empty section of defaults, which is none."""
+def normalized(document: Any) -> Any:
+    """Return the document without an empty defaults section, which is equivalent to a missing one."""
     return {key: options for key, options in document.items() if key != "defaults" or options}
 
 
 @BROWSER
 @given(DOCUMENT, DOCUMENT, DOCUMENT)
-def test_after_a_save_what_was_done_meanwhile_is_wanted_on_top_of_what_was_saved(page: Page, base: Any, sent: Any, later: Any) -> None:
-    base, sent, later = there(base), there(sent), there(later)
+def test_changes_made_during_a_save_are_rebased_on_the_saved_state(page: Page, base: Any, sent: Any, later: Any) -> None:
+    base, sent, later = normalized(base), normalized(sent), normalized(later)
     found = page.evaluate(WRITTEN, [base, sent, later, None])
-    assert found["digest"] == "1" and there(found["result"]) == later
+    assert found["digest"] == "1" and normalized(found["result"]) == later
     assert set(found["touched"]) == {key for key in {*sent, *later} if sent.get(key) != later.get(key)}
 
 
 @BROWSER
 @given(DOCUMENT, DOCUMENT, DOCUMENT, DOCUMENT)
-def test_what_others_have_is_gone_on_from_only_if_it_has_all_that_was_sent(
+def test_a_draft_counts_as_saved_only_if_the_remote_state_contains_all_sent_changes(
     page: Page, base: Any, sent: Any, later: Any, theirs: Any
 ) -> None:
-    base, sent, later, theirs = there(base), there(sent), there(later), there(theirs)
+    base, sent, later, theirs = normalized(base), normalized(sent), normalized(later), normalized(theirs)
     found = page.evaluate(WRITTEN, [base, sent, later, theirs])
     if not found["isIn"]:
-        assert found["digest"] == "0" and there(found["result"]) == later
+        assert found["digest"] == "0" and normalized(found["result"]) == later
         return
     merged = page.evaluate(MERGE, [base, sent, theirs, False])
-    assert there(merged["result"]) == theirs  # nothing that was sent is wanted beyond theirs
+    assert normalized(merged["result"]) == theirs  # nothing that was sent is wanted beyond theirs
     again = page.evaluate(MERGE, [sent, later, theirs, False])
-    assert not again["clashes"] and there(found["result"]) == there(again["result"])
+    assert not again["clashes"] and normalized(found["result"]) == normalized(again["result"])
 
 
 @BROWSER
 @given(st.lists(st.none() | SECTION, min_size=2, max_size=3), st.none() | SECTION, st.integers(0, 2))
-def test_a_merge_of_a_conflict_begins_with_what_one_side_alone_changed(page: Page, values: Any, ancestor: Any, winner: int) -> None:
+def test_a_conflict_merge_starts_with_the_one_sided_changes(page: Page, values: Any, ancestor: Any, winner: int) -> None:
     winner %= len(values)
     found = page.evaluate(BEGIN, [values, winner, ancestor])
-    there = [value for value in values if value is not None]
-    for name in {name for value in there for name in value}:
-        said = [value.get(name) for value in there]
+    normalized = [value for value in values if value is not None]
+    for name in {name for value in normalized for name in value}:
+        said = [value.get(name) for value in normalized]
         moved = set(said) if ancestor is None else {value for value in said if value != ancestor.get(name)}
         if len(moved) == 1:
             assert found.get(name) == moved.pop()
         elif moved and values[winner] is not None:
             assert found.get(name) == values[winner].get(name)
-    assert set(found) <= {name for value in there for name in value}
+    assert set(found) <= {name for value in normalized for name in value}

@@ -1,4 +1,4 @@
-"""Cluster → Multipath: what happens on a host is seen, in place; filters, order, open rows, keyboard, narrow and printed."""
+"""The Multipath panel: live updates, filters, sorting, expanded rows, keyboard use, narrow screens and printing."""
 
 import signal
 from collections.abc import Callable, Iterator
@@ -38,7 +38,7 @@ def row(page: Any, wwid: str) -> Any:
 
 
 def open_row(page: Any, wwid: str) -> Any:
-    """The content of the row, once it is open and its paths are there."""
+    """Expand a row, wait for its paths and return its content."""
     toggle = row(page, wwid).locator("button.lun")
     if toggle.get_attribute("aria-expanded") == "false":
         toggle.click()
@@ -47,16 +47,16 @@ def open_row(page: Any, wwid: str) -> Any:
 
 
 def shows(page: Any, wwid: str, node: str, state: str) -> None:
-    """Wait until the cell reads so."""
+    """Wait until the cell has this state."""
     page.wait_for_function(
         "([element, state]) => element.dataset.state === state", arg=[cell(page, wwid, node).element_handle(), state], timeout=15_000
     )
 
 
-# -- what happens -----------------------------------------------------------------------------------------------------
+# -- live updates -----------------------------------------------------------------------------------------------------
 
 
-def test_a_fault_is_seen_within_a_second_in_the_same_elements(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_a_failure_is_shown_within_a_second_in_the_same_elements(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
     shows(page, LUN_A, "n2", "healthy")
@@ -86,7 +86,7 @@ def test_a_fault_is_seen_within_a_second_in_the_same_elements(cluster: Any, visi
     assert page.evaluate("() => window.moved") == 0, "no element came or went: nothing flickers"
 
 
-def test_rows_keep_their_place_while_somebody_is_there_and_say_so(cluster: Any, visit: Any) -> None:
+def test_rows_are_not_reordered_while_the_user_interacts_and_a_note_shows_it(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
     shows(page, LUN_B, "n2", "healthy")
@@ -142,7 +142,7 @@ def _expected(viewer: Node, wwid: str, node: str) -> int:
     return int(lun["nodes"][node]["paths"]["expected"])
 
 
-def test_a_node_whose_apply_fails_has_a_banner_with_what_to_do(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_a_node_whose_apply_fails_has_a_banner_with_a_hint(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1).page
     n3.stop("host", signal.SIGTERM)
@@ -164,7 +164,7 @@ def relays() -> Iterator[Relays]:
     made.stop()
 
 
-def test_the_same_fault_on_many_nodes_has_one_banner(cluster: Any, visit: Any) -> None:
+def test_the_same_problem_on_many_nodes_has_one_banner(cluster: Any, visit: Any) -> None:
     body = cluster.nodes[0].get("/v1/nodes")
     for node, message in zip(body["nodes"], ("this", "that", "this"), strict=True):
         node["apply"]["errors"] = [{"code": "not-installed", "message": message, "hint": ""}]
@@ -175,10 +175,10 @@ def test_the_same_fault_on_many_nodes_has_one_banner(cluster: Any, visit: Any) -
     assert [title.partition(":")[0] for title in page.locator(".problem-title").all_inner_texts()] == ["n1, n3", "n2"]
 
 
-def test_a_lost_connection_is_told_and_taken_up_where_it_ended(
+def test_a_lost_connection_is_reported_and_resumed_from_the_last_event(
     calm: Node, cluster: Any, visit: Any, login_link: Any, relays: Relays
 ) -> None:
-    """Through a tunnel that breaks: the agent goes on, and so does the session."""
+    """The page connects through a tunnel that breaks, while the agent and the session stay alive."""
     n1, n2 = calm, cluster.nodes[1]
     (port,) = free_ports(1)
     relays.start(port, n1.web_port)
@@ -190,7 +190,7 @@ def test_a_lost_connection_is_told_and_taken_up_where_it_ended(
     newest = n1.get("/v1/events?limit=1")["next"]
     n1.ask_host(f"fail path {device(1, 1)}")
     shows(page, LUN_B, "n1", "degraded")
-    page.wait_for_function("(newest) => window.lastEvent > newest", arg=newest)  # there is an event to go on from
+    page.wait_for_function("(newest) => window.lastEvent > newest", arg=newest)  # there is an event to resume from
     asked: list[str | None] = []
     page.on("request", lambda request: asked.append(request.headers.get("last-event-id")) if "/v1/events?" in request.url else None)
     relays.set_filter(lambda _source, _target: False)
@@ -206,7 +206,7 @@ def test_a_lost_connection_is_told_and_taken_up_where_it_ended(
     assert asked and all(int(each or 0) >= newest for each in asked), "it went on from the last event that it had"
 
 
-def test_a_restarted_agent_asks_for_a_login_and_the_page_goes_on(cluster: Any, visit: Any, accessible: Any, login_link: Any) -> None:
+def test_a_restarted_agent_asks_for_a_login_and_the_page_resumes(cluster: Any, visit: Any, accessible: Any, login_link: Any) -> None:
     _, n2, n3 = cluster.nodes
     page = visit(n3, loses=True, allowed=("status of 401",)).page
     open_row(page, LUN_A)
@@ -232,7 +232,7 @@ def test_a_restarted_agent_asks_for_a_login_and_the_page_goes_on(cluster: Any, v
     assert page.locator(".grid-detail").count() == 1, "the open row is still open"
 
 
-def test_a_node_that_is_away_is_unknown_and_told(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_an_offline_node_is_shown_as_unknown_and_reported(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
     n2.stop("agent", signal.SIGKILL)
@@ -300,7 +300,7 @@ def test_headers_sort(cluster: Any, visit: Any) -> None:
     assert names.all_inner_texts() == ["vmpool-b", "vmpool-a"]
 
 
-# -- who uses no mouse, or a small screen, or paper --------------------------------------------------------------------
+# -- keyboard, small screens and printing ------------------------------------------------------------------------------
 
 
 def test_the_grid_is_used_by_keyboard_alone(cluster: Any, visit: Any) -> None:
@@ -308,7 +308,7 @@ def test_the_grid_is_used_by_keyboard_alone(cluster: Any, visit: Any) -> None:
     page.wait_for_selector(".grid-row")
 
     def focused() -> str:
-        """The row and the column of what has the focus."""
+        """Return the row and column of the focused element."""
         place = "(name) => document.activeElement.closest(`[${name}]`)?.getAttribute(name)"
         return f"{page.evaluate(place, 'aria-rowindex')}:{page.evaluate(place, 'aria-colindex')}"
 
@@ -343,7 +343,7 @@ def test_the_grid_is_used_by_keyboard_alone(cluster: Any, visit: Any) -> None:
     assert focused() == "1:2"
     page.keyboard.press("Enter")
     page.wait_for_url(lambda url: "sort=array" in url)
-    assert page.locator(".grid [tabindex='0']").count() == 1, "one stop in the grid, beside what is open"
+    assert page.locator(".grid [tabindex='0']").count() == 1, "one tab stop in the grid, apart from expanded rows"
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
@@ -368,7 +368,7 @@ def test_dark(cluster: Any, visit: Any, accessible: Any) -> None:
     accessible(page)
 
 
-def test_paper_has_every_row(cluster: Any, visit: Any) -> None:
+def test_the_printed_page_has_every_row(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     page.wait_for_selector(".grid-row")
     page.emulate_media(media="print")
@@ -384,12 +384,12 @@ def test_paper_has_every_row(cluster: Any, visit: Any) -> None:
 
 
 @pytest.fixture
-def answers(cluster: Any) -> Callable[..., None]:
-    """Lets the agent's answers to a page hold more rows, as a node of another version, or in bad faith, could make them."""
+def add_fake_rows(cluster: Any) -> Callable[..., None]:
+    """Return a function that adds rows to the agent's responses, as a node of another version or a malicious node could."""
 
     def alter(page: Any, count: int, nodes: int = 0) -> None:
         def altered(route: Any) -> None:
-            answer = route.on_fetch()
+            answer = route.fetch()
             body = answer.json()
             names = list(HOSTILE.values())
             extra = [f"m{n:02}" for n in range(nodes)]
@@ -424,10 +424,10 @@ def answers(cluster: Any) -> Callable[..., None]:
     return alter
 
 
-def test_hostile_names_are_text(cluster: Any, visit: Any, answers: Any, accessible: Any) -> None:
+def test_hostile_names_are_text(cluster: Any, visit: Any, add_fake_rows: Any, accessible: Any) -> None:
     node = cluster.nodes[0]
     page = visit(node, viewport={"width": 1280, "height": 1600}).page  # all rows are in sight
-    answers(page, 30)
+    add_fake_rows(page, 30)
     page.reload()
     page.wait_for_selector(".grid[aria-rowcount='33']")
     assert page.locator(".panel img, .panel script, .panel b").count() == 0
@@ -441,10 +441,10 @@ def test_hostile_names_are_text(cluster: Any, visit: Any, answers: Any, accessib
     assert box is not None and box["height"] < 60, "no name makes a row higher"
 
 
-def test_a_thousand_rows_on_many_nodes_are_few_elements(cluster: Any, visit: Any, answers: Any, accessible: Any) -> None:
+def test_a_thousand_rows_on_many_nodes_are_few_elements(cluster: Any, visit: Any, add_fake_rows: Any, accessible: Any) -> None:
     node = cluster.nodes[0]
-    page = visit(node, allowed=("status of 404",)).page  # nobody knows the rows that are opened
-    answers(page, 1000, 28)
+    page = visit(node, allowed=("status of 404",)).page  # the agent does not know the fake rows
+    add_fake_rows(page, 1000, 28)
     page.reload()
     page.wait_for_selector(".grid[aria-rowcount='1003']")
     assert page.get_attribute(".grid", "aria-colcount") == str(4 + 3 + 28 + 2)
@@ -452,7 +452,7 @@ def test_a_thousand_rows_on_many_nodes_are_few_elements(cluster: Any, visit: Any
     assert rows.count() < 60
     for column in (1, 5, 20, 37):
         head, below = (page.locator(f".{part} [aria-colindex='{column}']").first.bounding_box() for part in ("grid-head", "grid-row"))
-        assert (head["x"], head["width"]) == (below["x"], below["width"]), f"column {column} stands under its head"
+        assert (head["x"], head["width"]) == (below["x"], below["width"]), f"column {column} is aligned with its header"
     page.evaluate("() => { document.querySelector('.grid').scrollTop = 20000; }")
     page.wait_for_function("() => Number(document.querySelectorAll('.grid-row')[12].ariaRowIndex) > 450")
     assert rows.count() < 60

@@ -1,4 +1,4 @@
-"""The grid of Cluster → Multipath: what it tells of LUNs that work, how it shows long names, no rows, little room."""
+"""The grid of the Multipath panel: flags of working LUNs, long names, the empty state and narrow screens."""
 
 import re
 from collections.abc import Callable
@@ -26,20 +26,20 @@ def cell(page: Page, wwid: str, column: int) -> Any:
 
 
 def brief(wwid: str, cells: dict[str, Any], **more: Any) -> dict[str, Any]:
-    """A row of the matrix in brief."""
+    """Return a matrix row in the brief format."""
     about = {"vendor": "PURE", "product": "FlashArray", "size_bytes": 2**36, "configured": True, "storages": [], "expected_nodes": []}
     return {"kind": "multipath.map", "id": wwid, "state": "healthy", "since": "2026-01-01T00:00:00Z", **about, "cells": cells, **more}
 
 
 @pytest.fixture
-def told(cluster: Any, visit: Any) -> Callable[..., Page]:
-    """A page of the first node whose matrix is another one than the agent told."""
+def open_altered(cluster: Any, visit: Any) -> Callable[..., Page]:
+    """Return a function that opens the first node's page with an altered matrix."""
 
     def open_page(alter: Alter, **options: Any) -> Page:
         page = visit(cluster.nodes[0], **options).page
 
         def altered(route: Any) -> None:
-            answer = route.on_fetch(url=route.request.url.partition("&changed_since")[0])
+            answer = route.fetch(url=route.request.url.partition("&changed_since")[0])
             body = answer.json() | {"whole": True}
             alter(body)
             route.fulfill(response=answer, json=body)
@@ -67,8 +67,8 @@ def _last_known(body: dict[str, Any]) -> None:
     rows[LUN_B]["cells"]["n3"] = ["unknown", 2, 2, ["reporter-offline"], "healthy", ["merged-luns"]]
 
 
-def test_flags_of_healthy_cells_are_marked_and_said(told: Any, accessible: Any, axe: Any) -> None:
-    page = told(_flagged)
+def test_flags_of_healthy_cells_are_marked_and_described(open_altered: Any, accessible: Any, axe: Any) -> None:
+    page = open_altered(_flagged)
     expect(cell(page, LUN_B, 2)).to_have_attribute("data-flag", "grave")
     usable = "healthy, 2/2 paths usable"
     expect(cell(page, LUN_B, 2)).to_have_attribute("aria-label", f"n2: {usable}; {CODE_TABLE[MERGED_LUNS].description}")
@@ -81,27 +81,27 @@ def test_flags_of_healthy_cells_are_marked_and_said(told: Any, accessible: Any, 
     assert cell(page, LUN_B, 2).evaluate(mark) == '"!"' and cell(page, LUN_A, 2).evaluate(mark) == "none", "not by colour alone"
     expect(row(page, LUN_B).locator(".flag")).to_have_text("!")
     assert "data at risk" in str(row(page, LUN_B).locator("button.lun").get_attribute("aria-label"))
-    assert page.locator(".grid-row .lun-name").all_inner_texts() == ["vmpool-b", "vmpool-a"], "what puts data at risk goes before all"
+    assert page.locator(".grid-row .lun-name").all_inner_texts() == ["vmpool-b", "vmpool-a"], "a risk to data takes precedence"
     assert "2 with remarks (!)" in page.inner_text(".panel-head")
     accessible(page)
     axe(page, "flags and what was last known")
 
 
-def test_what_was_remarkable_of_a_node_that_is_not_heard_is_only_last_known(told: Any) -> None:
-    page = told(_last_known)
+def test_flags_of_an_unreachable_node_are_shown_as_last_known(open_altered: Any) -> None:
+    page = open_altered(_last_known)
     expect(cell(page, LUN_B, 3)).to_have_attribute("data-flag", "grave")
     assert "last known: data at risk" in str(cell(page, LUN_B, 3).get_attribute("aria-label"))
     expect(row(page, LUN_B).locator(".flag")).to_be_hidden()
     assert page.locator(".grid-row .lun-name").all_inner_texts() == ["vmpool-a", "vmpool-b"]
 
 
-def test_a_flag_that_comes_and_goes_is_seen_in_place(told: Any, cluster: Any) -> None:
+def test_a_flag_that_comes_and_goes_is_seen_in_place(open_altered: Any, cluster: Any) -> None:
     flags: list[str] = []
 
     def alter(body: dict[str, Any]) -> None:
         next(row for row in body["resources"] if row["id"] == LUN_A)["cells"]["n1"] = ["healthy", 2, 2, [], None, flags]
 
-    page = told(alter)
+    page = open_altered(alter)
     flag = row(page, LUN_A).locator(".flag")
     expect(row(page, LUN_A)).to_be_visible()
     expect(flag).to_be_hidden()
@@ -121,7 +121,7 @@ ARRAY = "36001405aaaaaaaa00000000000000"
 
 
 def _visible_end(page: Page, wwid: str) -> bool:
-    """Whether the last character of a LUN's name is within what is seen of it."""
+    """Return whether the last character of a LUN's name is visible."""
     return bool(
         row(page, wwid)
         .locator(".lun-name")
@@ -139,9 +139,9 @@ def _visible_end(page: Page, wwid: str) -> bool:
 
 
 @pytest.mark.parametrize("width", [1280, 360])
-def test_luns_without_a_name_are_told_apart_by_the_end_of_their_wwid(told: Any, accessible: Any, width: int) -> None:
+def test_luns_without_a_name_are_distinguished_by_the_end_of_their_wwid(open_altered: Any, accessible: Any, width: int) -> None:
     ids = [f"{ARRAY}{number:03x}" for number in range(40)]
-    page = told(
+    page = open_altered(
         lambda body: body["resources"].extend(brief(wwid, {"n1": ["healthy", 2, 2]}) for wwid in ids),
         viewport={"width": width, "height": 740},
     )
@@ -151,22 +151,22 @@ def test_luns_without_a_name_are_told_apart_by_the_end_of_their_wwid(told: Any, 
     accessible(page)
 
 
-def test_wwids_are_no_numbers(told: Any) -> None:
+def test_wwids_are_not_treated_as_numbers(open_altered: Any) -> None:
     ids = [f"{ARRAY}{end}" for end in ("0a1", "2", "1e3", "10", "9")]
-    page = told(lambda body: body["resources"].extend(brief(wwid, {"n1": ["healthy", 2, 2]}) for wwid in ids))
+    page = open_altered(lambda body: body["resources"].extend(brief(wwid, {"n1": ["healthy", 2, 2]}) for wwid in ids))
     expect(page.locator(".grid[aria-rowcount='8']")).to_be_visible()
     assert page.locator(".grid-row .lun-name").all_inner_texts() == ["vmpool-a", "vmpool-b", *sorted(ids)], (
         "names first, then WWIDs as text"
     )
 
 
-def test_long_names_of_nodes_are_told_apart(told: Any, accessible: Any) -> None:
+def test_long_node_names_remain_distinguishable(open_altered: Any, accessible: Any) -> None:
     names = [f"pve-frankfurt-r{number % 3}-node{number:02}.example.net" for number in range(24)]
 
     def alter(body: dict[str, Any]) -> None:
         body["reporters"] = {name: {"state": "fresh", "age_seconds": 1.0} for name in names}
 
-    page = told(alter)
+    page = open_altered(alter)
     expect(page.locator(".grid[aria-colcount='28']")).to_be_visible()
     heads = page.locator(".head.node .sort").all()
     shown = [head.locator(".node-name").inner_text() for head in heads]
@@ -193,7 +193,7 @@ def test_names_are_left_as_they_are_where_nothing_can_be_left_out(cluster: Any, 
         assert page.evaluate(short, names) == (expected or names)
 
 
-# -- heads ------------------------------------------------------------------------------------------------------------
+# -- headers ----------------------------------------------------------------------------------------------------------
 
 
 def test_the_direction_of_sorting_by_a_node_is_seen(cluster: Any, visit: Any) -> None:
@@ -232,11 +232,11 @@ def test_a_node_in_maintenance_is_named_so_and_its_tally_is_quiet(cluster: Any, 
     assert head.evaluate(colour) == loud
 
 
-# -- nothing, and little room -----------------------------------------------------------------------------------------
+# -- empty state and narrow screens -----------------------------------------------------------------------------------
 
 
-def test_an_empty_matrix_leads_to_where_a_lun_is_added(told: Any, accessible: Any) -> None:
-    page = told(lambda body: body["resources"].clear())
+def test_an_empty_matrix_leads_to_where_a_lun_is_added(open_altered: Any, accessible: Any) -> None:
+    page = open_altered(lambda body: body["resources"].clear())
     empty = page.locator(".panel.multipath .empty")
     expect(empty).to_contain_text("No LUN is allow-listed or seen.")
     assert "pathmesh lun" not in empty.inner_text()
@@ -246,7 +246,7 @@ def test_an_empty_matrix_leads_to_where_a_lun_is_added(told: Any, accessible: An
     page.wait_for_url(lambda url: url.endswith("#/configuration?part=luns"))
 
 
-def test_a_narrow_screen_shows_the_states_that_there_are(cluster: Any, visit: Any) -> None:
+def test_a_narrow_screen_shows_only_the_states_that_occur(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0], "#/multipath?state=failed", **NARROW).page
     cluster.nodes[1].ask_host(f"fail path {device(0, 1)}")
     degraded = page.locator(".chip[data-state=degraded]")
@@ -257,7 +257,7 @@ def test_a_narrow_screen_shows_the_states_that_there_are(cluster: Any, visit: An
         assert box["x"] >= 0 and box["x"] + box["width"] <= 360, "none has to be swiped to"
 
 
-# -- the worst, and where ---------------------------------------------------------------------------------------------
+# -- the worst state and its location ---------------------------------------------------------------------------------
 
 SIXTEEN = [f"n{number}" for number in range(1, 17)]
 
@@ -278,17 +278,17 @@ def _sixteen(body: dict[str, Any]) -> None:
     ]
 
 
-def test_array_size_and_storages_stand_under_their_heads_where_there_is_room(told: Any) -> None:
-    page = told(_sixteen)
+def test_array_size_and_storages_have_their_own_columns_if_there_is_room(open_altered: Any) -> None:
+    page = open_altered(_sixteen)
     page.set_viewport_size({"width": 1920, "height": 740})
     expect(page.locator(".grid-row .array").first).to_be_visible()
     for column in (2, 3, 4, 5, 20):
         head, below = (page.locator(f".{part} [aria-colindex='{column}']").first.bounding_box() for part in ("grid-head", "grid-row"))
-        assert (head["x"], head["width"]) == (below["x"], below["width"]), f"column {column} stands under its head"
+        assert (head["x"], head["width"]) == (below["x"], below["width"]), f"column {column} is aligned with its header"
 
 
-def test_fewest_paths_come_first_and_the_row_says_where(told: Any, accessible: Any) -> None:
-    page = told(_sixteen)
+def test_fewest_paths_come_first_and_the_row_names_the_node(open_altered: Any, accessible: Any) -> None:
+    page = open_altered(_sixteen)
     names, wheres = page.locator(".lun-name"), page.locator(".lun-where:visible")
     expect(names).to_have_text(["g-down", "f-one", "e-accepted", "d-two", "c-three", "b-silent", "a-well"])
     expect(page).to_have_title(re.compile(r"^\(5\) Multipath"))
@@ -310,7 +310,7 @@ def test_fewest_paths_come_first_and_the_row_says_where(told: Any, accessible: A
 
 
 @pytest.mark.parametrize("mouse", ["resting", "moving", "pressed"])
-def test_what_fails_goes_up_unless_the_mouse_aims(cluster: Any, visit: Any, mouse: str) -> None:
+def test_a_failing_row_moves_up_unless_the_mouse_is_aiming(cluster: Any, visit: Any, mouse: str) -> None:
     page = visit(cluster.nodes[0]).page
     names = page.locator(".lun-name")
     cell(page, LUN_A, 1).hover()
@@ -333,7 +333,7 @@ def test_what_fails_goes_up_unless_the_mouse_aims(cluster: Any, visit: Any, mous
     expect(names).to_have_text(["vmpool-b", "vmpool-a"])
 
 
-def test_a_tab_counts_on_any_panel_and_while_nobody_sees_it(cluster: Any, visit: Any) -> None:
+def test_the_tab_counts_problems_on_any_panel_and_while_hidden(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, "#/history", loses=True).page
     page.clock.install()

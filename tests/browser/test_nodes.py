@@ -1,4 +1,4 @@
-"""Nodes: what each tells of itself, in place; maintenance; maps and paths; who sees whom."""
+"""The Nodes panel: live status, maintenance, maps and paths, and connectivity between nodes."""
 
 import json
 import signal
@@ -14,13 +14,13 @@ HOSTILE = ["<img src=x onerror=alert(1)>", "\u202egnp.exe", "x" * 127, "__proto_
 
 
 def node(page: Any, name: str) -> Any:
-    """The node in the list, once it is there."""
+    """Wait for a node in the list and return its entry."""
     page.wait_for_selector(f".node[data-node='{name}']")
     return page.locator(f".node[data-node='{name}']")
 
 
 def opened_map(page: Any, name: str, alias: str) -> Any:
-    """A map of a node, open."""
+    """Expand a map of a node and return it."""
     found = node(page, name).locator(".maps > li", has=page.locator(f".map-name:text-is('{alias}')"))
     found.locator(".opener").click()
     found.locator(".path").first.wait_for()
@@ -71,7 +71,7 @@ def test_a_lost_path_has_a_group_of_its_own(cluster: Any, visit: Any) -> None:
     lost.wait_for(state="detached")
 
 
-def test_what_hinders_an_apply_is_told_with_what_to_do(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_an_apply_problem_is_shown_with_a_hint(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1, "#/nodes?node=n3").page
     element = node(page, "n3").element_handle()
@@ -92,7 +92,7 @@ def test_what_hinders_an_apply_is_told_with_what_to_do(cluster: Any, visit: Any,
     expect(node(page, "n3").locator(".problems")).to_be_hidden()
 
 
-def test_maintenance_is_begun_with_a_reason_and_an_end_and_ended(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_maintenance_is_started_with_a_reason_and_an_end_time_and_can_be_ended(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page, other = visit(n1, "#/nodes?node=n2").page, visit(n2, "#/nodes?node=n2").page
     switch = node(page, "n2").get_by_role("switch", name="Maintenance")
@@ -154,9 +154,9 @@ def test_a_node_that_is_gone_is_offline_for_all_and_comes_back(cluster: Any, vis
     cluster.wait_online()
 
 
-def test_what_a_suspect_node_said_is_what_was_known_last(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_the_report_of_a_suspect_node_is_shown_as_last_known(cluster: Any, visit: Any, accessible: Any) -> None:
     def suspect(route: Any) -> None:
-        document = route.on_fetch().json()
+        document = route.fetch().json()
         document["nodes"][1] |= {"state": "suspect", "age_seconds": 7.0}
         fault = {"code": "x-failed", "message": "it failed", "hint": "", "since": "2026-01-01T00:00:00Z", "count": 1}
         document["nodes"][2] |= {"state": "suspect", "apply": document["nodes"][2]["apply"] | {"state": "failed", "errors": [fault]}}
@@ -179,14 +179,14 @@ def test_what_a_suspect_node_said_is_what_was_known_last(cluster: Any, visit: An
     assert node(page, "n3").locator(".problems li").get_attribute("data-state") == "unknown"
     expect(node(page, "n3").locator(".facts").first).to_contain_text(
         "yes, but the node is not responding"
-    )  # the members are asked for by themselves
+    )  # the members are requested separately
     assert node(page, "n1").locator("> .opener .labelled > .state[data-state=unknown]").count() == 0
     accessible(page)
 
 
-def test_the_flags_of_a_map_that_works_are_told(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_the_flags_of_a_working_map_are_shown(cluster: Any, visit: Any, accessible: Any) -> None:
     def flagged(route: Any) -> None:
-        document = route.on_fetch().json()
+        document = route.fetch().json()
         for found in document["maps"]:
             if found["wwid"] == LUN_A:
                 found |= {"state": "healthy", "reasons": [], "flags": ["single-failure-domain", "merged-luns", "of-another-version"]}
@@ -206,9 +206,9 @@ def test_the_flags_of_a_map_that_works_are_told(cluster: Any, visit: Any, access
     accessible(page)
 
 
-def test_barriers_between_nodes_in_words(cluster: Any, visit: Any, accessible: Any) -> None:
+def test_connectivity_problems_are_described_in_words(cluster: Any, visit: Any, accessible: Any) -> None:
     def barred(route: Any) -> None:
-        document = route.on_fetch().json()
+        document = route.fetch().json()
         names = [found["node"] for found in document["nodes"]]
         document["nodes"][1]["sees"][names[0]] = "unheard"
         document["nodes"][2]["sees"][names[1]] = document["nodes"][1]["sees"][names[2]] = "cut"
@@ -225,7 +225,7 @@ def test_barriers_between_nodes_in_words(cluster: Any, visit: Any, accessible: A
     accessible(seen.page)
 
 
-def test_of_very_many_nodes_those_with_a_fault_are_shown(cluster: Any, visit: Any) -> None:
+def test_only_nodes_with_a_problem_are_shown_in_a_very_large_cluster(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     found = page.evaluate(
         """() => import("/static/nodes/connectivity.js").then(({ shownNodes }) => {
@@ -241,7 +241,7 @@ def test_of_very_many_nodes_those_with_a_fault_are_shown(cluster: Any, visit: An
 
 def test_a_thousand_maps_are_shown_in_parts_and_found_by_name(cluster: Any, visit: Any) -> None:
     def many(route: Any) -> None:
-        document = route.on_fetch().json()
+        document = route.fetch().json()
         one = next(found for found in document["maps"] if found["wwid"] == LUN_A)
         document["maps"] = [one | {"wwid": f"{LUN_A}{number}", "alias": f"lun-{number}"} for number in range(1000)]
         document["maps"][700]["state"] = "failed"
@@ -262,7 +262,7 @@ def test_a_thousand_maps_are_shown_in_parts_and_found_by_name(cluster: Any, visi
 
 def test_hostile_names_are_text_and_take_no_room_of_others(cluster: Any, visit: Any, accessible: Any) -> None:
     def nodes(route: Any) -> None:
-        document = route.on_fetch().json()
+        document = route.fetch().json()
         one = document["nodes"][1]
         fault = {"code": HOSTILE[0], "message": HOSTILE[0], "hint": HOSTILE[1], "since": "soon", "count": 2}
         bad = one | {
@@ -275,7 +275,7 @@ def test_hostile_names_are_text_and_take_no_room_of_others(cluster: Any, visit: 
         route.fulfill(json=document)
 
     def reach(route: Any) -> None:
-        document = route.on_fetch().json()
+        document = route.fetch().json()
         document["nodes"] += [document["nodes"][1] | {"node": name} for name in HOSTILE]
         document["cut"] = [[HOSTILE[0], HOSTILE[1]]]
         route.fulfill(json=document)

@@ -1,4 +1,4 @@
-"""The search is the same in all panels, and WWIDs can be taken along."""
+"""Searching in all panels, and copying WWIDs."""
 
 from typing import Any
 
