@@ -1,9 +1,7 @@
-"""Shared by all tests.
+"""Fixtures and hooks shared by all tests.
 
-Whatever a test renders goes through the real parser of multipath-tools once its module has ended:
-`apply.files.render.render_drop_ins` is wrapped
-here,
-before anything that uses it is imported.
+The files that a test renders are checked with the real parser of multipath-tools when its module ends. For this purpose,
+`apply.files.render.render_drop_ins` is wrapped here, before any of its users is imported.
 """
 
 import functools
@@ -35,12 +33,12 @@ from store.replica.feature_level import LEVEL_KEY, level_value
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
 
-# A shell starts what runs in the background with SIGINT ignored, and each process that a test starts would inherit that and never end.
+# A shell starts background jobs with SIGINT ignored. Processes that tests start would inherit this and never exit.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
-# Few examples, or with `--hypothesis-profile=thorough` many, the same each time. `searching` takes new ones, and prints how to have a
-# failure again.
-# No time limits: machines are slow at times. A test that needs more or fewer than others multiplies `settings().max_examples`.
+# `quick` runs a few fixed examples, and `--hypothesis-profile=thorough` runs many.
+# `searching` generates new examples and prints how to reproduce a failure.
+# Deadlines are off because machines can be slow. To scale the number of examples, multiply `settings().max_examples`.
 settings.register_profile("quick", max_examples=20, derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.register_profile("thorough", settings.get_profile("quick"), max_examples=150)
 settings.register_profile("searching", settings.get_profile("thorough"), derandomize=False, print_blob=True)
@@ -48,7 +46,10 @@ settings.load_profile("quick")
 
 
 class Scribe:
-    """Makes members and signed edits. Signatures are hashes over the public key, so they are quick and still cannot pass for another's."""
+    """A factory for members and signed edits.
+
+    Signatures are hashes over the public key, so they are fast and still specific to their signer.
+    """
 
     cluster = "c1"
 
@@ -58,7 +59,7 @@ class Scribe:
 
     @classmethod
     def session(cls, name: str, life: str) -> bytes:
-        """The actor under which one life of `name` writes."""
+        """Return the actor of one incarnation of `name`."""
         return session_actor(cls.actor(name), cls.actor(f"nonce {life}"))
 
     @staticmethod
@@ -79,7 +80,7 @@ class Scribe:
 
     @classmethod
     def member(cls, name: str, role: Role = Role.ADMIN, state: MemberState = MemberState.JOINED, *, actor: str = "") -> Member:
-        """The registration of `name`; `actor` names whose keys it carries, if not its own."""
+        """Return the registration of `name`, with the keys of `actor` if that is given."""
         who = actor or name
         curve = hashlib.sha256(b"curve " + who.encode()).hexdigest()[:40]
         return Member(name, cls.actor(who), curve, cls.signing_key(who), f"tcp://{name}:7946", role, state)
@@ -100,9 +101,9 @@ class Scribe:
         reason: str = "",
         life: str = "",
     ) -> SignedEdit:
-        """A signed edit by the actor `author`, or by the session actor of one `life`, with exactly this context.
+        """Return a signed edit with exactly this context, from which its counter is derived.
 
-        Its counter follows from the context.
+        The actor is `author`, or the session actor of an incarnation if `life` names one.
         """
         seen = dict(context or {})
         actor = cls.session(author, life) if life else cls.actor(author)
@@ -137,7 +138,10 @@ class Scribe:
 
 
 class Story:
-    """A cluster's edits, each by who has seen what it names. `f` founds it, and lets the others in, in their order."""
+    """A builder for edit histories in which each edit lists the edits it has seen.
+
+    `f` founds the cluster and admits the other members in order.
+    """
 
     def __init__(self, level=3, **roles):
         self.log = [Scribe.founding("f")]
@@ -163,7 +167,7 @@ class Story:
         return self.write(author, {MEMBER_PREFIX + name: retirement_value(Scribe.member(name), evicted=evict)}, *seen)
 
     def replica(self):
-        """With all edits; in every order in which they can come, and after a snapshot, it is the same."""
+        """Return a replica with all edits, after asserting that every delivery order and a snapshot give the same state."""
         first, count = Scribe.replica(*self.log), self.log.index(self.start) + 1
         for order in itertools.permutations(self.log[count:]):
             replica = Scribe.replica(*self.log[:count])
@@ -194,13 +198,13 @@ def story() -> type[Story]:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Files with long tests come first: last, they would run alone, beside cores with nothing to do."""
+    """Run files with slow tests first. At the end they would run alone while the other cores are idle."""
     long = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: item.path not in long)
 
 
 def pytest_collection_finish() -> None:
-    """Some thousand tests are many objects, and they stay: the garbage collector need not go through them again and again."""
+    """Freeze the objects of the collected tests, so that the garbage collector does not scan them repeatedly."""
     gc.collect()
     gc.freeze()
 
@@ -212,7 +216,7 @@ def scribe() -> type[Scribe]:
 
 @pytest.fixture
 def anyio_backend() -> str:
-    """The event loop that the product runs on."""
+    """Use asyncio, the event loop of the product."""
     return "asyncio"
 
 
@@ -220,25 +224,25 @@ def anyio_backend() -> str:
 
 
 class Renders:
-    """The files that tests have rendered and the parser has not seen yet.
+    """The rendered files that have not been checked with the real parser yet.
 
-    Files that differ in their header alone are one. Of a test that renders very many (Hypothesis makes them up) the first count.
+    Files that differ only in their header count once. If a test renders many files, as with Hypothesis, only the first are checked.
     """
 
     OF_A_TEST = 25
     BYTES = 1 << 20
-    """A larger file is one of a test of scale, all of whose sections are alike."""
+    """The size limit. Larger files come from scale tests, in which all sections are alike."""
 
     def __init__(self) -> None:
         self.unseen: list[tuple[str, Mapping[str, bytes]]] = []
-        """The test that rendered them first, and the files by name in conf.d."""
+        """Pairs of the test that first rendered the files, and the files by their name in conf.d."""
         self.unparsed = ""
-        """Why the parser was not asked, if it could not be."""
+        """The reason why the parser is unavailable, or an empty string."""
         self._known: set[bytes] = set()
         self._of_test: Counter[str] = Counter()
 
     def take(self, files: Mapping[str, bytes]) -> None:
-        """Take what the present test has rendered."""
+        """Queue the files that the current test has rendered."""
         test = os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" (")[0]
         bodies = [f"{name}\n".encode() + apply.files.header.strip_header(content) for name, content in sorted(files.items())]
         known = hashlib.sha256(b"\0".join(bodies)).digest()
@@ -249,12 +253,12 @@ class Renders:
         self.unseen.append((test, files))
 
     def collect(self, conf_dir: Path) -> None:
-        """Take the drop-ins that a process of its own has rendered into this directory, and that are still there."""
+        """Queue the drop-ins that a separate process has rendered into this directory."""
         found = {path.name: path.read_bytes() for path in conf_dir.glob("*.conf") if path.is_file()}
         self.take({name: content for name, content in found.items() if apply.files.header.has_marker(content)})
 
     def faults(self) -> list[str]:
-        """What the parser has to object to, each with the test that made it; all that was taken has been seen then."""
+        """Empty the queue and return the parser's complaints, each with the test that rendered the file."""
         taken, self.unseen = self.unseen, []
         if not taken or self.unparsed:
             return []
@@ -294,7 +298,7 @@ def renders() -> Renders:
 
 @pytest.fixture(scope="module", autouse=True)
 def rendered_files_are_parsed() -> Iterator[None]:
-    """The module's renders go through the parser when it has ended, all at once."""
+    """Check all files that the module rendered in one batch when it ends."""
     yield
     faults = RENDERS.faults()
     if faults:
@@ -305,7 +309,7 @@ UNPARSED = "unparsed"
 
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
-    if hasattr(session.config, "workeroutput"):  # a worker of pytest-xdist: what it tells reaches the summary
+    if hasattr(session.config, "workeroutput"):  # a pytest-xdist worker passes the reason on to the summary
         session.config.workeroutput[UNPARSED] = RENDERS.unparsed
 
 
@@ -316,4 +320,4 @@ def pytest_testnodedown(node: Any) -> None:
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     if RENDERS.unparsed:
-        terminalreporter.write_line(f"what tests rendered did not go through the real parser: {RENDERS.unparsed}")
+        terminalreporter.write_line(f"rendered files were not checked with the real parser: {RENDERS.unparsed}")

@@ -1,4 +1,4 @@
-"""The documents are right where a test can know it: links lead somewhere, commands and settings are there, formats are the newest."""
+"""Consistency of the documentation with the code: links, commands, settings and format versions."""
 
 import re
 import shlex
@@ -17,12 +17,12 @@ _LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
 
 
 def prose(path: Path) -> str:
-    """The text without blocks of code."""
+    """Return the text of a document without its code blocks."""
     return re.sub(r"^```.*?^```", "", path.read_text(), flags=re.MULTILINE | re.DOTALL)
 
 
 def anchors(path: Path) -> set[str]:
-    """What headings are linked by: lower case, blanks to dashes, nothing else but letters, digits, dashes and underscores."""
+    """Return the anchors of all headings: lower case, with dashes for spaces and without other punctuation."""
     found: list[str] = []
     for heading in re.findall(r"^#+ +(.*?)\s*$", prose(path), re.MULTILINE):
         slug = re.sub(r"[^\w\- ]", "", re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading).lower()).replace(" ", "-")
@@ -31,7 +31,7 @@ def anchors(path: Path) -> set[str]:
 
 
 def broken(path: Path) -> list[str]:
-    """The relative links of a document that lead nowhere."""
+    """Return the broken relative links of a document."""
     wrong = []
     for link in _LINK.findall(re.sub(r"`[^`]*`", "", prose(path))):
         target, _, anchor = link.partition("#")
@@ -44,11 +44,11 @@ def broken(path: Path) -> list[str]:
 
 
 @pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
-def test_links_lead_somewhere(path: Path) -> None:
+def test_no_link_is_broken(path: Path) -> None:
     assert broken(path) == []
 
 
-def test_what_leads_nowhere_is_found(tmp_path: Path) -> None:
+def test_broken_links_are_detected(tmp_path: Path) -> None:
     (tmp_path / "b.md").write_text("# A `name`, and more\n\n```\n# no heading\n```\n")
     document = tmp_path / "a.md"
     document.write_text(
@@ -58,7 +58,7 @@ def test_what_leads_nowhere_is_found(tmp_path: Path) -> None:
 
 
 def commands(text: str) -> Iterator[list[str]]:
-    """The words of every `pathmesh …` in blocks of code (behind a prompt, too) and between backticks."""
+    """Yield the words of every `pathmesh …` command in code blocks, with or without a prompt, and in inline code."""
     blocks = re.findall(r"^```\w*\n(.*?)^```", text, flags=re.MULTILINE | re.DOTALL)
     lines = [line for block in blocks for line in block.splitlines()]
     lines += re.findall(r"`([^`]+)`", re.sub(r"^```.*?^```", "", text, flags=re.MULTILINE | re.DOTALL))
@@ -72,7 +72,7 @@ def commands(text: str) -> Iterator[list[str]]:
 
 
 def unknown(words: list[str]) -> str:
-    """What of a command `pathmesh` does not know: a subcommand or an option; empty if it knows all."""
+    """Return the first subcommand or option that `pathmesh` does not have, or an empty string."""
     everywhere = {name: option for option in [*global_options(environment=True), *root.params] for name in option.opts}
     command: click.Command = root
     context = click.Context(root, info_name="pathmesh", **root.context_settings)
@@ -94,17 +94,17 @@ def unknown(words: list[str]) -> str:
 
 
 @pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
-def test_commands_are_there(path: Path) -> None:
+def test_documented_commands_exist(path: Path) -> None:
     assert {" ".join(words): wrong for words in commands(path.read_text()) if (wrong := unknown(words))} == {}
 
 
-def test_a_command_that_is_not_there_is_found() -> None:
+def test_an_unknown_command_is_detected() -> None:
     block = "n1# pathmesh --json lun add X --alias a && pathmesh status --frob\n$ pathmesh init --name n1"
     text = f"Say `pathmesh lun frob X`.\n\n```\n{block}\n```\n"
     assert [unknown(words) for words in commands(text)] == ["", "--frob", "", "frob"]
 
 
-def test_settings_are_there() -> None:
+def test_documented_settings_exist() -> None:
     known = set(re.findall(r"^\| `([a-z]+\.[a-z_]+)`", (ROOT / "docs/settings.md").read_text(), re.MULTILINE))
     sections = "|".join({name.partition(".")[0] for name in known})
     named = {name for path in DOCUMENTS for name in re.findall(rf"`((?:{sections})\.[a-z_]+)(?: = [^`]*)?`", path.read_text())}
@@ -115,7 +115,7 @@ def test_settings_are_there() -> None:
 
 
 def test_formats_are_the_newest() -> None:
-    """The table of stored formats names the newest of each kind that there are golden files of."""
+    """The table of stored formats lists the newest version of each format that has golden files."""
     table = dict(re.findall(r"^\| (\w+)[^|]*\| ([\d.]+) \| `[0-9a-f.]+` \|$", (ROOT / "docs/operations.md").read_text(), re.MULTILINE))
     newest: dict[str, str] = {}
     for folder in sorted((ROOT / "tests/data/golden").glob("*-*")):
@@ -125,7 +125,7 @@ def test_formats_are_the_newest() -> None:
 
 
 @pytest.mark.parametrize("path", DOCUMENTS, ids=lambda path: str(path.relative_to(ROOT)))
-def test_files_are_there(path: Path) -> None:
+def test_documented_files_exist(path: Path) -> None:
     named = re.findall(r"`(?:\./)?((?:agent|apply|docs|gossip|packaging|scripts|store|tests)/[\w./-]*)[^`]*`", path.read_text())
     assert [name for name in named if not (ROOT / name).exists()] == []
 

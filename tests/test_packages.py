@@ -1,4 +1,4 @@
-"""What every package and module promises of itself."""
+"""The docstrings and declared exports of every package and module."""
 
 import ast
 import tomllib
@@ -29,7 +29,7 @@ def test_a_module_opens_with_a_sentence(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", INITS, ids=str)
-def test_what_a_package_says_it_exports_is_what_it_exports(path: Path) -> None:
+def test_a_package_exports_exactly_its_declared_names(path: Path) -> None:
     module = import_module(".".join(path.parent.parts))
     tree = ast.parse((ROOT / path).read_text(encoding="utf-8"))
     bound: set[str] = set()

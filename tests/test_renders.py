@@ -1,4 +1,4 @@
-"""Whatever tests render reaches the real parser, and what that objects to is told with the test that made it."""
+"""The check of rendered files with the real parser, and the attribution of its complaints to tests."""
 
 from pathlib import Path
 from typing import Any
@@ -16,19 +16,19 @@ HERE = "tests/test_renders.py::"
 
 @pytest.fixture
 def fresh(renders: Any) -> Any:
-    """A collector of its own."""
+    """A new, empty collector."""
     return type(renders)()
 
 
-def test_what_is_rendered_is_taken_wherever_it_is(renders: Any) -> None:
+def test_rendered_files_are_queued_from_any_caller(renders: Any) -> None:
     assert {id(vars(module)["render"]) for module in (apply_loop, host, apply.files.render)} == {id(render_drop_ins)}
     result = render_drop_ins(build_model({"defaults": {"comment": "here"}, "wwid/36001": {}}, {}), digest="d", tools_version=None)
     test, files = renders.unseen[-1]
-    assert test == HERE + "test_what_is_rendered_is_taken_wherever_it_is"
+    assert test == HERE + "test_rendered_files_are_queued_from_any_caller"
     assert files == {MAIN_DROP_IN: result.files[MAIN_DROP_IN].content}
 
 
-def test_each_is_taken_once_and_of_one_test_not_too_many(fresh: Any) -> None:
+def test_files_are_queued_once_and_limited_per_test(fresh: Any) -> None:
     fresh.take({MAIN_DROP_IN: b"# Written by pathmesh.\n# digest a\n\ndefaults {\n}\n"})
     fresh.take({MAIN_DROP_IN: b"# Written by pathmesh.\n# digest b\n\ndefaults {\n}\n"})
     assert len(fresh.unseen) == 1, "only their headers differ"
@@ -40,7 +40,7 @@ def test_each_is_taken_once_and_of_one_test_not_too_many(fresh: Any) -> None:
     assert len(fresh.unseen) == fresh.OF_A_TEST
 
 
-def test_what_a_process_left_is_collected(fresh: Any, tmp_path: Path) -> None:
+def test_files_rendered_by_another_process_are_queued(fresh: Any, tmp_path: Path) -> None:
     (tmp_path / MAIN_DROP_IN).write_bytes(b"# Written by pathmesh.\n\ndefaults {\n}\n")
     (tmp_path / "10-foreign.conf").write_bytes(BAD)
     fresh.plan_compaction(tmp_path)
@@ -55,10 +55,10 @@ def test_an_objection_names_the_test(fresh: Any) -> None:
         pytest.skip(fresh.unparsed)
     line = f"conf.d/{MAIN_DROP_IN} line 2, invalid keyword in the defaults section: foo"
     assert faults == [f"rendered in {HERE}test_an_objection_names_the_test: {line}"]
-    assert fresh.faults() == [], "told once"
+    assert fresh.faults() == [], "reported once"
 
 
-def test_a_parser_that_is_not_there_is_told_and_is_an_error_where_it_has_to_be(fresh: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_parser_is_reported_and_is_an_error_if_required(fresh: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("scripts.hostlab.checks.dropin.why_not", lambda: "it is not there")
     for required, faults in (("", []), ("1", ["it is not there"])):
         monkeypatch.setenv("PATHMESH_REQUIRE_LAB", required)

@@ -1,4 +1,4 @@
-"""Nodes as real processes, and what a command that fails must look like."""
+"""Fixtures that run nodes as real processes and check the output of failed commands."""
 
 import subprocess
 from collections.abc import Callable, Iterator, Mapping
@@ -15,7 +15,7 @@ QUICK: dict[str, dict[str, Any]] = {"multipath": {"poll_interval_ms": 200, "debo
 
 @pytest.fixture(scope="module")
 def nodes_in(renders: Any) -> Iterator[Callable[..., list[Node]]]:
-    """Prepares nodes in a directory, none of them started; whatever they run is ended with the module."""
+    """Return a factory that prepares nodes without starting them. Their processes are stopped when the module ends."""
     clusters = []
 
     def prepare(directory: Path, count: int = 1, settings: Mapping[str, Mapping[str, Any]] | None = None) -> list[Node]:
@@ -34,8 +34,8 @@ def nodes_in(renders: Any) -> Iterator[Callable[..., list[Node]]]:
 
 
 @pytest.fixture(scope="session")
-def told() -> Callable[..., str]:
-    """Checks what a failed command says: its exit status, one line, perhaps one with a hint; returns the text."""
+def check_failure() -> Callable[..., str]:
+    """Return a function that checks a failed command's exit status, error line and optional hint, and returns its stderr."""
 
     def check(done: "subprocess.CompletedProcess[str]", *words: str, status: int = 1) -> str:
         assert done.returncode == status, done
@@ -52,7 +52,7 @@ def told() -> Callable[..., str]:
 
 @pytest.fixture(scope="session")
 def tree() -> Callable[[Path], dict[Path, bytes]]:
-    """The files under a directory, but logs and what a database engine leaves beside its file."""
+    """Return a function that reads all files under a directory, except logs, locks and SQLite's auxiliary files."""
 
     def read(directory: Path) -> dict[Path, bytes]:
         left_out = (".log", "-wal", "-shm", "lock")
@@ -63,7 +63,10 @@ def tree() -> Callable[[Path], dict[Path, bytes]]:
 
 @pytest.fixture
 def members(tmp_path: Path) -> Iterator[Callable[..., Cluster]]:
-    """Starts a cluster for one test: n1 is its admin, the others have these roles. Nodes beyond them are prepared, and have not joined."""
+    """Return a function that starts a cluster for one test.
+
+    n1 is the admin and the other nodes have the given roles. Spare nodes are prepared but have not joined.
+    """
     made = []
 
     def start(*roles: str, spare: int = 0, hosts: bool = False, relayed: bool = False) -> Cluster:

@@ -1,4 +1,4 @@
-"""Real agents that come back from their backups."""
+"""Restoring real agents from their backups."""
 
 import shutil
 from pathlib import Path
@@ -22,7 +22,7 @@ def settings(node: Node) -> Settings:
 
 
 def write(node: Node, method: str, path: str, body: Any = None) -> str:
-    """Returns the edit's actor."""
+    """Change the LUN configuration and return the actor of the edit."""
     answer = node.ask(method, f"/v1/config/wwids{path}", body, if_match=node.ask("GET", "/v1/config").digest)
     assert answer.status == 200, answer
     return str(answer.json["edit"].partition(":")[0])
@@ -34,7 +34,7 @@ def add(node: Node, wwid: str) -> str:
     return actor
 
 
-def has(node: Node, wwid: str) -> bool:
+def is_allow_listed(node: Node, wwid: str) -> bool:
     return f"\n/{wwid}/" in (node.etc / "wwids").read_text()
 
 
@@ -43,7 +43,7 @@ def problems(node: Node) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("roles", [(), ("editor",)], ids=["alone", "two"])
-def test_when_all_have_forgotten_a_lun_it_stays_until_somebody_says(members: Any, tree: Any, roles: tuple[str, ...]) -> None:
+def test_a_lun_missing_from_all_backups_stays_on_the_host_until_confirmed(members: Any, tree: Any, roles: tuple[str, ...]) -> None:
     nodes = members(*roles, hosts=True).nodes
     first = nodes[0]
     add(first, LUN_A)
@@ -67,16 +67,18 @@ def test_when_all_have_forgotten_a_lun_it_stays_until_somebody_says(members: Any
         )
     assert [tree(node.etc) for node in nodes] == before
     assert first.ask("POST", "/v1/apply").status == 200
-    wait_for("it goes", lambda: not has(first, LUN_B))
-    assert has(first, LUN_A) and all(has(node, LUN_B) for node in nodes[1:])
+    wait_for("it goes", lambda: not is_allow_listed(first, LUN_B))
+    assert is_allow_listed(first, LUN_A) and all(is_allow_listed(node, LUN_B) for node in nodes[1:])
 
 
-def test_a_copy_is_a_clone_beside_its_original_and_the_node_in_its_place(members: Any, told: Any, tmp_path: Path) -> None:
+def test_a_restored_copy_is_a_clone_while_the_original_runs_and_replaces_it_otherwise(
+    members: Any, check_failure: Any, tmp_path: Path
+) -> None:
     first, second = members("editor", hosts=True).nodes
     file = tmp_path / "backup"
     actor = add(second, LUN_A)
     second.run("backup", str(file))
-    told(second.run("restore", str(file), check=False), "stop the agent")
+    check_failure(second.run("restore", str(file), check=False), "stop the agent")
     mesh, join = free_ports(2)
     copy = Node("n2", tmp_path / "copy", (mesh, mesh, join))
     copy.prepare()
@@ -84,9 +86,9 @@ def test_a_copy_is_a_clone_beside_its_original_and_the_node_in_its_place(members
     try:
         copy.start_agent()
         assert "this node is a clone" in problems(copy)["clone"]
-        wait_for("the peer says so too", lambda: "clone" in problems(first), 40)
+        wait_for("the peer reports the clone too", lambda: "clone" in problems(first), 40)
         add(second, LUN_B)
-        assert not problems(second), "the original goes on"
+        assert not problems(second), "the original keeps working"
     finally:
         copy.stop()
     second.stop()
@@ -96,6 +98,6 @@ def test_a_copy_is_a_clone_beside_its_original_and_the_node_in_its_place(members
     second.start_agent()
     assert "database-restored" in problems(second) and "clone" not in problems(second)
     wait_for("it has what it forgot", lambda: LUN_B in second.get("/v1/dump")["config"] and second.get("/v1/rollout")["done"])
-    assert has(second, LUN_B)
+    assert is_allow_listed(second, LUN_B)
     assert write(second, "DELETE", f"/{LUN_B}") != actor
-    wait_for("both follow edits as ever", lambda: not has(first, LUN_B) and not has(second, LUN_B))
+    wait_for("both follow edits as ever", lambda: not is_allow_listed(first, LUN_B) and not is_allow_listed(second, LUN_B))

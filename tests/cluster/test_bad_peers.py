@@ -1,4 +1,4 @@
-"""Strangers and members that send nonsense: counted, shut out, and without effect on whoever asks the node."""
+"""Invalid traffic from non-members and members: it is counted and rejected, and does not affect the node's clients."""
 
 import asyncio
 import contextlib
@@ -29,7 +29,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def pair(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator[tuple[Node, Node]]:
-    """Two nodes; the first has a host with a healthy LUN, the second is one that can turn bad."""
+    """Two nodes. The first has a host with a healthy LUN, and tests impersonate the second."""
     good, bad = nodes_in(tmp_path_factory.mktemp("peers"), 2)
     good.start_host()
     good.run("init")
@@ -50,12 +50,12 @@ def counters(node: Node) -> dict[str, int]:
     return found
 
 
-def grown(node: Node, name: str, before: dict[str, int]) -> Callable[[], bool]:
+def counter_increased(node: Node, name: str, before: dict[str, int]) -> Callable[[], bool]:
     return lambda: counters(node).get(name, 0) > before.get(name, 0)
 
 
-def well(node: Node) -> None:
-    """It answers, writes and looks after its host as ever."""
+def assert_working(node: Node) -> None:
+    """Assert that the node still answers requests, accepts edits and applies them to its host."""
     assert node.alive()
     digest = node.ask("GET", "/v1/config").digest
     answer = node.ask("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 5 + time.time_ns() % 90}}, if_match=digest)
@@ -67,10 +67,10 @@ def well(node: Node) -> None:
         assert "Traceback" not in done.stderr
 
 
-# -- strangers ---------------------------------------------------------------------------------------------------------
+# -- non-members -------------------------------------------------------------------------------------------------------
 
 
-def test_a_key_that_nobody_knows(pair: tuple[Node, Node]) -> None:
+def test_an_unknown_key_is_rejected(pair: tuple[Node, Node]) -> None:
     good, _ = pair
     before = counters(good)
     server = NodeKeys.load(good.directory / "keys").mesh_public
@@ -80,13 +80,13 @@ def test_a_key_that_nobody_knows(pair: tuple[Node, Node]) -> None:
         dealer.curve_serverkey, dealer.curve_publickey, dealer.curve_secretkey = server.encode(), public, secret
         dealer.connect(f"tcp://127.0.0.1:{good.ports[0]}")
         dealer.send_multipart([b"header", b"body"])
-        wait_for("it is refused", grown(good, "transport_refused", before))
+        wait_for("it is refused", counter_increased(good, "transport_refused", before))
     assert counters(good)["messages_received"] >= before["messages_received"]
-    well(good)
+    assert_working(good)
 
 
 @pytest.mark.parametrize("port", [0, 2], ids=["mesh", "join"])
-def test_strangers_that_speak_something_else(pair: tuple[Node, Node], port: int) -> None:
+def test_clients_with_another_protocol_do_no_harm(pair: tuple[Node, Node], port: int) -> None:
     good, _ = pair
     with contextlib.ExitStack() as stack:
         for data in (
@@ -99,7 +99,7 @@ def test_strangers_that_speak_something_else(pair: tuple[Node, Node], port: int)
             stranger = stack.enter_context(socket.create_connection(("127.0.0.1", good.ports[port]), 5))
             with contextlib.suppress(OSError):
                 stranger.sendall(data)
-        well(good)
+        assert_working(good)
 
 
 def test_a_client_without_any_key(pair: tuple[Node, Node]) -> None:
@@ -111,14 +111,14 @@ def test_a_client_without_any_key(pair: tuple[Node, Node]) -> None:
         with contextlib.suppress(zmq.Again):  # both ports have refused it already
             for _ in range(100):
                 dealer.send_multipart([b"x" * 100] * 5, zmq.NOBLOCK)
-        well(good)
+        assert_working(good)
 
 
-# -- a member that turned bad ------------------------------------------------------------------------------------------
+# -- a misbehaving member ----------------------------------------------------------------------------------------------
 
 
 class BadMember:
-    """Speaks with the keys of a real member, and says what a test wants."""
+    """A peer that uses the keys of a real member to send arbitrary messages."""
 
     def __init__(self, good: Node, bad: Node) -> None:
         self.cluster, self.name = good.get("/v1/dump")["status"]["cluster"], bad.name
@@ -126,7 +126,7 @@ class BadMember:
         self._endpoint = f"tcp://127.0.0.1:{good.ports[0]}"
         self.keys = NodeKeys.load(bad.directory / "keys")
         self._listen = f"tcp://127.0.0.1:{bad.ports[0]}"
-        self.heard: list[Any] = []
+        self.received: list[Any] = []
         self.up = asyncio.Event()
         self.transport: ZeroMQTransport
 
@@ -144,24 +144,24 @@ class BadMember:
         if isinstance(event, PeerUp):
             self.up.set()
         elif isinstance(event, MessageReceived):
-            self.heard.append(codec.decode_message(event.header, event.body))
+            self.received.append(codec.decode_message(event.header, event.body))
 
     async def send(self, frames: Frames) -> None:
-        """Hand a message over, waiting while the socket is full or the other side has hung up."""
+        """Send a message, retrying while the socket is full or the other side is disconnected."""
         async with asyncio.timeout(20):
             while not self.transport.send(self._target, frames):
                 await asyncio.sleep(0.02)
 
     async def hello(self) -> Hello:
-        """Introduce itself properly, as whom the other one expects; returns the other one's hello."""
+        """Wait for the other node's hello and return it."""
         async with asyncio.timeout(20):
-            while not (found := [m for m in self.heard if isinstance(m, Hello)]):
+            while not (found := [m for m in self.received if isinstance(m, Hello)]):
                 await asyncio.sleep(0.02)
         return found[-1]
 
 
 def as_bad_member(pair: tuple[Node, Node], act: Callable[[BadMember], Awaitable[None]]) -> None:
-    """Run `act` in place of the second node's agent, which is stopped meanwhile."""
+    """Stop the second node's agent and run `act` in its place."""
     good, bad = pair
     if bad.agent is not None:
         assert bad.stop() == 0
@@ -177,7 +177,7 @@ HEADER = codec.encode_message(Ping(1))[0]
 GARBAGE: dict[str, Frames] = {
     "noise": (b"\x8f" * codec.HEADER_BYTES, b"\x00" * 100),
     "an empty message": (b"", b""),
-    "a header of nobody": (b"XXXX" + HEADER[4:], codec.encode_message(Ping(1))[1]),
+    "an unknown header": (b"XXXX" + HEADER[4:], codec.encode_message(Ping(1))[1]),
     "a length that is wrong": (HEADER, b"\x00" * 50),
     "a body that is none": (HEADER[:7] + (4).to_bytes(4, "big") + HEADER[11:], b"\xc1\xc1\xc1\xc1"),
     "too large a message": (
@@ -190,21 +190,21 @@ GARBAGE: dict[str, Frames] = {
 
 
 @pytest.mark.parametrize("kind", GARBAGE)
-def test_a_member_that_sends(pair: tuple[Node, Node], kind: str) -> None:
+def test_garbage_from_a_member_does_no_harm(pair: tuple[Node, Node], kind: str) -> None:
     good, _ = pair
     before = counters(good)
     name = "messages_oversized" if kind == "too large a message" else "messages_bad"
 
     async def act(member: BadMember) -> None:
         await member.send(GARBAGE[kind])
-        await asyncio.to_thread(wait_for, "it is counted", grown(good, name, before))
+        await asyncio.to_thread(wait_for, "it is counted", counter_increased(good, name, before))
 
     as_bad_member(pair, act)
-    well(good)
+    assert_working(good)
     assert any(p["code"] == "bad-peer" and "n2" in p["message"] for p in good.get("/v1/status")["config"]["problems"])
 
 
-def test_a_member_that_sends_more_than_a_socket_takes_or_other_than_two_frames(pair: tuple[Node, Node]) -> None:
+def test_oversized_messages_and_wrong_frame_counts_do_no_harm(pair: tuple[Node, Node]) -> None:
     good, bad = pair
     before = counters(good)
     if bad.agent is not None:
@@ -219,10 +219,10 @@ def test_a_member_that_sends_more_than_a_socket_takes_or_other_than_two_frames(p
             dealer.send_multipart(frames)
         wait_for("they are dropped", lambda: counters(good)["transport_dropped_bad_frames"] >= before["transport_dropped_bad_frames"] + 3)
         dealer.send_multipart([HEADER, b"x" * (limit("frame_bytes") + 1)])
-        well(good)
+        assert_working(good)
 
 
-def test_a_member_that_signs_health_that_makes_no_sense(pair: tuple[Node, Node]) -> None:
+def test_signed_but_invalid_health_does_no_harm(pair: tuple[Node, Node]) -> None:
     good, _ = pair
     actor = bytes.fromhex(next(m["actor"] for m in good.get("/v1/members")["members"] if m["name"] == "n2"))
 
@@ -257,11 +257,11 @@ def test_a_member_that_signs_health_that_makes_no_sense(pair: tuple[Node, Node])
     for command in (["node", "ls"], ["lun", "ls"], ["lun", "show", LUN_A], ["lun", "scan"], ["node", "maps", "n2"], ["member", "ls"]):
         done = good.run(*command, check=False)
         assert done.returncode == 0 and "Traceback" not in done.stderr, (command, done)
-    well(good)
+    assert_working(good)
     assert good.get("/v1/nodes/n1")["observed_at"] >= before
 
 
-def test_a_member_that_asks_for_the_impossible(pair: tuple[Node, Node]) -> None:
+def test_impossible_requests_do_no_harm(pair: tuple[Node, Node]) -> None:
     good, _ = pair
     actor = bytes.fromhex(next(m["actor"] for m in good.get("/v1/members")["members"] if m["name"] == "n2"))
 
@@ -276,42 +276,42 @@ def test_a_member_that_asks_for_the_impossible(pair: tuple[Node, Node]) -> None:
         before = counters(good)
         await member.send(codec.encode_message(digest, nonce[:8]))
         await member.send(codec.encode_message(Delta(edits=(b"\xc1" * 1000,) * 500), nonce[:8]))
-        await asyncio.to_thread(wait_for, "it is taken for what it is", grown(good, "messages_bad", before))
+        await asyncio.to_thread(wait_for, "it is taken for what it is", counter_increased(good, "messages_bad", before))
         before = counters(good)
         await member.send(codec.encode_message(Hello("another cluster", "n2", actor, 1, 1, nonce), nonce[:8]))
-        await asyncio.to_thread(wait_for, "the hello is refused", grown(good, "hellos_refused", before))
+        await asyncio.to_thread(wait_for, "the hello is refused", counter_increased(good, "hellos_refused", before))
 
     as_bad_member(pair, act)
-    well(good)
+    assert_working(good)
 
 
-def test_whoever_sends_garbage_on_and_on_is_not_heard_for_a_while_and_may_come_back(pair: tuple[Node, Node]) -> None:
+def test_a_member_that_keeps_sending_garbage_is_ignored_temporarily(pair: tuple[Node, Node]) -> None:
     good, bad = pair
     before = counters(good)
 
     async def act(member: BadMember) -> None:
-        while not grown(good, "peers_expelled", before)():
+        while not counter_increased(good, "peers_expelled", before)():
             for _ in range(limit("bad_messages")):
                 await member.send(GARBAGE["noise"])
             await asyncio.sleep(0.05)
         await member.send(GARBAGE["noise"])
-        await asyncio.to_thread(wait_for, "it is not heard", grown(good, "messages_expelled", before))
+        await asyncio.to_thread(wait_for, "the member is ignored", counter_increased(good, "messages_expelled", before))
 
     as_bad_member(pair, act)
-    well(good)
+    assert_working(good)
     bad.start_agent(wait=False)
 
     def both_online() -> bool:
         return all(n["state"] == "online" for node in pair for n in node.get("/v1/nodes")["nodes"])
 
-    wait_for("the real one is heard again", both_online, 40)
+    wait_for("the real member is reachable again", both_online, 40)
     want = good.get("/v1/dump")
     wait_for("it has caught up", lambda: bad.get("/v1/dump")["state_hash"] == want["state_hash"], 30)
 
 
-def test_nothing_of_it_all_is_left(pair: tuple[Node, Node], tmp_path: Path) -> None:
+def test_the_cluster_recovers_completely_afterwards(pair: tuple[Node, Node], tmp_path: Path) -> None:
     good, bad = pair
     if bad.agent is None:
         bad.start_agent(wait=False)
-    wait_for("what the real one says counts again", lambda: good.get("/v1/nodes/n2")["state"] == "online", 40)
+    wait_for("reports of the real member are accepted again", lambda: good.get("/v1/nodes/n2")["state"] == "online", 40)
     assert all(len(m["actor"]) == 32 for m in good.get("/v1/members")["members"]) and good.get("/v1/conflicts")["conflicts"] == []

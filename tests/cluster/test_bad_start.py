@@ -1,4 +1,4 @@
-"""What keeps an agent from starting: one line that names the place, a hint, the right status, and nothing changed."""
+"""Startup failures of the agent: each gives one error line with the location, a hint and the right status, and changes nothing."""
 
 import contextlib
 import os
@@ -20,7 +20,7 @@ Change = Callable[[Node], Any]
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Node:
-    """A node that was made, with a file of which the loss would be noticed."""
+    """An initialized node with an allow-list whose loss the tests would detect."""
     [node] = nodes_in(tmp_path_factory.mktemp("bad"))
     node.run("init")
     (node.etc / "wwids").write_text(f"/{LUN_A}/\n")
@@ -29,7 +29,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Node:
 
 @contextlib.contextmanager
 def replaced(path: Path, content: bytes) -> Iterator[None]:
-    """The file with other content, and as before afterwards."""
+    """Replace the content of a file temporarily."""
     before, mode = path.read_bytes(), path.stat().st_mode
     path.write_bytes(content)
     try:
@@ -39,10 +39,10 @@ def replaced(path: Path, content: bytes) -> Iterator[None]:
         path.chmod(mode)
 
 
-def refused(node: Node, told: Any, tree: Any, *words: str) -> str:
-    """Starting the agent fails as it should, and changes nothing."""
+def assert_start_fails(node: Node, check_failure: Any, tree: Any, *words: str) -> str:
+    """Assert that the agent fails to start with these words in its error, and changes nothing."""
     before = tree(node.directory)
-    text: str = told(node.run("agent", check=False, seconds=30), *words)
+    text: str = check_failure(node.run("agent", check=False, seconds=30), *words)
     after = tree(node.directory)
     changed = {path.name for path in before.keys() | after.keys() if before.get(path) != after.get(path)}
     assert changed <= {"pathmesh.db", "guard"}, "the boot counter may have moved, nothing else"
@@ -51,43 +51,45 @@ def refused(node: Node, told: Any, tree: Any, *words: str) -> str:
 
 
 @pytest.mark.parametrize(("which", "setting"), [(0, "gossip.listen"), (2, "gossip.join_listen")])
-def test_a_port_in_use(node: Node, told: Any, tree: Any, which: int, setting: str) -> None:
+def test_a_port_in_use(node: Node, check_failure: Any, tree: Any, which: int, setting: str) -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", node.ports[which]))
         other.listen()
-        refused(node, told, tree, f"{setting} = tcp://127.0.0.1:{node.ports[which]}", "in use", f"another port in {setting}")
+        assert_start_fails(
+            node, check_failure, tree, f"{setting} = tcp://127.0.0.1:{node.ports[which]}", "in use", f"another port in {setting}"
+        )
 
 
-def test_a_socket_on_which_somebody_answers(node: Node, told: Any, tree: Any) -> None:
+def test_a_socket_that_another_process_listens_on(node: Node, check_failure: Any, tree: Any) -> None:
     with socket.socket(socket.AF_UNIX) as other:
         other.bind(str(node.socket))
         other.listen()
         try:
-            told(node.run("agent", check=False), str(node.socket), "another agent answers")
+            check_failure(node.run("agent", check=False), str(node.socket), "another agent answers")
         finally:
             node.socket.unlink()
 
 
-def test_a_file_where_the_socket_should_be(node: Node, told: Any, tree: Any) -> None:
+def test_a_file_where_the_socket_should_be(node: Node, check_failure: Any, tree: Any) -> None:
     node.socket.write_text("mine")
     try:
-        told(node.run("agent", check=False), str(node.socket), "not a socket")
+        check_failure(node.run("agent", check=False), str(node.socket), "not a socket")
         assert node.socket.read_text() == "mine"
     finally:
         node.socket.unlink()
 
 
-def test_a_second_agent(node: Node, told: Any) -> None:
+def test_a_second_agent(node: Node, check_failure: Any) -> None:
     node.start_agent()
     try:
-        told(node.run("agent", check=False), str(node.directory / "state"), "another pathmesh process")
-        told(node.run("init", check=False), "set up before", "nothing was changed")
+        check_failure(node.run("agent", check=False), str(node.directory / "state"), "another pathmesh process")
+        check_failure(node.run("init", check=False), "set up before", "nothing was changed")
         assert node.ask("GET", "/readyz").status == 200
     finally:
         assert node.stop() == 0
 
 
-def test_a_database_of_a_newer_version(node: Node, told: Any, tree: Any) -> None:
+def test_a_database_of_a_newer_version(node: Node, check_failure: Any, tree: Any) -> None:
     path = node.directory / "state" / "pathmesh.db"
     with contextlib.closing(sqlite3.connect(path)) as database:
         [[revision]] = database.execute("SELECT version_num FROM alembic_version").fetchall()
@@ -95,7 +97,7 @@ def test_a_database_of_a_newer_version(node: Node, told: Any, tree: Any) -> None
         database.commit()
         database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     try:
-        refused(node, told, tree, str(path), "9999", "install that version")
+        assert_start_fails(node, check_failure, tree, str(path), "9999", "install that version")
     finally:
         with contextlib.closing(sqlite3.connect(path)) as database:
             database.execute("UPDATE alembic_version SET version_num = ?", (revision,))
@@ -105,35 +107,35 @@ def test_a_database_of_a_newer_version(node: Node, told: Any, tree: Any) -> None
 @pytest.mark.parametrize(
     "garbage", [b"this is no database at all" * 400, b"SQLite format 3\0" + b"\xff" * 8000], ids=["another file", "a damaged database"]
 )
-def test_a_file_that_is_no_database(node: Node, told: Any, tree: Any, garbage: bytes) -> None:
+def test_a_file_that_is_no_database(node: Node, check_failure: Any, tree: Any, garbage: bytes) -> None:
     path = node.directory / "state" / "pathmesh.db"
     with replaced(path, garbage):
         for suffix in ("-wal", "-shm"):
             path.with_name(path.name + suffix).unlink(missing_ok=True)
-        refused(node, told, tree, str(path), "Keep the file")
+        assert_start_fails(node, check_failure, tree, str(path), "Keep the file")
         assert path.read_bytes() == garbage
 
 
-def test_a_database_that_another_program_holds(node: Node, told: Any, tree: Any) -> None:
+def test_a_database_that_another_program_holds(node: Node, check_failure: Any, tree: Any) -> None:
     path = node.directory / "state" / "pathmesh.db"
     with contextlib.closing(sqlite3.connect(path, isolation_level=None)) as database:
         database.execute("BEGIN EXCLUSIVE")
-        refused(node, told, tree, str(path), "locked by another process", "fuser")
+        assert_start_fails(node, check_failure, tree, str(path), "locked by another process", "fuser")
         database.execute("ROLLBACK")
 
 
 @pytest.mark.parametrize("name", ["mesh.key", "join.key", "signing.key"])
-def test_key_files_that_are_open_to_others_missing_or_damaged(node: Node, told: Any, tree: Any, name: str) -> None:
+def test_key_files_that_are_open_to_others_missing_or_damaged(node: Node, check_failure: Any, tree: Any, name: str) -> None:
     path = node.directory / "keys" / name
     with replaced(path, path.read_bytes()):
         path.chmod(0o640)
-        refused(node, told, tree, str(path), "mode 0640", f"chmod 600 {path}")
+        assert_start_fails(node, check_failure, tree, str(path), "mode 0640", f"chmod 600 {path}")
     with replaced(path, b"public = x\nwhat is this\n"):
-        refused(node, told, tree, str(path), "line 2")
+        assert_start_fails(node, check_failure, tree, str(path), "line 2")
     content = path.read_bytes()
     path.unlink()
     try:
-        refused(node, told, tree, str(path), "missing")
+        assert_start_fails(node, check_failure, tree, str(path), "missing")
     finally:
         path.write_bytes(content)
         path.chmod(0o600)
@@ -151,28 +153,28 @@ def test_key_files_that_are_open_to_others_missing_or_damaged(node: Node, told: 
         (b"[node]\nstate_dir = 'var'\n[log]\nlevel = 'loud'\n", ("node.state_dir", "1 more")),
     ],
 )
-def test_settings_that_are_wrong(node: Node, told: Any, tree: Any, text: bytes, words: tuple[str, ...]) -> None:
+def test_settings_that_are_wrong(node: Node, check_failure: Any, tree: Any, text: bytes, words: tuple[str, ...]) -> None:
     path = node.directory / "pathmesh.toml"
     with replaced(path, text):
-        refused(node, told, tree, str(path), *words)
+        assert_start_fails(node, check_failure, tree, str(path), *words)
 
 
-def test_settings_that_are_not_there(node: Node, told: Any) -> None:
+def test_settings_that_are_not_there(node: Node, check_failure: Any) -> None:
     path = node.directory / "pathmesh.toml"
     path.rename(path.with_suffix(".aside"))
     try:
-        told(node.run("agent", check=False), str(path), "no such settings file")
+        check_failure(node.run("agent", check=False), str(path), "no such settings file")
     finally:
         path.with_suffix(".aside").rename(path)
 
 
-def test_a_node_that_was_never_made(tmp_path: Path, nodes_in: Any, told: Any) -> None:
+def test_an_uninitialized_node(tmp_path: Path, nodes_in: Any, check_failure: Any) -> None:
     [node] = nodes_in(tmp_path)
-    told(node.run("agent", check=False), str(node.directory / "state"), "belongs to no cluster", "pathmesh init")
-    told(node.run("status", check=False), str(node.socket), status=3)
+    check_failure(node.run("agent", check=False), str(node.directory / "state"), "belongs to no cluster", "pathmesh init")
+    check_failure(node.run("status", check=False), str(node.socket), status=3)
 
 
-def test_after_all_that_it_starts(node: Node) -> None:
+def test_the_agent_starts_after_all_failures_are_fixed(node: Node) -> None:
     node.start_agent()
     assert node.get("/v1/config")["sections"] == []
     assert node.stop() == 0
@@ -188,16 +190,16 @@ def write_lun(node: Node) -> None:
 
 
 def failed_with(node: Node, *codes: str) -> Any:
-    """The error of the node's apply, once it has one of these codes."""
+    """Wait until the apply fails with one of these codes and return the error."""
 
-    def look() -> Any:
+    def find_error() -> Any:
         apply = node.get("/v1/apply")["apply"]
         return next((e for e in apply["errors"] if apply["state"] == "failed" and e["code"] in codes), None)
 
-    return wait_for(f"apply fails with {' or '.join(codes)}", look, 30)
+    return wait_for(f"apply fails with {' or '.join(codes)}", find_error, 30)
 
 
-def test_a_multipath_directory_that_can_be_none(tmp_path: Path, nodes_in: Any) -> None:
+def test_a_multipath_directory_that_cannot_be_a_directory(tmp_path: Path, nodes_in: Any) -> None:
     (tmp_path / "file").write_text("mine")
     [node] = nodes_in(tmp_path / "nodes", settings={"multipath": {"etc_dir": str(tmp_path / "file" / "multipath")}})
     node.start_host()

@@ -1,4 +1,4 @@
-"""An agent that is killed again and again while it is written to: what was acknowledged is there, and no edit is made twice."""
+"""Repeatedly killing an agent during writes: no acknowledged edit is lost and no dot is reused."""
 
 import contextlib
 import http.client
@@ -23,7 +23,7 @@ ROUNDS = 5
 
 
 class Writers:
-    """Two clients that count up a LUN's comment each, and remember what was acknowledged."""
+    """Two clients that each increment the comment of one LUN and record the acknowledged edits."""
 
     def __init__(self, node: Node) -> None:
         self.acknowledged = {LUN_A: 0, LUN_B: 0}
@@ -81,7 +81,7 @@ def test_no_acknowledged_edit_is_lost_and_no_dot_used_twice(tmp_path: Path, node
         first.start_agent()
         for wwid, number in writers.acknowledged.items():
             kept = int(first.get(f"/v1/config/wwids/{wwid}")["options"]["comment"])
-            assert kept in (number, number + 1), "all that was acknowledged, and at most the one write that nobody heard of"
+            assert kept in (number, number + 1), "all acknowledged writes, and at most one unacknowledged write"
     want = first.get("/v1/dump")
     wait_for("the other node has the same", lambda: second.get("/v1/dump")["clock"] == want["clock"], 30)
     assert second.get("/v1/dump")["state_hash"] == want["state_hash"] and second.get("/v1/conflicts")["conflicts"] == []
@@ -108,7 +108,7 @@ def test_a_database_that_another_program_holds_refuses_writes_until_it_is_free(t
             while waiting.is_alive():
                 begun = time.monotonic()
                 assert reader.ask("GET", "/v1/status").status == 200
-                assert time.monotonic() - begun < 2, "reads go on"
+                assert time.monotonic() - begun < 2, "reads still work"
                 waiting.join(0.2)
         other.execute("ROLLBACK")
     [answer] = answers
@@ -119,13 +119,16 @@ def test_a_database_that_another_program_holds_refuses_writes_until_it_is_free(t
     assert node.stop() == 0 and "Traceback" not in node.log("agent")
 
 
-def test_an_edit_that_left_before_a_crash_is_fetched_back_without_an_alarm(tmp_path: Path, nodes_in: Any) -> None:
+def test_an_edit_sent_before_a_crash_is_fetched_back_without_an_alert(tmp_path: Path, nodes_in: Any) -> None:
     first, second = two_members(tmp_path, nodes_in)
     first.run("lun", "add", LUN_A)
     path, comments = f"/v1/config/wwids/{LUN_A}", map(str, range(100))
 
     def dies_after_the_push() -> str:
-        """The comment that only the peer has; none if the edit waited for its commit, as it does until the peer vouches."""
+        """Return the comment that only the peer has.
+
+        There is none if the edit was sent after its commit, which is the case until the peer vouches for the node.
+        """
         comment, digest = next(comments), first.ask("GET", "/v1/config").digest
         with ThreadPoolExecutor(1) as pool, contextlib.closing(sqlite3.connect(first.directory / "state/pathmesh.db")) as other:
             other.execute("BEGIN IMMEDIATE")

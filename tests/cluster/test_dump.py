@@ -1,4 +1,4 @@
-"""The dump of real agents: its schema, and the lines of docs/dump.md as they stand there."""
+"""The dump of real agents: its schema and the example commands in docs/dump.md."""
 
 import json
 import os
@@ -25,7 +25,7 @@ PAGE = (Path(__file__).parents[2] / "docs" / "dump.md").read_text()
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    """The first of two. The second has lost a path, and somebody has edited its drop-in."""
+    """The first of two nodes. The second has a failed path and a drop-in that was modified outside Pathmesh."""
     cluster = Cluster(tmp_path_factory.mktemp("dump"), 2)
     first, second = cluster.nodes
     write_luns(first)
@@ -42,7 +42,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         yield first
 
 
-def test_it_fits_its_schema_and_has_no_secret(node: Node, told: Any) -> None:
+def test_the_dump_matches_its_schema_and_contains_no_secret(node: Node, check_failure: Any) -> None:
     token = node.ask("POST", "/v1/members/tokens", {}).json["token"]
     text = node.run("dump").stdout
     dump = msgspec.json.decode(text, type=Dump)
@@ -52,10 +52,10 @@ def test_it_fits_its_schema_and_has_no_secret(node: Node, told: Any) -> None:
     secrets = [re.findall(r"secret = (.+)", file.read_text())[0] for file in (node.directory / "keys").iterdir()]
     assert not [secret for secret in (*secrets, token) if secret in text]
     assert json.loads(node.run("dump", "--section", "versions").stdout).keys() == {"versions"}
-    told(node.run("dump", "--section", "map", check=False), "no section 'map'", "maps", status=2)
+    check_failure(node.run("dump", "--section", "map", check=False), "no section 'map'", "maps", status=2)
 
 
-def test_the_five_questions(node: Node, tmp_path: Path) -> None:
+def test_the_five_documented_queries_work(node: Node, tmp_path: Path) -> None:
     if not shutil.which("jq") and os.environ.get("PATHMESH_REQUIRE_TOOLS") != "1":
         pytest.skip("jq is not installed")
     dump = node.get("/v1/dump?sections=all")

@@ -1,4 +1,4 @@
-"""An agent that is killed at each place that has to survive it: after the restart the host is right, and whose line is whose is known."""
+"""Killing an agent at each failpoint: after a restart the host converges and the ownership of allow-list lines is preserved."""
 
 import ast
 import contextlib
@@ -29,7 +29,7 @@ Drive = Callable[[Node], object]
 
 
 def add(node: Node) -> None:
-    """Ask for LUN B; the agent may die before it answers."""
+    """Add LUN B. The agent may die before it replies."""
     write(node, "POST", "/v1/config/wwids", {"wwid": LUN_B, "options": {"alias": "second"}})
 
 
@@ -38,13 +38,13 @@ def remove(node: Node) -> None:
 
 
 def fail(node: Node) -> None:
-    """Ask for LUN B beside a file by which multipathd loses its maps when it reads them: ours, already in place, has to go back."""
+    """Add LUN B together with a local file that makes multipathd lose its maps, so that the installed drop-in is rolled back."""
     (node.etc / "conf.d" / LOCAL).write_text('overrides {\n\tpath_selector "none 0"\n}\n')
     add(node)
 
 
 def write(node: Node, method: str, path: str, body: Any = None, of: str = "/v1/config") -> bool:
-    """Whether it was acknowledged; else the agent is dead."""
+    """Send a change and return whether it was acknowledged. If not, the agent has died."""
     try:
         digest = node.ask("GET", of).digest
         answer = node.ask(method, path, body, if_match=digest)
@@ -54,10 +54,10 @@ def write(node: Node, method: str, path: str, body: Any = None, of: str = "/v1/c
     return True
 
 
-def collect(node: Node) -> int:
-    """Write more than is kept uncollected, all of it for one LUN: at its next look the agent lets go of nearly all.
+def force_compaction(node: Node) -> int:
+    """Write enough edits of one LUN that the agent compacts nearly all of them at its next check.
 
-    Returns the number of the last edit that was acknowledged.
+    Return the number of the last acknowledged edit.
     """
     for n in range(1 + limit("collect_bytes") // len(COMMENT)):
         if not write(node, "PATCH", f"/v1/config/wwids/{LUN_A}", {"set": {"comment": f"{n} {COMMENT}"}}):
@@ -65,14 +65,14 @@ def collect(node: Node) -> int:
     return n
 
 
-def commented(node: Node) -> int:
-    """The number in the comment."""
+def comment_number(node: Node) -> int:
+    """Return the number in the comment of LUN A."""
     comment: str = node.get(f"/v1/config/wwids/{LUN_A}")["options"]["comment"]
     return int(comment.partition(" ")[0])
 
 
-def past(node: Node) -> set[str]:
-    """Every edit that the node can tell of."""
+def history_edits(node: Node) -> set[str]:
+    """Return all edits in the node's history."""
     found: set[str] = set()
     page = node.get("/v1/history?limit=100")
     while True:
@@ -85,8 +85,8 @@ def past(node: Node) -> set[str]:
 DRIVES: dict[str, Drive] = {
     "store.commit.before": add,
     "store.commit.after": add,
-    "store.rebase.before": collect,
-    "store.rebase.after": collect,
+    "store.rebase.before": force_compaction,
+    "store.rebase.after": force_compaction,
     "apply.reconcile.journal.written": add,
     "apply.files.allow_list_file.owned": add,
     "apply.files.allow_list_file.appended": add,
@@ -106,7 +106,7 @@ def test_every_failpoint_is_driven() -> None:
     assert DRIVES.keys() == {name for name in FAILPOINTS if not name.startswith(elsewhere)}
 
 
-def test_every_failpoint_of_the_code_is_in_the_table_and_every_one_of_the_table_in_the_code() -> None:
+def test_the_failpoint_table_matches_the_code() -> None:
     found = set()
     root = Path(agent.__file__).parents[1]
     for package in ("agent", "apply", "gossip", "store"):
@@ -118,14 +118,14 @@ def test_every_failpoint_of_the_code_is_in_the_table_and_every_one_of_the_table_
     assert found == FAILPOINTS.keys()
 
 
-def test_a_name_that_is_not_in_the_table_is_a_fault() -> None:
+def test_an_unknown_failpoint_name_is_an_error() -> None:
     with pytest.raises(LookupError, match=r"apply\.nowhere"):
         failpoint("apply.nowhere")
 
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator[Node]:
-    """One node with LUN A applied, and a line in the allow-list that somebody else wrote."""
+    """A node with LUN A applied and a foreign line in its allow-list."""
     [node] = nodes_in(tmp_path_factory.mktemp("failpoints"))
     (node.etc / "wwids").write_text(f"{HEAD}/{HAND_MADE}/\n")
     node.start_host()
@@ -146,7 +146,7 @@ def allowed(node: Node) -> set[str]:
 
 
 def in_sync(node: Node, luns: dict[str, str]) -> None:
-    """Until the host has exactly these LUNs: files, lines, maps; and the node says so."""
+    """Wait until the node is in sync, then assert that its files, allow-list and maps contain exactly these LUNs."""
 
     def settled() -> bool:
         status = node.get("/v1/status")
@@ -156,9 +156,9 @@ def in_sync(node: Node, luns: dict[str, str]) -> None:
 
     wait_for("the node is in sync", settled, 30)
     assert configured(node) == luns
-    assert allowed(node) == {HAND_MADE, *luns}, "exactly ours, and the one that is not"
+    assert allowed(node) == {HAND_MADE, *luns}, "exactly the managed lines and the foreign one"
     text = (node.etc / "wwids").read_text()
-    assert text.startswith(f"{HEAD}/{HAND_MADE}/\n"), "somebody else's lines are untouched"
+    assert text.startswith(f"{HEAD}/{HAND_MADE}/\n"), "foreign lines are untouched"
     assert all(text.count(f"\n/{wwid}/") == 1 for wwid in luns), text
     rendered = node.get("/v1/render")
     files = {path.name: path.read_text() for path in (node.etc / "conf.d").iterdir() if path.is_file()}
@@ -168,15 +168,15 @@ def in_sync(node: Node, luns: dict[str, str]) -> None:
 
 
 class Stored(NamedTuple):
-    """What is in the database of an agent that does not run: its base, and the edits that are kept and that were, by dot."""
+    """The database of a stopped agent: its checkpoint, and the dots of the logged and the compacted edits."""
 
     base: bytes | None
-    kept: frozenset[tuple[bytes, int]]
-    gone: frozenset[tuple[bytes, int]]
+    logged: frozenset[tuple[bytes, int]]
+    compacted: frozenset[tuple[bytes, int]]
 
 
 def stored(node: Node, scratch: Path) -> Stored:
-    """Read from a copy: looking changes nothing."""
+    """Read a copy of the database, so that the original is not modified."""
     shutil.rmtree(scratch, ignore_errors=True)
     scratch.mkdir()
     for path in (node.directory / "state").glob(f"{DATABASE_FILE_NAME}*"):
@@ -184,49 +184,49 @@ def stored(node: Node, scratch: Path) -> Stored:
     with contextlib.closing(sqlite3.connect(scratch / DATABASE_FILE_NAME)) as connection:
         assert connection.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
         base = connection.execute("SELECT body FROM base").fetchone()
-        kept, gone = (frozenset(connection.execute(f"SELECT actor, counter FROM {table}")) for table in ("edits", "history"))
-    return Stored(base[0] if base else None, kept, gone)
+        logged, compacted = (frozenset(connection.execute(f"SELECT actor, counter FROM {table}")) for table in ("edits", "history"))
+    return Stored(base[0] if base else None, logged, compacted)
 
 
 def crashes() -> list[str]:
     """Return the failpoints outside log compaction."""
-    return sorted(name for name, drive in DRIVES.items() if drive is not collect)
+    return sorted(name for name, drive in DRIVES.items() if drive is not force_compaction)
 
 
-@pytest.mark.parametrize("name", [name for name, drive in DRIVES.items() if drive is collect])
-def test_a_collection_was_or_was_not(node: Node, name: str, tmp_path: Path) -> None:
-    """One transaction: no edit is ever in neither place, none in both, and the configuration is the same throughout."""
+@pytest.mark.parametrize("name", [name for name, drive in DRIVES.items() if drive is force_compaction])
+def test_compaction_is_atomic(node: Node, name: str, tmp_path: Path) -> None:
+    """Every edit is in either the log or the history, never in both, and the configuration does not change."""
     in_sync(node, {LUN_A: "first"})
     assert node.stop() == 0
     before = stored(node, tmp_path / "db")
     node.start_agent({"PATHMESH_FAILPOINT": name})
     process = node.agent
     assert process is not None
-    number = collect(node)
+    number = force_compaction(node)
     try:
         assert process.wait(30) == -signal.SIGKILL, "the agent passed the failpoint by"
     finally:
         node.stop("agent")
     crashed = stored(node, tmp_path / "db")
-    assert not crashed.kept & crashed.gone and crashed.kept | crashed.gone > before.kept | before.gone
+    assert not crashed.logged & crashed.compacted and crashed.logged | crashed.compacted > before.logged | before.compacted
     if name == "store.rebase.before":
-        assert (crashed.base, crashed.gone) == (before.base, before.gone)
+        assert (crashed.base, crashed.compacted) == (before.base, before.compacted)
     else:
-        assert crashed.base not in (None, before.base) and len(crashed.gone) > len(before.gone)
-        assert len(crashed.kept) < 20
+        assert crashed.base not in (None, before.base) and len(crashed.compacted) > len(before.compacted)
+        assert len(crashed.logged) < 20
 
     node.start_agent()
-    assert commented(node) in (number, number + 1), "the last one may have been written and not acknowledged"
-    number = commented(node)
+    assert comment_number(node) in (number, number + 1), "the last one may have been written and not acknowledged"
+    number = comment_number(node)
     in_sync(node, {LUN_A: "first"})
-    assert past(node) == {f"{actor.hex()}:{counter}" for actor, counter in crashed.kept | crashed.gone}
+    assert history_edits(node) == {f"{actor.hex()}:{counter}" for actor, counter in crashed.logged | crashed.compacted}
     if name == "store.rebase.before":
-        wait_for("what was begun is done anew", lambda: node.get("/v1/status")["config"]["edits"] < 20, 30)
-    assert commented(node) == number
+        wait_for("the interrupted compaction is repeated", lambda: node.get("/v1/status")["config"]["edits"] < 20, 30)
+    assert comment_number(node) == number
     assert node.stop() == 0
     after = stored(node, tmp_path / "db")
-    assert not after.kept & after.gone and after.kept | after.gone == crashed.kept | crashed.gone
-    assert after.base is not None and len(after.kept) < 20
+    assert not after.logged & after.compacted and after.logged | after.compacted == crashed.logged | crashed.compacted
+    assert after.base is not None and len(after.logged) < 20
     node.start_agent()
     in_sync(node, {LUN_A: "first"})
     assert "Traceback" not in node.log("agent")
@@ -268,13 +268,13 @@ def test_the_host_converges_after_a_crash(node: Node, name: str) -> None:
     assert "Traceback" not in node.log("agent")
 
 
-def test_in_the_end_nothing_of_ours_is_left(node: Node) -> None:
+def test_no_managed_file_or_line_is_left_at_the_end(node: Node) -> None:
     in_sync(node, {LUN_A: "first"})
     write(node, "DELETE", f"/v1/config/wwids/{LUN_A}")
     in_sync(node, {})
     assert not (node.etc / "conf.d" / MAIN).exists()
 
 
-def test_the_wait_tells_what_it_saw() -> None:
+def test_a_failed_wait_reports_its_last_observation() -> None:
     with pytest.raises(NotReached, match="never: not within 0 s; last seen: 0"):
         wait_for("never", lambda: 0, 0)

@@ -1,4 +1,4 @@
-"""Keys that change, keys that are wrong, and a lost admin, on real processes."""
+"""Key rotation, wrong keys and the loss of an admin, on real processes."""
 
 import shutil
 import signal
@@ -14,7 +14,7 @@ from store.failpoints import FAILPOINTS
 pytestmark = pytest.mark.slow
 
 
-def reaches(writer, *readers, comment):
+def assert_edit_reaches(writer, *readers, comment):
     body = {"changes": [{"key": f"wwid/{LUN_A}", "set": {"comment": comment}}]}
     answer = writer.ask("POST", "/v1/config/edits", body, if_match=writer.ask("GET", "/v1/config").digest)
     assert answer.status == 200, answer
@@ -22,7 +22,7 @@ def reaches(writer, *readers, comment):
         wait_for(f"{node.name} has it", lambda node=node: node.get(f"/v1/config/wwids/{LUN_A}")["options"]["comment"] == comment, 60)
 
 
-def carried(node, text):
+def write_transfer_file(node, text):
     (node.directory / "carried").write_text(text)
     return str(node.directory / "carried")
 
@@ -44,14 +44,14 @@ def test_a_node_does_not_start_with_a_key_of_another(members):
         assert refused.returncode == 1 and f"{name}: not the key that n2 is registered with: it is that of n1" in refused.stderr
         file.write_bytes(own)
     n2.start_agent()
-    reaches(n2, n1, comment="back")
+    assert_edit_reaches(n2, n1, comment="back")
 
 
-def test_keys_change_while_the_only_peer_is_away(members):
+def test_keys_are_rotated_while_the_only_peer_is_offline(members):
     n1, n2 = members("editor").nodes
     before, pid = n1.get("/v1/keys"), n1.agent.pid
     n2.stop()
-    reaches(n1, comment="unseen")
+    assert_edit_reaches(n1, comment="unseen")
     n1.run("key", "rotate", "--dry-run")
     assert n1.get("/v1/keys") == before
     assert "to n2" in n1.run("key", "rotate").stdout
@@ -59,7 +59,7 @@ def test_keys_change_while_the_only_peer_is_away(members):
     assert n1.get("/v1/keys")["signing_key"] in n1.run("key", "show").stdout
     assert "has not reached n2" in n1.run("key", "rotate", check=False).stderr
     n2.start_agent()
-    reaches(n1, n2, comment="with new keys")
+    assert_edit_reaches(n1, n2, comment="with new keys")
     settled(n1)
     n1.stop()
     wait_for("n1 is missed", lambda: "cannot be heard" in n2.run("key", "rotate", "--dry-run", check=False).stderr, 60)
@@ -76,7 +76,7 @@ def test_a_member_that_moved_during_the_change_receives_the_keys_after_member_fi
     command = f"`pathmesh member find n2 tcp://127.0.0.1:{port}` on n1"
     wait_for("the doctor names the command", lambda: command in n2.run("doctor", check=False).stdout, 60)
     n1.run("member", "find", "n2", f"tcp://127.0.0.1:{port}")
-    reaches(n1, n2, comment="found")
+    assert_edit_reaches(n1, n2, comment="found")
     settled(n1)
 
 
@@ -94,10 +94,10 @@ def test_a_crash_at_any_step_leaves_a_node_that_starts(members):
             wait_for("it has the new keys", lambda before=before: n2.get("/v1/keys")["actor"] != before, 60)
             settled(n2)
         together(n1, n2)
-        reaches(n2, n1, comment=name)
+        assert_edit_reaches(n2, n1, comment=name)
 
 
-def test_leaked_keys_end_at_once_and_who_was_away_learns_the_new_ones(members):
+def test_leaked_keys_are_revoked_immediately_and_an_offline_node_receives_the_new_ones(members):
     n1, n2, n3 = members("editor", "observer").nodes
     assert "no other admin" in n1.run("key", "rotate", "--leaked", check=False).stderr
     n3.stop()
@@ -105,30 +105,30 @@ def test_leaked_keys_end_at_once_and_who_was_away_learns_the_new_ones(members):
     request = n2.run("key", "rotate", "--leaked").stdout
     assert request == n2.run("key", "status").stdout and read_key_change(n2.directory / "keys").old_mesh is None
     assert n2.run("lun", "add", LUN_B, check=False).returncode and "key accept" in n2.run("doctor", check=False).stdout
-    assert "cut short" in n1.run("key", "accept", carried(n1, request[:-9]), check=False).stderr
-    n1.run("key", "accept", carried(n1, request), "--dry-run")
-    n1.run("key", "accept", carried(n1, request))
+    assert "cut short" in n1.run("key", "accept", write_transfer_file(n1, request[:-9]), check=False).stderr
+    n1.run("key", "accept", write_transfer_file(n1, request), "--dry-run")
+    n1.run("key", "accept", write_transfer_file(n1, request))
     assert old not in {member["public_key"] for member in n1.get("/v1/members")["members"]}
     n3.start_agent()
     together(n1, n2, n3)
-    reaches(n2, n1, n3, comment="new")
+    assert_edit_reaches(n2, n1, n3, comment="new")
 
 
-def test_a_majority_makes_an_admin_when_none_is_heard(members):
+def test_a_majority_elects_an_admin_when_none_is_reachable(members):
     n1, n2, n3 = members("observer", "editor").nodes
     assert "not offline" in n3.run("member", "vote", "n2", check=False).stderr
     n1.stop()
     vote = wait_for("n3 votes", lambda: n3.run("member", "vote", "n2", check=False).stdout, 60)
     own = wait_for("n2 votes", lambda: n2.run("member", "vote", "n2", check=False).stdout, 60)
-    assert "1 of 3 members" in n2.run("member", "promote", carried(n2, own), check=False).stderr
-    n2.run("member", "promote", carried(n2, vote), "--dry-run")
-    n2.run("member", "promote", carried(n2, vote))
+    assert "1 of 3 members" in n2.run("member", "promote", write_transfer_file(n2, own), check=False).stderr
+    n2.run("member", "promote", write_transfer_file(n2, vote), "--dry-run")
+    n2.run("member", "promote", write_transfer_file(n2, vote))
     n2.run("member", "retire", "n1")
     together(n2, n3)
     assert [(m["role"], m["state"]) for m in n3.get("/v1/members")["members"]][:2] == [("admin", "retired"), ("admin", "joined")]
 
 
-def test_the_survivor_of_two_begins_a_new_cluster_and_its_host_stays(members):
+def test_the_survivor_of_two_founds_a_new_cluster_and_its_host_is_unchanged(members):
     n1, n2 = members("editor", hosts=True).nodes
     n1.run("lun", "add", LUN_A, "--alias", "kept")
     wait_for("n2 has it in effect", lambda: n2.get(f"/v1/config/wwids/{LUN_A}") and n2.get("/v1/rollout")["done"], 60)

@@ -1,4 +1,4 @@
-"""A node on its way out: heard by the others, off the host if wanted, and passive afterwards."""
+"""Leaving a cluster: the peers are notified, the host is optionally cleaned up, and the node is passive afterwards."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, nodes_in: Callable[..., list[Node]]) -> Iterator[list[Node]]:
-    """Three nodes, the last an observer, with hosts; a fourth is not made yet."""
+    """Three running nodes with hosts, of which the last is an observer, and a fourth that is not initialized."""
     nodes = nodes_in(tmp_path_factory.mktemp("leave"), 4)
     first = nodes[0]
     for node in nodes[:3]:
@@ -43,28 +43,28 @@ def states(node: Node) -> dict[str, str]:
     return {member["name"]: member["state"] for member in node.get("/v1/members")["members"]}
 
 
-def ours(node: Node) -> list[str]:
+def managed_files(node: Node) -> list[str]:
     return sorted(path.name for path in (node.etc / "conf.d").glob("*pathmesh*"))
 
 
-def test_a_dry_run_leaves_nothing(cluster: list[Node]) -> None:
+def test_a_dry_run_does_not_leave_the_cluster(cluster: list[Node]) -> None:
     third = cluster[2]
     done = third.run("leave", "--purge", "--dry-run")
     assert "nothing was written" in done.stderr
-    assert states(third) == {"n1": "joined", "n2": "joined", "n3": "joined"} and ours(third)
+    assert states(third) == {"n1": "joined", "n2": "joined", "n3": "joined"} and managed_files(third)
 
 
-def test_an_observer_leaves_and_takes_everything_off_its_host(cluster: list[Node]) -> None:
+def test_an_observer_leaves_and_cleans_up_its_host(cluster: list[Node]) -> None:
     first, second, third = cluster[:3]
     done = third.run("leave", "--purge", "--reason", "sold")
-    assert "n3 has left the cluster (known to " in done.stderr and not ours(third)
+    assert "n3 has left the cluster (known to " in done.stderr and not managed_files(third)
     assert f"\n/{LUN_A}/" not in (third.etc / "wwids").read_text()
     for node in (first, second):
         wait_for("the others know", lambda node=node: states(node)["n3"] == "left")
         assert {n["node"]: n["state"] for n in node.get("/v1/status")["nodes"]}["n3"] == "left"
         assert "n3" not in {entry["node"] for entry in node.get("/v1/members/reach")["nodes"]}
         wait_for("its cells count nowhere", lambda node=node: cluster_state(node) == "healthy")
-    assert ours(first) and f"\n/{LUN_A}/" in (first.etc / "wwids").read_text()
+    assert managed_files(first) and f"\n/{LUN_A}/" in (first.etc / "wwids").read_text()
     answer = third.ask("GET", "/readyz")
     assert answer.status == 403 and answer.json["code"] == "left"
     done = third.run("defaults", "set", "polling-interval=7", check=False)
@@ -75,22 +75,22 @@ def test_an_observer_leaves_and_takes_everything_off_its_host(cluster: list[Node
     assert again.status == 200 and again.json["known_by"], "asked twice it has left once"
 
 
-def test_after_a_restart_it_stays_passive(cluster: list[Node]) -> None:
+def test_a_node_that_left_stays_passive_after_a_restart(cluster: list[Node]) -> None:
     first, _, third = cluster[:3]
     assert third.stop() == 0
     third.start_agent(wait=False)
-    wait_for("it says so", lambda: third.ask("GET", "/readyz").json["code"] == "left")
+    wait_for("the node reports that it has left", lambda: third.ask("GET", "/readyz").json["code"] == "left")
     said = {p["code"] for p in third.get("/v1/status")["config"]["problems"]}
     assert "left" in said
     digest = first.ask("GET", "/v1/config").digest
     assert first.ask("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 9}}, if_match=digest).status == 200
-    wait_for("the others go on", lambda: cluster[1].get("/v1/config/defaults")["options"])
-    assert third.get("/v1/config/defaults")["options"] == {} and not ours(third)
+    wait_for("the other nodes keep working", lambda: cluster[1].get("/v1/config/defaults")["options"])
+    assert third.get("/v1/config/defaults")["options"] == {} and not managed_files(third)
     assert third.stop() == 0
     assert "Traceback" not in third.log("agent")
 
 
-def test_a_name_that_was_left_is_free(cluster: list[Node]) -> None:
+def test_the_name_of_a_node_that_left_can_be_reused(cluster: list[Node]) -> None:
     first, second, _, fourth = cluster
     before = {m["name"]: m["actor"] for m in first.get("/v1/members")["members"]}["n3"]
     token = json.loads(first.run("token", "create", "--json").stdout)["token"]
@@ -101,30 +101,30 @@ def test_a_name_that_was_left_is_free(cluster: list[Node]) -> None:
         assert {m["name"]: m["actor"] for m in node.get("/v1/members")["members"]}["n3"] != before
 
 
-def test_nobody_there_to_hear_of_it(cluster: list[Node], told: Any) -> None:
+def test_leaving_while_no_peer_is_reachable(cluster: list[Node], check_failure: Any) -> None:
     first, second, _, fourth = cluster
     wait_for("all are there", lambda: all(connected(second, name) for name in ("n1", "n3")), 30)
     assert first.stop() == 0 and fourth.stop() == 0
-    kept = ours(second)
-    told(second.run("leave", "--timeout", "2", check=False), "no other member has heard", "member retire n2")
-    assert ours(second) == kept, "without --purge the host stays as it is"
+    kept = managed_files(second)
+    check_failure(second.run("leave", "--timeout", "2", check=False), "no other member has heard", "member retire n2")
+    assert managed_files(second) == kept, "without --purge the host stays as it is"
     assert second.ask("GET", "/readyz").json["code"] == "left"
     assert second.stop() == 0
     second.start_agent(wait=False)
     fourth.start_agent()
     first.start_agent()
-    wait_for("it goes on telling", lambda: states(first)["n2"] == states(fourth)["n2"] == "left", 40)
+    wait_for("the node keeps announcing that it left", lambda: states(first)["n2"] == states(fourth)["n2"] == "left", 40)
     answer = second.ask("POST", "/v1/leave", {"wait_seconds": 20})
     assert answer.status == 200 and answer.json["known_by"], answer
     [note] = second.get("/v1/apply")["apply"]["notes"]
-    assert note["code"] == "left" and ours(second) == kept
+    assert note["code"] == "left" and managed_files(second) == kept
 
 
 def connected(node: Node, name: str) -> bool:
     return any(m["name"] == name and m["connected"] for m in node.get("/v1/members")["members"])
 
 
-def test_the_last_one_out(cluster: list[Node]) -> None:
+def test_the_last_node_leaves(cluster: list[Node]) -> None:
     first, _, _, fourth = cluster
     assert fourth.run("leave").stderr.startswith("n3 has left")
     done = first.run("leave")

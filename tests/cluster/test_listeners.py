@@ -1,4 +1,4 @@
-"""Clients of a real agent are answered while it goes on with new keys."""
+"""Availability of a real agent to its clients during a key rotation."""
 
 import contextlib
 import http.client

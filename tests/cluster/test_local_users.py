@@ -1,4 +1,4 @@
-"""A real agent, and a real user who may only read."""
+"""Access to a real agent by a local user with read-only permission."""
 
 import os
 import subprocess
@@ -10,7 +10,7 @@ import pytest
 
 from scripts.cluster.nodes import Cluster, running
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="only root can be somebody else")]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch users")]
 
 HOLD = """
 import os, socket, sys
@@ -27,7 +27,7 @@ sys.stdin.read()
 """
 
 
-def test_a_reader_who_holds_all_it_can_does_not_keep_root_out() -> None:
+def test_a_reader_that_exhausts_its_connections_does_not_lock_root_out() -> None:
     with tempfile.TemporaryDirectory() as made, running(Cluster(Path(made), 1), hosts=False) as cluster:
         [node] = cluster.nodes
         for directory in (Path(made), node.directory, node.socket.parent):

@@ -1,4 +1,4 @@
-"""Joining, catching up, forgetting and retiring among real nodes."""
+"""Joining, catching up and retirement among real nodes."""
 
 import json
 import time
@@ -22,7 +22,7 @@ def token(node: Node, *options: str) -> str:
 
 
 def write_many(node: Node, count: int) -> None:
-    """Edits one after the other, each from the digest of the last."""
+    """Make sequential edits, each based on the digest of the previous one."""
     digest = node.ask("GET", "/v1/config").digest
     for number in range(count):
         body = {"changes": [{"key": f"wwid/3624a9370e92ace0b12e941b{number % 50:09x}", "set": {"comment": f"edit {number}"}}]}
@@ -41,7 +41,7 @@ def states(node: Node) -> dict[str, str]:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Iterator[list[Node]]:
-    """Four prepared nodes: the first is alone in its cluster and runs; none has a host."""
+    """Four prepared nodes without hosts. The first is running and is the only member of its cluster."""
     nodes = nodes_in(tmp_path_factory.mktemp("members"), 4)
     nodes[0].run("init", "--cluster", "san")
     nodes[0].start_agent()
@@ -66,13 +66,13 @@ def test_a_late_joiner_gets_everything(cluster: list[Node]) -> None:
     assert [m["role"] for m in third.get("/v1/members")["members"]] == ["admin", "admin", "editor"]
 
 
-def test_what_keeps_a_node_from_joining(cluster: list[Node], tmp_path: Path, nodes_in: Any, told: Any, tree: Any) -> None:
+def test_invalid_joins_are_refused(cluster: list[Node], tmp_path: Path, nodes_in: Any, check_failure: Any, tree: Any) -> None:
     first, second, _, _ = cluster
     [stranger] = nodes_in(tmp_path)
     before = tree(stranger.directory)
 
     def refused(text: str, *words: str, name: str = "n9") -> None:
-        told(stranger.run("join", text, "--name", name, check=False), *words)
+        check_failure(stranger.run("join", text, "--name", name, check=False), *words)
         assert tree(stranger.directory) == before, "nothing is left of it"
 
     good = token(first)
@@ -96,10 +96,10 @@ def test_what_keeps_a_node_from_joining(cluster: list[Node], tmp_path: Path, nod
     refused(short, "expired", "token create")
 
     stranger.run("join", good, "--name", "n9")
-    told(stranger.run("join", good, "--name", "n9", check=False), "set up before")
-    told(stranger.run("init", check=False), "set up before")
+    check_failure(stranger.run("join", good, "--name", "n9", check=False), "set up before")
+    check_failure(stranger.run("init", check=False), "set up before")
     [another] = nodes_in(tmp_path / "another")
-    told(another.run("join", good, "--name", "n10", check=False), "used up")
+    check_failure(another.run("join", good, "--name", "n10", check=False), "used up")
     first.run("member", "retire", "n9")
     assert "n9" not in states(first)
 
@@ -108,7 +108,7 @@ def _fields(token: JoinToken) -> tuple[Any, ...]:
     return tuple(getattr(token, name) for name in token.__struct_fields__)
 
 
-def test_after_a_restart_nobody_is_believed_who_was_not_heard(cluster: list[Node]) -> None:
+def test_after_a_restart_a_peer_is_not_online_until_it_is_reachable(cluster: list[Node]) -> None:
     first, second, third, _ = cluster
     for node in (first, second, third):
         node.start_host()
@@ -131,10 +131,10 @@ def test_after_a_restart_nobody_is_believed_who_was_not_heard(cluster: list[Node
     assert lun["nodes"]["n2"]["age_seconds"] is None
     second.start_agent(wait=False)
     third.start_agent(wait=False)
-    wait_for("all are heard", lambda: cells(first) == everywhere, 40)
+    wait_for("all nodes are reachable", lambda: cells(first) == everywhere, 40)
 
 
-def test_a_retired_node_is_out_for_good(cluster: list[Node]) -> None:
+def test_a_retired_node_is_excluded_permanently(cluster: list[Node]) -> None:
     first, second, third, fourth = cluster
     wait_for("all are online", lambda: states(second) == {"n1": "online", "n2": "online", "n3": "online"}, 30)
     actor = {m["name"]: m["actor"] for m in second.get("/v1/members")["members"]}["n3"]

@@ -1,4 +1,4 @@
-"""Check and metrics of three agents, and the shipped rules and dashboard on a real Prometheus that scrapes them."""
+"""The check command and metrics of three agents, and the shipped rules and dashboard on a real Prometheus."""
 
 import json
 import os
@@ -81,7 +81,7 @@ def nodes(tmp_path: Path) -> Iterator[list[Node]]:
         yield cluster.nodes
 
 
-def test_a_path_fails_and_check_and_metrics_say_so(nodes: list[Node], tmp_path: Path) -> None:
+def test_check_and_metrics_report_a_failed_path(nodes: list[Node], tmp_path: Path) -> None:
     n1, n2, n3 = nodes
     usable = re.compile(r'^pathmesh_lun_paths_usable\{alias="pool-a".* (\S+)$', re.MULTILINE)
     assert usable.findall(fetch(listen(n2))[1]) == ["2.0"]
@@ -116,11 +116,11 @@ def test_a_path_fails_and_check_and_metrics_say_so(nodes: list[Node], tmp_path: 
     assert [run(n3, f"metrics --file {tmp_path}/{name}")[0] for name in ("a.txt", "none/a.prom")] == [2, 1]
     assert n3.stop() == 0
     assert run(n3, f"metrics --file {file}")[0] == 3 and file.read_text().endswith("\npathmesh_up 0\n")
-    wait_for("what n3 told is old", lambda: run(n1, "check --lun pool-b")[0] == 3)
+    wait_for("the report of n3 is stale", lambda: run(n1, "check --lun pool-b")[0] == 3)
 
     with socket.create_server(("127.0.0.1", int(listen(n3).partition(":")[2]))):
         n3.start_agent()
-        wait_for("the port that is taken is told", lambda: "(metrics-failed)" in run(n3, "check")[1])
+        wait_for("the port conflict is reported", lambda: "(metrics-failed)" in run(n3, "check")[1])
     assert run(n3, "leave")[0] == 0
     status, line = run(n3, "check --node n3")
     assert status == 3 and "(left)" in line
@@ -128,7 +128,7 @@ def test_a_path_fails_and_check_and_metrics_say_so(nodes: list[Node], tmp_path: 
 
 
 class Prometheus:
-    """The API of a running one."""
+    """A client for the API of a running Prometheus."""
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -145,7 +145,7 @@ class Prometheus:
         return {rule["name"].removeprefix("Pathmesh"): rule for group in self.ask("rules")["groups"] for rule in group["rules"]}
 
     def alerts(self) -> set[tuple[str, str]]:
-        """Those that fire or are pending, each with its node."""
+        """Return the name and node of each firing or pending alert."""
         return {(name, alert["labels"].get("node", "")) for name, rule in self.rules().items() for alert in rule["alerts"]}
 
     def raises(self, *alerts: tuple[str, str]) -> None:
@@ -168,7 +168,7 @@ def prometheus(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Prome
 
 
 def check_dashboard(prometheus: Prometheus) -> None:
-    """Every variable has values, and every panel has data."""
+    """Assert that every variable has values and every panel has data."""
     [found] = prometheus.query("count by (cluster) (pathmesh_up)")
     dashboard = json.loads(DASHBOARD.read_text().replace("$cluster", found["metric"]["cluster"]).replace("$node", ".*"))
     for variable in dashboard["templating"]["list"][1:]:
@@ -185,7 +185,7 @@ def test_rules_and_dashboard_on_a_real_prometheus(prometheus: Prometheus, nodes:
     wait_for("each cell is there once", lambda: len(prometheus.query("pathmesh_lun_paths_usable == 2")) == 6, 60, 0.2)
     wait_for("no rule finds anything", lambda: not any(prometheus.query(rule["query"]) for rule in prometheus.rules().values()))
     n2.ask_host("fail path sda")
-    wait_for("the path alone is told", lambda: prometheus.alerts() == {("LunWarning", "n2"), ("LunLastPath", "n2")}, every=0.2)
+    wait_for("only the path raises alerts", lambda: prometheus.alerts() == {("LunWarning", "n2"), ("LunLastPath", "n2")}, every=0.2)
     check_dashboard(prometheus)
     promtool("check", "metrics", text=fetch(listen(n2))[1])
 
@@ -201,15 +201,15 @@ def test_rules_and_dashboard_on_a_real_prometheus(prometheus: Prometheus, nodes:
     assert {rule["health"] for rule in rules.values()} == {"ok"}
 
 
-def test_promtool_takes_the_rules() -> None:
+def test_promtool_accepts_the_rules() -> None:
     promtool("check", "rules", str(RULES))
 
 
-def test_what_is_shipped_names_only_metrics_that_there_are() -> None:
+def test_the_shipped_files_use_only_existing_metrics() -> None:
     assert set(re.findall(r"pathmesh_(\w+)", RULES.read_text() + DASHBOARD.read_text())) <= METRICS.keys()
 
 
-def test_a_last_path_is_told_before_the_expected_ones_are_learned(tmp_path: Path) -> None:
+def test_a_last_path_is_reported_before_the_baseline_is_learned(tmp_path: Path) -> None:
     series = [{"series": f'pathmesh_lun_{name}{{wwid="a"}}', "values": "1x9"} for name in ("status", "paths_usable", "paths_failed")]
     fires = {"expr": 'count(ALERTS{alertname="PathmeshLunLastPath"})', "eval_time": "6m", "exp_samples": [{"labels": "{}", "value": 1}]}
     case = {"interval": "1m", "input_series": series, "promql_expr_test": [fires]}

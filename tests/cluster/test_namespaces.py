@@ -1,4 +1,4 @@
-"""Three agents on hosts of their own: a partition of a minute with writes on both sides and a kill in it heals unaided."""
+"""Three agents in network namespaces: automatic recovery from a one-minute partition with writes on both sides and a kill."""
 
 import json
 import os
@@ -43,7 +43,7 @@ def states(node: Node) -> dict[str, str]:
 
 
 @pytest.mark.slow
-def test_a_partition_heals_unaided(hosts: tuple[list[Node], Namespaces]) -> None:
+def test_a_partition_heals_automatically(hosts: tuple[list[Node], Namespaces]) -> None:
     (n1, n2, n3), namespaces = hosts
     nodes = (n1, n2, n3)
     for node in nodes:
@@ -79,7 +79,7 @@ def test_a_partition_heals_unaided(hosts: tuple[list[Node], Namespaces]) -> None
     wait_for("all have the same", lambda: len({node.get("/v1/status")["config"]["digest"] for node in nodes}) == 1, 20)
     for node in nodes:
         dump = node.get("/v1/dump")
-        assert dump["conflicts"] == [f"wwid/{A}"], "both writes of one LUN stand"
+        assert dump["conflicts"] == [f"wwid/{A}"], "both edits of the LUN are siblings"
         assert {"only-left", "only-right"} <= {line.split()[-1] for line in dump["config"].splitlines() if "alias" in line}
     assert len({node.get("/v1/dump")["state_hash"] for node in nodes}) == 1
     values = {str(s) for s in n2.get("/v1/conflicts")["conflicts"][0]["siblings"]}

@@ -1,4 +1,4 @@
-"""An agent that stands still for half a minute, while others write, hang up and come back, goes on where it was."""
+"""Recovery of an agent that is paused for half a minute while its peers write, disconnect and reconnect."""
 
 import json
 import signal
@@ -23,7 +23,7 @@ def states(node: Node) -> dict[str, str]:
 
 
 def all_online(node: Node, *running: Node) -> bool:
-    """Whether the node sees three members online; NotReached if the agent of one of those that run has ended."""
+    """Return whether the node sees three members online. Raise NotReached if one of the `running` agents has exited."""
     return all(each.alive() for each in running) and list(states(node).values()) == ["online"] * 3
 
 
@@ -32,7 +32,7 @@ def has(node: Node, text: str) -> bool:
 
 
 def write_until(node: Node, moment: float) -> None:
-    """Change a LUN again and again, so that there is traffic to everybody."""
+    """Change a LUN repeatedly, so that there is traffic to all peers."""
     number = 0
     while time.monotonic() < moment:
         digest = node.ask("GET", "/v1/config").digest

@@ -1,4 +1,4 @@
-"""The agent as a service: started, asked, stopped."""
+"""The agent as a service: startup, requests and shutdown."""
 
 import contextlib
 import json
@@ -23,7 +23,7 @@ STOPPED_WITHIN_SECONDS = 5.0
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, nodes_in: Any) -> Node:
-    """A node that was made; each test starts its agent."""
+    """An initialized node. Each test starts the agent itself."""
     [node] = nodes_in(tmp_path_factory.mktemp("process"))
     node.run("init", "--cluster", "san")
     return node
@@ -39,14 +39,16 @@ def manager(tmp_path: Path) -> Iterator[socket.socket]:
 
 
 def stopped(node: Node, number: int = signal.SIGTERM) -> float:
-    """Stop the agent cleanly; how long that took, in seconds."""
+    """Stop the agent cleanly and return the duration in seconds."""
     begun = time.monotonic()
     assert node.stop("agent", number, 20) == 0, node.log("agent")[-2000:]
     return time.monotonic() - begun
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT], ids=lambda number: number.name)
-def test_a_service_says_when_it_is_ready_and_when_it_stops(node: Node, manager: socket.socket, number: signal.Signals) -> None:
+def test_the_agent_notifies_the_service_manager_of_readiness_and_shutdown(
+    node: Node, manager: socket.socket, number: signal.Signals
+) -> None:
     node.start_agent({"NOTIFY_SOCKET": manager.getsockname()}, wait=False)
     assert manager.recv(200) == b"READY=1"
     assert node.ask("GET", "/readyz").status == 200, "READY means that it answers"
@@ -57,7 +59,7 @@ def test_a_service_says_when_it_is_ready_and_when_it_stops(node: Node, manager: 
     assert "Traceback" not in node.log("agent")
 
 
-def test_the_status_document_is_one_request_away(node: Node) -> None:
+def test_one_request_returns_the_status_document(node: Node) -> None:
     node.start_agent()
     with socket.socket(socket.AF_UNIX) as connection:
         connection.connect(str(node.socket))
@@ -75,20 +77,20 @@ def test_the_status_document_is_one_request_away(node: Node) -> None:
     stopped(node)
 
 
-def hung(path: Path) -> socket.socket:
-    """A multipathd that lets anybody in and never says a word."""
+def hung_daemon(path: Path) -> socket.socket:
+    """Return the socket of a multipathd that accepts connections and never replies."""
     listening = socket.socket(socket.AF_UNIX)
     listening.bind(str(path))
     listening.listen(64)
     return listening
 
 
-def test_it_stops_in_time_with_a_hung_daemon_and_clients_that_stay(node: Node) -> None:
+def test_the_agent_stops_in_time_despite_a_hung_daemon_and_open_connections(node: Node) -> None:
     node.program.write_text("#!/bin/sh\n")
     with contextlib.ExitStack() as stack:
         stack.callback(node.program.unlink)
         stack.callback(node.host_socket.unlink)
-        stack.enter_context(hung(node.host_socket))
+        stack.enter_context(hung_daemon(node.host_socket))
         node.start_agent()
         digest = node.ask("GET", "/v1/config").digest
         assert node.ask("POST", "/v1/config/wwids", {"wwid": LUN_A}, if_match=digest).status == 200
@@ -110,7 +112,7 @@ def test_it_stops_in_time_with_a_hung_daemon_and_clients_that_stay(node: Node) -
     stopped(node)
 
 
-def test_writes_under_way_when_it_stops_are_answered_or_refused_and_never_lost(node: Node) -> None:
+def test_writes_during_shutdown_are_acknowledged_or_refused_and_never_lost(node: Node) -> None:
     node.start_agent()
     answers: list[tuple[int, str]] = []
     stop = threading.Event()
@@ -136,11 +138,11 @@ def test_writes_under_way_when_it_stops_are_answered_or_refused_and_never_lost(n
     assert {status for status, _ in answers} <= {200, 503}
     node.start_agent()
     kept = int(node.get(f"/v1/config/wwids/{LUN_A}")["options"]["comment"])
-    assert kept in (int(acknowledged[-1]), int(acknowledged[-1]) + 1), "the last answer, or one write more that nobody heard of"
+    assert kept in (int(acknowledged[-1]), int(acknowledged[-1]) + 1), "the last acknowledged write, or one unacknowledged write after it"
     stopped(node)
 
 
-def test_it_gives_up_what_it_holds_when_it_is_killed(node: Node) -> None:
+def test_a_killed_agent_releases_its_resources(node: Node) -> None:
     node.start_agent()
     assert node.stop("agent", signal.SIGKILL) == -signal.SIGKILL
     assert node.socket.exists(), "a killed agent cannot tidy up"

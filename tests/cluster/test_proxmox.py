@@ -1,4 +1,4 @@
-"""A host with Proxmox VE: its storages are known by its own file, which is never written, and of which nothing else is told."""
+"""Hosts with Proxmox VE: storages are read from its storage.cfg, which is never written and whose other content is not exposed."""
 
 import os
 from pathlib import Path
@@ -123,20 +123,22 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Any:
         yield cluster.nodes
 
 
-def theirs(node: Node) -> dict[str, Any]:
+def proxmox_storages(node: Node) -> dict[str, Any]:
     return {entry["id"]: entry for entry in node.get("/v1/storages")["storages"] if entry["owner"] == "proxmox"}
 
 
-def test_luns_nodes_and_storages_follow(nodes: list[Node]) -> None:
+def test_luns_nodes_and_storages_are_derived_from_the_file(nodes: list[Node]) -> None:
     first, second = nodes
 
     def settled() -> bool:
-        found = theirs(first)
+        found = proxmox_storages(first)
         return found.keys() == {"proxmox:vmdata", "proxmox:archive"} and {each["state"] for each in found.values()} == {"healthy"}
 
     wait_for("n1 knows the storages of both", settled, 60)
-    wait_for("n2 has heard n1", lambda: theirs(second)["proxmox:vmdata"]["status"].get("n1", {}).get("state") == "healthy", 60)
-    vmdata, archive = theirs(second)["proxmox:vmdata"], theirs(first)["proxmox:archive"]
+    wait_for(
+        "n2 has the report of n1", lambda: proxmox_storages(second)["proxmox:vmdata"]["status"].get("n1", {}).get("state") == "healthy", 60
+    )
+    vmdata, archive = proxmox_storages(second)["proxmox:vmdata"], proxmox_storages(first)["proxmox:archive"]
     assert (vmdata["nodes"], [lun["wwid"] for lun in vmdata["luns"]]) == (["n1", "n2"], [LUN_A])
     assert (archive["nodes"], [lun["wwid"] for lun in archive["luns"]]) == (["n2"], [LUN_B])
     row = first.get(f"/v1/luns/{LUN_B}")
@@ -144,11 +146,15 @@ def test_luns_nodes_and_storages_follow(nodes: list[Node]) -> None:
     assert "Proxmox VE's own" in first.run("storage", "ls").stdout
 
 
-def test_a_lun_that_is_degraded_is_told_of_its_storage(nodes: list[Node]) -> None:
+def test_a_degraded_lun_degrades_its_storage(nodes: list[Node]) -> None:
     first, second = nodes
     text = second.luns.read_text()
     second.luns.write_text(text.replace(f'dev = "{device(0, 1)}"', f'dev = "{device(0, 1)}"\nstate = "faulty"'))
-    wait_for("n1 says that n2's storage is degraded", lambda: theirs(first)["proxmox:vmdata"]["status"]["n2"]["state"] == "degraded", 30)
+    wait_for(
+        "n1 reports that n2's storage is degraded",
+        lambda: proxmox_storages(first)["proxmox:vmdata"]["status"]["n2"]["state"] == "degraded",
+        30,
+    )
     doctor = first.run("doctor", check=False).stdout
     assert "proxmox:vmdata" in doctor and "vmpool" in doctor, doctor
     second.luns.write_text(text)

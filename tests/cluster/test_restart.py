@@ -1,4 +1,4 @@
-"""A real agent that comes back to its cluster."""
+"""Restarting a real agent that missed edits of its cluster."""
 
 import time
 from pathlib import Path
@@ -10,7 +10,7 @@ from scripts.cluster.nodes import Cluster, running, wait_for
 pytestmark = pytest.mark.slow
 
 
-def test_a_write_right_after_a_start_builds_on_what_was_missed(tmp_path: Path) -> None:
+def test_a_write_right_after_startup_is_based_on_the_missed_edits(tmp_path: Path) -> None:
     with running(Cluster(tmp_path, 2), hosts=False) as cluster:
         first, second = cluster.nodes
         second.stop()

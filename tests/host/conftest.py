@@ -1,4 +1,4 @@
-"""Guests with the real host in them; skipped, with the reason, where the lab cannot run or is not built."""
+"""Fixtures for lab guests with a real kernel and multipathd. Tests are skipped with a reason if the lab is unavailable."""
 
 import contextlib
 import os
@@ -17,7 +17,7 @@ LogOn = Callable[..., AbstractContextManager[list[Node]]]
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """All tests of this directory are the lab's."""
+    """Add the `lab` marker to all tests in this directory."""
     for item in items:
         if HERE in item.path.parents:
             item.add_marker(pytest.mark.lab)
@@ -25,13 +25,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture
 def release() -> str:
-    """Whose tools the guests have: the usual ones, unless a test is parametrized by it."""
+    """The multipath-tools release of the guests. Empty selects the default, and tests can parametrize it."""
     return ""
 
 
 @pytest.fixture(autouse=True)
 def real_host(release: str) -> None:
-    """Skip without a lab; fail if `PATHMESH_REQUIRE_LAB` says that there must be one."""
+    """Skip the test without a lab, or fail if `PATHMESH_REQUIRE_LAB` is set."""
     reason = why_not(release)
     if reason and os.environ.get("PATHMESH_REQUIRE_LAB"):
         pytest.fail(reason)
@@ -41,7 +41,7 @@ def real_host(release: str) -> None:
 
 @pytest.fixture
 def guests(tmp_path: Path, release: str) -> LogOn:
-    """Boots guests of the given names. If the test fails in them, what agents and kernels have said is shown with it."""
+    """Return a context manager that boots the named guests and prints their agent and kernel logs on failure."""
 
     @contextmanager
     def boot(*names: str) -> Iterator[list[Node]]:

@@ -1,4 +1,4 @@
-"""LUNs for which multipathd has settings of its own: what is set for all LUNs is in effect on them, and on no other map."""
+"""Arrays with built-in multipathd settings: the cluster defaults apply to their managed LUNs and to no other map."""
 
 from typing import Any
 
@@ -12,12 +12,12 @@ BOOT, LUNS = lun(1), {lun(2): NETAPP, lun(3): IBM, lun(4): PURE}
 
 
 def queueing(node: Node) -> dict[str, str]:
-    """What each map does when no path is left, as multipathd says it."""
+    """Return the queueing mode that multipathd reports for each map."""
     return dict(line.split(maxsplit=1) for line in node.guest.run('multipathd show maps raw format "%w %Q"').out.splitlines())
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_what_is_set_for_all_luns_goes_before_the_array_s_own(guests: Any) -> None:
+def test_cluster_defaults_take_precedence_over_built_in_array_settings(guests: Any) -> None:
     with guests("n1") as [n1]:
         n1.san.up(4, of=[NETAPP, *LUNS.values()])
         n1.allow_by_hand(BOOT)

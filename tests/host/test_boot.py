@@ -1,4 +1,4 @@
-"""Hosts that boot from a LUN: which names are there when the root is mounted, before and after names of ours exist."""
+"""Hosts that boot from a LUN: the map names available when the root is mounted, before and after Pathmesh manages names."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ BINDINGS = f"""\
 #
 mpatha {ROOT}
 """
-"""With the whole head, as the tools write it: 0.11.1 makes no map at all in the initramfs if a line of that is missing."""
+"""The header is complete, as the tools write it. If a line is missing, 0.11.1 creates no map in the initramfs."""
 ALIAS = f'multipaths {{\n\tmultipath {{\n\t\twwid "{ROOT}"\n\t\talias "system"\n\t}}\n}}\n'
 
 
@@ -36,7 +36,7 @@ def boot(node: Node, release: str, root: str) -> None:
 
 
 @LONG
-def test_a_friendly_name_is_there_before_and_after(guests: Any, release: str) -> None:
+def test_a_friendly_name_survives_a_reboot(guests: Any, release: str) -> None:
     with guests("n1") as [n1]:
         n1.guest.write("/etc/multipath.conf", "defaults {\n\tuser_friendly_names yes\n}\n")
         n1.guest.write("/etc/multipath/bindings", BINDINGS)
@@ -54,7 +54,7 @@ def test_a_friendly_name_is_there_before_and_after(guests: Any, release: str) ->
 
 
 @LONG
-def test_an_alias_is_there_as_long_as_the_host_s_own_file_gives_it(guests: Any, release: str) -> None:
+def test_an_alias_is_available_at_boot_while_the_local_file_defines_it(guests: Any, release: str) -> None:
     with guests("n1") as [n1]:
         n1.guest.write("/etc/multipath.conf", ALIAS)
         n1.guest.write(WWIDS, f"/{ROOT}/\n")
@@ -66,6 +66,6 @@ def test_an_alias_is_there_as_long_as_the_host_s_own_file_gives_it(guests: Any, 
         n1.guest.write("/boot/grub/grub.cfg", "linux /vmlinuz root=/dev/mapper/system ro\n")
         n1.stop_agent()
         n1.start_agent()
-        wait_for("the doctor says that it would not start", lambda: "boot-name" in n1.run("doctor", "--json", check=False).out, 30)
+        wait_for("doctor reports that the host would not boot", lambda: "boot-name" in n1.run("doctor", "--json", check=False).out, 30)
         with pytest.raises(LabError, match="/dev/mapper/system does not exist"):
             boot(n1, release, "/dev/mapper/system")

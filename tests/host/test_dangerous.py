@@ -1,4 +1,4 @@
-"""What multipathd would accept and then break on: refused at the edit or reported with its code, and no map is lost either way."""
+"""Settings that multipathd accepts but that break maps: each is refused or reported with its code, and no map is lost."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -22,7 +22,7 @@ NAMES = {HELD: "held", UNUSED: "unused"}
 LOCAL = f"{CONF_DIR}/99-local.conf"
 LONGEST = "a" * 127
 CASES: dict[str, Any] = json.loads((Path(__file__).parents[1] / "data" / "captures" / "config_cases.json").read_text())
-"""Drop-ins that were given to the parser of the real tools."""
+"""Drop-ins that were recorded with the parser of the real tools."""
 CASE_LUNS = {"35000c500a0b00001": HELD, "35000c500a0b00002": UNUSED}
 
 REFUSED_ALIASES = {
@@ -67,21 +67,21 @@ REFUSED_OF_A_LUN = {
 }
 
 
-def of_device(line: str) -> str:
+def device_section(line: str) -> str:
     return f'devices {{\n\tdevice {{\n\t\tvendor "LAB"\n\t\tproduct ".*"\n\t\t{line}\n\t}}\n}}\n'
 
 
-def of_lun(wwid: str, line: str) -> str:
+def lun_section(wwid: str, line: str) -> str:
     return f'multipaths {{\n\tmultipath {{\n\t\twwid "{wwid}"\n\t\t{line}\n\t}}\n}}\n'
 
 
 REFUSED_OVERRIDES = {
-    "an unknown checker": of_device("path_checker nosuch"),
-    "an unknown prio": of_device("prio nosuch"),
-    "an unknown selector": of_device('path_selector "no-such 0"'),
-    "an unknown feature": of_device('features "1 bogus"'),
-    "an unknown uid_attribute": of_device("uid_attribute NOSUCH"),
-    "friendly names": of_device("user_friendly_names yes"),
+    "an unknown checker": device_section("path_checker nosuch"),
+    "an unknown prio": device_section("prio nosuch"),
+    "an unknown selector": device_section('path_selector "no-such 0"'),
+    "an unknown feature": device_section('features "1 bogus"'),
+    "an unknown uid_attribute": device_section("uid_attribute NOSUCH"),
+    "friendly names": device_section("user_friendly_names yes"),
     "a checker for all": "overrides {\n\tpath_checker nosuch\n}\n",
     "every device node hidden": 'blacklist {\n\tdevnode ".*"\n}\n',
     "its vendor hidden": 'blacklist {\n\tdevice {\n\t\tvendor "LAB"\n\t\tproduct ".*"\n\t}\n}\n',
@@ -89,7 +89,7 @@ REFUSED_OVERRIDES = {
     "find_multipaths": "defaults {\n\tfind_multipaths yes\n}\n",
     "an interval that is none": "defaults {\n\tpolling_interval abc\n}\n",
     "another allow-list": "defaults {\n\twwids_file /tmp/w\n}\n",
-    "a section of LUNs": of_lun(HELD, 'alias ""'),
+    "a section of LUNs": lun_section(HELD, 'alias ""'),
     "no closing brace": "overrides {\n\tno_path_retry 5\n",
     "a brace too many": "overrides {\n\tno_path_retry 5\n}\n}\n",
     "no closing quote": 'overrides {\n\tno_path_retry "5\n}\n',
@@ -105,17 +105,17 @@ OVERRIDDEN, BROKEN = "overridden-locally", "local-file-broken"
 LOCAL_FILES = {
     "another interval": ("defaults {\n\tpolling_interval 20\n}\n", OVERRIDDEN),
     "friendly names": ("defaults {\n\tuser_friendly_names yes\n}\n", OVERRIDDEN),
-    "friendly names of a device": (of_device("user_friendly_names yes"), OVERRIDDEN),
-    "another alias": (of_lun(HELD, 'alias "other"'), OVERRIDDEN),
-    "an alias with blanks": (of_lun(HELD, 'alias "my vol"'), OVERRIDDEN),
-    "an alias that is too long": (of_lun(HELD, f'alias "{LONGEST}a"'), OVERRIDDEN),
-    "an empty alias": (of_lun(HELD, 'alias ""'), OVERRIDDEN),
-    "the other's WWID as alias": (of_lun(HELD, f'alias "{UNUSED}"'), OVERRIDDEN),
-    "the other's alias": (of_lun(HELD, 'alias "unused"'), OVERRIDDEN),
-    "both aliases swapped": (of_lun(HELD, 'alias "unused"') + of_lun(UNUSED, 'alias "held"'), OVERRIDDEN),
-    "an unknown checker": (of_device("path_checker nosuch"), BROKEN),
-    "an unknown selector": (of_lun(HELD, 'path_selector "no-such 0"'), BROKEN),
-    "an unknown feature": (of_lun(HELD, 'features "1 bogus"'), BROKEN),
+    "friendly names of a device": (device_section("user_friendly_names yes"), OVERRIDDEN),
+    "another alias": (lun_section(HELD, 'alias "other"'), OVERRIDDEN),
+    "an alias with blanks": (lun_section(HELD, 'alias "my vol"'), OVERRIDDEN),
+    "an alias that is too long": (lun_section(HELD, f'alias "{LONGEST}a"'), OVERRIDDEN),
+    "an empty alias": (lun_section(HELD, 'alias ""'), OVERRIDDEN),
+    "the other's WWID as alias": (lun_section(HELD, f'alias "{UNUSED}"'), OVERRIDDEN),
+    "the other's alias": (lun_section(HELD, 'alias "unused"'), OVERRIDDEN),
+    "both aliases swapped": (lun_section(HELD, 'alias "unused"') + lun_section(UNUSED, 'alias "held"'), OVERRIDDEN),
+    "an unknown checker": (device_section("path_checker nosuch"), BROKEN),
+    "an unknown selector": (lun_section(HELD, 'path_selector "no-such 0"'), BROKEN),
+    "an unknown feature": (lun_section(HELD, 'features "1 bogus"'), BROKEN),
     "every multipath device": ("defaults {\n\tfind_multipaths yes\n}\n", OVERRIDDEN),
     "every device node hidden": ('blacklist {\n\tdevnode "^sd"\n}\n', "wwid-blacklisted"),
     "every WWID hidden": ('blacklist {\n\twwid ".*"\n}\n', ""),
@@ -125,7 +125,7 @@ LOCAL_FILES = {
 
 
 class Host:
-    """A node with one LUN that is held open and one that nobody uses, both managed and in sync."""
+    """A node in sync with two managed LUNs, one held open and one unused."""
 
     def __init__(self, node: Node) -> None:
         self.node = node
@@ -135,7 +135,7 @@ class Host:
         wait_for("it is held open", lambda: node.guest.run("dmsetup info -c --noheadings -o open held").out.strip() == "1")
 
     def unchanged(self) -> str:
-        """What is not as it was; empty if all is."""
+        """Describe how the maps differ from their initial state, or return an empty string."""
         maps = self.node.maps()
         if maps != NAMES:
             return f"the maps are {maps}"
@@ -143,7 +143,7 @@ class Host:
         return "" if text.count("active ready running") == 4 else f"paths are missing: {text}"
 
     def outcome(self) -> Any:
-        """The outcome of applying what is wanted now."""
+        """Wait for the apply of the current configuration and return its result."""
         digests = wanted(self.node)
 
         def settled() -> Any:
@@ -153,13 +153,13 @@ class Host:
         return wait_for("it is applied, or not", settled, 60, 0.2)
 
     def set(self, section: str, option: str, value: str) -> Answer:
-        """One option, asked for as every client asks."""
+        """Set one option through the API."""
         path = f"/v1/config/{section}"
         digest = self.node.ask("GET", "/v1/config", accept="text/plain").digest
         return self.node.ask("PATCH", path, {"set": {option: value}}, if_match=digest)
 
     def override(self, text: str) -> Answer:
-        """The free-form overrides."""
+        """Replace the free-form overrides."""
         return self.node.ask("PUT", "/v1/overrides", text, if_match=self.node.ask("GET", "/v1/overrides").digest)
 
 
@@ -174,7 +174,7 @@ def host(guests: Callable[..., AbstractContextManager[list[Node]]]) -> Callable[
 
 
 def codes(answer: Answer) -> set[str]:
-    """What a refused edit is refused for."""
+    """Return the problem codes of a refused edit."""
     return {problem["code"] for problem in answer.json.get("problems", ())} | {answer.json["code"]}
 
 
@@ -210,7 +210,7 @@ def test_edits_that_would_break_maps(host: Callable[[], AbstractContextManager[H
 
 @BOTH
 def test_overrides_that_would_break_maps(host: Callable[[], AbstractContextManager[Host]]) -> None:
-    """Those of the list are all refused; of the recorded ones each is refused, or applied without harm."""
+    """All listed overrides are refused. Each recorded one is either refused or applied without harm."""
     recorded = {}
     for name, case in CASES.items():
         text = "".join(text.encode("latin-1").decode() for file, text in case["files"].items() if file.startswith("conf.d/"))
@@ -247,17 +247,17 @@ def test_overrides_that_would_break_maps(host: Callable[[], AbstractContextManag
 
 
 @LONG
-def test_files_of_others_beside_ours(host: Callable[[], AbstractContextManager[Host]]) -> None:
-    """Nobody can refuse these. They are reported; a map in use survives them all, and they are got over when they go."""
+def test_foreign_drop_ins_that_would_break_maps(host: Callable[[], AbstractContextManager[Host]]) -> None:
+    """Local files cannot be refused. They are reported, a map in use survives them, and the host recovers when they are removed."""
     with host() as there:
         node, wrong = there.node, []
         for what, (text, code) in LOCAL_FILES.items():
             node.guest.write(LOCAL, text)
             node.reconfigure()
-            said = node.ask("POST", "/v1/apply").json["apply"]
-            found = {told["code"] for told in (*said["errors"], *said["notes"])}
+            reported = node.ask("POST", "/v1/apply").json["apply"]
+            found = {told["code"] for told in (*reported["errors"], *reported["notes"])}
             if code not in found if code else found or there.unchanged():
-                wrong.append(f"{what}: {there.unchanged()} {json.dumps(said)[:900]}")
+                wrong.append(f"{what}: {there.unchanged()} {json.dumps(reported)[:900]}")
             if f"mpath-{HELD}" not in node.guest.run("dmsetup info -c --noheadings -o uuid").out.split():
                 wrong.append(f"{what}: the map in use is gone")
             node.guest.run(f"rm {LOCAL}")

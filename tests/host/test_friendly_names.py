@@ -1,4 +1,4 @@
-"""A host that ran multipath before, with friendly names in use: what it has keeps its names, under load, whatever is configured."""
+"""A host with existing friendly names: its maps keep their names under load, whatever is configured."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -36,11 +36,11 @@ def test_maps_in_use_keep_their_names_while_luns_come_and_go(guests: Callable[..
         table = guest.run(f"dmsetup table {name}; dmsetup info -c --noheadings -o major,minor,uuid {name}").out
 
         def unharmed(step: str) -> None:
-            """The same device under the same name and with the same table, and somebody writes to it without an error."""
+            """Assert that the device, its name and its table are unchanged, and that writes to it succeed."""
             assert n1.maps()[ROOT] == name, step
             assert guest.run(f"dmsetup table {name}; dmsetup info -c --noheadings -o major,minor,uuid {name}").out == table, step
             size = int(guest.run("stat -c %s /srv/work").out)
-            wait_for(f"{step}: work goes on", lambda: int(guest.run("stat -c %s /srv/work").out) > size, 30)
+            wait_for(f"{step}: the writer is still running", lambda: int(guest.run("stat -c %s /srv/work").out) > size, 30)
             assert not guest.exists("/run/broken"), step
             assert guest.run("dmesg | grep -iE 'i/o error.* dm-|ext4-fs (error|warning)' || true").out == "", step
 
@@ -74,7 +74,7 @@ def test_maps_in_use_keep_their_names_while_luns_come_and_go(guests: Callable[..
         assert n1.maps() == {**before, NEW: NEW}, "it would have been counted up"
         unharmed("a name is left")
         guest.run(["kill", str(reader)])
-        wait_for("nothing of ours is left", lambda: not n1.drop_ins(), 90)
+        wait_for("no managed file is left", lambda: not n1.drop_ins(), 90)
         wait_in_sync(nodes)
         wait_for("all names are as they were", lambda: n1.maps() == before, 30)
         unharmed("nothing is configured any more")

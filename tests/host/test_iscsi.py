@@ -1,4 +1,4 @@
-"""One target with two portals on two networks, three nodes: a portal that one node cannot reach shows there and nowhere else."""
+"""Three nodes and a target with two portals on two networks: an unreachable portal is reported only for the affected node."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager

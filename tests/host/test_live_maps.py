@@ -1,4 +1,4 @@
-"""What an edit does to maps that are in use, on the real multipathd and kernel: their groups, their queueing, their names."""
+"""The effect of edits on the path groups, queueing and names of maps in use, on the real multipathd and kernel."""
 
 import re
 from collections.abc import Callable
@@ -11,12 +11,12 @@ from scripts.hostlab.image import RELEASES
 from scripts.hostlab.node import CONF_DIR, Node, begin, wait_cells, wait_in_sync
 from scripts.hostlab.san import lun
 
-OURS, OTHER = lun(1), lun(2)
+MANAGED, OTHER = lun(1), lun(2)
 GROUPED = 'defaults {\n\tpath_grouping_policy "group_by_prio"\n}\n'
 
 
 def groups(node: Node, name: str) -> int:
-    """How many path groups the kernel has for a map."""
+    """Return the number of path groups in the kernel's table of a map."""
     table = node.guest.run(f"dmsetup table {name}").out
     found = re.search(r"multipath \d+.*? (\d+) \d+ (?:service-time|round-robin) ", table)
     assert found, table
@@ -28,22 +28,22 @@ def features(node: Node, name: str) -> str:
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_what_an_edit_takes_from_maps_comes_back(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+def test_map_properties_lost_through_an_edit_are_restored(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(2)
         n1.allow_by_hand(OTHER)
         n1.guest.run(f"mkdir -p {CONF_DIR}")
         n1.guest.write(f"{CONF_DIR}/10-local.conf", GROUPED)
-        begin(nodes, ("lun", "add", OURS, "--alias", "data", "--set", "no-path-retry=queue"))
-        wait_cells(nodes, OURS, "healthy")
+        begin(nodes, ("lun", "add", MANAGED, "--alias", "data", "--set", "no-path-retry=queue"))
+        wait_cells(nodes, MANAGED, "healthy")
         wait_in_sync(nodes)
         assert (groups(n1, "data"), groups(n1, OTHER), features(n1, "data")) == (1, 1, "1 queue_if_no_path")
 
-        gone = [n1.san.paths(wwid)[0].device for wwid in (OURS, OTHER)]
+        gone = [n1.san.paths(wwid)[0].device for wwid in (MANAGED, OTHER)]
         for device in gone:
             n1.san.offline(device)
-        wait_cells(nodes, OURS, "degraded")
+        wait_cells(nodes, MANAGED, "degraded")
         n1.run("defaults", "set", "max-fds=4096")
         wait_in_sync(nodes)
         assert (groups(n1, "data"), groups(n1, OTHER)) == (2, 2), "as multipathd builds them from the paths of the moment"
@@ -65,26 +65,26 @@ def test_what_an_edit_takes_from_maps_comes_back(guests: Callable[..., AbstractC
 
 
 @pytest.mark.parametrize("release", ["trixie"])
-def test_waiting_io_is_left_waiting(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
-    """0.11.1 makes the table of a map anew that has no path left, with the queueing that is configured by then."""
+def test_queued_io_stays_queued(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+    """0.11.1 rebuilds the table of a map without paths, using the queueing that is configured at that time."""
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(1)
-        begin(nodes, ("lun", "add", OURS, "--alias", "data", "--set", "no-path-retry=queue"))
-        wait_cells(nodes, OURS, "healthy")
+        begin(nodes, ("lun", "add", MANAGED, "--alias", "data", "--set", "no-path-retry=queue"))
+        wait_cells(nodes, MANAGED, "healthy")
         there = ["sh", "-c", "test -b /dev/mapper/data && udevadm settle"]
         wait_for("udev has made the device", lambda: n1.guest.run(there, check=False).code == 0, 60)
         handler = 'multipathd show map data raw format "%h"'
         assert n1.guest.run(handler).out.strip() == "1 alua"
-        devices = [path.device for path in n1.san.paths(OURS)]
+        devices = [path.device for path in n1.san.paths(MANAGED)]
         for device in devices:
             n1.san.offline(device)
-        wait_cells(nodes, OURS, "failed")
+        wait_cells(nodes, MANAGED, "failed")
         writer = n1.guest.start(["dd", "if=/dev/zero", "of=/dev/mapper/data", "bs=4096", "count=1", "oflag=direct"], "/var/log/dd.log")
         n1.run("lun", "unset", "data", "no-path-retry")
         n1.run("defaults", "set", "max-fds=4096")
         wait_in_sync(nodes)
-        wait_for("the cell says so", lambda: {"io-hangs", "map-differs"} <= {*n1.lun(OURS)["nodes"]["n1"]["flags"]}, 30)
+        wait_for("the cell reports it", lambda: {"io-hangs", "map-differs"} <= {*n1.lun(MANAGED)["nodes"]["n1"]["flags"]}, 30)
         assert features(n1, "data") == "1 queue_if_no_path"
         assert n1.guest.exists(f"/proc/{writer}"), n1.guest.read("/var/log/dd.log")
         for device in devices:
@@ -95,17 +95,17 @@ def test_waiting_io_is_left_waiting(guests: Callable[..., AbstractContextManager
 
 
 def test_a_daemon_behind_its_socket_unit_is_not_started(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
-    """Where `multipathd.socket` is enabled systemd listens in place of a daemon that was stopped."""
+    """If `multipathd.socket` is enabled, systemd listens in place of a stopped daemon."""
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(1)
-        begin(nodes, ("lun", "add", OURS))
-        wait_cells(nodes, OURS, "healthy")
+        begin(nodes, ("lun", "add", MANAGED))
+        wait_cells(nodes, MANAGED, "healthy")
         n1.guest.run("kill $(pidof multipathd) && while pidof multipathd; do sleep 0.1; done")
         n1.guest.start(["python3", "-c", LISTENS], "/var/log/listens.log")
-        wait_cells(nodes, OURS, "unknown", {"n1": "unknown"})
+        wait_cells(nodes, MANAGED, "unknown", {"n1": "unknown"})
         n1.run("defaults", "set", "max-fds=4096")
-        wait_for("apply says for what it waits", lambda: n1.codes() == {"daemon-down"}, 30)
+        wait_for("apply reports why it is waiting", lambda: n1.codes() == {"daemon-down"}, 30)
         assert n1.guest.read("/var/log/listens.log").splitlines() == ["listens"]
 
 

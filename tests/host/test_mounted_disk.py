@@ -1,4 +1,4 @@
-"""A host that has its file systems on a map: whatever is configured, that map and its allow-list line stay as they are."""
+"""A host with file systems on a map: no configuration changes that map or its allow-list line."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -14,7 +14,7 @@ ROOT, OTHER = lun(1), lun(2)
 
 
 class Disk:
-    """A mounted file system on a map that was made by hand, as on a host that boots from the SAN."""
+    """A mounted file system on a manually created map, as on a host that boots from the SAN."""
 
     def __init__(self, node: Node) -> None:
         self.node = node
@@ -26,11 +26,11 @@ class Disk:
         self.steps = ["begin"]
 
     def identity(self) -> str:
-        """What must never change: the device's number, and so who it is for the mount, and its name."""
+        """Return the name, device number and UUID of the map. The mount depends on them, so they must never change."""
         return self.node.guest.run(f"dmsetup info -c --noheadings -o name,major,minor,uuid -u mpath-{ROOT}").out.strip()
 
     def check(self, step: str) -> None:
-        """Still the same device, mounted for writing, readable from the disk; its line still stands where it stood."""
+        """Assert that the same device is still mounted, writable and readable, and that its allow-list line has not moved."""
         guest = self.node.guest
         assert self.identity() == self.before, step
         guest.run(f"echo '{step}' >> /srv/log && sync && echo 3 > /proc/sys/vm/drop_caches")
@@ -45,7 +45,7 @@ class Disk:
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_nothing_that_is_configured_touches_it(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+def test_no_configuration_affects_the_mounted_map(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(2)
@@ -84,15 +84,15 @@ def test_nothing_that_is_configured_touches_it(guests: Callable[..., AbstractCon
         n1.start_agent()
         digest = n1.ask("GET", "/v1/config", accept="text/plain").digest
         assert n1.ask("PUT", "/v1/config", {"sections": []}, if_match=digest).status == 200
-        wait_for("nothing of ours is left", lambda: not n1.drop_ins() and n1.allowed() == {ROOT}, 45)
+        wait_for("no managed file is left", lambda: not n1.drop_ins() and n1.allowed() == {ROOT}, 45)
         wait_in_sync(nodes)
         disk.check("an empty configuration")
         n1.run("apply", "--now")
         disk.check("applied once more")
 
 
-def test_its_name_stays_as_long_as_it_is_in_use(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
-    """fstab names it by its alias: whatever happens to the LUN in the configuration, the next boot has to find it."""
+def test_a_map_keeps_its_name_while_in_use(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+    """fstab refers to the map by its alias, so the next boot must find it whatever happens to the LUN's configuration."""
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(2)
@@ -104,7 +104,7 @@ def test_its_name_stays_as_long_as_it_is_in_use(guests: Callable[..., AbstractCo
         n1.guest.run(f"echo '{device} /srv ext4 defaults 0 0' >> /etc/fstab")
 
         def stays(step: str) -> None:
-            wait_for(f"{step}: that the name stays is told", lambda: "prune-deferred" in n1.codes(), 45)
+            wait_for(f"{step}: the retained name is reported", lambda: "prune-deferred" in n1.codes(), 45)
             assert n1.maps()[ROOT] == "rootdisk", step
             n1.guest.run("echo more >> /srv/log && sync")
 
@@ -116,19 +116,19 @@ def test_its_name_stays_as_long_as_it_is_in_use(guests: Callable[..., AbstractCo
         stays("unmanaged")
         digest = n1.ask("GET", "/v1/config", accept="text/plain").digest
         assert n1.ask("PUT", "/v1/config", {"sections": []}, if_match=digest).status == 200
-        wait_for("only the name is left of ours", lambda: n1.apply()["state"] == "teardown", 45)
+        wait_for("only the name is still managed", lambda: n1.apply()["state"] == "teardown", 45)
         stays("an empty configuration")
         n1.reconfigure()
         assert n1.maps()[ROOT] == "rootdisk"
 
         n1.guest.run("umount /srv && sed -i '/rootdisk/d' /etc/fstab")
         n1.run("apply", "--now")
-        wait_for("nothing of ours is left", lambda: not n1.drop_ins() and n1.maps().get(ROOT) == ROOT, 45)
+        wait_for("no managed file is left", lambda: not n1.drop_ins() and n1.maps().get(ROOT) == ROOT, 45)
         assert n1.allowed() == {ROOT}
 
 
-def test_a_blacklist_over_it_is_refused_and_a_local_one_is_outdone(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
-    """The old recipe `blacklist { wwid ".*" }` in the host's own file hides every LUN that has no exception; ours come with one."""
+def test_a_blacklist_of_the_map_is_refused_and_a_local_one_is_overridden(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+    """A local `blacklist { wwid ".*" }` hides every LUN without an exception. Managed LUNs always have one."""
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(2)

@@ -1,4 +1,4 @@
-"""One node on the real multipathd: a configuration comes, paths fail and vanish, the daemon goes, the configuration is emptied."""
+"""One node on the real multipathd: adding a LUN, failed and removed paths, daemon outages and emptying the configuration."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -61,12 +61,12 @@ def test_a_lun_from_adding_it_to_emptying_the_configuration(guests: Callable[...
 
         empty(n1)
         wait_for("the drop-ins are gone", lambda: not n1.drop_ins(), 45)
-        wait_for("the map that nobody uses is gone", lambda: n1.maps() == {HAND_MADE: HAND_MADE}, 45)
+        wait_for("the unused map is removed", lambda: n1.maps() == {HAND_MADE: HAND_MADE}, 45)
         wait_in_sync(nodes)
         assert n1.allowed() == {HAND_MADE}
 
 
-def test_standby_paths_are_no_failure_until_they_are_all_that_is_left(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+def test_standby_paths_are_a_failure_only_if_no_other_path_is_left(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1") as nodes:
         (n1,) = nodes
         n1.san.up(1)

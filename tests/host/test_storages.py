@@ -1,4 +1,4 @@
-"""Storages on the real host: a volume group is made on a map and on nothing else, its users are told, and a target is logged in to."""
+"""Storages on a real host: creating volume groups only on maps, reporting their users, and iSCSI logins."""
 
 from collections.abc import Callable
 from typing import Any
@@ -11,18 +11,18 @@ A, B = lun(1), lun(2)
 
 
 def storage(node: Node, name: str) -> Any:
-    """How a storage fares on its node."""
+    """Return the status of a storage on this node."""
     [found] = [entry for entry in node.get("/v1/storages")["storages"] if entry["id"] == name]
     return found["status"][node.name]
 
 
 def uses(node: Node, wwid: str) -> list[str]:
-    """What stands on a LUN of the storage `san`."""
+    """Return the users of a LUN in the storage `san`."""
     return [use for volume in node.get("/v1/storages/san/volumes")["volumes"] if volume["wwid"] == wwid for use in volume["used_by"]]
 
 
 def refused(node: Node, *words: str) -> str:
-    """What a command says that is refused."""
+    """Run a command that must fail and return its stderr."""
     done = node.run(*words, check=False)
     assert done.code == 1, done
     return done.err
@@ -50,7 +50,7 @@ def test_a_volume_group_on_a_map(guests: Any) -> None:
         assert "ext4 is on it" in refused(node, "storage", "create-vg", "vm")
         node.guest.run(f"mkdir -p /mnt/a && mount {a} /mnt/a")
         assert "mounted on /mnt/a" in refused(node, "storage", "create-vg", "vm")
-        soon("the mount is told", lambda: uses(node, A) == ["mount:/mnt/a"])
+        soon("the mount is reported", lambda: uses(node, A) == ["mount:/mnt/a"])
         node.guest.run(f"umount /mnt/a && wipefs -qa {a}")
 
         node.run("storage", "create-vg", "vm", "--dry-run")
@@ -58,7 +58,7 @@ def test_a_volume_group_on_a_map(guests: Any) -> None:
         node.run("storage", "create-vg", "vm")
         assert node.guest.run("pvs --noheadings -o pv_name,vg_name").out.split() == [f"/dev/mapper/{A}", "vmdata"]
         assert "is on the LUN" in refused(node, "storage", "create-vg", "vm")
-        soon("its user is told", lambda: uses(node, A) == ["pv:vmdata"])
+        soon("its user is reported", lambda: uses(node, A) == ["pv:vmdata"])
         soon("it is healthy", lambda: storage(node, "vm")["state"] == "healthy")
 
         node.guest.run("lvcreate -qq -Wn -L 8M -n lv1 vmdata && lvchange -an vmdata")
@@ -75,8 +75,8 @@ def test_a_volume_group_on_a_map(guests: Any) -> None:
         assert f"the map of {B}" in refused(node, "storage", "activate", "san", A)
 
 
-def test_a_group_that_two_nodes_should_have(guests: Any) -> None:
-    """Each guest has disks of its own, so the second never has the group: first LVM looks away there, then it finds nothing."""
+def test_a_volume_group_expected_on_two_nodes(guests: Any) -> None:
+    """The guests share no disks, so the second never has the volume group. First its LVM ignores the LUN, then finds it empty."""
     with guests("n1", "n2") as [n1, n2]:
         for node in (n1, n2):
             node.san.up(2)
@@ -99,7 +99,7 @@ def test_a_group_that_two_nodes_should_have(guests: Any) -> None:
         soon("it can be made", lambda: n1.run("storage", "create-vg", "vm", "--dry-run", check=False).code == 0)
         n1.run("storage", "create-vg", "vm")
         n1.guest.run("lvcreate -qq -Wn -L 8M -n lv1 vmdata")
-        soon("it is healthy, whatever lvm.conf says of reports", lambda: storage(n1, "vm")["state"] == "healthy")
+        soon("it is healthy regardless of the report settings in lvm.conf", lambda: storage(n1, "vm")["state"] == "healthy")
         soon("its volume is named", lambda: storage(n1, "vm")["vg"]["active_names"] == ["lv1"])
         n1.guest.run("rm /etc/lvm/lvmlocal.conf")
         assert n1.guest.run("vgs --noheadings -o autoactivation vmdata").out.split() == [], "people alone activate it"
@@ -112,14 +112,14 @@ def test_a_group_that_two_nodes_should_have(guests: Any) -> None:
         assert "active on n1: lv1" in said and "another node has the volume group" in said
 
         n1.guest.run("vgchange -qq --setautoactivation y vmdata && lvchange -qq -an vmdata/lv1")
-        soon("that is told", lambda: "shared-autoactivation" in n1.run("doctor", "--json", check=False).out)
+        soon("the problem is reported", lambda: "shared-autoactivation" in n1.run("doctor", "--json", check=False).out)
         n1.guest.run("dd if=/dev/mapper/tier1 of=/dev/mapper/snap_tier1 bs=1M oflag=direct status=none")
-        soon("the copy is told", lambda: reasons(n1, n1) == ["copied-lun"])
+        soon("the copy is reported", lambda: reasons(n1, n1) == ["copied-lun"])
         assert "(snap_tier1 has a copy of tier1)" in n1.run("doctor", check=False).out
         assert "snap_tier1 " in refused(n1, "storage", "activate", "vm", "lv1")
 
 
-def test_a_group_that_nobody_named_a_lun_for_tells_who_needs_it(guests: Any) -> None:
+def test_a_volume_group_without_a_base_reports_which_nodes_need_it(guests: Any) -> None:
     with guests("n1") as [node]:
         node.san.up(1)
         begin([node], ("lun", "add", A), ("storage", "add", "lvm", "vm", "vgname=byhand"))
@@ -140,7 +140,7 @@ def test_volumes_that_were_active_before_there_was_a_map(guests: Any) -> None:
         node.san.delete(second)  # LVM would use neither of two equal disks
         node.guest.run(f"vgcreate -qq onpath /dev/{first} && lvcreate -qq -Wn -L 8M -n lv1 onpath")
         begin([node], ("storage", "add", "lvm", "vm", "vgname=onpath"), ("lun", "add", A))
-        soon("it is told", lambda: "lv-on-path" in storage(node, "vm")["reasons"])
+        soon("the problem is reported", lambda: "lv-on-path" in storage(node, "vm")["reasons"])
         soon("LVM has changed to the map", lambda: storage(node, "vm")["vg"]["on"] == [A])
         assert f"active by a single path: {first}" in refused(node, "storage", "activate", "vm")
         assert "single path" in node.run("doctor", check=False).out
@@ -152,7 +152,7 @@ def test_volumes_that_were_active_before_there_was_a_map(guests: Any) -> None:
         assert storage(node, "vm")["vg"]["on"] == [A] and "lv-on-path" not in storage(node, "vm")["reasons"]
 
 
-def test_a_target_is_logged_in_to_where_that_is_asked_for(guests: Any) -> None:
+def test_a_node_logs_in_to_a_target_only_if_configured(guests: Any) -> None:
     with guests("n1", "target") as [node, target]:
         serve_iscsi(target.guest, 1)
         node.guest.run("modprobe iscsi_tcp && iscsid")
@@ -174,4 +174,4 @@ def test_a_target_is_logged_in_to_where_that_is_asked_for(guests: Any) -> None:
         node.run("storage", "set", "tgt", f"portals={','.join(portals)}")
         soon("it is healthy again", lambda: node.lun(wwid)["state"] == "healthy")
         node.run("storage", "rm", "tgt")
-        assert node.guest.run("iscsiadm -m session | wc -l").out.strip() == "2", "nobody is logged out"
+        assert node.guest.run("iscsiadm -m session | wc -l").out.strip() == "2", "no session is logged out"

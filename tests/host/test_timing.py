@@ -1,4 +1,4 @@
-"""A path that fails shows everywhere because the kernel tells of it: the steady rhythm is set so slow that it cannot be what finds it."""
+"""Detection of path failures through kernel events alone, with a poll interval too long to detect them."""
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager
@@ -10,10 +10,10 @@ from scripts.hostlab.san import lun
 A = lun(1)
 NEVER_MS = 3_000_000
 BOUND_MS = 5_000
-"""Generous: the machine may be busy with other things."""
+"""A generous bound, because the machine may be busy."""
 
 
-def test_faults_are_shown_by_events_alone(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
+def test_path_failures_are_detected_by_events_alone(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1", "n2") as nodes:
         n1, n2 = nodes
         each(nodes, lambda node: node.san.up(1))

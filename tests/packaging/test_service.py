@@ -1,4 +1,4 @@
-"""What the unit allows the agent is enough for what the agent does."""
+"""The capabilities that the systemd unit grants, checked against the operations of the agent."""
 
 import os
 import shutil
@@ -12,16 +12,16 @@ import pytest
 UNIT = Path(__file__).parents[2] / "packaging" / "pathmesh.service"
 NOBODY = 65534
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0 or shutil.which("setpriv") is None, reason="only root can give up capabilities")
+pytestmark = pytest.mark.skipif(os.geteuid() != 0 or shutil.which("setpriv") is None, reason="only root can drop capabilities")
 
 
 def bounding_set() -> list[str]:
-    """The capabilities that the unit leaves to the agent, as setpriv names them."""
+    """Return the unit's capability bounding set in the notation of setpriv."""
     (line,) = (line for line in UNIT.read_text().splitlines() if line.startswith("CapabilityBoundingSet="))
     return [name.removeprefix("CAP_").lower() for name in line.partition("=")[2].split()]
 
 
-def under(capabilities: list[str], *argv: str) -> "subprocess.CompletedProcess[str]":
+def run_with_capabilities(capabilities: list[str], *argv: str) -> "subprocess.CompletedProcess[str]":
     """Run a program as the service manager would: as root, with these capabilities and no others."""
     bound = ",".join(["-all", *(f"+{name}" for name in capabilities)])
     options = ["--no-new-privs", f"--bounding-set={bound}", "--inh-caps=-all"]
@@ -41,18 +41,18 @@ def other(tmp_path: Path) -> Iterator[tuple[int, Path]]:
         process.kill()
 
 
-def test_who_holds_a_volume_is_found_whoever_that_is(other: tuple[int, Path]) -> None:
+def test_processes_of_other_users_that_hold_a_volume_are_found(other: tuple[int, Path]) -> None:
     pid, held = other
-    found = under(bounding_set(), "ls", "-l", f"/proc/{pid}/fd")
+    found = run_with_capabilities(bounding_set(), "ls", "-l", f"/proc/{pid}/fd")
     assert found.returncode == 0, found.stderr
     assert f"-> {held}\n" in found.stdout
 
 
 @pytest.mark.parametrize("name", ["sys_ptrace", "dac_read_search"])
-def test_neither_capability_is_one_too_many(other: tuple[int, Path], name: str) -> None:
+def test_each_capability_is_required(other: tuple[int, Path], name: str) -> None:
     pid, _ = other
     left = [each for each in bounding_set() if each != name]
-    found = under(left, "ls", "-l", f"/proc/{pid}/fd")
+    found = run_with_capabilities(left, "ls", "-l", f"/proc/{pid}/fd")
     assert found.returncode != 0 and "Permission denied" in found.stderr, "without it they could not be read"
 
 
@@ -68,10 +68,10 @@ for port in range(400, 1024):
 """
 
 
-def test_a_port_that_no_other_user_can_take_may_be_the_web_pages() -> None:
+def test_the_web_interface_can_bind_a_privileged_port() -> None:
     if int(Path("/proc/sys/net/ipv4/ip_unprivileged_port_start").read_text()) < 1024:
-        pytest.skip("here everybody can take such a port")
-    taken = under(bounding_set(), sys.executable, "-c", TAKE_A_PORT)
+        pytest.skip("any user can bind such a port on this host")
+    taken = run_with_capabilities(bounding_set(), sys.executable, "-c", TAKE_A_PORT)
     assert taken.returncode == 0, taken.stderr
     left = [each for each in bounding_set() if each != "net_bind_service"]
-    assert "PermissionError" in under(left, sys.executable, "-c", TAKE_A_PORT).stderr, "without it not even root gets one"
+    assert "PermissionError" in run_with_capabilities(left, sys.executable, "-c", TAKE_A_PORT).stderr, "without it not even root gets one"

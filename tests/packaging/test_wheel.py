@@ -1,4 +1,4 @@
-"""The wheel has everything below one name, and a version that grows with each commit."""
+"""The wheel: a single top-level package, and a version that increases with each commit."""
 
 import os
 import re
@@ -41,7 +41,7 @@ def version(tree):
         "from agents import a\nfrom .store import b\n'agent', 'store.commit.after', 'agent:x', 'from agent import a'",
     ],
 )
-def test_names_of_modules_are_moved_and_nothing_else(marked):
+def test_only_module_names_are_rewritten(marked):
     assert moved(marked.replace("@", "").encode(), MODULES, "a.py").decode() == marked.replace("@", "pathmesh.")
 
 
@@ -60,7 +60,7 @@ def site(tmp_path_factory):
     return out / "site"
 
 
-def test_all_is_below_one_name(site):
+def test_the_wheel_has_one_top_level_package(site):
     top, info = sorted(site.iterdir())
     assert "pathmesh = pathmesh.agent.cli:main" in (info / "entry_points.txt").read_text()
     assert load_files(top / "agent/web/static") == load_files()
@@ -92,7 +92,7 @@ def tree(tmp_path):
     tree = tmp_path / "tree"
     for name in (".gitattributes", "agent/__init__.py", "packaging/wheel/version.py"):
         (tree / name).parent.mkdir(parents=True, exist_ok=True)
-        # This very tree may come from an archive.
+        # The source tree itself may have been exported from an archive.
         (tree / name).write_text(re.sub(r"(?m)^ARCHIVED = .*", 'ARCHIVED = "$Format:%ct %H$"', (ROOT / name).read_text()))
     git(tree, "init", "-q")
     git(tree, "add", ".")

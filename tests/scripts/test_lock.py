@@ -1,4 +1,4 @@
-"""The locked versions fit `pyproject.toml`, and the files name nothing but packages, versions and hashes."""
+"""The lock files: they satisfy `pyproject.toml` and contain only packages, versions and hashes."""
 
 import re
 import tomllib
@@ -38,7 +38,7 @@ def test_both_locks_have_the_same_versions():
     assert locked("requirements.txt").items() <= locked("requirements-test.txt").items()
 
 
-def test_the_fuzzer_comes_on_top_and_is_not_the_suites_burden():
+def test_the_fuzzer_is_locked_separately_from_the_test_dependencies():
     versions = locked("requirements-fuzz.txt")
     assert versions.pop("atheris") and versions == locked("requirements.txt")
     assert "atheris" not in locked("requirements-test.txt")

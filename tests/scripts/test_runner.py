@@ -1,4 +1,4 @@
-"""What `./scripts/test` runs, and that a fault anywhere is its exit status: lint and tests run beside each other."""
+"""`./scripts/test`: it runs lint and tests concurrently and fails if either fails."""
 
 import os
 import shutil
@@ -12,7 +12,7 @@ SCRIPT = Path(__file__).parents[2] / "scripts" / "test"
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    """A project in which what the script starts only says what it was given."""
+    """A project whose lint and test programs are stubs that only print output."""
     programs = {
         "scripts/setup": "",
         "scripts/lint": 'echo "lint said this"; exit "$LINT"',
@@ -34,19 +34,19 @@ def run(project: Path, *arguments: str, lint: int = 0, tests: int = 0) -> tuple[
     return done.returncode, done.stdout.splitlines()
 
 
-def test_if_all_is_well_the_tests_have_the_last_word(project: Path) -> None:
+def test_on_success_the_test_summary_is_printed_last(project: Path) -> None:
     status, lines = run(project)
     assert status == 0 and lines[-1] == "== 5 passed ==" and "lint said this" not in lines
 
 
 @pytest.mark.parametrize(("lint", "tests"), [(1, 0), (0, 1), (1, 1)])
-def test_a_fault_of_either_is_the_exit_status(project: Path, lint: int, tests: int) -> None:
+def test_a_failure_of_lint_or_tests_sets_the_exit_status(project: Path, lint: int, tests: int) -> None:
     status, lines = run(project, lint=lint, tests=tests)
     assert status != 0 and "== 5 passed ==" in lines
     assert ("lint said this" in lines) == bool(lint), "its words are shown if it failed"
 
 
-def test_all_leaves_out_only_what_needs_more_than_this_machine_has_or_a_night(project: Path) -> None:
+def test_all_excludes_only_nightly_tests_and_those_with_special_requirements(project: Path) -> None:
     (few, *_), (many, *_) = run(project)[1], run(project, "--all")[1]
     assert "-m not (nightly or lab or browser or slow)" in few and "--hypothesis-profile" not in few
     assert "-m not (nightly or lab or browser)" in many and "--hypothesis-profile=thorough" in many

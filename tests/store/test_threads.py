@@ -1,4 +1,4 @@
-"""Blocking work is finished before its caller goes on, also a caller that was cancelled."""
+"""Blocking work in a worker thread: it finishes before the caller resumes, even if the caller is cancelled."""
 
 import asyncio
 import subprocess

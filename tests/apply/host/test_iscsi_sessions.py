@@ -1,4 +1,4 @@
-"""iSCSI sessions, from a sysfs of the test's own."""
+"""Reading iSCSI sessions from a fake sysfs."""
 
 from pathlib import Path
 

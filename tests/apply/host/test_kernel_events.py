@@ -1,4 +1,4 @@
-"""Which events of the kernel matter, and reading them."""
+"""Reading and filtering kernel events."""
 
 import errno
 import os
@@ -15,7 +15,7 @@ from store.errors import UnavailableError
 
 
 @dataclass
-class Sent:
+class FakeEvent:
     subsystem: str | None
     action: str | None
     sys_name: str
@@ -25,31 +25,31 @@ class Sent:
 @pytest.mark.parametrize(
     ("event", "expected"),
     [
-        (Sent("block", "change", "dm-3"), True),
-        (Sent("block", "add", "sda"), True),
-        (Sent("block", "remove", "sdaab"), True),
-        (Sent("block", "change", "nvme0n1"), True),
-        (Sent("block", "add", "nvme0c1n1"), True),
-        (Sent("block", "add", "dasdb"), True),
-        (Sent("block", "add", "sda1", "partition"), False),
-        (Sent("block", "change", "sr0"), False),
-        (Sent("block", "change", "loop0"), False),
-        (Sent("block", "change", "zram0"), False),
-        (Sent("block", "bind", "sda"), False),
-        (Sent("block", None, "sda"), False),
-        (Sent("nvme", "change", "nvme0", None), True),
-        (Sent("nvme", "remove", "nvme0", None), True),
-        (Sent("nvme-subsystem", "add", "nvme-subsys0", None), True),
-        (Sent("net", "add", "sda", None), False),
-        (Sent(None, "add", "sda", None), False),
+        (FakeEvent("block", "change", "dm-3"), True),
+        (FakeEvent("block", "add", "sda"), True),
+        (FakeEvent("block", "remove", "sdaab"), True),
+        (FakeEvent("block", "change", "nvme0n1"), True),
+        (FakeEvent("block", "add", "nvme0c1n1"), True),
+        (FakeEvent("block", "add", "dasdb"), True),
+        (FakeEvent("block", "add", "sda1", "partition"), False),
+        (FakeEvent("block", "change", "sr0"), False),
+        (FakeEvent("block", "change", "loop0"), False),
+        (FakeEvent("block", "change", "zram0"), False),
+        (FakeEvent("block", "bind", "sda"), False),
+        (FakeEvent("block", None, "sda"), False),
+        (FakeEvent("nvme", "change", "nvme0", None), True),
+        (FakeEvent("nvme", "remove", "nvme0", None), True),
+        (FakeEvent("nvme-subsystem", "add", "nvme-subsys0", None), True),
+        (FakeEvent("net", "add", "sda", None), False),
+        (FakeEvent(None, "add", "sda", None), False),
     ],
 )
-def test_what_matters(event: Sent, expected: bool) -> None:
+def test_relevant_events_are_recognized(event: FakeEvent, expected: bool) -> None:
     assert is_relevant_event(event) is expected
 
 
-class Queue:
-    """A monitor with these answers; then nothing."""
+class FakeMonitor:
+    """A fake monitor that returns or raises these results in order, and then returns None."""
 
     def __init__(self, *answers: Any, of: socket.socket | None = None) -> None:
         self.answers, self.of = list(answers), of
@@ -65,7 +65,7 @@ class Queue:
         return found
 
 
-LOOP, DISK = Sent("block", "change", "loop0"), Sent("block", "remove", "sda")
+LOOP, DISK = FakeEvent("block", "change", "loop0"), FakeEvent("block", "remove", "sda")
 
 
 @pytest.mark.parametrize(
@@ -78,24 +78,24 @@ LOOP, DISK = Sent("block", "change", "loop0"), Sent("block", "remove", "sda")
         ([LOOP, OSError(errno.ENOBUFS, "No buffer space available")], True),
     ],
 )
-def test_hearing(answers: list[Any], expected: bool) -> None:
-    assert drain_events(Queue(*answers)) is expected
+def test_reading_reports_whether_a_relevant_event_arrived(answers: list[Any], expected: bool) -> None:
+    assert drain_events(FakeMonitor(*answers)) is expected
 
 
-def test_a_storm_leaves_the_others_their_turn() -> None:
-    queue = Queue(*[DISK] * 1000)
+def test_an_event_storm_does_not_starve_other_tasks() -> None:
+    queue = FakeMonitor(*[DISK] * 1000)
     assert drain_events(queue)
     assert len(queue.answers) == 1000 - EVENT_BATCH_SIZE
 
 
-def test_a_broken_socket_is_said() -> None:
+def test_a_broken_socket_raises() -> None:
     with pytest.raises(OSError, match="Bad file"):
-        drain_events(Queue(OSError(errno.EBADF, "Bad file descriptor")))
+        drain_events(FakeMonitor(OSError(errno.EBADF, "Bad file descriptor")))
 
 
 @pytest.fixture
 def pair() -> Iterator[tuple[socket.socket, socket.socket]]:
-    """A UDP socket whose peer does not exist any more once the second is closed: the kernel keeps a fault for it."""
+    """A connected UDP socket and its peer. Once the peer is closed, sending leaves an error pending on the socket."""
     one, other = socket.socket(socket.AF_INET, socket.SOCK_DGRAM), socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     with one, other:
         other.bind(("127.0.0.1", 0))
@@ -104,8 +104,8 @@ def pair() -> Iterator[tuple[socket.socket, socket.socket]]:
         yield one, other
 
 
-class Numberless:
-    """A monitor whose poll fails without a number for as long as a fault is pending on the socket, as pyudev's does."""
+class NoErrnoMonitor:
+    """A fake monitor that, like pyudev's, fails without an errno while an error is pending on the socket."""
 
     def __init__(self, of: socket.socket) -> None:
         self.of = of
@@ -121,20 +121,20 @@ class Numberless:
         return None
 
 
-def test_a_fault_without_a_number_is_taken_off_the_socket(pair: tuple[socket.socket, socket.socket]) -> None:
+def test_an_error_without_errno_is_cleared_from_the_socket(pair: tuple[socket.socket, socket.socket]) -> None:
     one, other = pair
-    assert drain_events(Queue(OSError("Error while polling fd"), of=one)) is True, "no fault is pending: events may be lost"
+    assert drain_events(FakeMonitor(OSError("Error while polling fd"), of=one)) is True, "no fault is pending: events may be lost"
     other.close()
     one.send(b"x")
     select.select([one], [], [], 5)
-    monitor = Numberless(one)
+    monitor = NoErrnoMonitor(one)
     with pytest.raises(OSError, match="refused") as told:
         drain_events(monitor)
-    assert told.value.errno == errno.ECONNREFUSED, "a fault of another kind is said, with its number"
+    assert told.value.errno == errno.ECONNREFUSED, "any other error is raised with its errno"
     assert drain_events(monitor) is False, "and it is off the socket"
 
 
-def test_lost_events_without_a_number_are_forgiven(monkeypatch: pytest.MonkeyPatch, pair: tuple[socket.socket, socket.socket]) -> None:
+def test_lost_events_without_errno_are_tolerated(monkeypatch: pytest.MonkeyPatch, pair: tuple[socket.socket, socket.socket]) -> None:
     class Full:
         def __init__(self, fileno: int) -> None:
             os.close(fileno)
@@ -150,17 +150,17 @@ def test_lost_events_without_a_number_are_forgiven(monkeypatch: pytest.MonkeyPat
             return errno.ENOBUFS
 
     monkeypatch.setattr(socket, "socket", Full)
-    assert drain_events(Queue(OSError("Error while polling fd"), of=pair[0])) is True
+    assert drain_events(FakeMonitor(OSError("Error while polling fd"), of=pair[0])) is True
     assert pair[0].fileno() >= 0 and os.fstat(pair[0].fileno()), "the monitor keeps its socket"
 
 
-def test_a_socket_that_is_closed_is_no_lost_event() -> None:
+def test_a_closed_socket_is_not_treated_as_lost_events() -> None:
     with pytest.raises(OSError, match="Bad file descriptor"):
-        drain_events(Queue(OSError("File descriptor not open: 7")))
+        drain_events(FakeMonitor(OSError("File descriptor not open: 7")))
 
 
 @pytest.mark.parametrize("fault", [ImportError("No library named udev"), OSError("Could not create udev monitor")])
-def test_without_libudev_it_says_so(monkeypatch: pytest.MonkeyPatch, fault: Exception) -> None:
+def test_a_missing_libudev_is_reported(monkeypatch: pytest.MonkeyPatch, fault: Exception) -> None:
     pyudev = pytest.importorskip("pyudev")
 
     def fails() -> None:
@@ -173,7 +173,7 @@ def test_without_libudev_it_says_so(monkeypatch: pytest.MonkeyPatch, fault: Exce
     assert str(fault) in told.value.message
 
 
-def test_the_kernel_can_be_heard_here() -> None:
+def test_kernel_events_can_be_monitored_on_this_host() -> None:
     try:
         monitor: KernelMonitor = open_monitor()
     except UnavailableError as fault:

@@ -1,4 +1,4 @@
-"""The text of a path's identity: whatever is written is read as it was, and whatever another node wrote keeps its text."""
+"""The text form of a path identity: it round-trips, and text written by other nodes is preserved."""
 
 import pytest
 from hypothesis import given
@@ -26,7 +26,7 @@ RELEASED = {
     "phantom": PHANTOM,
     "phantom#12": PathIdentity(PathKind.PHANTOM, count=12),
 }
-"""Texts of every form that nodes have written, and that baselines, acceptances and cells hold."""
+"""Every form that nodes have written and that baselines, acceptances and cells may contain."""
 
 
 @pytest.mark.parametrize("text", RELEASED)
@@ -49,7 +49,7 @@ IDENTITIES = st.one_of(
 
 
 @given(IDENTITIES, st.integers(1, 40))
-def test_what_is_written_is_read_as_it_was(identity: PathIdentity, count: int) -> None:
+def test_an_identity_round_trips(identity: PathIdentity, count: int) -> None:
     found = PathIdentity(*(getattr(identity, name) for name in identity.__struct_fields__[:-1]), count)
     assert parse_path_identity(found.text()) == found
 
@@ -58,7 +58,7 @@ FORMS = st.lists(st.sampled_from(["fc", "iscsi", "sas", "nvme", "tcp", "other", 
 
 
 @given(st.text() | FORMS)
-def test_any_text_is_kept(text: str) -> None:
+def test_any_text_is_preserved(text: str) -> None:
     assert parse_path_identity(text).text() == text
 
 
@@ -75,7 +75,7 @@ def test_any_text_is_kept(text: str) -> None:
         ("later:a>b", ""),
     ],
 )
-def test_multipathds_word_for_the_transport(text: str, protocol: str) -> None:
+def test_the_protocol_name_matches_multipathd(text: str, protocol: str) -> None:
     assert parse_path_identity(text).protocol == protocol
 
 
@@ -92,5 +92,5 @@ def test_multipathds_word_for_the_transport(text: str, protocol: str) -> None:
         (f"fc:->{IQN}", f"iscsi:a>{IQN}", False),
     ],
 )
-def test_what_is_left_of_an_iscsi_identity(part: str, whole: str, fits: bool) -> None:
+def test_a_partial_iscsi_identity_is_matched(part: str, whole: str, fits: bool) -> None:
     assert parse_path_identity(part).is_part_of(parse_path_identity(whole)) is fits

@@ -1,4 +1,4 @@
-"""Running programs of the host: what they say, how long they may take, and what is left of those that take longer."""
+"""Running host programs: their output, timeouts, and cleanup after a timeout."""
 
 import asyncio
 import time
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.anyio
 
 @pytest.fixture
 def host(tmp_path: Path) -> Any:
-    """`host(name, script)` makes a program; the search path has it and the system's own."""
+    """Return a factory that installs a script as a program. The runner also searches the system directories."""
     found = HostProgramRunner(f"{tmp_path}:/usr/bin:/bin")
 
     def make(name: str, script: str) -> HostProgramRunner:
@@ -33,19 +33,19 @@ async def refused(host: HostProgramRunner, *argv: str, seconds: float = 10.0) ->
     return caught.value
 
 
-async def test_a_program_says_what_it_says(host: Any) -> None:
+async def test_the_output_of_a_program_is_returned(host: Any) -> None:
     output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').run("tool", "a b", seconds=10)
     assert output == ProgramOutput(5, "a b C\n", "warn\n")
 
 
-async def test_nothing_of_our_environment_is_passed_on(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_environment_is_not_inherited(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SECRET", "x")
     output = await host("tool", "env | cut -d= -f1 | sort | tr '\\n' ' '").run("tool", seconds=10)
     assert set(output.stdout.split()) <= {"PATH", "LC_ALL", "LVM_SUPPRESS_FD_WARNINGS", "PWD", "OLDPWD", "SHLVL", "_"}
 
 
 @pytest.mark.parametrize(
-    ("stderr", "told"),
+    ("stderr", "expected"),
     [
         ("", "exit status 5"),
         ("  one\n\n  two\n three\n four\n", "one; two; three"),
@@ -53,8 +53,8 @@ async def test_nothing_of_our_environment_is_passed_on(host: Any, monkeypatch: p
         ("WARNING: x\n", "WARNING: x"),
     ],
 )
-async def test_the_complaint_is_one_line(stderr: str, told: str) -> None:
-    assert ProgramOutput(5, "", stderr).error_summary == told
+async def test_the_error_message_is_one_line(stderr: str, expected: str) -> None:
+    assert ProgramOutput(5, "", stderr).error_summary == expected
 
 
 async def test_a_program_that_is_not_there(host: Any) -> None:
@@ -78,18 +78,18 @@ async def test_more_than_the_bound_is_read_and_dropped(host: Any, monkeypatch: p
     assert output == ProgramOutput(0, "0123456789", "")
 
 
-async def test_one_that_takes_too_long_is_killed_with_its_children(host: Any, tmp_path: Path) -> None:
+async def test_a_program_that_times_out_is_killed_with_its_children(host: Any, tmp_path: Path) -> None:
     slow = host("tool", f"sleep 60 & echo $! > {tmp_path}/child; wait")
     begun = time.monotonic()
     fault = await refused(slow, "tool", "--all", seconds=1.0)
     assert fault.code == "program-timeout" and fault.message == "tool --all did not end within 1 s"
     assert time.monotonic() - begun < 20
-    await gone(int((tmp_path / "child").read_text()))
+    await wait_for_exit(int((tmp_path / "child").read_text()))
     assert (await host("tool", "echo again").run("tool", seconds=10)).stdout == "again\n"
 
 
-async def test_while_one_does_not_die_no_other_is_started(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A process in the kernel's hands takes no signal: the test leaves the signal out."""
+async def test_no_program_is_started_while_a_killed_one_is_still_running(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A process in uninterruptible sleep ignores signals. The test simulates this by not sending the signal."""
     kill = run_command._kill
     left: list[Any] = []
     monkeypatch.setattr(run_command, "_kill", left.append)
@@ -118,14 +118,14 @@ async def test_a_cancelled_caller_leaves_nothing_behind(host: Any, tmp_path: Pat
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
         await task
-    await gone(int((tmp_path / "pid").read_text()))
+    await wait_for_exit(int((tmp_path / "pid").read_text()))
     await asyncio.wait_for(asyncio.gather(*tool._stuck.values()), 20)
 
 
-# -- what changes something -------------------------------------------------------------------------------------------
+# -- modifying commands -----------------------------------------------------------------------------------------------
 
 
-async def test_a_change_says_what_it_says(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_output_of_a_modifying_command_is_returned(host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     output = await host("tool", 'echo "$1 $LC_ALL"; echo warn >&2; cat; exit 5').run_modifying("tool", "a b", seconds=10)
     assert output == ProgramOutput(5, "a b C\n", "warn\n")
     monkeypatch.setattr(run_command, "limit", lambda _: 10)
@@ -142,7 +142,7 @@ async def test_a_change_that_cannot_be_started(tmp_path: Path) -> None:
     assert (missing.value.code, broken.value.code) == ("program-missing", "program-failed")
 
 
-async def test_a_change_that_takes_too_long_goes_on_and_nothing_else_is_begun_before_it_ends(host: Any, tmp_path: Path) -> None:
+async def test_a_change_that_times_out_keeps_running_and_blocks_further_changes(host: Any, tmp_path: Path) -> None:
     tool = host("tool", f"while [ ! -e {tmp_path}/go ]; do sleep 0.05; done; echo done > {tmp_path}/done")
     with pytest.raises(UnavailableError) as caught:
         await tool.run_modifying("tool", "make", seconds=0.3)
@@ -153,7 +153,7 @@ async def test_a_change_that_takes_too_long_goes_on_and_nothing_else_is_begun_be
         assert refused_now.value.code == "program-stuck"
     assert (await host("other", "echo y").run("other", seconds=10)).stdout == "y\n", "others are not held up"
     (tmp_path / "go").touch()
-    await there(tmp_path / "done")
+    await wait_for_file(tmp_path / "done")
     end = time.monotonic() + 20
     while True:
         try:
@@ -167,7 +167,7 @@ async def test_a_change_that_takes_too_long_goes_on_and_nothing_else_is_begun_be
 async def test_a_cancelled_change_runs_to_its_end_first(host: Any, tmp_path: Path) -> None:
     tool = host("tool", f"touch {tmp_path}/begun; sleep 0.5; echo said; echo done > {tmp_path}/done")
     task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
-    await there(tmp_path / "begun")
+    await wait_for_file(tmp_path / "begun")
     for _ in range(3):
         task.cancel()
         await asyncio.sleep(0.01)
@@ -180,7 +180,7 @@ async def test_a_cancelled_change_that_lasts_is_left_and_not_killed(host: Any, t
     monkeypatch.setattr(run_command, "CANCEL_GRACE_SECONDS", 0.2)
     tool = host("tool", f"touch {tmp_path}/begun; while [ ! -e {tmp_path}/go ]; do echo said; sleep 0.05; done; touch {tmp_path}/done")
     task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
-    await there(tmp_path / "begun")
+    await wait_for_file(tmp_path / "begun")
     begun = time.monotonic()
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
@@ -189,8 +189,8 @@ async def test_a_cancelled_change_that_lasts_is_left_and_not_killed(host: Any, t
     [process] = tool._overdue["tool"]
     assert process.poll() is None
     (tmp_path / "go").touch()
-    await there(tmp_path / "done")
-    assert process.wait(20) == 0, "it wrote to nobody, and was not ended by that"
+    await wait_for_file(tmp_path / "done")
+    assert process.wait(20) == 0, "writing output without a reader did not kill the program"
 
 
 def test_a_change_outlives_the_event_loop(tmp_path: Path) -> None:
@@ -200,22 +200,22 @@ def test_a_change_outlives_the_event_loop(tmp_path: Path) -> None:
 
     async def leave() -> "asyncio.Task[ProgramOutput]":
         task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
-        await there(tmp_path / "begun")
+        await wait_for_file(tmp_path / "begun")
         return task  # the loop ends now, and cancels it
 
     assert asyncio.run(leave()).cancelled()
     assert (tmp_path / "done").exists()
 
 
-async def there(file: Path) -> None:
+async def wait_for_file(file: Path) -> None:
     end = time.monotonic() + 20
     while not file.exists():
         assert time.monotonic() < end, f"{file.name} is not there"
         await asyncio.sleep(0.01)
 
 
-async def gone(pid: int) -> None:
-    """Until there is no such process but as a zombie."""
+async def wait_for_exit(pid: int) -> None:
+    """Wait until the process has exited or is a zombie."""
     end = time.monotonic() + 20
     while _runs(pid):
         assert time.monotonic() < end, f"{pid} is still there"
@@ -229,7 +229,7 @@ def _runs(pid: int) -> bool:
         return False
 
 
-async def test_who_has_devices_open_for_a_moment_is_waited_for(host: Any, tmp_path: Path) -> None:
+async def test_programs_that_briefly_open_devices_are_waited_for(host: Any, tmp_path: Path) -> None:
     host("other", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     lvm = host("lvm", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     assert await lvm.wait_for_readers(0.0) == frozenset()
@@ -243,7 +243,7 @@ async def test_who_has_devices_open_for_a_moment_is_waited_for(host: Any, tmp_pa
     assert await waiting == frozenset() and [(await task).status for task in tasks] == [0, 0, 0]
 
 
-async def test_who_hangs_is_not_waited_for(host: Any, tmp_path: Path) -> None:
+async def test_hung_programs_are_not_waited_for(host: Any, tmp_path: Path) -> None:
     lvm = host("lvm", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     with pytest.raises(UnavailableError):
         await lvm.run_modifying("lvm", seconds=0.1)

@@ -1,4 +1,4 @@
-"""Device facts from a sysfs tree made for the test."""
+"""Reading device attributes from a fake sysfs."""
 
 from pathlib import Path
 
@@ -38,7 +38,7 @@ def root(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_a_size_is_believed_only_for_the_right_map(root: Path) -> None:
+def test_a_size_is_returned_only_for_the_right_map(root: Path) -> None:
     sysfs = Sysfs(root)
     assert sysfs.path_size("dm-0") == 64 << 20 and sysfs.path_size("sdz") is None
     for wwid, dev in [("362", "dm-0"), ("361", "dm-1"), ("361", "dm-9"), ("361", "../dm-0"), ("361", "undef")]:
@@ -47,7 +47,7 @@ def test_a_size_is_believed_only_for_the_right_map(root: Path) -> None:
 
 
 @pytest.mark.parametrize("meanwhile", [False, True])
-def test_a_size_is_read_anew_and_never_of_the_next_device_of_that_name(root: Path, meanwhile: bool) -> None:
+def test_a_size_is_read_again_and_never_from_a_device_that_reuses_the_name(root: Path, meanwhile: bool) -> None:
     def replace() -> None:
         (root / "block/dm-0").rename(root / "gone")
         write(root, "block/dm-0/dm/uuid", "LVM-abc")
@@ -96,7 +96,7 @@ def test_the_address_of_an_nvme_path(root: Path) -> None:
     assert Sysfs(root).nvme_address("sda") is None
 
 
-def test_ancestry_has_no_number_of_discovery(root: Path) -> None:
+def test_ancestry_omits_numbers_that_depend_on_discovery_order(root: Path) -> None:
     assert Sysfs(root).ancestry("sdb") == "pci0000:00/0000:00:04.0/virtio1/host/target:0:0/:0:0:1"
     assert Sysfs(root).ancestry("sda") == "platform/host/session/target:0:0/:0:0:1"
     assert Sysfs(root).ancestry("gone") is None
@@ -107,7 +107,7 @@ def test_attached_wwids_are_named_as_multipathd_names_them(root: Path) -> None:
     assert Sysfs(root / "nowhere").attached_wwids() == frozenset()
 
 
-def test_a_token_stays_once_its_device_was_read_and_until_another_takes_its_name(root: Path) -> None:
+def test_a_token_is_cached_until_another_device_reuses_the_name(root: Path) -> None:
     sysfs = Sysfs(root)
     assert sysfs.cache_tokens()["sda"] != sysfs.cache_tokens()["sda"]
     sysfs.ancestry("sda")

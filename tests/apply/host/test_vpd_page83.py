@@ -1,4 +1,4 @@
-"""The target's port in the identification page of a disk."""
+"""Reading the target port from a disk's device identification page (VPD page 0x83)."""
 
 import pytest
 from hypothesis import given
@@ -47,7 +47,7 @@ def test_the_port(data: bytes, expected: str) -> None:
 
 
 @given(st.binary(max_size=300))
-def test_anything_else_tells_nothing_and_never_fails(data: bytes) -> None:
+def test_arbitrary_data_gives_no_port_and_never_raises(data: bytes) -> None:
     assert isinstance(target_port(data), str)
     assert isinstance(target_port(b"\0\x83\x01\x00" + data), str)
 

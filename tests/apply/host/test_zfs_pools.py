@@ -1,4 +1,4 @@
-"""ZFS pools as udev and the kernel know them."""
+"""Detection of ZFS pools from udev and kernel data."""
 
 from pathlib import Path
 

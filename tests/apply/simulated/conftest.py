@@ -1,4 +1,4 @@
-"""A simulated host on a temporary directory with a clock of its own, driven only as a user can: files and commands."""
+"""A simulated host in a temporary directory with a fake clock, controlled only through files and commands."""
 
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
@@ -11,7 +11,7 @@ from apply.simulated.multipathd import SimulatedDaemon
 
 
 class Host:
-    """`etc` is the configuration directory, `lun_file` the LUN file. Time stands still until `now` is set forward."""
+    """A simulated host with its configuration in `etc` and its LUNs in `lun_file`. Time advances only when `now` is increased."""
 
     def __init__(self, base: Path) -> None:
         self.etc = base / "etc"
@@ -87,24 +87,24 @@ def host(tmp_path: Path) -> Host:
 
 @pytest.fixture(scope="session")
 def host_in() -> type[Host]:
-    """Makes a host in a directory, for tests that need many."""
+    """Return a factory that creates a host in a directory, for tests that need several."""
     return Host
 
 
 @pytest.fixture(scope="session")
 def lun_of() -> Callable[..., dict[str, Any]]:
-    """The same as `lun`, for tests that need it many times."""
+    """Return the same factory as `lun`, with session scope for Hypothesis tests."""
     return make_lun
 
 
 @pytest.fixture
 def lun() -> Callable[..., dict[str, Any]]:
-    """Makes a LUN of two paths."""
+    """Return a factory for LUNs with two paths."""
     return make_lun
 
 
 def make_lun(wwid: str, first: str, second: str, number: int = 1, **fields: Any) -> dict[str, Any]:
-    """A LUN of two paths over two adapters; `fields` go into the LUN."""
+    """Return a LUN with two paths on two adapters. `fields` override its attributes."""
     paths = [{"dev": dev, "hcil": f"{n}:0:0:{number}"} for n, dev in enumerate((first, second))]
     base = {"wwid": wwid, "vendor": "LAB", "product": "SAN", "rev": "1.0", "size_bytes": 64 << 20, "serial": f"LABSERIAL{number:04}"}
     return {**base, **fields, "path": paths}

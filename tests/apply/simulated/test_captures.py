@@ -1,4 +1,4 @@
-"""The simulated daemon, brought by commands and files into the states of the recorded captures, answers what the real one answered."""
+"""The replies of the simulated daemon, compared with captures of the real one in the same states."""
 
 import json
 import re
@@ -24,7 +24,7 @@ defaults {
 }
 """
 
-# What may differ, by capture and file, and why. A column is named by its wildcard.
+# Allowed differences by capture, each with its reason. Columns are identified by their format wildcard.
 VOLATILE_COLUMNS: dict[str, tuple[set[str], str]] = {
     "*": ({"C"}, "the seconds to the next check"),
     "36_alias_data01": ({"C", "0"}, "the kernel counted one fault a path that the recorded daemon never saw"),
@@ -38,7 +38,7 @@ VOLATILE_DAEMON = r"^pid \d+ "  # the process id
 
 
 def scsi(host: Any, lun: Callable[..., dict[str, Any]], **fields: Any) -> None:
-    """The host of captures 02 to 14: one LUN to allow and one that never is."""
+    """Set up the host of captures 02 to 14: one LUN to allow-list and one that is never allow-listed."""
     host.write_luns(lun(W1, "sdb", "sdd", 1, **fields), lun(W2, "sda", "sdc", 2))
     host.conf(BASE, "multipath.conf")
 
@@ -69,7 +69,7 @@ def restored(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
 def removed(host: Any, lun: Callable[..., dict[str, Any]]) -> None:
     restored(host, lun)
     host.ask("show maps")
-    host.set_path("sdb", state="offline")  # a deleted device fails before it goes
+    host.set_path("sdb", state="offline")  # a deleted device fails before it disappears
     host.ask("show maps")
     assert host.ask("del path sdb") == "ok\n"
 
@@ -178,7 +178,7 @@ STATES: dict[str, Callable[[Any, Callable[..., dict[str, Any]]], None]] = {
 
 @pytest.fixture(params=list(STATES))
 def capture(request: pytest.FixtureRequest, host: Any, lun: Callable[..., dict[str, Any]]) -> str:
-    """The name of a capture in whose state the host is."""
+    """Put the host into the state of a capture and return the name of that capture."""
     STATES[request.param](host, lun)
     return str(request.param)
 
@@ -187,7 +187,7 @@ def recorded(capture: str, name: str) -> str:
     return (CAPTURES / capture / name).read_text()
 
 
-def test_every_capture_is_played() -> None:
+def test_every_capture_is_reproduced() -> None:
     assert {d.name for d in CAPTURES.iterdir() if d.is_dir()} == STATES.keys()
 
 

@@ -1,4 +1,4 @@
-"""The configuration's grammar, merging and text, against recorded runs of the real parser and by generated input."""
+"""Parsing, merging and printing of the configuration, checked against recorded runs of the real parser and generated input."""
 
 import difflib
 import json
@@ -20,7 +20,7 @@ from apply.simulated.multipathd import config_files
 
 CASES: dict[str, Any] = json.loads((Path(__file__).parents[2] / "data" / "captures" / "config_cases.json").read_text())
 
-# What the recorded parser says that this one cannot: its built-in device table is part of the recorded text.
+# Cases that cannot be reproduced, because the recorded output includes the real parser's built-in device table.
 BUILT_IN_DEVICES = {"053_device_section"}
 
 
@@ -133,7 +133,7 @@ def test_the_second_of_two_equal_aliases_is_dropped_when_used() -> None:
 
 
 @given(st.binary(max_size=300))
-def test_no_bytes_are_fatal(content: bytes) -> None:
+def test_arbitrary_bytes_never_raise(content: bytes) -> None:
     show_config(without_duplicate_aliases(merge_config_files([parse_conf_file(content, "f")]))[0])
 
 
@@ -152,7 +152,10 @@ WORDS = st.one_of(
 
 @st.composite
 def files(draw: st.DrawFn) -> str:
-    """A file of sections that mostly make sense. Two keywords are left out: the daemon prints users in octal and reads them in decimal."""
+    """Generate a file of mostly valid sections.
+
+    `uid` and `gid` are excluded, because the daemon prints them in octal and reads them in decimal.
+    """
 
     def settings(keywords: Any) -> str:
         names = st.sampled_from(sorted(set(keywords) - {"uid", "gid"}))

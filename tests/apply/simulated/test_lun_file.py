@@ -1,4 +1,4 @@
-"""The LUN file: what it means, what is derived, and how each mistake is named."""
+"""The LUN file: its fields, derived values and error messages."""
 
 import os
 import tomllib
@@ -24,7 +24,7 @@ def read_luns(file: Path) -> tuple[LunSpec, ...]:
     return LunFile(file).luns
 
 
-def test_what_is_left_out_is_derived(tmp_path: Path) -> None:
+def test_omitted_fields_are_derived(tmp_path: Path) -> None:
     paths = '[[lun.path]]\ndev = "sda"\n[[lun.path]]\ndev = "sdaa"\ntarget_wwnn = "iqn.2024-01.lab:t1"\nhcil = "3:0:1:300"\n'
     (lun,) = read_luns(write(tmp_path, f"[[lun]]\n{LUN}{paths}"))
     first, second = lun.paths
@@ -77,7 +77,7 @@ def test_the_documented_example_is_a_valid_file(tmp_path: Path) -> None:
         ("[[lun]]\n" + LUN + "[[lun", "not TOML: "),
     ],
 )
-def test_mistakes_are_named_by_file_and_field(tmp_path: Path, text: str, message: str) -> None:
+def test_errors_name_the_file_and_field(tmp_path: Path, text: str, message: str) -> None:
     file = write(tmp_path, text)
     with pytest.raises(UsageError) as caught:
         read_luns(file)
@@ -131,7 +131,7 @@ def test_a_bad_content_is_reported_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
-def test_a_file_of_windows_says_the_same(encoding: str) -> None:
+def test_windows_encodings_give_the_same_result(encoding: str) -> None:
     text = f"# Köln\n[[lun]]\n{LUN}"
     assert parse_luns(text.replace("\n", "\r\n").encode(encoding), Path("f")) == parse_luns(text.encode(), Path("f"))
     with pytest.raises(UsageError, match="f: line 2, column 9: byte 0xf6 is not UTF-8"):
@@ -139,7 +139,7 @@ def test_a_file_of_windows_says_the_same(encoding: str) -> None:
 
 
 @given(st.binary(max_size=200))
-def test_no_content_does_worse_than_a_usage_error(content: bytes) -> None:
+def test_arbitrary_content_raises_only_a_usage_error(content: bytes) -> None:
     try:
         parse_luns(content, Path("f"))
     except UsageError as error:

@@ -1,4 +1,4 @@
-"""What the simulated daemon does with files and commands, against what was measured on the real one."""
+"""The simulated daemon's handling of files and commands, compared with measurements of the real one."""
 
 import json
 import subprocess
@@ -43,7 +43,7 @@ FIRST_LAST = BEFORE[::-1]
 # The allow-list
 
 
-def test_the_allow_list_counts_from_column_zero_and_up_to_the_second_slash(host: Any, lun: Make) -> None:
+def test_allow_list_entries_start_in_column_zero_and_end_at_the_second_slash(host: Any, lun: Make) -> None:
     host.write_luns(lun(W1, "sda", "sdb"), lun(W2, "sdc", "sdd", 2))
     host.start()
     for content, maps in {
@@ -85,7 +85,7 @@ def test_the_header_is_written_into_a_new_or_empty_file_only(host: Any, lun: Mak
     assert host.wwids() == f"/{W1}/\n/{W2}/\n"
 
 
-def test_a_removed_wwid_takes_an_unused_map_and_is_written_back_for_one_in_use(two: Any) -> None:
+def test_removing_a_wwid_removes_an_unused_map_and_is_undone_for_one_in_use(two: Any) -> None:
     (two.etc / "wwids").write_text(f"#{W1}/\n#{W2}/\n")
     two.reconfigure()
     assert two.maps(NAMES) == SECOND_GONE
@@ -99,7 +99,7 @@ def test_a_removed_wwid_takes_an_unused_map_and_is_written_back_for_one_in_use(t
 
 
 @pytest.mark.parametrize(("mode", "maps"), [("strict", 0), ("no", 2), ("off", 2), ("greedy", 2), ("yes", 1), ("on", 1), ("smart", 1)])
-def test_other_modes_find_maps_by_themselves(host: Any, lun: Make, mode: str, maps: int) -> None:
+def test_other_modes_create_maps_automatically(host: Any, lun: Make, mode: str, maps: int) -> None:
     single = lun(W2, "sdc", "sdd", 2)
     single["path"] = single["path"][:1]
     host.write_luns(lun(W1, "sda", "sdb"), single)
@@ -167,7 +167,7 @@ def test_an_unused_map_with_an_impossible_alias_is_removed_and_comes_back(two: A
     assert two.maps(NAMES) == BEFORE
 
 
-def test_names_cannot_be_swapped_or_taken_in_one_pass(two: Any, caplog: pytest.LogCaptureFixture) -> None:
+def test_names_cannot_be_swapped_or_reused_in_one_pass(two: Any, caplog: pytest.LogCaptureFixture) -> None:
     two.conf(alias(W1, "a") + alias(W2, "b"))
     two.reconfigure()
     assert two.maps("%n") == ["a", "b"]
@@ -189,7 +189,7 @@ def test_of_two_equal_aliases_the_first_wwid_keeps_it(two: Any) -> None:
     assert two.ask("show config local").count('alias "same"') == 2  # the setting and the comment
 
 
-def test_a_new_map_whose_alias_is_taken_gets_its_wwid(two: Any) -> None:
+def test_a_new_map_whose_alias_is_in_use_is_named_by_its_wwid(two: Any) -> None:
     two.allow([W1])
     two.reconfigure()
     two.conf(alias(W1, "x"))
@@ -361,7 +361,7 @@ def test_queueing_counts_down_to_off_and_is_armed_again(two: Any) -> None:
     assert two.maps("%Q|%f|%N")[0] == "2 chk|1 queue_if_no_path|1"
 
 
-def test_queueing_is_switched_by_hand(two: Any) -> None:
+def test_queueing_is_switched_by_command(two: Any) -> None:
     policy(two, "no_path_retry queue")
     assert two.maps("%Q|%f") == ["on|1 queue_if_no_path"] * 2
     assert two.ask("disablequeueing map " + W1) == "ok\n"
@@ -381,7 +381,7 @@ def test_features_are_counted_in_the_kernels_order(two: Any) -> None:
 # Paths by command and by file
 
 
-def test_faults_by_command_are_sticky(two: Any) -> None:
+def test_path_failures_set_by_command_persist(two: Any) -> None:
     assert two.ask("fail path sdb") == "ok\n"
     path_state = 'show paths raw format "%d %t %T %o"'
     assert "sdb failed faulty running" in two.ask(path_state)
@@ -559,7 +559,7 @@ def test_empty_listings_answer_ok(host: Any) -> None:
         ("", ": Not enough memory"),
     ],
 )
-def test_what_is_not_understood_is_answered_with_the_reference(two: Any, command: str, first_line: str) -> None:
+def test_an_unknown_command_is_answered_with_the_reference(two: Any, command: str, first_line: str) -> None:
     reply = two.ask(command)
     assert reply == f"{first_line}\nmultipath-tools v0.9.4 (12/19, 2022)\nCLI commands reference:\n{COMMAND_REFERENCE}"
 
@@ -573,7 +573,7 @@ def test_an_unknown_verb_with_more_words_fails(two: Any) -> None:
     assert two.ask("bogus cmd") == "fail\n"
 
 
-def test_synonyms_beginnings_and_quotes() -> None:
+def test_synonyms_prefixes_and_quotes() -> None:
     request = ParsedCommand("list maps raw format", {"format": "%n %w"})
     assert parse_command('show multipaths raw format "%n %w"') == parse_command('list maps ra form "%n %w"\n') == request
     assert parse_command("del path sda") == parse_command("remove path sda") == ParsedCommand("remove path", {"path": "sda"})
@@ -621,7 +621,7 @@ def test_a_thousand_luns_are_listed_quickly(host: Any, lun: Make) -> None:
     assert min(seconds) < 0.5, "several times what it takes on a small machine (0.05 s)"
 
 
-# Anything at all
+# Arbitrary input
 
 
 @given(st.text(max_size=60))
@@ -662,18 +662,18 @@ STEPS = st.one_of(
 
 
 @given(steps=st.lists(STEPS, max_size=25))
-def test_whatever_happens_the_listings_agree(steps: list[tuple[Any, ...]], host_in: Any, lun_of: Make) -> None:
+def test_the_listings_agree_after_any_sequence_of_steps(steps: list[tuple[Any, ...]], host_in: Any, lun_of: Make) -> None:
     with TemporaryDirectory() as directory:
         host = host_in(Path(directory))
         host.write_luns(lun_of(W1, "sda", "sdb", 1), lun_of(W2, "sdc", "sdd", 2))
         host.allow([W1, W2])
         host.start()
         for step in steps:
-            play(host, *step)
+            perform_step(host, *step)
             check(host)
 
 
-def play(host: Any, verb: str, *arguments: Any) -> None:
+def perform_step(host: Any, verb: str, *arguments: Any) -> None:
     if verb == "state" or verb == "prio":
         host.set_path(arguments[0], **{verb: arguments[1]})
     elif verb == "open":

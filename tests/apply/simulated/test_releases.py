@@ -1,4 +1,4 @@
-"""The habits of releases of multipath-tools, as they were measured on the real ones."""
+"""Differences between releases of multipath-tools, as measured on the real ones."""
 
 import json
 from collections.abc import Callable
@@ -31,7 +31,7 @@ def groups(host: Any) -> list[int]:
 @pytest.mark.parametrize(
     ("release", "device"), [("", "LAB,SAN"), ("0.9.4", "LAB,SAN"), ("0.9.9", "LAB,SAN,1.0"), ("0.11.1", "LAB,SAN,1.0")]
 )
-def test_the_revision_of_a_path_is_told_since_0_9_9(started: Callable[[str], Any], release: str, device: str) -> None:
+def test_the_revision_of_a_path_is_reported_since_0_9_9(started: Callable[[str], Any], release: str, device: str) -> None:
     host = started(release)
     told = host.ask('show paths raw format "%s"').splitlines()[0]
     assert told.split(",")[:2] == host.ask('show maps raw format "%v,%p"').strip().split(",")
@@ -63,7 +63,7 @@ def test_the_table_of_a_renamed_map_lags_up_to_0_9_4(started: Callable[[str], An
     assert groups(host) == [1, 1]
 
 
-def test_a_map_that_was_removed_behind_its_back_makes_one_list_fail(started: Callable[[str], Any]) -> None:
+def test_an_externally_removed_map_makes_one_listing_fail(started: Callable[[str], Any]) -> None:
     host = started("0.11.1")
     host.luns[0]["removed"] = True
     host.save_luns()

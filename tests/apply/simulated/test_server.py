@@ -1,4 +1,4 @@
-"""The simulated daemon over a real socket: frames, limits, permissions, and what its start and stop leave behind."""
+"""The simulated daemon on a real socket: framing, limits, permissions, startup and shutdown."""
 
 import asyncio
 import os
@@ -21,7 +21,7 @@ W1 = "35000c500a0b00001"
 
 
 class Client:
-    """The wire protocol in a few lines."""
+    """A minimal client for the wire protocol."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.reader = reader
@@ -43,7 +43,7 @@ class Client:
         return await self.reply()
 
     async def closed(self) -> bool:
-        """Whether the server hangs up without a word."""
+        """Return whether the server closes the connection without a reply."""
         try:
             return await asyncio.wait_for(self.reader.read(), 10) == b""
         except ConnectionResetError:
@@ -84,7 +84,7 @@ async def running(host: Any, address: str, program: Path | None = None, uid: int
 
 @pytest.fixture
 def address(host: Any, lun: Callable[..., dict[str, Any]], tmp_path: Path) -> str:
-    """Where the server of a host with one allowed LUN is to listen."""
+    """Set up a host with one allow-listed LUN and return the address for its server."""
     host.write_luns(lun(W1, "sda", "sdb"))
     host.allow([W1])
     return str(tmp_path / "multipathd.socket")
@@ -132,7 +132,7 @@ async def test_the_closing_nul_may_be_left_out_and_ends_the_command(host: Any, a
         frame(b"show maps raw format " + b"%n" * 1500),
     ],
 )
-async def test_a_bad_length_closes_the_connection_in_silence(host: Any, address: str, sent: bytes) -> None:
+async def test_a_bad_length_closes_the_connection_without_a_reply(host: Any, address: str, sent: bytes) -> None:
     async with running(host, address):
         async with connection(address) as client:
             await client.send(sent)
@@ -141,7 +141,7 @@ async def test_a_bad_length_closes_the_connection_in_silence(host: Any, address:
             assert (await client.ask("show daemon")).endswith("idle\n")
 
 
-async def test_the_longest_command_is_taken(host: Any, address: str) -> None:
+async def test_the_longest_command_is_accepted(host: Any, address: str) -> None:
     command = "show maps raw format " + "%N" * 245
     async with running(host, address), connection(address) as client:
         assert len(command) + 1 == MAX_REQUEST_BYTES
@@ -167,7 +167,7 @@ async def test_an_idle_connection_does_not_time_out(host: Any, address: str, mon
         assert (await idle.ask("show daemon")).endswith("idle\n")
 
 
-async def test_a_client_that_takes_no_reply_is_dropped_and_others_are_served(
+async def test_a_client_that_reads_no_reply_is_dropped_and_others_are_served(
     host: Any, address: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(server, "REQUEST_SECONDS", 0.2)
@@ -210,7 +210,7 @@ async def test_root_and_the_user_that_it_runs_as_may_do_everything(host: Any, ad
         assert await client.ask("reconfigure") == "ok\n"
 
 
-async def test_anybody_else_may_only_list(host: Any, address: str, monkeypatch: Any) -> None:
+async def test_other_users_may_only_list(host: Any, address: str, monkeypatch: Any) -> None:
     monkeypatch.setattr("os.geteuid", lambda: 4242)
     async with running(host, address, uid=4243), connection(address) as client:
         assert (await client.ask("show maps json")).startswith('{\n   "major_version": 0,\n')
@@ -223,7 +223,7 @@ def test_the_peers_uid_comes_from_the_kernel() -> None:
         assert peer_uid(left) == os.getuid()
 
 
-async def test_anybody_may_connect(host: Any, address: str) -> None:
+async def test_any_user_may_connect(host: Any, address: str) -> None:
     async with running(host, address):
         assert Path(address).stat().st_mode & 0o777 == 0o666
 
@@ -243,7 +243,7 @@ async def test_countdowns_run_on_the_clock_that_is_given(host: Any, address: str
     await asyncio.wait({task})
 
 
-async def test_the_program_and_the_socket_are_there_while_it_runs(host: Any, address: str, tmp_path: Path) -> None:
+async def test_the_program_and_the_socket_exist_while_the_server_runs(host: Any, address: str, tmp_path: Path) -> None:
     program = tmp_path / "multipathd"
     async with running(host, address, program), connection(address) as client:
         assert os.access(program, os.X_OK)
@@ -253,7 +253,7 @@ async def test_the_program_and_the_socket_are_there_while_it_runs(host: Any, add
     assert not Path(address).exists()
 
 
-async def test_what_a_kill_left_behind_is_taken_over(host: Any, address: str, tmp_path: Path) -> None:
+async def test_files_left_by_a_killed_server_are_replaced(host: Any, address: str, tmp_path: Path) -> None:
     program = tmp_path / "multipathd"
     program.write_text(PLACEHOLDER_PROGRAM)
     with socket.socket(socket.AF_UNIX) as dead:
@@ -263,7 +263,7 @@ async def test_what_a_kill_left_behind_is_taken_over(host: Any, address: str, tm
     assert not program.exists()
 
 
-async def test_a_second_daemon_is_refused_and_the_first_goes_on(host: Any, address: str) -> None:
+async def test_a_second_daemon_is_refused_and_the_first_keeps_running(host: Any, address: str) -> None:
     for name in (address, f"@pathmesh-test-{os.getpid()}-{id(host)}"):
         async with running(host, name):
             with pytest.raises(UnavailableError) as caught:
@@ -274,7 +274,7 @@ async def test_a_second_daemon_is_refused_and_the_first_goes_on(host: Any, addre
                 assert (await client.ask("show daemon")).endswith("idle\n")
 
 
-async def test_files_of_others_are_left_alone(host: Any, address: str, tmp_path: Path) -> None:
+async def test_foreign_files_are_not_touched(host: Any, address: str, tmp_path: Path) -> None:
     theirs = tmp_path / "theirs"
     theirs.write_text("#!/bin/sh\n")
     for arguments in ({"address": address, "program": theirs}, {"address": str(theirs)}):
@@ -285,7 +285,7 @@ async def test_files_of_others_are_left_alone(host: Any, address: str, tmp_path:
     assert not Path(address).exists()
 
 
-async def test_a_bad_start_is_named(host: Any, address: str, tmp_path: Path) -> None:
+async def test_startup_errors_are_reported(host: Any, address: str, tmp_path: Path) -> None:
     host.lun_file.write_text("[[lun]]\n")
     with pytest.raises(UsageError, match=r"luns\.toml: lun\[0\]\.wwid: is missing"):
         await serve_simulated_host(address, host.etc, host.lun_file, None)

@@ -1,6 +1,6 @@
-"""A host with an `iscsiadm`, and targets that want CHAP: a stand-in for open-iscsi 2.1.8 that keeps its records as that does.
+"""A fake of open-iscsi 2.1.8, with its record files and with targets that require CHAP.
 
-It shares no code with what it checks, and says to a target what its record says, as iscsid would.
+It shares no code with the product. Like iscsid, it sends a target the credentials in that target's record.
 """
 
 from pathlib import Path
@@ -12,22 +12,22 @@ DISCOVERY = "discovery.sendtargets."
 
 
 class IscsiHost:
-    """`root` has the host's files. It is the `ProgramRunner` of that host too, and runs none."""
+    """A host with its files under `root`. It also acts as the host's `ProgramRunner`, without running any program."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
         self.calls: list[str] = []
-        """The arguments of each call, which every user of a host can see."""
+        """The arguments of each call. On a real host, every user can see them."""
         self.shown: list[tuple[str, str, tuple[str, ...]]] = []
-        """What was shown to targets: each time name and portal, and user, password and the mutual pair."""
+        """For each login: the target, the portal, and the user, password and mutual credentials that were sent."""
         self._wanted: dict[tuple[str, str], tuple[str, ...]] = {}
 
     def target(self, name: str, portal: str, *chap: str) -> None:
-        """There is this target at this portal, and it wants these credentials: user and password, and the mutual pair or not."""
+        """Add a target at a portal that requires a user, a password and optionally mutual credentials."""
         self._wanted[name, portal] = (*chap, *[""] * (4 - len(chap)))
 
     def record(self, name: str, portal: str) -> Path:
-        """Where the record is that `--op new` makes."""
+        """Return the path of the record that `--op new` creates."""
         return self.root / "etc/iscsi/nodes" / name / _file_name(portal)
 
     def has(self, name: str) -> bool:
@@ -79,7 +79,7 @@ class IscsiHost:
         return ProgramOutput(0, "", "")
 
     def _session(self, name: str, portal: str) -> None:
-        """What the kernel shows of a session."""
+        """Create the sysfs entries of a session."""
         number = len(self.shown)
         address, _, port = portal.rpartition(":")
         for directory, shown in (
@@ -92,7 +92,7 @@ class IscsiHost:
 
 
 def values(record: Path) -> dict[str, str]:
-    """What open-iscsi reads in a record (`idbm_recinfo_config`)."""
+    """Parse a record as open-iscsi does (`idbm_recinfo_config`)."""
     found = {}
     for line in record.read_text().split("\n"):
         name, equals, value = line.strip().partition("=")

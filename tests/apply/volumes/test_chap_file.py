@@ -1,4 +1,4 @@
-"""The file of CHAP credentials: what it says, who may read it, and that none of it is ever told."""
+"""The CHAP credentials file: parsing, permissions, and error messages that never reveal its content."""
 
 import os
 from pathlib import Path
@@ -17,8 +17,8 @@ GOOD = f"{HEAD}username = 'n1'\npassword = 'geheim'\n"
 DISCOVERY = "[[discovery]]\nportals = '10.0.1.10 [2001:db8:0::1]'\nusername = 'ask'\npassword = 'me'\n"
 
 
-def faults(text: str) -> list[str]:
-    return [str(fault) for fault in parse_chap_file(FILE, text.encode()).errors]
+def parse_errors(text: str) -> list[str]:
+    return [str(error) for error in parse_chap_file(FILE, text.encode()).errors]
 
 
 def test_each_credential_is_for_a_target_and_its_portals() -> None:
@@ -41,11 +41,11 @@ def test_each_credential_is_for_a_target_and_its_portals() -> None:
         GOOD.replace("'", '"').encode(),
     ],
 )
-def test_the_same_in_other_writing(data: bytes) -> None:
+def test_equivalent_notations_give_the_same_result(data: bytes) -> None:
     assert parse_chap_file(FILE, data) == parse_chap_file(FILE, GOOD.encode()) and not parse_chap_file(FILE, data).errors
 
 
-def test_the_example_of_the_manual_is_good() -> None:
+def test_the_example_in_the_manual_is_valid() -> None:
     manual = (Path(__file__).parents[3] / "docs/storages.md").read_text()
     found = parse_chap_file(FILE, manual.partition("```toml\n")[2].partition("```")[0].encode())
     assert (len(found.logins), len(found.discoveries), found.errors) == (2, 1, ())
@@ -58,7 +58,7 @@ def test_several_targets_and_an_empty_file() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "expected"),
     [
         ("geheim\n" + GOOD, ["line 1: expected a name, `=` and a text in quotes"]),
         (GOOD.removeprefix("[[login]]\n"), ["line 1: expected [[login]] or [[discovery]] before it"]),
@@ -84,25 +84,25 @@ def test_several_targets_and_an_empty_file() -> None:
         (GOOD.replace(IQN, "disk"), ["line 2: target is no iSCSI name, as iqn.2001-05.com.example:a"]),
     ],
 )
-def test_what_is_wrong_is_told_with_its_line(text: str, told: list[str]) -> None:
-    assert faults(text) == told
+def test_errors_are_reported_with_their_line(text: str, expected: list[str]) -> None:
+    assert parse_errors(text) == expected
     assert parse_chap_file(FILE, text.encode()).logins == {}
 
 
 @pytest.mark.parametrize("portals", ["['san.example']", "'10.0.1'", "[]", "7", "['10.0.1.10', 7]", "['10.0.1.10:0']"])
 def test_a_portal_is_an_address(portals: str) -> None:
-    [told] = faults(GOOD.replace("['10.0.1.10', '10.0.2.10:3261']", portals))
-    assert told.startswith("line 3: portals are IP addresses")
+    [expected] = parse_errors(GOOD.replace("['10.0.1.10', '10.0.2.10:3261']", portals))
+    assert expected.startswith("line 3: portals are IP addresses")
 
 
-def test_all_faults_are_told_at_once() -> None:
+def test_all_errors_are_reported_together() -> None:
     text = HEAD.replace("']", "'") + "username = n1\npassword = \"geheim\n[[discovery]]\nportals = 'x'\n"
-    assert [told.partition(":")[0] for told in faults(text)] == ["line 3", "line 4", "line 5", "line 6", "line 7"]
+    assert [expected.partition(":")[0] for expected in parse_errors(text)] == ["line 3", "line 4", "line 5", "line 6", "line 7"]
 
 
 def test_a_password_that_is_not_utf_8() -> None:
-    """Nobody can tell which bytes the array has for it."""
-    assert [str(fault) for fault in parse_chap_file(FILE, GOOD.encode().replace(b"heim", b"h\xf6im")).errors] == [
+    """The bytes that the array uses for such a password are unknown."""
+    assert [str(error) for error in parse_chap_file(FILE, GOOD.encode().replace(b"heim", b"h\xf6im")).errors] == [
         "line 5: a character is not UTF-8"
     ]
     assert not parse_chap_file(FILE, GOOD.encode() + b"# K\xf6ln").errors, "in a remark it means nothing"
@@ -110,8 +110,8 @@ def test_a_password_that_is_not_utf_8() -> None:
 
 @settings(max_examples=3 * settings().max_examples)
 @given(st.data())
-def test_no_word_of_the_file_is_ever_told(data: st.DataObject) -> None:
-    """However a file is damaged: a part of it is gone, or stands elsewhere."""
+def test_errors_never_reveal_the_content_of_the_file(data: st.DataObject) -> None:
+    """The file is damaged by deleting or moving a part of it."""
     text = (GOOD + DISCOVERY).replace("geheim", "Zx7Qvb").replace("'me'", "'Zx7Qvb'").replace("'n1'", "Zx7Qvb=")
     cut, end = sorted(data.draw(st.tuples(st.integers(0, len(text)), st.integers(0, len(text)))))
     to = data.draw(st.integers(0, len(text)))
@@ -120,7 +120,7 @@ def test_no_word_of_the_file_is_ever_told(data: st.DataObject) -> None:
     assert "Zx7" not in " ".join(map(str, found.errors)) and "Qvb" not in repr(found)
 
 
-# -- who may read it ------------------------------------------------------------------------------------------------
+# -- permissions ----------------------------------------------------------------------------------------------------
 
 
 def written(directory: Path, mode: int = 0o600, text: str = GOOD) -> Path:
@@ -136,12 +136,12 @@ def test_a_file_for_its_owner_alone_is_used(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("mode", [0o640, 0o604, 0o620, 0o644])
-def test_one_that_others_may_use_is_not_and_its_other_faults_are_told_too(tmp_path: Path, mode: int) -> None:
+def test_a_file_accessible_to_others_is_rejected_and_its_other_errors_are_reported(tmp_path: Path, mode: int) -> None:
     found = read_chap_file(written(tmp_path, mode, GOOD + "x"))
     assert not found.logins and "chmod 600" in found.errors[0].message and found.errors[1].line == 6
 
 
-def test_one_of_another_user_is_not_used(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_owned_by_another_user_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     real = os.fstat
 
     def of_another(descriptor: int) -> os.stat_result:
@@ -154,8 +154,8 @@ def test_one_of_another_user_is_not_used(tmp_path: Path, monkeypatch: pytest.Mon
     assert not found.logins and "belongs to the user 4711" in found.errors[0].message
 
 
-def test_what_is_no_file_and_what_is_too_large(tmp_path: Path) -> None:
+def test_irregular_and_oversized_files_are_rejected(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe", 0o600)
-    assert [str(fault) for fault in read_chap_file(tmp_path / "pipe").errors] == ["it is no file"]
+    assert [str(error) for error in read_chap_file(tmp_path / "pipe").errors] == ["it is no file"]
     assert read_chap_file(tmp_path).errors and read_chap_file(written(tmp_path) / "below").errors
     assert "more than" in read_chap_file(written(tmp_path, text="#" * (limit("chap_file_bytes") + 1))).errors[0].message

@@ -1,4 +1,4 @@
-"""Volumes: which a storage has, who may use it where, and whether a device is what its name says."""
+"""Volume checks: the volumes of a storage, the nodes that may use it, and whether a device matches its name."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -127,7 +127,7 @@ def test_a_device_that_is_the_map(root: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("to", "code", "told"),
+    ("to", "code", "expected"),
     [
         (None, "device-missing", "no such device"),
         ("dm-9", "device-missing", "no such device"),
@@ -136,12 +136,12 @@ def test_a_device_that_is_the_map(root: Path) -> None:
         ("disk", "wrong-device", "something else"),
     ],
 )
-def test_a_device_that_is_not(root: Path, to: str | None, code: str, told: str) -> None:
+def test_a_device_that_is_not_the_map_is_refused(root: Path, to: str | None, code: str, expected: str) -> None:
     if to is not None:
         link(root, A, to)
     with pytest.raises(UnavailableError) as caught:
         check_device(A, root, number_of)
-    assert caught.value.code == code and told in caught.value.message and caught.value.hint
+    assert caught.value.code == code and expected in caught.value.message and caught.value.hint
 
 
 def test_only_a_block_device_has_a_number(root: Path) -> None:
@@ -152,7 +152,7 @@ def test_only_a_block_device_has_a_number(root: Path) -> None:
     assert caught.value.code == "wrong-device"
 
 
-def test_the_nodes_of_a_storage_are_those_of_all_it_stands_on() -> None:
+def test_the_nodes_of_a_storage_follow_from_all_its_dependencies() -> None:
     made = model(
         san={"type": "multipath", "nodes": "n1,n2,gone"},
         all={"type": "multipath"},
@@ -175,7 +175,7 @@ def test_the_names_of_logical_volumes() -> None:
 
 
 @pytest.mark.parametrize("name", ["", "-f", "--yes", "@tag", "other/lv", "vg/", "vg//dev", "a b", ".", "..", "a\n", "lv" * 70, "Ä"])
-def test_what_lvm_could_take_for_something_else_is_no_volume(name: str) -> None:
+def test_names_that_lvm_could_misinterpret_are_refused(name: str) -> None:
     storage = model(vm={"type": "lvm", "vgname": "vg"}).storages["vm"]
     with pytest.raises(UsageError) as caught:
         resolve_logical_volumes(storage, [name])

@@ -1,4 +1,4 @@
-"""The guard before pruning, on a host made of files."""
+"""The in-use check that precedes pruning, on a fake host in a directory."""
 
 import asyncio
 from pathlib import Path
@@ -33,7 +33,7 @@ def root(tmp_path: Path) -> Path:
 
 
 def dmsetup(root: Path, script: str) -> HostProgramRunner:
-    """Programs of which one is a dmsetup that does this."""
+    """Return a program runner with a fake `dmsetup` that runs this script."""
     program = root / "dmsetup"
     program.write_text(f"#!/bin/sh\n{script}\n")
     program.chmod(0o755)
@@ -63,7 +63,7 @@ async def test_mounts(root: Path) -> None:
 
 
 @pytest.mark.parametrize("place", ["/", "/boot", "/boot/efi", "/srv/with\\040blank"])
-async def test_what_the_host_boots_from_is_in_use(root: Path, place: str) -> None:
+async def test_a_map_that_the_host_boots_from_is_in_use(root: Path, place: str) -> None:
     (root / "proc/self/mountinfo").write_text(
         f"21 1 0:20 / /proc rw - proc proc rw\n29 1 254:3 / {place} rw shared:1 master:2 - ext4 /dev/mapper/pool rw\n"
     )
@@ -119,7 +119,7 @@ async def test_fstab(root: Path, spec: str) -> None:
     ],
 )
 @pytest.mark.parametrize("there", [False, True])
-async def test_what_fstab_waits_for_is_in_use_while_its_paths_are_away(root: Path, spec: str, there: bool) -> None:
+async def test_a_map_in_fstab_is_in_use_while_its_paths_are_missing(root: Path, spec: str, there: bool) -> None:
     if there:  # under a name that leads nowhere
         (root / "sys/block/dm-3/dm/uuid").write_text(f"mpath-{LONG}\n")
         (root / "dev/mapper/pool").unlink()
@@ -143,12 +143,12 @@ async def test_what_fstab_waits_for_is_in_use_while_its_paths_are_away(root: Pat
     ],
 )
 @pytest.mark.parametrize("name", ["pool", ""])
-async def test_what_fstab_says_of_others_is_no_use(root: Path, spec: str, name: str) -> None:
+async def test_fstab_entries_of_other_devices_are_ignored(root: Path, spec: str, name: str) -> None:
     (root / "etc/fstab").write_text(f"{spec} /srv/later ext4 noauto 0 0\n")
     assert await HostUsageCheck(root).reason(LONG, name) == ""
 
 
-async def test_what_cannot_be_looked_at_counts_as_in_use(root: Path) -> None:
+async def test_a_map_that_cannot_be_inspected_counts_as_in_use(root: Path) -> None:
     (root / "sys/block").rename(root / "sys/gone")
     assert "cannot be told" in await HostUsageCheck(root).reason(LONG)
 
@@ -174,8 +174,8 @@ async def test_the_open_count(root: Path, script: str, reason: str) -> None:
     assert await HostUsageCheck(root, dmsetup(root, script)).reason(W) == reason
 
 
-async def test_our_own_look_at_lvm_is_no_user(root: Path) -> None:
-    """LVM has every device open while it looks."""
+async def test_the_lvm_scan_of_the_agent_is_not_a_user(root: Path) -> None:
+    """LVM holds every device open during a scan."""
     host = dmsetup(root, f"[ -e {root}/looks ] && echo 1 || echo 0")
     (root / "lvm").write_text(f"#!/bin/sh\ntouch {root}/looks; sleep 0.3; rm {root}/looks\n")
     (root / "lvm").chmod(0o755)
@@ -186,12 +186,12 @@ async def test_our_own_look_at_lvm_is_no_user(root: Path) -> None:
     assert not (await looking).status
 
 
-async def test_it_is_asked_for_the_map_by_its_uuid(root: Path) -> None:
+async def test_the_map_is_queried_by_its_uuid(root: Path) -> None:
     assert await HostUsageCheck(root, dmsetup(root, f'echo "$*" > {root}/asked; echo 0')).reason(W) == ""
     assert (root / "asked").read_text() == f"info --columns --noheadings -o open --uuid mpath-{W}\n"
 
 
-async def test_what_cannot_be_told_counts_as_in_use(root: Path) -> None:
+async def test_a_map_with_unknown_usage_counts_as_in_use(root: Path) -> None:
     assert "there is no program dmsetup" in await HostUsageCheck(root, HostProgramRunner("/nonexistent")).reason(W)
 
 
@@ -201,8 +201,8 @@ async def test_a_probe_that_cannot_be_started_counts_as_in_use(root: Path) -> No
     assert "cannot be told" in await HostUsageCheck(root, broken).reason(W)
 
 
-async def test_a_probe_that_does_not_end_counts_as_in_use_and_holds_nobody_up(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """One in the kernel's hands takes no signal: the test leaves the signal out."""
+async def test_a_hung_probe_counts_as_in_use_and_blocks_no_caller(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A process in uninterruptible sleep ignores signals. The test simulates this by not sending the signal."""
     kill = run_command._kill
     left: list[Any] = []
     monkeypatch.setattr(run_command, "_kill", left.append)

@@ -1,4 +1,4 @@
-"""Logging in to iSCSI targets, with an `iscsiadm` of the test's own."""
+"""Logging in to iSCSI targets, with a fake `iscsiadm`."""
 
 from pathlib import Path
 from typing import Any
@@ -20,7 +20,7 @@ NODE = f"--mode node --targetname {IQN} --portal {PORTAL} --interface default"
 
 @pytest.fixture
 def host(tmp_path: Path) -> Any:
-    """`host(script)` makes an iscsiadm; each call of it is a line in `calls`."""
+    """Return a factory that installs a script as `iscsiadm`. Each call is logged as a line in `calls`."""
 
     def make(script: str) -> HostProgramRunner:
         (tmp_path / "iscsiadm").write_text(f'#!/bin/sh\necho "$*" >> {tmp_path}/calls\n{script}\n')
@@ -46,7 +46,7 @@ async def test_one_record_is_made_where_there_is_none_and_no_other_is_changed(ho
 
 @pytest.mark.parametrize("status", sorted(ISCSIADM_ERRORS))
 @pytest.mark.parametrize("step", ["login", "new"])
-async def test_what_is_wrong_is_told_with_what_to_do(host: Any, status: int, step: str) -> None:
+async def test_errors_are_reported_with_a_hint(host: Any, status: int, step: str) -> None:
     script = f'case "$*" in *{step}) exit {status};; *new|*login) ;; *) exit 21;; esac'
     with pytest.raises(UnavailableError) as caught:
         await login(host(script), IQN, PORTAL, "default", NO_FILE)
@@ -54,7 +54,7 @@ async def test_what_is_wrong_is_told_with_what_to_do(host: Any, status: int, ste
     assert (caught.value.code, caught.value.message, caught.value.hint) == (code, f"{IQN} at {PORTAL}: {what}", hint_for(code))
 
 
-async def test_a_status_without_a_meaning_is_told_in_iscsiadms_words(host: Any) -> None:
+async def test_an_unknown_status_is_reported_with_the_message_of_iscsiadm(host: Any) -> None:
     with pytest.raises(UnavailableError) as caught:
         await login(
             host('case "$*" in *login*) echo "iscsiadm: initiator reported error" >&2; exit 6;; esac'), IQN, PORTAL, "default", NO_FILE
@@ -62,7 +62,7 @@ async def test_a_status_without_a_meaning_is_told_in_iscsiadms_words(host: Any) 
     assert caught.value.code == "login-failed" and caught.value.message.endswith("iscsiadm: initiator reported error")
 
 
-async def test_a_login_that_takes_long_is_told_and_not_broken_off(host: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_slow_login_is_reported_and_not_aborted(host: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("apply.volumes.iscsi.LOGIN_SECONDS", 0.2)
     programs = host(f'case "$*" in *login*) while [ ! -e {tmp_path}/go ]; do sleep 0.05; done; touch {tmp_path}/done;; esac')
     with pytest.raises(UnavailableError) as caught:
@@ -70,7 +70,7 @@ async def test_a_login_that_takes_long_is_told_and_not_broken_off(host: Any, tmp
     assert caught.value.code == "program-timeout"
     (tmp_path / "go").touch()
     [process] = programs._overdue["iscsiadm"]
-    assert process.wait(20) == 0 and (tmp_path / "done").exists(), "it ends by itself"
+    assert process.wait(20) == 0 and (tmp_path / "done").exists(), "the login finishes without being killed"
 
 
 async def test_a_host_without_open_iscsi(tmp_path: Path) -> None:

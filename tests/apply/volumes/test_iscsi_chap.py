@@ -1,4 +1,4 @@
-"""Credentials on their way from the host's file to a target: the one that the file names, at the portal that it names, and no other."""
+"""CHAP logins: credentials are sent only to the target and portals that the host's file specifies."""
 
 import asyncio
 from collections.abc import Callable
@@ -24,13 +24,13 @@ FILE = f"[[login]]\ntarget = '{IQN.upper()}'\nportals = ['10.0.1.10']\nusername 
 
 
 class Rig:
-    """A host of files, with its file of credentials."""
+    """A fake host and its credentials file."""
 
     def __init__(self, directory: Path) -> None:
         self.host = IscsiHost(directory / "root")
         self.file = directory / "chap.toml"
 
-    def says(self, text: str) -> None:
+    def write_credentials(self, text: str) -> None:
         self.file.write_text(text)
         self.file.chmod(0o600)
 
@@ -49,9 +49,9 @@ def rig(tmp_path: Path) -> Rig:
     return Rig(tmp_path)
 
 
-async def test_the_right_credentials_log_in_and_nobody_else_sees_them(rig: Rig) -> None:
+async def test_correct_credentials_log_in_and_are_not_exposed(rig: Rig) -> None:
     rig.host.target(IQN, PORTAL, "n1", SECRET, "array", BACK)
-    rig.says(f"{FILE}username_in = 'array'\npassword_in = '{BACK}'\n")
+    rig.write_credentials(f"{FILE}username_in = 'array'\npassword_in = '{BACK}'\n")
     await rig.login()
     record = rig.host.record(IQN, PORTAL)
     assert rig.host.shown == [(IQN, PORTAL, ("n1", SECRET, "array", BACK))]
@@ -61,37 +61,37 @@ async def test_the_right_credentials_log_in_and_nobody_else_sees_them(rig: Rig) 
     assert [path.name for path in (rig.host.root / "run/lock/iscsi").iterdir()] == ["lock"]
 
 
-async def test_wrong_ones_do_not_and_a_change_counts_at_the_next_login(rig: Rig) -> None:
+async def test_wrong_credentials_fail_and_a_change_applies_at_the_next_login(rig: Rig) -> None:
     rig.host.target(IQN, PORTAL, "n1", "the new one")
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     assert f"the credentials that {rig.file} has for it" in await rig.refused()
-    rig.says(FILE.replace(SECRET, "the new one"))
+    rig.write_credentials(FILE.replace(SECRET, "the new one"))
     await rig.login()
     assert rig.host.shown[-1][2][1] == "the new one"
 
 
-async def test_a_target_that_does_not_know_its_own_password(rig: Rig) -> None:
+async def test_a_target_that_fails_mutual_authentication_is_refused(rig: Rig) -> None:
     rig.host.target(IQN, PORTAL, "n1", SECRET, "array", "another")
-    rig.says(f"{FILE}username_in = 'array'\npassword_in = '{BACK}'\n")
+    rig.write_credentials(f"{FILE}username_in = 'array'\npassword_in = '{BACK}'\n")
     assert f"does not show the username_in and password_in that {rig.file} has" in await rig.refused()
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     await rig.login()
     assert rig.host.shown[-1] == (IQN, PORTAL, ("n1", SECRET, "", "")), "the file speaks for the whole of a credential"
 
 
 @pytest.mark.parametrize(("target", "portal"), [(IQN, FURTHER), (IQN, "10.0.1.10:3261"), (OTHER, PORTAL)])
-async def test_another_portal_or_target_never_gets_them(rig: Rig, target: str, portal: str) -> None:
+async def test_another_portal_or_target_never_receives_the_credentials(rig: Rig, target: str, portal: str) -> None:
     rig.host.target(target, portal, "n1", SECRET)
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     message = await rig.refused(target, portal)
     assert message.startswith(f"{target} at {portal}: the target wants credentials") and f"{rig.file} has none for this" in message
     assert rig.host.shown == [(target, portal, NOTHING)]
     assert SECRET not in rig.host.record(target, portal).read_text()
 
 
-async def test_what_was_put_into_a_record_by_hand_stays_where_the_file_says_nothing(rig: Rig) -> None:
+async def test_manual_credentials_are_preserved_if_the_file_has_no_entry(rig: Rig) -> None:
     rig.host.target(OTHER, PORTAL, "hand", "made")
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     await rig.refused(OTHER)
     record = rig.host.record(OTHER, PORTAL)
     by_hand = {f"{AUTH}authmethod": "CHAP", f"{AUTH}username": "hand", f"{AUTH}password": "wrong"}
@@ -101,8 +101,8 @@ async def test_what_was_put_into_a_record_by_hand_stays_where_the_file_says_noth
     await rig.login(OTHER)
 
 
-async def test_what_was_set_by_hand_is_not_lost_to_another_interface(rig: Rig) -> None:
-    """open-iscsi keeps one record of a portal whose group it does not know, and `--op new` for another interface drops it."""
+async def test_manual_settings_are_not_lost_to_another_interface(rig: Rig) -> None:
+    """open-iscsi stores one record per portal with an unknown group, and `--op new` for another interface deletes it."""
     rig.host.target(IQN, PORTAL, "hand", "made")
     record = rig.host.record(IQN, PORTAL)
     record.parent.mkdir(parents=True)
@@ -112,40 +112,40 @@ async def test_what_was_set_by_hand_is_not_lost_to_another_interface(rig: Rig) -
     assert values(record) == by_hand | {"iface.iscsi_ifacename": "default", "node.name": IQN, "node.session.scan": "auto"}
 
 
-async def test_credentials_that_leave_the_file_stay_in_the_record(rig: Rig) -> None:
-    """Without them the LUNs would be gone after the next boot; and the file may have been lost."""
+async def test_credentials_removed_from_the_file_stay_in_the_record(rig: Rig) -> None:
+    """The file may have been lost, and without the credentials the LUNs would be missing after the next boot."""
     rig.host.target(IQN, PORTAL, "n1", SECRET)
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     await rig.login()
     before = rig.host.record(IQN, PORTAL).read_bytes()
     rig.file.unlink()
     await rig.login()
-    rig.says("[[login]]\n")
+    rig.write_credentials("[[login]]\n")
     await rig.login()
     assert rig.host.record(IQN, PORTAL).read_bytes() == before
 
 
 async def test_the_record_of_a_session_is_not_touched(rig: Rig) -> None:
     rig.host.target(IQN, PORTAL, "n1", SECRET)
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     await rig.login()
     before = rig.host.record(IQN, PORTAL).read_bytes()
-    rig.says(FILE.replace(SECRET, "for the next time"))
+    rig.write_credentials(FILE.replace(SECRET, "for the next time"))
     await rig.login()
     assert rig.host.record(IQN, PORTAL).read_bytes() == before
 
 
 async def test_a_file_that_others_can_read_is_not_used(rig: Rig) -> None:
     rig.host.target(IQN, PORTAL, "n1", SECRET)
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     rig.file.chmod(0o640)
     assert f"{rig.file} is not used" in await rig.refused()
     assert rig.host.shown == [(IQN, PORTAL, NOTHING)]
 
 
-async def test_records_that_somebody_writes_are_waited_for(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_locked_records_are_waited_for(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.host.target(IQN, PORTAL, "n1", SECRET)
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     held = rig.host.root / "run/lock/iscsi/lock.write"
     held.parent.mkdir(parents=True)
     held.touch()
@@ -167,23 +167,23 @@ async def test_records_that_somebody_writes_are_waited_for(rig: Rig, monkeypatch
     assert tries == [False, True] and rig.host.shown[-1][2][1] == SECRET
 
 
-async def test_what_somebody_changes_at_the_same_moment_is_not_lost(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_concurrent_change_of_a_record_is_not_lost(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.host.target(IQN, PORTAL, "n1", SECRET)
-    rig.says(FILE)
+    rig.write_credentials(FILE)
     record, write = rig.host.record(IQN, PORTAL), iscsi_records.durable.write
 
-    def meanwhile(*of: object) -> None:
+    def change_concurrently(*of: object) -> None:
         write(*of)  # type: ignore[arg-type]
         record.write_text(record.read_text().replace("node.startup = manual", "node.startup = automatic"))
 
-    monkeypatch.setattr(iscsi_records.durable, "write", meanwhile)
+    monkeypatch.setattr(iscsi_records.durable, "write", change_concurrently)
     await rig.login()
     assert values(record)["node.startup"] == "automatic" and values(record)[f"{AUTH}password"] == SECRET
 
 
-async def test_a_record_that_cannot_be_written_is_told(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_unwritable_record_is_reported(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.host.target(IQN, PORTAL, "n1", SECRET)
-    rig.says(FILE)
+    rig.write_credentials(FILE)
 
     def refused(*_: object) -> None:
         raise OSError(30, "Read-only file system")
@@ -195,10 +195,10 @@ async def test_a_record_that_cannot_be_written_is_told(rig: Rig, monkeypatch: py
 
 
 @pytest.mark.parametrize("reader", ["replaced_settings", "sessions", "discovery_records"])
-async def test_files_that_cannot_be_read_are_a_reason_as_any_other(rig: Rig, monkeypatch: pytest.MonkeyPatch, reader: str) -> None:
-    """Whoever logs in again and again takes note of an UnavailableError alone."""
+async def test_unreadable_files_raise_unavailable_error(rig: Rig, monkeypatch: pytest.MonkeyPatch, reader: str) -> None:
+    """The caller that retries logins handles only UnavailableError."""
     rig.host.target(IQN, PORTAL, "n1", SECRET)
-    rig.says(FILE)
+    rig.write_credentials(FILE)
 
     def broken(*_: object) -> None:
         raise OSError(5, "Input/output error")
@@ -212,8 +212,8 @@ async def test_files_that_cannot_be_read_are_a_reason_as_any_other(rig: Rig, mon
     assert caught.value.code == "login-failed" and rig.host.shown == []
 
 
-async def test_credentials_for_discovery_are_put_ready_and_nobody_is_asked(rig: Rig) -> None:
-    rig.says("[[discovery]]\nportals = '10.0.1.10'\nusername = 'ask'\npassword = 'me'\n")
+async def test_discovery_credentials_are_stored_without_contacting_a_target(rig: Rig) -> None:
+    rig.write_credentials("[[discovery]]\nportals = '10.0.1.10'\nusername = 'ask'\npassword = 'me'\n")
     chap = (await asyncio.to_thread(chap_file.read_chap_file, rig.file)).discoveries[PORTAL]
     await prepare_discovery(rig.host, PORTAL, chap, rig.host.root)
     [record] = discovery_records(rig.host.root, PORTAL)
@@ -226,7 +226,7 @@ async def test_credentials_for_discovery_are_put_ready_and_nobody_is_asked(rig: 
     assert found[f"{DISCOVERY}use_discoveryd"] == "No", "or iscsid would log in to whatever it finds"
     record.write_bytes(with_values(record.read_bytes(), {f"{DISCOVERY}use_discoveryd": "Yes", f"{DISCOVERY}auth.password": "old"}))
     await prepare_discovery(rig.host, PORTAL, chap, rig.host.root)
-    assert values(record) == found | {f"{DISCOVERY}use_discoveryd": "Yes"}, "somebody's own setting stays"
+    assert values(record) == found | {f"{DISCOVERY}use_discoveryd": "Yes"}, "a manual setting is preserved"
     assert len(rig.host.calls) == 1
 
 
@@ -245,7 +245,7 @@ def test_records_of_all_kinds_and_places_are_found(tmp_path: Path) -> None:
 @given(
     st.text(st.characters(exclude_categories=["C", "Z"]) | st.just(" "), min_size=1, max_size=60).filter(lambda text: text == text.strip())
 )
-def test_what_is_put_into_a_record_is_what_open_iscsi_reads(tmp_path_factory: pytest.TempPathFactory, text: str) -> None:
+def test_open_iscsi_reads_back_the_value_written_to_a_record(tmp_path_factory: pytest.TempPathFactory, text: str) -> None:
     record = tmp_path_factory.getbasetemp() / "record"
     before = b"# BEGIN RECORD 2.1.8\nnode.name = x\na.password = old\nnode.startup = manual\n# END RECORD\n"
     written = with_values(before, {"a.password": text, "a.username": ""})

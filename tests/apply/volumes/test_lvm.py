@@ -1,4 +1,4 @@
-"""LVM on a host whose programs are small ones of the test's own."""
+"""LVM operations, with shell scripts in place of the host's programs."""
 
 import json
 from pathlib import Path
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.anyio
 
 @pytest.fixture
 def host(tmp_path: Path) -> Any:
-    """`host(lvm=script, wipefs=script)` makes programs; each call of one is a line in `calls`."""
+    """Return a factory that installs fake programs, as in `host(lvm=script)`. Each call is logged as a line in `calls`."""
 
     def make(**scripts: str) -> Lvm:
         for name, script in scripts.items():
@@ -57,19 +57,19 @@ async def test_the_report(host: Any, tmp_path: Path, version: str, more: str) ->
         ("2.03.11", [{"lv_name": "a"}], 5, True),
     ],
 )
-async def test_what_lvm_activates_at_boot(host: Any, tmp_path: Path, version: str, volumes: Any, listed: int, at_boot: bool) -> None:
+async def test_activation_at_boot_is_detected(host: Any, tmp_path: Path, version: str, volumes: Any, listed: int, at_boot: bool) -> None:
     (tmp_path / "out").write_text(json.dumps({"report": [{"lv": volumes}]}))
     script = f"case $1 in version) echo LVM version: {version};; lvs) cat {tmp_path}/out;; lvmconfig) exit {listed};; esac"
     assert await host(lvm=script).activated_at_boot("vg") is at_boot
 
 
-async def test_a_list_of_volumes_that_is_none(host: Any) -> None:
+async def test_an_invalid_volume_list(host: Any) -> None:
     with pytest.raises(UnavailableError) as caught:
         await host(lvm="echo '{}'").activated_at_boot("vg")
     assert caught.value.code == "lvm-garbage"
 
 
-async def test_what_is_asked_of_lvm(host: Any, tmp_path: Path) -> None:
+async def test_the_arguments_passed_to_lvm(host: Any, tmp_path: Path) -> None:
     lvm = host(lvm="cat")
     assert lvm.installed
     await lvm.create("vg", "/dev/x")
@@ -89,14 +89,14 @@ async def test_what_is_asked_of_lvm(host: Any, tmp_path: Path) -> None:
     assert not any(word in " ".join(calls(tmp_path)) for word in ("--yes", "-y ", "--force", "-f "))
 
 
-async def test_lvm_says_what_is_wrong(host: Any) -> None:
+async def test_lvm_errors_are_reported(host: Any) -> None:
     lvm = host(lvm='echo "  WARNING: x" >&2; echo "  Volume group vg not found" >&2; exit 5')
     with pytest.raises(UnavailableError) as caught:
         await lvm.activate("vg")
     assert (caught.value.code, caught.value.message) == ("lvm-failed", "lvm vgchange: Volume group vg not found")
 
 
-async def test_what_writes_is_not_killed(host: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_modifying_command_is_not_killed(host: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("apply.volumes.lvm.CHANGE_SECONDS", 0.2)
     monkeypatch.setattr("apply.volumes.lvm.REPORT_SECONDS", 5.0)
     lvm = host(lvm=f"while [ ! -e {tmp_path}/go ]; do sleep 0.05; done; touch {tmp_path}/done")
@@ -105,7 +105,7 @@ async def test_what_writes_is_not_killed(host: Any, tmp_path: Path, monkeypatch:
     assert caught.value.code == "program-timeout" and "it goes on" in caught.value.message
     (tmp_path / "go").touch()
     [process] = lvm._programs._overdue["lvm"]
-    assert process.wait(20) == 0 and (tmp_path / "done").exists(), "it ends by itself"
+    assert process.wait(20) == 0 and (tmp_path / "done").exists(), "the command finishes without being killed"
 
 
 async def test_a_host_without_lvm(tmp_path: Path) -> None:
@@ -153,14 +153,14 @@ async def test_a_small_device_is_read_from_its_beginning(host: Any, tmp_path: Pa
         ("dd", "kill -9 $$"),
     ],
 )
-async def test_a_device_that_cannot_be_probed_counts_as_no_empty_one(host: Any, program: str, script: str) -> None:
+async def test_a_device_that_cannot_be_probed_does_not_count_as_empty(host: Any, program: str, script: str) -> None:
     with pytest.raises(UnavailableError) as caught:
         await host(**READABLE | {program: script}).signatures("/dev/x")
     assert caught.value.code == "probe-failed" and "/dev/x" in caught.value.message and caught.value.hint
 
 
 async def test_the_programs_of_this_host_read_an_empty_device(host: Any, tmp_path: Path) -> None:
-    """A file stands for the device: what is checked is that the real programs take these options, and what they say of nothing."""
+    """A file replaces the device. This checks that the real programs accept the options, and their output for an empty device."""
     disk = tmp_path / "disk"
     with disk.open("wb") as file:
         file.truncate(6 * 2**20)

@@ -1,4 +1,4 @@
-"""Proxmox VE's own storages on a node: which are on LUNs, and how they fare."""
+"""The storages of Proxmox VE on a node: their LUNs and their health."""
 
 from typing import Any
 
@@ -26,18 +26,18 @@ def maps(**states: str) -> dict[str, Cell]:
 
 
 def lvm(*on: str, name: str = "vmdata", kind: str = "map", missing: int = 0) -> LvmState:
-    """What LVM says of a group on these LUNs; it looks at all of them."""
+    """Return the LVM state of a volume group on these LUNs, with all LUNs visible to LVM."""
     devices = tuple(LvmDevice(f"/dev/{wwid}", "253:0", kind, wwid, True, True, False, name, "g", wwid) for wwid in on)
     others = tuple(LvmDevice(f"/dev/{wwid}", "253:1", "map", wwid) for wwid in (A, B) if wwid not in on)
     return LvmState(LvmReport(devices + others, (VolumeGroup(name, "g", 100, 50, missing, 1),) if on else ()), readable=frozenset({A, B}))
 
 
-def told(found: ProxmoxHealth | None) -> tuple[str, tuple[str, ...], frozenset[str]] | None:
+def summarize(found: ProxmoxHealth | None) -> tuple[str, tuple[str, ...], frozenset[str]] | None:
     return None if found is None else (found.cell.state, found.cell.reasons, found.luns)
 
 
-def judge(storage: ProxmoxStorage, sight: LocalStorageView, known: tuple[str, ...] = (), model: Model = MODEL) -> Any:
-    return told(diagnose_proxmox_storage(storage, model, sight, known, (), 5.0))
+def diagnose(storage: ProxmoxStorage, view: LocalStorageView, known: tuple[str, ...] = (), model: Model = MODEL) -> Any:
+    return summarize(diagnose_proxmox_storage(storage, model, view, known, (), 5.0))
 
 
 @pytest.mark.parametrize(
@@ -51,61 +51,63 @@ def judge(storage: ProxmoxStorage, sight: LocalStorageView, known: tuple[str, ..
         ("unknown", "unknown", ()),
     ],
 )
-def test_a_group_is_as_well_as_its_lun(state: str, shown: str, reasons: tuple[str, ...]) -> None:
-    """No volume of it is active: that is Proxmox VE's business."""
-    assert judge(VMDATA, LocalStorageView(maps(a=state), lvm(A))) == (shown, reasons, {A})
+def test_a_volume_group_has_the_health_of_its_lun(state: str, shown: str, reasons: tuple[str, ...]) -> None:
+    """No volume is active, because Proxmox VE is responsible for activation."""
+    assert diagnose(VMDATA, LocalStorageView(maps(a=state), lvm(A))) == (shown, reasons, {A})
 
 
-def test_what_is_on_no_lun_is_missing_nowhere() -> None:
+def test_a_storage_that_is_on_no_lun_is_never_missing() -> None:
     pve = ProxmoxStorage("lvmthin", "local-lvm", vgname="pve")
-    assert judge(pve, LocalStorageView(maps(a="healthy"), lvm(LOCAL, name="pve", kind="path")), (A,)) is None
-    assert judge(pve, LocalStorageView(maps(a="healthy"), lvm())) is None, "a node without it"
-    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), lvm()), (LOCAL,)) is None, "elsewhere it is on a disk that is no LUN"
-    assert judge(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={})) is None
-    assert judge(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={}, imported={"tank"}), (A,)) is None, "here it is on a local disk"
+    assert diagnose(pve, LocalStorageView(maps(a="healthy"), lvm(LOCAL, name="pve", kind="path")), (A,)) is None
+    assert diagnose(pve, LocalStorageView(maps(a="healthy"), lvm())) is None, "a node without it"
+    assert diagnose(VMDATA, LocalStorageView(maps(a="healthy"), lvm()), (LOCAL,)) is None, "elsewhere it is on a disk that is no LUN"
+    assert diagnose(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={})) is None
+    assert diagnose(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={}, imported={"tank"}), (A,)) is None, (
+        "here it is on a local disk"
+    )
 
 
-def test_a_group_that_others_have() -> None:
-    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), lvm()), (A,)) == ("missing", ("proxmox-missing",), {A})
-    assert judge(VMDATA, LocalStorageView({}, lvm()), (A,)) == ("missing", ("proxmox-lun-lost",), {A})
+def test_a_volume_group_that_other_nodes_have() -> None:
+    assert diagnose(VMDATA, LocalStorageView(maps(a="healthy"), lvm()), (A,)) == ("missing", ("proxmox-missing",), {A})
+    assert diagnose(VMDATA, LocalStorageView({}, lvm()), (A,)) == ("missing", ("proxmox-lun-lost",), {A})
     blind = LvmState(LvmReport(), readable=frozenset({A}))
-    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), blind), (A,)) == ("missing", ("lvm-ignores-map",), {A})
-    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), LvmState()), (A,)) == ("unknown", ("lvm-not-asked",), {A})
-    assert judge(VMDATA, LocalStorageView(maps(a="healthy")), (A,)) == ("healthy", (), {A}), "without LVM the LUN alone is known"
+    assert diagnose(VMDATA, LocalStorageView(maps(a="healthy"), blind), (A,)) == ("missing", ("lvm-ignores-map",), {A})
+    assert diagnose(VMDATA, LocalStorageView(maps(a="healthy"), LvmState()), (A,)) == ("unknown", ("lvm-not-asked",), {A})
+    assert diagnose(VMDATA, LocalStorageView(maps(a="healthy")), (A,)) == ("healthy", (), {A}), "without LVM the LUN alone is known"
 
 
-def test_a_group_on_a_single_path_is_a_fault_as_of_our_own() -> None:
-    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), lvm(A, kind="path"))) == ("degraded", ("pv-on-path",), {A})
+def test_a_volume_group_on_a_single_path_is_a_problem_as_for_managed_storages() -> None:
+    assert diagnose(VMDATA, LocalStorageView(maps(a="healthy"), lvm(A, kind="path"))) == ("degraded", ("pv-on-path",), {A})
 
 
-def test_iscsi_is_judged_by_its_sessions_and_luns() -> None:
-    assert judge(SAN, LocalStorageView(maps(a="healthy", b="failed"), sessions={IQN})) == ("healthy", (), {A})
-    assert judge(SAN, LocalStorageView(maps(a="degraded"), sessions={IQN})) == ("degraded", ("proxmox-lun-degraded",), {A})
-    assert judge(SAN, LocalStorageView({}, sessions=set())) is None, "no LUN of ours was ever seen there"
-    assert judge(SAN, LocalStorageView({}, sessions=set()), (A,)) == ("missing", ("proxmox-no-session",), {A})
-    assert judge(SAN, LocalStorageView(maps(a="healthy"), sessions=set())) == ("missing", ("proxmox-no-session",), {A})
-    assert judge(SAN, LocalStorageView({})) is None
+def test_iscsi_is_diagnosed_from_its_sessions_and_luns() -> None:
+    assert diagnose(SAN, LocalStorageView(maps(a="healthy", b="failed"), sessions={IQN})) == ("healthy", (), {A})
+    assert diagnose(SAN, LocalStorageView(maps(a="degraded"), sessions={IQN})) == ("degraded", ("proxmox-lun-degraded",), {A})
+    assert diagnose(SAN, LocalStorageView({}, sessions=set())) is None, "no managed LUN was ever seen there"
+    assert diagnose(SAN, LocalStorageView({}, sessions=set()), (A,)) == ("missing", ("proxmox-no-session",), {A})
+    assert diagnose(SAN, LocalStorageView(maps(a="healthy"), sessions=set())) == ("missing", ("proxmox-no-session",), {A})
+    assert diagnose(SAN, LocalStorageView({})) is None
 
 
-def test_a_lun_that_is_lost_is_still_under_its_storage() -> None:
-    """Else nobody would expect it here any more."""
-    assert judge(SAN, LocalStorageView(maps(a="healthy"), sessions={IQN}), (A, B)) == ("missing", ("proxmox-lun-lost",), {A, B})
-    assert judge(SAN, LocalStorageView(maps(a="healthy", b="healthy"), sessions={IQN}), (A, B)) == ("healthy", (), {A}), (
+def test_a_lost_lun_still_belongs_to_its_storage() -> None:
+    """Otherwise the LUN would no longer be expected on this node."""
+    assert diagnose(SAN, LocalStorageView(maps(a="healthy"), sessions={IQN}), (A, B)) == ("missing", ("proxmox-lun-lost",), {A, B})
+    assert diagnose(SAN, LocalStorageView(maps(a="healthy", b="healthy"), sessions={IQN}), (A, B)) == ("healthy", (), {A}), (
         "it came by another way"
     )
-    assert judge(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={"tank": {A}}), (A, B)) == (
+    assert diagnose(TANK, LocalStorageView(maps(a="healthy"), lvm(), pools={"tank": {A}}), (A, B)) == (
         "missing",
         ("proxmox-lun-lost",),
         {A, B},
     )
     whole, torn = lvm(A), lvm(A, missing=1)
-    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), whole), (A, B)) == ("healthy", (), {A})
-    assert judge(VMDATA, LocalStorageView(maps(a="healthy"), torn), (A, B)) == ("missing", ("proxmox-lun-lost", "pv-missing"), {A, B})
+    assert diagnose(VMDATA, LocalStorageView(maps(a="healthy"), whole), (A, B)) == ("healthy", (), {A})
+    assert diagnose(VMDATA, LocalStorageView(maps(a="healthy"), torn), (A, B)) == ("missing", ("proxmox-lun-lost", "pv-missing"), {A, B})
 
 
 def test_a_pool_on_a_lun() -> None:
-    assert judge(TANK, LocalStorageView(maps(b="healthy"), lvm(), pools={"tank": {B}})) == ("healthy", (), {B})
-    assert judge(TANK, LocalStorageView(maps(b="healthy"), lvm(), pools={}), (B,)) == ("missing", ("proxmox-missing",), {B})
+    assert diagnose(TANK, LocalStorageView(maps(b="healthy"), lvm(), pools={"tank": {B}})) == ("healthy", (), {B})
+    assert diagnose(TANK, LocalStorageView(maps(b="healthy"), lvm(), pools={}), (B,)) == ("missing", ("proxmox-missing",), {B})
 
 
 @pytest.mark.parametrize(
@@ -122,14 +124,14 @@ def test_a_pool_on_a_lun() -> None:
         (TANK, True),
     ],
 )
-def test_which_are_judged_here(storage: ProxmoxStorage, wanted: bool) -> None:
-    """What the configuration has too counts once."""
+def test_the_storages_that_are_diagnosed_on_this_node(storage: ProxmoxStorage, wanted: bool) -> None:
+    """A storage that is also in the Pathmesh configuration counts once."""
     ours = {"type": "iscsi", "target": IQN, "portals": "10.0.1.10"}
     model = build_model({"storage/vm": {"type": "lvm", "vgname": "ours"}, "storage/tgt": ours}, {})
     assert is_monitored(storage, model, {"pve1", "n1"}) is wanted
 
 
-def test_each_node_may_have_its_own_of_a_name() -> None:
+def test_each_node_may_have_its_own_storage_of_the_same_name() -> None:
     assert is_shared_storage(VMDATA) and is_shared_storage(SAN) and not is_shared_storage(TANK)
     assert not is_shared_storage(ProxmoxStorage("lvm", "ab", nodes=frozenset({"pve1", "pve2"})))
     assert not is_shared_storage(ProxmoxStorage("lvmthin", "ab", shared=True)) and not is_shared_storage(

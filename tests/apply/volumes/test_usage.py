@@ -1,4 +1,4 @@
-"""What stands on each map, on a host made of files."""
+"""Detection of the users of each map, on a fake host in a directory."""
 
 import os
 from pathlib import Path
@@ -105,7 +105,7 @@ def test_mounts_and_swap(host: FakeHost) -> None:
     assert found.explained == {"253:0": 1, "253:1": 1}
 
 
-def test_the_fingerprint_moves_with_devices_and_holders(host: FakeHost) -> None:
+def test_the_fingerprint_changes_with_devices_and_holders(host: FakeHost) -> None:
     seen = [scan_usage(host.root).fingerprint]
     host.dm(0, f"mpath-{W}", "pool")
     seen.append(scan_usage(host.root).fingerprint)
@@ -122,7 +122,7 @@ def test_groups_that_lvm_found_are_added() -> None:
     assert with_groups(uses, {W: {"vg"}}, {V: {"vg"}}) == {W: ("mount:/x", "pv:vg"), V: ("copy:vg",)}
 
 
-def test_what_a_cell_lists_is_bounded_and_printable() -> None:
+def test_the_users_listed_in_a_cell_are_bounded_and_printable() -> None:
     found = with_groups({W: tuple(f"dm:{n}" for n in range(100))}, {W: {"a\nb\x1b[31m" + "x" * 500}})[W]
     assert len(found) == MAX_USES and all(use.isprintable() and len(use) <= 100 for use in with_groups({W: ()}, {W: {"a\nb" * 99}})[W])
 
@@ -143,7 +143,7 @@ def test_what_a_cell_lists_is_bounded_and_printable() -> None:
         ("", ("other", "")),
     ],
 )
-def test_what_a_device_is(host: FakeHost, number: str, kind: tuple[str, str]) -> None:
+def test_devices_are_classified(host: FakeHost, number: str, kind: tuple[str, str]) -> None:
     host.disk("sda", "8:0", "t10.LIO     x")
     host.dm(0, f"mpath-{W}", "pool", "sda")
     host.dm(1, f"part1-mpath-{W}", "pool-part1", "dm-0")

@@ -1,4 +1,4 @@
-"""Volume groups: LVM's own reports, what they mean for a storage, and what stands against making a group."""
+"""Volume groups: parsing LVM reports, diagnosing a storage from them, and the checks before creating a volume group."""
 
 import json
 from typing import Any
@@ -24,20 +24,20 @@ KINDS = {MAP: ("map", A), "253:1": ("map", B), "253:2": ("partition", A), PATH: 
 
 
 def row(number: str = MAP, **more: str) -> dict[str, str]:
-    """A line of `lvm pvs --all` of LVM 2.03.16, of a device that is no physical volume."""
+    """Return a row of `lvm pvs --all` (LVM 2.03.16) for a device that is not a physical volume."""
     major, minor = number.split(":")
     plain = dict.fromkeys(PVS_FIELDS, "") | {"pv_name": f"/dev/{number}", "pv_major": major, "pv_minor": minor}
     return plain | dict.fromkeys(("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"), "0") | more
 
 
 def member(number: str = MAP, group: str = "vg", uuid: str = GROUP, **more: str) -> dict[str, str]:
-    """The same of a physical volume in a group of 60 MiB."""
+    """Return the row of a physical volume in a volume group of 60 MiB."""
     sizes = {"vg_size": "62914560", "vg_free": "31457280", "vg_missing_pv_count": "0", "lv_count": "2"}
     return row(number, pv_uuid="1m8jE9", pv_in_use="used", vg_name=group, vg_uuid=uuid, **{**sizes, **more})
 
 
 MISSING: dict[str, str] = member("0:0", pv_name="[unknown]", pv_missing="missing", vg_missing_pv_count="1")
-"""LVM gives a device that is not there the number 0:0."""
+"""LVM reports a missing device with the number 0:0."""
 
 
 def report(*rows: dict[str, str]) -> LvmReport:
@@ -85,14 +85,14 @@ json_values = st.recursive(
 @given(
     json_values | st.lists(st.dictionaries(st.sampled_from(PVS_FIELDS), st.text() | st.none())).map(lambda rows: {"report": [{"pv": rows}]})
 )
-def test_no_answer_is_too_odd(document: Any) -> None:
+def test_arbitrary_json_is_handled(document: Any) -> None:
     try:
         parse_report(json.dumps(document), lambda _: ("other", ""))
     except UnavailableError as fault:
         assert fault.code == "lvm-garbage"
 
 
-# -- what it means for a storage --------------------------------------------------------------------------------------
+# -- diagnosing a storage ---------------------------------------------------------------------------------------------
 
 
 NAMES = {A: "tier1", B: "snap_tier1"}
@@ -134,7 +134,9 @@ def test_a_whole_group() -> None:
         ([member(DISK)], {}, "healthy", ()),
     ],
 )
-def test_what_is_wrong_with_a_group(rows: list[dict[str, str]], options: dict[str, str], state: str, reasons: tuple[str, ...]) -> None:
+def test_volume_group_problems_are_diagnosed(
+    rows: list[dict[str, str]], options: dict[str, str], state: str, reasons: tuple[str, ...]
+) -> None:
     found = cell(LvmState(report(*rows)), **options)
     assert (found.state, found.reasons) == (state, reasons)
 
@@ -153,7 +155,7 @@ def test_what_is_wrong_with_a_group(rows: list[dict[str, str]], options: dict[st
         ([row()], {}, {A}, {"n2": ["/dev/sdx"]}, "vg-elsewhere", []),
     ],
 )
-def test_why_a_group_is_missing(
+def test_the_cause_of_a_missing_volume_group_is_reported(
     rows: Any, options: dict[str, str], readable: Any, elsewhere: dict[str, list[str]], reason: str, luns: list[str]
 ) -> None:
     made = model(**options)
@@ -167,8 +169,8 @@ def test_why_a_group_is_missing(
 
 @pytest.mark.parametrize("copy", ["253:1", "8:16"])
 @pytest.mark.parametrize("preferred", ["original", "copy"])
-def test_a_snapshot_beside_its_original(copy: str, preferred: str) -> None:
-    """The array's copy of a LUN, as a map or as disks that nobody configured; LVM may prefer either."""
+def test_a_snapshot_visible_together_with_its_original(copy: str, preferred: str) -> None:
+    """The array's copy of a LUN appears as a map or as unconfigured disks. LVM may prefer either the copy or the original."""
     rows = [member(), member(copy)]
     rows[preferred == "original"] |= {"pv_duplicate": "duplicate", "vg_size": "0"}
     known, made = LvmState(report(*rows)), model(base=f"san:{A}")
@@ -191,7 +193,7 @@ def test_volumes_that_still_use_a_single_path() -> None:
     found = cell(LvmState(report(member()), "", {uuid: ("lv",)}, {uuid: frozenset({("sda", A)}), "other": frozenset({("sdb", B)})}))
     assert (found.state, found.reasons) == ("degraded", ("lv-on-path",))
     found = cell(LvmState(report(member()), "", {uuid: ("lv",)}, {uuid: frozenset({("sda", "36001")})}))
-    assert found.state == "healthy", "a disk that nobody wants to be a map"
+    assert found.state == "healthy", "a disk that is not configured as a map"
 
 
 def test_a_path_of_a_lun_that_is_not_allow_listed_is_a_disk_like_any() -> None:
@@ -199,7 +201,7 @@ def test_a_path_of_a_lun_that_is_not_allow_listed_is_a_disk_like_any() -> None:
     assert group_cell(made.storages["vm"], made, LvmState(report(member(PATH))), 1.0).state == "healthy"
 
 
-def test_lvm_that_was_not_asked_is_not_known() -> None:
+def test_the_state_is_unknown_before_lvm_was_queried() -> None:
     assert (cell(LvmState()).state, cell(LvmState()).reasons) == ("unknown", ("lvm-not-asked",))
     assert cell(LvmState(failure="program-missing")).reasons == ("program-missing",)
     stale = cell(LvmState(report(member()), "program-timeout"))
@@ -212,7 +214,7 @@ def test_groups_from_which_nodes_are_inferred() -> None:
     assert groups_for_inference(model(base=f"san:{A}"), groups) == groups_for_inference(model(disable="1"), groups) == {}
 
 
-# -- making one -------------------------------------------------------------------------------------------------------
+# -- creating a volume group ------------------------------------------------------------------------------------------
 
 
 def test_an_empty_map_may_become_a_group() -> None:
@@ -222,7 +224,7 @@ def test_an_empty_map_may_become_a_group() -> None:
 
 
 @pytest.mark.parametrize(
-    ("rows", "signatures", "code", "told"),
+    ("rows", "signatures", "code", "expected"),
     [
         ([], (), "lvm-ignores-map", "devices file"),
         ([row(DISK)], (), "lvm-ignores-map", "devices file"),
@@ -237,7 +239,9 @@ def test_an_empty_map_may_become_a_group() -> None:
         ([row(), row("253:2")], (), "foreign-signature", "partitions"),
     ],
 )
-def test_what_stands_against_it(rows: list[dict[str, str]], signatures: tuple[str, ...], code: str, told: str) -> None:
+def test_obstacles_to_creating_a_volume_group_are_reported(
+    rows: list[dict[str, str]], signatures: tuple[str, ...], code: str, expected: str
+) -> None:
     with pytest.raises(UsageError) as caught:
         check_creation(report(*rows), A, "vg", signatures)
-    assert caught.value.code == code and told in caught.value.message + caught.value.hint and caught.value.hint
+    assert caught.value.code == code and expected in caught.value.message + caught.value.hint and caught.value.hint

@@ -1,4 +1,4 @@
-"""The benchmarks run: the headline and the one with most members, at their smallest."""
+"""A smoke test of the headline benchmark and the one with the most members, at their smallest size."""
 
 import json
 import subprocess
@@ -9,7 +9,7 @@ import pytest
 
 
 @pytest.mark.slow
-def test_the_smallest_run_measures_every_row_beside_its_limit(tmp_path: Path) -> None:
+def test_the_smallest_run_reports_every_measurement_with_its_limit(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "scripts.benchmarks.run", "--try", "--json", str(tmp_path / "out.json")],
         capture_output=True,

@@ -1,4 +1,4 @@
-"""What of a package can be told without building one; `scripts/package --check` tries the rest."""
+"""The parts of the Debian package that can be checked without building it. `scripts/package --check` covers the rest."""
 
 import itertools
 import shutil
@@ -29,7 +29,7 @@ def test_libraries_get_debians_names_and_keep_their_bounds(tmp_path: Path) -> No
     assert libraries.debian_depends(Distribution.at(tmp_path))[1:] == ["python3-zmq (<< 30)", "python3-zmq (>= 26)", "python3-a-b"]
 
 
-def test_every_command_has_its_page() -> None:
+def test_every_command_has_a_man_page() -> None:
     pages = manual.man_pages("1", "2026-01-01")
     assert {f"pathmesh-{name}.1" for names in COMMAND_SECTIONS.values() for name in names} < set(pages)
     assert ".SS pathmesh lun add" in pages["pathmesh-lun.1"]
@@ -37,5 +37,5 @@ def test_every_command_has_its_page() -> None:
     assert "state_dir" in pages["pathmesh.toml.5"]
 
 
-def test_text_is_not_taken_for_roff() -> None:
+def test_text_is_escaped_for_roff() -> None:
     assert manual.escape_roff(r".so `-x` '\n") == r"\&.so \fB\-x\fR \(aq\en"

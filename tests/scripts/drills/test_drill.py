@@ -1,4 +1,4 @@
-"""A drill notices what goes wrong."""
+"""Failure detection in the drill runner."""
 
 from pathlib import Path
 
@@ -10,22 +10,22 @@ from scripts.drills.files import copy_state_dir, restore_state_dir
 from scripts.drills.harness import DrillHarness
 
 
-def forgetting(rig: DrillHarness) -> str:
+def lose_an_edit(rig: DrillHarness) -> str:
     [node] = rig.start()
     copy = copy_state_dir(node, "before")
     rig.edits.write(node)
-    restore_state_dir(node, copy)  # there is no peer to get it back from
+    restore_state_dir(node, copy)  # no peer has the edit
     node.start_agent()
     return "all seems well"
 
 
-def breaking(_: DrillHarness) -> str:
+def fail_a_check(_: DrillHarness) -> str:
     raise AssertionError("it did\nnot hold")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("act", "told"), [(forgetting, "LOST    lost 1 of 2"), (breaking, "BROKEN")])
-def test_a_lost_edit_or_a_broken_promise_fails_the_run(act, told, tmp_path: Path, monkeypatch, capsys) -> None:
+@pytest.mark.parametrize(("act", "expected"), [(lose_an_edit, "LOST    lost 1 of 2"), (fail_a_check, "BROKEN")])
+def test_a_lost_edit_or_a_failed_check_fails_the_run(act, expected, tmp_path: Path, monkeypatch, capsys) -> None:
     rig = DrillHarness(tmp_path, seed=1, timeout=0)
     monkeypatch.setattr(cli, "run_drill", lambda drill, *_: drill.run(rig))
     try:
@@ -33,4 +33,4 @@ def test_a_lost_edit_or_a_broken_promise_fails_the_run(act, told, tmp_path: Path
     finally:
         rig.cluster.stop()
     line, _ = capsys.readouterr().out.splitlines()
-    assert told in line
+    assert expected in line

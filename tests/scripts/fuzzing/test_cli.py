@@ -1,4 +1,4 @@
-"""What `scripts/fuzz` makes of a run, and of an input that was kept."""
+"""`scripts/fuzz`: evaluating a run and replaying a saved input."""
 
 from pathlib import Path
 
@@ -9,13 +9,13 @@ from scripts.fuzzing.cli import main, parse_fuzzer_output
 from scripts.fuzzing.targets import TARGETS, FuzzTarget
 
 
-def test_only_a_run_that_came_to_its_end_holds() -> None:
+def test_only_a_completed_run_passes() -> None:
     log = "#12345\tDONE   cov: 80 ft: 99 corp: 9/1Kb\n"
     assert parse_fuzzer_output("join", 0, log) == (True, "join: holds: 12,345 inputs, 80 branches")
     assert not parse_fuzzer_output("join", 77, log).passed and not parse_fuzzer_output("join", 0, "").passed
 
 
-def test_a_failure_says_what_broke_and_how_to_have_it_again() -> None:
+def test_a_failure_reports_the_error_and_how_to_reproduce_it() -> None:
     words = parse_fuzzer_output("join", 77, "KeyError: 1\nartifact_prefix='x'; Test unit written to build/fuzz/join-crash-1\n").summary
     assert "KeyError: 1" in words and words.endswith("./scripts/fuzz join --replay build/fuzz/join-crash-1")
 

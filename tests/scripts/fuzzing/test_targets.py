@@ -1,4 +1,4 @@
-"""The parsers keep their promises with damaged samples, within bounds of time and memory; and with all that once broke one."""
+"""The fuzz targets on damaged samples and regression inputs, within time and memory limits."""
 
 import re
 import signal
@@ -17,7 +17,7 @@ MEMORY_BYTES = 64 << 20
 
 
 def bounded(check: Callable[[bytes], object], data: bytes, seconds: float = CPU_SECONDS) -> None:
-    """The time is the processor's, so a busy machine changes nothing."""
+    """Run a check within time and memory limits. CPU time is measured, so a busy machine does not affect the result."""
     before = signal.signal(signal.SIGVTALRM, lambda *_: pytest.fail("too much time"))
     signal.setitimer(signal.ITIMER_VIRTUAL, seconds)
     tracemalloc.start()
@@ -30,7 +30,7 @@ def bounded(check: Callable[[bytes], object], data: bytes, seconds: float = CPU_
         signal.signal(signal.SIGVTALRM, before)
 
 
-def test_the_bounds_bite() -> None:
+def test_the_limits_are_enforced() -> None:
     with pytest.raises(AssertionError, match="memory"):
         bounded(lambda _: bytes(MEMORY_BYTES), b"")
     with pytest.raises(pytest.fail.Exception, match="time"):
@@ -38,7 +38,7 @@ def test_the_bounds_bite() -> None:
 
 
 @pytest.mark.parametrize("name", TARGETS)
-def test_samples_are_taken_and_nonsense_is_not(name: str) -> None:
+def test_samples_are_accepted_and_garbage_is_rejected(name: str) -> None:
     check, samples = TARGETS[name]
     assert samples and all(map(check, samples)) and not check(b"}\xc1")
 
@@ -62,8 +62,8 @@ def test_damaged_samples_break_no_parser(name: str, drawn: st.DataObject) -> Non
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", TARGETS)
-def test_no_number_and_no_nesting_is_too_much(name: str) -> None:
-    """Chance seldom hits the very place, so each is tried."""
+def test_huge_numbers_and_deep_nesting_are_handled(name: str) -> None:
+    """Random mutation rarely hits the relevant position, so every position is tried."""
     check, samples = TARGETS[name]
     for sample in samples:
         for found in list(re.finditer(rb"[0-9]+", sample))[:20]:
@@ -72,7 +72,7 @@ def test_no_number_and_no_nesting_is_too_much(name: str) -> None:
 
 
 LONG = 200_000
-"""What grows with the square of this takes minutes."""
+"""At this size, a quadratic algorithm takes minutes."""
 FOUND = {
     "blanks behind a key": ("section-config", b"wwid: a\n\tdisable" + b" " * LONG),
     "colons in a header": ("section-config", b":" * LONG + b"a b c"),
@@ -90,6 +90,6 @@ FOUND = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("what", FOUND)
-def test_what_once_broke_a_parser(what: str) -> None:
+def test_regression_inputs(what: str) -> None:
     name, data = FOUND[what]
     bounded(TARGETS[name].check, data, 3.0)

@@ -1,4 +1,4 @@
-"""The lab's own rules, as far as they need no guest: nothing half-built is ever used, and what is missing is said in a line."""
+"""The parts of the lab that need no guest: atomic cache entries and one-line errors for missing prerequisites."""
 
 from pathlib import Path
 
@@ -16,14 +16,14 @@ def directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "cache"
 
 
-def test_the_cache_is_where_the_environment_says(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_environment_selects_the_cache_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert cache.cache_dir() == tmp_path / "cache"
     monkeypatch.delenv("PATHMESH_LAB_DIR")
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "xdg"))
     assert cache.cache_dir() == tmp_path / "xdg" / "pathmesh-lab"
 
 
-def test_an_entry_is_named_by_what_it_is_made_from() -> None:
+def test_an_entry_is_named_after_its_inputs() -> None:
     assert cache.entry_path("image", 1, "a") == cache.entry_path("image", 1, "a")
     assert len({cache.entry_path("image", *parts) for parts in ((1, "a"), (1, "b"), (2, "a"), (1, "a", ""))}) == 4
 
@@ -38,7 +38,7 @@ def test_an_entry_is_made_once_and_replaces_older_ones(directory: Path) -> None:
     other, old, new = cache.entry_path("multipath", 1), cache.entry_path("image", 1), cache.entry_path("image", 2)
     for target in (other, old, old, new):
         assert (cache.build_entry(target, make) / "x").read_text() == "whole"
-    assert len(made) == 3 and all(place not in (other, old, new) for place in made), "an entry is made beside its place"
+    assert len(made) == 3 and all(place not in (other, old, new) for place in made), "an entry is built under a temporary name"
     assert {path.name for path in directory.iterdir() if path.is_dir()} == {other.name, new.name}
 
 
@@ -64,12 +64,12 @@ def test_missing_programs_are_named_with_their_packages() -> None:
     assert caught.value.hint == "on Debian: apt-get install no-such-tool"
 
 
-def test_a_program_that_fails_is_told_in_one_line() -> None:
+def test_a_failing_program_is_reported_in_one_line() -> None:
     with pytest.raises(LabError, match=r"^sh -c .*: exit 3: E: first \| E: second$"):
         cache.run("sh", "-c", "echo noise >&2; echo E: first >&2; echo E: second >&2; exit 3")
 
 
-def test_package_sources_that_are_none_are_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_package_sources_are_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     empty = tmp_path / "sources"
     empty.write_text("# nothing\n")
     monkeypatch.setenv("PATHMESH_LAB_SOURCES", str(empty))
@@ -94,7 +94,7 @@ def test_another_release_comes_from_the_same_archive(tmp_path: Path, monkeypatch
         packages.sources_of("trixie", tmp_path / "made")
 
 
-def test_no_lab_is_found_where_none_is(tmp_path: Path) -> None:
+def test_an_empty_directory_has_no_lab(tmp_path: Path) -> None:
     assert found(tmp_path) is None
     with pytest.raises(LabError, match="there is no guest 1"):
         Lab(tmp_path, "none").guest(1)

@@ -1,4 +1,4 @@
-"""The reference of the HTTP API is whole."""
+"""Completeness of the HTTP API reference."""
 
 from agent.api.app import OPERATIONS
 from agent.api.errors import API_ERROR_CODES

@@ -1,4 +1,4 @@
-"""The reference of the commands is whole."""
+"""Completeness of the command reference."""
 
 from agent.cli.root import root
 from scripts.reference import commands

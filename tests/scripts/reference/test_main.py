@@ -1,4 +1,4 @@
-"""The documents say what the code says."""
+"""Consistency of the generated documents with the code."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The reference of the options is whole, and its tables are tables."""
+"""Completeness and table layout of the option reference."""
 
 import re
 

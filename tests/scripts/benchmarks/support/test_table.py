@@ -41,7 +41,9 @@ def test_percentile_counts_as_the_limit_does(count: int, share: float, expected:
         ((5.0,), Target(), (1.0,), None),
     ],
 )
-def test_what_is_held_against_the_target(values: tuple[float, ...], target: Target, limit: tuple[float, ...], holds: bool | None) -> None:
+def test_values_are_compared_with_their_target(
+    values: tuple[float, ...], target: Target, limit: tuple[float, ...], holds: bool | None
+) -> None:
     assert ResultRow("x", "ms", values, target, limit).meets_target is holds
 
 
@@ -51,7 +53,7 @@ def test_ratio_without_a_limit_is_no_verdict() -> None:
     assert row.meets_target is None
 
 
-def test_table_lines_up_and_says_what_is_over() -> None:
+def test_the_table_is_aligned_and_marks_exceeded_limits() -> None:
     rows = [
         ResultRow("quick", "ms", (1.0, 2.0, 3.0), Target(Statistic.RATIO, 8), (0.5, 1.0, 1.5)),
         ResultRow("slow and with a long name", "ms", (16.0, 17.25, 18.0), Target(Statistic.MEDIAN, 15), note="why it is slow"),
@@ -80,7 +82,7 @@ def test_targets_read_well(target: Target, text: str) -> None:
 
 
 @given(st.lists(st.tuples(VALUES, VALUES | st.just([])), min_size=1, max_size=5))
-def test_json_holds_what_the_table_shows(given_rows: list[tuple[list[float], list[float]]]) -> None:
+def test_the_json_matches_the_table(given_rows: list[tuple[list[float], list[float]]]) -> None:
     rows = [ResultRow(f"r{n}", "ms", tuple(v), Target(Statistic.RATIO, 8), tuple(limit)) for n, (v, limit) in enumerate(given_rows)]
     for row, document in zip(rows, json.loads(json.dumps(rows_json(rows))), strict=True):
         assert document["median"] == row.median

@@ -1,4 +1,4 @@
-"""Which objections of the real parser were to be expected."""
+"""Separating expected from unexpected warnings of the real parser."""
 
 import pytest
 
@@ -46,19 +46,19 @@ def objected(line: str, release: tuple[int, int, int] = RELEASE) -> bool:
         *((OVERRIDES_DROP_IN, line, newer) for line, newer in ((5, False), (8, True))),
     ],
 )
-def test_a_word_that_came_later_is_no_fault(name: str, line: int, newer: bool) -> None:
+def test_a_keyword_of_a_newer_release_is_expected(name: str, line: int, newer: bool) -> None:
     said = f"conf.d/{name} line {line}, invalid keyword in the defaults section: x"
     assert objected(said) is not newer
     assert objected(said, (99, 0, 0)), "a release that knows it has no reason to object"
 
 
-def test_what_our_check_has_said_too_is_no_fault() -> None:
+def test_a_warning_that_pathmesh_also_gives_is_expected() -> None:
     assert not objected(f"conf.d/{OVERRIDES_DROP_IN} line 6, invalid keyword in the overrides section: bogus")
     assert not objected(f"conf.d/{OVERRIDES_DROP_IN} line 7, invalid keyword in the overrides section: auto_resize")
     assert objected(f"conf.d/{OVERRIDES_DROP_IN} line 4, missing '}}'")
 
 
-def test_anything_else_is_a_fault() -> None:
+def test_any_other_warning_is_unexpected() -> None:
     for line in ("conf.d/10-foreign.conf line 5, x", "multipath.conf line 5, x", "out of memory"):
         assert objected(line)
     assert unexpected_warnings(FILES, ParserResult((), ""), RELEASE) == []

@@ -1,4 +1,4 @@
-"""A real node that was retired while it was down, and comes back."""
+"""The return of a real node that was retired while it was down."""
 
 import json
 from pathlib import Path
@@ -11,7 +11,7 @@ from scripts.cluster.nodes import wait_for
 pytestmark = pytest.mark.slow
 
 
-def test_it_is_told_and_nobody_hears_it(tmp_path: Path, nodes_in: Any) -> None:
+def test_the_node_learns_of_its_retirement_and_its_peers_ignore_it(tmp_path: Path, nodes_in: Any) -> None:
     first, second, third = nodes = nodes_in(tmp_path, 3)
     first.run("init", "--cluster", "san")
     first.start_agent()
@@ -32,7 +32,7 @@ def test_it_is_told_and_nobody_hears_it(tmp_path: Path, nodes_in: Any) -> None:
     first.run("member", "retire", "n3")
     wait_for("the other knows", lambda: members(second)["n3"] == "retired" and digest(second) == digest(first) != before)
     third.start_agent(wait=False)
-    wait_for("it is told", lambda: members(third)["n3"] == "retired", 30)
+    wait_for("the node learns that it is retired", lambda: members(third)["n3"] == "retired", 30)
     assert "retired" in [finding["code"] for finding in third.get("/v1/doctor")["findings"]]
     answer = third.ask("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 9}}, if_match=third.ask("GET", "/v1/config").digest)
     assert (answer.status, answer.json["code"]) == (403, "retired")

@@ -1,4 +1,4 @@
-"""Evictions, two sides, damage and new addresses, on real processes."""
+"""Evictions, mutual retirement, damaged edits and address changes, on real processes."""
 
 import json
 
@@ -19,7 +19,7 @@ def has_maps(node, *names):
     wait_for(f"{node.name} has {names}", lambda: {m["name"] for m in json.loads(node.ask_host("show maps json"))["maps"]} == {*names}, 60)
 
 
-def test_what_falls_changes_no_host_until_it_is_confirmed(members):
+def test_revoked_edits_change_no_host_until_confirmed(members):
     n1, n2, n3, n4 = members("editor", "admin", spare=1, hosts=True).nodes
     n1.run("lun", "add", LUN_A, "--alias", "honest")
     has_maps(n3, "honest")
@@ -53,10 +53,10 @@ def test_what_falls_changes_no_host_until_it_is_confirmed(members):
     n1.run("member", "fallen", "--confirm", "--dry-run")
     assert "alias=honest" in n1.run("member", "fallen", "--confirm", "--digest", fallen["digest"][:12]).stderr
     has_maps(n2, "honest", "later")
-    wait_for("n4 is told", lambda: "retired" in findings(n4), 90)
+    wait_for("n4 learns that it is retired", lambda: "retired" in findings(n4), 90)
 
 
-def test_two_sides_that_retired_each_other_learn_of_it(members):
+def test_two_sides_that_retired_each_other_detect_the_split(members):
     n1, n2 = members("admin").nodes
     for node, other, lun in ((n1, n2, LUN_A), (n2, n1, LUN_B)):
         other.stop()
@@ -66,7 +66,7 @@ def test_two_sides_that_retired_each_other_learn_of_it(members):
         node.run("lun", "add", lun)
     n1.start_agent()
     wait_for("both know", lambda: "split" in findings(n1) and "split" in findings(n2), 120, every=0.5)
-    assert n1.run("member", "split").stdout == n1.run("config", "export").stdout == f"wwid: {LUN_A}\n\n", "nothing came over by itself"
+    assert n1.run("member", "split").stdout == n1.run("config", "export").stdout == f"wwid: {LUN_A}\n\n", "nothing was merged automatically"
     file = n1.directory / "carried.cfg"
     file.write_text(n1.run("config", "export").stdout)
     file.write_text(n2.run("member", "split", str(file)).stdout)
@@ -74,7 +74,7 @@ def test_two_sides_that_retired_each_other_learn_of_it(members):
     assert {section["id"] for section in n1.get("/v1/config")["sections"]} == {LUN_A, LUN_B}
 
 
-def test_a_damaged_edit_is_fetched_again_and_stops_nobody_else(members):
+def test_a_damaged_edit_is_fetched_again_and_affects_no_other_node(members):
     n1, n2 = members("editor", hosts=True).nodes
     n1.run("lun", "add", LUN_A, "--alias", "storage-one")
     has_maps(n2, "storage-one")
@@ -89,7 +89,7 @@ def test_a_damaged_edit_is_fetched_again_and_stops_nobody_else(members):
     n2.run("apply", "--now", check=False)
     assert "stopage" not in n2.ask_host("show maps json")
     n1.start_agent()
-    wait_for("n2 says so", lambda: "edits-mended" in findings(n2), 60)
+    wait_for("n2 reports the damage", lambda: "edits-mended" in findings(n2), 60)
     has_maps(n1, "storage-one", "only-here")
     assert not {"frozen", "diverged"} & findings(n1).keys()
     n2.stop()
