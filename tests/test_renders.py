@@ -21,7 +21,7 @@ def fresh(renders: Any) -> Any:
 
 
 def test_rendered_files_are_queued_from_any_caller(renders: Any) -> None:
-    assert {id(vars(module)["render"]) for module in (apply_loop, host, apply.files.render)} == {id(render_drop_ins)}
+    assert {id(vars(module)["render_drop_ins"]) for module in (apply_loop, host, apply.files.render)} == {id(render_drop_ins)}
     result = render_drop_ins(build_model({"defaults": {"comment": "here"}, "wwid/36001": {}}, {}), digest="d", tools_version=None)
     test, files = renders.unseen[-1]
     assert test == HERE + "test_rendered_files_are_queued_from_any_caller"
@@ -43,8 +43,8 @@ def test_files_are_queued_once_and_limited_per_test(fresh: Any) -> None:
 def test_files_rendered_by_another_process_are_queued(fresh: Any, tmp_path: Path) -> None:
     (tmp_path / MAIN_DROP_IN).write_bytes(b"# Written by pathmesh.\n\ndefaults {\n}\n")
     (tmp_path / "10-foreign.conf").write_bytes(BAD)
-    fresh.plan_compaction(tmp_path)
-    fresh.plan_compaction(tmp_path / "nowhere")
+    fresh.collect(tmp_path)
+    fresh.collect(tmp_path / "nowhere")
     assert [set(files) for _, files in fresh.unseen] == [{MAIN_DROP_IN}]
 
 

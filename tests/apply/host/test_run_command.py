@@ -165,7 +165,7 @@ async def test_a_change_that_times_out_keeps_running_and_blocks_further_changes(
 
 
 async def test_a_cancelled_change_runs_to_its_end_first(host: Any, tmp_path: Path) -> None:
-    tool = host("tool", f"touch {tmp_path}/begun; sleep 0.5; echo said; echo done > {tmp_path}/done")
+    tool = host("tool", f"touch {tmp_path}/begun; sleep 0.5; echo output; echo done > {tmp_path}/done")
     task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
     await wait_for_file(tmp_path / "begun")
     for _ in range(3):
@@ -178,7 +178,7 @@ async def test_a_cancelled_change_runs_to_its_end_first(host: Any, tmp_path: Pat
 
 async def test_a_cancelled_change_that_lasts_is_left_and_not_killed(host: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(run_command, "CANCEL_GRACE_SECONDS", 0.2)
-    tool = host("tool", f"touch {tmp_path}/begun; while [ ! -e {tmp_path}/go ]; do echo said; sleep 0.05; done; touch {tmp_path}/done")
+    tool = host("tool", f"touch {tmp_path}/begun; while [ ! -e {tmp_path}/go ]; do echo output; sleep 0.05; done; touch {tmp_path}/done")
     task = asyncio.create_task(tool.run_modifying("tool", seconds=60))
     await wait_for_file(tmp_path / "begun")
     begun = time.monotonic()
@@ -194,7 +194,7 @@ async def test_a_cancelled_change_that_lasts_is_left_and_not_killed(host: Any, t
 
 
 def test_a_change_outlives_the_event_loop(tmp_path: Path) -> None:
-    (tmp_path / "tool").write_text(f"#!/bin/sh\ntouch {tmp_path}/begun; sleep 0.5; echo said; touch {tmp_path}/done\n")
+    (tmp_path / "tool").write_text(f"#!/bin/sh\ntouch {tmp_path}/begun; sleep 0.5; echo output; touch {tmp_path}/done\n")
     (tmp_path / "tool").chmod(0o755)
     tool = HostProgramRunner(f"{tmp_path}:/usr/bin:/bin")
 

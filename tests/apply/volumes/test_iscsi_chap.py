@@ -170,13 +170,13 @@ async def test_locked_records_are_waited_for(rig: Rig, monkeypatch: pytest.Monke
 async def test_a_concurrent_change_of_a_record_is_not_lost(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.host.target(IQN, PORTAL, "n1", SECRET)
     rig.write_credentials(FILE)
-    record, write = rig.host.record(IQN, PORTAL), iscsi_records.durable.write
+    record, write = rig.host.record(IQN, PORTAL), iscsi_records.atomic_file.write
 
     def change_concurrently(*of: object) -> None:
         write(*of)  # type: ignore[arg-type]
         record.write_text(record.read_text().replace("node.startup = manual", "node.startup = automatic"))
 
-    monkeypatch.setattr(iscsi_records.durable, "write", change_concurrently)
+    monkeypatch.setattr(iscsi_records.atomic_file, "write", change_concurrently)
     await rig.login()
     assert values(record)["node.startup"] == "automatic" and values(record)[f"{AUTH}password"] == SECRET
 
@@ -188,13 +188,13 @@ async def test_an_unwritable_record_is_reported(rig: Rig, monkeypatch: pytest.Mo
     def refused(*_: object) -> None:
         raise OSError(30, "Read-only file system")
 
-    monkeypatch.setattr(iscsi_records.durable, "write", refused)
+    monkeypatch.setattr(iscsi_records.atomic_file, "write", refused)
     with pytest.raises(UnavailableError, match="records cannot be read or written: Read-only file system") as caught:
         await rig.login()
     assert caught.value.code == "login-failed" and rig.host.shown == []
 
 
-@pytest.mark.parametrize("reader", ["replaced_settings", "sessions", "discovery_records"])
+@pytest.mark.parametrize("reader", ["replaced_settings", "count_iscsi_sessions", "discovery_records"])
 async def test_unreadable_files_raise_unavailable_error(rig: Rig, monkeypatch: pytest.MonkeyPatch, reader: str) -> None:
     """The caller that retries logins handles only UnavailableError."""
     rig.host.target(IQN, PORTAL, "n1", SECRET)
