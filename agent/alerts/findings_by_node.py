@@ -22,7 +22,7 @@ from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import RECOVERING
-from store.codes.table import CODE_TABLE
+from store.codes.table import CONDITIONS
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, EffectiveCell, Freshness, RollUp, Row
 
@@ -107,7 +107,7 @@ class ProblemCollector:
         view = self._node.view
         for name in set(view.fresh_nodes()).intersection(names):
             if (cell := view.cell(name, *AGENT_CELL)) is not None:
-                codes = CODE_TABLE.keys() & cell.read(AgentFindings).codes
+                codes = CONDITIONS.keys() & cell.read(AgentFindings).codes
                 yield from (
                     AlertProblem(agent_finding, from_agent=True)
                     for agent_finding in _split_by_node(_agent_finding(code, name) for code in codes)

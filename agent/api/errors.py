@@ -15,67 +15,38 @@ from store.codes.files import CLONED
 from store.codes.finding import finding_at
 from store.codes.host import INTERNAL, PURGE_FAILED, STOPPING
 from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED
-from store.codes.table import CODE_TABLE
 from store.errors import ConflictError, PathmeshError, UnavailableError, UsageError
 from store.text_decoding import InvalidText
 
 log = structlog.get_logger("api")
 
-_SHARED_CODE_STATUSES = {
-    LEFT: HTTPStatus.FORBIDDEN,
-    CLONED: HTTPStatus.FORBIDDEN,
-    KEY_REPLACED: HTTPStatus.FORBIDDEN,
-    KEY_UNSIGNED: HTTPStatus.FORBIDDEN,
-    CONFIG_BEHIND: HTTPStatus.FORBIDDEN,
-    RETIRED: HTTPStatus.FORBIDDEN,
-    NAME_TAKEN: HTTPStatus.CONFLICT,
-    INTERNAL: HTTPStatus.INTERNAL_SERVER_ERROR,
-    LEAVE_UNHEARD: HTTPStatus.SERVICE_UNAVAILABLE,
-    PURGE_FAILED: HTTPStatus.SERVICE_UNAVAILABLE,
-    JOINING: HTTPStatus.SERVICE_UNAVAILABLE,
-    STOPPING: HTTPStatus.SERVICE_UNAVAILABLE,
-    OUTCOME_UNKNOWN: HTTPStatus.INSUFFICIENT_STORAGE,
-    STORAGE_FAILED: HTTPStatus.INSUFFICIENT_STORAGE,
+_READ_ONLY_CODES = (LEFT, RETIRED, CLONED, KEY_REPLACED, KEY_UNSIGNED, CONFIG_BEHIND)
+_CODES_BY_STATUS = {
+    HTTPStatus.BAD_REQUEST: ("malformed",),
+    HTTPStatus.UNAUTHORIZED: ("no-session",),
+    HTTPStatus.FORBIDDEN: ("forbidden", "link-unknown", "link-used", "link-expired", "wrong-origin", *_READ_ONLY_CODES),
+    HTTPStatus.NOT_FOUND: ("not-found", "token-unknown"),
+    HTTPStatus.METHOD_NOT_ALLOWED: ("method-not-allowed",),
+    HTTPStatus.CONFLICT: ("conflict-open", "changed-since", "accept-changed", "exists", NAME_TAKEN),
+    HTTPStatus.GONE: ("history-gone",),
+    HTTPStatus.PRECONDITION_FAILED: ("stale-digest",),
+    HTTPStatus.REQUEST_ENTITY_TOO_LARGE: ("request-too-large", "edit-too-large", "config-too-large"),
+    HTTPStatus.UNSUPPORTED_MEDIA_TYPE: ("unsupported-type",),
+    HTTPStatus.MISDIRECTED_REQUEST: ("wrong-host",),
+    HTTPStatus.UNPROCESSABLE_ENTITY: ("no-section",),
+    HTTPStatus.PRECONDITION_REQUIRED: ("digest-required",),
+    HTTPStatus.INTERNAL_SERVER_ERROR: (INTERNAL,),
+    HTTPStatus.SERVICE_UNAVAILABLE: ("busy", "too-many-clients", "too-many-streams", LEAVE_UNHEARD, PURGE_FAILED, JOINING, STOPPING),
+    HTTPStatus.INSUFFICIENT_STORAGE: ("log-full", OUTCOME_UNKNOWN, STORAGE_FAILED),
 }
-"""HTTP statuses of codes that are also used outside the API. Their descriptions come from the shared code table."""
-
-API_ERROR_CODES: dict[str, tuple[HTTPStatus, str]] = {
-    **{code: (status, CODE_TABLE[code].description) for code, status in _SHARED_CODE_STATUSES.items()},
-    "malformed": (HTTPStatus.BAD_REQUEST, "the request itself is wrong: its JSON, a field, a header or a query parameter"),
-    "no-session": (HTTPStatus.UNAUTHORIZED, "on the web page's port: there is no session, or it has ended"),
-    "link-unknown": (HTTPStatus.FORBIDDEN, "this node gave out no such one-time link to its web page"),
-    "link-used": (HTTPStatus.FORBIDDEN, "the one-time link was used already"),
-    "link-expired": (HTTPStatus.FORBIDDEN, "the one-time link was not used in time"),
-    "wrong-origin": (HTTPStatus.FORBIDDEN, "on the web page's port: the request comes from another site"),
-    "wrong-host": (HTTPStatus.MISDIRECTED_REQUEST, "on the web page's port: `Host` is no name of the loopback"),
-    "forbidden": (HTTPStatus.FORBIDDEN, "the client may not write here, or this node's role does not allow it"),
-    "token-unknown": (HTTPStatus.NOT_FOUND, "this node gave out no such join token"),
-    "no-section": (HTTPStatus.UNPROCESSABLE_ENTITY, "a text without a single section would replace what has some, or is to be imported"),
-    "not-found": (HTTPStatus.NOT_FOUND, "there is no such entry, LUN, member, node or address"),
-    "method-not-allowed": (HTTPStatus.METHOD_NOT_ALLOWED, "the address knows other methods; `Allow` lists them"),
-    "conflict-open": (HTTPStatus.CONFLICT, "the entry `key` was changed on both sides, and nobody has resolved that"),
-    "changed-since": (HTTPStatus.CONFLICT, "the entry `key` was changed again since the edit that is to be reverted, by `edit`"),
-    "accept-changed": (HTTPStatus.CONFLICT, "the paths that would be accepted are not those that were shown"),
-    "exists": (HTTPStatus.CONFLICT, "what is to be made is there already"),
-    "history-gone": (HTTPStatus.GONE, "what was before the edit, or the edit itself, is no longer known on this node"),
-    "stale-digest": (HTTPStatus.PRECONDITION_FAILED, "the document has changed since; `digest` is the present one"),
-    "request-too-large": (HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "the body is longer than is taken"),
-    "edit-too-large": (HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "the edit is longer than can travel"),
-    "config-too-large": (HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "the configuration would be larger than is held"),
-    "unsupported-type": (HTTPStatus.UNSUPPORTED_MEDIA_TYPE, "the body is of a type that is not taken here"),
-    "digest-required": (HTTPStatus.PRECONDITION_REQUIRED, "a write without `If-Match`"),
-    "busy": (HTTPStatus.SERVICE_UNAVAILABLE, "too many edits wait for the disk"),
-    "too-many-clients": (HTTPStatus.SERVICE_UNAVAILABLE, "the user's share of the connections to the socket is taken"),
-    "too-many-streams": (HTTPStatus.SERVICE_UNAVAILABLE, "the user's share of the streams of events is taken"),
-    "log-full": (HTTPStatus.INSUFFICIENT_STORAGE, "the log of edits is full"),
-}
-"""The HTTP status and description of each code that needs a more specific status than its exception class implies."""
+HTTP_STATUSES: dict[str, HTTPStatus] = {code: status for status, codes in _CODES_BY_STATUS.items() for code in codes}
+"""The HTTP status of each code that needs a more specific status than its exception class implies."""
 
 
 def http_status_of(error: PathmeshError) -> HTTPStatus:
     """Return the HTTP status for an error, chosen by its code if that is listed and otherwise by its class."""
-    if (entry := API_ERROR_CODES.get(error.code)) is not None:
-        return entry[0]
+    if error.code in HTTP_STATUSES:
+        return HTTP_STATUSES[error.code]
     if isinstance(error, ConflictError):
         return HTTPStatus.CONFLICT
     if isinstance(error, UsageError):

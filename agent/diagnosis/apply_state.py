@@ -7,7 +7,7 @@ from apply.cells.multipath_apply import ApplyDetail, ReportedError
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
 from store.codes.host import APPLY_BEHIND, MAP_AT_RISK
-from store.codes.table import CODE_TABLE, hint_for, lookup_code, needs_action
+from store.codes.table import CODE_TABLE, hint_for, lookup_condition, needs_action
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
 
 
@@ -21,7 +21,7 @@ def diagnose_apply(_id: str, cells: Mapping[str, EffectiveCell], _expectation: E
         if detail.state == ApplyState.NOT_APPLICABLE:
             continue
         errors = [error for error in detail.errors if needs_action(error.code)]
-        notes = [note for note in detail.notes if lookup_code(note.code) is not None and needs_action(note.code)]
+        notes = [note for note in detail.notes if lookup_condition(note.code) is not None and needs_action(note.code)]
         if APPLY_BEHIND in cell.reasons:
             cause = next(iter((*errors, *notes, *detail.notes)), None)
             errors, notes = [item for item in errors if item is not cause], [item for item in notes if item is not cause]

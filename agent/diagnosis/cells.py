@@ -8,7 +8,7 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.hints import placeholders
 from store.codes.maps import NON_OPTIMIZED_GROUP, PATH_LEFT_OUT
-from store.codes.table import lookup_code, needs_action, worst_first
+from store.codes.table import lookup_condition, needs_action, worst_first
 from store.health.matrix import CellState, EffectiveCell, Expectation
 
 IMPAIRED_STATES = frozenset({CellState.DEGRADED, CellState.FAILED})
@@ -41,7 +41,7 @@ def cell_findings(
                 nodes_by_code.setdefault(code, []).append(node)
     for node, codes in sorted(flags.items()):
         for code in codes if node not in excluded else ():
-            if lookup_code(code) is not None and node not in nodes_by_code.setdefault(code, []):
+            if lookup_condition(code) is not None and node not in nodes_by_code.setdefault(code, []):
                 nodes_by_code[code].append(node)
     return {
         code: _build_finding(code, subject, name, sorted(nodes_by_code[code]), cells) for code in sorted(nodes_by_code, key=worst_first)
@@ -57,7 +57,7 @@ def _is_resolved(code: Code, effective: EffectiveCell) -> bool:
 
 
 def _build_finding(code: Code, subject: Subject, name: str, nodes: Sequence[str], cells: Mapping[str, EffectiveCell]) -> Finding:
-    if lookup_code(code) is None:
+    if lookup_condition(code) is None:
         hint = "another version says so: its own documents have the code"
         return Finding(code, code, hint, Severity.WARNING, subject, (name,), tuple(nodes))
     result = finding(code, about=subject, ids=(name,), nodes=nodes)

@@ -12,7 +12,7 @@ from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, decode_note, finding
 from store.codes.host import APPLY_BEHIND, DAEMON_CODES, DISABLED_CMDLINE, MODULE_MISSING
 from store.codes.maps import REPORTER_OFFLINE, REPORTER_STALE, REPORTER_UNHEARD
-from store.codes.table import lookup_code, needs_action, worst_first
+from store.codes.table import lookup_condition, needs_action, worst_first
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
@@ -134,5 +134,5 @@ def _note_findings(evidence: Evidence) -> Iterator[Finding]:
     """
     for node, notes in sorted(evidence.notes.items()):
         for note in map(decode_note, notes):
-            if lookup_code(note.code) is not None and needs_action(note.code):
+            if lookup_condition(note.code) is not None and needs_action(note.code):
                 yield note._replace(nodes=(node,))

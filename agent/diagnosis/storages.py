@@ -10,7 +10,7 @@ from apply.volumes.vg_messages import describe_vg_problem
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, Subject, finding
 from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING
-from store.codes.table import hint_for, lookup_code
+from store.codes.table import hint_for, lookup_condition
 from store.health.matrix import CellState, EffectiveCell, Expectation, RowDiagnosis
 
 
@@ -59,7 +59,7 @@ def _session_findings(name: str, cells: Mapping[str, EffectiveCell], expectation
             message, hint = f"no session at {', '.join(detail.missing)}", hint_for(SESSION_MISSING, ID=name)
             nodes_by_problem.setdefault((SESSION_MISSING, severity, message, hint), []).append(node)
         for error in detail.errors:
-            code = Code(error.code) if lookup_code(error.code) else LOGIN_FAILED
+            code = Code(error.code) if lookup_condition(error.code) else LOGIN_FAILED
             nodes_by_problem.setdefault((code, severity, error.message, error.hint), []).append(node)
     return [
         finding(code, message, hint, severity, about=Subject.STORAGE, ids=(name,), nodes=nodes)

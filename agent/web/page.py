@@ -4,7 +4,7 @@ import json
 
 from agent.events.kinds import EVENT_KINDS
 from agent.web.files import StaticFile, load_files, make_static_file
-from store.codes.table import CODE_TABLE
+from store.codes.table import CONDITIONS
 
 CODES, EVENTS = "strings/codes.js", "strings/events.js"
 _STYLES = {"failed": ("#b1231c", "#fff", 3), "degraded": ("#f1bb4e", "#000", 16)}
@@ -20,7 +20,7 @@ def page_files() -> dict[str, StaticFile]:
 
 
 def _codes_module() -> str:
-    codes = {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CODE_TABLE.items()}
+    codes = {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CONDITIONS.items()}
     return _js_module("What the agent's codes mean, from its own table: how grave each is, and its words in each language.", codes)
 
 

@@ -14,7 +14,7 @@ from store.codes.storages import (
     VG_ELSEWHERE,
     VG_LUN_LOST,
 )
-from store.codes.table import hint_for, lookup_code
+from store.codes.table import hint_for, lookup_condition
 from store.errors import abbreviate_list
 
 _MAX_LISTED = 3
@@ -32,7 +32,7 @@ def describe_vg_problem(code: Code, storage: str, detail: VolumeGroupDetail) -> 
         facts = f"{luns} has a copy of {_list_luns(detail, detail.on)}"
     elif code == VG_ELSEWHERE:
         facts = f"{abbreviate_list(detail.elsewhere, _MAX_LISTED)}{f', on {luns}' if luns else ''}"
-    entry = lookup_code(code)
+    entry = lookup_condition(code)
     description = (entry.description if entry is not None else code) + (f" ({facts})" if facts else "")
     placeholders = {
         "ID": storage,

@@ -6,9 +6,11 @@ from typing import Any
 import msgspec
 
 from agent.api.app import OPERATIONS
-from agent.api.errors import API_ERROR_CODES
+from agent.api.errors import HTTP_STATUSES
 from agent.api.routes import Access
 from agent.events.kinds import EVENT_KINDS
+from store.codes.entry import Code
+from store.codes.table import CODE_TABLE
 
 _HEAD = """\
 # HTTP API
@@ -164,5 +166,5 @@ def _events() -> Iterator[str]:
 
 
 def _errors() -> Iterator[str]:
-    for code, (status, meaning) in sorted(API_ERROR_CODES.items(), key=lambda item: (item[1][0].value, item[0])):
-        yield f"| `{code}` | {status.value} | {meaning} |\n"
+    for status, code in sorted((status, code) for code, status in HTTP_STATUSES.items()):
+        yield f"| `{code}` | {status.value} | {CODE_TABLE[Code(code)].description} |\n"

@@ -3,13 +3,15 @@
 from collections.abc import Iterator
 
 from scripts.reference.markdown import escape_cell
-from store.codes.table import CHAPTERS
+from store.codes.table import CONDITION_CHAPTERS, REJECTION_CHAPTERS, VALIDATION_CHAPTERS
 
 _HEAD = """\
 # Codes
 
 This page lists every state and problem code that a node reports, and what to do about it. `pathmesh doctor` shows the same information for
-current problems. For the errors of rejected requests, see [HTTP API](api.md#errors).
+current problems. The codes of [rejected requests](#rejected-requests) and of [validation](#validation-errors) follow at the end. Their
+messages include the details and what to do. A validation code is listed under its usual severity, which can differ in a specific case.
+For HTTP statuses, see [HTTP API](api.md#errors).
 
 An **error** requires action: data or access is at risk, or a node is not doing its work. A **warning** means that things work, but you
 should investigate. **Info** marks a condition that clears automatically or is purely informational.
@@ -44,11 +46,15 @@ def reference() -> str:
 
 
 def _chapters() -> Iterator[str]:
-    for chapter in CHAPTERS:
+    for chapter in CONDITION_CHAPTERS:
         yield f"## {chapter.title}\n"
         if chapter.about:
             yield f"{chapter.about}\n"
         yield "| code | severity | meaning | what to do |\n|--|--|--|--|"
         for code, entry in chapter.entries.items():
             yield f"| `{code}` | {entry.severity} | {escape_cell(entry.description)} | {escape_cell(entry.hint) or 'nothing'} |"
+        yield ""
+    for chapter in (*REJECTION_CHAPTERS, *VALIDATION_CHAPTERS):
+        yield f"## {chapter.title}\n\n| code | meaning |\n|--|--|"
+        yield from (f"| `{code}` | {escape_cell(entry.description)} |" for code, entry in chapter.entries.items())
         yield ""

@@ -1,131 +1,113 @@
 """Problem codes for a node's membership, its connections, the edit log, and data received from peers."""
 
-from store.codes.entry import ERROR, INFO, WARNING, Chapter
+from store.codes.entry import Chapter
 
 MEMBERSHIP_CODES = Chapter("The cluster", "`pathmesh doctor` names them, and `status` those that last, under problems.")
 
-JOINING = MEMBERSHIP_CODES.code(
+JOINING = MEMBERSHIP_CODES.warning(
     "joining",
-    WARNING,
     "the cluster's configuration is not here yet",
     "die Konfiguration des Clusters ist noch nicht hier",
     "wait a moment; if it lasts: is any member reachable from here?",
 )
-CATCHING_UP = MEMBERSHIP_CODES.code(
+CATCHING_UP = MEMBERSHIP_CODES.info(
     "catching-up",
-    INFO,
     "this node is far behind and fetches the whole state",
     "dieser Knoten ist weit zurück und holt den ganzen Stand",
 )
-LEFT = MEMBERSHIP_CODES.code(
+LEFT = MEMBERSHIP_CODES.warning(
     "left",
-    WARNING,
     "this node has left the cluster: it is read-only, and its host stays as it is",
     "dieser Knoten ist aus dem Cluster ausgetreten: er kann nur lesen, und sein Host bleibt, wie er ist",
     "To remove the configuration from the host, run `pathmesh leave --purge` on that node. `pathmesh doctor` shows how to join again",
 )
-RETIRED = MEMBERSHIP_CODES.code(
+RETIRED = MEMBERSHIP_CODES.error(
     "retired",
-    ERROR,
     "this node was retired from the cluster: it is read-only",
     "dieser Knoten wurde aus dem Cluster entlassen: er kann nur lesen",
     "Stop the agent, or let the node join again. `pathmesh doctor` on that node lists the commands",
 )
-NAME_TAKEN = MEMBERSHIP_CODES.code(
+NAME_TAKEN = MEMBERSHIP_CODES.error(
     "name-taken",
-    ERROR,
     "another node holds this node's name: this one is read-only",
     "ein anderer Knoten hat den Namen dieses Knotens: dieser kann nur lesen",
     "Let this node join again under another name. `pathmesh doctor` on that node lists the commands",
 )
-MEMBER_FORGOTTEN = MEMBERSHIP_CODES.code(
+MEMBER_FORGOTTEN = MEMBERSHIP_CODES.warning(
     "member-forgotten",
-    WARNING,
     "this node remembers members that nobody knows any more: what only they wrote stays on this host",
     "dieser Knoten kennt Mitglieder, von denen sonst niemand mehr weiß: was nur sie schrieben, bleibt auf diesem Host",
     "start them if they exist; if they are gone for good: `pathmesh apply --now`",
 )
-CONFLICTS = MEMBERSHIP_CODES.code(
+CONFLICTS = MEMBERSHIP_CODES.warning(
     "conflicts",
-    WARNING,
     "entries of the configuration were changed on both sides",
     "Einträge der Konfiguration wurden auf beiden Seiten geändert",
     "Run `pathmesh conflicts` to compare the versions, then resolve each conflict",
 )
-CONFIG_BEHIND = MEMBERSHIP_CODES.code(
+CONFIG_BEHIND = MEMBERSHIP_CODES.error(
     "config-behind",
-    ERROR,
     "a newer version wrote edits that this one does not know: the host stays as it is, and the configuration is read-only here",
     "eine neuere Version schrieb Änderungen, die diese nicht kennt: der Host bleibt, wie er ist, und die Konfiguration ist hier nur lesbar",
     "upgrade pathmesh on this node",
 )
-LEVEL_ABOVE = MEMBERSHIP_CODES.code(
+LEVEL_ABOVE = MEMBERSHIP_CODES.error(
     "level-above",
-    ERROR,
     "the cluster is at a feature level that this version does not speak",
     "der Cluster hat eine Funktionsstufe, die diese Version nicht spricht",
     "upgrade pathmesh on this node",
 )
-DIVERGED = MEMBERSHIP_CODES.code(
+DIVERGED = MEMBERSHIP_CODES.error(
     "diverged",
-    ERROR,
     "two nodes have the same edits and different states",
     "zwei Knoten haben dieselben Änderungen und verschiedene Stände",
     "it is repaired by itself if it can be; keep both state directories and report it",
 )
-FROZEN = MEMBERSHIP_CODES.code(
+FROZEN = MEMBERSHIP_CODES.error(
     "frozen",
-    ERROR,
     "this node and a peer differ beyond repair in some keys: the host stays as it is",
     "dieser Knoten und ein anderer unterscheiden sich unheilbar in einigen Schlüsseln: der Host bleibt, wie er ist",
     "keep the state directories of both and report it; then let the node that is wrong join anew",
 )
-FLOOR_BLOCKED = MEMBERSHIP_CODES.code(
+FLOOR_BLOCKED = MEMBERSHIP_CODES.warning(
     "floor-blocked",
-    WARNING,
     "a member that is away keeps the log of edits from shrinking",
     "ein Mitglied, das fehlt, hält das Protokoll der Änderungen vom Schrumpfen ab",
     "Bring the member back. If it is gone permanently, run `pathmesh member retire NODE` on an admin node",
 )
-NOT_CONNECTED = MEMBERSHIP_CODES.code(
+NOT_CONNECTED = MEMBERSHIP_CODES.warning(
     "not-connected",
-    WARNING,
     "another node is not heard or not reached",
     "ein anderer Knoten ist nicht zu hören oder nicht zu erreichen",
     "does its agent run? can each of the two reach the other's mesh port? `pathmesh member reach`",
 )
-REACH = MEMBERSHIP_CODES.code(
+REACH = MEMBERSHIP_CODES.warning(
     "reach",
-    WARNING,
     "between two nodes nothing passes, in one direction or in both",
     "zwischen zwei Knoten kommt nichts durch, in einer Richtung oder in beiden",
     "look at the firewall rules between the two, in both directions: `pathmesh member reach`",
 )
-ENDPOINT_DIFFERS = MEMBERSHIP_CODES.code(
+ENDPOINT_DIFFERS = MEMBERSHIP_CODES.warning(
     "endpoint-differs",
-    WARNING,
     "the cluster reaches this node at another address than it is set to",
     "der Cluster erreicht diesen Knoten unter einer anderen Adresse, als eingestellt ist",
     "Peers follow automatically once the old address is silent. If they do not, run `pathmesh member find NODE ADDRESS` on another node. "
     "A copy of another machine must join again under a new name",
 )
-ADVERTISES_LOOPBACK = MEMBERSHIP_CODES.code(
+ADVERTISES_LOOPBACK = MEMBERSHIP_CODES.error(
     "advertises-loopback",
-    ERROR,
     "this node is registered at an address of its own host alone",
     "dieser Knoten ist unter einer Adresse eingetragen, die nur sein eigener Host erreicht",
     "Set `gossip.advertise`, then run `systemctl restart pathmesh`",
 )
-DISK_LOW = MEMBERSHIP_CODES.code(
+DISK_LOW = MEMBERSHIP_CODES.warning(
     "disk-low",
-    WARNING,
     "the state directory's disk is nearly full",
     "die Platte des Zustandsverzeichnisses ist fast voll",
     "free some space: without it nothing can be written",
 )
-AGENT_UNREACHABLE = MEMBERSHIP_CODES.code(
+AGENT_UNREACHABLE = MEMBERSHIP_CODES.error(
     "agent-unreachable",
-    ERROR,
     "no agent answers on this node",
     "auf diesem Knoten antwortet kein Agent",
     "run `systemctl status pathmesh` on this host; to use its socket be root, or in the group pathmesh",
@@ -137,142 +119,122 @@ ALARM_CODES = Chapter(
     "from above can be alarms too.",
 )
 
-STORAGE_FAILED = ALARM_CODES.code(
+STORAGE_FAILED = ALARM_CODES.error(
     "storage-failed",
-    ERROR,
     "the database could not be written; nothing of the edit was kept",
     "die Datenbank ließ sich nicht schreiben; von der Änderung blieb nichts",
     "look at the disk's space, the disk, and the owner of the state directory",
 )
-OUTCOME_UNKNOWN = ALARM_CODES.code(
+OUTCOME_UNKNOWN = ALARM_CODES.error(
     "outcome-unknown",
-    ERROR,
     "the database could not be written, but other nodes were sent the edit and may have it",
     "die Datenbank ließ sich nicht schreiben, aber die Änderung ging schon an andere Knoten und gilt vielleicht",
     "see `pathmesh config history` on another node before you repeat it; then look at this node's disk",
 )
-EQUIVOCATION = ALARM_CODES.code(
+EQUIVOCATION = ALARM_CODES.error(
     "equivocation",
-    ERROR,
     "a node signed two states for one position: it runs twice",
     "ein Knoten hat zwei Stände für eine Stelle unterschrieben: er läuft doppelt",
     "stop one of the two; a copy of a machine has to join anew",
 )
-CLONE = ALARM_CODES.code(
+CLONE = ALARM_CODES.error(
     "clone",
-    ERROR,
     "two processes run with the identity of one node: the newer one is not listened to",
     "zwei Prozesse laufen mit der Identität eines Knotens: auf den neueren wird nicht gehört",
     "stop the copy; to keep it, let it join anew under another name",
 )
-EDITS_REFUSED = ALARM_CODES.code(
+EDITS_REFUSED = ALARM_CODES.warning(
     "edits-refused",
-    WARNING,
     "a peer sent edits that are damaged or forged; they were dropped",
     "ein Knoten schickte beschädigte oder gefälschte Änderungen; sie wurden verworfen",
     "look at the other nodes: does one run a program of its own, or a damaged one?",
 )
-BAD_PEER = ALARM_CODES.code(
+BAD_PEER = ALARM_CODES.warning(
     "bad-peer",
-    WARNING,
     "a peer sent what is damaged or makes no sense",
     "ein Knoten schickte Beschädigtes oder Sinnloses",
     "look at the named node and its version",
 )
-EDITS_VOID = ALARM_CODES.code(
+EDITS_VOID = ALARM_CODES.warning(
     "edits-void",
-    WARNING,
     "edits beyond their author's rights change nothing",
     "Änderungen jenseits der Rechte ihres Autors bewirken nichts",
     "look at the author's role: it may have been lowered meanwhile",
 )
-EDITS_IMPOSSIBLE = ALARM_CODES.code(
+EDITS_IMPOSSIBLE = ALARM_CODES.warning(
     "edits-impossible",
-    WARNING,
     "a member wrote edits that no version writes at this feature level; they change nothing",
     "ein Mitglied schrieb Änderungen, die keine Version auf dieser Funktionsstufe schreibt; sie bewirken nichts",
     "the named member runs a program of its own: retire it",
 )
-LATE_EDITS = ALARM_CODES.code(
+LATE_EDITS = ALARM_CODES.warning(
     "late-edits",
-    WARNING,
     "edits of a node that was far behind came late: they stand beside the others' as conflicts",
     "Änderungen eines weit zurückliegenden Knotens kamen spät: sie stehen als Konflikte neben den anderen",
     "`pathmesh conflicts`",
 )
-LATE_EDIT_LOST = ALARM_CODES.code(
+LATE_EDIT_LOST = ALARM_CODES.warning(
     "late-edit-lost",
-    WARNING,
     "an edit of this node came too late and could not be written anew",
     "eine Änderung dieses Knotens kam zu spät und ließ sich nicht neu schreiben",
     "look at `pathmesh config history`, and make it again",
 )
-SNAPSHOT_REFUSED = ALARM_CODES.code(
+SNAPSHOT_REFUSED = ALARM_CODES.warning(
     "snapshot-refused",
-    WARNING,
     "a snapshot that a peer sent is not taken",
     "ein Abbild, das ein Knoten schickte, wird nicht angenommen",
     "another peer is asked; look at the version of the one that sent it",
 )
-VERSION_MISMATCH = ALARM_CODES.code(
+VERSION_MISMATCH = ALARM_CODES.warning(
     "version-mismatch",
-    WARNING,
     "there is no common protocol version with a peer",
     "mit einem Knoten gibt es keine gemeinsame Protokollversion",
     "upgrade the older of the two",
 )
-MESSAGE_TOO_LARGE = ALARM_CODES.code(
+MESSAGE_TOO_LARGE = ALARM_CODES.warning(
     "message-too-large",
-    WARNING,
     "a message was too large to be sent",
     "eine Nachricht war zu groß zum Senden",
     "this should never happen: report it",
 )
-HEALTH_CUT = ALARM_CODES.code(
+HEALTH_CUT = ALARM_CODES.warning(
     "health-cut",
-    WARNING,
     "this node reports more than others take, so details are left out",
     "dieser Knoten meldet mehr, als andere annehmen, darum fehlen Einzelheiten",
     "have fewer LUNs or paths on it",
 )
-HEALTH_OVERSIZED = ALARM_CODES.code(
+HEALTH_OVERSIZED = ALARM_CODES.warning(
     "health-oversized",
-    WARNING,
     "another node reports more than this one takes",
     "ein anderer Knoten meldet mehr, als dieser annimmt",
     "have fewer LUNs or paths on it",
 )
-NAMES_UNAVAILABLE = ALARM_CODES.code(
+NAMES_UNAVAILABLE = ALARM_CODES.warning(
     "names-unavailable",
-    WARNING,
     "the host's name service does not answer, so it is not known whether a user may write",
     "der Namensdienst des Hosts antwortet nicht, darum ist unbekannt, ob ein Benutzer schreiben darf",
     "try again; `getent passwd` and `getent group` ask it too, and root can write on the node meanwhile",
 )
-METRICS_FAILED = ALARM_CODES.code(
+METRICS_FAILED = ALARM_CODES.warning(
     "metrics-failed",
-    WARNING,
     "the port for metrics cannot be used; the agent goes on without it and tries again",
     "der Port für Metriken ist nicht benutzbar; der Agent läuft ohne ihn weiter und versucht es wieder",
     "free the port, or set `metrics.listen` to another one and restart the agent",
 )
-WEB_FAILED = ALARM_CODES.code(
+WEB_FAILED = ALARM_CODES.warning(
     "web-failed",
-    WARNING,
     "the web page's port cannot be used; the agent goes on without it and tries again",
     "der Port der Webseite ist nicht benutzbar; der Agent läuft ohne sie weiter und versucht es wieder",
     "free the port, or set `web.listen` to another one and restart the agent",
 )
-LEAVE_UNHEARD = ALARM_CODES.code(
+LEAVE_UNHEARD = ALARM_CODES.warning(
     "leave-unheard",
-    WARNING,
     "this node has left, and no other member has heard of it yet",
     "dieser Knoten ist ausgetreten, und noch kein anderes Mitglied hat davon gehört",
     "Keep the agent running so that it can retry, or run `pathmesh member retire NODE` on an admin node",
 )
-NO_RECORDING = ALARM_CODES.code(
+NO_RECORDING = ALARM_CODES.info(
     "no-recording",
-    INFO,
     "this agent keeps no recording",
     "dieser Agent führt keine Aufzeichnung",
 )

@@ -4,6 +4,7 @@
 code from another node or an older version is also a `Code`, but may be missing from the table.
 """
 
+from collections.abc import Mapping
 from enum import StrEnum
 from typing import Literal, NamedTuple, NewType
 
@@ -20,20 +21,18 @@ class Severity(StrEnum):
     INFO = "info"  # resolves automatically, or is purely informational
 
 
-ERROR, WARNING, INFO = Severity
-
-
 class CodeEntry(NamedTuple):
     """The table entry for one code.
 
     `description` is a generic message without case-specific details, and `german` is its translation for the web page. `hint` says
     what to do, and is empty if no action is needed. Words in capitals are placeholders, as in `pathmesh storage create-vg ID`.
+    Only conditions (see `store.codes.table`) have a hint and a translation.
     """
 
     severity: Severity
     description: str
-    hint: str
-    german: str
+    hint: str = ""
+    german: str = ""
 
 
 class Chapter:
@@ -44,9 +43,27 @@ class Chapter:
         self.about = about
         self.entries: dict[Code, CodeEntry] = {}
 
-    def code(self, name: str, severity: Severity, description: str, german: str, hint: str = "") -> Code:
-        """Add a code to the chapter and return its constant."""
+    def error(self, name: str, description: str, german: str, hint: str) -> Code:
+        """Add a code with the severity `error`, and return its constant."""
+        return self._add(name, CodeEntry(Severity.ERROR, description, hint, german))
+
+    def warning(self, name: str, description: str, german: str, hint: str) -> Code:
+        """Add a code with the severity `warning`, and return its constant."""
+        return self._add(name, CodeEntry(Severity.WARNING, description, hint, german))
+
+    def info(self, name: str, description: str, german: str, hint: str = "") -> Code:
+        """Add a code with the severity `info`, and return its constant."""
+        return self._add(name, CodeEntry(Severity.INFO, description, hint, german))
+
+    def _add(self, name: str, entry: CodeEntry) -> Code:
         code = Code(name)
         assert code not in self.entries, f"{name} is there twice"
-        self.entries[code] = CodeEntry(severity, description, hint, german)
+        self.entries[code] = entry
         return code
+
+
+def described_codes(title: str, severity: Severity, descriptions: Mapping[str, str]) -> Chapter:
+    """Return a chapter of codes that have only a description and a usual severity, because each use brings its own message and hint."""
+    chapter = Chapter(title)
+    chapter.entries = {Code(name): CodeEntry(severity, description) for name, description in descriptions.items()}
+    return chapter

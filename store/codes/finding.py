@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, fill_placeholders, name_host, placeholders
-from store.codes.table import CODE_TABLE, lookup_code
+from store.codes.table import CODE_TABLE, lookup_condition
 
 _MAX_NAMED_HOSTS = 3
 
@@ -136,4 +136,4 @@ def encode_note(code: Code, message: str) -> str:
 def decode_note(note: str) -> Finding:
     """Return a note from a node's cell as a finding, with the defaults from the code table unless the code is from another version."""
     code, _, message = note.partition(": ")
-    return finding(Code(code), message) if lookup_code(code) is not None else Finding(Code(code), message)
+    return finding(Code(code), message) if lookup_condition(code) is not None else Finding(Code(code), message)

@@ -1,4 +1,8 @@
-"""The combined code table, from which the doctor, the command line, the web page and the docs get severities, descriptions and hints."""
+"""The combined code table, from which the doctor, the command line, the web page and the docs get severities, descriptions and hints.
+
+The table has two parts. Conditions are the states and problems that nodes report in cells, notes and alarms. They have a default hint
+and a translation. The other codes belong to rejected requests and to validation, which bring their own message and hint.
+"""
 
 from collections.abc import Mapping
 
@@ -8,11 +12,12 @@ from store.codes.files import IDENTITY_CODES, JOIN_CODES, SIMULATOR_CODES, START
 from store.codes.hints import fill_placeholders
 from store.codes.host import APPLY_CODES, DAEMON_CODES, NODE_NOTE_CODES
 from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
+from store.codes.rejections import EDIT_ERRORS, FILE_ERRORS, MEMBERSHIP_ERRORS, REQUEST_ERRORS, STORAGE_ERRORS
 from store.codes.revocation import TRUST_CODES
-from store.codes.settings import SETTINGS_CODES
+from store.codes.settings import SETTINGS_CODES, VALIDATION_ERRORS, VALIDATION_NOTES, VALIDATION_WARNINGS
 from store.codes.storages import ISCSI_SESSION_CODES, PROXMOX_CODES, STORAGE_CODES, STORAGE_REFUSAL_CODES
 
-CHAPTERS = (
+CONDITION_CHAPTERS = (
     MAP_CODES,
     NO_MAP_CODES,
     UNKNOWN_STATE_CODES,
@@ -33,39 +38,44 @@ CHAPTERS = (
     JOIN_CODES,
     SIMULATOR_CODES,
 )
+REJECTION_CHAPTERS = (REQUEST_ERRORS, EDIT_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, FILE_ERRORS)
+VALIDATION_CHAPTERS = (VALIDATION_ERRORS, VALIDATION_WARNINGS, VALIDATION_NOTES)
+CHAPTERS = (*CONDITION_CHAPTERS, *REJECTION_CHAPTERS, *VALIDATION_CHAPTERS)
 """All chapters, in the order of the reference page."""
 
 CODE_TABLE: Mapping[Code, CodeEntry] = {code: entry for chapter in CHAPTERS for code, entry in chapter.entries.items()}
 assert len(CODE_TABLE) == sum(len(chapter.entries) for chapter in CHAPTERS), "a code is in two chapters"
+CONDITIONS: Mapping[Code, CodeEntry] = {code: entry for chapter in CONDITION_CHAPTERS for code, entry in chapter.entries.items()}
+"""The part of the table that diagnosis, alerts and the web page use. The functions below treat all other codes as unknown."""
 
 _SEVERITY_RANKS = {severity: rank for rank, severity in enumerate(Severity)}
-_TABLE_POSITIONS = {code: place for place, code in enumerate(CODE_TABLE)}
+_TABLE_POSITIONS = {code: place for place, code in enumerate(CONDITIONS)}
 
 
-def lookup_code(code: str) -> CodeEntry | None:
-    """Return the table entry for a code, or None for a code that only another version knows."""
-    return CODE_TABLE.get(Code(code))
+def lookup_condition(code: str) -> CodeEntry | None:
+    """Return the table entry for a condition, or None for any other code, such as one that only another version knows."""
+    return CONDITIONS.get(Code(code))
 
 
 def needs_action(code: str) -> bool:
     """Return whether the code needs an admin's attention. Codes from other versions are assumed to need it."""
-    entry = lookup_code(code)
+    entry = lookup_condition(code)
     return entry is None or entry.severity is not Severity.INFO
 
 
 def describe_code(code: str) -> str:
     """Return the code followed by its description, or the code alone if it is from another version."""
-    entry = lookup_code(code)
+    entry = lookup_condition(code)
     return f"{code}: {entry.description}" if entry is not None else code
 
 
 def hint_for(code: str, **values: str) -> str:
     """Return the code's hint with placeholders filled, as in `hint_for(VG_MISSING, ID="guests")`. Empty if no action is needed."""
-    entry = lookup_code(code)
+    entry = lookup_condition(code)
     return fill_placeholders(entry.hint, values) if entry is not None else ""
 
 
 def worst_first(code: str) -> tuple[int, int, str]:
     """Return a sort key that orders codes by severity and then by table order. Codes from other versions come last."""
-    entry = lookup_code(code)
+    entry = lookup_condition(code)
     return (_SEVERITY_RANKS[entry.severity], _TABLE_POSITIONS[Code(code)], code) if entry is not None else (len(_SEVERITY_RANKS), 0, code)

@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from agent.api.app import OPERATIONS
-from agent.api.errors import API_ERROR_CODES
+from agent.api.errors import HTTP_STATUSES
 from agent.api.routes import Operation
+from store.codes.table import CODE_TABLE
 from store.limits import limit
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -237,7 +238,7 @@ def test_a_later_head_must_be_whole_in_time_too(lone: Any, monkeypatch: pytest.M
 
 
 def test_every_code_has_a_meaning() -> None:
-    assert all(meaning and status.value >= 400 for status, meaning in API_ERROR_CODES.values())
+    assert all(CODE_TABLE[code].description and status.value >= 400 for code, status in HTTP_STATUSES.items())
 
 
 @pytest.mark.parametrize("reason", ["K%C3%B6ln%201%2B1", "K%F6ln+1%2B1"], ids=["UTF-8", "Windows-1252"])

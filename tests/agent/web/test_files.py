@@ -10,7 +10,7 @@ import pytest
 from agent.events.kinds import EVENT_KINDS
 from agent.web.files import MEDIA_TYPES, STATIC, load_files
 from agent.web.page import CODES, EVENTS, badge_icons, page_files
-from store.codes.table import CODE_TABLE
+from store.codes.table import CONDITIONS
 
 FILES = page_files()
 TEXT = {name: file.data.decode() for name, file in FILES.items()}
@@ -85,7 +85,7 @@ def test_both_languages_say_the_same_things() -> None:
 
 def test_the_page_has_the_words_and_the_severity_of_every_code() -> None:
     found = json.loads(TEXT[CODES].partition("export default ")[2].rstrip(";\n"))
-    assert found == {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CODE_TABLE.items()}
+    assert found == {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CONDITIONS.items()}
 
 
 def test_the_page_has_the_words_of_every_kind_of_event() -> None:

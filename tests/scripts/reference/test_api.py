@@ -1,7 +1,7 @@
 """Completeness of the HTTP API reference."""
 
 from agent.api.app import OPERATIONS
-from agent.api.errors import API_ERROR_CODES
+from agent.api.errors import HTTP_STATUSES
 from scripts.reference import api
 
 
@@ -12,4 +12,4 @@ def test_every_operation_body_and_code_is_in_it() -> None:
         if operation.body is not None:
             fields = operation.body.__annotations__
             assert all(f"| `{operation.body.__name__}` | `{name}` |" in text for name in fields)
-    assert all(f"| `{code}` |" in text for code in API_ERROR_CODES)
+    assert all(f"| `{code}` |" in text for code in HTTP_STATUSES)

@@ -5,10 +5,10 @@ import pytest
 from store.codes.entry import Chapter, CodeEntry, Severity
 from store.codes.maps import FLAG_CODES, IO_HANGS, MERGED_LUNS, MORE_THAN_PEERS, RECOVERING
 from store.codes.storages import VG_LUN_LOST, VG_MISSING
-from store.codes.table import CHAPTERS, CODE_TABLE, describe_code, hint_for, lookup_code, needs_action, worst_first
+from store.codes.table import CHAPTERS, CODE_TABLE, CONDITIONS, describe_code, hint_for, lookup_condition, needs_action, worst_first
 
 
-@pytest.mark.parametrize(("code", "entry"), CODE_TABLE.items(), ids=[*CODE_TABLE])
+@pytest.mark.parametrize(("code", "entry"), CONDITIONS.items(), ids=[*CONDITIONS])
 def test_a_code_has_words_in_both_languages_and_advice_unless_nothing_has_to_be_done(code: str, entry: CodeEntry) -> None:
     assert entry.description and entry.german and entry.description != entry.german
     assert entry.hint or entry.severity is Severity.INFO
@@ -18,14 +18,14 @@ def test_a_code_has_words_in_both_languages_and_advice_unless_nothing_has_to_be_
 
 def test_a_code_is_in_one_chapter() -> None:
     chapter = Chapter("x")
-    chapter.code("a", Severity.INFO, "a", "a")
+    chapter.info("a", "a", "a")
     with pytest.raises(AssertionError):
-        chapter.code("a", Severity.INFO, "a", "a")
+        chapter.info("a", "a", "a")
     assert len(CODE_TABLE) == sum(len(each.entries) for each in CHAPTERS)
 
 
 def test_what_another_version_says_stands_for_itself() -> None:
-    assert lookup_code("zz") is None and describe_code("zz") == "zz" and hint_for("zz") == ""
+    assert lookup_condition("zz") is None and describe_code("zz") == "zz" and hint_for("zz") == ""
     assert describe_code(MERGED_LUNS) == f"merged-luns: {CODE_TABLE[MERGED_LUNS].description}"
 
 
@@ -48,3 +48,11 @@ def test_worst_first() -> None:
         "zz",
     ]
     assert sorted(FLAG_CODES.entries, key=worst_first) == [*FLAG_CODES.entries], "the flags stand in this order in the document"
+
+
+def test_codes_of_rejections_and_validation_have_a_description_and_do_not_affect_any_output() -> None:
+    for code in CODE_TABLE.keys() - CONDITIONS.keys():
+        description = CODE_TABLE[code].description
+        assert description and not description.endswith(".") and description.count("`") % 2 == 0
+        assert (lookup_condition(code), describe_code(code), hint_for(code), needs_action(code)) == (None, code, "", True)
+        assert worst_first(code)[:2] == worst_first("zz")[:2]

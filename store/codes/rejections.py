@@ -1,0 +1,140 @@
+"""Error codes of rejected requests and commands.
+
+The code that raises these errors names them by a literal, so that a command which succeeds does not import them. A test checks that
+every such literal is in the code table. The descriptions of some also appear in the reference of the HTTP API.
+"""
+
+from store.codes.entry import Severity, described_codes
+
+REQUEST_ERRORS = described_codes(
+    "Rejected requests",
+    Severity.ERROR,
+    {
+        "failed": "the command failed for a reason that has no code of its own",
+        "invalid": "an argument or a value is invalid",
+        "conflict": "the request is based on an outdated state",
+        "refused": "the HTTP server rejected the request",
+        "malformed": "the request itself is wrong: its JSON, a field, a header or a query parameter",
+        "forbidden": "the client may not write here, or this node's role does not allow it",
+        "not-found": "there is no such entry, LUN, member, node or address",
+        "exists": "what is to be made is there already",
+        "method-not-allowed": "the address knows other methods; `Allow` lists them",
+        "request-too-large": "the body is longer than is taken",
+        "unsupported-type": "the body is of a type that is not taken here",
+        "too-many-clients": "the user's share of the connections to the socket is taken",
+        "too-many-streams": "the user's share of the streams of events is taken",
+        "other-node": "only the node in question can answer, so the command must run there",
+        "unknown-node": "there is no other node of that name",
+        "ambiguous-alias": "the alias belongs to more than one LUN",
+        "ambiguous-name": "the name refers to different LUNs on different nodes",
+        "web-off": "the web page is disabled on this node",
+        "no-session": "on the web page's port: there is no session, or it has ended",
+        "link-unknown": "this node gave out no such one-time link to its web page",
+        "link-used": "the one-time link was used already",
+        "link-expired": "the one-time link was not used in time",
+        "wrong-origin": "on the web page's port: the request comes from another site",
+        "wrong-host": "on the web page's port: `Host` is no name of the loopback",
+    },
+)
+
+EDIT_ERRORS = described_codes(
+    "Rejected changes",
+    Severity.ERROR,
+    {
+        "digest-required": "a write without `If-Match`",
+        "stale-digest": "the document has changed since; `digest` is the present one",
+        "conflict-open": "the entry `key` was changed on both sides, and nobody has resolved that",
+        "no-conflict": "the entry has no open conflict",
+        "bad-dots": "the request does not list each conflicting version exactly once",
+        "bad-take": "the conflict has no version with that number",
+        "ambiguous-edit": "the ID matches more than one change",
+        "not-revertible": "changes to the members or to the cluster itself cannot be reverted",
+        "changed-since": "the entry `key` was changed again since the edit that is to be reverted, by `edit`",
+        "history-gone": "what was before the edit, or the edit itself, is no longer known on this node",
+        "no-section": "a text without a single section would replace what has some, or is to be imported",
+        "edit-too-large": "the edit is longer than can travel",
+        "busy": "too many edits wait for the disk",
+        "log-full": "the log of edits is full",
+        "too-many-actors": "the cluster has reached its limit of writing identities, so this node cannot start a new one",
+        "cell-unknown": "the current paths or host adapters of a node are unknown",
+        "nothing-usable": "the LUN has no usable path to accept",
+        "nothing-to-accept": "the LUN does not have the problem that this command accepts",
+        "sizes-disagree": "the paths of the LUN report different sizes",
+        "accept-changed": "the paths that would be accepted are not those that were shown",
+    },
+)
+
+STORAGE_ERRORS = described_codes(
+    "Rejected storage requests",
+    Severity.ERROR,
+    {
+        "storage-disabled": "the storage is disabled",
+        "not-on-node": "the storage is not configured for this node",
+        "no-base": "the storage has no `base`, so its LUN is unknown",
+        "no-volume-group": "the storage is not a volume group",
+        "no-volumes": "this storage has no volumes to list or activate",
+        "no-such-volume": "the storage has no volume of that name",
+        "shared-group": "other nodes may use the volume group, so you must name the volumes or pass `--all`",
+        "vg-exists": "the name of the volume group is already in use",
+        "in-use": "the LUN or volume is in use on this node",
+        "in-use-elsewhere": "the LUN is in use on another node",
+        "foreign-signature": "the LUN is not empty",
+        "lvm-sees-paths": "LVM would use single paths of the LUN instead of its multipath map",
+        "changed-meanwhile": "the storage was changed while its LUN was being checked",
+    },
+)
+
+MEMBERSHIP_ERRORS = described_codes(
+    "Rejected membership commands",
+    Severity.ERROR,
+    {
+        "bad-name": "the name is not a valid node or cluster name",
+        "bad-role": "there is no such role",
+        "bad-endpoint": "the address cannot be used to listen or to connect",
+        "already-member": "this node is already a member of a cluster, or has started to join one",
+        "keys-exist": "the key files already exist, and are never overwritten",
+        "not-self": "a node cannot retire or evict itself",
+        "cluster-full": "the cluster has reached its limit of members",
+        "join-malformed": "a message of the join protocol is malformed",
+        "join-bad-key": "the node that answered the join does not have the key that the token specifies",
+        "bad-token-uses": "the number of uses for the join token is out of range",
+        "bad-token-ttl": "the lifetime for the join token is out of range",
+        "too-many-tokens": "this node has reached its limit of join tokens",
+        "token-malformed": "the text is not a join token",
+        "token-truncated": "the join token is incomplete",
+        "token-checksum": "the join token was mistyped or damaged",
+        "token-version": "the join token has a format that this version does not support",
+        "token-unknown": "this node gave out no such join token",
+        "token-expired": "the join token has expired",
+        "token-used": "the join token has no uses left",
+        "token-revoked": "the join token was revoked",
+        "bad-level": "the cluster cannot change to that feature level",
+        "level-not-spoken": "some members do not support that feature level",
+        "level-too-low": "the command requires a higher feature level",
+        "bad-text": "the key request or vote is incomplete, mistyped, or from another cluster",
+        "keys-changing": "a key rotation is still in progress",
+        "too-few-heard": "too few members are reachable",
+        "too-few-votes": "a majority of the members must vote for the new admin",
+        "too-few-members": "promoting an admin by vote requires at least three members",
+        "admin-heard": "an admin node is not offline, so no other node can be promoted by vote",
+        "in-doubt": "this node's configuration may be incomplete or outdated, so a new cluster could change the host",
+    },
+)
+
+FILE_ERRORS = described_codes(
+    "Rejected files",
+    Severity.ERROR,
+    {
+        "file-exists": "the output file already exists",
+        "file-unreadable": "the file cannot be read",
+        "file-unwritable": "the file cannot be written",
+        "file-too-long": "the file is too large to import",
+        "invalid-text": "the text has syntax or encoding errors",
+        "not-writable": "an entry cannot be represented in the configuration's text format",
+        "not-a-backup": "the file is not a Pathmesh backup",
+        "backup-damaged": "the backup is damaged or incomplete",
+        "backup-newer": "the backup was made by a newer version",
+        "luns-unreadable": "the file of simulated LUNs cannot be read",
+        "luns-invalid": "the file of simulated LUNs is invalid",
+    },
+)
