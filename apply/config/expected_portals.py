@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from apply.config.model import Model, Storage
+from apply.config.model import Storage
 from apply.host.path_identity import ANY_ENDPOINT, PathIdentity, PathKind, parse_path_identity
 from apply.options.option import Scope
 from apply.options.portals import DEFAULT_INTERFACE, canonical_portal
@@ -40,18 +40,20 @@ def is_enabled_on(storage: Storage, node: str) -> bool:
     return storage.enabled and (storage.nodes is None or node in storage.nodes)
 
 
-def expected_portals(model: Model, node: str, wwid: str, identities: Collection[str] = ()) -> Mapping[str, tuple[str, ...]]:
+def expected_portals(
+    storages: Mapping[str, Storage], node: str, wwid: str, identities: Collection[str] = ()
+) -> Mapping[str, tuple[str, ...]]:
     """Return the portals through which `node` should reach a LUN, by target name. A portal is repeated for each interface.
 
     A LUN belongs to an iSCSI storage that lists it in `wwids`, or whose volume for the LUN is the base of another storage. It
     belongs to a storage without `wwids` if one of its present or baseline paths (`identities`) leads to the storage's target.
     """
     portals: dict[str, tuple[str, ...]] = {}
-    for storage in model.storages.values():
+    for storage in storages.values():
         target = target_of(storage)
         if target is None or not is_enabled_on(storage, node) or not storage.exposes(wwid):
             continue
-        if storage.wwids is not None or _is_used_as_base(model, storage, wwid) or _leads_to(target.name, identities):
+        if storage.wwids is not None or _is_used_as_base(storages, storage, wwid) or _leads_to(target.name, identities):
             portals[target.name] = tuple(portal for portal, _ in target.portal_interfaces)
     return portals
 
@@ -78,8 +80,8 @@ def leads_to_session(missing: Iterable[str], sessions: Collection[tuple[str, str
     return any(path.portal and (path.target.lower(), canonical_portal(path.portal)) in sessions for path in paths)
 
 
-def _is_used_as_base(model: Model, storage: Storage, wwid: str) -> bool:
-    return any(other.enabled and other.base == (storage.id, wwid) for other in model.storages.values())
+def _is_used_as_base(storages: Mapping[str, Storage], storage: Storage, wwid: str) -> bool:
+    return any(other.enabled and other.base == (storage.id, wwid) for other in storages.values())
 
 
 def _leads_to(target: str, identities: Iterable[str]) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from msgspec import Struct
 
+from apply.cells.multipath_map import PathCounts
 from apply.multipathd.topology import DaemonPath, Map
 from store.codes.entry import Code, MaybeCode
 from store.codes.maps import (
@@ -160,6 +161,20 @@ class PathExpectation(Struct, frozen=True):
     explicit: bool = False
     min_paths: int = 2
     fewer_than_peers: bool = False
+
+
+def count_paths(classes: Sequence[PathClass], expected: PathExpectation) -> PathCounts:
+    """Return the path counts that a cell reports for paths of these classes."""
+    return PathCounts(
+        usable=sum(map(classes.count, USABLE)),
+        active=classes.count(PathClass.ACTIVE),
+        standby=classes.count(PathClass.STANDBY),
+        marginal=classes.count(PathClass.MARGINAL),
+        failed=classes.count(PathClass.FAILED),
+        visible=len(classes),
+        expected=expected.count,
+        expected_source=expected.source,
+    )
 
 
 class MapDiagnosis(Struct, frozen=True):

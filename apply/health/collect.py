@@ -4,18 +4,15 @@ import asyncio
 import contextlib
 import time
 import weakref
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from operator import attrgetter
 from sys import intern
 from typing import Protocol
 
-from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from apply.cells.apply_outcome import ApplyOutcome, apply_cell, is_time_dependent
 from apply.cells.node_facts import VisibleLun
-from apply.config.expected_nodes import ExpectedNodes
-from apply.config.model import Model
 from apply.health.baseline import (
     Acceptance,
     Baseline,
@@ -30,13 +27,11 @@ from apply.health.classify import PathMemory
 from apply.health.daemon_queries import DaemonPoller, PollReplies
 from apply.health.holddown import HoldDownState, update_holddown, with_holddown
 from apply.health.maps.derive import DerivedCells, PollState, derive_map_cells
-from apply.health.maps.disk_risks import DiskAcceptance
-from apply.health.maps.inputs import PollInputs
+from apply.health.maps.inputs import PollContext, PollInputs
 from apply.health.maps.paths_outside_map import OutsidePaths
 from apply.health.nvme.cells import NvmeKey, Subsystem, nvme_baselines, observe_nvme
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
-from apply.health.path_history import FLAP_FAILURES
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts, PathFacts
@@ -68,27 +63,6 @@ class DeviceFacts(PathFacts, Protocol):
     def attached_disks(self) -> Mapping[str, str]: ...
 
     def sessions(self) -> tuple[IscsiSession, ...]: ...
-
-
-class PollContext(Struct, frozen=True):
-    """The inputs that the rest of the agent supplies for a poll.
-
-    The mappings are keyed by WWID. `acceptances` are the accepted paths of this node's LUNs. `allowed_since` is when a LUN entered
-    the allow-list (unix seconds). `peer_sizes` are the path counts that other nodes expect, and `peer_priorities` the highest
-    priority that any of them knows. `learning` is False during maintenance and shortly after boot.
-    """
-
-    node: str
-    model: Model
-    expected: Mapping[str, ExpectedNodes] = {}
-    outcome: ApplyOutcome | None = None
-    acceptances: Mapping[str, Acceptance] = {}
-    allowed_since: Mapping[str, float] = {}
-    peer_sizes: Mapping[str, tuple[int, ...]] = {}
-    peer_priorities: Mapping[str, int] = {}
-    learning: bool = True
-    flap_failures: int = FLAP_FAILURES
-    disk_acceptances: Mapping[str, DiskAcceptance] = {}
 
 
 def parse_acceptance(options: Mapping[str, str], dot: str) -> Acceptance:
@@ -173,29 +147,20 @@ class HealthCollector:
         now, wall = self._monotonic(), self._wall()
         self._replies = replies = await self._poller.poll(now, wall)
         view = PollInputs(
-            node=context.node,
+            **asdict(replace(context, learning=context.learning and replies.fresh)),
             now=now,
             wall=wall,
-            model=context.model,
-            expected=context.expected,
             topology=replies.topology,
             failure=replies.failure,
             lun_paths=replies.lun_paths,
             sizes=replies.sizes,
             facts=self._devices,
-            outcome=context.outcome,
-            allowed_since=context.allowed_since,
-            peer_sizes=context.peer_sizes,
-            peer_priorities=context.peer_priorities,
-            flap_failures=context.flap_failures,
-            disk_acceptances=context.disk_acceptances,
-            learning=context.learning and replies.fresh,
             daemon_status=self.facts.doing,
             answered=self.facts.answered,
         )
-        view, derived, error = await self._derive_and_persist(view, context.acceptances)
+        view, derived, error = await self._derive_and_persist(view)
         self._memory = derived.memory
-        nvme = await self._observe_nvme(view, context.acceptances, learning=context.learning and not error)
+        nvme = await self._observe_nvme(view, learning=context.learning and not error)
         cells = [*derived.cells, *nvme, *self._facts_cells(view, derived.truncated, error)]
         return [*cells, self._apply_cell(context.outcome, view.wall)] if context.outcome else cells
 
@@ -223,7 +188,7 @@ class HealthCollector:
         """
         return self.facts.version or await read_version(self._client)
 
-    async def _derive_and_persist(self, view: PollInputs, acceptances: Mapping[str, Acceptance]) -> tuple[PollInputs, DerivedCells, str]:
+    async def _derive_and_persist(self, view: PollInputs) -> tuple[PollInputs, DerivedCells, str]:
         """Return the inputs with the kernel's data added, the derived cells, and a message if the baselines could not be persisted.
 
         The next poll retries after such an error.
@@ -232,7 +197,7 @@ class HealthCollector:
             before = await self._load_baselines()
         except PathmeshError as error:
             return *await self._worker.run(self._scan_and_derive, replace(view, learning=False), {}), error.message
-        current = _apply_acceptances(_prune_baselines(before, view, acceptances), acceptances, view.wall)
+        current = _prepare_baselines(before, view)
         view, derived = await self._worker.run(self._scan_and_derive, view, current)
         try:
             await self._persist_baselines(before, dict(derived.baselines))
@@ -245,14 +210,14 @@ class HealthCollector:
         view = self._add_kernel_data(view)
         return view, derive_map_cells(view, self._memory, baselines)
 
-    async def _observe_nvme(self, view: PollInputs, acceptances: Mapping[str, Acceptance], *, learning: bool) -> list[Cell]:
+    async def _observe_nvme(self, view: PollInputs, *, learning: bool) -> list[Cell]:
         """Return the cells of the native NVMe subsystems. Their controllers are learned like the paths of a LUN."""
         if self._baselines is None:
             return []  # the baselines could not be loaded, so neither overwrite them nor report anything as healthy
         before = self._baselines
         if not self._subsystems and not nvme_baselines(keys_not_in(before, view.model.enabled_wwids)):
             return []
-        after = learn_nvme(before, self._subsystems, acceptances, view.model.settings, view.wall, learning=learning)
+        after = learn_nvme(before, self._subsystems, view.acceptances, view.model.settings, view.wall, learning=learning)
         with contextlib.suppress(PathmeshError):  # the update takes effect only when a later poll has stored it
             await self._persist_baselines(before, after)
         observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall)
@@ -353,19 +318,14 @@ class HealthCollector:
             self._flushed_at = now
 
 
-def _prune_baselines(baselines: Mapping[str, Baseline], view: PollInputs, acceptances: Collection[str]) -> dict[str, Baseline]:
-    """Return the baselines without those of long-removed LUNs. NVMe subsystems are never configured, so theirs are all retained."""
-    configured = view.model.enabled_wwids
-    if configured.issuperset(baselines) and not any(map(attrgetter("off"), baselines.values())):
-        return dict(baselines)
-    return drop_unconfigured(baselines, configured.union(nvme_baselines(baselines)), acceptances, view.wall)
-
-
-def _apply_acceptances(baselines: Mapping[str, Baseline], acceptances: Mapping[str, Acceptance], now: float) -> dict[str, Baseline]:
-    result = dict(baselines)
-    for wwid, acceptance in acceptances.items():
+def _prepare_baselines(baselines: Mapping[str, Baseline], view: PollInputs) -> dict[str, Baseline]:
+    """Drop the baselines of long-removed LUNs, and apply the acceptances. NVMe subsystems are never configured, so theirs are retained."""
+    configured, result = view.model.enabled_wwids, dict(baselines)
+    if not configured.issuperset(baselines) or any(map(attrgetter("off"), baselines.values())):
+        result = drop_unconfigured(baselines, configured.union(nvme_baselines(baselines)), view.acceptances, view.wall)
+    for wwid, acceptance in view.acceptances.items():
         if not wwid.startswith(ACCEPTANCE_PREFIX):  # `learn_nvme` applies those of namespaces.
-            result[wwid] = apply_acceptance(result.get(wwid, Baseline()), acceptance, now)
+            result[wwid] = apply_acceptance(result.get(wwid, Baseline()), acceptance, view.wall)
     return result
 
 

@@ -70,6 +70,11 @@ def record_poll(
     return PathHistory(usable, marginal or _NONE, failures, flapping_until, marginal_until)
 
 
+def recovery_options(options: Mapping[str, str]) -> dict[str, str]:
+    """Return those multipath.conf options that `recovery_time` reads."""
+    return {keyword: options[keyword] for keyword in _RECOVERY_KEYWORDS if keyword in options}
+
+
 def recovery_time(lun_options: Mapping[str, str], defaults: Mapping[str, str]) -> float:
     """Return the seconds for which multipathd avoids a marginal path. Both arguments map multipath.conf keywords to values."""
     for keyword in _RECOVERY_KEYWORDS:

@@ -13,9 +13,9 @@ from pathlib import Path
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.files.main_file import MainFile
-from apply.health.collect import HealthCollector, PollContext
+from apply.health.collect import HealthCollector
 from apply.health.maps.derive import PollState, derive_map_cells
-from apply.health.maps.inputs import PollInputs
+from apply.health.maps.inputs import PollContext, PollInputs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, DaemonSnapshot, parse_paths, parse_sizes, parse_topology
 from apply.reconcile.maps.drift import find_drift
@@ -101,7 +101,7 @@ def _letters(number: int) -> str:
 
 def _classify(answers: CannedReplies) -> int:
     topology, lun_paths, sizes = parse_topology(answers.maps), parse_paths(answers.paths), parse_sizes(answers.sizes)
-    view = PollInputs("n1", 0.0, 1e9, answers.model, answers.expected, topology, lun_paths=lun_paths, sizes=sizes)
+    view = PollInputs("n1", answers.model, answers.expected, now=0.0, wall=1e9, topology=topology, lun_paths=lun_paths, sizes=sizes)
     derived = derive_map_cells(view, PollState(), {})
     assert len(derived.cells) == len(answers.wwids) and {cell.state for cell in derived.cells} == {"healthy"}
     assert not find_drift(answers.main, DaemonSnapshot(801, answers.config, topology, lun_paths))

@@ -67,7 +67,7 @@ def sample_view(*maps: Map, now: float = 0.0, **overrides: Any) -> PollInputs:
     """Return the input of one poll on a node that is expected to have the LUN."""
     model = Model(settings=PathmeshDefaults(learn_window_seconds=0), luns={LUN: Lun(LUN, alias="db-main")}, empty=False)
     expected = {LUN: ExpectedNodes(frozenset({"n1", "n2"}), "explicit")}
-    return replace(PollInputs("n1", now, WALL + now, model, expected, Topology(maps), sizes={LUN: 2**36}), **overrides)
+    return replace(PollInputs("n1", model, expected, now=now, wall=WALL + now, topology=Topology(maps), sizes={LUN: 2**36}), **overrides)
 
 
 def cell_after_polls(*views: PollInputs, baseline: Baseline | None = None) -> Cell:

@@ -27,9 +27,9 @@ from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model
 from apply.health.baseline import Acceptance
-from apply.health.collect import HealthCollector, PollContext, parse_acceptance
+from apply.health.collect import HealthCollector, parse_acceptance
 from apply.health.disk_acceptances import read_disk_acceptances
-from apply.health.maps.inputs import same_for_health
+from apply.health.maps.inputs import PollContext, same_for_health
 from apply.health.nvme.sysfs import NvmeSysfs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.client import MultipathdClient

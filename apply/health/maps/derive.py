@@ -3,14 +3,13 @@
 A map is `unknown` if the daemon was unreachable or the map was lost from a damaged reply. Its last known detail is then reported
 under `last`. An expected map that is absent from a complete reply is `missing`.
 
-The derivation is incremental: a cell is rebuilt only if its inputs have changed or one of its timers is due. This module reads no
-clock, and all state is passed in and returned.
+The derivation is incremental: an existing map is derived again only if its `MapInputs` or its remembered state have changed, or if
+one of its timers is due. This module reads no clock, and all state is passed in and returned.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from math import inf
 from operator import attrgetter
-from typing import NamedTuple, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -28,75 +27,64 @@ from apply.health.classify import PathMemory, is_daemon_idle
 from apply.health.holddown import HoldDownState, next_holddown, update_holddown, with_history, with_holddown
 from apply.health.maps.disk_risks import update_record
 from apply.health.maps.existing_map import existing_map_cell
-from apply.health.maps.inputs import PollInputs
+from apply.health.maps.inputs import HostRules, MapInputs, PollInputs, may_carry
 from apply.health.maps.missing_map import missing_map_cell, unknown_map_cell
 from apply.health.maps.same_disk import ObservedDisk, observe_disk
-from apply.health.observation import NOT_OBSERVED, MapObservations, MapView, PathKey, observe_maps
+from apply.health.observation import NOT_OBSERVED, MapObservations, PathKey, observe_maps
 from apply.health.path_history import recovery_time
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
-from store.document import changed_keys, keys_not_in
+from store.document import keys_not_in
 from store.health.cells import Cell
 from store.limits import limit
 
 MAX_MAPS = limit("luns_per_node")
 _ABSENT_DAEMON = frozenset({DAEMON_DOWN, NOT_INSTALLED})
-_NO_SIZES: Mapping[str, int] = {}
 _NOTHING_LEARNED = Baseline()
-_Value = TypeVar("_Value")
 
 
-class CachedCell(NamedTuple):
-    """A map's cell together with all of its inputs. The cell is valid as long as the inputs are unchanged."""
+class MapMemory(Struct, frozen=True, gc=False):
+    """The remembered state of one existing map. Each part is None until a poll has created it."""
 
-    mpath: MapView
-    baseline: Baseline
+    baseline: Baseline | None
     disk: ObservedDisk | None
-    others: tuple[object, ...]
-    cell: Cell
+    holddown: HoldDownState | None
 
 
-class UnchangedMaps(NamedTuple):
-    """The `cells` of the existing maps after the poll at `wall`, and their `inputs`, each keyed by WWID.
+class CachedCell(Struct, frozen=True, gc=False):
+    """The result of deriving one existing map from `inputs`: its new `memory`, and its cell before (`raw`) and after hold-down.
 
-    A map is `dirty` if that poll changed its state. Any other map stays unchanged in later polls with the same inputs, until a
-    timer is due. `timers` has two times per map: since when a path has been waiting to be learned (unix seconds), and when the next
-    entry of its path history expires (monotonic). Each is infinite if it does not apply.
+    Two timers end its validity. `expiry` is when the state changes even with the same inputs (monotonic seconds). `waiting_since` is
+    since when a path has been waiting to be learned (unix seconds). Each is infinite if it does not apply.
     """
 
-    inputs: Sequence[Mapping[str, object]] = ()
-    wall: float = inf
-    cells: Mapping[str, Cell] = {}
-    dirty: frozenset[str] = frozenset()
-    timers: Mapping[str, tuple[float, float]] = {}
+    inputs: MapInputs
+    memory: MapMemory
+    raw: Cell
+    cell: Cell
+    expiry: float
+    waiting_since: float
 
-    def due(self, view: PollInputs, inputs: Sequence[Mapping[str, object]], wwids: list[str]) -> list[str]:
-        """Return those of `wwids` whose cells must be derived again in this poll."""
-        if view.wall < self.wall:
-            return wwids
-        window = view.model.settings.learn_window_seconds
-        due = {wwid for wwid, (waiting, expiry) in self.timers.items() if view.wall - waiting >= window or view.now >= expiry}
-        due.update(self.dirty, *map(changed_keys, self.inputs, inputs))
-        if list(self.cells) != wwids:
-            due.update(set(wwids).difference(self.cells))
-        return [*filter(due.__contains__, wwids)] if due else []
+    def is_due(self, now: float, wall: float) -> bool:
+        """Return whether a timer has expired, or the wall clock was set back."""
+        window = self.inputs.rules.settings.learn_window_seconds
+        return now >= self.expiry or wall - self.waiting_since >= window or wall < self.cell.observed_at
 
 
 class PollState(Struct, frozen=True):
     """The state that one poll passes to the next. It is empty at startup.
 
-    `busy_since` is when the daemon stopped being idle (monotonic seconds), or None if it is idle.
+    `busy_since` is when the daemon stopped being idle (monotonic seconds), or None if it is idle. `observed`, `cell_cache` and `rules`
+    are caches: discarding them changes no result.
     """
 
     paths: Mapping[PathKey, PathMemory] = {}
     suspended: Mapping[str, float] = {}
     holds: Mapping[str, HoldDownState] = {}
     disks: Mapping[str, ObservedDisk] = {}
+    busy_since: float | None = None
     observed: MapObservations = NOT_OBSERVED
     cell_cache: Mapping[str, CachedCell] = {}
-    busy_since: float | None = None
-    common_inputs: object = None
-    """The inputs common to all maps for which `cell_cache` and `unchanged` are valid."""
-    unchanged: UnchangedMaps = UnchangedMaps()
+    rules: HostRules | None = None
 
 
 class DerivedCells(Struct, frozen=True):
@@ -113,139 +101,100 @@ class DerivedCells(Struct, frozen=True):
 
 def derive_map_cells(view: PollInputs, memory: PollState, baselines: Mapping[str, Baseline]) -> DerivedCells:
     """Derive the cells of this node's maps."""
+    rules = view.rules()
+    if rules == memory.rules:
+        rules = memory.rules  # the same object compares in constant time, and it is compared once per map
     if view.topology is None:
-        return _all_unknown(view, memory, baselines)
-    expected = dict(zip(baselines, map(attrgetter("identities"), baselines.values()), strict=True))
-    busy_since = _busy_since(view, memory.busy_since)
+        return _all_unknown(view, rules, memory, baselines)
+    expected = {wwid: baseline.identities for wwid, baseline in baselines.items()}
+    busy_since = None if is_daemon_idle(view.daemon_status) else view.now if memory.busy_since is None else memory.busy_since
     observed = observe_maps(view.topology, view.lun_paths, view.facts, memory.paths, memory.suspended, view.now, expected, memory.observed)
-    present = sorted(observed.maps)[:MAX_MAPS]
-    learned = dict(baselines)
-    if any(map(attrgetter("accepted"), baselines.values())):
-        learned = {wwid: expire_acceptance(entry, view.wall) for wwid, entry in baselines.items()}
+    learned = {wwid: expire_acceptance(entry, view.wall) if entry.accepted else entry for wwid, entry in baselines.items()}
     if not view.learning:
         learned = {wwid: reset_candidates(entry) for wwid, entry in learned.items()}
-    cells, after = _derive_existing(view, observed.maps, present, learned, memory)
-    holds = dict(after.holds)
-    absent = view.expected_here(keys_not_in(view.expected, observed.maps)) | view.topology.unreadable.difference(observed.maps)
-    for wwid in sorted(absent):
-        cell = missing_map_cell(view, view.topology, wwid, learned.get(wwid, Baseline()), memory.holds.get(wwid), busy_since)
-        holds[wwid] = _update_holddown(view, memory.holds.get(wwid), cell)
+    cache = {}
+    for wwid in sorted(observed.maps)[:MAX_MAPS]:
+        inputs = view.map_inputs(wwid, rules, observed.maps[wwid])
+        before = MapMemory(learned.get(wwid), memory.disks.get(wwid), memory.holds.get(wwid))
+        cached = memory.cell_cache.get(wwid)
+        if cached is not None and inputs == cached.inputs and before == cached.memory and not cached.is_due(view.now, view.wall):
+            cache[wwid] = replace(cached, inputs=inputs)  # the newest objects compare fastest in the next poll
+            continue
+        cache[wwid] = derive_map(inputs, before, view.now, view.wall, cached)
+        if baseline := cache[wwid].memory.baseline:
+            learned[wwid] = baseline
+    cells = [entry.cell for entry in cache.values()]
+    holds = {wwid: holddown for wwid, entry in cache.items() if (holddown := entry.memory.holddown)}
+    disks = {wwid: disk for wwid, entry in cache.items() if (disk := entry.memory.disk)}
+    for wwid in view.expected_here(keys_not_in(view.expected, observed.maps)) | view.topology.unreadable.difference(observed.maps):
+        inputs, baseline, holddown = view.map_inputs(wwid, rules), learned.get(wwid, _NOTHING_LEARNED), memory.holds.get(wwid)
+        if view.topology.complete and wwid not in view.topology.unreadable:
+            cell = missing_map_cell(view, inputs, baseline, holddown, busy_since)
+        else:
+            cell = unknown_map_cell(view, inputs, DAEMON_GARBAGE, holddown, baseline)
+        holds[wwid] = _update_holddown(inputs, holddown, cell, view.now)
         cells.append(with_holddown(cell, holds[wwid], view.wall))
     if not view.topology.complete:
-        for wwid in sorted(memory.holds.keys() - holds.keys()):
+        for wwid in memory.holds.keys() - holds.keys():
             holds[wwid] = next_holddown(memory.holds[wwid], "unknown", (DAEMON_GARBAGE,))
-            cells.append(unknown_map_cell(view, wwid, DAEMON_GARBAGE, holds[wwid], learned.get(wwid, _NOTHING_LEARNED)))
-    if len(cells) > len(present):
-        cells.sort(key=attrgetter("id"))
-    after = replace(after, paths=observed.paths, suspended=observed.suspended, holds=holds, observed=observed, busy_since=busy_since)
-    return DerivedCells(cells, after, learned, len(observed.maps) - len(present))
+            cells.append(
+                unknown_map_cell(view, view.map_inputs(wwid, rules), DAEMON_GARBAGE, holds[wwid], learned.get(wwid, _NOTHING_LEARNED))
+            )
+    after = PollState(observed.paths, observed.suspended, holds, disks, busy_since, observed, cache, rules)
+    return DerivedCells(sorted(cells, key=attrgetter("id")), after, learned, len(observed.maps) - len(cache))
 
 
-def _derive_existing(
-    view: PollInputs, maps: Mapping[str, MapView], wwids: list[str], learned: dict[str, Baseline], memory: PollState
-) -> tuple[list[Cell], PollState]:
-    """Return the cells of these existing maps, and a state that covers only them. Updates the baselines in `learned` in place."""
-    rules = (view.model.settings, view.model.storages, view.sessions, view.learning)
-    if memory.common_inputs != rules:
-        memory = replace(memory, cell_cache={}, unchanged=UnchangedMaps())
-    old, wall = memory.unchanged, view.wall
-    holds, disks, cache = _select(memory.holds, wwids), _select(memory.disks, wwids), _select(memory.cell_cache, wwids)
-    inputs: list[Mapping[str, object]] = [maps, learned, holds, disks, *view.per_lun_inputs()]
-    cells, timers, dirty = _select(old.cells, wwids), _select(old.timers, wwids) if old.timers else {}, set()
-    for wwid in old.due(view, inputs, wwids):
-        baseline = before = learned.get(wwid, _NOTHING_LEARNED)
-        if view.learning and (lun := view.model.luns.get(wwid)) is not None and lun.enabled:
-            baseline = learned[wwid] = _learn(view, maps[wwid], before)
-        if wwid in view.lun_paths:
-            disks[wwid] = observe_disk(view.lun_paths[wwid], view.path_sizes.get(wwid, _NO_SIZES), view.sizes.get(wwid), disks.get(wwid))
-            if wwid in view.model.enabled_wwids:  # also in maintenance and right after a boot, when paths are not learned
-                record = update_record(baseline.disk, disks[wwid], view.sizes.get(wwid), view.disk_acceptance(wwid))
-                if record is not baseline.disk:
-                    baseline = learned[wwid] = replace(baseline, disk=record)
-        else:
-            disks.pop(wwid, None)
-        cache[wwid] = _cached_cell(view, maps[wwid], baseline, disks.get(wwid), cache.get(wwid))
-        holds[wwid] = _update_holddown(view, holds.get(wwid), cache[wwid].cell, maps[wwid].marginal)
-        cells[wwid] = with_holddown(cache[wwid].cell, holds[wwid], wall)
-        same = baseline is before and holds[wwid] is memory.holds.get(wwid) and disks.get(wwid) is memory.disks.get(wwid)
-        if not same or baseline.absent:  # the hours of absent paths must still be counted
-            dirty.add(wwid)
-        expiry = holds[wwid].history.next_expiry
-        if baseline.candidates or expiry < inf:
-            timers[wwid] = (min(baseline.candidates.values(), default=inf), expiry)
-        else:
-            timers.pop(wwid, None)
-    cells = _select(cells, wwids)
-    return [*cells.values()], PollState(
-        holds=holds,
-        disks=disks,
-        cell_cache=cache,
-        common_inputs=rules,
-        unchanged=UnchangedMaps(inputs, wall, cells, frozenset(dirty), timers),
-    )
+def derive_map(inputs: MapInputs, before: MapMemory, now: float, wall: float, cached: CachedCell | None = None) -> CachedCell:
+    """Derive the cell and the new state of one existing map. `cached` is the previous result, which only saves work."""
+    stored = _learn(inputs, before.baseline or _NOTHING_LEARNED, wall) if inputs.rules.learning and inputs.enabled_lun else before.baseline
+    baseline = stored or _NOTHING_LEARNED
+    disk = observe_disk(inputs.lun_paths, inputs.path_sizes, inputs.size, before.disk) if inputs.lun_paths else None
+    if disk is not None and inputs.enabled_lun:  # also in maintenance and right after a boot, when paths are not learned
+        record = update_record(baseline.disk, disk, inputs.size, inputs.disk_acceptance)
+        if record is not baseline.disk:
+            stored = baseline = replace(baseline, disk=record)
+    if cached is not None and inputs == cached.inputs and MapMemory(stored, disk, cached.memory.holddown) == cached.memory:
+        raw = cached.raw  # only hold-down may still move
+    else:
+        raw = existing_map_cell(inputs, baseline, disk, wall)
+    holddown = _update_holddown(inputs, before.holddown, raw, now)
+    after = MapMemory(stored, disk, holddown)
+    settled = after == before and not baseline.absent  # the hours of absent paths must still be counted
+    expiry = holddown.history.next_expiry if settled else -inf
+    return CachedCell(inputs, after, raw, with_holddown(raw, holddown, wall), expiry, min(baseline.candidates.values(), default=inf))
 
 
-def _select(values: Mapping[str, _Value], wwids: list[str]) -> dict[str, _Value]:
-    """Return a copy that contains only `wwids`, in that order."""
-    return dict(values) if list(values) == wwids else {wwid: values[wwid] for wwid in wwids if wwid in values}
-
-
-def _all_unknown(view: PollInputs, memory: PollState, baselines: Mapping[str, Baseline]) -> DerivedCells:
+def _all_unknown(view: PollInputs, rules: HostRules, memory: PollState, baselines: Mapping[str, Baseline]) -> DerivedCells:
     """Report every known or expected map as unknown. The path memory is retained, because the daemon may return shortly."""
     code = view.failure or DAEMON_DOWN
     wwids = view.expected_here(view.expected) | (memory.holds.keys() or _previously_carried(view, baselines))
     holds = {wwid: next_holddown(memory.holds.get(wwid), "unknown", (code,)) for wwid in sorted(wwids)}
     since = None if code in _ABSENT_DAEMON else memory.busy_since  # a restarted daemon gets a new grace period
-    cells = [unknown_map_cell(view, wwid, code, state, baselines.get(wwid, _NOTHING_LEARNED)) for wwid, state in holds.items()]
+    cells = [
+        unknown_map_cell(view, view.map_inputs(wwid, rules), code, holds[wwid], baselines.get(wwid, _NOTHING_LEARNED)) for wwid in holds
+    ]
     return DerivedCells(cells, replace(memory, holds=holds, busy_since=since), baselines)
 
 
-def _learn(view: PollInputs, mpath: MapView, before: Baseline) -> Baseline:
+def _learn(inputs: MapInputs, before: Baseline, wall: float) -> Baseline:
     """Return the baseline of an allow-listed LUN after this poll."""
-    settings = view.model.settings
-    learned = learn_paths(before, mpath.usable, view.wall, settings.learn_window_seconds)
-    if settings.forget_after_days or learned.absent:
-        learned = forget_absent_paths(learned, {path.id for path in mpath.paths}, view.wall, settings.forget_after_days)
-    return record_agreement(record_priority(learned, mpath.best_priority), view.peer_sizes.get(mpath.map.uuid, ()))
+    settings, mpath = inputs.rules.settings, inputs.mpath
+    learned = learn_paths(before, mpath.usable, wall, settings.learn_window_seconds)
+    learned = forget_absent_paths(learned, {path.id for path in mpath.paths}, wall, settings.forget_after_days)
+    return record_agreement(record_priority(learned, mpath.best_priority), inputs.peer_sizes)
 
 
 def _previously_carried(view: PollInputs, baselines: Mapping[str, Baseline]) -> set[str]:
     """Return the LUNs that this node had before it started and that are expected on no node, so no other node may report them."""
     learned = {wwid for wwid, baseline in baselines.items() if baseline.identities}
     elsewhere = {wwid for wwid, expected in view.expected.items() if expected.nodes}
-    return {wwid for wwid, lun in view.model.luns.items() if wwid in learned - elsewhere and view.may_carry(lun)}
+    return {wwid for wwid, lun in view.model.luns.items() if wwid in learned - elsewhere and may_carry(lun, view.node)}
 
 
-def _cached_cell(view: PollInputs, mpath: MapView, baseline: Baseline, disk: ObservedDisk | None, before: CachedCell | None) -> CachedCell:
-    """Return the cell of an existing map, reusing the cached one if its inputs are unchanged."""
-    wwid = mpath.map.uuid
-    others = (
-        view.model.luns.get(wwid),
-        view.sizes.get(wwid),
-        view.outside_map.get(wwid),
-        view.peer_sizes.get(wwid),
-        view.peer_priorities.get(wwid),
-        view.disk_acceptances.get(wwid),
-        view.has_drifted(wwid),
-    )
-    if before is not None and before.mpath is mpath and before.baseline is baseline and before.disk is disk and before.others == others:
-        return before
-    return CachedCell(mpath, baseline, disk, others, existing_map_cell(view, mpath, baseline, disk))
-
-
-def _busy_since(view: PollInputs, before: float | None) -> float | None:
-    """Return since when the daemon has been starting or reconfiguring, or None if it is idle."""
-    if is_daemon_idle(view.daemon_status):
-        return None
-    return view.now if before is None else before
-
-
-def _update_holddown(view: PollInputs, before: HoldDownState | None, cell: Cell, marginal: frozenset[str] = frozenset()) -> HoldDownState:
+def _update_holddown(inputs: MapInputs, before: HoldDownState | None, cell: Cell, now: float) -> HoldDownState:
     """Advance the hold-down state of a map, and record its cell as the last known one."""
-    lun = view.model.luns.get(cell.id)
-    holddown = update_holddown(
-        before, cell, view.now, marginal, recovery_time(lun.options if lun else {}, view.model.defaults), view.flap_failures
-    )
+    recovery_seconds = recovery_time(inputs.lun.options if inputs.lun else {}, inputs.rules.recovery_defaults)
+    holddown = update_holddown(before, cell, now, inputs.mpath.marginal, recovery_seconds, inputs.rules.flap_failures)
     if cell.state == "unknown" or (holddown is before and holddown.last_detail is cell.detail):
         return holddown
     last = with_history(replace(cell, state=holddown.state, reasons=holddown.reasons), holddown.history)

@@ -2,24 +2,29 @@
 
 import re
 from collections.abc import Collection
-from functools import lru_cache
-from typing import Any
 
-import msgspec
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET
+from msgspec.structs import replace
 
-from apply.cells.multipath_map import ListedPath, MapDetail, MapMeasures, PathCounts
+from apply.cells.multipath_map import ListedPath, MapDetail, MapMeasures
 from apply.config.expected_portals import leads_to_session
-from apply.config.model import Lun
-from apply.health.baseline import Baseline, PeerComparison
-from apply.health.classify import SERVING, MapDiagnosis, MapHealth, PathClass, PathExpectation, diagnose_map_paths, queueing_mode
+from apply.health.baseline import Baseline, DiskRecord, PeerComparison
+from apply.health.classify import (
+    SERVING,
+    MapDiagnosis,
+    MapHealth,
+    PathExpectation,
+    count_paths,
+    diagnose_map_paths,
+    queueing_mode,
+)
 from apply.health.identify_paths import single_failure_domain
 from apply.health.maps.disk_risks import disk_faults, pending_size
 from apply.health.maps.expectation import compare_with_peers, path_expectation
-from apply.health.maps.inputs import PollInputs
+from apply.health.maps.inputs import MapInputs, may_carry
 from apply.health.maps.priorities import better_group, is_optimized
-from apply.health.maps.same_disk import DiskFaults, ObservedDisk, array_name, paths_disagree, with_disk
-from apply.health.observation import MapView
+from apply.health.maps.same_disk import DiskFaults, ObservedDisk, array_name, with_disk
+from apply.health.observation import MapView, PathView
 from apply.multipathd.topology import sanitize
 from store.codes.entry import Code
 from store.codes.maps import (
@@ -45,146 +50,110 @@ _READ_ONLY = {"ro": True, "rw": False}
 _MANAGEABLE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
 
 
-def existing_map_cell(view: PollInputs, mpath: MapView, baseline: Baseline, disk: ObservedDisk | None) -> Cell:
+def existing_map_cell(inputs: MapInputs, baseline: Baseline, disk: ObservedDisk | None, wall: float) -> Cell:
     """Build the cell of an existing map.
 
     A map that should not exist is `unexpected` regardless of its health. The exception is a map on which I/O hangs, because that
     affects every reader.
     """
-    wwid = mpath.map.uuid
-    lun = view.model.luns.get(wwid)
-    managed = lun if lun is not None and lun.enabled else None
+    mpath = inputs.mpath
     present = [path.id for path in mpath.paths]
-    expected = path_expectation(view, managed, wwid, baseline, present)
-    on_disk = disk_faults(disk, view.sizes.get(wwid), view.disk_record(wwid, baseline), view.disk_acceptance(wwid))
-    switch_to = better_group(mpath)
-    left_out = _left_out(view, wwid, expected.names.difference(present))
+    expected = path_expectation(inputs, baseline)
+    missing = expected.names.difference(present)
+    on_disk = disk_faults(disk, inputs.size, inputs.disk_record(baseline), inputs.disk_acceptance)
+    switch_to, left_out = better_group(mpath), _left_out(inputs, missing)
+    faults = [*(path.reason for path in mpath.paths if path.reason), *on_disk.faults]
+    if left_out:
+        faults.append(PATH_LEFT_OUT)
+    if switch_to:
+        faults.append(NON_OPTIMIZED_GROUP)
+    # A local acceptance takes precedence over the priorities that other nodes know.
+    highest = baseline.priority if baseline.source == "accepted" else max(baseline.priority, inputs.peer_priority)
+    optimized = is_optimized(mpath, highest, accepted=baseline.accepts_non_optimized)
+    classes = [path.cls for path in mpath.paths]
     diagnosis = diagnose_map_paths(
-        [path.cls for path in mpath.paths],
-        [
-            *(path.reason for path in mpath.paths if path.reason),
-            *on_disk.faults,
-            *([PATH_LEFT_OUT] if left_out else []),
-            *([NON_OPTIMIZED_GROUP] if switch_to else []),
-        ],
-        present,
-        expected,
-        suspended=mpath.suspended,
-        unsafe=on_disk.unsafe,
-        optimized=is_optimized(mpath, _known_priority(view, wwid, baseline), accepted=baseline.accepts_non_optimized),
+        classes, faults, present, expected, suspended=mpath.suspended, unsafe=on_disk.unsafe, optimized=optimized
     )
-    flags = _flags(view, mpath, expected, diagnosis, baseline, on_disk)
-    state, reasons = diagnosis.state.value, diagnosis.reasons
-    if managed is not None and not reasons and _is_learning(view, managed, expected):
-        reasons = (PATHS_NOT_LEARNED,)
-    health: str | UnsetType = UNSET
-    if lun is None or not view.may_carry(lun):
-        health = state
-        state = state if IO_HANGS in flags else "unexpected"
-    detail = _detail(view, mpath, expected, diagnosis, baseline, disk)
-    detail = msgspec.structs.replace(
-        detail, allowed=managed is not None, health=health, flags=flags, better_group=switch_to or UNSET, left_out=left_out or UNSET
-    )
-    if not _MANAGEABLE.fullmatch(wwid):
+    flags = _flags(inputs, missing, diagnosis, baseline, on_disk)
+    reasons = diagnosis.reasons or ((PATHS_NOT_LEARNED,) if _is_learning(inputs, expected) else ())
+    if not _MANAGEABLE.fullmatch(inputs.wwid):
         reasons = (UNMANAGEABLE_WWID, *reasons)
-    return Cell(MULTIPATH_MAP, wwid, state, reasons, detail.to_plain(), _measures(mpath).to_plain(), view.wall)
+    wanted = inputs.lun is not None and may_carry(inputs.lun, inputs.rules.node)
+    detail = MapDetail(
+        alias=None if mpath.map.name == inputs.wwid else sanitize(mpath.map.name),
+        vendor=array_name(mpath.map.vend),
+        product=array_name(mpath.map.prod),
+        allowed=inputs.enabled_lun is not None,
+        redundancy=diagnosis.redundancy.value,
+        paths=count_paths(classes, expected),
+        missing_paths=sorted(missing),
+        queueing=queueing_mode(mpath.map),
+        flags=flags,
+        path_list=[_listed_path(path, disk) for path in mpath.paths[:MAX_PATHS_LISTED]],
+        baseline=list(baseline.identities),
+        priority=baseline.priority or UNSET,
+        read_only=_READ_ONLY.get(mpath.map.write_prot, UNSET),
+        better_group=switch_to or UNSET,
+        left_out=left_out or UNSET,
+        acked=baseline.reported_acceptance(),
+        health=UNSET if wanted else diagnosis.state.value,
+    )
+    state = diagnosis.state.value if wanted or IO_HANGS in flags else "unexpected"
+    detail = _with_disk_fields(detail, inputs, inputs.disk_record(baseline), disk)
+    return Cell(MULTIPATH_MAP, inputs.wwid, state, reasons, detail.to_plain(), _measures(mpath).to_plain(), wall)
 
 
-def _is_learning(view: PollInputs, lun: Lun, expected: PathExpectation) -> bool:
+def _is_learning(inputs: MapInputs, expected: PathExpectation) -> bool:
     """Return whether the LUN's expected path count is still being learned. Until then, a path that never appeared goes unnoticed."""
-    return expected.source in ("none", "peers") and lun.expected_paths != "none" and view.model.settings.expected_paths != "none"
+    lun, settings = inputs.enabled_lun, inputs.rules.settings
+    return lun is not None and expected.source in ("none", "peers") and "none" not in (lun.expected_paths, settings.expected_paths)
 
 
-def _left_out(view: PollInputs, wwid: str, missing: Collection[str]) -> list[str]:
+def _left_out(inputs: MapInputs, missing: Collection[str]) -> list[str]:
     """Return the path devices that multipathd should have added to the map.
 
     multipathd refuses a path that is larger than the map, and does not try again after the map is resized. A device of the map's size
     counts only while an expected path is missing, because an admin may have blacklisted it.
     """
-    map_size = view.sizes.get(wwid, 0)
-    outside = view.outside_map.get(wwid, {})
+    map_size, outside = inputs.size or 0, inputs.outside_map
     return sorted(dev for dev, size in outside.items() if size > map_size > 0 or (missing and size == map_size))[:MAX_PATHS_LISTED]
 
 
-def _known_priority(view: PollInputs, wwid: str, baseline: Baseline) -> int:
-    """Return the highest known path priority of a LUN. A local acceptance takes precedence over the values of other nodes."""
-    return baseline.priority if baseline.source == "accepted" else max(baseline.priority, view.peer_priorities.get(wwid, 0))
-
-
-def _flags(
-    view: PollInputs, mpath: MapView, expected: PathExpectation, diagnosis: MapDiagnosis, baseline: Baseline, on_disk: DiskFaults
-) -> list[Code]:
-    """Return the informational flags of a map."""
-    names = {path.id for path in mpath.paths}
+def _flags(inputs: MapInputs, missing: Collection[str], diagnosis: MapDiagnosis, baseline: Baseline, on_disk: DiskFaults) -> list[Code]:
+    """Return the informational flags of a map. `missing` are the expected paths that it lacks."""
+    mpath = inputs.mpath
     flags: list[Code] = []
-    if single_failure_domain(sorted(names)):
+    if single_failure_domain({path.id for path in mpath.paths}):
         flags.append(SINGLE_FAILURE_DOMAIN)
     if MERGED_LUNS in on_disk.unsafe:
         flags.append(MERGED_LUNS)
     flags.extend(on_disk.flags)
-    if leads_to_session(expected.names - names, view.sessions):
+    if leads_to_session(missing, inputs.rules.sessions):
         flags.append(SESSION_WITHOUT_PATH)
-    if flag := _PEER_FLAGS.get(compare_with_peers(view, mpath.map.uuid, baseline)):
+    if flag := _PEER_FLAGS.get(compare_with_peers(inputs, baseline)):
         flags.append(flag)
     if diagnosis.state is MapHealth.FAILED and not mpath.count(*SERVING) and queueing_mode(mpath.map) in ("on", "retry"):
         flags.append(IO_HANGS)
-    if view.has_drifted(mpath.map.uuid):
+    if inputs.drifted:
         flags.append(MAP_DIFFERS)
     return flags
 
 
-def _detail(
-    view: PollInputs, mpath: MapView, expected: PathExpectation, diagnosis: MapDiagnosis, baseline: Baseline, disk: ObservedDisk | None
-) -> MapDetail:
-    """Build the detail of a map, except for its state, its flags and whether it should exist."""
-    wwid = mpath.map.uuid
-    listed = [_listed_path(p.id, p.cls, p.group, p.path.chk_st, p.path.dm_st, p.path.dev_st) for p in mpath.paths[:MAX_PATHS_LISTED]]
-    if disk is not None and paths_disagree(disk.summary):
-        devices = (path.path.dev for path in mpath.paths)
-        listed = [
-            with_disk(path, disk.lun_paths.paths.get(dev), disk.exact.get(dev), disk.summary)
-            for path, dev in zip(listed, devices, strict=False)
-        ]
-    accepted = view.disk_acceptance(wwid)
-    accepted_size = pending_size(disk, view.disk_record(wwid, baseline), accepted) if disk is not None else None
-    count = [path.cls for path in mpath.paths].count
-    # Without paths the last serial numbers still count: losing sight of a different disk does not end the risk.
-    identity: dict[str, Any] = (
-        disk.summary._asdict() if disk is not None else {"serials": [*view.disk_record(wwid, baseline).serials] or UNSET}
-    )
-    return MapDetail(
-        alias=None if mpath.map.name == wwid else sanitize(mpath.map.name),
-        vendor=array_name(mpath.map.vend),
-        product=array_name(mpath.map.prod),
-        size_bytes=view.sizes.get(wwid) or (disk.lun_paths.size_bytes if disk else None),
-        redundancy=diagnosis.redundancy.value,
-        paths=PathCounts(
-            usable=count(PathClass.ACTIVE) + count(PathClass.STANDBY) + count(PathClass.MARGINAL),
-            active=count(PathClass.ACTIVE),
-            standby=count(PathClass.STANDBY),
-            marginal=count(PathClass.MARGINAL),
-            failed=count(PathClass.FAILED),
-            visible=len(mpath.paths),
-            expected=expected.count,
-            expected_source=expected.source,
-        ),
-        missing_paths=sorted(expected.names - {path.id for path in mpath.paths}),
-        queueing=queueing_mode(mpath.map),
-        path_list=listed,
-        **identity,
-        confirmed_serials=sorted(accepted.confirmation.serials) or UNSET,
-        confirmed_products=sorted(accepted.confirmation.products) or UNSET,
-        accepted_size=accepted_size or UNSET,
-        baseline=list(baseline.identities),
-        priority=baseline.priority or UNSET,
-        read_only=_READ_ONLY.get(mpath.map.write_prot, UNSET),
-        acked=baseline.reported_acceptance(),
-    )
+def _with_disk_fields(detail: MapDetail, inputs: MapInputs, record: DiskRecord, disk: ObservedDisk | None) -> MapDetail:
+    """Return the detail with the fields that describe the disk behind the map."""
+    accepted = inputs.disk_acceptance
+    serials, products = accepted.confirmation
+    detail = replace(detail, confirmed_serials=sorted(serials) or UNSET, confirmed_products=sorted(products) or UNSET)
+    if disk is None:  # the last serial numbers still count: losing sight of a different disk does not end the risk
+        return replace(detail, size_bytes=inputs.size or None, serials=[*record.serials] or UNSET)
+    size = inputs.size or disk.lun_paths.size_bytes
+    return replace(detail, size_bytes=size, accepted_size=pending_size(disk, record, accepted) or UNSET, **disk.summary._asdict())
 
 
-@lru_cache(maxsize=256)  # the LUNs of an array share their path identities and states
-def _listed_path(name: str, cls: PathClass, group: int, checker: str, mapper: str, device: str) -> ListedPath:
-    return ListedPath(name, cls.value, group, sanitize(checker), sanitize(mapper), sanitize(device))
+def _listed_path(view: PathView, disk: ObservedDisk | None) -> ListedPath:
+    path = view.path
+    listed = ListedPath(view.id, view.cls.value, view.group, sanitize(path.chk_st), sanitize(path.dm_st), sanitize(path.dev_st))
+    return listed if disk is None else with_disk(listed, path.dev, disk)
 
 
 def _measures(mpath: MapView) -> MapMeasures:

@@ -1,17 +1,15 @@
 """The number of paths that a map should have on this node, and the source of that number."""
 
-from collections.abc import Collection
-
 from apply.config.expected_portals import expected_portals, missing_portals
-from apply.config.model import Lun
 from apply.health.baseline import Baseline, PeerComparison, compare_path_counts, most_common_count
 from apply.health.classify import PathExpectation
-from apply.health.maps.inputs import PollInputs
+from apply.health.maps.inputs import MapInputs
 
 
-def path_expectation(view: PollInputs, lun: Lun | None, wwid: str, baseline: Baseline, present: Collection[str] = ()) -> PathExpectation:
-    """Return a map's expected paths from the first source that specifies them. `present` are the identities of its current paths."""
-    settings = view.model.settings
+def path_expectation(inputs: MapInputs, baseline: Baseline) -> PathExpectation:
+    """Return a map's expected paths from the first source that specifies them."""
+    settings, lun = inputs.rules.settings, inputs.enabled_lun
+    present = [path.id for path in inputs.mpath.paths]
     lun_setting = lun.expected_paths if lun is not None else "none"
     minimum = lun.min_paths if lun is not None and lun.min_paths is not None else settings.min_paths
     if isinstance(lun_setting, int):
@@ -20,11 +18,13 @@ def path_expectation(view: PollInputs, lun: Lun | None, wwid: str, baseline: Bas
         return PathExpectation(settings.expected_paths, "defaults", explicit=True, min_paths=minimum)
     accepted = baseline.source == "accepted"
     identities = {*baseline.identities, *present}
-    portals = expected_portals(view.model, view.node, wwid, identities) if lun is not None and not accepted else {}
+    portals = (
+        expected_portals(inputs.rules.storages, inputs.rules.node, inputs.wwid, identities) if lun is not None and not accepted else {}
+    )
     if lun_setting == "none" or settings.expected_paths == "none":
         return PathExpectation(None, "none", min_paths=minimum if lun is not None else 1)
     if not (baseline.identities or portals):
-        count = most_common_count(view.peer_sizes.get(wwid, ()))
+        count = most_common_count(inputs.peer_sizes)
         source = "none" if count is None else "peers"
         return PathExpectation(count, source, min_paths=minimum, fewer_than_peers=len(present) < (count or 0))
     missing = missing_portals(portals, identities)
@@ -35,11 +35,11 @@ def path_expectation(view: PollInputs, lun: Lun | None, wwid: str, baseline: Bas
         names,
         explicit=accepted,
         min_paths=minimum,
-        fewer_than_peers=compare_with_peers(view, wwid, baseline) is PeerComparison.FEWER,
+        fewer_than_peers=compare_with_peers(inputs, baseline) is PeerComparison.FEWER,
     )
 
 
-def compare_with_peers(view: PollInputs, wwid: str, baseline: Baseline) -> PeerComparison:
+def compare_with_peers(inputs: MapInputs, baseline: Baseline) -> PeerComparison:
     """Compare the learned path count with those of the other nodes. An accepted baseline is correct by definition."""
-    peers = view.peer_sizes.get(wwid, ()) if baseline.source == "learned" else ()
+    peers = inputs.peer_sizes if baseline.source == "learned" else ()
     return compare_path_counts(len(baseline.identities), baseline.agreed, peers)

@@ -1,101 +1,158 @@
-"""The inputs from which one poll derives the cells of this host's maps."""
+"""The inputs of a poll, and the part of them on which the health of one map depends.
 
+The cell of an existing map is a function of its `MapInputs`, its remembered state and the clock. To use a new fact about a map, add a
+field to `MapInputs` (or to `HostRules`) and fill it in below. Every check for changes compares the whole struct, so it needs no update.
+"""
+
+import dataclasses
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 
 from msgspec import Struct, field
+from msgspec.structs import replace
 
 from apply.cells.apply_outcome import ApplyOutcome
 from apply.config.expected_nodes import ExpectedNodes
-from apply.config.model import Lun, Model
-from apply.health.baseline import Baseline, DiskRecord
+from apply.config.model import Lun, Model, PathmeshDefaults, Storage
+from apply.health.baseline import Acceptance, Baseline, DiskRecord
 from apply.health.maps.disk_risks import NOTHING_ACCEPTED, DiskAcceptance
-from apply.health.path_history import FLAP_FAILURES
+from apply.health.observation import MapView
+from apply.health.path_history import FLAP_FAILURES, recovery_options
 from apply.host.path_facts import NoFacts, PathFacts
-from apply.multipathd.topology import LunPaths, Topology
+from apply.multipathd.topology import LunPaths, Map, Topology
 from store.codes.entry import MaybeCode
 from store.document import changed_keys
 
+_NO_MAP = MapView(Map(), (), suspended=False)
+_NO_SIZES: Mapping[str, int] = {}
 
-class PollInputs(Struct, frozen=True):
-    """All inputs of one poll's cells.
 
-    `now` is in monotonic seconds and `wall` in unix seconds. `learning` is False during maintenance and shortly after boot.
-    `sessions` are the logged-in iSCSI sessions, as (target, portal).
+class HostRules(Struct, frozen=True):
+    """The part of `MapInputs` that all maps of a host share. `recovery_defaults` are the `recovery_options` of the defaults."""
 
-    `topology` is None if the daemon was unreachable, and `failure` is then the error code. `doing` is the daemon's own status,
-    which may be empty. `answered` is when it last listed its maps (unix seconds, 0 = never).
+    node: str
+    settings: PathmeshDefaults
+    storages: Mapping[str, Storage]
+    recovery_defaults: Mapping[str, str]
+    flap_failures: int
+    learning: bool
+    sessions: frozenset[tuple[str, str]]
 
-    The mappings are keyed by WWID. `sizes` are the map sizes, and `path_sizes` the path sizes by device, where the kernel reported
-    them. `allowed_since` is when a LUN entered the allow-list (unix seconds). `peer_sizes` are the path counts that other nodes
-    expect, and `peer_priorities` the highest priority that any of them knows.
+
+class MapInputs(Struct, frozen=True, gc=False):
+    """All inputs of one map's health. `PollInputs` describes the fields.
+
+    `mpath` has no paths if the map does not exist. `drifted` means that the last apply found it to differ from its configuration.
+    """
+
+    wwid: str
+    rules: HostRules
+    mpath: MapView
+    lun: Lun | None
+    lun_paths: LunPaths | None
+    size: int | None
+    path_sizes: Mapping[str, int]
+    outside_map: Mapping[str, int]
+    peer_sizes: tuple[int, ...]
+    peer_priority: int
+    disk_acceptance: DiskAcceptance
+    drifted: bool
+
+    @property
+    def enabled_lun(self) -> Lun | None:
+        """The LUN's configuration, if it is on the allow-list."""
+        return self.lun if self.lun is not None and self.lun.enabled else None
+
+    def disk_record(self, baseline: Baseline) -> DiskRecord:
+        """Return the record of the LUN's disk. The record of a LUN that is not enabled is not updated, so it does not apply."""
+        return baseline.disk if self.enabled_lun else DiskRecord()
+
+
+class PollContext(Struct, frozen=True):
+    """The inputs that the rest of the agent supplies for a poll.
+
+    The mappings are keyed by WWID. `acceptances` are the accepted paths of this node's LUNs. `allowed_since` is when a LUN entered
+    the allow-list (unix seconds). `peer_sizes` are the path counts that other nodes expect, and `peer_priorities` the highest
+    priority that any of them knows. `learning` is False during maintenance and shortly after boot.
     """
 
     node: str
+    model: Model
+    expected: Mapping[str, ExpectedNodes] = {}
+    outcome: ApplyOutcome | None = None
+    acceptances: Mapping[str, Acceptance] = {}
+    allowed_since: Mapping[str, float] = {}
+    peer_sizes: Mapping[str, tuple[int, ...]] = {}
+    peer_priorities: Mapping[str, int] = {}
+    learning: bool = True
+    flap_failures: int = FLAP_FAILURES
+    disk_acceptances: Mapping[str, DiskAcceptance] = {}
+
+
+class PollInputs(PollContext, frozen=True, kw_only=True):
+    """All inputs of one poll: its context, and the data from multipathd and the kernel.
+
+    `now` is in monotonic seconds and `wall` in unix seconds. `sessions` are the logged-in iSCSI sessions, as (target, portal).
+
+    `topology` is None if the daemon was unreachable, and `failure` is then the error code. `daemon_status` is the daemon's own status,
+    which may be empty. `answered` is when it last listed its maps (unix seconds, 0 = never).
+
+    The mappings are keyed by WWID. `sizes` are the map sizes, and `path_sizes` the path sizes by device, where the kernel reported
+    them. `outside_map` has the sizes of the path devices that exist on the host and are not part of the LUN's map.
+    """
+
     now: float
     wall: float
-    model: Model
-    expected: Mapping[str, ExpectedNodes]
     topology: Topology | None
     failure: MaybeCode = ""
     lun_paths: Mapping[str, LunPaths] = {}
     sizes: Mapping[str, int] = {}
     path_sizes: Mapping[str, Mapping[str, int]] = {}
     outside_map: Mapping[str, Mapping[str, int]] = {}
-    """By WWID, the sizes of the path devices that exist on the host and are not part of the LUN's map."""
     facts: PathFacts = field(default_factory=NoFacts)
     attached: frozenset[str] = frozenset()
-    outcome: ApplyOutcome | None = None
-    allowed_since: Mapping[str, float] = {}
-    peer_sizes: Mapping[str, tuple[int, ...]] = {}
-    peer_priorities: Mapping[str, int] = {}
-    disk_acceptances: Mapping[str, DiskAcceptance] = {}
-    flap_failures: int = FLAP_FAILURES
-    learning: bool = True
     sessions: frozenset[tuple[str, str]] = frozenset()
     daemon_status: str = ""
     answered: float = 0.0
 
     def expected_here(self, among: Iterable[str]) -> set[str]:
         """Return the WWIDs in `among` that this node should carry. All of them must be keys of `expected`."""
-        luns = self.model.luns
-        return {wwid for wwid in among if self.node in self.expected[wwid].nodes and wwid in luns and luns[wwid].enabled}
+        return {wwid for wwid in among if self.node in self.expected[wwid].nodes and wwid in self.model.enabled_wwids}
 
-    def per_lun_inputs(self) -> list[Mapping[str, object]]:
-        """Return all per-LUN inputs, other than the maps themselves, on which a map's cell may depend."""
-        differing = dict.fromkeys(self.outcome.differing if self.outcome else (), True)
-        return [
-            self.model.luns,
-            self.lun_paths,
-            self.sizes,
-            self.path_sizes,
-            self.outside_map,
-            self.peer_sizes,
-            self.peer_priorities,
-            self.disk_acceptances,
-            differing,
-        ]
+    def rules(self) -> HostRules:
+        """Return the inputs that all maps share."""
+        model, recovery = self.model, recovery_options(self.model.defaults)
+        return HostRules(self.node, model.settings, model.storages, recovery, self.flap_failures, self.learning, self.sessions)
 
-    def disk_acceptance(self, wwid: str) -> DiskAcceptance:
-        """Return the admins' acceptances for the disk behind a LUN."""
-        return self.disk_acceptances.get(wwid, NOTHING_ACCEPTED)
+    def map_inputs(self, wwid: str, rules: HostRules, mpath: MapView = _NO_MAP) -> MapInputs:
+        """Return the inputs of one map. The caller passes `rules`, so that all maps share one object."""
+        return MapInputs(
+            wwid,
+            rules,
+            mpath,
+            self.model.luns.get(wwid),
+            self.lun_paths.get(wwid),
+            self.sizes.get(wwid),
+            self.path_sizes.get(wwid, _NO_SIZES),
+            self.outside_map.get(wwid, _NO_SIZES),
+            self.peer_sizes.get(wwid, ()),
+            self.peer_priorities.get(wwid, 0),
+            self.disk_acceptances.get(wwid, NOTHING_ACCEPTED),
+            self.outcome is not None and wwid in self.outcome.differing,
+        )
 
-    def disk_record(self, wwid: str, baseline: Baseline) -> DiskRecord:
-        """Return the record of a LUN's disk. The record of a LUN that is not enabled is not updated, so it does not apply."""
-        return baseline.disk if wwid in self.model.enabled_wwids else DiskRecord()
 
-    def may_carry(self, lun: Lun) -> bool:
-        """Return whether a LUN may have a map on this node."""
-        return lun.enabled and (lun.nodes is None or self.node in lun.nodes)
-
-    def has_drifted(self, wwid: str) -> bool:
-        """Return whether the last apply found that the map differs from its configuration."""
-        return self.outcome is not None and wwid in self.outcome.differing
+def may_carry(lun: Lun, node: str) -> bool:
+    """Return whether a LUN may have a map on `node`."""
+    return lun.enabled and (lun.nodes is None or node in lun.nodes)
 
 
 def same_for_health(model: Model, other: Model) -> bool:
-    """Return whether two models yield the same cells, differing at most in LUN comments and in options that only multipathd uses."""
-    if model.settings != other.settings or model.storages != other.storages:
-        return False
-    pairs = ((model.luns.get(wwid), other.luns.get(wwid)) for wwid in changed_keys(model.luns, other.luns))
-    return all(old and new and old == replace(new, comment=old.comment, options=old.options) for old, new in pairs)
+    """Return whether two models yield the same `MapInputs`, except for LUN comments and for options that only multipathd uses."""
+    wwids = ["", *changed_keys(model.luns, other.luns)]  # "" stands for the unchanged LUNs
+    return all(_configured_inputs(model, wwid) == _configured_inputs(other, wwid) for wwid in wwids)
+
+
+def _configured_inputs(model: Model, wwid: str) -> MapInputs:
+    poll = PollInputs("", model, now=0.0, wall=0.0, topology=None)
+    inputs = poll.map_inputs(wwid, poll.rules())
+    return replace(inputs, lun=inputs.lun and dataclasses.replace(inputs.lun, comment="", options=recovery_options(inputs.lun.options)))

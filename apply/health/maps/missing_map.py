@@ -4,16 +4,16 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from apply.cells.apply_outcome import ApplyState
-from apply.cells.multipath_map import MapDetail, UnknownMap, no_paths
+from apply.cells.multipath_map import MapDetail, UnknownMap
 from apply.config.expected_portals import leads_to_session
 from apply.health.baseline import Baseline
+from apply.health.classify import count_paths
 from apply.health.holddown import HoldDownState
 from apply.health.maps.expectation import path_expectation
-from apply.health.maps.inputs import PollInputs
+from apply.health.maps.inputs import MapInputs, PollInputs
 from apply.health.maps.same_disk import array_name
-from apply.multipathd.topology import Topology
 from store.codes.entry import Code
-from store.codes.host import DAEMON_GARBAGE, PRUNE_DEFERRED, WWID_BLACKLISTED, WWID_CREATE_FAILED
+from store.codes.host import PRUNE_DEFERRED, WWID_BLACKLISTED, WWID_CREATE_FAILED
 from store.codes.maps import (
     APPLY_IN_PROGRESS,
     BLACKLISTED,
@@ -31,33 +31,22 @@ _EXISTING_STATES = frozenset({"healthy", "degraded", "failed"})
 
 
 def missing_map_cell(
-    view: PollInputs, topology: Topology, wwid: str, baseline: Baseline, before: HoldDownState | None, busy_since: float | None
+    view: PollInputs, inputs: MapInputs, baseline: Baseline, before: HoldDownState | None, busy_since: float | None
 ) -> Cell:
-    """Build the cell of an expected map that the reply does not list. A map that was already missing gets no grace period."""
-    if wwid in topology.unreadable or not topology.complete:
-        return unknown_map_cell(view, wwid, DAEMON_GARBAGE, before, baseline)
-    lun = view.model.luns.get(wwid)
-    lun_paths = view.lun_paths.get(wwid)
-    expected, record = path_expectation(view, lun, wwid, baseline), view.disk_record(wwid, baseline)
+    """Build the cell of an expected map that a complete reply does not list. A map that was already missing gets no grace period."""
+    wwid, lun_paths = inputs.wwid, inputs.lun_paths
+    expected, record = path_expectation(inputs, baseline), inputs.disk_record(baseline)
     detail = MapDetail(
-        alias=lun.alias if lun else None,
+        alias=inputs.lun.alias if inputs.lun else None,
         vendor=array_name(lun_paths.vendor) if lun_paths else "",
         product=array_name(lun_paths.product) if lun_paths else "",
         size_bytes=lun_paths.size_bytes if lun_paths else None,
         allowed=True,
-        paths={
-            **no_paths(),
-            "visible": len(lun_paths.hcil) if lun_paths else 0,
-            "expected": expected.count,
-            "expected_source": expected.source,
-        },
+        paths={**count_paths([], expected), "visible": len(lun_paths.hcil) if lun_paths else 0},
         missing_paths=sorted(expected.names),
-        flags=[
-            *record.risks,
-            *([SESSION_WITHOUT_PATH] if leads_to_session(expected.names, view.sessions) else []),
-        ],
+        flags=[*record.risks, *([SESSION_WITHOUT_PATH] if leads_to_session(expected.names, view.sessions) else [])],
         serials=list(record.serials) or UNSET,
-        confirmed_serials=sorted(view.disk_acceptance(wwid).confirmation.serials) or UNSET,
+        confirmed_serials=sorted(inputs.disk_acceptance.confirmation.serials) or UNSET,
         baseline=list(baseline.identities),
         acked=baseline.reported_acceptance(),
     ).to_plain()
@@ -89,18 +78,12 @@ def _missing_reason(view: PollInputs, wwid: str) -> Code:
     return BLACKLISTED if wwid in view.attached or WWID_BLACKLISTED in codes else NOT_VISIBLE
 
 
-def unknown_map_cell(view: PollInputs, wwid: str, code: Code, before: HoldDownState | None, baseline: Baseline) -> Cell:
+def unknown_map_cell(view: PollInputs, inputs: MapInputs, code: Code, before: HoldDownState | None, baseline: Baseline) -> Cell:
     """Build the cell of a map whose state is unknown, including its last known detail. `code` is the reason."""
-    lun = view.model.luns.get(wwid)
     last = before.last if before is not None and before.last else UNSET
     answered = view.answered if view.topology is None and view.answered else UNSET
-    detail = UnknownMap(lun.alias if lun else None, lun is not None and lun.enabled, answered, last)
+    detail = UnknownMap(inputs.lun.alias if inputs.lun else None, inputs.enabled_lun is not None, answered, last)
     if last is UNSET:  # the agent has restarted since it saw the map
-        record, confirmed = view.disk_record(wwid, baseline), view.disk_acceptance(wwid).confirmation
-        detail = replace(
-            detail,
-            flags=list(record.risks) or UNSET,
-            serials=list(record.serials) or UNSET,
-            confirmed_serials=sorted(confirmed.serials) or UNSET,
-        )
-    return Cell(MULTIPATH_MAP, wwid, "unknown", (code,), detail.to_plain(), {}, view.wall)
+        record, confirmed = inputs.disk_record(baseline), sorted(inputs.disk_acceptance.confirmation.serials)
+        detail = replace(detail, flags=[*record.risks] or UNSET, serials=[*record.serials] or UNSET, confirmed_serials=confirmed or UNSET)
+    return Cell(MULTIPATH_MAP, inputs.wwid, "unknown", (code,), detail.to_plain(), {}, view.wall)

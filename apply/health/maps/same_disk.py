@@ -8,7 +8,7 @@ import msgspec
 from msgspec import UNSET
 
 from apply.cells.multipath_map import ListedPath
-from apply.multipathd.topology import LunPaths, PathDiskInfo, parse_size_bytes, sanitize, size_range
+from apply.multipathd.topology import NO_VALUE, LunPaths, parse_size_bytes, sanitize, size_range
 from store.codes.entry import Code
 from store.limits import limit
 
@@ -97,28 +97,24 @@ def lun_number(hcil: str) -> int | None:
     return int(number) & 0x3FFF if 0x4000 <= int(number) < 0x8000 else int(number)
 
 
-def with_disk(listed: ListedPath, info: PathDiskInfo | None, size: int | None, disk: DiskSummary) -> ListedPath:
-    """Return the path with those disk attributes on which the map's paths disagree. `size` is its exact size, if known."""
-    if info is None:
+def with_disk(listed: ListedPath, dev: str, disk: ObservedDisk) -> ListedPath:
+    """Return the path of device `dev` with those disk attributes on which the map's paths disagree."""
+    info, summary = disk.lun_paths.paths.get(dev), disk.summary
+    if info is None or max(map(len, summary)) < 2:
         return listed
     number = lun_number(info.hcil)
     return msgspec.structs.replace(
         listed,
-        serial=sanitize(info.serial) if len(disk.serials) > 1 else UNSET,
-        product=sanitize(info.product) if len(disk.products) > 1 else UNSET,
-        size_bytes=size or parse_size_bytes(info.size) or UNSET if len(disk.path_sizes) > 1 else UNSET,
-        lun_number=number if len(disk.lun_numbers) > 1 and number is not None else UNSET,
+        serial=sanitize(info.serial) if len(summary.serials) > 1 else UNSET,
+        product=sanitize(info.product) if len(summary.products) > 1 else UNSET,
+        size_bytes=disk.exact.get(dev) or parse_size_bytes(info.size) or UNSET if len(summary.path_sizes) > 1 else UNSET,
+        lun_number=number if len(summary.lun_numbers) > 1 and number is not None else UNSET,
     )
-
-
-def paths_disagree(disk: DiskSummary) -> bool:
-    """Return whether the paths disagree on any disk attribute."""
-    return max(map(len, (disk.serials, disk.products, disk.path_sizes, disk.lun_numbers))) > 1
 
 
 def array_name(text: str) -> str:
     """Sanitize a vendor or product name from multipathd. Return an empty string if it is the placeholder."""
-    return "" if text == "##" else sanitize(text).strip()
+    return "" if text == NO_VALUE else sanitize(text).strip()
 
 
 def _sorted_and_truncated(values: Iterable[_Value]) -> list[_Value]:

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 
 import msgspec
 
-from apply.cells.multipath_map import PathCounts
 from apply.cells.nvme_subsystem import ListedController, ListedNamespace, LostNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.baseline import Baseline
 from apply.health.classify import (
@@ -23,6 +22,7 @@ from apply.health.classify import (
     PathExpectation,
     PathMemory,
     Redundancy,
+    count_paths,
     debounce_class,
     diagnose_map_paths,
 )
@@ -297,23 +297,13 @@ def _detail(
     diagnosis: MapDiagnosis,
     baseline: Baseline,
 ) -> SubsystemDetail:
-    count = list(classes.values()).count
     names = sorted(ids.values())
     return SubsystemDetail(
         product=sanitize(subsystem.model).strip(),
         serial=sanitize(subsystem.serial).strip(),
         iopolicy=sanitize(subsystem.iopolicy),
         redundancy=diagnosis.redundancy.value,
-        paths=PathCounts(
-            usable=count(PathClass.ACTIVE) + count(PathClass.STANDBY),
-            active=count(PathClass.ACTIVE),
-            standby=count(PathClass.STANDBY),
-            marginal=0,
-            failed=count(PathClass.FAILED),
-            visible=len(classes),
-            expected=expected.count,
-            expected_source=expected.source,
-        ),
+        paths=count_paths([*classes.values()], expected),
         missing_paths=sorted(expected.names - set(names)),
         flags=[SINGLE_FAILURE_DOMAIN] if single_failure_domain(names) else [],
         path_list=[

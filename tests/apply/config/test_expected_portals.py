@@ -22,7 +22,7 @@ def path(portal: str, host: str = "10.0.1.5", iqn: str = IQN) -> str:
 def expected(storages: Mapping[str, Mapping[str, str]], *known: str, node: str = "n1") -> dict[str, tuple[str, ...]]:
     model = build_model({f"wwid/{A}": {}} | {f"storage/{name}": options for name, options in storages.items()}, {})
     assert not [p for p in model.problems if p.severity.value == "error"], model.problems
-    return dict(expected_portals(model, node, A, known))
+    return dict(expected_portals(model.storages, node, A, known))
 
 
 def test_the_target_of_a_storage() -> None:

@@ -13,7 +13,8 @@ from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.health.baseline import Acceptance, Baseline, decode_baseline, encode_baseline
-from apply.health.collect import BASELINES, HealthCollector, PollContext, parse_acceptance
+from apply.health.collect import BASELINES, HealthCollector, parse_acceptance
+from apply.health.maps.inputs import PollContext
 from apply.health.nvme.cells import Controller, Subsystem
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts

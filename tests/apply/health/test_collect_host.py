@@ -11,7 +11,8 @@ from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, PathmeshDefaults
 from apply.files.allow_list import WWIDS_FILE_HEADER
 from apply.health.baseline import Acceptance
-from apply.health.collect import HealthCollector, PollContext, parse_acceptance
+from apply.health.collect import HealthCollector, parse_acceptance
+from apply.health.maps.inputs import PollContext
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
 from store.health.cells import Cell

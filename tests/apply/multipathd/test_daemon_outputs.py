@@ -45,7 +45,7 @@ EXPECTED = {W: ExpectedNodes(frozenset({"n1"}), "explicit")}
 
 
 def poll(text: str, before: DerivedCells | None = None, now: float = 0.0, listed: str = "") -> DerivedCells:
-    view = PollInputs("n1", now, 1e9 + now, MODEL, EXPECTED, parse_topology(text), lun_paths=parse_paths(listed))
+    view = PollInputs("n1", MODEL, EXPECTED, now=now, wall=1e9 + now, topology=parse_topology(text), lun_paths=parse_paths(listed))
     return derive_map_cells(view, before.memory if before else PollState(), before.baselines if before else {})
 
 

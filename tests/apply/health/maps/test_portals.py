@@ -38,7 +38,7 @@ def cell(*devs: str, baseline: Baseline | None = None, made: Model | None = None
     found = Map(uuid=W, name=W, dm_st="active", sysfs="dm-0", path_groups=(PathGroup(group=1, paths=paths),))
     topology = Topology((found,) if devs else ())
     expected = {W: ExpectedNodes(frozenset({"n1"}), "storage-chain")}
-    view = PollInputs("n1", 0.0, 1e9, made or model(), expected, topology, facts=Sessions())
+    view = PollInputs("n1", made or model(), expected, now=0.0, wall=1e9, topology=topology, facts=Sessions())
     [only] = derive_map_cells(view, PollState(), {W: baseline or Baseline()}).cells
     return only
 

@@ -2,6 +2,7 @@
 
 import dataclasses
 import itertools
+import math
 from collections.abc import Mapping
 from typing import Any
 
@@ -14,9 +15,9 @@ from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Storage
 from apply.health.baseline import Baseline
 from apply.health.disk_identity import DiskConfirmation
-from apply.health.maps.derive import PollState, UnchangedMaps, derive_map_cells
+from apply.health.maps.derive import PollState, derive_map_cells
 from apply.health.maps.disk_risks import DiskAcceptance
-from apply.health.maps.inputs import same_for_health
+from apply.health.maps.inputs import HostRules, MapInputs, same_for_health
 from apply.health.observation import NOT_OBSERVED
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import DaemonPath, parse_paths
@@ -66,6 +67,7 @@ MODELS += [
         storages={"s": Storage("s", "iscsi", wwids=frozenset({W}), options={"multipath": "1", "target": IQN, "portals": "10.0.0.7:3260"})},
     )
 ]
+MODELS.insert(-1, dataclasses.replace(model(), defaults={"san_path_err_recovery_time": "5"}))
 CHANGES: dict[str, list[Any]] = {
     "maps": MAPS,
     "facts": [Kernel(1), Kernel(2)],
@@ -81,6 +83,9 @@ CHANGES: dict[str, list[Any]] = {
     "outcome": [ApplyOutcome(ApplyState.IN_SYNC, "d", differing=frozenset(found)) for found in ([], [W])],
     "seconds": [1.0, 10.0, 31.0, 4000.0],
     "set_back": [100.0],
+    "node": ["n2"],
+    "flap_failures": [1],
+    "outside_map": [{W: {"sdc": 128 << 30}}],
 }
 POLLS = st.fixed_dictionaries({}, optional={name: st.sampled_from(values) for name, values in CHANGES.items()})
 REST: list[dict[str, Any]] = [{}] * 3
@@ -108,15 +113,13 @@ def compare(polls: list[dict[str, Any]]) -> PollState:
         seen = view(present["maps"], now, **{name: value for name, value in present.items() if name not in ("maps", "seconds", "set_back")})
         seen = msgspec.structs.replace(seen, wall=seen.wall - present["set_back"])
         found = derive_map_cells(seen, memory, known)
-        anew = derive_map_cells(
-            seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, cell_cache={}, unchanged=UnchangedMaps()), known
-        )
+        anew = derive_map_cells(seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, cell_cache={}), known)
         assert timeless(found.cells) == timeless(anew.cells) and found.baselines == anew.baselines
         memory, known = found.memory, found.baselines
         assert (memory.paths, memory.holds, memory.disks) == (anew.memory.paths, anew.memory.holds, anew.memory.disks)
         if seen.topology is not None:
             assert memory.observed == anew.memory.observed
-            assert {*memory.unchanged.cells, *memory.unchanged.timers, *memory.cell_cache, *memory.disks} == seen.topology.by_wwid.keys()
+            assert {*memory.cell_cache, *memory.disks} == seen.topology.by_wwid.keys()
     return memory
 
 
@@ -127,8 +130,7 @@ def test_a_poll_with_a_memory_tells_what_one_without_does(polls: list[tuple[dict
 
 @pytest.mark.slow
 def test_each_single_change_reaches_a_map_at_rest() -> None:
-    rest = compare(REST).unchanged
-    assert W in rest.cells and not rest.dirty
+    assert compare(REST).cell_cache[W].expiry == math.inf
     pasts: list[list[dict[str, Any]]] = [
         [],
         [{"model": MODELS[2]}],  # paths wait to be learned
@@ -141,6 +143,49 @@ def test_each_single_change_reaches_a_map_at_rest() -> None:
     for past, (name, values) in itertools.product(pasts, CHANGES.items()):
         for value in values:
             compare([*past, *REST, {name: value}, {}])
+
+
+VARIATIONS: dict[str, dict[str, Any]] = {
+    "wwid": {"maps": [a_map(fc("sda"), fc("sdb"), wwid="36other")], "lun_paths": {}},
+    "mpath": {"maps": MAPS[3]},
+    "lun": {"model": model(Lun(W, expected_paths=4))},
+    "lun_paths": {"lun_paths": LISTS[2]},
+    "size": {"sizes": {W: 128 << 30}},
+    "peer_priority": {"peer_priorities": {W: 500}},
+    "disk_acceptance": {"disk_acceptances": CHANGES["disk_acceptances"][0]},
+    "drifted": {"outcome": CHANGES["outcome"][1]},
+    "settings": {"model": model(min_paths=3)},
+    "storages": {"model": MODELS[-1]},
+    "recovery_defaults": {"model": MODELS[-2]},
+    **{
+        name: {name: CHANGES[name][0]}
+        for name in ("path_sizes", "outside_map", "peer_sizes", "node", "flap_failures", "learning", "sessions")
+    },
+}
+"""For each field of `MapInputs` and `HostRules`, a change to a poll that varies it."""
+
+
+@pytest.mark.parametrize("field", [name for name in (*MapInputs.__struct_fields__, *HostRules.__struct_fields__) if name != "rules"])
+def test_a_change_of_any_input_gives_the_same_result_with_and_without_the_cache(field: str) -> None:
+    assert field in VARIATIONS, f"add a change that varies `{field}` to VARIATIONS"
+    [before] = compare(REST).cell_cache.values()
+    [after] = compare([*REST, VARIATIONS[field]]).cell_cache.values()
+    old, new = ({**msgspec.structs.asdict(entry.inputs), **msgspec.structs.asdict(entry.inputs.rules)} for entry in (before, after))
+    assert before.expiry == math.inf, "the cached cell was valid"
+    assert old[field] != new[field] and after.cell.observed_at > before.cell.observed_at
+    compare([*REST, VARIATIONS[field], *REST])
+
+
+def test_a_recovery_time_that_changes_while_a_path_is_marginal_applies() -> None:
+    marginal = [a_map(fc("sda"), fc("sdb", marginal_st="marginal"))]
+    polls = [view(marginal, now) for now in (0.0, 1.0, 2.0)] + [view(MAPS[1], now, model=MODELS[-2]) for now in (3.0, 4.0, 7.0, 8.0)]
+    assert [cell(derived).state for derived in poll(*polls)[-2:]] == ["degraded", "healthy"]
+
+
+def test_only_comments_and_options_for_multipathd_are_irrelevant_to_health() -> None:
+    assert same_for_health(model(), dataclasses.replace(model(Lun(W, comment="c", options={"prio": "alua"})), defaults={"prio": "alua"}))
+    others = [model(Lun(W, options={"san_path_err_recovery_time": "5"})), model(Lun("36other")), model(min_paths=1), *MODELS[-2:]]
+    assert not any(same_for_health(model(), other) for other in others)
 
 
 def test_what_did_not_change_is_the_same_object() -> None:
@@ -160,9 +205,7 @@ def test_from_each_model_to_each_other() -> None:
     for one, other in itertools.product(MODELS, MODELS):
         before = poll(*(view(MAPS[1], model=one) for _ in range(2)))[-1]
         seen = view(MAPS[1], model=other)
-        anew = derive_map_cells(
-            seen, msgspec.structs.replace(before.memory, cell_cache={}, unchanged=UnchangedMaps()), before.baselines
-        ).cells
+        anew = derive_map_cells(seen, msgspec.structs.replace(before.memory, cell_cache={}), before.baselines).cells
         assert derive_map_cells(seen, before.memory, before.baselines).cells == anew
         assert anew == before.cells or not same_for_health(one, other)
 

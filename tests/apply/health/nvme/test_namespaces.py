@@ -8,7 +8,8 @@ import pytest
 
 from apply.config.model import Model, PathmeshDefaults
 from apply.health.baseline import UNCONFIGURED_RETENTION_HOURS, Acceptance
-from apply.health.collect import BASELINES, HealthCollector, PollContext
+from apply.health.collect import BASELINES, HealthCollector
+from apply.health.maps.inputs import PollContext
 from apply.health.nvme.cells import MAX_NAMESPACES, Controller, Namespace, Subsystem
 from apply.multipathd.client import NotInstalled
 from store.health.cells import NVME_SUBSYSTEM, Cell
