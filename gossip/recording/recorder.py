@@ -8,9 +8,8 @@ A replay from the image taken at process start is exact, byte for byte. An image
 moment: the engine starts in the next epoch with the same data, and its connections are restored immediately. Pending replies,
 partial health deltas and held-back edits are lost. An image includes as much of the other nodes' health as fits.
 
-Events are reduced to records (`gossip.recording.encoding`) and encoded during a tick, off the critical path
-(`gossip.recording.buffer`). A recording contains no secrets. It does contain this node's signatures, because a replay cannot
-recreate them without the key.
+Events are reduced to immutable records (`gossip.recording.encoding`), which are encoded only when the recording is dumped. A
+recording contains no secrets. It does contain this node's signatures, because a replay cannot recreate them without the key.
 """
 
 import hashlib
@@ -21,8 +20,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from gossip.engine import Engine
-from gossip.events import EngineEffect, EngineEvent, Tick
-from gossip.recording.buffer import InputBuffer, RecordedInput
+from gossip.events import EngineEffect, EngineEvent
 from gossip.recording.encoding import RecordedHealth, event_to_record, record_to_event
 from gossip.state import EngineIdentity
 from gossip.wire import codec
@@ -32,7 +30,7 @@ from store.health.storage_format import decode_stream, encode_stream
 from store.health.streams import HealthStream
 from store.limits import limit
 from store.replica.auth.members import Member
-from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_checkpoint
+from store.replica.checkpoint import decode_checkpoint, encode_checkpoint
 from store.replica.edits import Verify, decode_edit
 from store.replica.replica import Replica
 
@@ -125,9 +123,10 @@ def initial_image(
         if remaining < 0:
             break
         rows[name] = encode_stream(stream)
+    checkpoint = None if replica.checkpoint is None else encode_checkpoint(replica.checkpoint)
     return EngineImage(
         replica.cluster_id, identity.name, identity.actor, identity.epoch, identity.boot_nonce, identity.restored, identity.bootstrap,
-        options, now_ms, random.getstate(), tuple(replica.raw_edits()), _encode_optional_checkpoint(replica.checkpoint), rows,
+        options, now_ms, random.getstate(), tuple(replica.raw_edits()), checkpoint, rows,
     )  # fmt: skip
 
 
@@ -145,12 +144,16 @@ def running_image(engine: Engine, random: "Random", now_ms: int, options: Engine
     return msgspec.structs.replace(image, epoch=me.epoch + 1), tuple(opening)
 
 
-def _encode_optional_checkpoint(base: Checkpoint | None) -> bytes | None:
-    return encode_checkpoint(base) if base is not None else None
-
-
 def _tag(body: bytes) -> bytes:
     return hashlib.sha256(body).digest()[:_TAG_BYTES]
+
+
+class RecordedInput(msgspec.Struct, frozen=True, array_like=True):
+    """One recorded event: its time, the name of its type and its msgpack encoding."""
+
+    at_ms: int
+    kind: str
+    body: msgspec.Raw
 
 
 class _StoredSegment(msgspec.Struct, frozen=True, array_like=True):
@@ -167,7 +170,8 @@ class _File(msgspec.Struct, frozen=True, array_like=True):
 @dataclass(slots=True)
 class _Segment:
     image: EngineImage
-    inputs: InputBuffer = field(default_factory=InputBuffer)
+    inputs: list[tuple[int, object]] = field(default_factory=list)
+    """The time and the record of each event."""
     signatures: dict[bytes, bytes] = field(default_factory=dict)
     start_ms: int | None = None
     bytes: int = 0
@@ -211,13 +215,11 @@ class Recording:
             self.start_segment(*captured)
             segment = self._segments[-1]
         self._append(segment, event, now_ms)
-        if isinstance(event, Tick):
-            segment.inputs.flush()
 
     def wrap_signer(self, sign: Callable[[bytes], bytes]) -> Callable[[bytes], bytes]:
         """Wrap a signing function so that its signatures are recorded."""
 
-        def noted(body: bytes) -> bytes:
+        def sign_and_record(body: bytes) -> bytes:
             signature = sign(body)
             if self._segments:
                 segment = self._segments[-1]
@@ -226,14 +228,14 @@ class Recording:
                     segment.bytes += _INPUT_BYTES
             return signature
 
-        return noted
+        return sign_and_record
 
     def dump(self) -> bytes:
         """Serialize the recording in the format that `load_recording` reads."""
         segments = [
             _StoredSegment(
                 msgspec.structs.replace(segment.image, signatures=segment.signatures, start_ms=segment.start_ms),
-                segment.inputs.read(),
+                [RecordedInput(at, type(record).__name__, msgspec.Raw(msgspec.msgpack.encode(record))) for at, record in segment.inputs],
             )
             for segment in self._segments
         ]
@@ -241,7 +243,7 @@ class Recording:
 
     def _append(self, segment: _Segment, event: EngineEvent, now_ms: int) -> None:
         record, size = event_to_record(event, segment.health, self._max_health_bytes)
-        segment.inputs.append(now_ms, record, size + _INPUT_BYTES)
+        segment.inputs.append((now_ms, record))
         segment.bytes += size + _INPUT_BYTES
 
 
