@@ -8,7 +8,6 @@ The body is msgpack. Its size is checked against the limit of its class before d
 
 import struct
 from collections.abc import Iterable, Iterator
-from math import isfinite
 from typing import Any
 
 import msgspec
@@ -16,7 +15,7 @@ import msgspec
 from gossip.wire.messages import MESSAGE_TYPES, SESSION_BYTES, Delta, Hello, WireMessage, class_name
 from gossip.wire.transport import Frames
 from store.errors import escape_unprintable
-from store.health.streams import SHALLOW_JSON, is_plain_json
+from store.health.streams import is_plain_json
 from store.limits import limit
 
 MAJOR = 1
@@ -30,7 +29,6 @@ HEADER_BYTES = _HEADER.size
 
 _encoder = msgspec.msgpack.Encoder()
 _decoders: dict[int, msgspec.msgpack.Decoder[Any]] = {number: msgspec.msgpack.Decoder(kind) for number, kind in MESSAGE_TYPES.items()}
-_shallow_delta = msgspec.msgpack.Decoder(Delta[SHALLOW_JSON])
 
 
 class BadMessage(ValueError):
@@ -71,26 +69,12 @@ def decode_message(header: bytes, body: bytes) -> WireMessage:
     if length > size_limit(kind):
         raise BadMessage(f"a {class_name(kind)} of {length:,} bytes", oversized=True)
     try:
-        message: WireMessage = _decode_delta(body) if kind is Delta else _decoders[number].decode(body)
+        message: WireMessage = _decoders[number].decode(body)
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as error:
         raise BadMessage(f"a damaged {class_name(kind)}: {escape_unprintable(error)}") from None
-    return message
-
-
-def _decode_delta(body: bytes) -> Delta:
-    """Decode a delta, and check that its cells are plain data.
-
-    The shallow decoder validates cells of the usual depth while decoding, so only deeper ones need a separate traversal.
-    """
-    try:
-        delta: Delta = _shallow_delta.decode(body)
-        plain = all([isfinite(entry.cell.observed_at) for part in delta.health for entry in part.cells])  # noqa: C419
-    except msgspec.ValidationError:
-        delta = _decoders[Delta.CLASS].decode(body)
-        plain = all(is_plain_json(entry.cell) for part in delta.health for entry in part.cells)
-    if not plain:
+    if isinstance(message, Delta) and not all(is_plain_json(entry.cell) for part in message.health for entry in part.cells):
         raise BadMessage("a DELTA with health that is no plain data")
-    return delta
+    return message
 
 
 def session_of(header: bytes) -> bytes:

@@ -17,15 +17,13 @@ Other nodes' cells are stored packed, because a hundred nodes with five hundred 
 """
 
 import hashlib
-import sys
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum, IntEnum
 from itertools import compress
 from math import isfinite
 from operator import is_not
-from types import GenericAlias
-from typing import Annotated, Any, Generic, NamedTuple
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 from msgspec import Meta
@@ -34,7 +32,6 @@ from store.codes.maps import TRUNCATED
 from store.health.cells import (
     Cell,
     CellView,
-    Value,
     canonical_body,
     changed_by_identity,
     compress_body,
@@ -78,14 +75,14 @@ class Head(msgspec.Struct, frozen=True, array_like=True):
         return (self.epoch, self.beat)
 
 
-class CellEntry(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
+class CellEntry(msgspec.Struct, frozen=True, array_like=True):
     """A cell and the seq at which it last changed."""
 
     seq: _Count
-    cell: Cell[Value]
+    cell: Cell
 
 
-class HealthDelta(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
+class HealthDelta(msgspec.Struct, frozen=True, array_like=True):
     """The cells of one stream that changed after `base`, with the signed hash of the resulting map.
 
     `base` is a seq of the same epoch, or 0 for the whole map. `map_hash` and `size` (bytes) describe the whole map at `head`. A
@@ -99,7 +96,7 @@ class HealthDelta(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
     map_hash: Annotated[bytes, Meta(min_length=32, max_length=32)]
     size: _Count
     signature: Annotated[bytes, Meta(max_length=64)]
-    cells: Annotated[tuple[CellEntry[Value], ...], Meta(max_length=2 * 4096 + 16)]
+    cells: Annotated[tuple[CellEntry, ...], Meta(max_length=2 * 4096 + 16)]
     part: _Count = 0
     parts: Annotated[int, Meta(ge=1, le=256)] = 1
 
@@ -125,20 +122,6 @@ class MergeResult(Enum):
 def is_plain_json(cell: Cell) -> bool:
     """Return whether the cell contains only plain JSON values of bounded depth, so that no reader can fail on it."""
     return isfinite(cell.observed_at) and _are_plain_json([cell.detail, cell.measures])
-
-
-def _json_type(depth: int) -> Any:
-    """Build the type of JSON values with at most `depth` nested containers. Its size doubles with each level."""
-    leaf: Any = str | int | bool | None | _Finite
-    if not depth:
-        return leaf
-    inner = _json_type(depth - 1)
-    return leaf | GenericAlias(list, inner) | GenericAlias(dict, (str, inner))
-
-
-_Finite = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
-SHALLOW_JSON = _json_type(4)
-"""The `Value` type of cells with plain JSON values of the usual depth."""
 
 
 _LEAVES = frozenset({str, int, bool, type(None)})
@@ -266,9 +249,9 @@ class HealthStream:
     def set_entries(self, entries: Mapping[_Key, StoredEntry]) -> None:
         """Replace the content. The caller must not modify the mapping afterwards."""
         self.entries = entries
-        self._digests = sorted([e.digest for e in entries.values()])
+        self._digests = sorted(e.digest for e in entries.values())
         self.map_hash = map_hash(self._digests)
-        self.size = sum([e.size for e in entries.values()])
+        self.size = sum(e.size for e in entries.values())
 
     def _digests_with(self, changed: Mapping[_Key, StoredEntry]) -> tuple[list[bytes], int]:
         """Return the sorted hashes and the size that the map would have with these entries. Other entries are not visited."""
@@ -283,7 +266,7 @@ class HealthStream:
 
     def age_ms(self, now_ms: int) -> int:
         """Return the age of the newest heartbeat in milliseconds: its age on arrival plus the time since."""
-        return self._age_ms + now_ms - self._received_ms if now_ms > self._received_ms else self._age_ms
+        return self._age_ms + max(0, now_ms - self._received_ms)
 
     def cells(self) -> Iterable[CellView]:
         """Return the cells that exist, without tombstones."""
