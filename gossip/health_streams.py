@@ -144,18 +144,17 @@ class HealthStreams:
             if name < first or (last and name > last) or name == asker:
                 continue
             head = stream.head
-            position = (head.epoch, head.seq)
-            if digest.refused.get(name) == position:
+            if digest.refused.get(name) == head.content:
                 continue
             peer_place = digest.health.get(name)
             if (
                 peer_place is None
                 or name in wants_full
                 or peer_place.actor_tag != head.actor[:4]
-                or (peer_place.epoch, peer_place.seq) < position
+                or (peer_place.epoch, peer_place.seq) < head.content
             ):
                 content.append(name)
-            elif (peer_place.epoch, peer_place.seq) == position and peer_place.beat < head.beat:
+            elif (peer_place.epoch, peer_place.seq) == head.content and peer_place.beat < head.beat:
                 beats[name] = self.heartbeat(name, now_ms)
         content.sort(key=lambda n: ((p.epoch, p.seq) if (p := digest.health.get(n)) else (0, 0), n))
         return content, beats

@@ -51,8 +51,7 @@ class AddressChanges:
     def tick(self, now_ms: int) -> None:
         """Announce this node's new address, and drop overrides that are unreachable or have been registered."""
         state, peers = self._state, self._mesh.peers
-        if self._claimed_ms:
-            self._claimed_ms = {key: since for key, since in self._claimed_ms.items() if key in peers and not peers[key].up}
+        self._claimed_ms = {key: since for key, since in self._claimed_ms.items() if key in peers and not peers[key].up}
         for key, endpoint in list(self._mesh.address_overrides.items()):
             member = state.replica.registry.by_key.get(key)
             if key in peers and peers[key].up:

@@ -298,8 +298,11 @@ class Mesh:
             self._forget(peer.key)
             state.effects.append(Remake(peer.key))
 
-    def _grace_expired(self, peer: Peer, now_ms: int) -> bool:
-        """Return whether the grace period of a peer that left the cluster is over. The first call starts that period."""
+    def _has_departed(self, peer: Peer, now_ms: int) -> bool:
+        """Return whether the peer has left the cluster and its grace period is over. The first call after it left starts that period."""
+        member = self._state.replica.registry.by_key.get(peer.key)
+        if member is None or member.state is not MemberState.LEFT:
+            return False
         if peer.left_ms is None:
             peer.left_ms = now_ms
         return now_ms - peer.left_ms >= DEPARTURE_GRACE_MS
@@ -324,10 +327,8 @@ class Mesh:
         elif self._state.replica.registers.level >= TRUST_LEVEL and now_ms - (self._retired_ms or 0) >= RETIRED_RETRY_MS:
             self.shut_out, self._retired_ms = False, None
             self.update_peers()
-        members, left = self._state.replica.registry.by_key, MemberState.LEFT
-        for key, peer in list(self.peers.items()):
-            departed = key in members and members[key].state is left and self._grace_expired(peer, now_ms)
-            if departed or (peer.guest and now_ms - max(peer.received_ms, peer.up_ms) >= GUEST_IDLE_MS):
+        for peer in list(self.peers.values()):
+            if self._has_departed(peer, now_ms) or (peer.guest and now_ms - max(peer.received_ms, peer.up_ms) >= GUEST_IDLE_MS):
                 self._remove(peer.key)
                 self._reindex()
             elif peer.up and peer.hello is None and now_ms - peer.up_ms >= HELLO_TIMEOUT_MS:

@@ -22,8 +22,6 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import partial
 
-import msgspec
-
 PING_AFTER_MS = 2_000
 PING_EVERY_MS = 1_000
 DIRECT_PING_AFTER_MS = 12_000
@@ -79,7 +77,8 @@ class _MemberRecord:
     losses: deque[int] = field(default_factory=partial(deque, maxlen=FLAP_COUNT))
 
 
-class DetectorActions(msgspec.Struct, frozen=True):
+@dataclass(frozen=True, slots=True)
+class DetectorActions:
     """The result of a tick: the members to ping, those to probe, and those whose status changed."""
 
     ping: tuple[str, ...] = ()
@@ -98,8 +97,6 @@ class FailureDetector:
         self.refuted = 0
         """The number of suspicions that turned out to be false."""
         self._watched: dict[str, _MemberRecord] = {}
-        self._lost: set[str] = set()
-        """The members whose connection was lost, that is, whose `link_lost_ms` is set."""
         self._ticked_ms = now_ms
         self._isolated = False
         self._escalating = False
@@ -111,7 +108,6 @@ class FailureDetector:
         wanted = set(names)
         for name in sorted(self._watched.keys() - wanted):
             del self._watched[name]
-            self._lost.discard(name)
         for name in sorted(wanted - self._watched.keys()):
             self._watched[name] = _MemberRecord(alive_ms=now_ms - OFFLINE_AFTER_MS, direct_ms=-(10**12), status=PeerStatus.OFFLINE)
 
@@ -125,8 +121,7 @@ class FailureDetector:
         watch = self._watched.get(name)
         if watch is None:
             return False
-        if now_ms - age_ms > watch.alive_ms:
-            watch.alive_ms = now_ms - age_ms
+        watch.alive_ms = max(watch.alive_ms, now_ms - age_ms)
         if direct:
             watch.direct_ms = self._direct_ms = now_ms
         if age_ms < PING_AFTER_MS:
@@ -140,7 +135,7 @@ class FailureDetector:
     @property
     def verdict_pending(self) -> bool:
         """Whether a verdict is due soon, because a member is escalated, or has lost its connection and is not offline yet."""
-        return self._escalating or (bool(self._lost) and any(self._watched[name].status is not PeerStatus.OFFLINE for name in self._lost))
+        return self._escalating or any(w.link_lost_ms is not None and w.status is not PeerStatus.OFFLINE for w in self._watched.values())
 
     def flapping(self, name: str, now_ms: int) -> bool:
         """Return whether the member was lost repeatedly within `FLAP_WINDOW_MS`."""
@@ -161,13 +156,11 @@ class FailureDetector:
         """Record that the connection to the member is established."""
         if (watch := self._watched.get(name)) is not None:
             watch.link_lost_ms = None
-            self._lost.discard(name)
 
     def link_down(self, name: str, now_ms: int) -> None:
         """Record that the connection to the member was lost. From now on, only newer evidence counts."""
         if (watch := self._watched.get(name)) is not None and watch.link_lost_ms is None:
             watch.link_lost_ms = now_ms
-            self._lost.add(name)
 
     def tick(self, now_ms: int) -> DetectorActions:
         """Re-evaluate every member's status, and return the pings and probes to send."""
@@ -179,12 +172,7 @@ class FailureDetector:
         present = silent_count = 0
         escalated = self._escalated(now_ms)
         self._escalating = bool(escalated)
-        online, recent_cutoff, direct_cutoff = PeerStatus.ONLINE, now_ms - PING_AFTER_MS, now_ms - DIRECT_PING_AFTER_MS
         for name, watch in self._watched.items():
-            is_recent = watch.alive_ms > recent_cutoff and watch.direct_ms > direct_cutoff
-            if is_recent and watch.status is online and not watch.unanswered and watch.link_lost_ms is None:
-                present += 1
-                continue
             if name in escalated:
                 watch.escalated_since_ms = watch.first_ping_ms
             status = PeerStatus.OFFLINE if name in escalated and self._has_timed_out(watch, now_ms) else self._implied_status(watch, now_ms)

@@ -186,8 +186,6 @@ class RetirementNotices:
 
     def tick(self, now_ms: int) -> None:
         """End expired calls, and check for a split cluster when that is due."""
-        if not self._retired_admins and not self._calls:
-            return
         if self._retired_admins and now_ms >= self._check_due:
             self._check_interval_ms = min(self._check_interval_ms * 11 // 10, SPLIT_CHECK_MS[1])
             self._check_due = now_ms + self._check_interval_ms

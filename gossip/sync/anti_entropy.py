@@ -179,9 +179,8 @@ class AntiEntropy:
     def tick(self, now_ms: int) -> None:
         """Send the announcements that are due, and retry requests for missing edits."""
         self._retry(now_ms)
-        if self.lazy_push:
-            for key in self.lazy_push.due(now_ms):
-                self._announce_to(self._mesh.peers.get(key), now_ms)
+        for key in self.lazy_push.due(now_ms):
+            self._announce_to(self._mesh.peers.get(key), now_ms)
         if self._announcements and now_ms >= self._announcements[0]:
             self._announcements = [due for due in self._announcements if due > now_ms]
             for peer in self._mesh.open_peers:
@@ -203,7 +202,7 @@ class AntiEntropy:
         """Return the peers that are believed to have missing edits, or none while a commit or a snapshot fetch is in progress."""
         if self._holdback.in_flight or self.suspended:
             return []
-        sources = [peer for peer in self._mesh.open_peers if peer.key in self.peers_ahead] if self.peers_ahead else []
+        sources = [peer for peer in self._mesh.open_peers if peer.key in self.peers_ahead]
         return sources or (list(self._mesh.open_peers) if self._holdback.verified_dots else [])
 
     def request_throttled(self, peer: Peer, now_ms: int) -> None:
@@ -220,7 +219,7 @@ class AntiEntropy:
                 peer.has_more_edits = False
                 self.request(peer, now_ms)
 
-    def request_health(self, peer: Peer, nodes: Iterable[str], now_ms: int) -> None:
+    def request_health(self, peer: Peer, nodes: Collection[str], now_ms: int) -> None:
         """Request the health of these nodes from a peer that has newer content, except where it was requested very recently."""
         self.barrier.health_changing |= bool(nodes)
         due = [name for name in nodes if now_ms - self._health_requested_ms.get(name, -(10**9)) >= HEALTH_REQUEST_TIMEOUT_MS]

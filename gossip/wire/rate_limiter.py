@@ -257,8 +257,7 @@ class MeshGuard:
 
     def _check(self) -> None:
         due, self._due = self._due, set()
-        for descriptor, _ in self._arrivals.poll(0, len(self._open) + 1):
-            due.add(descriptor)
+        due.update(descriptor for descriptor, _ in self._arrivals.poll(0, len(self._open) + 1))
         for descriptor in due:
             if (connection := self._open.get(descriptor)) is not None:
                 self._measure(connection)
