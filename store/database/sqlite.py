@@ -1,10 +1,10 @@
 """The single writer of a node's SQLite database.
 
-All statements run on one dedicated thread with SQLAlchemy Core, so a transaction costs the event loop one thread switch. There is
-one connection, so its page cache stays warm. Only history and event queries use another connection, in `store.database.reader`.
+All statements run on one dedicated thread with SQLAlchemy Core, so a transaction costs the event loop one thread switch. Only
+history and event queries run elsewhere, in `store.database.reader`.
 
-Edits and records are committed with `synchronous=FULL` and are on disk before the call returns. Health is committed with `NORMAL`,
-because it is shown before it is written and may be lost in a power cut.
+There are two connections, and neither ever changes its mode. Edits and records use the one with `synchronous=FULL`, and are on disk
+before the call returns. Health and events use the one with `NORMAL`, because they may be lost in a power cut.
 
 The database is in WAL mode. The `begin` hook issues `BEGIN IMMEDIATE`, because a deferred transaction that becomes a write can fail
 immediately, regardless of `busy_timeout`.
@@ -16,13 +16,12 @@ import os
 import sqlite3
 import stat
 import time
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, TypeVar, cast
 
-from sqlalchemy import Connection, Engine, Executable, bindparam, create_engine, delete, event, func, insert, select
+from sqlalchemy import Connection, Engine, Executable, Table, bindparam, create_engine, delete, event, func, insert, select
 from sqlalchemy.dialects.sqlite import insert as upsert
 from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError, StatementError
 
@@ -64,6 +63,16 @@ _WRITE_VERSION_OFFSET = 18
 _Result = TypeVar("_Result")
 
 
+def _upsert(table: Table) -> Executable:
+    """Return a statement that inserts rows, or updates those whose primary key exists."""
+    row = upsert(table)
+    values = {column.name: row.excluded[column.name] for column in table.c if not column.primary_key}
+    return row.on_conflict_do_update(index_elements=list(table.primary_key), set_=values)
+
+
+_PUT_META, _PUT_RECORD, _PUT_STREAM = _upsert(meta), _upsert(records), _upsert(health)
+
+
 @dataclass(frozen=True, slots=True)
 class StoredState:
     """The data that a node reads from its database at startup."""
@@ -77,33 +86,16 @@ class StoredState:
 class Database:
     """An open database. Every method may raise UnavailableError with a `database-…` code, in which case the call stored nothing."""
 
-    def __init__(self, path: Path, engine: Engine, lock: IO[bytes], worker: WorkerThread, reader: ReadConnection) -> None:
+    def __init__(self, path: Path, durable: Engine, unsynced: Engine, lock: IO[bytes], worker: WorkerThread, busy_ms: int) -> None:
         self.path = path
-        self._reader = reader
-        self._engine = engine
-        self._connection = engine.connect()
-        self._is_full_sync = True
-        """Whether the connection is known to be at `synchronous=FULL`."""
+        self._reader = ReadConnection(path, busy_ms)
         self._lock = lock
         self._worker = worker
-        self._insert_edits = str(insert(edits).compile(self._connection))
-        self._driver = cast(sqlite3.Connection, self._connection.connection.driver_connection)
+        self._durable, self._unsynced = durable.connect(), unsynced.connect()
+        self._insert_edits = str(insert(edits).compile(durable))
         self._event_retention: EventRetention | None = None
-        with self._connection.begin():
-            self._position = next_position(self._connection)
-        row = upsert(health)
-        row = row.on_conflict_do_update(
-            index_elements=[health.c.node], set_={"stream": row.excluded.stream, "saved_at": row.excluded.saved_at}
-        )
-        self._save_stream = str(row.compile(self._connection))
-        self._drop_stream = str(delete(health).filter_by(node=bindparam("node")).compile(self._connection))
-        row = upsert(records)
-        row = row.on_conflict_do_update(index_elements=[records.c.kind, records.c.id], set_={"value": row.excluded.value})
-        self._put_record = str(row.compile(self._connection))
-        self._drop_record = str(delete(records).filter_by(kind=bindparam("kind"), id=bindparam("id")).compile(self._connection))
-        self._insert_events = str(insert(events).compile(self._connection))
-        row = upsert(meta)
-        self._put_meta = row.on_conflict_do_update(index_elements=[meta.c.name], set_={"value": row.excluded.value})
+        with self._durable.begin():
+            self._position = next_position(self._durable)
 
     @classmethod
     async def open(cls, state_dir: Path, *, busy_ms: int = BUSY_TIMEOUT_MS) -> "Database":
@@ -161,12 +153,12 @@ class Database:
 
     async def save_streams(self, streams: Mapping[str, bytes], removed: Iterable[str], saved_at: float) -> None:
         """Write health rows and delete those in `removed`. This survives a process crash, but may not survive a host crash."""
-        rows = [(node, blob, saved_at) for node, blob in streams.items()]
+        rows = [{"node": node, "stream": blob, "saved_at": saved_at} for node, blob in streams.items()]
         await self._run(self._save_streams, rows, tuple(removed))
 
     async def put_meta(self, values: Mapping[str, bytes]) -> None:
         """Durably write this node's metadata."""
-        await self._run(self._write, self._put_meta, [{"name": n, "value": v} for n, v in values.items()])
+        await self._run(self._put_meta, [{"name": n, "value": v} for n, v in values.items()])
 
     async def reset_for_new_cluster(self, metadata: Mapping[str, bytes], log: Iterable[SignedEdit], drop_kinds: Iterable[str]) -> None:
         """Reset the database for another cluster, in one durable transaction.
@@ -177,12 +169,12 @@ class Database:
         await self._run(self._reset_for_new_cluster, metadata, tuple(signed.raw for signed in log), tuple(drop_kinds))
 
     def _reset_for_new_cluster(self, metadata: Mapping[str, bytes], log: tuple[bytes, ...], drop_kinds: tuple[str, ...]) -> None:
-        with self._connection.begin():
+        with self._durable.begin():
             for table in (meta, edits, base, history, health):
-                self._connection.execute(delete(table))
-            self._connection.execute(delete(records).where(records.c.kind.in_(drop_kinds)))
-            self._connection.execute(self._put_meta, [{"name": name, "value": value} for name, value in metadata.items()])
-            position = replace_log(self._connection, log)
+                self._durable.execute(delete(table))
+            self._durable.execute(delete(records).where(records.c.kind.in_(drop_kinds)))
+            self._durable.execute(_PUT_META, [{"name": name, "value": value} for name, value in metadata.items()])
+            position = replace_log(self._durable, log)
         self._position = position
 
     async def load_records(self, kind: str) -> dict[str, bytes]:
@@ -211,54 +203,34 @@ class Database:
         return self._worker.run(self._call_mapping_errors, function, arguments)
 
     def _call_mapping_errors(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
-        """Call `function` at `synchronous=FULL` and map driver errors to UnavailableError."""
+        """Call `function` and map driver errors to UnavailableError."""
         try:
-            if not self._is_full_sync:
-                self._restore_full_sync()
             return function(*arguments)
         except DatabaseError as error:
             raise _map_error(self.path, error) from None
         except sqlite3.Error as error:
             raise _map_error(self.path, DatabaseError.instance(None, None, error, sqlite3.Error)) from None
 
-    @contextmanager
-    def _unsynced_transaction(self) -> Iterator[None]:
-        """Run a transaction at `synchronous=NORMAL`. No other call runs until `FULL` is restored."""
-        self._is_full_sync = False
-        self._driver.execute("PRAGMA synchronous = NORMAL")
-        with self._connection.begin():
-            yield
-        with suppress(sqlite3.Error):  # the next call retries and reports the error
-            self._restore_full_sync()
-
-    def _restore_full_sync(self) -> None:
-        self._driver.execute("PRAGMA synchronous = FULL")
-        self._is_full_sync = True
-
     def _load(self) -> StoredState:
-        with self._connection.begin():
+        with self._durable.begin():
             return StoredState(
-                {row.name: row.value for row in self._connection.execute(select(meta))},
-                tuple(self._connection.execute(select(edits.c.raw).order_by(edits.c.position)).scalars()),
-                {row.node: row.stream for row in self._connection.execute(select(health))},
-                self._connection.execute(select(base.c.body)).scalar(),
+                {row.name: row.value for row in self._durable.execute(select(meta))},
+                tuple(self._durable.execute(select(edits.c.raw).order_by(edits.c.position)).scalars()),
+                {row.node: row.stream for row in self._durable.execute(select(health))},
+                self._durable.execute(select(base.c.body)).scalar(),
             )
 
     def _preallocate_wal(self) -> None:
-        with self._connection.begin():
+        with self._durable.begin():
             preallocate(self.path)
 
     def _commit_edits(self, batch: tuple[SignedEdit, ...]) -> int:
         """Insert edits with the driver directly. Every node does this for every edit, and SQLAlchemy would triple the CPU time."""
         rows = [(position, s.edit.actor, s.edit.counter, s.raw) for position, s in enumerate(batch, self._position)]
-        if len(rows) == 1 and not self._driver.in_transaction:  # a single statement is its own transaction
+        with cast(sqlite3.Connection, self._durable.connection.driver_connection) as driver:
+            driver.execute("BEGIN IMMEDIATE")
+            driver.executemany(self._insert_edits, rows)
             failpoint("store.commit.before")
-            self._driver.execute(self._insert_edits, rows[0])
-        else:
-            with self._driver:
-                self._driver.execute("BEGIN IMMEDIATE")
-                self._driver.executemany(self._insert_edits, rows)
-                failpoint("store.commit.before")
         self._position += len(rows)
         durable_at = time.monotonic_ns()
         failpoint("store.commit.after")
@@ -266,12 +238,12 @@ class Database:
 
     def _install_checkpoint(self, body: bytes, compacted: tuple[Dot, ...], log: tuple[bytes, ...] | None) -> None:
         position = self._position
-        with self._connection.begin():
-            write_checkpoint(self._connection, body)
+        with self._durable.begin():
+            write_checkpoint(self._durable, body)
             if log is None:
-                move_to_history(self._connection, compacted)
+                move_to_history(self._durable, compacted)
             else:
-                position = replace_log(self._connection, log)
+                position = replace_log(self._durable, log)
             failpoint("store.rebase.before")
         self._position = position
         failpoint("store.rebase.after")
@@ -280,50 +252,47 @@ class Database:
         if not rows:
             return
         retention, self._event_retention = self._event_retention, None  # reloaded by the next call if this one fails
-        with self._unsynced_transaction():
+        with self._unsynced.begin():
             if retention is None:
-                prefix = func.substr(events.c.body, 1, KIND_PREFIX_BYTES)
-                retention = EventRetention(
-                    (row[0], row[1]) for row in self._connection.execute(select(events.c.cursor, prefix).order_by(events.c.cursor))
-                )
-            self._driver.executemany(self._insert_events, rows)
+                query = select(events.c.cursor, func.substr(events.c.body, 1, KIND_PREFIX_BYTES)).order_by(events.c.cursor)
+                retention = EventRetention(self._unsynced.execute(query).tuples().all())
+            self._unsynced.execute(insert(events), [{"cursor": cursor, "at": at, "body": body} for cursor, at, body in rows])
             if expired := retention.add((cursor, body) for cursor, _, body in rows):
-                self._connection.execute(
-                    delete(events).where(events.c.cursor == bindparam("gone")), [{"gone": cursor} for cursor in expired]
-                )
+                self._unsynced.execute(delete(events).filter_by(cursor=bindparam("expired")), [{"expired": cursor} for cursor in expired])
         self._event_retention = retention
 
     def _newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
         last = select(func.max(events.c.cursor)).scalar_subquery()
         query = select(events).where(events.c.cursor > last - span).order_by(events.c.cursor)
-        with self._connection.begin():
-            return [(row.cursor, row.at, row.body) for row in self._connection.execute(query)]
+        with self._durable.begin():
+            return [(row.cursor, row.at, row.body) for row in self._durable.execute(query)]
 
-    def _save_streams(self, rows: list[tuple[str, bytes, float]], removed: tuple[str, ...]) -> None:
-        with self._unsynced_transaction():
-            self._driver.executemany(self._save_stream, rows)
-            self._driver.executemany(self._drop_stream, [(node,) for node in removed])
+    def _save_streams(self, rows: list[dict[str, Any]], removed: tuple[str, ...]) -> None:
+        with self._unsynced.begin():
+            if rows:
+                self._unsynced.execute(_PUT_STREAM, rows)
+            if removed:
+                self._unsynced.execute(delete(health).where(health.c.node.in_(removed)))
 
-    def _write(self, statement: Any, rows: list[dict[str, Any]]) -> None:
-        with self._connection.begin():
-            self._connection.execute(statement, rows)
+    def _put_meta(self, rows: list[dict[str, Any]]) -> None:
+        with self._durable.begin():
+            self._durable.execute(_PUT_META, rows)
 
     def _load_records(self, kind: str) -> dict[str, bytes]:
-        with self._connection.begin():
-            return {
-                row.id: row.value for row in self._connection.execute(select(records.c.id, records.c.value).where(records.c.kind == kind))
-            }
+        with self._durable.begin():
+            return {row.id: row.value for row in self._durable.execute(select(records).filter_by(kind=kind))}
 
     def _change_records(self, kind: str, put: dict[str, bytes], removed: tuple[str, ...]) -> None:
-        """Change records with the driver directly, for speed. Each apply makes six such calls."""
-        with self._driver:
-            self._driver.execute("BEGIN IMMEDIATE")
-            self._driver.executemany(self._drop_record, [(kind, name) for name in removed])
-            self._driver.executemany(self._put_record, [(kind, name, value) for name, value in put.items()])
+        with self._durable.begin():
+            if removed:
+                self._durable.execute(delete(records).filter_by(kind=kind, id=bindparam("name")), [{"name": name} for name in removed])
+            if put:
+                self._durable.execute(_PUT_RECORD, [{"kind": kind, "id": name, "value": value} for name, value in put.items()])
 
     def _close(self) -> None:
-        self._connection.close()
-        self._engine.dispose()
+        for connection in (self._unsynced, self._durable):
+            connection.close()
+            connection.engine.dispose()
         self._lock.close()
 
 
@@ -360,16 +329,17 @@ def lock_directory(state_dir: Path) -> IO[bytes]:
 
 def _open(cls: type[Database], state_dir: Path, worker: WorkerThread, busy_ms: int) -> Database:
     path, lock = state_dir / DATABASE_FILE_NAME, lock_directory(state_dir)
-    engine = _engine(path, busy_ms)
+    durable, unsynced = _engine(path, "FULL", busy_ms), _engine(path, "NORMAL", busy_ms)
     try:
         _restrict_to_owner(state_dir)
         _check_header(path)
-        upgrade_schema(engine, path)
+        upgrade_schema(durable, path)
         path.chmod(0o600)
-        _check_integrity(engine, path)
-        return cls(path, engine, lock, worker, ReadConnection(path, busy_ms))
+        _check_integrity(durable, path)
+        return cls(path, durable, unsynced, lock, worker, busy_ms)
     except BaseException as error:
-        engine.dispose()
+        durable.dispose()
+        unsynced.dispose()
         lock.close()
         if isinstance(error, DatabaseError):
             raise _map_error(path, error) from None
@@ -410,7 +380,7 @@ def _check_integrity(engine: Engine, path: Path) -> None:
         raise _corrupt_error(path, str(verdict))
 
 
-def _engine(path: Path, busy_ms: int) -> Engine:
+def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
     engine = create_engine(f"sqlite:///{path}", connect_args={"timeout": busy_ms / 1000, "check_same_thread": False})
 
     @event.listens_for(engine, "connect")
@@ -419,7 +389,7 @@ def _engine(path: Path, busy_ms: int) -> Engine:
         cursor = raw.cursor()
         cursor.execute(f"PRAGMA busy_timeout = {busy_ms}")
         cursor.execute("PRAGMA journal_mode = WAL")
-        cursor.execute("PRAGMA synchronous = FULL")
+        cursor.execute(f"PRAGMA synchronous = {synchronous}")
         cursor.execute(f"PRAGMA cache_size = {CACHED_PAGES}")
         cursor.close()
 

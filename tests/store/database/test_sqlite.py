@@ -234,11 +234,13 @@ def test_the_newest_migration_is_the_revision() -> None:
 
 async def test_only_health_and_events_do_not_wait_for_the_disk(tmp_path: Path, scribe: Any) -> None:
     async with opened(tmp_path) as database:
-        driver, levels = database._driver, set[tuple[str, int]]()
-        assert driver.execute("PRAGMA journal_mode").fetchone() == ("wal",)
-        driver.create_function("note", 1, lambda table: levels.add((table, driver.execute("PRAGMA synchronous").fetchone()[0])))
-        for table in ("edits", "records", "health", "events"):
-            driver.execute(f"CREATE TEMP TRIGGER on_{table} BEFORE INSERT ON {table} BEGIN SELECT note('{table}'); END")
+        levels = set[tuple[str, int]]()
+        for connection in (database._durable, database._unsynced):
+            driver = connection.connection.driver_connection
+            assert driver.execute("PRAGMA journal_mode").fetchone() == ("wal",)
+            driver.create_function("note", 1, lambda table, d=driver: levels.add((table, d.execute("PRAGMA synchronous").fetchone()[0])))
+            for table in ("edits", "records", "health", "events"):
+                driver.execute(f"CREATE TEMP TRIGGER on_{table} BEFORE INSERT ON {table} BEGIN SELECT note('{table}'); END")
         for number in range(3):
             await database.save_streams({"n1": b"one"}, (), 1.5)
             await database.commit_edits([scribe.founding(f"a{number}")])
@@ -247,10 +249,6 @@ async def test_only_health_and_events_do_not_wait_for_the_disk(tmp_path: Path, s
             with pytest.raises(UnavailableError):
                 await database.append_events([(number, 1.5, b"{}")])
             await database.commit_edits([scribe.founding(f"b{number}"), scribe.founding(f"c{number}")])
-        driver.set_authorizer(lambda _, *what: sqlite3.SQLITE_DENY if what[:2] == ("synchronous", "FULL") else sqlite3.SQLITE_OK)
-        await database.save_streams({"n1": b"one"}, (), 1.5)
-        with pytest.raises(UnavailableError):
-            await database.commit_edits([scribe.founding("n1")])
         assert levels == {("edits", 2), ("records", 2), ("health", 1), ("events", 1)}
 
 
@@ -268,7 +266,7 @@ async def test_a_transaction_owns_the_file_from_its_beginning(tmp_path: Path) ->
         return "not locked"
 
     async with opened(tmp_path) as database:
-        for transaction in (database._connection.begin, database._unsynced_transaction):
+        for transaction in (database._durable.begin, database._unsynced.begin):
 
             def begin(transaction: Any = transaction) -> str:
                 with transaction():
@@ -360,9 +358,9 @@ async def test_a_full_disk_is_a_clear_error_and_reading_goes_on(tmp_path: Path, 
     first, large = scribe.founding("n1"), scribe.edit("n2", {"overrides": {"text": "x" * 500_000}})
     async with opened(tmp_path) as database:
         await database.commit_edits([first])
-        pages = await database._run(lambda: database._connection.exec_driver_sql("PRAGMA page_count").scalar())
-        await database._run(lambda: database._connection.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 8}").scalar())
-        await database._run(database._connection.rollback)
+        pages = await database._run(lambda: database._durable.exec_driver_sql("PRAGMA page_count").scalar())
+        await database._run(lambda: database._durable.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 8}").scalar())
+        await database._run(database._durable.rollback)
         with pytest.raises(UnavailableError) as caught:
             await database.commit_edits([large])
         assert caught.value.code == "disk-full"
@@ -506,9 +504,9 @@ async def test_a_rebase_that_fails_leaves_all_as_it_was(tmp_path: Path, scribe: 
         await database.commit_edits(edits)
         await database.install_checkpoint(b"first", [edits[0].dot])
         before = await database.load()
-        pages = await database._run(lambda: database._connection.exec_driver_sql("PRAGMA page_count").scalar())
-        await database._run(lambda: database._connection.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 4}").scalar())
-        await database._run(database._connection.rollback)
+        pages = await database._run(lambda: database._durable.exec_driver_sql("PRAGMA page_count").scalar())
+        await database._run(lambda: database._durable.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 4}").scalar())
+        await database._run(database._durable.rollback)
         for arguments in ((b"x" * 200_000, [edits[1].dot]), (b"x" * 200_000, (), raws(edits[2:]))):
             with pytest.raises(UnavailableError) as caught:
                 await database.install_checkpoint(*arguments)
