@@ -65,9 +65,9 @@ class Taped(Engine):
         random: Random,
         now_ms: int,
         *,
-        collect_edits: int,
+        compact_after_edits: int,
     ) -> None:
-        options = EngineOptions(collect_edits=collect_edits)
+        options = EngineOptions(collect_edits=compact_after_edits)
 
         def renew(now_ms: int) -> tuple[EngineImage, tuple[EngineEvent, ...]]:
             return running_image(self, random, now_ms, options)
@@ -77,7 +77,7 @@ class Taped(Engine):
         self.asked: list[list[EngineEffect]] = []
         self.tapes[identity.name] = self
         signing = replace(identity, sign=self.recording.wrap_signer(identity.sign))
-        super().__init__(signing, replica, streams, random, now_ms, collect_edits=collect_edits)
+        super().__init__(signing, replica, streams, random, now_ms, compact_after_edits=compact_after_edits)
 
     def start(self, now_ms: int) -> list[EngineEffect]:
         self.recording.record_start(now_ms)
