@@ -22,8 +22,8 @@ from apply.reconcile.maps.drift import find_drift
 from apply.syntax.reader import read_conf
 from scripts.benchmarks.support.harness import log_progress, scratch_directory
 from scripts.benchmarks.support.table import CPU_TARGET, ResultRow, Statistic, Target
+from scripts.memory_records import MemoryRecords
 from store.health.streams import OwnStream
-from store.kv import MemoryRecords
 
 MANY, LARGEST, USUAL = (500, 8), (1024, 16), (100, 4)
 NODE_NAMES = frozenset({"n1", "n2", "n3"})

@@ -20,8 +20,8 @@ from agent.view.expiry.persistent_clock import ClockReading, PersistentTime
 from agent.view.expiry.timers import ValidityPeriod
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
+from scripts.memory_records import MemoryRecords
 from store.document import Options
-from store.kv import MemoryRecords
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.key_rotation import rotation_value
 from store.replica.auth.members import Member, MemberState, Role, member_value, retirement_value

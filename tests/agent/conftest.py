@@ -38,11 +38,11 @@ from gossip.wire.transport import TransportEvent
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.ports import free_ports
 from scripts.cluster.seed_database import seed_database
+from scripts.memory_records import MemoryRecords
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.document import Options
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.kv import MemoryRecords
 from store.replica.auth.members import Role
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit

@@ -12,7 +12,7 @@ from agent.view.expiry.maintenance import PREFIX, maintenance_value
 from agent.view.expiry.persistent_clock import ClockReading
 from agent.view.expiry.timers import ExpiryTimers
 from gossip.wire.ed25519 import verify_signature
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 from store.replica.edits import decode_edit
 from store.replica.replica import Replica
 from store.replica.snapshot import read_snapshot

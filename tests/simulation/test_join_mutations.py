@@ -19,8 +19,8 @@ from gossip.join.messages import JoinCode, JoinReply, JoinRequest
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken, TokenRecord, TokenStore
 from gossip.wire.keys import NodeKeys
+from scripts.memory_records import MemoryRecords
 from store.errors import UsageError
-from store.kv import MemoryRecords
 from store.replica.auth.members import Role
 
 Patch = pytest.MonkeyPatch

@@ -17,7 +17,7 @@ from agent.alerts.schedule import AlertKind, DueAlert
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 from tests.agent.conftest import make_settings
 
 

@@ -10,7 +10,7 @@ from agent.loops.shared_state import HostState
 from agent.settings.schema import MultipathSettings
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.reconcile.backoff import INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from agent.loops.last_applied import LastAppliedSections
 from agent.loops.records_cache import CachedRecords
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 
 NAMES = st.sampled_from("abc")
 FAILS = st.sampled_from(["", "", "before", "after"])

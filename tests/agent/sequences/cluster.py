@@ -37,9 +37,9 @@ from gossip.events import Publish, Tick
 from gossip.join.tokens import TokenStore
 from gossip.runner import Runner, boottime_ms
 from gossip.state import EngineIdentity
+from scripts.memory_records import MemoryRecords
 from scripts.simulation.memory_transport import MemoryNetwork, MemoryTransport
 from store.health.storage_format import decode_stream, encode_stream
-from store.kv import MemoryRecords
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from tests.agent.conftest import MemoryLog
 from tests.agent.sequences.truth import LUNS, NODES, PATHS, HostLun, PathState, Truth

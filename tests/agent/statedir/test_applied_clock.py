@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from agent.statedir.applied_clock import AppliedClock
 from agent.statedir.node_identity import NodeIdentity
 from agent.statedir.watermark import Watermark, WatermarkFile, read_watermark
+from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
-from store.kv import MemoryRecords
 from store.replica.clocks import Vector, dominates, join_clocks, meet_clocks
 
 pytestmark = pytest.mark.anyio

@@ -11,8 +11,8 @@ from agent.statedir.applied_clock import AppliedClock
 from agent.statedir.node_identity import NodeIdentity
 from agent.statedir.watermark import Watermark, WatermarkFile, read_watermark, write_watermark
 from agent.statedir.watermarked_log import WatermarkedLog
+from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
-from store.kv import MemoryRecords
 from store.replica.checkpoint import Checkpoint, encode_checkpoint
 from store.replica.clocks import Dot
 

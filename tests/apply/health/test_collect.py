@@ -30,9 +30,9 @@ from apply.multipathd.client import (
 )
 from apply.multipathd.facts import DaemonFacts, facts_cell, host_notes, read_facts
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
+from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 from store.health.cells import Cell
-from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

@@ -15,8 +15,8 @@ from apply.health.collect import HealthCollector, parse_acceptance
 from apply.health.maps.inputs import PollContext
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve_simulated_host
+from scripts.memory_records import MemoryRecords
 from store.health.cells import Cell
-from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

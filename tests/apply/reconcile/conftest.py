@@ -14,7 +14,7 @@ from apply.multipathd.control import DaemonTiming
 from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
 FRIENDLY_HOST = 'defaults {\n\tuser_friendly_names "yes"\n\tfind_multipaths "yes"\n}\n'

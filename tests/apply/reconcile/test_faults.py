@@ -32,7 +32,7 @@ from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

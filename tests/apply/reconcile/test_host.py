@@ -25,8 +25,8 @@ from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
+from scripts.memory_records import MemoryRecords
 from store.failpoints import FAILPOINTS
-from store.kv import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
 pytestmark = pytest.mark.anyio

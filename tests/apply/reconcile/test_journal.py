@@ -18,7 +18,7 @@ from apply.reconcile.journal import (
     size_before_torn_append,
 )
 from apply.reconcile.journal_store import JOURNAL_KIND, OWNERSHIP_KIND, JournalStore
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 
 BEFORE = b"# header\n/360hand/\n"
 ROW = OwnedLine(1.0, "d")

@@ -11,7 +11,7 @@ from apply.config.model import Lun
 from apply.files.ownership_file import OwnershipFile
 from apply.files.render import MAIN_DROP_IN
 from apply.reconcile.journal_store import JournalStore
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

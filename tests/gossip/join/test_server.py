@@ -19,8 +19,8 @@ from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken, TokenStore
 from gossip.wire.keys import NodeKeys
 from scripts.cluster.ports import free_ports
+from scripts.memory_records import MemoryRecords
 from store.errors import PathmeshError, UnavailableError, UsageError
-from store.kv import MemoryRecords
 from store.replica.auth.members import Role
 from store.replica.feature_level import FIRST_LEVEL
 

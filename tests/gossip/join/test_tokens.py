@@ -23,8 +23,8 @@ from gossip.join.tokens import (
     TokenStore,
     secret_hash,
 )
+from scripts.memory_records import MemoryRecords
 from store.errors import UsageError
-from store.kv import MemoryRecords
 from store.replica.auth.members import Role
 
 KEY = z85.encode(bytes(range(32))).decode()

@@ -16,10 +16,10 @@ from agent.loops.health.baseline_recovery import (
     choose_responders,
     offered_baselines,
 )
+from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.streams import HealthStream, MergeResult, OwnStream, new_stream
-from store.kv import MemoryRecords
 from store.limits import limit
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "360014050000000100004000800000000"

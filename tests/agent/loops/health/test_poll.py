@@ -21,11 +21,11 @@ from apply.cells.node_facts import NodeFacts
 from apply.health.collect import BASELINES
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
+from scripts.memory_records import MemoryRecords
 from store.document import WWID_PREFIX
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.matrix import Freshness
-from store.kv import MemoryRecords
 from store.replica.auth.members import MemberState, member_value
 
 pytestmark = pytest.mark.anyio

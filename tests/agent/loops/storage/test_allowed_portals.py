@@ -19,8 +19,8 @@ from agent.view.config_view import ConfigView
 from apply.config.expected_portals import target_of
 from apply.config.login_portals import PORTAL_PREFIX, PortalPolicy
 from scripts.cluster.seed_database import seed_database
+from scripts.memory_records import MemoryRecords
 from store.errors import PathmeshError, UnavailableError
-from store.kv import MemoryRecords
 from store.replica.auth.members import Role
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, CONFIRMATION_VALUE
 

@@ -15,8 +15,8 @@ from apply.config.model import build_model
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.volumes.vg_health import LvmState
 from apply.volumes.vg_report import LvmDevice, LvmReport, VolumeGroup
+from scripts.memory_records import MemoryRecords
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
-from store.kv import MemoryRecords
 from store.limits import limit
 
 pytestmark = pytest.mark.anyio

@@ -11,8 +11,8 @@ import pytest
 from agent.loops.storage import proxmox_cfg_watch
 from agent.loops.storage.proxmox_cfg_watch import PROXMOX_RECORD_KIND, STALE_AFTER_FAILURES, StorageCfgWatcher
 from apply.host.run_command import HostProgramRunner
+from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
-from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

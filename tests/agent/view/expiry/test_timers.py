@@ -12,8 +12,8 @@ from agent.view.expiry.persistent_clock import ClockReading
 from agent.view.expiry.timers import TIMER_RECORD_KIND, ExpiryTimers
 from gossip.engine import Engine
 from gossip.events import Publish
+from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
-from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 KEY = PREFIX + "n1"

@@ -4,9 +4,9 @@ import pytest
 
 from agent.view.matrix.cell_json import StateSince
 from agent.view.matrix.state_since import SINCE_RECORD_KIND, RowStateTimes
+from scripts.memory_records import MemoryRecords
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row, roll_up
-from store.kv import MemoryRecords
 
 STATES = {"h": CellState.HEALTHY, "d": CellState.DEGRADED, "f": CellState.FAILED, "?": CellState.UNKNOWN, "p": CellState.PENDING}
 STORED = {"multipath.map/w": b'["degraded",[1.0,false],["n0"]]'}

@@ -12,8 +12,8 @@ from apply.health.collect import BASELINES, HealthCollector
 from apply.health.maps.inputs import PollContext
 from apply.health.nvme.cells import MAX_NAMESPACES, Controller, Namespace, Subsystem
 from apply.multipathd.client import NotInstalled
+from scripts.memory_records import MemoryRecords
 from store.health.cells import NVME_SUBSYSTEM, Cell
-from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

@@ -16,7 +16,7 @@ from apply.multipathd.control import DaemonControl, DaemonTiming
 from apply.reconcile.maps.reconfigure_guard import RESUME_SECONDS
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import SIDE_EFFECT_SECONDS, Reconciler
-from store.kv import MemoryRecords
+from scripts.memory_records import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
 pytestmark = pytest.mark.anyio

@@ -18,8 +18,8 @@ from apply.reconcile.maps.repair import MapRepairer
 from apply.reconcile.plan import DesiredState
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve_simulated_host
+from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
-from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 
