@@ -19,6 +19,9 @@ OVERRIDES = "overrides"
 WWID_PREFIX = "wwid/"
 STORAGE_PREFIX = "storage/"
 
+TRUE_WORDS = frozenset({"1", "on", "yes", "true"})
+FALSE_WORDS = frozenset({"0", "off", "no", "false"})
+
 
 def is_config_key(key: str) -> bool:
     """Return whether `key` is part of the `config` document. The overrides are a separate document."""
@@ -57,3 +60,9 @@ def changed_keys(before: Mapping[str, object], after: Mapping[str, object]) -> s
 def keys_not_in(keys: Iterable[str], others: Container[str]) -> set[str]:
     """Return the keys that are not in `others`. Unlike `keys - others`, this builds no intermediate set of all keys."""
     return {*filterfalse(others.__contains__, keys)}
+
+
+def parse_bool(text: str) -> bool | None:
+    """Parse a boolean word, ignoring case. Return None if the word is not a boolean."""
+    word = text.lower()
+    return True if word in TRUE_WORDS else False if word in FALSE_WORDS else None

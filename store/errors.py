@@ -6,6 +6,7 @@ PathmeshError            an error that a user can act on: a one-line message, a 
 └── UnavailableError     a resource that this node needs is unavailable (socket, database, disk)
 """
 
+import re
 from collections.abc import Sequence
 from typing import Self
 
@@ -83,3 +84,8 @@ class UnavailableError(PathmeshError):
 
     def __init__(self, message: str, *, code: Code, hint: str = "") -> None:
         super().__init__(message, code=code, hint=hint)
+
+
+def redact_tokens(text: str) -> str:
+    """Redact join tokens in a message or log line, because anyone who has a token can join. Only the prefix is kept."""
+    return re.sub(r"(pmj[0-9]+\.)[\w-]+", r"\1...", text)

@@ -19,8 +19,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import unquote_to_bytes
 
-from store.booleans import FALSE_WORDS, TRUE_WORDS, parse_bool
-from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
+from store.document import DEFAULTS, FALSE_WORDS, STORAGE_PREFIX, TRUE_WORDS, WWID_PREFIX, Document, Options, config_keys, parse_bool
 from store.errors import UsageError
 from store.limits import limit
 from store.text_decoding import InvalidText, Issue, hash_comment_start, is_visible_char

@@ -185,3 +185,8 @@ def _describe_char(char: str) -> str:
     if char >= "\udc80":
         return f"byte 0x{ord(char) - 0xDC00:02x} is not UTF-8"
     return {"\0": "a NUL byte", "\r": "a CR within the line"}.get(char, f"the control character 0x{ord(char):02x}")
+
+
+def strip_punctuation(word: str) -> str:
+    """Strip the whitespace, quotes and punctuation that may be copied along with a digest or an edit ID."""
+    return word.strip(" \t\r\n\"'`,.;()")

@@ -45,8 +45,7 @@ from agent.api.requests import ApiRequest, check_no_body, check_query, json_deco
 from agent.api.routes import Access, Operation
 from agent.api.startup_gate import StartupGate, is_caught_up
 from agent.node import Node
-from store.booleans import redact_tokens
-from store.errors import PathmeshError
+from store.errors import PathmeshError, redact_tokens
 
 _log = structlog.get_logger("api")
 

@@ -17,7 +17,7 @@ from starlette.types import Scope
 
 from agent.api.routes import ParameterKind, QueryParam
 from agent.api.validation_errors import describe_body_error
-from store.booleans import parse_bool
+from store.document import parse_bool
 from store.errors import UsageError
 from store.limits import limit
 from store.text_decoding import (

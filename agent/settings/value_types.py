@@ -5,7 +5,7 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any, Protocol
 
-from store.booleans import parse_bool
+from store.document import parse_bool
 
 UNIX_PATH_BYTES = 107
 """The longest path that a unix socket can be bound to (`sun_path` is 108 bytes with its NUL)."""

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from apply.options.posix_regex import compile_regex
 from apply.options.posix_regex_parser import ExpressionError
-from store.booleans import parse_bool
+from store.document import parse_bool
 from store.errors import quote_for_message
 from store.section_config import MAX_VALUE_BYTES
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from apply.options.values import NODE_NAME_PATTERN, STORAGE_ID, split_list
-from store.booleans import parse_bool
+from store.document import parse_bool
 from store.limits import limit
 
 BLOCK_TYPES = frozenset({"lvm", "lvmthin", "iscsi", "iscsidirect", "zfspool"})

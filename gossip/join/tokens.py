@@ -17,8 +17,7 @@ import msgspec
 from gossip.join.messages import TOKEN_SECRET_BYTES, Secret, TokenId
 from gossip.join.token_text import NEW_TOKEN_HINT, TokenCode, decode_token_text, encode_token_text, malformed_token
 from gossip.wire.addresses import ENDPOINT_MAX_CHARS, is_curve_key, parse_endpoint
-from store.booleans import redact_tokens
-from store.errors import UsageError
+from store.errors import UsageError, redact_tokens
 from store.kv import Records
 from store.limits import limit
 from store.replica.auth.members import Role

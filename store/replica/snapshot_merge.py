@@ -14,9 +14,8 @@ If a late edit changes a section that was deleted in the meantime, and that dele
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from store.booleans import format_author
 from store.document import Options
-from store.replica.audit_user import audit_user_of
+from store.replica.audit_user import audit_user_of, format_author
 from store.replica.clocks import Dot, covers
 from store.replica.edits import Edit, SignedEdit
 from store.replica.registers import replaces

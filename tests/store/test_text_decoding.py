@@ -17,6 +17,7 @@ from store.text_decoding import (
     hash_comment_start,
     is_visible_char,
     read_text,
+    strip_punctuation,
 )
 
 TEXT = "# Köln\nwwid: a\n\n\talias b\n"
@@ -136,3 +137,8 @@ def test_an_unknown_kind_is_decided_later():
 
 def test_what_is_visible():
     assert [is_visible_char(char) for char in "ö\u3000\u200b\u202e\n"] == [True, True, False, False, False]
+
+
+@pytest.mark.parametrize("written", ["9f3a21c0:17", " 9f3a21c0:17\n", "`9f3a21c0:17`,", '"9f3a21c0:17".', "(9f3a21c0:17)"])
+def test_what_was_copied_along_is_left_out(written: str) -> None:
+    assert strip_punctuation(written) == "9f3a21c0:17"

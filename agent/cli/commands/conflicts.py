@@ -26,11 +26,11 @@ from agent.cli.writes import (
     source_name,
     write_options,
 )
-from store.booleans import format_author, strip_punctuation
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
+from store.replica.audit_user import format_author
 from store.text_bounds import check_json_nesting
-from store.text_decoding import InvalidText
+from store.text_decoding import InvalidText, strip_punctuation
 
 _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
 

@@ -14,7 +14,7 @@ from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
 from agent.cli.output import MISSING, ColouredCell, TableCell, format_age, format_table, format_value, printable, printable_line
 from agent.cli.writes import WriteOptions, format_edit, preview_and_write, print_write_result, resolve_digest, write_options
-from store.booleans import format_author
+from store.replica.audit_user import format_author
 
 HISTORY_ROUTE = "/v1/history"
 ROLLOUT_ROUTE = "/v1/rollout"

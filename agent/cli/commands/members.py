@@ -11,8 +11,8 @@ from agent.cli.commands import member_recovery
 from agent.cli.console import Console
 from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest
 from agent.cli.writes import Duration, WriteOptions, check_digest, succeed_if_exists, write_options
-from store.booleans import format_author
 from store.errors import PathmeshError
+from store.replica.audit_user import format_author
 
 TOKENS_ROUTE = "/v1/members/tokens"
 LEVEL_ROUTE = "/v1/cluster/level"

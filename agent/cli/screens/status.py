@@ -26,12 +26,12 @@ from agent.cli.screens.group_warnings import group_problems
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
 from agent.cli.screens.sort_order import cell_rank, last_path_nodes, lun_rank, on_last_path
 from agent.diagnosis.rank import LAST_PATH_LABEL
-from store.booleans import format_author
 from store.codes.cluster import CONFLICTS
 from store.codes.finding import decode_note
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.codes.table import describe_code, hint_for
 from store.errors import abbreviate_list
+from store.replica.audit_user import format_author
 
 BAD_LUNS_SHOWN = 20
 GOOD_LUNS_SHOWN = 12

@@ -19,15 +19,15 @@ from agent.edits.writer import ConflictOpen, EditWriter, ExpectedDigests, WriteR
 from agent.view.cluster_view import ClusterView
 from agent.view.lun_names import lun_names
 from gossip.engine import Engine
-from store.booleans import format_author, strip_punctuation
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Options, in_document
 from store.errors import ConflictError, UsageError
 from store.limits import limit
-from store.replica.audit_user import audit_user_of
+from store.replica.audit_user import audit_user_of, format_author
 from store.replica.auth.members import MEMBER_PREFIX
 from store.replica.clocks import ACTOR_BYTES, Dot, Vector
 from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
 from store.replica.replica import Replica
+from store.text_decoding import strip_punctuation
 
 HISTORY_BATCH_SIZE = 256
 """The number of archived edits fetched per query. A scan also yields to the event loop after this many keys."""

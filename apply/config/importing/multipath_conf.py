@@ -27,10 +27,9 @@ from apply.syntax.lexer import is_brace, split_conf_lines, tokenise
 from apply.syntax.overrides import check_overrides_text as check_text
 from apply.syntax.overrides import limit_problems
 from apply.syntax.reader import ConfSyntaxError, Statement, parse_conf
-from store.booleans import parse_bool
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
-from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX, Document, Options
+from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX, Document, Options, parse_bool
 from store.errors import UsageError
 
 OVERRIDE_SECTIONS = ("devices", "overrides", "blacklist", "blacklist_exceptions")

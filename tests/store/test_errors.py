@@ -1,13 +1,8 @@
-"""Words as people write and copy them."""
+"""Helpers for error messages."""
 
 import pytest
 
-from store.booleans import redact_tokens, strip_punctuation
-
-
-@pytest.mark.parametrize("written", ["9f3a21c0:17", " 9f3a21c0:17\n", "`9f3a21c0:17`,", '"9f3a21c0:17".', "(9f3a21c0:17)"])
-def test_what_was_copied_along_is_left_out(written: str) -> None:
-    assert strip_punctuation(written) == "9f3a21c0:17"
+from store.errors import redact_tokens
 
 
 @pytest.mark.parametrize(
