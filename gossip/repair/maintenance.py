@@ -121,8 +121,8 @@ class LogMaintenance:
         finish()
 
     def on_failed(self) -> None:
-        """Abandon the operation whose checkpoint could not be written."""
-        self._finish, self.busy = None, False
+        """Abandon the operation whose checkpoint could not be written. Its late edits are not durable, and must never be pushed."""
+        self._finish, self.busy, self.late_edits = None, False, []
         self._anti_entropy.suspended = self._client.peer is not None
 
     def _replace(self, replica: Replica, counter: str) -> None:

@@ -194,6 +194,19 @@ def test_what_only_the_client_had_written_comes_late_as_another_actor(scribe: An
     assert sorted(map(str, values)) == ["{'alias': 'lun-4'}", "{'alias': 'unseen'}"], "it stands beside what the others did"
 
 
+def test_late_edits_of_a_failed_installation_are_discarded(scribe: Any, parts: Make) -> None:
+    """They are not durable, so the next checkpoint must not push them."""
+    client, server = beyond(scribe, parts, restored=True)
+    client.commit(scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here"))
+    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    client.upkeep.fetch_if_behind(peer, client.now)
+    ((_, fetch),) = client.sent(Fetch)
+    transfer(client, server, fetch)
+    assert client.upkeep.late_edits
+    client.upkeep.on_failed()
+    assert not client.upkeep.late_edits
+
+
 @pytest.mark.parametrize("damage", ["garbage", "forged", "floor"])
 def test_a_snapshot_that_cannot_be_believed_changes_nothing(scribe: Any, parts: Make, damage: str) -> None:
     client, server = beyond(scribe, parts)
