@@ -255,7 +255,7 @@ class Database:
         with self._unsynced.begin():
             if retention is None:
                 query = select(events.c.cursor, func.substr(events.c.body, 1, KIND_PREFIX_BYTES)).order_by(events.c.cursor)
-                retention = EventRetention(self._unsynced.execute(query).tuples().all())
+                retention = EventRetention((row[0], row[1]) for row in self._unsynced.execute(query))
             self._unsynced.execute(insert(events), [{"cursor": cursor, "at": at, "body": body} for cursor, at, body in rows])
             if expired := retention.add((cursor, body) for cursor, _, body in rows):
                 self._unsynced.execute(delete(events).filter_by(cursor=bindparam("expired")), [{"expired": cursor} for cursor in expired])

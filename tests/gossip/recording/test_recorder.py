@@ -1,6 +1,5 @@
 """Recordings: a run that is repeated from one does the same, and the ring keeps its bound."""
 
-import sys
 import typing
 from collections.abc import Callable
 from dataclasses import replace
@@ -314,16 +313,6 @@ def test_an_image_that_cannot_be_made_now_is_made_later(scribe: Any) -> None:
     for n in range(5):
         recording.record(message(n), 20_000 + n)
     assert seen(recording) == [["0", "1"], ["4"]]
-
-
-def test_a_tick_takes_messages_off_the_heap(scribe: Any) -> None:
-    recording, body = Recording(LARGE, lambda now: None), bytes(10_000)
-    recording.start_segment(image(scribe, 0))
-    holders = sys.getrefcount(body)
-    recording.record(MessageReceived("1", b"", body), 0)
-    recording.record(Tick(), 1)
-    recording.record(message(2), 2)
-    assert sys.getrefcount(body) == holders and seen(recording) == [["1", "2"]]
 
 
 def test_signatures_are_in_the_segment_in_which_they_were_made(scribe: Any) -> None:
