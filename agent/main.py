@@ -18,7 +18,8 @@ import random
 import secrets
 import signal
 import socket
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
+from functools import partial
 from typing import NamedTuple
 
 import structlog
@@ -48,7 +49,8 @@ from agent.settings.schema import Settings
 from agent.statedir.applied_clock import AppliedClock
 from agent.statedir.bootstrap import advertised_endpoint
 from agent.statedir.health_writeback import HealthWriteback
-from agent.statedir.recovery import open_state
+from agent.statedir.recovery import OpenedState, open_state
+from agent.statedir.watermark import WatermarkFile
 from agent.statedir.watermarked_log import WatermarkedLog
 from agent.systemd import configure_logging, forbid_core_dumps, notify
 from agent.view.clock_skew import ClockSkew
@@ -168,158 +170,205 @@ async def open_agent(settings: Settings, listeners: Listeners | None = None) -> 
     """Open all components in order, and close them in reverse order on exit. `listeners` that are passed in stay open."""
     async with contextlib.AsyncExitStack() as stack:
         state = await open_state(settings)
-        node_identity, keys, database, watermark = state.identity, state.keys, state.database, state.watermark_file
-        stack.push_async_callback(database.close)
-        await database.preallocate_wal()
-        events = EventLog(database)
+        stack.push_async_callback(state.database.close)
+        await state.database.preallocate_wal()
+        events = EventLog(state.database)
         await events.open()
         stack.push_async_callback(events.close)
         stop_event_stack = stack.enter_context(contextlib.ExitStack())  # an event after `agent-stopped` would look like a crash
-        check_file_limit(len(watermark.watermark.members))
+        check_file_limit(len(state.watermark_file.watermark.members))
 
-        rng, now_ms, streams = random.Random(secrets.randbits(64)), boottime_ms(), _decode_streams(state.streams)
-        options = EngineOptions(
-            settings.gossip.pull_interval_ms,
-            2 * settings.multipath.poll_interval_ms + MAX_QUERY_TIMEOUTS * settings.multipath.query_timeout_ms,
-        )
-        recording = Recording(
-            limit("recording_bytes"), lambda at_ms: None if runner.writing_checkpoint else running_image(engine, rng, at_ms, options)
-        )
-        sign, nonce = recording.wrap_signer(keys.sign), secrets.token_bytes(16)
-        identity = EngineIdentity(
-            node_identity.name, node_identity.actor, state.epoch, nonce, sign, verify_signature, node_identity.bootstrap, state.restored
-        )
-        recording.start_segment(initial_image(identity, state.replica, streams, rng, now_ms, options))
-        engine = Engine(
-            identity, state.replica, streams, rng, now_ms, pull_ms=options.pull_ms, snapshot_within_ms=options.snapshot_within_ms
-        )
-        # Registered early, so that it runs after the cleanups below, when nothing is written any more.
-        stack.push_async_callback(lambda: watermark.close(engine.replica.registers.clock.get(node_identity.actor, 0)))
-        alarms, skew = Alarms(), ClockSkew(engine)
-        view = ClusterView(engine, skew.offsets)
-        await stack.enter_async_context(view.expiry_timers.persisted(DatabaseRecords(database)))
-        await stack.enter_async_context(view.state_times.persisted(DatabaseRecords(database)))
+        builder = _NodeBuilder(settings, state, stack)
+        view = await builder.open_view()
+        listeners = listeners or stack.enter_context(contextlib.closing(Listeners(settings.api)))
+        local_socket = stack.enter_context(listeners.local())
+        node = builder.build_node(view, events)
+        health_writeback = HealthWriteback(state.database, node.runner.engine)
+        _subscribe(node, health_writeback, state.watermark_file)
+        if settings.alerts.enabled:
+            node = await _with_alerts(node, DatabaseRecords(state.database))
+        server, page = _build_servers(node, listeners)
+
+        node.event_producer.on_start()
+        await events.save()
+        stop_event_stack.callback(node.event_producer.on_stop)
+        for notice in state.notices:
+            node.event_producer.on_alarm(notice)
+        yield RunningAgent(node, server, local_socket, page, health_writeback)
+
+
+class _NodeBuilder:
+    """Builder of a `Node`, from the engine upwards. Each step registers its cleanup on `stack`, so the order of the steps matters.
+
+    The recording and the transport call back into the runner, and the runner into the node, although those are built later. No
+    callback can run too early, because `build_node` does not yield to the event loop.
+    """
+
+    _runner: Runner
+    _node: Node
+
+    def __init__(self, settings: Settings, state: OpenedState, stack: contextlib.AsyncExitStack) -> None:
+        self._settings = settings
+        self._state = state
+        self._stack = stack
+        self._records = DatabaseRecords(state.database)
+        self._applied_clock = AppliedClock(self._records, state.watermark_file)
+        self._engine, self._recording = _build_engine(settings, state, lambda: self._runner.writing_checkpoint)
+        self._skew = ClockSkew(self._engine)
+        # Registered early, so that it runs after the other cleanups, when nothing is written any more.
+        stack.push_async_callback(lambda: state.watermark_file.close(self._own_counter()))
+
+    async def open_view(self) -> ClusterView:
+        """Create the cluster view and load its stored timers."""
+        view = ClusterView(self._engine, self._skew.offsets)
+        await self._stack.enter_async_context(view.expiry_timers.persisted(self._records))
+        await self._stack.enter_async_context(view.state_times.persisted(self._records))
+        return view
+
+    def build_node(self, view: ClusterView, events: EventLog) -> Node:
+        """Bind the peer sockets and create all other components."""
+        settings, state, engine = self._settings, self._state, self._engine
+        alarms = Alarms()
         for notice in state.notices:
             alarms.raise_alarm(notice)
-
-        if listeners is None:
-            listeners = stack.enter_context(contextlib.closing(Listeners(settings.api)))
-        local_socket = stack.enter_context(listeners.local())
-
-        def on_transport_event(event: TransportEvent) -> None:
-            runner.dispatch(event)
-
-        def on_knock(key: str) -> None:
-            if engine.is_retired_key(key):
-                runner.dispatch(Knocked(key))
-
-        transport = ZeroMQTransport(keys, settings.gossip.listen, engine.allowed, on_transport_event, on_refused=on_knock)
-        stack.callback(transport.close)
-        records = DatabaseRecords(database)
-        applied_clock = AppliedClock(records, watermark)
-        host = Host(settings, node_identity.name, records, applied_clock, view, engine, skew.offsets)
-        health_writeback = HealthWriteback(database, engine)
-        changed = asyncio.Event()
-
-        def notify_immediate(change: Publish) -> None:
-            view.on_change(change)
-            events.wake_followers()
-
-        def notify_deferred(change: Publish) -> None:
-            host.on_change(change)
-            health_writeback.on_change(change)
-            skew.on_change(change)
-            departure.on_change(change)
-            address.on_change(change)
-            event_producer.on_change(change)
-            changed.set()
-            if change.settled:
-                watermark.mark_caught_up(engine.replica.registers.clock, engine.replica.was_admitted)
-            if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
-                watermark.update_members(engine.replica.registry.active)
-
-        dispatcher = ChangeDispatcher(
-            notify_immediate, notify_deferred, lambda key: engine.replica.registers.in_conflict(key), node_identity.name
+        transport = self._open_transport()
+        dispatcher = ChangeDispatcher(lambda key: engine.replica.registers.in_conflict(key), state.identity.name)
+        self._stack.callback(dispatcher.flush)
+        runner = self._runner = self._open_runner(transport, dispatcher)
+        host = Host(settings, records=self._records, applied_clock=self._applied_clock, view=view, runner=runner, clock_skew=self._skew)
+        writer = EditWriter(engine, runner, view, host.portals.cached)
+        departure = Departure(engine, runner, writer, host, state.database, done=DEPARTED_META_KEY in state.meta)
+        removals = MemberRemoval(engine, writer)
+        key_rotation = KeyRotation(engine, writer, removals, state.identity, state.keys, settings.node)
+        self._restrict_writes(key_rotation)
+        members = self._open_member_admin(writer, view)
+        self._node = Node(
+            settings=settings,
+            identity=state.identity,
+            runner=runner,
+            view=view,
+            writer=writer,
+            host=host,
+            members=members,
+            alarms=alarms,
+            departure=departure,
+            feature_levels=FeatureLevels(engine, writer, view),
+            clock_skew=self._skew,
+            counters=partial(_counters, engine, transport),
+            history=EditHistory(engine, view, writer, state.database),
+            events=events,
+            event_producer=EventProducer(engine, view, events, members.status_of),
+            logins=Logins(settings.web.listen, state.identity.actor.hex()[:8]),
+            removals=removals,
+            key_rotation=key_rotation,
+            address=AddressUpdater(runner, writer, advertised_endpoint(settings.gossip.listen, settings.gossip.advertise)),
+            dispatcher=dispatcher,
         )
-        stack.callback(dispatcher.flush)
+        return self._node
 
+    def _open_transport(self) -> ZeroMQTransport:
+        def on_event(event: TransportEvent) -> None:
+            self._runner.dispatch(event)
+
+        def on_refused(key: str) -> None:
+            if self._engine.is_retired_key(key):
+                on_event(Knocked(key))
+
+        transport = ZeroMQTransport(self._state.keys, self._settings.gossip.listen, self._engine.allowed, on_event, on_refused=on_refused)
+        self._stack.callback(transport.close)
+        return transport
+
+    def _open_runner(self, transport: ZeroMQTransport, dispatcher: ChangeDispatcher) -> Runner:
         def on_alarm(alarm: Finding) -> None:
             dispatcher.flush()
-            alarms.raise_alarm(alarm)
-            event_producer.on_alarm(alarm)
+            self._node.alarms.raise_alarm(alarm)
+            self._node.event_producer.on_alarm(alarm)
 
-        def has_reserved_counter() -> bool:
-            return watermark.watermark.ceiling > engine.replica.registers.clock.get(node_identity.actor, 0)
-
-        watermarked_log = WatermarkedLog(database, watermark, applied_clock)
+        watermark = self._state.watermark_file
         runner = Runner(
-            engine,
+            self._engine,
             transport,
-            watermarked_log,
+            WatermarkedLog(self._state.database, watermark, self._applied_clock),
             published=dispatcher.publish,
             alarmed=on_alarm,
-            recording=recording,
-            reserved=has_reserved_counter,
+            recording=self._recording,
+            reserved=lambda: watermark.watermark.ceiling > self._own_counter(),
         )
-        stack.push_async_callback(runner.stop)
-        host.attach(runner)
-        writer = EditWriter(engine, runner, view, host.portals.cached)
-        departure = Departure(engine, runner, writer, host, database, done=DEPARTED_META_KEY in state.meta)
-        removals = MemberRemoval(engine, writer)
-        key_rotation = KeyRotation(engine, writer, removals, node_identity, keys, settings.node)
-        runner.refusal = (lambda: restored_copy_error(node_identity.name)) if state.is_copy else key_rotation.write_error
+        self._stack.push_async_callback(runner.stop)
+        return runner
+
+    def _restrict_writes(self, key_rotation: KeyRotation) -> None:
+        """Make a restored copy read-only and withdraw it from the cluster. Other nodes refuse writes only during a key rotation."""
+        state, runner = self._state, self._runner
+        runner.refusal = partial(restored_copy_error, state.identity.name) if state.is_copy else key_rotation.write_error
         if state.is_copy:
             runner.withdraw()
         if is_original_running(state):
-            stack.callback(asyncio.create_task(announce_clone(engine, keys)).cancel)
-        address = AddressUpdater(runner, writer, advertised_endpoint(settings.gossip.listen, settings.gossip.advertise))
-        members = MemberAdmin(engine, writer, view, TokenStore(records), node_identity)
-        join_server = JoinServer(settings.gossip.join_listen, keys, members.sponsor)
-        stack.push_async_callback(join_server.close)
-        members.join_endpoint = advertised_endpoint(settings.gossip.join_listen, settings.gossip.join_advertise)
-        members.join_key = keys.join_public
+            self._stack.callback(asyncio.create_task(announce_clone(self._engine, state.keys)).cancel)
 
-        def counters() -> dict[str, int]:
-            return {**engine.counters, **{f"transport_{name}": value for name, value in dataclasses.asdict(transport.counters).items()}}
+    def _open_member_admin(self, writer: EditWriter, view: ClusterView) -> MemberAdmin:
+        state, gossip = self._state, self._settings.gossip
+        members = MemberAdmin(self._engine, writer, view, TokenStore(self._records), state.identity)
+        self._stack.push_async_callback(JoinServer(gossip.join_listen, state.keys, members.sponsor).close)
+        members.join_endpoint = advertised_endpoint(gossip.join_listen, gossip.join_advertise)
+        members.join_key = state.keys.join_public
+        return members
 
-        logins = Logins(settings.web.listen, node_identity.actor.hex()[:8])
-        levels = FeatureLevels(engine, writer, view)
-        history, event_producer = EditHistory(engine, view, writer, database), EventProducer(engine, view, events, members.status_of)
-        components = (runner, view, writer, host, members, alarms, departure, levels, skew)
-        node = Node(
-            settings,
-            node_identity,
-            *components,
-            counters,
-            history,
-            events,
-            event_producer,
-            logins,
-            removals,
-            key_rotation,
-            address,
-            dispatcher,
-        )
-        if settings.alerts.enabled:
-            from agent.alerts.loop import Alerts  # imported lazily, because it loads mail and HTTP clients
+    def _own_counter(self) -> int:
+        return self._engine.replica.registers.clock.get(self._state.identity.actor, 0)
 
-            alerts = Alerts(node, records, changed)
-            await alerts.open()
-            node = dataclasses.replace(node, alerts=alerts)
-        api = make_app(node)
-        server = make_server(api, events.end_streams, protocol=make_local_protocol(settings.api.admin_group))
-        page = None
-        if logins.listen is not None:
-            from agent.web.app import WebApp
-            from agent.web.page import page_files
 
-            page = PageService(logins.listen, listeners.page, logins, WebApp(logins, api, page_files()), events.end_streams)
-        event_producer.on_start()
-        await events.save()
-        stop_event_stack.callback(event_producer.on_stop)
-        for notice in state.notices:
-            event_producer.on_alarm(notice)
-        yield RunningAgent(node, server, local_socket, page, health_writeback)
+def _build_engine(settings: Settings, state: OpenedState, writing_checkpoint: Callable[[], bool]) -> tuple[Engine, Recording]:
+    """Create the engine and the recording of its events. No image of the engine is taken while `writing_checkpoint()`."""
+    rng, now_ms, streams = random.Random(secrets.randbits(64)), boottime_ms(), _decode_streams(state.streams)
+    snapshot_within_ms = 2 * settings.multipath.poll_interval_ms + MAX_QUERY_TIMEOUTS * settings.multipath.query_timeout_ms
+    options = EngineOptions(settings.gossip.pull_interval_ms, snapshot_within_ms)
+    recording = Recording(limit("recording_bytes"), lambda at: None if writing_checkpoint() else running_image(engine, rng, at, options))
+    own, sign, nonce = state.identity, recording.wrap_signer(state.keys.sign), secrets.token_bytes(16)
+    identity = EngineIdentity(own.name, own.actor, state.epoch, nonce, sign, verify_signature, own.bootstrap, state.restored)
+    recording.start_segment(initial_image(identity, state.replica, streams, rng, now_ms, options))
+    engine = Engine(identity, state.replica, streams, rng, now_ms, pull_ms=options.pull_ms, snapshot_within_ms=snapshot_within_ms)
+    return engine, recording
+
+
+def _subscribe(node: Node, health_writeback: HealthWriteback, watermark: WatermarkFile) -> None:
+    """Register the listeners for the engine's changes."""
+
+    def update_watermark(change: Publish) -> None:
+        replica = node.runner.engine.replica
+        if change.settled:
+            watermark.mark_caught_up(replica.registers.clock, replica.was_admitted)
+        if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
+            watermark.update_members(replica.registry.active)
+
+    node.dispatcher.immediate += [node.view.on_change, lambda _: node.events.wake_followers()]
+    listeners = (node.host, health_writeback, node.clock_skew, node.departure, node.address, node.event_producer)
+    node.dispatcher.deferred += [*(listener.on_change for listener in listeners), update_watermark]
+
+
+async def _with_alerts(node: Node, records: DatabaseRecords) -> Node:
+    from agent.alerts.loop import Alerts  # imported lazily, because it loads mail and HTTP clients
+
+    alerts = Alerts(node, records)
+    await alerts.open()
+    node.dispatcher.deferred.append(alerts.on_change)
+    return dataclasses.replace(node, alerts=alerts)
+
+
+def _build_servers(node: Node, listeners: Listeners) -> tuple[LocalServer, PageService | None]:
+    """Create the server of the API, and that of the web page if it is enabled."""
+    api, logins = make_app(node), node.logins
+    server = make_server(api, node.events.end_streams, protocol=make_local_protocol(node.settings.api.admin_group))
+    if logins.listen is None:
+        return server, None
+    from agent.web.app import WebApp
+    from agent.web.page import page_files
+
+    return server, PageService(logins.listen, listeners.page, logins, WebApp(logins, api, page_files()), node.events.end_streams)
+
+
+def _counters(engine: Engine, transport: ZeroMQTransport) -> dict[str, int]:
+    return {**engine.counters, **{f"transport_{name}": value for name, value in dataclasses.asdict(transport.counters).items()}}
 
 
 def _first_error(errors: BaseExceptionGroup[PathmeshError]) -> PathmeshError:

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
 from agent.access.logins import Logins
 from agent.change_dispatcher import ChangeDispatcher
@@ -27,11 +27,18 @@ from agent.view.single_flight import SingleFlight
 from gossip.runner import Runner
 from store.codes.entry import Code
 
-if TYPE_CHECKING:
-    from agent.alerts.loop import Alerts
+
+class AlertService(Protocol):
+    """The interface of `agent.alerts.loop.Alerts`, which depends on the node and is imported only if a destination is configured."""
+
+    async def run(self) -> None:
+        """Send the alerts that are due, until cancelled."""
+
+    async def test(self) -> list[dict[str, Any]]:
+        """Send a test alert to every destination and return the results."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Node:
     """The components of a running node. The daemon creates it once, and the API reads it."""
 
@@ -62,5 +69,5 @@ class Node:
     """Serializes searches, because every busy thread makes the event loop wait longer for the GIL."""
     port_errors: dict[Code, str] = field(default_factory=dict)
     """The reasons why configured ports are not being served, by code."""
-    alerts: "Alerts | None" = None
+    alerts: AlertService | None = None
     """None if no alert destination is configured."""

@@ -14,9 +14,10 @@ from agent.alerts.findings_by_node import ProblemCollector
 from agent.alerts.message import Origin, compose
 from agent.alerts.problem_tracker import ProblemSnapshot, ProblemTracker
 from agent.alerts.schedule import AlertKind, DueAlert, Schedule
-from agent.loops.debounce import wait_for_event
+from agent.debounce import Debouncer
 from agent.node import Node
 from agent.reports.node_findings import persistent_findings
+from gossip.events import Publish
 from store.codes.entry import Severity
 from store.codes.files import CLONED
 from store.codes.finding import encode_note
@@ -54,9 +55,9 @@ class _Channel:
 class Alerts:
     """The alert service of one node."""
 
-    def __init__(self, node: Node, records: Records, changed: asyncio.Event) -> None:
+    def __init__(self, node: Node, records: Records) -> None:
         settings = node.settings.alerts
-        self._wake = changed
+        self._debouncer = Debouncer(COALESCE_SECONDS)
         self._node = node
         self._records = records
         self._collector = ProblemCollector(node)
@@ -79,19 +80,25 @@ class Alerts:
         self._obsolete_records = set(stored)
         self._publish()
 
+    def on_change(self, _: Publish) -> None:
+        """Schedule a check."""
+        self._debouncer.trigger()
+
     async def run(self) -> None:
         """Check for due alerts until cancelled."""
+        idle_seconds = 0.0
         async with asyncio.TaskGroup() as group:
             while True:
-                await asyncio.sleep(COALESCE_SECONDS)
-                self._wake.clear()
+                if not await self._debouncer.wait(idle_seconds):
+                    self._debouncer.trigger()  # a periodic check is delayed like any other
+                    continue
                 started, busy = time.perf_counter(), False
                 try:
                     busy = await self._check(group)
                 except Exception:  # the input comes from peers, and a failure here must not stop the rest of the agent
                     log.exception("alerts not worked out")
-                await asyncio.sleep(min(MAX_PAUSE_SECONDS, PAUSE_FACTOR * (time.perf_counter() - started)))
-                await wait_for_event(self._wake, BUSY_SECONDS if busy else IDLE_SECONDS)
+                self._debouncer.pause(min(MAX_PAUSE_SECONDS, PAUSE_FACTOR * (time.perf_counter() - started)))
+                idle_seconds = BUSY_SECONDS if busy else IDLE_SECONDS
 
     async def test(self) -> list[dict[str, Any]]:
         """Send a test alert to every destination and return the results.
@@ -176,7 +183,7 @@ class Alerts:
                 log.info("alert sent", destination=label, kind=due.kind.value)
                 channel.schedule.record_success(due, time.monotonic(), time.time())
         self._publish()
-        self._wake.set()
+        self._debouncer.trigger()
         await self._save()
         return failure
 

@@ -3,7 +3,7 @@
 The routes and the OpenAPI document are both generated from one table of operations. Access is checked in one place, `_Endpoint`.
 """
 
-from functools import cache, partial
+from functools import cache
 from typing import Any
 
 import msgspec
@@ -155,8 +155,8 @@ class _Endpoint:
             with acting_for(username_cache.name(client.uid)):
                 await self._dispatch(operation, request, send)
         finally:
-            if operation.digest:  # defer the audit log line, so that it does not delay the edit
-                self._node.dispatcher.after_flush(partial(_log_write, operation, request, client))
+            if operation.digest:  # logged afterwards, so that it does not delay the edit
+                _log_write(operation, request, client)
 
     async def _dispatch(self, operation: Operation, request: Request, send: Send) -> None:
         if not operation.skip_startup_gate:

@@ -17,6 +17,7 @@ import msgspec
 import structlog
 
 from agent.access.quotas import SlotHolder, SlotQuota
+from agent.debounce import Debouncer
 from agent.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.view.matrix.cell_json import format_timestamp
 from store.errors import PathmeshError
@@ -95,7 +96,7 @@ class EventLog:
         self._recent: deque[LoggedEvent] = deque(maxlen=limit("events_in_memory"))
         self._pending: deque[LoggedEvent] = deque()
         self._cursor = 0
-        self._wake = asyncio.Event()
+        self._debouncer = Debouncer(EVENT_FLUSH_SECONDS / 20)  # give priority to the work that caused the event
         self._arrived = asyncio.Event()
         self._ended = False
         self._wakeups = 0
@@ -129,7 +130,7 @@ class EventLog:
         if len(self._pending) > limit("events_in_memory"):
             self._pending.popleft()
             self.unsaved += 1
-        self._wake.set()
+        self._debouncer.trigger()
         self._arrived.set()
 
     # -- reading ------------------------------------------------------------------------------------------------------
@@ -217,9 +218,7 @@ class EventLog:
         """Write pending events until cancelled. A failure is logged once, and the write is retried."""
         failing = False
         while True:
-            await self._wake.wait()
-            await asyncio.sleep(EVENT_FLUSH_SECONDS / 20)  # give priority to the work that caused the event
-            self._wake.clear()
+            await self._debouncer.wait()
             try:
                 await self._flush()
                 failing = False
@@ -227,8 +226,8 @@ class EventLog:
                 if not failing:
                     log.warning("events not written", why=error.message)
                 failing = True
-                self._wake.set()
-            await asyncio.sleep(EVENT_RETRY_SECONDS if failing else EVENT_FLUSH_SECONDS)
+                self._debouncer.trigger()
+            self._debouncer.pause(EVENT_RETRY_SECONDS if failing else EVENT_FLUSH_SECONDS)
 
     def end_streams(self) -> None:
         """End all streams, because the agent is stopping."""

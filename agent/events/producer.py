@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 
 from agent import __version__
+from agent.debounce import Debouncer
 from agent.edits.history.edit_json import describe_winner, edit_line, explain_winner, is_late, short_edit_id, writer_of
 from agent.events.change_filter import StreamEntries, is_uneventful
 from agent.events.kinds import AGENT_STOPPED
@@ -52,7 +53,7 @@ class EventProducer:
         self._view = view
         self._events = events
         self._member_status = member_status
-        self._wake = asyncio.Event()
+        self._debouncer = Debouncer(COMPARE_DELAY_SECONDS)
         self._clock: dict[Actor, int] = dict(engine.replica.registers.clock)
         fold = engine.replica.registers
         self._conflicts = {key: fold.winner(key) for key in fold.conflicts}
@@ -91,7 +92,7 @@ class EventProducer:
         if change.standing:
             self._log_peer_status(change.standing)
         if change.keys or change.standing:
-            self._wake.set()
+            self._debouncer.trigger()
         for name in change.health:
             self._check_health(name)
 
@@ -111,22 +112,17 @@ class EventProducer:
 
     async def _compare_forever(self) -> None:
         while True:
-            try:
-                async with asyncio.timeout(IDLE_COMPARE_SECONDS):
-                    await self._wake.wait()
-            except TimeoutError:
+            if not await self._debouncer.wait(IDLE_COMPARE_SECONDS):
                 self._log_counters()
                 self._log_flapping(tuple(self._flapping))
                 await self._view.refresh_in_batches()
                 self._log_matrix_changes()
                 continue
-            await asyncio.sleep(COMPARE_DELAY_SECONDS)
-            self._wake.clear()
             await self._view.prepare_config()
             started = time.perf_counter()
             await self._view.refresh_in_batches()
             self._log_matrix_changes()
-            await asyncio.sleep(max(MIN_COMPARE_PAUSE_SECONDS, COMPARE_PAUSE_FACTOR * (time.perf_counter() - started)))
+            self._debouncer.pause(max(MIN_COMPARE_PAUSE_SECONDS, COMPARE_PAUSE_FACTOR * (time.perf_counter() - started)))
 
     # -- the configuration --------------------------------------------------------------------------------------------
 
@@ -208,8 +204,8 @@ class EventProducer:
         before, after = self._health.pop(name, {}), self._view.entries(name)
         if after:
             self._health[name] = after
-        if not self._wake.is_set() and not (self._engine.published_freshness(name) is Freshness.FRESH and is_uneventful(before, after)):
-            self._wake.set()
+        if not self._debouncer.pending and not (self._engine.published_freshness(name) is Freshness.FRESH and is_uneventful(before, after)):
+            self._debouncer.trigger()
 
     def _log_peer_status(self, names: Iterable[str]) -> None:
         """Log changes of peer status. While a node is flapping, log only a status that is worse than the last one logged."""

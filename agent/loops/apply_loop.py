@@ -11,7 +11,7 @@ import msgspec
 import structlog
 from msgspec import UNSET
 
-from agent.loops.debounce import EDIT_DEBOUNCE_SECONDS, wait_for_event
+from agent.debounce import EDIT_DEBOUNCE_SECONDS, wait_for_event
 from agent.loops.last_applied import LastAppliedSections
 from agent.loops.removal_gate import RemovalGate
 from agent.loops.shared_state import HostState
@@ -65,13 +65,13 @@ class ApplyLoop:
     def __init__(
         self,
         state: HostState,
+        *,
         reconciler: Reconciler,
         records: Records,
         applied_clock: AppliedClock,
         view: ClusterView,
         engine: Engine,
         removal_gate: RemovalGate,
-        *,
         tools_version: Callable[[], Awaitable[DaemonVersion | None]],
         host_files: Callable[[], Collection[str]] = tuple,
         report_outcome: Callable[[ConfigView], None],

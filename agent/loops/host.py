@@ -10,8 +10,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from agent.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer
 from agent.loops.apply_loop import ApplyLoop
-from agent.loops.debounce import Debouncer
 from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
 from agent.loops.health.poll import PollLoop
 from agent.loops.records_cache import CachedRecords
@@ -24,8 +24,8 @@ from agent.loops.storage.proxmox import ProxmoxLoop
 from agent.loops.storage.proxmox_cfg_watch import StorageCfgWatcher
 from agent.settings.schema import Settings
 from agent.statedir.applied_clock import AppliedClock
+from agent.view.clock_skew import ClockSkew
 from agent.view.cluster_view import ClusterView
-from agent.view.config_view import ConfigView
 from agent.view.connectivity import Connectivity
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
 from apply.config.login_portals import PORTAL_PREFIX
@@ -47,7 +47,6 @@ from apply.reconcile.attempt import ApplyPreview
 from apply.reconcile.reconciler import Reconciler
 from apply.volumes.direct_use import direct_use
 from apply.volumes.in_use import HostUsageCheck
-from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.finding import Finding
@@ -60,17 +59,9 @@ class Host:
     """The host side of one node."""
 
     def __init__(
-        self,
-        settings: Settings,
-        name: str,
-        records: Records,
-        applied_clock: AppliedClock,
-        view: ClusterView,
-        engine: Engine,
-        clock_offsets: Callable[[], Mapping[str, float]],
+        self, settings: Settings, *, records: Records, applied_clock: AppliedClock, view: ClusterView, runner: Runner, clock_skew: ClockSkew
     ) -> None:
-        """Wire the loops. `clock_offsets()` returns the offsets of the peers' wall clocks, in seconds ahead."""
-        multipath = settings.multipath
+        multipath, engine, name = settings.multipath, runner.engine, view.own_name
         client = MultipathdClient(
             multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, daemon_timeout=lambda: _busy_timeout(view.config.model)
         )
@@ -95,48 +86,46 @@ class Host:
             accept_renames=multipath.accept_renames,
             timing=DaemonTiming(reconfigure=float(multipath.reconfigure_timeout_seconds)),
         )
-        self._removal_gate = RemovalGate(name, engine, applied_clock)
-        self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, self._removal_gate)
+        removal_gate = RemovalGate(name, engine, applied_clock)
+        self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, removal_gate)
         """The iSCSI portals at which this host may log in."""
         self._storage_loop = StorageLoop(
             self._state,
             view,
             programs if multipath.storage_tools == "auto" else None,
             allowed=self.portals.current,
-            desired_config=self._desired_config,
+            desired_config=lambda: self.apply_loop.desired_config(),
         )
-        self._poll_soon, self._storages_soon = Debouncer(self._state.poll.set), Debouncer(self._storage_loop.wake)
+        self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
+        self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
         self._proxmox = self._create_proxmox_loop(settings, records)
-        self.storages = StorageActions(name, view, self._storage_loop, in_use, self._removal_gate)
+        self.storages = StorageActions(name, view, self._storage_loop, in_use, removal_gate)
         """The operations that an admin can request on this host's storages."""
         self._poll_loop = PollLoop(
             self._state,
-            client,
-            devices,
-            records,
-            view,
-            engine,
+            client=client,
+            devices=devices,
+            records=records,
+            view=view,
+            runner=runner,
             storages=self._add_storage_cells,
             checks=_periodic_checks(self._paths, real=multipath.storage_tools == "auto"),
             initiators=DuplicateIqnCheck(name, view) if multipath.storage_tools == "auto" else None,
-            clock_offsets=clock_offsets,
+            clock_offsets=clock_skew.offsets,
             reply_cache=reply_cache,
         )
-        self._apply_loop = ApplyLoop(
+        self.apply_loop: ApplyLoop = ApplyLoop(
             self._state,
-            reconciler,
-            records,
-            applied_clock,
-            view,
-            engine,
-            self._removal_gate,
+            reconciler=reconciler,
+            records=records,
+            applied_clock=applied_clock,
+            view=view,
+            engine=engine,
+            removal_gate=removal_gate,
             tools_version=self._poll_loop.collector.tools_version,
             host_files=self.host_files,
             report_outcome=self._poll_loop.report_outcome,
         )
-
-    async def _desired_config(self) -> ConfigView | None:
-        return await self._apply_loop.desired_config()
 
     def _create_proxmox_loop(self, settings: Settings, records: Records) -> ProxmoxLoop | None:
         """Create the Proxmox VE loop, or return None if storage.cfg is not read on this host."""
@@ -154,10 +143,6 @@ class Host:
         """Return the paths that this host expects, by WWID or NQN."""
         return await self._poll_loop.collector.baselines()
 
-    def attach(self, runner: Runner) -> None:
-        """Set the runner to which health is published."""
-        self._poll_loop.attach(runner)
-
     def set_extra_health(self, cells: Sequence[Cell], notes: Sequence[str]) -> None:
         """Replace the additional cells and notes that every health report of this node includes."""
         state = self._state
@@ -168,7 +153,7 @@ class Host:
     def on_change(self, change: Publish) -> None:
         """Forward a change to the loops, and wake those that it affects."""
         self._poll_loop.on_change(change)
-        self._apply_loop.on_change(change)
+        self.apply_loop.on_change(change)
         if not change.keys and not change.settled:
             return
         self.portals.on_change(change)
@@ -184,24 +169,12 @@ class Host:
             async with asyncio.TaskGroup() as group:
                 group.create_task(self.portals.run(), name="portals")
                 group.create_task(self._poll_loop.run(), name="health")
-                group.create_task(self._apply_loop.run(), name="apply")
+                group.create_task(self.apply_loop.run(), name="apply")
                 group.create_task(self._storage_loop.run(), name="storages")
                 if self._proxmox is not None:
                     group.create_task(self._proxmox.run(), name="proxmox")
         finally:
-            self._apply_loop.on_stop()
-
-    async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
-        """Apply again immediately: see `ApplyLoop.apply_now`."""
-        return await self._apply_loop.apply_now(may_harm=may_harm)
-
-    async def purge(self) -> dict[str, Any]:
-        """Remove everything that Pathmesh manages from this host. See `ApplyLoop.purge`."""
-        return await self._apply_loop.purge()
-
-    async def cancel_purge(self) -> None:
-        """Cancel a purge, so that the configuration is applied again."""
-        await self._apply_loop.cancel_purge()
+            self.apply_loop.on_stop()
 
     @property
     def connectivity(self) -> Connectivity:
@@ -214,8 +187,8 @@ class Host:
 
     async def render(self) -> dict[str, Any]:
         """Return the files that an apply would write, their diff against the current files, and the apply's other effects."""
-        config = await self._apply_loop.desired_config() or self._view.config
-        preview, version = await self._apply_loop.preview(), self._poll_loop.collector.facts.version
+        config = await self.apply_loop.desired_config() or self._view.config
+        preview, version = await self.apply_loop.preview(), self._poll_loop.collector.facts.version
         rendered = render_drop_ins(
             config.model, digest=config.apply_digest, tools_version=version, retained=preview.kept_names, host_files=self.host_files()
         )

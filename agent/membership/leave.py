@@ -102,13 +102,13 @@ class Departure:
                 await self._writer.record(change, reason=reason, dry_run=True)
             if dry_run:
                 return {"left": name, "known_by": [], "purged": None, "warnings": warnings, "dry_run": True}
-            outcome = await self._host.purge() if purge else None
+            outcome = await self._host.apply_loop.purge() if purge else None
             if not self.left:
                 try:
                     await self._writer.record(change, reason=reason)
                 except PathmeshError:
                     if purge:
-                        await self._host.cancel_purge()
+                        await self._host.apply_loop.cancel_purge()
                     raise
             await self._wait_for_acknowledgement(wait_seconds)
             return {"left": name, "known_by": self.known_by(), "purged": outcome, "warnings": warnings, "dry_run": False}

@@ -50,7 +50,7 @@ def test_it_is_recommended_at_level_3_and_applied_at_level_4(
 
         for own_file in (main_file.with_name("10-own.conf"), main_file.with_name("99-own.conf")):
             own_file.write_text("defaults {\n\trecheck_wwid no\n}\n")
-            assert node.run(node.node.host.apply_now())["state"] == "in-sync"
+            assert node.run(node.node.host.apply_loop.apply_now())["state"] == "in-sync"
             assert in_effect(node) == "no" and node.get("/v1/render")["diff"] == ""
             own_file.unlink()
-            assert node.run(node.node.host.apply_now())["state"] == "in-sync" and in_effect(node) == "yes"
+            assert node.run(node.node.host.apply_loop.apply_now())["state"] == "in-sync" and in_effect(node) == "yes"

@@ -95,7 +95,7 @@ from agent.settings.schema import LogSettings
 async def tell(_):
     print(*resource.getrlimit(resource.RLIMIT_CORE), int(pathlib.Path("/proc/self/coredump_filter").read_text(), 16))
 main._main = tell
-main.run(types.SimpleNamespace(log=LogSettings()))
+main.run_daemon(types.SimpleNamespace(log=LogSettings()))
 """
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=60).stdout == "0 0 0\n"
 

@@ -105,11 +105,11 @@ async def get_apply(node: Node, _: Request) -> Response:
 
 
 async def post_apply(node: Node, _: Request) -> Response:
-    return json_response({"apply": await node.host.apply_now()})
+    return json_response({"apply": await node.host.apply_loop.apply_now()})
 
 
 async def post_forced_apply(node: Node, _: Request) -> Response:
-    return json_response({"apply": await node.host.apply_now(may_harm=True)})
+    return json_response({"apply": await node.host.apply_loop.apply_now(may_harm=True)})
 
 
 async def get_trace(node: Node, request: Request) -> Response:

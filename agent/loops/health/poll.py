@@ -11,7 +11,7 @@ import structlog
 from msgspec import UNSET
 
 from agent import __version__
-from agent.loops.debounce import sleep_until_set
+from agent.debounce import wait_for_event
 from agent.loops.health.baseline_recovery import BaselineRecovery, BaselineResponder, offered_baselines
 from agent.loops.health.boot_grace import BootGrace
 from agent.loops.health.duplicate_iqn import DuplicateIqnCheck
@@ -35,7 +35,7 @@ from apply.host.sysfs import Sysfs
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.facts import DaemonVersion
 from apply.multipathd.reply_cache import ReplyCache
-from gossip.engine import TICK_MS, Engine
+from gossip.engine import TICK_MS
 from gossip.events import Publish
 from gossip.runner import Runner, aligned_delay, boottime_ms
 from gossip.sync.health_push import HEALTH_PUSH_INTERVAL_MS
@@ -62,12 +62,12 @@ class PollLoop:
     def __init__(
         self,
         state: HostState,
+        *,
         client: MultipathdClient,
         devices: Sysfs,
         records: Records,
         view: ClusterView,
-        engine: Engine,
-        *,
+        runner: Runner,
         storages: Callable[[list[Cell]], list[Cell]],
         checks: Sequence[Callable[[], Sequence[str]]] = (),
         initiators: DuplicateIqnCheck | None = None,
@@ -78,8 +78,7 @@ class PollLoop:
         """Create the loop. `storages(cells)` adds the users of each map and the cells of this node's storages to a poll.
 
         `checks` run periodically (see `PeriodicChecks`), as does the `initiators` check on a real host. `clock_offsets()` returns
-        the peers'
-        clock offsets, and `uptime()` the seconds since boot.
+        the peers' clock offsets, and `uptime()` the seconds since boot.
         """
         self.collector = HealthCollector(
             client,
@@ -93,9 +92,9 @@ class PollLoop:
         view.device_names = self.collector.device_names
         self._state = state
         self._view = view
-        self._engine = engine
+        self._engine = runner.engine
         self._add_storage_cells = storages
-        self._runner: Runner | None = None
+        self._runner = runner
         self._cells: list[Cell] = []
         self._polled: Sequence[Cell] = ()
         self._last_report: tuple[ConfigView, list[Cell]] | None = None
@@ -122,10 +121,6 @@ class PollLoop:
         )
         self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration) if state.settings.udev == "auto" else None
 
-    def attach(self, runner: Runner) -> None:
-        """Set the runner to which health is published."""
-        self._runner = runner
-
     def on_change(self, change: Publish) -> None:
         """Track new incarnations of peers, and poll immediately if a peer asks for its baselines."""
         if change.health and self._responder.update(self._engine.health.streams, self._state.name, change.health):
@@ -133,7 +128,7 @@ class PollLoop:
 
     def report_outcome(self, config: ConfigView) -> None:
         """Publish the outcome of an apply that left the host unchanged. Skip the poll if `config` affects no map's health."""
-        if self._last_report is not None and self._runner is not None and self._state.outcome is not None:
+        if self._last_report is not None and self._state.outcome is not None:
             before, cells = self._last_report
             maps_pending = MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]  # possibly due to the old outcome
             if not maps_pending and same_for_health(before.model, config.model) and before.expected == config.expected:
@@ -165,7 +160,7 @@ class PollLoop:
             if self._daemon_state() != before or self._has_recovered():
                 self._state.apply.set()
             self._state.polled.set()
-            await sleep_until_set(self._state.poll, _poll_delay(self._state.settings.poll_interval_ms, time.time()))
+            await wait_for_event(self._state.poll, _poll_delay(self._state.settings.poll_interval_ms, time.time()))
 
     def _has_recovered(self) -> bool:
         """Return whether a map that apply is waiting for regained all its paths in this poll."""
@@ -183,7 +178,6 @@ class PollLoop:
 
     async def _poll(self) -> None:
         """Poll the host once and publish the result. If polling fails, maps become unknown instead of keeping their old state."""
-        assert self._runner is not None
         self._last_report = None
         await self._view.prepare_config()
         started, wall, config = time.perf_counter(), time.time(), self._view.config

@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 import structlog
 
+from agent.debounce import Debouncer
 from apply.host.kernel_events import KernelMonitor, drain_events, open_monitor
 from store.codes.finding import encode_note
 from store.codes.host import NO_KERNEL_EVENTS
@@ -31,49 +32,6 @@ UEVENT_BACKOFF_RESET_SECONDS = 60.0
 log = structlog.get_logger("host")
 
 
-class Throttle:
-    """Rate limiter that calls `action` on the first trigger, then at most once per `gap()`, and once more after the last trigger."""
-
-    def __init__(self, action: Callable[[], None], gap: Callable[[], float], settle: float = TRAILING_POLL_SECONDS) -> None:
-        self._action = action
-        self._gap = gap
-        self._settle = settle
-        self._earliest_call = 0.0
-        self._needs_trailing_call = False
-        self._timer: asyncio.TimerHandle | None = None
-
-    def trigger(self) -> None:
-        """Request a call of the action."""
-        self._needs_trailing_call = True
-        loop = asyncio.get_running_loop()
-        if loop.time() >= self._earliest_call:
-            self._fire()
-        else:
-            self._schedule(self._earliest_call)
-
-    def close(self) -> None:
-        """Cancel the scheduled call."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
-
-    def _fire(self) -> None:
-        self.close()
-        gap, now = self._gap(), asyncio.get_running_loop().time()
-        self._earliest_call = now + gap
-        self._action()
-        if self._needs_trailing_call:
-            self._needs_trailing_call = False
-            self._schedule(now + max(gap, self._settle))
-
-    def _schedule(self, when: float) -> None:
-        """Schedule the action at this loop time, unless it is already scheduled earlier."""
-        if self._timer is not None and self._timer.when() <= when:
-            return
-        self.close()
-        self._timer = asyncio.get_running_loop().call_at(when, self._fire)
-
-
 class UeventWatcher:
     """Listener that calls `on_event()` for kernel uevents. `note` explains why it is not working, and is otherwise empty.
 
@@ -89,7 +47,10 @@ class UeventWatcher:
         retry: float = UEVENT_RETRY_SECONDS,
     ) -> None:
         self.note = ""
-        self._throttle = Throttle(on_event, lambda: max(UEVENT_MIN_GAP_SECONDS, UEVENT_GAP_FACTOR * poll_duration()))
+        self._on_event = on_event
+        self._poll_duration = poll_duration
+        self._debouncer = Debouncer(0.0, self._poll)
+        self._needs_trailing_poll = False
         self._monitor_factory = monitor_factory
         self._retry = retry
 
@@ -106,7 +67,22 @@ class UeventWatcher:
                 await asyncio.sleep(wait)
                 wait = min(2 * wait, UEVENT_MAX_RETRY_SECONDS)
         finally:
-            self._throttle.close()
+            self._debouncer.cancel()
+
+    def _trigger(self) -> None:
+        """Request a poll: immediately, or when the gap after the previous one has passed."""
+        self._needs_trailing_poll = True
+        self._debouncer.trigger()
+        if not self._debouncer.pause_left:
+            self._debouncer.flush()
+
+    def _poll(self) -> None:
+        gap = max(UEVENT_MIN_GAP_SECONDS, UEVENT_GAP_FACTOR * self._poll_duration())
+        self._debouncer.pause(gap)
+        self._on_event()
+        if self._needs_trailing_poll:
+            self._needs_trailing_poll = False
+            self._debouncer.trigger(max(0.0, TRAILING_POLL_SECONDS - gap))
 
     async def _listen(self) -> str:
         """Listen until the monitor fails, and return the reason."""
@@ -122,7 +98,7 @@ class UeventWatcher:
         def readable() -> None:
             try:
                 if drain_events(monitor):
-                    self._throttle.trigger()
+                    self._trigger()
             except Exception as error:  # as above
                 loop.remove_reader(fd)
                 failed.set_result((isinstance(error, OSError) and error.strerror) or f"{type(error).__name__}: {error}")
@@ -140,4 +116,4 @@ class UeventWatcher:
         if note != self.note:
             self.note = note
             log.warning(note) if note else log.info("the kernel's events are heard again")
-            self._throttle.trigger()
+            self._trigger()

@@ -12,7 +12,7 @@ from collections.abc import Collection
 
 import structlog
 
-from agent.loops.debounce import Debouncer, wait_for_event
+from agent.debounce import EDIT_DEBOUNCE_SECONDS, Debouncer, wait_for_event
 from agent.loops.removal_gate import RemovalGate
 from agent.view.cluster_view import ClusterView
 from apply.config.login_portals import PORTAL_PREFIX, PortalPolicy, login_portals
@@ -53,7 +53,7 @@ class AllowedPortals:
         self._decision_keys = {key for key in engine.replica.registers if key.startswith(PORTAL_PREFIX)}
         """The keys of explicit portal decisions, indexed so that a write need not scan all keys."""
         self._wake = asyncio.Event()
-        self._wake_soon = Debouncer(self._wake.set)
+        self._wake_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._wake.set)
         self._lock = asyncio.Lock()
 
     def on_change(self, change: Publish) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 import structlog
 
-from agent.loops.debounce import wait_for_event
+from agent.debounce import wait_for_event
 from agent.loops.shared_state import HostState
 from agent.loops.storage.iscsi_discovery_auth import DiscoveryCredentials
 from agent.loops.storage.iscsi_logins import IscsiLogins, SessionKey, login_targets

@@ -16,6 +16,7 @@ from typing import NamedTuple
 import msgspec
 import structlog
 
+from agent.debounce import wait_for_event
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
 from agent.view.expiry.maintenance import parse_timestamp
 from agent.view.expiry.persistent_clock import ClockReading, PersistentClock, PersistentTime, read_clocks
@@ -122,9 +123,7 @@ class ExpiryTimers:
         while True:
             self._wake.clear()
             await self._save(records)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(CLOCK_SAVE_SECONDS):
-                    await self._wake.wait()
+            await wait_for_event(self._wake, CLOCK_SAVE_SECONDS)
 
     async def _save(self, records: Records) -> None:
         running = any(start + period.length > self._saved_at for starts in self._starts.values() for period, start in starts.items())

@@ -114,7 +114,7 @@ def test_a_sent_alert_is_stored_although_the_agent_stops_while_the_database_is_b
 
     async def send_and_stop() -> dict[str, bytes]:
         records = BusyRecords()
-        alerts = Alerts(node, records, asyncio.Event())
+        alerts = Alerts(node, records)
         sending = asyncio.create_task(alerts._send(alerts._channels[0], DueAlert(AlertKind.RESOLVED, {})))
         await records.queued.wait()
         sending.cancel()

@@ -452,7 +452,7 @@ async def test_the_loop_looks_after_news_and_rests_otherwise(memory_cluster: Any
         look()
 
     monkeypatch.setattr(watched.sources, "_log_matrix_changes", counted)
-    monkeypatch.setattr("agent.events.producer.COMPARE_DELAY_SECONDS", 0.01)
+    monkeypatch.setattr(watched.sources._debouncer, "_delay", 0.01)
     monkeypatch.setattr("agent.events.producer.MIN_COMPARE_PAUSE_SECONDS", 0.01)
     running = asyncio.create_task(watched.sources.run())
     for state in ("degraded", "healthy", "failed"):
@@ -494,10 +494,10 @@ async def test_only_health_that_can_be_an_event_wakes_the_loop(memory_cluster: A
 
     def wakes(before: Cell, *after: Cell) -> bool:
         for cells in ([before], after):
-            watched.sources._wake.clear()
+            watched.sources._debouncer.cancel()
             node.runner.observe(cells)
             watched.take(look=False)
-        return watched.sources._wake.is_set()
+        return watched.sources._debouncer.pending
 
     first, replace = cell("degraded", A, "path-failed"), msgspec.structs.replace
     other_path = replace(first, detail={"path_list": [{"id": "b"}]})

@@ -92,12 +92,12 @@ def test_a_node_that_left_keeps_its_host_as_it_is(node: Any, monkeypatch: pytest
 
 
 def test_a_purge_takes_everything_off_and_can_be_taken_back(node: Any) -> None:
-    outcome = node.run(node.node.host.purge())
+    outcome = node.run(node.node.host.apply_loop.purge())
     assert outcome["state"] == "in-sync" and main(node) == "" and f"\n/{WWID}/" not in allowed(node)
     assert node.write("POST", "/v1/config/wwids", {"wwid": OTHER}).status == 200
     node.ask("POST", "/v1/apply")
     assert main(node) == "", "whatever the configuration says"
-    node.run(node.node.host.cancel_purge())
+    node.run(node.node.host.apply_loop.cancel_purge())
     wait_for("what is configured is back", lambda: node.applied() and OTHER in main(node) and f"\n/{WWID}/" in allowed(node))
 
 
@@ -128,7 +128,7 @@ def test_it_tells_its_level_and_whom_it_does_not_reach(node: Any) -> None:
 
 def test_who_knows_less_than_was_in_effect_removes_nothing(node: Any) -> None:
     """A database that was put back brings an older clock; the guard has the true one. Alone it waits until somebody says so."""
-    loop = node.node.host._apply_loop
+    loop = node.node.host.apply_loop
     config = node.node.view.config
 
     async def may_remove(told: bool) -> bool:

@@ -144,12 +144,20 @@ class Agent:
         self.writer = EditWriter(engine, self.runner, self.view)
         self.members = MemberAdmin(engine, self.writer, self.view, TokenStore(disk.records), self.birth)
         self._state = HostState(name, MultipathSettings(udev="off"))
-        self._polling = PollLoop(self._state, host, host, disk.records, self.view, engine, storages=list, uptime=lambda: 86_400)
-        self._polling.attach(self.runner)
+        self._polling = PollLoop(
+            self._state,
+            client=host,
+            devices=host,
+            records=disk.records,
+            view=self.view,
+            runner=self.runner,
+            storages=list,
+            uptime=lambda: 86_400,
+        )
         self.host, self.clock_skew, self.port_errors = self, SimpleNamespace(known=dict), {}
         self.logins, self.keys = SimpleNamespace(fault=""), SimpleNamespace(awaits_signature=False)
         with patch("agent.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
-            self.alerts = Alerts(self, disk.records, asyncio.Event())
+            self.alerts = Alerts(self, disk.records)
         self.runner._perform(engine.start(boottime_ms()))
 
     @property

@@ -75,15 +75,14 @@ class Watched:
         client: Any = self.daemon
         self.loop = PollLoop(
             HostState(node.name, MultipathSettings(poll_interval_ms=60_000, udev=udev)),
-            client,
-            Sysfs(tmp_path / "sys", tmp_path / "udev"),
-            self.records,
-            node.view,
-            node.engine,
+            client=client,
+            devices=Sysfs(tmp_path / "sys", tmp_path / "udev"),
+            records=self.records,
+            view=node.view,
+            runner=node.runner,
             storages=list,
             **more,
         )
-        self.loop.attach(node.runner)
         self._fed = 0
 
     async def poll(self) -> Cell:

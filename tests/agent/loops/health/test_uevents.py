@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from agent.loops.health.uevents import Throttle, UeventWatcher
+from agent.loops.health.uevents import UeventWatcher
 from apply.host import kernel_events
 from apply.host.kernel_events import KernelEvent, open_monitor
 from store.errors import UnavailableError
@@ -63,15 +63,21 @@ async def until(what: str, holds: Callable[[], Any]) -> None:
             await asyncio.sleep(0.001)
 
 
-async def test_the_first_is_answered_at_once_a_storm_seldom_and_the_last_twice() -> None:
+def watcher(monkeypatch: pytest.MonkeyPatch, on_event: Callable[[], None], *, gap: float, trailing: float) -> UeventWatcher:
+    monkeypatch.setattr("agent.loops.health.uevents.UEVENT_MIN_GAP_SECONDS", gap)
+    monkeypatch.setattr("agent.loops.health.uevents.TRAILING_POLL_SECONDS", trailing)
+    return UeventWatcher(on_event)
+
+
+async def test_the_first_is_answered_at_once_a_storm_seldom_and_the_last_twice(monkeypatch: pytest.MonkeyPatch) -> None:
     times: list[float] = []
     loop = asyncio.get_running_loop()
-    coalesced = Throttle(lambda: times.append(loop.time()), lambda: 0.05, settle=0.1)
+    coalesced = watcher(monkeypatch, lambda: times.append(loop.time()), gap=0.05, trailing=0.1)
     begun = loop.time()
-    coalesced.trigger()
+    coalesced._trigger()
     assert len(times) == 1, "at once, without a turn of the loop"
     while loop.time() < begun + 0.3:
-        coalesced.trigger()
+        coalesced._trigger()
         await asyncio.sleep(0.001)
     ended = loop.time()
     gaps = [b - a for a, b in itertools.pairwise(times)]
@@ -81,19 +87,19 @@ async def test_the_first_is_answered_at_once_a_storm_seldom_and_the_last_twice()
     count = len(times)
     await asyncio.sleep(0.3)
     assert len(times) <= count + 1 and times[-1] >= ended
-    coalesced.close()
+    coalesced._debouncer.cancel()
 
 
-async def test_a_single_event_costs_two_looks() -> None:
+async def test_a_single_event_costs_two_looks(monkeypatch: pytest.MonkeyPatch) -> None:
     looks: list[int] = []
-    coalesced = Throttle(lambda: looks.append(1), lambda: 0.01, settle=0.02)
-    coalesced.trigger()
+    coalesced = watcher(monkeypatch, lambda: looks.append(1), gap=0.01, trailing=0.02)
+    coalesced._trigger()
     await until("the second look", lambda: len(looks) == 2)
     await asyncio.sleep(0.1)
     assert len(looks) == 2
-    coalesced.trigger()
+    coalesced._trigger()
     assert len(looks) == 3
-    coalesced.close()
+    coalesced._debouncer.cancel()
     await asyncio.sleep(0.05)
     assert len(looks) == 3, "closed"
 
@@ -147,7 +153,7 @@ async def test_a_socket_that_breaks_is_said_and_opened_anew(pipe: Pipe) -> None:
     may_open.set()
     await until("it hears again, and looks for what was not heard", lambda: watch.note == "" and len(looks) > before)
     assert len(opened) == 2 and not running.done()
-    await until("it is calm", lambda: watch._throttle._timer is None)
+    await until("it is calm", lambda: not watch._debouncer.pending)
     before = len(looks)
     opened[1].send()
     await until("an event of the new socket is heard", lambda: len(looks) > before)

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from agent.loops.debounce import Debouncer, wait_for_event
+from agent.debounce import Debouncer, wait_for_event
 
 pytestmark = pytest.mark.anyio
 
@@ -37,10 +37,39 @@ async def test_a_cancellation_that_comes_with_the_event_is_heard() -> None:
 
 async def test_many_edits_wake_once_and_not_at_once() -> None:
     calls: asyncio.Queue[None] = asyncio.Queue()
-    soon = Debouncer(lambda: calls.put_nowait(None), 0)
+    soon = Debouncer(0, lambda: calls.put_nowait(None))
     for _ in range(2):
         soon.trigger()
         soon.trigger()
         assert calls.empty()
         await asyncio.wait_for(calls.get(), 10)
         assert calls.empty()
+
+
+async def test_a_shorter_delay_brings_the_action_forward_and_a_longer_one_does_not_postpone_it() -> None:
+    called = asyncio.Event()
+    debouncer = Debouncer(600, called.set)
+    for delay in (None, 0, None):
+        debouncer.trigger(delay)
+    assert await wait_for_event(called, 10) and not debouncer.pending
+
+
+async def test_a_pause_holds_back_the_action_until_it_is_flushed() -> None:
+    called = asyncio.Event()
+    debouncer = Debouncer(0, called.set)
+    debouncer.flush()
+    debouncer.pause(600)
+    debouncer.trigger()
+    assert not await wait_for_event(called, 0.01)
+    debouncer.flush()
+    assert called.is_set()
+
+
+async def test_a_coroutine_runs_once_after_the_pause_and_the_delay() -> None:
+    debouncer, clock = Debouncer(0.02), asyncio.get_running_loop().time
+    debouncer.trigger()
+    debouncer.trigger()
+    started = clock()
+    debouncer.pause(0.03)
+    assert await debouncer.wait(0) and clock() - started >= 0.045
+    assert not await debouncer.wait(0)
