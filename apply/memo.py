@@ -1,8 +1,10 @@
-"""Memoization helpers that recompute results only for the inputs that changed since the previous call."""
+"""Memoization helpers that recompute results only for the inputs that changed since the previous call.
 
-from collections.abc import Callable, Iterator, Mapping
+Each cache belongs to an object, such as a loop or the reconciler. Never create one at module level.
+"""
+
+from collections.abc import Callable, Mapping
 from functools import wraps
-from itertools import compress
 from typing import Generic, TypeVar, TypeVarTuple
 
 from store.document import changed_keys
@@ -36,11 +38,6 @@ class PerKeyCache(Generic[Value, Result]):
                     del results[key]
             self._last = (dict(values), results)
         return results
-
-
-def truthy_keys(results: Mapping[str, object]) -> Iterator[str]:
-    """Return the keys whose result is truthy. These are usually a few out of thousands, so `compress` avoids a loop in Python."""
-    return compress(results, results.values())
 
 
 def cache_last_call(function: Callable[[*Arguments], Result]) -> Callable[[*Arguments], Result]:

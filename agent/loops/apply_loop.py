@@ -27,7 +27,7 @@ from apply.cells.apply_outcome import (
     reported_clock,
 )
 from apply.config.model import build_model
-from apply.files.render import render_drop_ins
+from apply.files.render import RenderCache, render_drop_ins
 from apply.multipathd.client import MultipathdError
 from apply.multipathd.facts import DaemonVersion
 from apply.reconcile.attempt import ApplyPreview, to_finding
@@ -91,6 +91,7 @@ class ApplyLoop:
         self._removal_gate = removal_gate
         self._tools_version = tools_version
         self._host_files = host_files
+        self._render_cache = RenderCache()
         self._backoff = Backoff()
         self._completion: asyncio.Future[None] | None = None
         self._force = False
@@ -322,7 +323,9 @@ class ApplyLoop:
             except MultipathdError as error:
                 version_error = error.detached()
         host_files = await run_in_thread(self._host_files)
-        render_for_host = partial(render_drop_ins, model, digest=config.apply_digest, tools_version=version, host_files=host_files)
+        render_for_host = partial(
+            render_drop_ins, model, digest=config.apply_digest, tools_version=version, host_files=host_files, cache=self._render_cache
+        )
         return DesiredState(
             digest=config.apply_digest,
             rendered=await run_in_thread(render_for_host),

@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
-from apply.memo import PerKeyCache, cache_last_call
+from apply.memo import PerKeyCache
 from apply.syntax.incremental_reader import read_incrementally
 from apply.syntax.lexer import quote
 
@@ -39,20 +39,14 @@ class MainFile:
         bare = {wwid: {keyword: value for keyword, value in self.luns[wwid].items() if keyword != "alias"} for wwid in affected}
         return replace(self, luns={**self.luns, **bare}) if bare else self
 
-    def text(self) -> str:
-        """Return the text of the file, without the header."""
+    def text(self, cache: PerKeyCache[Mapping[str, str], str] | None = None) -> str:
+        """Return the text of the file, without the header. `cache` is a cache of `lun_section_text`."""
         lines = _section("defaults", self.defaults, "") if self.defaults else []
         lines += _section("overrides", self.overrides, "") if self.overrides else []
         if self.luns:
-            wwids = sorted(self.luns)
-            lines += [
-                "blacklist_exceptions {",
-                _exceptions(wwids),
-                "}",
-                "multipaths {",
-                *map(_section_text_cache(self.luns).__getitem__, wwids),
-                "}",
-            ]
+            wwids, sections = tuple(sorted(self.luns)), (cache or PerKeyCache(lun_section_text))(self.luns)
+            lines += ["blacklist_exceptions {", _exceptions(wwids), "}"]
+            lines += ["multipaths {", *(sections[wwid] for wwid in wwids), "}"]
         return "\n".join(lines) + "\n"
 
 
@@ -63,11 +57,13 @@ def read_main_file(text: str) -> MainFile:
     return MainFile(root.merged("defaults"), root.luns(), root.merged("overrides"))
 
 
-_section_text_cache: PerKeyCache[Mapping[str, str], str] = PerKeyCache(lambda options: "\n".join(_section("multipath", options, "\t")))
+def lun_section_text(options: Mapping[str, str]) -> str:
+    """Return the text of one LUN's section."""
+    return "\n".join(_section("multipath", options, "\t"))
 
 
-@cache_last_call
-def _exceptions(wwids: list[str]) -> str:
+@lru_cache(maxsize=1)
+def _exceptions(wwids: tuple[str, ...]) -> str:
     """Return the blacklist exception lines for these LUNs."""
     return "\n".join(f"\twwid {quote(_exact_pattern(wwid))}" for wwid in wwids)
 

@@ -13,7 +13,6 @@ import hashlib
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
-from functools import lru_cache
 from pathlib import PurePath
 from types import MappingProxyType
 
@@ -22,8 +21,8 @@ from apply.config.defaults_placement import PlacedDefaults, place_defaults
 from apply.config.model import Lun, Model
 from apply.files.header import has_marker, strip_header, with_header
 from apply.files.line_diff import DiffChunk, unified_chunk_diff
-from apply.files.main_file import MainFile
-from apply.memo import PerKeyCache, truthy_keys
+from apply.files.main_file import MainFile, lun_section_text
+from apply.memo import PerKeyCache, cache_last_call
 from apply.options.lookup import spelling_for_version
 from apply.options.option import Option, Scope, ToolsVersion
 from apply.options.tables import OPTION_TABLES, PINNED
@@ -39,6 +38,8 @@ MAIN_DROP_IN = "90-pathmesh.conf"
 OVERRIDES_DROP_IN = "95-pathmesh-overrides.conf"
 NAMES_DROP_IN = "00-pathmesh-names.conf"
 _EMPTY: Mapping[str, str] = MappingProxyType({})
+_LunSection = tuple[Mapping[str, str], tuple[Finding, ...]]
+"""A LUN's values by keyword (empty if it is disabled), and its skipped options."""
 
 
 @dataclass(frozen=True)
@@ -65,31 +66,46 @@ class Rendered:
     with_overrides: "Callable[[str], Rendered] | None" = field(default=None, compare=False)
 
 
+class RenderCache:
+    """The results of the previous rendering by LUN, so that the next one renders only the LUNs that changed. Thread-safe."""
+
+    def __init__(self) -> None:
+        self.section_cache_for = cache_last_call(_new_section_cache)
+        self.text_cache = PerKeyCache(lun_section_text)
+
+
 def render_drop_ins(
-    model: Model, *, digest: str, tools_version: ToolsVersion | None, retained: Mapping[str, str] = _EMPTY, host_files: Collection[str] = ()
+    model: Model,
+    *,
+    digest: str,
+    tools_version: ToolsVersion | None,
+    retained: Mapping[str, str] = _EMPTY,
+    host_files: Collection[str] = (),
+    cache: RenderCache | None = None,
 ) -> Rendered:
     """Return the files that a node should have.
 
     `digest` identifies the configuration. `tools_version` is the node's release of multipath-tools, which determines the options
     that are omitted or spelled differently. Without it, the newest release is assumed. `retained` gives the map names, by WWID, of
     LUNs that are no longer configured but keep their name and blacklist exception. It is ignored for configured LUNs. `host_files`
-    are the texts of the multipath configuration files on the node that Pathmesh does not manage.
+    are the texts of the multipath configuration files on the node that Pathmesh does not manage. `cache` does not affect the result.
     """
     if model.empty and not retained:
         return Rendered({}, ())
     skipped: list[Finding] = []
-    main = _build_main_file(model, tools_version, skipped, retained)
+    cache = cache or RenderCache()
+    main = _build_main_file(model, tools_version, skipped, retained, cache)
     if recheck_wwid.gets_default(model, tools_version, host_files):
         main = replace(main, defaults={**main.defaults, recheck_wwid.KEYWORD: "yes"})
-    files = {MAIN_DROP_IN: _file(with_header(main.text(), digest), _contains_reservation_key(model))}
+    has_key = "reservation_key" in model.defaults or any("reservation_key" in lun.options and lun.enabled for lun in model.luns.values())
+    files = {MAIN_DROP_IN: _file(with_header(main.text(cache.text_cache), digest), has_key)}
     if model.overrides:
         text = model.overrides if model.overrides.endswith("\n") else model.overrides + "\n"
         files[OVERRIDES_DROP_IN] = _file(with_header(text, digest), "reservation_key" in text)
 
     def with_overrides(other: str) -> Rendered:
-        return render_drop_ins(
-            replace(model, overrides=other), digest=digest, tools_version=tools_version, retained=retained, host_files=host_files
-        )
+        edited = replace(model, overrides=other)
+        return render_drop_ins(edited, digest=digest, tools_version=tools_version, retained=retained, host_files=host_files, cache=cache)
 
     return Rendered(files, tuple(skipped), main, read_conf(model.overrides), with_overrides if model.overrides_invalid else None)
 
@@ -110,14 +126,9 @@ def _file(content: bytes, secret: bool) -> RenderedFile:
     return RenderedFile(content, 0o600 if secret else 0o644)
 
 
-_has_key_cache: PerKeyCache[Lun, bool] = PerKeyCache(lambda lun: lun.enabled and "reservation_key" in lun.options)
-
-
-def _contains_reservation_key(model: Model) -> bool:
-    return "reservation_key" in model.defaults or any(_has_key_cache(model.luns).values())
-
-
-def _build_main_file(model: Model, version: ToolsVersion | None, skipped: list[Finding], retained: Mapping[str, str]) -> MainFile:
+def _build_main_file(
+    model: Model, version: ToolsVersion | None, skipped: list[Finding], retained: Mapping[str, str], cache: RenderCache
+) -> MainFile:
     defaults: Mapping[str, str] = {}
     placed = PlacedDefaults()
     if not model.empty:
@@ -127,33 +138,25 @@ def _build_main_file(model: Model, version: ToolsVersion | None, skipped: list[F
     luns: dict[str, Mapping[str, str]] = {
         wwid: {"wwid": wwid} | ({} if name == wwid else {"alias": name}) for wwid, name in retained.items()
     }
-    sections, left_out = _lun_caches(version, model.level, tuple(placed.luns.items()))
-    lun_sections = sections(model.luns)
-    luns.update(
-        lun_sections
-        if len(model.enabled_wwids) == len(lun_sections)
-        else {wwid: section for wwid, section in lun_sections.items() if section}
-    )
-    problems = left_out(model.luns)
-    skipped.extend(problem for wwid in sorted(truthy_keys(problems)) for problem in problems[wwid])
+    sections = cache.section_cache_for(version, model.level, placed.luns)(model.luns)
+    luns |= {wwid: section for wwid, (section, _) in sections.items() if section}
+    problems = {wwid: left_out for wwid, (_, left_out) in sections.items() if left_out}
+    skipped.extend(problem for wwid in sorted(problems) for problem in problems[wwid])
     return MainFile(defaults, luns, placed.overrides)
 
 
-@lru_cache(maxsize=2)
-def _lun_caches(
-    version: ToolsVersion | None, level: int, common: tuple[tuple[str, str], ...]
-) -> tuple[PerKeyCache[Lun, Mapping[str, str]], PerKeyCache[Lun, tuple[Finding, ...]]]:
-    """Return caches of each LUN's section (empty if disabled) and skipped options. `common` applies unless a LUN overrides it."""
+def _new_section_cache(version: ToolsVersion | None, level: int, common: Mapping[str, str]) -> PerKeyCache[Lun, _LunSection]:
+    """Return an empty cache of the LUNs' sections. `common` applies unless a LUN overrides it."""
 
-    def render_lun(lun: Lun) -> tuple[Mapping[str, str], tuple[Finding, ...]]:
+    def render_lun(lun: Lun) -> _LunSection:
         if not lun.enabled:
             return _EMPTY, ()
         skipped: list[Finding] = []
         options = _supported_options(WWID_PREFIX + lun.wwid, Scope.WWID, level, lun.options, version, skipped)
         alias = {} if lun.alias is None else {"alias": lun.alias}
-        return intern_section({**dict(common), **options, "wwid": lun.wwid, **alias}), tuple(skipped)
+        return intern_section({**common, **options, "wwid": lun.wwid, **alias}), tuple(skipped)
 
-    return PerKeyCache(lambda lun: render_lun(lun)[0]), PerKeyCache(lambda lun: render_lun(lun)[1])
+    return PerKeyCache(render_lun)
 
 
 _OPTIONS: Mapping[Scope, Mapping[str, Option]] = {

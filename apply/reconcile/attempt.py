@@ -14,7 +14,7 @@ from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN, OVERRIDES_DROP_IN, R
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
 from apply.reconcile.plan import DesiredState, ReconcilePlan, names_to_free
-from apply.reconcile.verify import VerifyResult, working_maps
+from apply.reconcile.verify import VerifyResult
 from apply.syntax.reader import Statement, read_conf
 from store.codes.finding import Finding
 from store.codes.host import INTERNAL, PRUNE_DEFERRED, RESTART_REQUIRED
@@ -132,14 +132,17 @@ def main_with_freed_aliases(attempt: Attempt, main: RenderedFile) -> RenderedFil
     return replace(main, content=with_body(main.content, text))
 
 
-def build_journal(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList) -> Journal:
-    """Build the journal to open, carrying over what still applies from an open one. `present` are the managed files on disk."""
+def build_journal(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList, working: Mapping[str, str]) -> Journal:
+    """Build the journal to open, carrying over what still applies from an open one.
+
+    `present` are the managed files on disk, and `working` the maps (WWID to name) that work now.
+    """
     old = attempt.records.journal
     removes_lines = attempt.desired.empty and not allowed.active.isdisjoint(attempt.prunable)
     changes = attempt.plan.has_changes or removes_lines or attempt.must_free_names
     already_sent = old is not None and old.told and old.desired == attempt.desired.digest and not changes
     leaving = attempt.sacrificed.union(attempt.prunable)  # maps whose removal is deferred are still in use
-    worked = {**(working_maps(attempt.before) if attempt.before else {}), **(old.working if old else {})}
+    worked = {**working, **(old.working if old else {})}
     return Journal(
         attempt.desired.digest,
         {name: _known_hashes(attempt, name, present.get(name)) for name in DROP_IN_NAMES},

@@ -32,12 +32,13 @@ class JournalStore:
     def __init__(self, records: Records, mirror: OwnershipFile | None = None) -> None:
         self._records = records
         self._mirror = mirror
+        self._row_cache = cache_last_call(_decode_rows)
         self.mirror_error = ""
 
     async def load(self) -> JournalState:
         """Load all records. An unreadable record counts as absent, so nothing on the host is managed, which is the safe default."""
         apply = await self._records.load(JOURNAL_KIND)
-        rows, _ = _rows(await self._records.load(OWNERSHIP_KIND))
+        rows, _ = self._rows(await self._records.load(OWNERSHIP_KIND))
         return JournalState(
             _decode(apply.get(_JOURNAL), Journal),
             _decode(apply.get(_OUTCOME), ApplyOutcome),
@@ -60,7 +61,7 @@ class JournalStore:
             put = {wwid: _encode(confirmed.get(wwid, row)) for wwid, row in rows.items()}
             gone = stored.keys() - rows.keys() - {_SEQUENCE_KEY}
             await self._records.change(OWNERSHIP_KIND, {**put, _SEQUENCE_KEY: _encode(mirrored.number)}, sorted(gone))
-        elif mirrored is not None and mirrored.lines == _rows(stored)[1]:
+        elif mirrored is not None and mirrored.lines == self._rows(stored)[1]:
             return
         await self._update_mirror()
 
@@ -72,7 +73,7 @@ class JournalStore:
         if files is None:
             committed = _decode((await self._records.load(JOURNAL_KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
             files = committed.hashes if before is None else before.files
-        _, lines = _rows(stored)
+        _, lines = self._rows(stored)
         if (before.files, before.lines) == (files, lines) if before else not (files or lines):
             return
         number = max(_decode(stored.get(_SEQUENCE_KEY), int) or 0, before.number if before else 0) + 1
@@ -105,15 +106,13 @@ class JournalStore:
         await self._records.change(OWNERSHIP_KIND, {wwid: _encode(row) for wwid, row in rows.items()}, list(forget))
         await self._update_mirror()
 
+    def _rows(self, stored: Mapping[str, bytes]) -> tuple[Mapping[str, OwnedLine], Mapping[str, str]]:
+        """Return the readable ownership rows, and the map name of each confirmed row."""
+        lines = dict(stored)
+        lines.pop(_SEQUENCE_KEY, None)
+        return self._row_cache(lines)
 
-def _rows(stored: Mapping[str, bytes]) -> tuple[Mapping[str, OwnedLine], Mapping[str, str]]:
-    """Return the readable ownership rows, and the map name of each confirmed row."""
-    lines = dict(stored)
-    lines.pop(_SEQUENCE_KEY, None)
-    return _decode_rows(lines)
 
-
-@cache_last_call
 def _decode_rows(lines: Mapping[str, bytes]) -> tuple[Mapping[str, OwnedLine], Mapping[str, str]]:
     rows = {intern(wwid): row for wwid, data in lines.items() if (row := _decode(data, OwnedLine)) is not None}
     return rows, {wwid: intern(row.name) for wwid, row in rows.items() if row.confirmed}

@@ -26,7 +26,6 @@ from apply.files.render import (
     rendered_text,
     sha256,
 )
-from apply.memo import PerKeyCache, cache_last_call
 from apply.reconcile.journal import JournalState
 from store.document import changed_keys, keys_not_in
 from store.errors import PathmeshError, abbreviate_list
@@ -216,18 +215,10 @@ def reassigned_names(desired: DesiredState, verified: MainFile) -> dict[str, str
 
 def wanted_names(desired: DesiredState) -> Mapping[str, str]:
     """Return the wanted map name for each WWID: its alias, or else the WWID itself."""
-    return _map_names(desired.allow_list, _alias_cache(desired.rendered.main.luns))
+    luns = desired.rendered.main.luns
+    return {wwid: luns.get(wwid, {}).get("alias") or wwid for wwid in desired.allow_list}
 
 
-_alias_cache: PerKeyCache[Mapping[str, str], str | None] = PerKeyCache(lambda options: options.get("alias"))
-
-
-@cache_last_call
-def _map_names(wwids: frozenset[str], aliases: Mapping[str, str | None]) -> Mapping[str, str]:
-    return {wwid: aliases.get(wwid) or wwid for wwid in wwids}
-
-
-@cache_last_call
 def names_to_free(
     names: Mapping[str, str], live: Mapping[str, str], arriving: Collection[str] = (), leaving: Collection[str] = ()
 ) -> frozenset[str]:

@@ -21,7 +21,6 @@ from apply.files.host_paths import HostPaths
 from apply.files.render import OVERRIDES_DROP_IN, RenderedFile
 from apply.health.identify_paths import identify_path
 from apply.host.path_facts import NoFacts
-from apply.memo import cache_last_call
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.plan import DesiredState, abbreviate_names, leaving_names
@@ -190,7 +189,6 @@ def check_name_conflicts(
     return errors
 
 
-@cache_last_call
 def _unassigned_names(names: Mapping[str, str], present: Mapping[str, str]) -> Sequence[tuple[str, str, str | None]]:
     """Return (WWID, wanted name, WWID of the name's current holder) for each LUN whose map lacks its wanted name."""
     holders = {name: wwid for wwid, name in present.items()}

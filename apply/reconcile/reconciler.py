@@ -39,6 +39,7 @@ from apply.files.ownership_file import OwnershipFile
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.host.udev import NoUdev, UdevNotifier
+from apply.memo import PerKeyCache
 from apply.multipathd.client import MultipathdError, NotInstalled
 from apply.multipathd.control import DaemonControl, DaemonTiming, ReconfigurePending
 from apply.multipathd.facts import CommandClient
@@ -49,8 +50,8 @@ from apply.reconcile.attempt import ApplyPreview, Attempt, build_preview, final_
 from apply.reconcile.foreign_conf import check_foreign_files
 from apply.reconcile.journal import JournalState
 from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.maps import queued_io
 from apply.reconcile.maps.missing import DirectUse, MissingMaps
-from apply.reconcile.maps.queued_io import overrides_drop_queueing, queued_io_at_risk, queued_io_errors, with_retained_queueing
 from apply.reconcile.maps.reconfigure_guard import KernelSizes, MapGuard, MapsAtRisk
 from apply.reconcile.maps.registrations import ReservationKeys, check_reservation_keys
 from apply.reconcile.maps.repair import MapRepairer
@@ -146,6 +147,7 @@ class Reconciler:
         self._transaction = ApplyTransaction(
             paths, self._store, self._ownership, self._steps, self._repairer, self._map_guard, missing, self._in_use, clock, failpoint
         )
+        self._queued_io_cache = PerKeyCache(queued_io.may_have_queued_io)
         self._lock = asyncio.Lock()
 
     @property
@@ -308,13 +310,14 @@ class Reconciler:
         An unused map has no queued I/O.
         """
         main, rendered = attempt.main, attempt.desired.rendered
-        lose = overrides_drop_queueing(
-            rendered_text(attempt.saved.get(OVERRIDES_DROP_IN)), rendered_text(rendered.files.get(OVERRIDES_DROP_IN))
+        old, new = (rendered_text(files.get(OVERRIDES_DROP_IN)) for files in (attempt.saved, rendered.files))
+        lose = queued_io.overrides_drop_queueing(old, new)
+        values = queued_io.queued_io_at_risk(
+            attempt.saved_main, rendered.main, live, writes=attempt.reconfigures, overrides_lose=lose, cache=self._queued_io_cache
         )
-        values = queued_io_at_risk(attempt.saved_main, rendered.main, live, writes=attempt.reconfigures, overrides_lose=lose)
         attempt.queueing = {wwid: value for wwid, value in values.items() if main is not None and wwid in rendered.main.luns}
         if main is not None and attempt.queueing:
-            retained = with_retained_queueing(rendered.main, attempt.queueing)
+            retained = queued_io.with_retained_queueing(rendered.main, attempt.queueing)
             files = {**rendered.files, MAIN_DROP_IN: replace(main, content=with_body(main.content, retained.text()))}
             present = {name: file.content for name, file in self._dropins.installed().items()}
             wanted = replace(attempt.desired, rendered=replace(rendered, main=retained, files=files))
@@ -323,7 +326,7 @@ class Reconciler:
         if not attempt.reconfigures:
             return []
         unprotected = {wwid: live.names[wwid] for wwid in values.keys() - attempt.queueing.keys()}
-        return queued_io_errors({wwid: name for wwid, name in unprotected.items() if await self._in_use.reason(wwid, name)})
+        return queued_io.queued_io_errors({wwid: name for wwid, name in unprotected.items() if await self._in_use.reason(wwid, name)})
 
     def _blocked_outcome(self, attempt: Attempt) -> ApplyOutcome:
         if attempt.plan.hold is PlanHold.FOREIGN:

@@ -6,6 +6,7 @@ finds the remaining work in the journal or on disk.
 
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Protocol
 
 import msgspec
@@ -15,13 +16,15 @@ from apply.files.dropins import DropIns, FailpointHook
 from apply.files.friendly_names import names_in_drop_in
 from apply.files.host_paths import HostPaths
 from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, RenderedFile
+from apply.health.classify import is_usable
 from apply.host.udev import UdevNotifier
+from apply.memo import PerKeyCache
 from apply.multipathd.control import DaemonControl, ReconfigureFailed
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_aliases
 from apply.reconcile.journal_store import JournalStore
-from apply.reconcile.verify import VerifyResult, WantedState, verify_host
+from apply.reconcile.verify import VerifyResult, WantedState, verify_host, working_maps
 from store.codes.finding import Finding
 from store.codes.host import UDEV_NOT_TOLD
 from store.threads import run_in_thread, run_uninterrupted
@@ -60,6 +63,7 @@ class ReconcileSteps:
         self._attached = attached
         self._udev = udev
         self._failpoint = failpoint
+        self._usable_cache = PerKeyCache(is_usable)
         self._failed_triggers: frozenset[str] = frozenset()
         """The LUNs for whose paths the udev trigger failed."""
 
@@ -83,7 +87,8 @@ class ReconcileSteps:
         """Back up the files that a rollback would restore, and write the journal. This must precede any write to a managed file."""
         if self._dropins.backups() != attempt.saved:
             await self.back_up(attempt.saved)
-        attempt.journal = build_journal(attempt, self._dropins.installed_bytes(), read_allow_list(self._paths.wwids))
+        working = working_maps(attempt.before, self._usable_cache) if attempt.before else {}
+        attempt.journal = build_journal(attempt, self._dropins.installed_bytes(), read_allow_list(self._paths.wwids), working)
         await self._store.open(attempt.journal)
         self._failpoint("apply.reconcile.journal.written")
 
@@ -166,9 +171,10 @@ class ReconcileSteps:
             local_files=self._paths.later_files(),
             others=_preserved_names(attempt),
         )
-        if untouched is not None and not (findings := verify_host(wanted, untouched)).errors:
+        verify = partial(verify_host, wanted, usable_cache=self._usable_cache)
+        if untouched is not None and not (findings := verify(untouched)).errors:
             return findings
-        return await self._daemon.poll_until(lambda live: verify_host(wanted, live), lambda result: not result.errors, patience=patience)
+        return await self._daemon.poll_until(verify, lambda result: not result.errors, patience=patience)
 
     # -- the allow-list -----------------------------------------------------------------------------------------------
 

@@ -28,7 +28,6 @@ _KERNEL_WWID = re.compile(r"[23](?:[0-9a-f]{16}|[0-9a-f]{32})")
 """Matches the WWIDs that the kernel itself reports: those of disks with an NAA or EUI-64 identifier."""
 MAX_APPLY_ERRORS = 50
 """The number of errors of one kind that are listed individually. A final error counts the rest."""
-_usable_cache = PerKeyCache(is_usable)
 
 
 @dataclass(frozen=True)
@@ -70,17 +69,17 @@ class WantedState:
     others: Mapping[str, str] = field(default_factory=dict)
 
 
-def verify_host(wanted: WantedState, live: DaemonSnapshot) -> VerifyResult:
-    """Compare the wanted state with the daemon's effective state."""
+def verify_host(wanted: WantedState, live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | None = None) -> VerifyResult:
+    """Compare the wanted state with the daemon's effective state. See `working_maps` for `usable_cache`."""
     return VerifyResult(
-        tuple(truncate_errors([*_lost_maps(wanted, live), *_lost_names(wanted, live)])),
+        tuple(truncate_errors([*_lost_maps(wanted, live, working_maps(live, usable_cache)), *_lost_names(wanted, live)])),
         tuple(truncate_errors([*_overridden(wanted, live), *_shadowed_overrides(wanted, live)])),
         tuple(truncate_errors([*_wrong_names(wanted, live), *_without_map(wanted, live)])),
         tuple(_not_visible(wanted, live)),
     )
 
 
-def _lost_maps(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
+def _lost_maps(wanted: WantedState, live: DaemonSnapshot, still_working: Collection[str]) -> list[Finding]:
     """Return errors for the maps that worked, whose paths still exist, and that the new configuration removed or made unusable.
 
     multipathd does not list blacklisted paths, so the kernel's view counts too. If the kernel does not report a WWID, its paths may
@@ -88,7 +87,7 @@ def _lost_maps(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     """
     hint = "journalctl -u multipathd and `multipathd show blacklist` say why; an unknown selector, checker or feature does this, or a rule"
     errors = []
-    for wwid in sorted(keys_not_in(wanted.working, working_maps(live))):
+    for wwid in sorted(keys_not_in(wanted.working, still_working)):
         name = wanted.working[wwid]
         attached = wwid in live.lun_paths or wwid in wanted.attached or not _KERNEL_WWID.fullmatch(wwid)
         loss = _describe_loss(live.maps.get(wwid)) if attached else ""
@@ -106,9 +105,9 @@ def _lost_names(wanted: WantedState, live: DaemonSnapshot) -> Iterator[Finding]:
             yield Finding(RECONFIGURE_FAILED, message, "journalctl -u multipathd says why it did not keep the name", ids=(wwid,))
 
 
-def working_maps(live: DaemonSnapshot) -> Mapping[str, str]:
-    """Return the maps with at least one usable path, as WWID to name."""
-    usable = _usable_cache(live.maps)
+def working_maps(live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | None = None) -> Mapping[str, str]:
+    """Return the maps with at least one usable path, as WWID to name. `usable_cache` is a cache of `is_usable`."""
+    usable = (usable_cache or PerKeyCache(is_usable))(live.maps)
     return live.names if all(usable.values()) else {wwid: name for wwid, name in live.names.items() if usable[wwid]}
 
 

@@ -11,7 +11,6 @@ from collections.abc import Iterator, Mapping
 from apply.config.defaults_placement import overridden_keywords
 from apply.config.host_facts import ArrayModel, HostFacts
 from apply.config.model import Lun, Model
-from apply.memo import PerKeyCache, truthy_keys
 from apply.options.multipath import Precedence, precedence_of
 from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES
@@ -39,25 +38,12 @@ _PER_LUN = {option.keyword for option in OPTION_TABLES[Scope.WWID].values()}
 
 def check_ignored_options(model: Model, hosts: HostFacts) -> Iterator[Finding]:
     """Report the LUN options that have no effect, for the arrays that this node knows."""
-    explicit = _explicit_keywords(model.luns)
-    for wwid in sorted(truthy_keys(explicit)):
-        lun, keywords, array = model.luns[wwid], explicit[wwid], hosts.array_of(wwid)
-        if array is not None:
+    luns = [lun for lun in model.luns.values() if lun.enabled and ("prio" in lun.options or "path_grouping_policy" in lun.options)]
+    for lun in sorted(luns, key=lambda lun: lun.wwid):
+        explicit = [key for key in _DETECTED_VALUES if key in lun.options and not _equals_autodetected(key, lun.options[key])]
+        if explicit and (array := hosts.array_of(lun.wwid)) is not None:
             detected = autodetected_keywords(model, array, lun.options)
-            for keyword in keywords:
-                if keyword in detected:
-                    yield _autodetected_problem(
-                        lun, array, keyword, _node_without_detection(hosts) if keyword == "path_grouping_policy" else ""
-                    )
-
-
-@PerKeyCache
-def _explicit_keywords(lun: Lun) -> tuple[str, ...]:
-    """Return the autodetected keywords for which an enabled LUN sets a different value."""
-    keywords = (
-        keyword for keyword in _DETECTED_VALUES if keyword in lun.options and not _equals_autodetected(keyword, lun.options[keyword])
-    )
-    return tuple(keywords) if lun.enabled else ()
+            yield from (_autodetected_problem(lun, array, keyword, hosts) for keyword in explicit if keyword in detected)
 
 
 def _equals_autodetected(keyword: str, value: str) -> bool:
@@ -77,13 +63,14 @@ def autodetected_keywords(model: Model, array: ArrayModel, options: Mapping[str,
     return frozenset(keyword for keyword, switch in _DETECT_KEYWORDS.items() if by_alua and settings.get(switch) != "no")
 
 
-def _node_without_detection(hosts: HostFacts) -> str:
-    """Return a node whose multipath-tools is too old to detect the grouping policy, or "" if there is none."""
-    oldest = hosts.oldest_tools()
+def _node_without_detection(hosts: HostFacts, keyword: str) -> str:
+    """Return a node whose multipath-tools is too old to autodetect this keyword, or "" if there is none."""
+    oldest = hosts.oldest_tools() if keyword == "path_grouping_policy" else None
     return oldest[1] if oldest is not None and oldest[0] < _POLICY_DETECTED_SINCE else ""
 
 
-def _autodetected_problem(lun: Lun, array: ArrayModel, keyword: str, old_node: str) -> Finding:
+def _autodetected_problem(lun: Lun, array: ArrayModel, keyword: str, hosts: HostFacts) -> Finding:
+    old_node = _node_without_detection(hosts, keyword)
     name, value = keyword.replace("_", "-"), lun.options[keyword]
     where = f" with multipath-tools 0.9.6 and later (node {old_node} has older ones)" if old_node else ""
     message = f"{lun.alias or lun.wwid}: {name} {value} has no effect{where}: {array.name} says by ALUA how its paths are used"
@@ -127,7 +114,7 @@ def defaults_needing_level(model: Model, hosts: HostFacts) -> Iterator[Finding]:
 
 def _shadowing_value(model: Model, hosts: HostFacts, array: ArrayModel, keyword: str, value: str) -> str:
     """Return the value that an array uses instead of a default, or "" if it uses the default."""
-    if keyword in autodetected_keywords(model, array, {}) and not (keyword == "path_grouping_policy" and _node_without_detection(hosts)):
+    if keyword in autodetected_keywords(model, array, {}) and not _node_without_detection(hosts, keyword):
         return "" if _equals_autodetected(keyword, value) else _BY_ALUA
     array_value = array.settings.get(keyword)
     return "" if array_value is None or same_value(keyword, value, array_value) else array_value

@@ -1,11 +1,11 @@
 """Warnings about LUNs that no node sees, either because they were added in advance or because the WWID is mistyped."""
 
 from collections.abc import Iterable, Iterator
+from functools import lru_cache
 
 from apply.config.host_facts import HostFacts
 from apply.config.lun_names import WwidDigits, closest_name
 from apply.config.model import Model
-from apply.memo import cache_last_call
 from apply.options.values import split_list
 from apply.options.wwid_notations import interpret_wwid, naa_length_error
 from store.codes.entry import Severity
@@ -72,6 +72,6 @@ def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Finding]:
         yield finding_at(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add} `pathmesh lun rm {wwid}`", severity=Severity.WARNING)
 
 
-@cache_last_call
-def _suspicious_wwids(wwids: frozenset[str]) -> list[str]:
-    return sorted(wwid for wwid in wwids if (parsed := interpret_wwid(wwid)).error or wwid not in parsed.wwids)
+@lru_cache(maxsize=1)
+def _suspicious_wwids(wwids: frozenset[str]) -> tuple[str, ...]:
+    return tuple(wwid for wwid in sorted(wwids) if (parsed := interpret_wwid(wwid)).error or wwid not in parsed.wwids)

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, is_usable, path_classes
-from apply.memo import PerKeyCache, truthy_keys
 from apply.multipathd.topology import QUEUE_FEATURE, DaemonSnapshot, Map
 from apply.syntax.effective_value import same_value
 
@@ -15,7 +14,6 @@ _IGNORED_FEATURES = frozenset({QUEUE_FEATURE, "retain_attached_hw_handler"})
 """Feature words that are controlled by other options."""
 _TABLE_OPTIONS = frozenset({"path_selector", "features", "path_grouping_policy"})
 _COMPARED = _TABLE_OPTIONS | {"no_path_retry"}
-_comparable_cache: PerKeyCache[Mapping[str, str], bool] = PerKeyCache(lambda options: not _COMPARED.isdisjoint(options))
 
 
 def find_drift(main: MainFile, live: DaemonSnapshot) -> dict[str, str]:
@@ -24,18 +22,17 @@ def find_drift(main: MainFile, live: DaemonSnapshot) -> dict[str, str]:
     Values that the daemon has not read from the managed file are reported by `verify_host` instead. Suspended maps are skipped
     because they are being reloaded.
     """
-    blocks, stale, drift = live.luns, _stale_queueing_cache(live.maps), {}
-    compared = _comparable_cache(main.luns)
-    for wwid in {*truthy_keys(compared), *filter(main.luns.__contains__, truthy_keys(stale))}:
-        wanted, mpath = main.luns[wwid], live.maps.get(wwid)
-        if mpath is None or mpath.dm_st == "suspend" or not mpath.path_groups:
+    maps, drift = live.maps, {}
+    for wwid, wanted in main.luns.items():
+        mpath = maps.get(wwid)
+        if mpath is None or (_COMPARED.isdisjoint(wanted) and not has_stale_queueing(mpath)):
             continue
-        effective = blocks.get(wwid, {})
-        loaded = (
-            wanted if wanted == effective else {key: value for key, value in wanted.items() if same_value(key, value, effective.get(key))}
-        )
-        description = "; ".join(_map_drift(loaded, mpath))
-        if description:
+        if mpath.dm_st == "suspend" or not mpath.path_groups:
+            continue
+        effective = live.luns.get(wwid, {})
+        if wanted != effective:
+            wanted = {key: value for key, value in wanted.items() if same_value(key, value, effective.get(key))}
+        if description := "; ".join(_map_drift(wanted, mpath)):
             drift[wwid] = description
     return drift
 
@@ -58,9 +55,6 @@ def wrong_queueing(main: MainFile, live: DaemonSnapshot, wwids: Iterable[str]) -
 def has_stale_queueing(mpath: Map) -> bool:
     """Return whether a map still queues although nothing configures that. multipathd leaves it so when the option is removed."""
     return mpath.queueing == "-" and mpath.queues
-
-
-_stale_queueing_cache = PerKeyCache(has_stale_queueing)
 
 
 def queued_io_message(name: str) -> str:

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, has_path, path_classes
-from apply.memo import PerKeyCache, truthy_keys
+from apply.memo import PerKeyCache
 from apply.multipathd.topology import DaemonSnapshot, Map
 from store.codes.finding import Finding
 from store.codes.host import WAITING_IO
@@ -23,20 +23,23 @@ def may_have_queued_io(mpath: Map) -> bool:
     return mpath.queues and not has_path(mpath, SERVING) and bool(path_classes(mpath))
 
 
-_queued_io_cache = PerKeyCache(may_have_queued_io)
-
-
 def queued_io_at_risk(
-    present: MainFile, wanted: MainFile, live: DaemonSnapshot, *, writes: bool, overrides_lose: bool = False
+    present: MainFile,
+    wanted: MainFile,
+    live: DaemonSnapshot,
+    *,
+    writes: bool,
+    overrides_lose: bool = False,
+    cache: PerKeyCache[Map, bool] | None = None,
 ) -> dict[str, str]:
     """Return the maps whose queued I/O the `wanted` main file would fail, by WWID, each with the `no_path_retry` that preserves it.
 
     `present` is the managed file that is in effect. `writes` means that the daemon will be reconfigured anyway. `overrides_lose`
     means that the overrides no longer set the option. The map's actual behaviour decides rather than the managed file, because the
-    array's own value may have taken precedence.
+    array's own value may have taken precedence. `cache` is a cache of `may_have_queued_io`.
     """
-    at_risk, queued = {}, _queued_io_cache(live.maps)
-    for wwid in truthy_keys(queued):
+    at_risk, queued = {}, (cache or PerKeyCache(may_have_queued_io))(live.maps)
+    for wwid in filter(queued.get, queued):
         mpath = live.maps[wwid]
         before = present.options_of(wwid).get(_OPTION)
         is_dropped = before is not None or overrides_lose or (writes and mpath.queueing == "-")

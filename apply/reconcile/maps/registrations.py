@@ -9,7 +9,6 @@ from types import MappingProxyType
 from typing import NamedTuple
 
 from apply.files.main_file import MainFile
-from apply.memo import PerKeyCache, truthy_keys
 from apply.multipathd.client import CommandFailed
 from apply.multipathd.topology import DaemonSnapshot
 from apply.syntax.effective_value import same_value
@@ -20,8 +19,6 @@ from store.codes.table import hint_for
 SendCommand = Callable[[str], Awaitable[str]]
 _KEY = "reservation_key"
 _NOT_REGISTERED = frozenset({"0", "unset"})
-
-_has_key_cache: PerKeyCache[Mapping[str, str], bool] = PerKeyCache(lambda options: _KEY in options)
 
 
 class ReservationKeys(NamedTuple):
@@ -38,8 +35,9 @@ class ReservationKeys(NamedTuple):
 async def check_reservation_keys(before: ReservationKeys, after: ReservationKeys, live: DaemonSnapshot, ask: SendCommand) -> list[Finding]:
     """Return an error for each map whose key would change and that is registered, or whose registration status is unavailable."""
     blocks, defaults = live.luns, live.config.merged("defaults").get(_KEY)
-    errors, keyed = [], _has_key_cache(blocks)
-    for wwid in sorted(live.maps if defaults else filter(live.maps.__contains__, truthy_keys(keyed))):
+    keyed = live.maps if defaults else [wwid for wwid, options in blocks.items() if _KEY in options and wwid in live.maps]
+    errors = []
+    for wwid in sorted(keyed):
         mpath, wanted, present = live.maps[wwid], after.key_for(wwid), blocks.get(wwid, {}).get(_KEY, defaults)
         if before.key_for(wwid) == wanted or not present or same_value(_KEY, wanted or "", present):
             continue

@@ -1,13 +1,16 @@
 """Rendering: stable bytes, sorted, quoted, and read back as what was meant."""
 
+import itertools
+from dataclasses import replace
+
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from apply.config.model import Model, build_model
+from apply.config.model import Lun, Model, build_model
 from apply.files.header import has_marker, strip_header
 from apply.files.main_file import read_main_file
-from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, render_drop_ins
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderCache, render_drop_ins
 from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES
 from apply.syntax.reader import parse_conf, read_conf
@@ -231,3 +234,21 @@ def test_what_is_rendered_is_read_back_as_it_was_meant(document, version):
     assert [block.pop("wwid") for block in blocks] == sorted(model.luns)
     for wwid, block in zip(sorted(model.luns), blocks, strict=True):
         assert block == wanted(f"wwid/{wwid}", model.luns[wwid].options)
+
+
+def test_a_cache_does_not_change_the_result() -> None:
+    luns = {wwid: Lun(wwid, f"a{wwid}", options={"purge_disconnected": "yes"}) for wwid in ("361", "362")}
+    first = Model({"no_path_retry": "5"}, luns=luns, empty=False)
+    edits = [
+        {},
+        {"level": 2},
+        {"level": 2, "defaults": {"no_path_retry": "7"}},
+        {"luns": {**luns, "361": Lun("361", options={"reservation_key": "0x1"})}},
+        {"luns": {"362": Lun("362", enabled=False), "363": Lun("363")}},
+    ]
+    steps = [(replace(first, **edit), version) for edit in edits for version in ((0, 9, 4), None)]
+    for (before, old_version), (after, version) in itertools.product(steps, repeat=2):
+        cache = RenderCache()
+        render_drop_ins(before, digest="d", tools_version=old_version, cache=cache)
+        cached = render_drop_ins(after, digest="d", tools_version=version, cache=cache)
+        assert cached == render_drop_ins(after, digest="d", tools_version=version)

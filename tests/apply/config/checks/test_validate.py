@@ -73,7 +73,7 @@ def test_the_map_of_a_removed_or_disabled_lun_is_said_to_be_removed(section):
 
 def test_a_lun_without_an_alias_loses_its_map_too_and_a_disabled_one_has_none():
     class Seeing(NoHostFacts):
-        def sightings(self, wwid):
+        def lun_reports(self, wwid):
             return [ReportedLun("n1", name=wwid)]
 
     assert [problem.code for problem in check_edit({f"wwid/{A}": {}}, {}, Seeing())] == ["map-removed"]
