@@ -2,15 +2,14 @@
 
 import json
 import os
-import re
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, default_hint
 from agent.cli.output import TableCell, format_table, format_tsv, paint, printable, printable_line
-from agent.cli.screens.group_warnings import group_problems
+from agent.cli.problems import group_problems, problem_text
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
@@ -90,6 +89,19 @@ class Console:
             else:
                 _echo(line, color=True)
 
+    def problem_lines(self, problem: Mapping[str, Any], text: str, *, indent: str = "") -> Iterator[str]:
+        """Yield the result lines for a problem: its coloured severity followed by `text`, then its hint if it has one."""
+        severity = str(problem.get("severity") or "error")
+        yield f"{indent}{self.paint(severity, severity)}{text}"
+        if hint := printable_line(str(problem.get("hint") or "")):
+            yield f"{indent}  hint: {hint}"
+
+    def finding_lines(self, findings: Iterable[Mapping[str, Any]], *, node: str = "", indent: str = "") -> Iterator[str]:
+        """Yield `severity: [node: ]code: message` and the hint for each finding."""
+        for finding in findings:
+            code, message = (printable_line(str(finding.get(name) or "")) for name in ("code", "message"))
+            yield from self.problem_lines(finding, f"{node and ': '}{printable(node)}: {code}: {message}", indent=indent)
+
     def text(self, text: str) -> None:
         """Print a document unchanged, in UTF-8. On a terminal, control characters are escaped."""
         nl = bool(text) and not text.endswith("\n")
@@ -128,6 +140,10 @@ class Console:
         elif empty:
             self.info(empty)
 
+    def records(self, fields: Sequence[str], entries: Iterable[Mapping[str, Any]]) -> None:
+        """Print these fields of each JSON object as one row. An absent field is empty."""
+        self.table(fields, [[str(entry.get(name) or "") for name in fields] for entry in entries])
+
     # -- standard error: messages --------------------------------------------------------------------------------
 
     def info(self, message: str) -> None:
@@ -143,6 +159,10 @@ class Console:
         _echo((paint(severity, severity) if color else severity) + head, err=True, color=True)
         if hint:
             _echo(f"  hint: {hint}", err=True)
+
+    def warn(self, message: str) -> None:
+        """Print a warning, even if --quiet was given."""
+        self.problem({"severity": "warning", "message": message})
 
     def print_warnings(self, problems: Iterable[Mapping[str, Any]]) -> None:
         """Print the problems of an accepted write: warnings before notes, and one line per kind."""
@@ -173,26 +193,9 @@ def _text_problems(error: PathmeshError) -> list[dict[str, Any]]:
     return [{"message": str(issue), "line": issue.line, "column": issue.column} for issue in getattr(error, "issues", ())]
 
 
-def problem_text(problem: Mapping[str, Any]) -> tuple[str, str]:
-    """Return `: location: message` and the hint of a problem, each as one line. A location that the message names is omitted."""
-    message = str(problem.get("message") or problem.get("code") or "")
-    has_location = _mentions_section(message, str(problem.get("key") or ""))
-    location = "" if has_location else " ".join(str(problem[part]) for part in ("key", "option") if problem.get(part))
-    return printable_line(f": {location}: {message}" if location else f": {message}"), printable_line(str(problem.get("hint") or ""))
-
-
 def _utf8(text: str) -> bytes:
     """Encode a document as UTF-8, which files and programs expect whatever the terminal's encoding."""
     return text.encode("utf-8", "backslashreplace")
-
-
-def _mentions_section(message: str, key: str) -> bool:
-    """Return whether a message already names its section: anywhere for a LUN or storage, at the start for any other key."""
-    kind, slash, name = key.partition("/")
-    if slash and kind in ("wwid", "storage"):
-        title = rf"(?:storage |storage/){re.escape(name)}" if kind == "storage" else re.escape(name)
-        return re.search(rf"(?<![\w.-]){title}(?![\w-])", message) is not None
-    return bool(key) and message.startswith(f"{key}:")
 
 
 def _should_color(override: bool | None, is_terminal: bool) -> bool:

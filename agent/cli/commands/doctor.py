@@ -27,24 +27,14 @@ def doctor(console: Console) -> None:
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
-        names = ("severity", "code", "message", "hint")
-        console.table(names, [[str(finding.get(name) or "") for name in names] for finding in findings])
+        console.records(("severity", "code", "message", "hint"), findings)
     else:
-        console.lines(line for finding in findings for line in _finding_lines(console, finding))
+        console.lines(console.finding_lines(findings))
         if not findings:
             console.info(f"nothing is wrong on {body['node']}")
-        console.lines(line for advice in body.get("recommendations") or () for line in _finding_lines(console, advice))
+        console.lines(console.finding_lines(body.get("recommendations") or ()))
     if findings:
         exit_with(EXIT_FAILED)
-
-
-def _finding_lines(console: Console, finding: Mapping[str, Any]) -> list[str]:
-    from agent.cli.output import printable_line
-
-    severity = str(finding.get("severity") or "error")
-    first = f"{console.paint(severity, severity)}: {finding.get('code')}: {printable_line(str(finding.get('message') or ''))}"
-    hint = printable_line(str(finding.get("hint") or ""))
-    return [first, *([f"  hint: {hint}"] if hint else [])]
 
 
 def _offline_findings(console: Console, error: AgentUnreachable) -> list[Mapping[str, Any]]:

@@ -299,7 +299,7 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
             console.info(f"{entry['node']} has lost {entry['remaining']} more namespaces. Run the command again to accept them.")
     for entry in answer.get("accepted") or ():
         if entry.get("warning"):
-            console.problem({"severity": "warning", "message": f"{entry['node']}: {entry['warning']}"})
+            console.warn(f"{entry['node']}: {entry['warning']}")
         if entry.get("still_expected"):
             console.info(f"{entry['node']} should still have it, so it stays missing there; {entry.get('hint')}")
     for entry in answer.get("left_out") or ():
@@ -333,7 +333,7 @@ def accept_adapter(console: Console, write: WriteOptions) -> None:
         ]
         console.table(("WWID", "ALIAS", "NO LONGER EXPECTED", "IN THEIR PLACE"), rows)
         for entry in answer["left_out"]:
-            console.problem({"severity": "warning", "message": f"{entry['alias'] or entry['wwid']} is left out: {entry['message']}"})
+            console.warn(f"{entry['alias'] or entry['wwid']} is left out: {entry['message']}")
     if not answer["accepted"]:
         console.info("nothing to change" + ("" if answer["left_out"] else f": {answer['node']} has the ports of all its expected paths"))
     elif write.dry_run:

@@ -47,7 +47,7 @@ def print_revocations(console: Console, answer: Mapping[str, Any]) -> None:
     if retained.get("members"):
         console.info(f"stays: the members that it let in: {abbreviate_list(retained['members'], 20)}")
     for warning in answer.get("warnings") or ():
-        console.problem({"severity": "warning", "message": warning})
+        console.warn(warning)
 
 
 @click.command("evict", cls=Command)

@@ -169,7 +169,7 @@ def leave(console: Console, purge: bool, write: WriteOptions) -> None:
         console.json(answer)
         return
     for warning in answer.get("warnings") or ():
-        console.problem({"severity": "warning", "message": warning})
+        console.warn(warning)
     if write.dry_run:
         console.info(f"dry run: {answer['left']} would leave, nothing was written")
         return
@@ -286,8 +286,7 @@ def create(console: Console, ttl: int, uses: int, role: str) -> None:
     if console.output == "json":
         console.json(answer)
     elif console.output == "tsv":
-        names = ("id", "expires", "token")
-        console.table(names, [[str(answer.get(name) or "") for name in names]])
+        console.records(("id", "expires", "token"), [answer])
     else:
         console.lines([str(answer["token"])])
         console.info(f"valid until {answer.get('expires')}, revoke it with: pathmesh token revoke {answer.get('id')}")

@@ -80,8 +80,7 @@ def check(console: Console, source: str) -> None:
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
-        names = ("severity", "line", "column", "code", "message", "hint")
-        console.table(names, [[str(problem.get(name) or "") for name in names] for problem in problems])
+        console.records(("severity", "line", "column", "code", "message", "hint"), problems)
     else:
         for problem in problems:
             console.problem(locate_in_file(problem, source))

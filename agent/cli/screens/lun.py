@@ -1,6 +1,6 @@
 """The output of `pathmesh lun show`: the options of one LUN, and its health on every node."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from agent.cli.console import Console
@@ -30,9 +30,9 @@ def show_lun(console: Console, wwid: str, section: Mapping[str, Any] | None, hea
     if health is not None and health.get("nodes"):
         findings = health.get("findings") or ()
         reported_codes = {str(finding.get("code")) for finding in findings}
-        console.lines(
-            ["", *_node_table(console, health["nodes"]), *_flag_lines(health["nodes"], reported_codes), *_finding_lines(console, findings)]
-        )
+        console.lines(["", *_node_table(console, health["nodes"]), *_flag_lines(health["nodes"], reported_codes)])
+        if findings:
+            console.lines(["", *console.finding_lines(findings)])
 
 
 def _tsv_records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:
@@ -54,14 +54,9 @@ def _tsv_records(options: Mapping[str, str], health: Mapping[str, Any]) -> Itera
             yield "node", node, f"{name}_paths", format_value(paths.get(name))
         for name in ("queueing", "age_seconds", "reasons"):
             yield "node", node, name, format_value(cell.get(name))
-        for flag in cell.get("flags") or ():
-            yield "node", node, "flag", str(flag)
-        for path in cell.get("missing_paths") or ():
-            yield "node", node, "missing_path", str(path)
-        for path in cell.get("failed_paths") or ():
-            yield "node", node, "failed_path", str(path)
-        for path in cell.get("flapping_paths") or ():
-            yield "node", node, "flapping_path", str(path)
+        for name in ("flag", "missing_path", "failed_path", "flapping_path"):
+            for item in cell.get(f"{name}s") or ():
+                yield "node", node, name, str(item)
 
 
 def _fact_lines(health: Mapping[str, Any]) -> list[str]:
@@ -83,19 +78,6 @@ def _reasons(cell: Mapping[str, Any]) -> list[str]:
     lost = [f"lost {path}" for path in cell.get("missing_paths") or ()]
     failed = [f"failed {path}" for path in cell.get("failed_paths") or ()]
     return [*(cell.get("reasons") or ()), *lost, *failed, *(f"flapping {path}" for path in cell.get("flapping_paths") or ())]
-
-
-def _finding_lines(console: Console, findings: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return the lines for the LUN's findings and their hints."""
-    lines = []
-    for finding in findings:
-        level = str(finding.get("severity") or "error")
-        lines.append(
-            f"{console.paint(level, level)}: {printable_line(str(finding.get('code')))}: {printable_line(str(finding.get('message')))}"
-        )
-        if finding.get("hint"):
-            lines.append(f"  hint: {printable_line(str(finding['hint']))}")
-    return ["", *lines] if lines else []
 
 
 def _flag_lines(cells: Mapping[str, Any], reported_codes: Collection[str]) -> list[str]:

@@ -128,14 +128,7 @@ def _show_lines(console: Console, subsystem: SubsystemJson) -> Iterator[str]:
         if (omitted := total - sum(name in namespace["nodes"] for namespace in subsystem["namespaces"])) > 0:
             yield printable_line(f"{name} checks {omitted} more namespaces, which are not listed.")
     if subsystem["findings"]:
-        yield ""
-    for finding in subsystem["findings"]:
-        yield (
-            f"{console.paint(finding['severity'], finding['severity'])}: "
-            f"{printable_line(finding['code'])}: {printable_line(finding['message'])}"
-        )
-        if finding.get("hint"):
-            yield f"  hint: {printable_line(finding['hint'])}"
+        yield from ("", *console.finding_lines(subsystem["findings"]))
 
 
 def _show_records(subsystem: SubsystemJson) -> Iterator[tuple[str, str, str, str]]:

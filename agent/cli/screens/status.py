@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from agent.cli.console import Console, problem_text
+from agent.cli.console import Console
 from agent.cli.output import (
     CELL_SEVERITY,
     LUN_SEVERITY,
@@ -21,8 +21,8 @@ from agent.cli.output import (
     severity_rank,
     short_digest,
 )
+from agent.cli.problems import group_problems, problem_text
 from agent.cli.screens.filters import NO_FILTER, StatusFilter, is_node_healthy
-from agent.cli.screens.group_warnings import group_problems
 from agent.cli.screens.nvme import nvme_status_lines, nvme_status_records
 from agent.cli.screens.sort_order import cell_rank, last_path_nodes, lun_rank, on_last_path
 from agent.diagnosis.rank import LAST_PATH_LABEL
@@ -264,21 +264,14 @@ def _problem_section(console: Console, document: Mapping[str, Any]) -> Iterator[
     ]
     lines: list[str] = []
     for problem in group_problems(problems, verbose=console.verbose):
-        head, hint = problem_text(problem)
-        lines += _problem_lines(console, str(problem.get("severity") or "error"), head, hint)
+        lines += console.problem_lines(problem, problem_text(problem)[0], indent="  ")
     shown = findings if console.verbose else _most_varied(findings)
-    for finding in shown:
-        code, message = printable_line(str(finding.get("code", ""))), printable_line(str(finding.get("message", "")))
-        lines += _problem_lines(
-            console, str(finding.get("severity") or "error"), f": {code}: {message}", printable_line(str(finding.get("hint") or ""))
-        )
+    lines += console.finding_lines(shown, indent="  ")
     if len(findings) > len(shown):
         lines.append(f"  and {len(findings) - len(shown)} more: pathmesh status -v")
     lines += _node_messages(console, document, {(finding.get("code"), node) for finding in findings for node in finding.get("nodes") or ()})
     if lines:
-        yield ""
-        yield console.paint("PROBLEMS", "bold")
-        yield from lines
+        yield from ("", console.paint("PROBLEMS", "bold"), *lines)
 
 
 def _most_varied(findings: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
@@ -292,23 +285,13 @@ def _most_varied(findings: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any
     return [findings[index] for index in sorted(chosen)]
 
 
-def _problem_lines(console: Console, level: str, text: str, hint: str) -> Iterator[str]:
-    yield f"  {console.paint(level, level)}{text}"
-    if hint:
-        yield f"    hint: {hint}"
-
-
 def _node_messages(console: Console, document: Mapping[str, Any], reported: Collection[tuple[Any, str]]) -> Iterator[str]:
     """Yield the nodes' apply errors and notes that are not findings and so need no action. `reported` has the findings' codes and nodes."""
     for node in document.get("nodes") or ():
         name = str(node.get("node", ""))
         for error in (node.get("apply") or {}).get("errors") or ():
             if (error.get("code"), name) not in reported:
-                code, message = printable_line(str(error.get("code", ""))), printable_line(str(error.get("message", "")))
-                level = str(error.get("severity") or "error")
-                yield from _problem_lines(
-                    console, level, f": {printable(name)}: {code}: {message}", printable_line(str(error.get("hint") or ""))
-                )
+                yield from console.finding_lines([error], node=name, indent="  ")
         for note in node.get("notes") or ():
             if (decode_note(str(note)).code, name) not in reported:
                 yield f"  note: {printable(name)}: {printable_line(describe_code(str(note)))}"

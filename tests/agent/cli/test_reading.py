@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from click.testing import Result
 
-from agent.cli.console import problem_text
+from agent.cli.problems import problem_text
 from agent.cli.screens.status import format_paths
 from store.codes.host import MODULE_MISSING
 from store.codes.table import CODE_TABLE
