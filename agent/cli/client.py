@@ -22,6 +22,7 @@ MAX_BODY_BYTES = 256 * 1024 * 1024
 TEXT = "text/plain"
 JSON = "application/json"
 
+LUNS_ROUTE = "/v1/luns"
 WWIDS_ROUTE = "/v1/config/wwids"
 STORAGES_ROUTE = "/v1/config/storages"
 DEFAULTS_ROUTE = "/v1/config/defaults"

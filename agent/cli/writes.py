@@ -55,14 +55,18 @@ class WriteOptions(NamedTuple):
         """The query parameters of a write that carries no JSON body."""
         return {"reason": self.reason, "dry_run": "true" if self.dry_run else None}
 
-    def body(self, **content: Any) -> dict[str, Any]:
-        """Return a JSON body with `content` and the reason."""
-        return {**content, "reason": self.reason} if self.reason else content
+    def as_dry_run(self) -> "WriteOptions":
+        """Return the options for a preview of this write."""
+        return self._replace(dry_run=True)
 
-    @property
-    def dry_run_query(self) -> dict[str, str | None]:
-        """The query parameters of a write whose JSON body carries the reason."""
-        return {"dry_run": "true" if self.dry_run else None}
+    def send(self, client: AgentClient, method: str, path: str, if_match: str | None = None, /, **content: Any) -> Any:
+        """Send a write whose JSON body has `content` and the reason, and return the parsed response."""
+        body = {**content, "reason": self.reason} if self.reason else content
+        return client.request(method, path, query={"dry_run": self.query["dry_run"]}, body=body, if_match=if_match).json()
+
+    def send_text(self, client: AgentClient, method: str, path: str, if_match: str, text: str | bytes | None = None) -> Any:
+        """Send a write with a text body or without a body, and return the parsed response."""
+        return client.request(method, path, query=self.query, body=text, if_match=if_match).json()
 
 
 class Duration(IntParamType):
@@ -128,25 +132,25 @@ def resolve_digest(write: WriteOptions, fetch_current: Callable[[], str]) -> str
     if write.digest is not None and len(write.digest) == DIGEST_CHARS:
         return write.digest
     current = fetch_current()
-    if write.digest is not None and not current.startswith(write.digest):
-        raise _stale_digest_error(write.digest, current)
+    _require_digest(write.digest or "", current)
     return current
 
 
-def check_digest(client: AgentClient, write: WriteOptions, path: str = DEFAULTS_ROUTE) -> None:
-    """Raise `ConflictError` if --digest does not match the current digest at `path`. Without --digest, nothing is fetched.
+def checked_client(console: Console, write: WriteOptions, path: str = DEFAULTS_ROUTE) -> AgentClient:
+    """Return a client for a write to an endpoint that does not take this digest as `If-Match`.
 
-    This is for endpoints whose `If-Match` is something other than this digest.
+    Raises `ConflictError` if --digest does not match the current digest at `path`. Without --digest, nothing is fetched.
     """
+    client = console.client()
     if write.digest is not None:
-        current = str(client.get(path)["digest"])
-        if not current.startswith(write.digest):
-            raise _stale_digest_error(write.digest, current)
+        _require_digest(write.digest, str(client.get(path)["digest"]))
+    return client
 
 
-def _stale_digest_error(given: str, current: str) -> ConflictError:
-    message = f"the configuration changed since it was read: its digest was {short_digest(given)}, and is {short_digest(current)} now"
-    return ConflictError(message, code="stale-digest")
+def _require_digest(given: str, current: str) -> None:
+    if not current.startswith(given):
+        message = f"the configuration changed since it was read: its digest was {short_digest(given)}, and is {short_digest(current)} now"
+        raise ConflictError(message, code="stale-digest")
 
 
 def parse_assignments(words: tuple[str, ...]) -> dict[str, str]:
@@ -192,7 +196,7 @@ def print_write_result(console: Console, result: Mapping[str, Any], *, subject: 
     else:
         if console.verbose:
             console.diff(diff)
-        summary = subject or ", ".join(changed[:5]) + (f" and {len(changed) - 5} more" if len(changed) > 5 else "")
+        summary = subject or abbreviate_list(changed, 5)
         digest = result.get("overrides_digest" if changed == ["overrides"] else "digest")  # the digest that the next write needs
         count = len(result.get("edits") or ())
         edit = f"edit {format_edit(result['edit'])}" if count < 2 else f"{count} edits, the last is {format_edit(result['edit'])}"
@@ -207,14 +211,14 @@ def preview_and_write(
     On a terminal, ask for confirmation if any LUN is removed or disabled. Pass `ask=False` if the user named those LUNs explicitly.
     Raises `click.Abort` if the user declines.
     """
-    preview = send(write._replace(dry_run=True))
+    preview = send(write.as_dry_run())
     loses_luns = any(lun["becomes"] != "changed" for lun in preview.get("luns") or ())
     prompts = ask and loses_luns and not write.dry_run and is_interactive()
     print_affected_luns(console, preview, prompts=prompts)
     if write.dry_run:
         return preview
-    if prompts and not click.confirm("Write this?", default=True, err=True):
-        raise click.Abort
+    if prompts:
+        click.confirm("Write this?", default=True, abort=True, err=True)
     return send(write)
 
 

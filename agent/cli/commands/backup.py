@@ -49,9 +49,9 @@ def restore(console: Console, file: Path) -> None:
     Example:
       systemctl stop pathmesh && pathmesh restore /root/n1.backup && systemctl start pathmesh
     """
-    from agent.statedir.restore import restore_node as restore_backup
+    from agent.statedir.restore import restore_node
 
-    label, previous = restore_backup(console.settings(), file)
+    label, previous = restore_node(console.settings(), file)
     if console.output == "json":
         console.json({"file": str(file), "kept": str(previous) if previous else None, **msgspec.structs.asdict(label)})
     if previous:

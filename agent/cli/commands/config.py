@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import click
@@ -146,13 +147,8 @@ def import_file(console: Console, source: str, write: WriteOptions) -> None:
     client = console.client()
     data = read_bytes(source)
     digest = digest_for(client, write)
-
-    def send(write: WriteOptions) -> dict[str, Any]:
-        answer: dict[str, Any] = client.request("POST", f"{CONFIG_ROUTE}/import", query=write.query, body=data, if_match=digest).json()
-        return answer
-
     with errors_with_filename(source):
-        answer = preview_and_write(console, write, send)
+        answer = preview_and_write(console, write, lambda write: write.send_text(client, "POST", f"{CONFIG_ROUTE}/import", digest, data))
     if console.output != "json":
         for note in answer.get("notes") or ():
             console.problem(locate_in_file(note, source) if note.get("line") else note)
@@ -167,7 +163,6 @@ def import_file(console: Console, source: str, write: WriteOptions) -> None:
 def edit(console: Console, write: WriteOptions) -> None:
     """Edit the configuration in $VISUAL or $EDITOR; the difference is shown before it is written."""
     import tempfile
-    from pathlib import Path
 
     client = console.client()
     before, current = _fetch_text(client)
@@ -184,7 +179,7 @@ def edit(console: Console, write: WriteOptions) -> None:
     file.unlink()
 
 
-def _edit_until_valid(console: Console, client: AgentClient, file: Any, before: str, write: WriteOptions, digest: str) -> None:
+def _edit_until_valid(console: Console, client: AgentClient, file: Path, before: str, write: WriteOptions, digest: str) -> None:
     """Let the user edit until the text is accepted. If the user gives up, raise the error of the last attempt."""
     while True:
         _run_editor(str(file))
@@ -193,7 +188,7 @@ def _edit_until_valid(console: Console, client: AgentClient, file: Any, before: 
             if text == before:
                 console.info("nothing to change")
                 return
-            preview = _put(client, text, write._replace(dry_run=True), digest)
+            preview = _put(client, text, write.as_dry_run(), digest)
         except (ApiError, UsageError) as error:
             if (isinstance(error, ApiError) and error.status not in (400, 422)) or not is_interactive():
                 raise
@@ -201,20 +196,17 @@ def _edit_until_valid(console: Console, client: AgentClient, file: Any, before: 
             if not click.confirm("Edit again?", default=True, err=True):
                 raise
             continue
-        if write.dry_run:
-            print_affected_luns(console, preview)
-            print_write_result(console, preview)
-            return
         print_affected_luns(console, preview)
-        if console.output == "table":
-            console.diff(str(preview.get("diff") or ""))
-        if is_interactive() and not click.confirm("Write this?", default=True, err=True):
-            raise click.Abort
-        print_write_result(console, _put(client, text, write, digest))
+        if not write.dry_run:
+            if console.output == "table":
+                console.diff(str(preview.get("diff") or ""))
+            if is_interactive():
+                click.confirm("Write this?", default=True, abort=True, err=True)
+        print_write_result(console, preview if write.dry_run else _put(client, text, write, digest))
         return
 
 
-def _read_edited(file: Any) -> str:
+def _read_edited(file: Path) -> str:
     """Return the text that the editor saved. Raises `UsageError` if the file cannot be read."""
     try:
         return read_text(file.read_bytes(), free_text_start)
@@ -241,11 +233,11 @@ def _fetch_text(client: AgentClient) -> tuple[str, str]:
     return to_display_text(response.text()), response.digest()
 
 
-def _put(client: AgentClient, text: str, write: WriteOptions, digest: str, *, empty: bool = False) -> dict[str, Any]:
+def _put(client: AgentClient, text: str, write: WriteOptions, digest: str, *, empty: bool = False) -> Any:
     """Replace the configuration with a text. With `empty`, clear it instead, since the agent refuses an empty text."""
-    query, body = (write.dry_run_query, write.body(sections=[])) if empty else (write.query, text)
-    answer: dict[str, Any] = client.request("PUT", CONFIG_ROUTE, query=query, body=body, if_match=digest).json()
-    return answer
+    if empty:
+        return write.send(client, "PUT", CONFIG_ROUTE, digest, sections=[])
+    return write.send_text(client, "PUT", CONFIG_ROUTE, digest, text)
 
 
 def _replace(console: Console, source: str, text: str, write: WriteOptions) -> dict[str, Any]:

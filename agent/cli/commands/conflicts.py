@@ -17,7 +17,7 @@ from agent.cli.output import printable, printable_line
 from agent.cli.writes import (
     WriteOptions,
     canonical_option_name,
-    check_digest,
+    checked_client,
     format_edit,
     is_dev_null,
     preview_and_write,
@@ -80,8 +80,7 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
     if (take is None) == (source is None):
         problem = "--take and --value are both given" if take is not None else "it is not said what to keep"
         raise CliUsageError(f"{problem}: give either --take or --value")
-    client = console.client()
-    check_digest(client, write, OVERRIDES_ROUTE if key == OVERRIDES else DEFAULTS_ROUTE)
+    client = checked_client(console, write, OVERRIDES_ROUTE if key == OVERRIDES else DEFAULTS_ROUTE)
     open_conflicts = {entry["key"]: entry for entry in client.get("/v1/conflicts")["conflicts"]}
     key = key if key in open_conflicts else _lun_key(client, key)
     conflict = open_conflicts.get(key)
@@ -94,12 +93,8 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
     else:
         body["value"] = _read_value(key, siblings, str(source))
     path = f"/v1/conflicts/{percent_encode(key)}/resolve"
-
-    def send(write: WriteOptions) -> dict[str, Any]:
-        answer: dict[str, Any] = client.request("POST", path, query=write.dry_run_query, body=write.body(**body)).json()
-        return answer
-
-    print_write_result(console, preview_and_write(console, write, send, ask=False), subject=key)
+    answer = preview_and_write(console, write, lambda write: write.send(client, "POST", path, **body), ask=False)
+    print_write_result(console, answer, subject=key)
 
 
 def _lun_key(client: AgentClient, key: str) -> str:
@@ -180,14 +175,12 @@ def _json_value(text: str) -> dict[str, str] | None:
         raise CliUsageError(error.message) from None
     except ValueError as error:
         raise CliUsageError(f"the value is not valid JSON: {error}") from None
-    if value is not None and not all(isinstance(item, str | int) for item in value.values()):
+    if value is None:
+        return None
+    if not all(isinstance(item, str | int) for item in value.values()):
         raise CliUsageError("the value must map options to strings")
     bool_names = {True: "yes", False: "no"}
-    return (
-        None
-        if value is None
-        else {canonical_option_name(name): bool_names[v] if isinstance(v, bool) else str(v) for name, v in value.items()}
-    )
+    return {canonical_option_name(name): bool_names[v] if isinstance(v, bool) else str(v) for name, v in value.items()}
 
 
 def _conflict_lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:

@@ -49,6 +49,5 @@ def unset_options(console: Console, options: tuple[str, ...], write: WriteOption
 
 def _patch_defaults(console: Console, write: WriteOptions, to_set: dict[str, str], to_delete: list[str]) -> None:
     client = console.client()
-    body = write.body(set=to_set, delete=to_delete)
-    response = client.request("PATCH", DEFAULTS_ROUTE, query=write.dry_run_query, body=body, if_match=digest_for(client, write))
-    print_write_result(console, response.json())
+    answer = write.send(client, "PATCH", DEFAULTS_ROUTE, digest_for(client, write), set=to_set, delete=to_delete)
+    print_write_result(console, answer)

@@ -85,14 +85,7 @@ def revert(console: Console, edit: str, write: WriteOptions) -> None:
     client = console.client()
     path = f"{HISTORY_ROUTE}/{percent_encode(edit)}"
     digest = resolve_digest(write, lambda: client.request("GET", path).digest())
-
-    def send(write: WriteOptions) -> dict[str, Any]:
-        answer: dict[str, Any] = client.request(
-            "POST", f"{path}/revert", query=write.dry_run_query, body=write.body(), if_match=digest
-        ).json()
-        return answer
-
-    print_write_result(console, preview_and_write(console, write, send))
+    print_write_result(console, preview_and_write(console, write, lambda write: write.send(client, "POST", f"{path}/revert", digest)))
 
 
 @click.command("rollout", cls=Command)

@@ -9,7 +9,7 @@ from agent.cli.base import CommandGroup
 from agent.cli.commands.member_recovery import print_revocations, wait_for_new_keys, warn_backups_obsolete
 from agent.cli.console import Console
 from agent.cli.output import format_value
-from agent.cli.writes import WriteOptions, check_digest, read_document, write_options
+from agent.cli.writes import WriteOptions, checked_client, read_document, write_options
 from store.errors import abbreviate_list
 from store.section_config import free_text_start
 
@@ -51,9 +51,7 @@ def rotate(console: Console, leaked: bool, write: WriteOptions) -> None:
       pathmesh key rotate
       ssh root@n3 pathmesh key rotate --leaked | pathmesh key accept -
     """
-    client = console.client()
-    check_digest(client, write)
-    answer = client.request("POST", "/v1/keys/rotate", query=write.dry_run_query, body=write.body(leaked=leaked)).json()
+    answer = write.send(checked_client(console, write), "POST", "/v1/keys/rotate", leaked=leaked)
     if write.dry_run and console.output != "json":
         console.info(f"dry run: {answer['node']} would get new keys, nothing was written")
     else:
@@ -71,9 +69,8 @@ def accept(console: Console, source: str, write: WriteOptions) -> None:
 
     Anybody can make such a request: take it only from that node's own `key rotate --leaked` or `key status`.
     """
-    client, text = console.client(), read_document(source, free_text_start)
-    check_digest(client, write)
-    answer = client.request("POST", "/v1/keys/accept", query=write.dry_run_query, body=write.body(text=text)).json()
+    text = read_document(source, free_text_start)
+    answer = write.send(checked_client(console, write), "POST", "/v1/keys/accept", text=text)
     if console.output == "json":
         console.json(answer)
         return

@@ -6,8 +6,8 @@ from typing import Any
 import click
 
 from agent.cli.base import CliUsageError, CommandGroup
-from agent.cli.client import EDITS_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
-from agent.cli.commands.lun_disk import accept_size, confirm_disk
+from agent.cli.client import EDITS_ROUTE, LUNS_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
+from agent.cli.commands.lun_accept import accept, accept_adapter, accept_size, confirm_disk
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_size, format_value
@@ -17,13 +17,10 @@ from agent.cli.screens.nvme import nvme_list_lines, show_subsystem
 from agent.cli.screens.sort_order import last_path_nodes, lun_rank
 from agent.cli.screens.watch import show_list, watch_options
 from agent.cli.writes import (
-    Duration,
     WriteOptions,
     canonical_option_name,
-    check_digest,
     digest_for,
     hint_if_exists,
-    is_interactive,
     parse_assignments,
     preview_and_write,
     print_write_result,
@@ -32,9 +29,6 @@ from agent.cli.writes import (
 )
 from agent.diagnosis.rank import LAST_PATH_LABEL
 from store.errors import PathmeshError, abbreviate_list
-
-LUNS_ROUTE = "/v1/luns"
-ACCEPT_ADAPTER_ROUTE = "/v1/adapters/accept"
 
 
 @click.group(cls=CommandGroup)
@@ -176,11 +170,9 @@ def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None
             raise CliUsageError("the alias is given twice")
         values["alias"] = alias
     client = console.client()
-    body = write.body(wwid=wwid, options=values)
-    digest = digest_for(client, write)
     with hint_if_exists("pathmesh lun set"):
-        response = client.request("POST", WWIDS_ROUTE, query=write.dry_run_query, body=body, if_match=digest)
-    print_write_result(console, response.json())
+        answer = write.send(client, "POST", WWIDS_ROUTE, digest_for(client, write), wwid=wwid, options=values)
+    print_write_result(console, answer)
 
 
 @lun.command("set")
@@ -195,7 +187,7 @@ def set_options(console: Console, wwid: str, options: tuple[str, ...], write: Wr
     Example:
       pathmesh lun set 3624a9370e92ace0b12e941bf000cb4d5 no-path-retry=18 comment="VM pool A"
     """
-    _patch_lun(console, wwid, write, write.body(set=parse_assignments(options), delete=[]))
+    _patch_lun(console, wwid, write, parse_assignments(options), [])
 
 
 @lun.command("unset")
@@ -205,7 +197,7 @@ def set_options(console: Console, wwid: str, options: tuple[str, ...], write: Wr
 @click.pass_obj
 def unset_options(console: Console, wwid: str, options: tuple[str, ...], write: WriteOptions) -> None:
     """Remove options of a LUN, named by WWID or alias, so that their defaults hold again."""
-    _patch_lun(console, wwid, write, write.body(set={}, delete=[canonical_option_name(name) for name in options]))
+    _patch_lun(console, wwid, write, {}, [canonical_option_name(name) for name in options])
 
 
 @lun.command("rm")
@@ -216,13 +208,9 @@ def remove(console: Console, wwids: tuple[str, ...], write: WriteOptions) -> Non
     """Take LUNs, named by WWID or alias, off the allow-list, all of them or none. A map that is in use stays until it is free."""
     client = console.client()
     resolved, digest = _resolve_aliases(client, write, wwids)
-    body = write.body(changes=[{"key": f"wwid/{wwid}", "remove": True} for wwid in dict.fromkeys(resolved)])
-
-    def send(write: WriteOptions) -> dict[str, Any]:
-        answer: dict[str, Any] = client.request("POST", EDITS_ROUTE, query=write.dry_run_query, body=body, if_match=digest).json()
-        return answer
-
-    print_write_result(console, preview_and_write(console, write, send, ask=False))
+    changes = [{"key": f"wwid/{wwid}", "remove": True} for wwid in dict.fromkeys(resolved)]
+    answer = preview_and_write(console, write, lambda write: write.send(client, "POST", EDITS_ROUTE, digest, changes=changes), ask=False)
+    print_write_result(console, answer)
 
 
 @lun.command("scan")
@@ -253,100 +241,8 @@ def scan(console: Console) -> None:
     console.table(("WWID", "VENDOR", "PRODUCT", "SIZE", "PATHS PER NODE", "DISK"), rows, empty="every LUN seen is allow-listed")
 
 
-@lun.command("accept")
-@click.argument("wwids", nargs=-1, metavar="WWID")
-@click.option("--node", "nodes", multiple=True, metavar="N", help="Only on this node; may be repeated.")
-@click.option("--expires", type=Duration(), metavar="D", help="Ask again after this time, for example 7d.")
-@write_options
-@click.pass_obj
-def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], expires: int | None, write: WriteOptions) -> None:
-    """Take the paths that a LUN has now as the expected ones.
-
-    Only paths that are gone are given up: one that is there and fails stays expected. Without --expires it holds for good.
-    After an adapter was replaced, `pathmesh lun accept-adapter` does it for all LUNs of a node.
-    A native NVMe subsystem is named by its NQN, as `pathmesh lun ls` shows it. Its paths are its controllers, and its lost namespaces
-    are accepted with them. To accept the loss of one namespace only, give the WWID of that namespace.
-    It is refused for a node whose state is not known now, and for one that sees paths and can use none of them. Without --node,
-    nodes that are not known, or see no path at all, are left out: that a LUN is gone is accepted only of nodes that are named.
-
-    \b
-    Examples:
-      pathmesh lun accept 3624a9370e92ace0b12e941bf000cb4d5 --node n3 --reason "switch B is gone for good"
-      pathmesh lun accept nqn.2010-06.com.purestorage:flasharray.1 --expires 7d --reason "port 2 is being replaced"
-    """
-    if len(wwids) != 1:
-        where = abbreviate_list(nodes, 3) if nodes else "its node"
-        raise CliUsageError(
-            f"name one LUN; after an adapter was replaced, run `pathmesh lun accept-adapter` on {where}: it does all LUNs at once"
-        )
-    client = console.client()
-    check_digest(client, write)
-    body = write.body(nodes=list(nodes) or None, expires_seconds=expires)
-    answer = client.request("POST", f"{LUNS_ROUTE}/{percent_encode(wwids[0])}/accept", query=write.dry_run_query, body=body).json()
-    if console.output == "json":
-        console.json(answer)
-        return
-    rows = [
-        [str(entry["node"]), str(len(entry["paths"])), format_value(entry["paths"]), format_value(entry.get("given_up"))]
-        for entry in answer.get("accepted") or ()
-    ]
-    namespaces = answer.get("namespaces") or ()
-    console.table(("NODE", "PATHS", "EXPECTED NOW", "NO LONGER EXPECTED"), rows, empty="" if namespaces else "nothing to accept")
-    for entry in namespaces:
-        for name in entry["given_up"]:
-            console.info(f"{entry['node']}: no longer expected: namespace {name.replace(' ', ' through ', 1)}")
-        if entry["remaining"]:
-            console.info(f"{entry['node']} has lost {entry['remaining']} more namespaces. Run the command again to accept them.")
-    for entry in answer.get("accepted") or ():
-        if entry.get("warning"):
-            console.warn(f"{entry['node']}: {entry['warning']}")
-        if entry.get("still_expected"):
-            console.info(f"{entry['node']} should still have it, so it stays missing there; {entry.get('hint')}")
-    for entry in answer.get("left_out") or ():
-        console.info(f"{entry['node']}: left out ({entry['code']})")
-    if write.dry_run:
-        console.info("dry run: nothing was written")
-    elif answer.get("edit") is None:
-        console.info("nothing to change")
-
-
-@lun.command("accept-adapter")
-@write_options
-@click.pass_obj
-def accept_adapter(console: Console, write: WriteOptions) -> None:
-    """After an adapter was replaced: give up, for good, the paths through ports that this node no longer has.
-
-    Run it on that node. It shows the paths by LUN first, and asks at a terminal. A LUN is left out unless it has as many new, usable
-    paths in their place. Paths that are lost or fail for another reason stay expected.
-
-    \b
-    Example:
-      pathmesh lun accept-adapter --reason "new HBA in slot 2"
-    """
-    client = console.client()
-    check_digest(client, write)
-    answer = client.request("POST", ACCEPT_ADAPTER_ROUTE, query={"dry_run": "true"}, body=write.body()).json()
-    if console.output != "json":
-        rows = [
-            [entry["wwid"], format_value(entry["alias"]), format_value(entry["given_up"]), format_value(entry["new"])]
-            for entry in answer["accepted"]
-        ]
-        console.table(("WWID", "ALIAS", "NO LONGER EXPECTED", "IN THEIR PLACE"), rows)
-        for entry in answer["left_out"]:
-            console.warn(f"{entry['alias'] or entry['wwid']} is left out: {entry['message']}")
-    if not answer["accepted"]:
-        console.info("nothing to change" + ("" if answer["left_out"] else f": {answer['node']} has the ports of all its expected paths"))
-    elif write.dry_run:
-        console.info("dry run: nothing was written")
-    else:
-        if console.output != "json" and is_interactive():
-            click.confirm(f"Give these paths of {answer['node']} up for good?", abort=True, err=True)
-        answer = client.request("POST", ACCEPT_ADAPTER_ROUTE, body=write.body(shown=answer["shown"])).json()
-        console.info(f"{answer['node']} no longer expects these paths")
-    if console.output == "json":
-        console.json({**answer, "dry_run": write.dry_run})
-
-
+lun.add_command(accept)
+lun.add_command(accept_adapter)
 lun.add_command(accept_size)
 lun.add_command(confirm_disk)
 
@@ -361,11 +257,10 @@ def _get_or_not_found(console: Console, path: str) -> tuple[dict[str, Any] | Non
         return None, error
 
 
-def _patch_lun(console: Console, wwid: str, write: WriteOptions, body: Mapping[str, Any]) -> None:
+def _patch_lun(console: Console, wwid: str, write: WriteOptions, to_set: dict[str, str], to_delete: list[str]) -> None:
     client = console.client()
     (resolved,), digest = _resolve_aliases(client, write, [wwid])
-    response = client.request("PATCH", section_path(WWIDS_ROUTE, resolved), query=write.dry_run_query, body=body, if_match=digest)
-    print_write_result(console, response.json())
+    print_write_result(console, write.send(client, "PATCH", section_path(WWIDS_ROUTE, resolved), digest, set=to_set, delete=to_delete))
 
 
 def _resolve_aliases(client: AgentClient, write: WriteOptions, names: Sequence[str]) -> tuple[list[str], str]:

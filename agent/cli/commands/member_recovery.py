@@ -13,7 +13,7 @@ from agent.cli.console import Console
 from agent.cli.output import FormattedValue
 from agent.cli.writes import (
     WriteOptions,
-    check_digest,
+    checked_client,
     errors_with_filename,
     format_edit,
     is_dev_null,
@@ -63,8 +63,7 @@ def evict(console: Console, name: str, write: WriteOptions) -> None:
     Example:
       pathmesh member evict n3 --reason "stolen"
     """
-    client, path = console.client(), f"/v1/members/{percent_encode(name)}"
-    check_digest(client, write)
+    client, path = checked_client(console, write), f"/v1/members/{percent_encode(name)}"
     with succeed_if_exists(console, lambda: {"retired": name, "dry_run": write.dry_run}):
         answer = client.request("DELETE", path, query={"evict": "true", "dry_run": "true"}).json()
     if console.output != "json":
@@ -91,28 +90,15 @@ def fallen(console: Console, confirm: bool, write: WriteOptions) -> None:
     """List what fell with evicted members. Hosts keep what they have for those entries until an admin confirms, or writes them anew."""
     body = console.get(REVOKED_EDITS_ROUTE)
     if console.output != "json":
-        rows = [
-            [
-                FormattedValue(format_edit(e["edit"]), e["edit"]),
-                e["author"],
-                FormattedValue(abbreviate_list(e["keys"], 5), ",".join(e["keys"])),
-                e["reason"],
-            ]
-            for e in body["edits"]
-        ]
-        console.table(("EDIT", "SIGNED BY", "KEYS", "REASON"), rows, empty="nothing fell")
+        console.table(("EDIT", "SIGNED BY", "KEYS", "REASON"), [_revoked_row(edit) for edit in body["edits"]], empty="nothing fell")
         if body["more_edits"]:
             console.info(f"and {body['more_edits']} more edits")
         for pending in body["held"]:
-            outcome = (
-                "is removed"
-                if pending["then"] is None
-                else "has " + (", ".join(f"{k}={v[:60]}" for k, v in pending["then"].items()) or "no options")
-            )
+            options = ", ".join(f"{name}={value[:60]}" for name, value in (pending["then"] or {}).items())
+            outcome = "is removed" if pending["then"] is None else f"has {options or 'no options'}"
             console.info(f"once confirmed, {pending['key']} {outcome}")
     if confirm:
-        content = write.body(digest=resolve_digest(write, lambda: str(body["digest"])))
-        body |= console.client().request("POST", REVOKED_EDITS_ROUTE, query=write.dry_run_query, body=content).json()
+        body |= write.send(console.client(), "POST", REVOKED_EDITS_ROUTE, digest=resolve_digest(write, lambda: str(body["digest"])))
     if console.output == "json":
         console.json(body)
     elif confirm:
@@ -121,6 +107,11 @@ def fallen(console: Console, confirm: bool, write: WriteOptions) -> None:
         )
     elif body["held"]:
         console.info(f"on an admin node: pathmesh member fallen --confirm --digest {body['digest'][:12]}")
+
+
+def _revoked_row(edit: Mapping[str, Any]) -> list[str]:
+    keys = FormattedValue(abbreviate_list(edit["keys"], 5), ",".join(edit["keys"]))
+    return [FormattedValue(format_edit(edit["edit"]), edit["edit"]), edit["author"], keys, edit["reason"]]
 
 
 @click.command("vote", cls=Command)
@@ -146,9 +137,8 @@ def promote(console: Console, source: str, write: WriteOptions) -> None:
     Example:
       ssh root@n3 pathmesh member vote n2 | pathmesh member promote -
     """
-    client, text = console.client(), read_document(source, free_text_start)
-    check_digest(client, write)
-    answer = client.request("POST", "/v1/cluster/admin", query=write.dry_run_query, body=write.body(text=text)).json()
+    text = read_document(source, free_text_start)
+    answer = write.send(checked_client(console, write), "POST", "/v1/cluster/admin", text=text)
     if not write.dry_run:
         wait_for_new_keys(console)
     if console.output == "json":
@@ -193,9 +183,8 @@ def find(console: Console, name: str, address: str) -> None:
     endpoint, seconds = address if "://" in address else f"tcp://{address}", console.timeout or FIND_TIMEOUT_SECONDS
     deadline = time.monotonic() + seconds
     console.info(f"looking for {name} at {endpoint}")
-    while not (
-        answer := console.client().request("PUT", f"/v1/members/{percent_encode(name)}/address", body={"endpoint": endpoint}).json()
-    )["connected"]:
+    path = f"/v1/members/{percent_encode(name)}/address"
+    while not (answer := console.client().request("PUT", path, body={"endpoint": endpoint}).json())["connected"]:
         if time.monotonic() > deadline:
             hint = (
                 f"Check that the agent of {name} listens there and can reach this node. If {name} changed its keys while this node was "
@@ -260,7 +249,7 @@ def take_over(console: Console) -> None:
     """
     import asyncio
 
-    from agent.membership.restored_copy import replace_original as replace_original
+    from agent.membership.restored_copy import replace_original
 
     name, changed = asyncio.run(replace_original(console.settings()))
     if console.output == "json":

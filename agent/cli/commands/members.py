@@ -7,10 +7,14 @@ import click
 
 from agent.cli.base import CliUsageError, Command, CommandGroup
 from agent.cli.client import percent_encode
-from agent.cli.commands import member_recovery
+from agent.cli.commands.member_recovery import anew, evict, fallen, find, promote, split, take_over, vote
 from agent.cli.console import Console
 from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest
-from agent.cli.writes import Duration, WriteOptions, check_digest, succeed_if_exists, write_options
+from agent.cli.writes import Duration
+from agent.cli.writes import WriteOptions
+from agent.cli.writes import checked_client
+from agent.cli.writes import succeed_if_exists
+from agent.cli.writes import write_options
 from store.errors import PathmeshError
 from store.replica.audit_user import format_author
 
@@ -59,16 +63,8 @@ def list_members(console: Console) -> None:
     console.table(("MEMBER", "ROLE", "STATE", "LIVENESS", "ACTOR", "AGE", "ENDPOINTS"), rows, empty="no members")
 
 
-for verb in (
-    member_recovery.evict,
-    member_recovery.fallen,
-    member_recovery.find,
-    member_recovery.promote,
-    member_recovery.split,
-    member_recovery.take_over,
-    member_recovery.vote,
-):
-    member.add_command(verb)
+for command in (evict, fallen, find, promote, split, take_over, vote):
+    member.add_command(command)
 
 
 @member.command("retire")
@@ -77,7 +73,20 @@ for verb in (
 @click.pass_obj
 def retire(console: Console, name: str, write: WriteOptions) -> None:
     """Remove a member that is gone for good; what it wrote stays. To come back it has to join anew."""
-    _retire_member(console, name, write)
+    client = checked_client(console, write)
+    if write.dry_run:  # look the member up here, so that no removal request is sent at all
+        target = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
+        if target is None:
+            raise PathmeshError(f"no member named {name!r}", code="not-found", hint="see `pathmesh member ls`")
+        console.info(f"dry run: {name} ({target.get('role')}, {target.get('state')}) would be removed, nothing was written")
+        return
+    query = {"reason": write.reason}
+    with succeed_if_exists(console, lambda: {"retired": name, "evicted": False, "dry_run": False}):
+        response = client.request("DELETE", f"/v1/members/{percent_encode(name)}", query=query)
+    if console.output == "json":
+        console.json_bytes(response)
+    else:
+        console.info(f"{name} is no member any more")
 
 
 @member.command("maintenance")
@@ -95,10 +104,8 @@ def maintenance(console: Console, name: str, state: str, expires: int | None, wr
     """
     if state == "off" and expires is not None:
         raise CliUsageError("maintenance that ends now cannot expire: --expires goes with `on`")
-    client = console.client()
-    check_digest(client, write)
-    body = write.body(on=state == "on", expires_seconds=expires)
-    answer = client.request("PUT", f"/v1/members/{percent_encode(name)}/maintenance", query=write.dry_run_query, body=body).json()
+    path = f"/v1/members/{percent_encode(name)}/maintenance"
+    answer = write.send(checked_client(console, write), "PUT", path, on=state == "on", expires_seconds=expires)
     if console.output == "json":
         console.json(answer)
     elif write.dry_run:
@@ -159,12 +166,9 @@ def leave(console: Console, purge: bool, write: WriteOptions) -> None:
     What it reports counts nowhere any more. It is final: to come back the node joins anew, with new keys and an empty state directory.
     """
     wait = max(1, int(console.timeout or LEAVE_WAIT_SECONDS))
-    client = console.client()
+    client = checked_client(console, write)
     client.timeout = wait + (PURGE_MARGIN_SECONDS if purge else RESPONSE_MARGIN_SECONDS)
-    check_digest(client, write)
-    answer = client.request(
-        "POST", "/v1/leave", query=write.dry_run_query, body=write.body(purge=purge, wait_seconds=min(wait, 600))
-    ).json()
+    answer = write.send(client, "POST", "/v1/leave", purge=purge, wait_seconds=min(wait, 600))
     if console.output == "json":
         console.json(answer)
         return
@@ -186,7 +190,7 @@ def cluster() -> None:
     """Show the feature level of the cluster, raise it after an upgrade, or begin a new cluster."""
 
 
-cluster.add_command(member_recovery.anew)
+cluster.add_command(anew)
 
 
 @cluster.command("level")
@@ -198,17 +202,14 @@ def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
 
     What that changes is said first: the LUNs whose settings become others, from what to what.
     """
-    client = console.client()
     if wanted is None:
-        body = client.get(LEVEL_ROUTE)
+        body = console.get(LEVEL_ROUTE)
     else:
-        check_digest(client, write)
+        client = checked_client(console, write)
         with succeed_if_exists(console, lambda: {**client.get(LEVEL_ROUTE), "dry_run": write.dry_run}):
             if not write.dry_run and console.output != "json":
-                _print_level_changes(
-                    console, client.request("PUT", LEVEL_ROUTE, query={"dry_run": "true"}, body=write.body(level=wanted)).json()
-                )
-            body = client.request("PUT", LEVEL_ROUTE, query=write.dry_run_query, body=write.body(level=wanted)).json()
+                _print_level_changes(console, write.as_dry_run().send(client, "PUT", LEVEL_ROUTE, level=wanted))
+            body = write.send(client, "PUT", LEVEL_ROUTE, level=wanted)
     if console.output == "json":
         console.json(body)
         return
@@ -239,24 +240,6 @@ def _print_level_changes(console: Console, body: Mapping[str, Any]) -> None:
 def _describe_change(setting: Mapping[str, Any]) -> str:
     now = setting.get("now")
     return f"{setting['option']} {setting['then']}" + ("" if now is None else f" instead of {now or 'none'}")
-
-
-def _retire_member(console: Console, name: str, write: WriteOptions) -> None:
-    client = console.client()
-    check_digest(client, write)
-    if write.dry_run:  # look the member up here, so that no removal request is sent at all
-        target = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
-        if target is None:
-            raise PathmeshError(f"no member named {name!r}", code="not-found", hint="see `pathmesh member ls`")
-        console.info(f"dry run: {name} ({target.get('role')}, {target.get('state')}) would be removed, nothing was written")
-        return
-    query = {"reason": write.reason}
-    with succeed_if_exists(console, lambda: {"retired": name, "evicted": False, "dry_run": False}):
-        response = client.request("DELETE", f"/v1/members/{percent_encode(name)}", query=query)
-    if console.output == "json":
-        console.json_bytes(response)
-    else:
-        console.info(f"{name} is no member any more")
 
 
 @click.group(cls=CommandGroup)

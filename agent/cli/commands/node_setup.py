@@ -15,6 +15,7 @@ from agent.cli.output import format_value
 if TYPE_CHECKING:
     from agent.settings.schema import Settings
 
+_name_option = click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
 _address_option = click.option(
     "--address",
     metavar="IP",
@@ -26,7 +27,7 @@ _start_option = click.option(
 
 
 @click.command(cls=Command)
-@click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
+@_name_option
 @click.option("--cluster", metavar="NAME", default="pathmesh", show_default=True, help="The name of the new cluster.")
 @_address_option
 @_start_option
@@ -40,12 +41,12 @@ def init(console: Console, name: str | None, cluster: str, address: str | None, 
     """
     settings = console.settings()
     from agent.cli.setup.steps import set_up_node
-    from agent.statedir.bootstrap import init_cluster as make_cluster
+    from agent.statedir.bootstrap import init_cluster
 
     node_name = name or settings.node.name
 
     def make(settings: "Settings") -> str:
-        make_cluster(settings, node_name, cluster)
+        init_cluster(settings, node_name, cluster)
         return f"{node_name} is the first node of cluster {cluster}"
 
     set_up_node(console, settings, make, token=None, address=address, start=start)
@@ -53,7 +54,7 @@ def init(console: Console, name: str | None, cluster: str, address: str | None, 
 
 @click.command(cls=Command)
 @click.argument("token", nargs=-1, required=True, metavar="TOKEN")
-@click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
+@_name_option
 @_address_option
 @_start_option
 @click.pass_obj
@@ -69,7 +70,7 @@ def join(console: Console, token: tuple[str, ...], name: str | None, address: st
     """
     settings = console.settings()
     from agent.cli.setup.steps import set_up_node
-    from agent.statedir.bootstrap import join_cluster as join_cluster
+    from agent.statedir.bootstrap import join_cluster
 
     node_name = name or settings.node.name
     text = _read_token() if token == ("-",) else " ".join(token)  # a mail client may have inserted spaces
@@ -125,14 +126,13 @@ def check(console: Console) -> None:
 
     The file of CHAP credentials is checked too, if there is one and this user may read it. Nothing of it is shown.
     """
-    from agent.settings.file import DEFAULT_PATH
-    from agent.settings.file import check_settings as check_file
-    from agent.settings.schema import effective_settings as values_of
+    from agent.settings.file import DEFAULT_PATH, check_settings
+    from agent.settings.schema import effective_settings
 
     path = Path(console.config) if console.config else None
-    loaded, errors = check_file(path)
+    loaded, errors = check_settings(path)
     file = str(path or DEFAULT_PATH)
-    values = values_of(loaded)
+    values = effective_settings(loaded)
     credentials = _check_chap_file(console, loaded.multipath.chap_file)
     if console.output == "json":
         problems = [*(error._asdict() for error in errors), *credentials]

@@ -58,10 +58,10 @@ def replace(console: Console, source: str, write: WriteOptions) -> None:
     digest = digest_for(client, write, OVERRIDES_ROUTE)
     with errors_with_filename(source):
         if is_dev_null(source):
-            response = client.request("DELETE", OVERRIDES_ROUTE, query=write.query, if_match=digest)
+            answer = write.send_text(client, "DELETE", OVERRIDES_ROUTE, digest)
         else:
-            response = client.request("PUT", OVERRIDES_ROUTE, query=write.query, body=text, if_match=digest)
-    print_write_result(console, response.json())
+            answer = write.send_text(client, "PUT", OVERRIDES_ROUTE, digest, text)
+    print_write_result(console, answer)
 
 
 @overrides.command("check")
@@ -96,6 +96,4 @@ def check(console: Console, source: str) -> None:
 def clear(console: Console, write: WriteOptions) -> None:
     """Remove the overrides."""
     client = console.client()
-    digest = digest_for(client, write, OVERRIDES_ROUTE)
-    response = client.request("DELETE", OVERRIDES_ROUTE, query=write.query, if_match=digest)
-    print_write_result(console, response.json())
+    print_write_result(console, write.send_text(client, "DELETE", OVERRIDES_ROUTE, digest_for(client, write, OVERRIDES_ROUTE)))

@@ -69,12 +69,10 @@ def add(console: Console, type: str, storage_id: str, options: tuple[str, ...], 
       pathmesh storage add lvm san-lvm vgname=vmdata base=san:3624a9370e92ace0b12e941bf000cb4d5 nodes=n1,n2
       pathmesh storage add iscsi tgt target=iqn.2001-05.com.example:a portals=10.0.1.10,10.0.2.10 multipath=1 login=yes
     """
-    client = console.client()
-    body = write.body(id=storage_id, type=type, options=parse_assignments(options))
-    digest = digest_for(client, write)
+    client, values = console.client(), parse_assignments(options)
     with hint_if_exists("pathmesh storage set"):
-        response = client.request("POST", STORAGES_ROUTE, query=write.dry_run_query, body=body, if_match=digest)
-    print_write_result(console, response.json())
+        answer = write.send(client, "POST", STORAGES_ROUTE, digest_for(client, write), id=storage_id, type=type, options=values)
+    print_write_result(console, answer)
 
 
 @storage.command("set")
@@ -94,9 +92,8 @@ def set_options(console: Console, storage_id: str, options: tuple[str, ...], unw
         raise CliUsageError("nothing to do: give OPTION=VALUE or --delete OPTION")
     client = console.client()
     path = section_path(STORAGES_ROUTE, storage_id)
-    body = write.body(set=parse_assignments(options), delete=[canonical_option_name(name) for name in unwanted])
-    response = client.request("PATCH", path, query=write.dry_run_query, body=body, if_match=digest_for(client, write, path))
-    print_write_result(console, response.json())
+    to_set, to_delete = parse_assignments(options), [canonical_option_name(name) for name in unwanted]
+    print_write_result(console, write.send(client, "PATCH", path, digest_for(client, write, path), set=to_set, delete=to_delete))
 
 
 @storage.command("rm")
@@ -106,9 +103,8 @@ def set_options(console: Console, storage_id: str, options: tuple[str, ...], unw
 def remove(console: Console, storage_ids: tuple[str, ...], write: WriteOptions) -> None:
     """Remove storages from the configuration, all of them in one edit or none; nothing is removed from disk."""
     client = console.client()
-    body = write.body(changes=[{"key": f"storage/{name}", "remove": True} for name in dict.fromkeys(storage_ids)])
-    response = client.request("POST", EDITS_ROUTE, query=write.dry_run_query, body=body, if_match=digest_for(client, write))
-    print_write_result(console, response.json())
+    changes = [{"key": f"storage/{name}", "remove": True} for name in dict.fromkeys(storage_ids)]
+    print_write_result(console, write.send(client, "POST", EDITS_ROUTE, digest_for(client, write), changes=changes))
 
 
 @storage.command("allow")
@@ -242,7 +238,7 @@ def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everyt
     """
     if console.output != "json":
         _print_active_elsewhere(console, storage_id, volumes)
-    body = _run_action(console, storage_id, "activate", {"volumes": volumes, "all": everything}, {"dry_run": "true" if dry_run else None})
+    body = _run_action(console, storage_id, "activate", {"volumes": volumes, "all": everything}, dry_run=dry_run)
     if console.output == "json":
         console.json(body)
         return
@@ -309,7 +305,7 @@ def create_vg(console: Console, storage_id: str, dry_run: bool, ignored: tuple[s
       pathmesh storage create-vg san-lvm --ignore-node n3 --reason "n3 is switched off"
     """
     body = {"ignore_nodes": ignored, "reason": reason}
-    answer = _run_action(console, storage_id, "create-vg", body, {"dry_run": "true" if dry_run else None})
+    answer = _run_action(console, storage_id, "create-vg", body, dry_run=dry_run)
     if console.output == "json":
         console.json(answer)
     else:
@@ -319,7 +315,7 @@ def create_vg(console: Console, storage_id: str, dry_run: bool, ignored: tuple[s
             console.problem(warning)
 
 
-def _run_action(console: Console, storage_id: str, verb: str, body: Any, query: Mapping[str, str | None] | None = None) -> Any:
+def _run_action(console: Console, storage_id: str, verb: str, body: Any, *, dry_run: bool = False) -> Any:
     """Ask the agent to run a storage action, with a long timeout because LVM can be slow."""
-    client = console.client(timeout=ACTION_TIMEOUT_SECONDS)
-    return client.request("POST", f"/v1/storages/{percent_encode(storage_id)}/{verb}", query=query or {}, body=body).json()
+    client, query = console.client(ACTION_TIMEOUT_SECONDS), {"dry_run": "true" if dry_run else None}
+    return client.request("POST", f"/v1/storages/{percent_encode(storage_id)}/{verb}", query=query, body=body).json()

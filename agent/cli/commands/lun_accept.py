@@ -1,0 +1,178 @@
+"""The `pathmesh lun` commands that accept a change as intended: lost paths, a replaced adapter, serial numbers and a smaller size."""
+
+from typing import Any
+
+import click
+
+from agent.cli.base import CliUsageError, Command
+from agent.cli.client import LUNS_ROUTE, percent_encode
+from agent.cli.console import Console
+from agent.cli.output import format_size, format_value
+from agent.cli.writes import Duration, WriteOptions, checked_client, is_interactive, write_options
+from store.errors import abbreviate_list
+
+ACCEPT_ADAPTER_ROUTE = "/v1/adapters/accept"
+
+
+@click.command("accept", cls=Command)
+@click.argument("wwids", nargs=-1, metavar="WWID")
+@click.option("--node", "nodes", multiple=True, metavar="N", help="Only on this node; may be repeated.")
+@click.option("--expires", type=Duration(), metavar="D", help="Ask again after this time, for example 7d.")
+@write_options
+@click.pass_obj
+def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], expires: int | None, write: WriteOptions) -> None:
+    """Take the paths that a LUN has now as the expected ones.
+
+    Only paths that are gone are given up: one that is there and fails stays expected. Without --expires it holds for good.
+    After an adapter was replaced, `pathmesh lun accept-adapter` does it for all LUNs of a node.
+    A native NVMe subsystem is named by its NQN, as `pathmesh lun ls` shows it. Its paths are its controllers, and its lost namespaces
+    are accepted with them. To accept the loss of one namespace only, give the WWID of that namespace.
+    It is refused for a node whose state is not known now, and for one that sees paths and can use none of them. Without --node,
+    nodes that are not known, or see no path at all, are left out: that a LUN is gone is accepted only of nodes that are named.
+
+    \b
+    Examples:
+      pathmesh lun accept 3624a9370e92ace0b12e941bf000cb4d5 --node n3 --reason "switch B is gone for good"
+      pathmesh lun accept nqn.2010-06.com.purestorage:flasharray.1 --expires 7d --reason "port 2 is being replaced"
+    """
+    if len(wwids) != 1:
+        where = abbreviate_list(nodes, 3) if nodes else "its node"
+        raise CliUsageError(
+            f"name one LUN; after an adapter was replaced, run `pathmesh lun accept-adapter` on {where}: it does all LUNs at once"
+        )
+    path = f"{LUNS_ROUTE}/{percent_encode(wwids[0])}/accept"
+    answer = write.send(checked_client(console, write), "POST", path, nodes=list(nodes) or None, expires_seconds=expires)
+    if console.output == "json":
+        console.json(answer)
+        return
+    rows = [
+        [str(entry["node"]), str(len(entry["paths"])), format_value(entry["paths"]), format_value(entry.get("given_up"))]
+        for entry in answer.get("accepted") or ()
+    ]
+    namespaces = answer.get("namespaces") or ()
+    console.table(("NODE", "PATHS", "EXPECTED NOW", "NO LONGER EXPECTED"), rows, empty="" if namespaces else "nothing to accept")
+    for entry in namespaces:
+        for name in entry["given_up"]:
+            console.info(f"{entry['node']}: no longer expected: namespace {name.replace(' ', ' through ', 1)}")
+        if entry["remaining"]:
+            console.info(f"{entry['node']} has lost {entry['remaining']} more namespaces. Run the command again to accept them.")
+    for entry in answer.get("accepted") or ():
+        if entry.get("warning"):
+            console.warn(f"{entry['node']}: {entry['warning']}")
+        if entry.get("still_expected"):
+            console.info(f"{entry['node']} should still have it, so it stays missing there; {entry.get('hint')}")
+    for entry in answer.get("left_out") or ():
+        console.info(f"{entry['node']}: left out ({entry['code']})")
+    if write.dry_run:
+        console.info("dry run: nothing was written")
+    elif answer.get("edit") is None:
+        console.info("nothing to change")
+
+
+@click.command("accept-adapter", cls=Command)
+@write_options
+@click.pass_obj
+def accept_adapter(console: Console, write: WriteOptions) -> None:
+    """After an adapter was replaced: give up, for good, the paths through ports that this node no longer has.
+
+    Run it on that node. It shows the paths by LUN first, and asks at a terminal. A LUN is left out unless it has as many new, usable
+    paths in their place. Paths that are lost or fail for another reason stay expected.
+
+    \b
+    Example:
+      pathmesh lun accept-adapter --reason "new HBA in slot 2"
+    """
+    answer = _preview(console, ACCEPT_ADAPTER_ROUTE, write)
+    if console.output != "json":
+        rows = [
+            [entry["wwid"], format_value(entry["alias"]), format_value(entry["given_up"]), format_value(entry["new"])]
+            for entry in answer["accepted"]
+        ]
+        console.table(("WWID", "ALIAS", "NO LONGER EXPECTED", "IN THEIR PLACE"), rows)
+        for entry in answer["left_out"]:
+            console.warn(f"{entry['alias'] or entry['wwid']} is left out: {entry['message']}")
+    question = f"Give these paths of {answer['node']} up for good?"
+    if not answer["accepted"]:
+        console.info("nothing to change" + ("" if answer["left_out"] else f": {answer['node']} has the ports of all its expected paths"))
+    elif written := _confirm_and_write(console, ACCEPT_ADAPTER_ROUTE, write, question, shown=answer["shown"]):
+        answer = written
+        console.info(f"{answer['node']} no longer expects these paths")
+    if console.output == "json":
+        console.json({**answer, "dry_run": write.dry_run})
+
+
+@click.command("confirm-disk", cls=Command)
+@click.argument("wwid")
+@write_options
+@click.pass_obj
+def confirm_disk(console: Console, wwid: str, write: WriteOptions) -> None:
+    """Confirm that a LUN is one disk although its paths report different serial numbers or product names.
+
+    Some arrays report one serial number per controller. Verify on the array that only one LUN has this WWID before you confirm.
+    The command shows the values and asks at a terminal. It applies to all nodes, and only to this LUN and the values shown:
+    a new serial number raises the error again.
+
+    \b
+    Example:
+      pathmesh lun confirm-disk vmpool-a --reason "one serial number per controller"
+    """
+    path = f"{LUNS_ROUTE}/{percent_encode(wwid)}/confirm-disk"
+    answer = _preview(console, path, write)
+    if console.output != "json":
+        rows = [[node, *(format_value(disk[key]) for key in ("vendors", "products", "serials"))] for node, disk in answer["nodes"].items()]
+        console.table(("NODE", "VENDOR", "PRODUCT", "SERIAL NUMBERS"), rows)
+    question = "If these are different disks, using the LUN corrupts data. Confirm that they are one disk?"
+    if written := _confirm_and_write(console, path, write, question, shown=answer["shown"]):
+        answer = written
+        console.info(f"Confirmed that {answer['wwid']} is one disk.")
+    if console.output == "json":
+        console.json(answer)
+
+
+@click.command("accept-size", cls=Command)
+@click.argument("wwid")
+@write_options
+@click.pass_obj
+def accept_size(console: Console, wwid: str, write: WriteOptions) -> None:
+    """Accept the smaller size of a LUN that was shrunk on purpose.
+
+    The command shows the size and asks at a terminal. It applies to all nodes, and it resizes no map: a node reports the error until
+    its map has the new size.
+
+    \b
+    Example:
+      pathmesh lun accept-size vmpool-a --reason "recreated with 40 GiB"
+    """
+    path = f"{LUNS_ROUTE}/{percent_encode(wwid)}/accept-size"
+    answer = _preview(console, path, write)
+    if console.output != "json":
+        rows = [[node, format_size(size), format_size(answer["size_bytes"])] for node, size in answer["map_sizes"].items()]
+        console.table(("NODE", "MAP SIZE", "NEW SIZE"), rows)
+    question = "Any data beyond the new size is lost. Accept the new size?"
+    if written := _confirm_and_write(console, path, write, question, size_bytes=answer["size_bytes"]):
+        answer = written
+        console.info(f"Accepted {format_size(answer['size_bytes'])} as the size of {answer['wwid']}.")
+        if larger := [node for node, size in answer["map_sizes"].items() if size > answer["size_bytes"]]:
+            console.info(
+                f"The map still has the former size on {', '.join(larger)}. Rescan its paths there and resize it; `pathmesh status` shows"
+                " the command. Until then the error remains, and configuration changes may wait on these nodes."
+            )
+    if console.output == "json":
+        console.json(answer)
+
+
+def _preview(console: Console, path: str, write: WriteOptions) -> Any:
+    return write.as_dry_run().send(checked_client(console, write), "POST", path)
+
+
+def _confirm_and_write(console: Console, path: str, write: WriteOptions, question: str, **shown: Any) -> Any:
+    """Ask for confirmation on a terminal, and write. Return the response, or None in a dry run.
+
+    `shown` is a field of the preview. It is sent back with the write, so that the agent accepts only what the user has seen.
+    """
+    if write.dry_run:
+        console.info("dry run: nothing was written")
+        return None
+    if console.output != "json" and is_interactive():
+        click.confirm(question, abort=True, err=True)
+    return write.send(console.client(), "POST", path, **shown)
