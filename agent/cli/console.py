@@ -131,12 +131,16 @@ class Console:
             sys.stdout.buffer.write(response.body.rstrip(b"\n") + b"\n")
             sys.stdout.flush()
 
+    def table_lines(self, header: Sequence[str], rows: Iterable[Sequence[TableCell]], *, indent: str = "") -> list[str]:
+        """Return the lines of an aligned table, coloured if results are coloured."""
+        return format_table(header, rows, color=self.use_color, indent=indent)
+
     def table(self, header: Sequence[str], rows: Sequence[Sequence[TableCell]], *, empty: str = "") -> None:
         """Print rows as an aligned table or as TSV. `empty` is the message to show if there are no rows."""
         if self.output == "tsv":
             self.lines(format_tsv(header, rows))
         elif rows:
-            self.lines(format_table(header, rows, color=self.use_color))
+            self.lines(self.table_lines(header, rows))
         elif empty:
             self.info(empty)
 

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from store.booleans import format_author
 from store.errors import redact_tokens
 from store.text_decoding import escape_undecoded_bytes, is_visible_char
 
@@ -16,6 +17,11 @@ class ColouredCell(NamedTuple):
 
 
 TableCell = str | ColouredCell
+
+
+def state_cell(state: str) -> ColouredCell:
+    """Return a table cell that shows a state in that state's colour."""
+    return ColouredCell(state, state)
 
 
 class FormattedValue(str):
@@ -117,6 +123,21 @@ def format_size(size: Any) -> str:
             return FormattedValue(f"{value:.1f}".removesuffix(".0") + f" {unit}", size)
         value /= 1024
     return FormattedValue(f"{value:.1f}".removesuffix(".0") + " PiB", size)
+
+
+def format_array(entry: Mapping[str, Any]) -> str:
+    """Return the vendor and product of a LUN, or an empty string if both are unknown."""
+    return " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry.get(name))
+
+
+def format_reason(edit: Mapping[str, Any]) -> str:
+    """Return `: "reason"` for an edit, or an empty string if it has no reason."""
+    return f': "{printable_line(str(edit["reason"]))}"' if edit.get("reason") else ""
+
+
+def format_edit_author(edit: Mapping[str, Any]) -> str:
+    """Return the node and the user who made an edit."""
+    return printable(format_author(edit.get("author") or "?", edit.get("person")))
 
 
 def format_age(seconds: Any) -> str:

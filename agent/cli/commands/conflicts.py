@@ -13,7 +13,7 @@ from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, OVERRIDES_ROUTE, WWIDS_ROUTE, AgentClient, percent_encode, section_path
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_CONFLICT, ApiError
-from agent.cli.output import printable, printable_line
+from agent.cli.output import format_edit_author, format_reason, printable, printable_line
 from agent.cli.writes import (
     WriteOptions,
     canonical_option_name,
@@ -188,9 +188,10 @@ def _conflict_lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
     lines, explanation = [console.paint(key, "bold")], ""
     for number, sibling in enumerate(conflict["siblings"], start=1):
         applied = console.paint("  applied", "healthy") if sibling.get("winner") else ""
-        reason = f': "{printable_line(str(sibling["reason"]))}"' if sibling.get("reason") else ""
-        author = printable(format_author(sibling.get("author") or "?", sibling.get("person")))
-        lines.append(f"  {number}  {format_edit(sibling['dot'])}  by {author}, {sibling.get('wall') or '?'}{reason}{applied}")
+        author = format_edit_author(sibling)
+        lines.append(
+            f"  {number}  {format_edit(sibling['dot'])}  by {author}, {sibling.get('wall') or '?'}{format_reason(sibling)}{applied}"
+        )
         lines.extend(f"       {line}" for line in _value_lines(sibling.get("value")))
         if sibling.get("winner") and conflict.get("why_applied"):
             explanation = f"  {number} is applied meanwhile: {printable_line(str(conflict['why_applied']))}"

@@ -12,7 +12,17 @@ from agent.cli.base import Command, exit_with
 from agent.cli.client import percent_encode
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.output import MISSING, ColouredCell, TableCell, format_age, format_table, format_value, printable, printable_line
+from agent.cli.output import (
+    MISSING,
+    ColouredCell,
+    TableCell,
+    format_age,
+    format_edit_author,
+    format_reason,
+    format_value,
+    printable,
+    printable_line,
+)
 from agent.cli.writes import WriteOptions, format_edit, preview_and_write, print_write_result, resolve_digest, write_options
 from store.replica.audit_user import format_author
 
@@ -147,9 +157,8 @@ def _edit_lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
         marks.append(console.paint("late", "warning"))
     if entry.get("kind") != "change" and not entry.get("late"):
         marks.append(printable(str(entry.get("kind"))))
-    reason = f': "{printable_line(str(entry["reason"]))}"' if entry.get("reason") else ""
-    author = printable(format_author(entry.get("author") or "?", entry.get("person")))
-    head = f"{console.paint(format_edit(entry['edit']), 'bold')}  {entry.get('wall') or '?'}  {author}{reason}  {', '.join(marks)}"
+    author = format_edit_author(entry)
+    head = f"{console.paint(format_edit(entry['edit']), 'bold')}  {entry.get('wall') or '?'}  {author}{format_reason(entry)}  {', '.join(marks)}"
     lines = [line for change in entry.get("changes") or () for line in _change_lines(change, verbose=console.verbose)]
     if entry.get("more_keys"):
         lines.append(f"and {entry['more_keys']} more entries")
@@ -224,12 +233,9 @@ def _show_rollout(console: Console, body: Mapping[str, Any]) -> None:
         header = ("edit", "node", "state", "code", "message", "reporter", "age_seconds")
         console.table(header, [(str(body["edit"]), *(format_value(node.get(name)) for name in header[1:])) for node in body["nodes"]])
         return
-    reason = f': "{printable_line(str(body["reason"]))}"' if body.get("reason") else ""
-    author = f"  {printable(format_author(body['author'], body.get('person')))}, {body.get('wall')}" if body.get("author") else ""
-    console.lines([f"edit {format_edit(body['edit'])}{author}{reason}"])
-    console.lines(
-        format_table(("NODE", "STATE", "HEARD", "AGE", "WHY"), [_rollout_row(node) for node in body["nodes"]], color=console.use_color)
-    )
+    author = f"  {format_edit_author(body)}, {body.get('wall')}" if body.get("author") else ""
+    console.lines([f"edit {format_edit(body['edit'])}{author}{format_reason(body)}"])
+    console.lines(console.table_lines(("NODE", "STATE", "HEARD", "AGE", "WHY"), [_rollout_row(node) for node in body["nodes"]]))
 
 
 def _rollout_row(node: Mapping[str, Any]) -> Sequence[TableCell]:

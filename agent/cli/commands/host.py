@@ -8,7 +8,7 @@ import click
 from agent.cli.base import CliUsageError, Command, exit_with
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
-from agent.cli.output import ColouredCell, TableCell, format_table, format_value, printable, printable_line, short_digest
+from agent.cli.output import TableCell, format_value, printable, printable_line, short_digest, state_cell
 from store.codes.host import MAP_AT_RISK
 from store.errors import UsageError
 
@@ -36,7 +36,7 @@ def render(console: Console, node: str | None, diff: bool) -> None:
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
-        lines = [(name, str(n), line) for name, text in sorted(files.items()) for n, line in _numbered(text)]
+        lines = [(name, str(n), line) for name, text in sorted(files.items()) for n, line in enumerate(text.splitlines(), start=1)]
         console.table(("file", "line", "text"), lines)
     elif diff:
         console.diff(str(body.get("diff") or ""))
@@ -114,12 +114,12 @@ def _errors_and_notes(state: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 def _apply_lines(console: Console, state: Mapping[str, Any]) -> list[str]:
     name = str(state.get("state", "unknown"))
     rows: list[list[TableCell]] = [
-        ["state", ColouredCell(name, name)],
+        ["state", state_cell(name)],
         ["desired", short_digest(state.get("desired"))],
         ["applied", short_digest(state.get("applied"))],
         ["at", format_value(state.get("at"))],
     ]
-    lines = format_table(("", ""), rows, color=console.use_color)
+    lines = console.table_lines(("", ""), rows)
     for error in _errors_and_notes(state):
         count = f" ({error['count']} times since {error.get('since')})" if error.get("count", 1) > 1 else ""
         is_note = error.get("severity") == "info" or error in (state.get("notes") or ())
@@ -128,7 +128,3 @@ def _apply_lines(console: Console, state: Mapping[str, Any]) -> list[str]:
         if error.get("hint"):
             lines.append(f"  hint: {printable_line(str(error['hint']))}")
     return lines
-
-
-def _numbered(text: str) -> list[tuple[int, str]]:
-    return list(enumerate(text.splitlines(), start=1))

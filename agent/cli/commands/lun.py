@@ -10,7 +10,7 @@ from agent.cli.client import EDITS_ROUTE, LUNS_ROUTE, WWIDS_ROUTE, AgentClient, 
 from agent.cli.commands.lun_accept import accept, accept_adapter, accept_size, confirm_disk
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
-from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_size, format_value
+from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_array, format_size, format_value
 from agent.cli.screens.filters import LUN_STATES, StatusFilter
 from agent.cli.screens.lun import show_lun
 from agent.cli.screens.nvme import nvme_list_lines, show_subsystem
@@ -111,7 +111,7 @@ def _list_rows(body: Mapping[str, Any]) -> list[list[TableCell]]:
             entry["options"].get("alias", MISSING),
             _list_state(entry),
             format_size(entry["size_bytes"]),
-            " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry[name]) or MISSING,
+            format_array(entry) or MISSING,
             format_value(entry["expected_nodes"]),
             format_value(entry["options"].get("comment")),
         ]

@@ -96,20 +96,10 @@ def _show(console: Console, data: _MatrixData) -> None:
 def _tsv_records(resources: list[dict[str, Any]]) -> list[tuple[str, ...]]:
     rows: list[tuple[str, ...]] = []
     for resource in resources:
+        head = [str(resource.get(field)) for field in ("kind", "id", "state")]
         for name, cell in sorted((resource.get("nodes") or {}).items()):
             paths = cell.get("paths") or {}
             numbers = ("" if paths.get(n) is None else str(paths[n]) for n in ("usable", "expected"))
-            rows.append(
-                (
-                    str(resource.get("kind")),
-                    str(resource.get("id")),
-                    str(resource.get("state")),
-                    name,
-                    str(cell.get("state")),
-                    str(cell.get("redundancy") or ""),
-                    *numbers,
-                    ",".join(str(reason) for reason in cell.get("reasons") or ()),
-                    ",".join(map(str, cell.get("flags") or ())),
-                )
-            )
+            codes = (",".join(map(str, cell.get(field) or ())) for field in ("reasons", "flags"))
+            rows.append((*head, name, str(cell.get("state")), str(cell.get("redundancy") or ""), *numbers, *codes))
     return rows

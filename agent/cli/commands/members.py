@@ -9,7 +9,13 @@ from agent.cli.base import CliUsageError, Command, CommandGroup
 from agent.cli.client import percent_encode
 from agent.cli.commands.member_recovery import anew, evict, fallen, find, promote, split, take_over, vote
 from agent.cli.console import Console
-from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest
+from agent.cli.output import ColouredCell
+from agent.cli.output import FormattedValue
+from agent.cli.output import TableCell
+from agent.cli.output import format_age
+from agent.cli.output import format_value
+from agent.cli.output import short_digest
+from agent.cli.output import state_cell
 from agent.cli.writes import Duration
 from agent.cli.writes import WriteOptions
 from agent.cli.writes import checked_client
@@ -54,7 +60,7 @@ def list_members(console: Console) -> None:
                 str(entry["name"]),
                 format_value(entry.get("role")),
                 ColouredCell(label, state),
-                ColouredCell(liveness, liveness),
+                state_cell(liveness),
                 short_digest(actor, 8),
                 format_age(age),
                 format_value(entry.get("endpoints")),

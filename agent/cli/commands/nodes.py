@@ -8,7 +8,17 @@ import click
 from agent.cli.base import CommandGroup
 from agent.cli.client import percent_encode
 from agent.cli.console import Console
-from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_size, format_table, format_value, printable
+from agent.cli.output import (
+    ColouredCell,
+    FormattedValue,
+    TableCell,
+    format_age,
+    format_array,
+    format_size,
+    format_value,
+    printable,
+    state_cell,
+)
 from agent.cli.screens.filters import NODE_STATES, StatusFilter
 from agent.cli.screens.status import format_cell_state
 from agent.cli.screens.watch import show_list, watch_options
@@ -60,7 +70,7 @@ def _list_rows(body: Mapping[str, Any]) -> list[list[TableCell]]:
                 str(entry["node"]),
                 ColouredCell(FormattedValue(f"{state} (maintenance)", state) if entry.get("maintenance") else state, state),
                 format_value(entry.get("role")),
-                ColouredCell(apply, apply),
+                state_cell(apply),
                 format_value(entry.get("daemon")),
                 format_value(entry.get("tools_version")),
                 format_age(entry.get("age_seconds")),
@@ -89,7 +99,7 @@ def maps(console: Console, name: str | None) -> None:
 def _map_tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
     for number, entry in enumerate(body["maps"]):
         state = str(entry.get("state", "unknown"))
-        array = " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry.get(name))
+        array = format_array(entry)
         words = [
             console.paint(printable(str(entry.get("alias") or entry["wwid"])), "bold"),
             console.paint(printable(format_cell_state(entry)), state),
@@ -113,7 +123,7 @@ def _map_tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
                 ]
                 for path in group.get("paths") or ()
             ]
-            yield from format_table(("",) * 6, rows, color=console.use_color, indent="    ")
+            yield from console.table_lines(("",) * 6, rows, indent="    ")
 
 
 def _describe_disk(path: Mapping[str, Any]) -> str:

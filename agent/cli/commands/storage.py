@@ -11,7 +11,17 @@ import click
 from agent.cli.base import CliUsageError, CommandGroup
 from agent.cli.client import EDITS_ROUTE, STORAGES_ROUTE, percent_encode, section_path
 from agent.cli.console import Console
-from agent.cli.output import LUN_SEVERITY, MISSING, ColouredCell, FormattedValue, TableCell, format_counts, format_size, format_value
+from agent.cli.output import (
+    LUN_SEVERITY,
+    MISSING,
+    ColouredCell,
+    FormattedValue,
+    TableCell,
+    format_counts,
+    format_size,
+    format_value,
+    state_cell,
+)
 from agent.cli.writes import (
     WriteOptions,
     canonical_option_name,
@@ -169,7 +179,7 @@ def _summary_row(entry: Mapping[str, Any]) -> list[TableCell]:
     return [
         str(entry["id"]),
         str(entry["type"]),
-        ColouredCell(state, state) if entry.get("enabled", True) else ColouredCell("disabled", "dim"),
+        state_cell(state) if entry.get("enabled", True) else ColouredCell("disabled", "dim"),
         "all" if entry.get("nodes") is None else format_value(entry["nodes"]),
         format_value(entry.get("base")),
         format_counts({state: states.count(state) for state in states}, LUN_SEVERITY),
@@ -184,10 +194,10 @@ def _node_row(name: str, node_status: Mapping[str, Any]) -> list[TableCell]:
     )
     state, size = str(node_status.get("state")), group.get("size_bytes")
     if not size:
-        return [name, ColouredCell(state, state), MISSING, MISSING, MISSING, explanation, MISSING]
+        return [name, state_cell(state), MISSING, MISSING, MISSING, explanation, MISSING]
     free, active, count = (group.get(field) for field in ("free_bytes", "active_volumes", "volumes"))
     sizes = format_size(size), FormattedValue("0 B", 0) if free == 0 else format_size(free)
-    return [name, ColouredCell(state, state), *sizes, FormattedValue(f"{active} of {count}", active), explanation, format_value(count)]
+    return [name, state_cell(state), *sizes, FormattedValue(f"{active} of {count}", active), explanation, format_value(count)]
 
 
 @storage.command("volumes")
@@ -205,7 +215,7 @@ def volumes(console: Console, storage_id: str, node: str | None) -> None:
             str(entry["volid"]),
             format_value(entry.get("alias")),
             format_size(entry.get("size_bytes")),
-            ColouredCell(str(entry["state"]), str(entry["state"])),
+            state_cell(str(entry["state"])),
             format_value(entry.get("used_by")),
             format_value(
                 [f"{name} {use}" for name, other in sorted(entry["nodes"].items()) if name != body["node"] for use in other["used_by"]]

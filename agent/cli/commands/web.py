@@ -33,10 +33,10 @@ def web_login(console: Console) -> None:
     address = url.removeprefix("http://").partition("/")[0]
     port = int(address.rpartition(":")[2])
     console.info(f"it works once, within {int(body['expires_seconds']) // 60} minutes")
+    node = console.get("/v1/whoami")["node"]
     if port >= FIRST_UNPRIVILEGED_PORT:
-        console.info(f"from another machine: ssh -L {port}:{address} {console.get('/v1/whoami')['node']}")
+        console.info(f"from another machine: ssh -L {port}:{address} {node}")
     else:
-        node = console.get("/v1/whoami")["node"]
         console.info(f"from another machine: ssh -L {TUNNEL_PORT}:{address} {node}, and in the link port {TUNNEL_PORT} instead of {port}")
 
 

@@ -4,7 +4,17 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from agent.cli.console import Console
-from agent.cli.output import ColouredCell, TableCell, format_age, format_size, format_table, format_value, printable_line
+from agent.cli.output import (
+    ColouredCell,
+    TableCell,
+    format_age,
+    format_array,
+    format_size,
+    format_table,
+    format_value,
+    printable_line,
+    state_cell,
+)
 from agent.cli.screens.sort_order import cell_rank
 from agent.cli.screens.status import format_cell_state, format_paths
 from store.codes.table import describe_code, worst_first
@@ -26,7 +36,7 @@ def show_lun(console: Console, wwid: str, section: Mapping[str, Any] | None, hea
     if health is not None:
         console.lines(_fact_lines(health))
     if rows:
-        console.lines(["", *format_table(("OPTION", "VALUE"), rows, color=console.use_color)])
+        console.lines(["", *console.table_lines(("OPTION", "VALUE"), rows)])
     if health is not None and health.get("nodes"):
         findings = health.get("findings") or ()
         reported_codes = {str(finding.get("code")) for finding in findings}
@@ -60,10 +70,9 @@ def _tsv_records(options: Mapping[str, str], health: Mapping[str, Any]) -> Itera
 
 
 def _fact_lines(health: Mapping[str, Any]) -> list[str]:
-    array = " ".join(str(health[name]).strip() for name in ("vendor", "product") if health.get(name))
     used = ", ".join(f"{c.get('storage')} ({c.get('type')})" for c in health.get("consumers") or ())
     rows: list[list[TableCell]] = [
-        ["array", array or "-"],
+        ["array", format_array(health) or "-"],
         ["size", format_size(health.get("size_bytes"))],
         ["device", format_value(health.get("device"))],
         ["expected on", f"{format_value(health.get('expected_nodes'))} ({format_value(health.get('expected_source'))})"],
@@ -101,11 +110,11 @@ def _node_table(console: Console, cells: Mapping[str, Any]) -> list[str]:
             [
                 name,
                 ColouredCell(format_cell_state(cell), state),
-                ColouredCell(redundancy, redundancy),
+                state_cell(redundancy),
                 format_paths(cell) or "-",
                 format_value(cell.get("queueing")),
                 format_age(cell.get("age_seconds")),
                 ", ".join(_reasons(cell)) or "-",
             ]
         )
-    return format_table(("NODE", "STATE", "REDUNDANCY", "PATHS", "QUEUEING", "AGE", "REASONS"), rows, color=console.use_color)
+    return console.table_lines(("NODE", "STATE", "REDUNDANCY", "PATHS", "QUEUEING", "AGE", "REASONS"), rows)

@@ -13,11 +13,11 @@ from agent.cli.output import (
     MISSING,
     ColouredCell,
     TableCell,
-    format_table,
     more_nodes_line,
     printable,
     printable_line,
     severity_rank,
+    state_cell,
 )
 from agent.cli.screens.sort_order import cell_rank, lun_rank, on_last_path
 from agent.cli.screens.status import format_paths
@@ -58,10 +58,16 @@ def matrix_screen(console: Console, rows: Sequence[_RowJson], aliases: Mapping[s
 def _full_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str, str]) -> list[list[str]]:
     nodes = list(_rank_nodes(rows))
     table: list[list[TableCell]] = [
-        [str(row.get("kind")), row["id"], aliases.get(row["id"], MISSING), _state(row), *(_full_cell(row["nodes"].get(n)) for n in nodes)]
+        [
+            str(row.get("kind")),
+            row["id"],
+            aliases.get(row["id"], MISSING),
+            state_cell(row.get("state", "unknown")),
+            *(_full_cell(row["nodes"].get(n)) for n in nodes),
+        ]
         for row in rows
     ]
-    return [[line] for line in format_table(("KIND", "RESOURCE", "ALIAS", "STATE", *map(printable, nodes)), table, color=console.use_color)]
+    return [[line] for line in console.table_lines(("KIND", "RESOURCE", "ALIAS", "STATE", *map(printable, nodes)), table)]
 
 
 def _fitted_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[str, str], width: int) -> tuple[list[list[str]], list[str]]:
@@ -69,7 +75,10 @@ def _fitted_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[s
     names = [printable(_name(row, aliases)) for row in rows]
     longest = min(NAME_WIDTH, width // 2)
     header = ["RESOURCE", "STATE"]
-    columns = [[ColouredCell(name if len(name) <= longest else "", "") for name in names], [_state(row) for row in rows]]
+    columns = [
+        [ColouredCell(name if len(name) <= longest else "", "") for name in names],
+        [state_cell(row.get("state", "unknown")) for row in rows],
+    ]
     available = width - sum(_width(title, column) + _GAP for title, column in zip(header, columns, strict=True))
     has_problems, max_title = _rank_nodes(rows), max(available, 8)
     for number, node in enumerate(has_problems):
@@ -80,7 +89,7 @@ def _fitted_table(console: Console, rows: Sequence[_RowJson], aliases: Mapping[s
         available -= _width(title, column) + _GAP
         header.append(title)
         columns.append(column)
-    first, *lines = format_table(header, list(zip(*columns, strict=True)), color=console.use_color)
+    first, *lines = console.table_lines(header, list(zip(*columns, strict=True)))
     body = [[line] if len(name) <= longest else [*textwrap.wrap(name, width), line] for name, line in zip(names, lines, strict=True)]
     hidden = list(has_problems.values())[len(columns) - 2 :]
     footer = [f"{more_nodes_line(len(hidden), sum(hidden))}: -v shows all, --node N one"] if hidden else []
@@ -122,11 +131,6 @@ def _name(row: _RowJson, aliases: Mapping[str, str]) -> str:
     kind, name = str(row.get("kind")), str(row["id"])
     title = _TITLES.get(kind, f"{kind} ")
     return title + name if title else aliases.get(name, name)
-
-
-def _state(row: _RowJson) -> ColouredCell:
-    state = str(row.get("state", "unknown"))
-    return ColouredCell(state, state)
 
 
 def _width(title: str, column: Sequence[ColouredCell]) -> int:

@@ -8,7 +8,6 @@ from agent.cli.console import Console
 from agent.cli.output import (
     LUN_SEVERITY,
     MISSING,
-    ColouredCell,
     TableCell,
     format_age,
     format_counts,
@@ -17,6 +16,7 @@ from agent.cli.output import (
     format_value,
     printable_line,
     severity_rank,
+    state_cell,
 )
 from agent.cli.screens.sort_order import cell_rank, lun_rank
 from store.errors import abbreviate_list
@@ -35,8 +35,8 @@ def nvme_status_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> 
     yield ""
     yield f"{console.paint('NVME SUBSYSTEMS', 'bold')}  {format_counts(Counter(entry['state'] for entry in subsystems), LUN_SEVERITY)}"
     shown = _worst_first(subsystems)[: None if console.verbose else SUBSYSTEMS_SHOWN]
-    rows: list[list[TableCell]] = [[_state_cell(entry), entry["nqn"], format_value(entry["product"])] for entry in shown]
-    for line, subsystem in zip(format_table(("",) * 3, rows, color=console.use_color, indent="  "), shown, strict=True):
+    rows: list[list[TableCell]] = [[state_cell(entry["state"]), entry["nqn"], format_value(entry["product"])] for entry in shown]
+    for line, subsystem in zip(console.table_lines(("",) * 3, rows, indent="  "), shown, strict=True):
         yield line
         for name, cell in _sorted_cells(subsystem):
             if cell["state"] != "healthy":
@@ -45,10 +45,16 @@ def nvme_status_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> 
         namespaces = sorted(subsystem["namespaces"], key=lambda entry: severity_rank(entry["state"], LUN_SEVERITY))
         listed_namespaces = namespaces[: None if console.verbose else NAMESPACES_SHOWN]
         rows = [
-            [_state_cell(entry), f"namespace {entry['nsid']}", entry["wwid"], format_size(entry["size_bytes"]), _unhealthy_summary(entry)]
+            [
+                state_cell(entry["state"]),
+                f"namespace {entry['nsid']}",
+                entry["wwid"],
+                format_size(entry["size_bytes"]),
+                _unhealthy_summary(entry),
+            ]
             for entry in listed_namespaces
         ]
-        yield from format_table(("",) * 5, rows, color=console.use_color, indent="    ")
+        yield from console.table_lines(("",) * 5, rows, indent="    ")
         if len(namespaces) > len(listed_namespaces):
             yield f"    and {len(namespaces) - len(listed_namespaces)} more: pathmesh status -v"
     if len(subsystems) > len(shown):
@@ -68,24 +74,12 @@ def nvme_list_lines(console: Console, subsystems: Sequence[SubsystemJson]) -> li
     rows: list[list[TableCell]] = []
     for subsystem in _worst_first(subsystems):
         nodes = format_value(sorted(subsystem["nodes"]))
-        rows.append([subsystem["nqn"], MISSING, _state_cell(subsystem), MISSING, format_value(subsystem["product"]), nodes])
+        rows.append([subsystem["nqn"], MISSING, state_cell(subsystem["state"]), MISSING, format_value(subsystem["product"]), nodes])
         for namespace in subsystem["namespaces"]:
-            nodes = format_value(sorted(namespace["nodes"]))
-            rows.append(
-                [
-                    f"  {namespace['wwid']}",
-                    str(namespace["nsid"]),
-                    _state_cell(namespace),
-                    format_size(namespace["size_bytes"]),
-                    MISSING,
-                    nodes,
-                ]
-            )
-    return (
-        format_table(("NVME SUBSYSTEM / NAMESPACE", "NSID", "STATE", "SIZE", "ARRAY", "NODES"), rows, color=console.use_color)
-        if rows
-        else []
-    )
+            nodes, size = format_value(sorted(namespace["nodes"])), format_size(namespace["size_bytes"])
+            rows.append([f"  {namespace['wwid']}", str(namespace["nsid"]), state_cell(namespace["state"]), size, MISSING, nodes])
+    header = ("NVME SUBSYSTEM / NAMESPACE", "NSID", "STATE", "SIZE", "ARRAY", "NODES")
+    return console.table_lines(header, rows) if rows else []
 
 
 def show_subsystem(console: Console, subsystem: SubsystemJson) -> None:
@@ -107,12 +101,19 @@ def _show_lines(console: Console, subsystem: SubsystemJson) -> Iterator[str]:
     yield from format_table(("", ""), facts, color=False, indent="  ")
     cells = _sorted_cells(subsystem)
     nodes: list[list[TableCell]] = [
-        [name, _state_cell(cell), _live_controllers(cell), format_age(cell["age_seconds"]), ", ".join(cell["reasons"]) or MISSING]
+        [name, state_cell(cell["state"]), _live_controllers(cell), format_age(cell["age_seconds"]), ", ".join(cell["reasons"]) or MISSING]
         for name, cell in cells
     ]
     controllers: list[list[TableCell]] = [[name, *controller] for name, cell in cells for controller in _controllers(cell)]
     namespaces: list[list[TableCell]] = [
-        [str(namespace["nsid"]), namespace["wwid"], format_size(namespace["size_bytes"]), name, _state_cell(cell), _path_states(cell)]
+        [
+            str(namespace["nsid"]),
+            namespace["wwid"],
+            format_size(namespace["size_bytes"]),
+            name,
+            state_cell(cell["state"]),
+            _path_states(cell),
+        ]
         for namespace in subsystem["namespaces"]
         for name, cell in namespace["nodes"].items()
     ]
@@ -122,7 +123,7 @@ def _show_lines(console: Console, subsystem: SubsystemJson) -> Iterator[str]:
         (("NSID", "NAMESPACE", "SIZE", "NODE", "STATE", "PATHS"), namespaces),
     ):
         if rows:
-            yield from ("", *format_table(header, rows, color=console.use_color))
+            yield from ("", *console.table_lines(header, rows))
     for name, cell in cells:
         total = cell["namespace_count"] + cell["lost_namespace_count"]
         if (omitted := total - sum(name in namespace["nodes"] for namespace in subsystem["namespaces"])) > 0:
@@ -150,10 +151,6 @@ def _worst_first(subsystems: Sequence[SubsystemJson]) -> list[SubsystemJson]:
 
 def _sorted_cells(subsystem: SubsystemJson) -> list[tuple[str, Mapping[str, Any]]]:
     return sorted(subsystem["nodes"].items(), key=lambda item: (cell_rank(item[1]), item[0]))
-
-
-def _state_cell(entry: Mapping[str, Any]) -> ColouredCell:
-    return ColouredCell(entry["state"], entry["state"])
 
 
 def _controllers(cell: Mapping[str, Any]) -> list[tuple[str, str]]:

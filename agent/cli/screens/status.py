@@ -11,15 +11,16 @@ from agent.cli.output import (
     ColouredCell,
     TableCell,
     format_age,
+    format_array,
     format_counts,
     format_size,
-    format_table,
     format_value,
     more_nodes_line,
     printable,
     printable_line,
     severity_rank,
     short_digest,
+    state_cell,
 )
 from agent.cli.problems import group_problems, problem_text
 from agent.cli.screens.filters import NO_FILTER, StatusFilter, is_node_healthy
@@ -118,7 +119,7 @@ def _node_table(console: Console, nodes: Collection[Mapping[str, Any]]) -> list[
             ]
         )
     header = ("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "MAPS", "AGE")
-    return format_table(header, rows, color=console.use_color)
+    return console.table_lines(header, rows)
 
 
 def _lun_section(console: Console, document: Mapping[str, Any], selection: StatusFilter) -> Iterator[str]:
@@ -137,20 +138,11 @@ def _lun_section(console: Console, document: Mapping[str, Any], selection: Statu
         budget[group] -= not console.verbose
         if budget[group] < 0:
             continue
-        state = str(lun.get("state", "unknown"))
-        array = " ".join(str(lun[name]).strip() for name in ("vendor", "product") if lun.get(name))
-        rows.append(
-            [
-                ColouredCell(state, state),
-                str(lun.get("alias") or "-"),
-                str(lun.get("wwid", "")),
-                format_size(lun.get("size_bytes")),
-                array or "-",
-            ]
-        )
+        names = [str(lun.get("alias") or "-"), str(lun.get("wwid", ""))]
+        rows.append([state_cell(lun.get("state", "unknown")), *names, format_size(lun.get("size_bytes")), format_array(lun) or "-"])
         always_show = selection.node if group == _BAD else None
         below.append(list(_unhealthy_cell_lines(console, lun, always_show=always_show)) if group != _GOOD or selection.is_active else [])
-    for line, detail in zip(format_table(("",) * 5, rows, color=console.use_color, indent="  "), below, strict=True):
+    for line, detail in zip(console.table_lines(("",) * 5, rows, indent="  "), below, strict=True):
         yield line
         yield from detail
     if parts := [f"{-remaining} more {group}" for group, remaining in budget.items() if remaining < 0]:

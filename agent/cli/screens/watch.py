@@ -10,7 +10,7 @@ import click
 
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.output import TableCell, clip_line, format_table, printable_line
+from agent.cli.output import TableCell, clip_line, printable_line
 
 _WatchCommand = TypeVar("_WatchCommand", bound=Callable[..., Any])
 _Result = TypeVar("_Result")
@@ -84,7 +84,7 @@ def show_list(
             console.table(header, rows(result), empty=empty)
 
     def frame(result: _Result, _: int) -> list[str]:
-        first, second = format_table(header, table_rows, color=console.use_color) if (table_rows := rows(result)) else [], below(result)
+        first, second = console.table_lines(header, table_rows) if (table_rows := rows(result)) else [], below(result)
         return [*first, *([""] if first and second else []), *second] or [empty]
 
     if interval is None:
