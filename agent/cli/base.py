@@ -2,7 +2,7 @@
 
 import os
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -22,57 +22,41 @@ else:
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
 
 
-def _console_callback(store: Callable[[Console, Any], None]) -> Callable[[click.Context, click.Parameter, Any], None]:
-    """Return an option callback that stores the option's value, if one was given, in the `Console`."""
-
-    def callback(ctx: click.Context, param: click.Parameter, value: Any) -> None:
-        console = ctx.ensure_object(Console)
-        if value is not None and value is not False:
-            store(console, value)
-
-    return callback
-
-
-def _setter(name: str) -> Callable[[Console, Any], None]:
-    return lambda console, value: setattr(console, name, value)
-
-
-def _disable_color(console: Console, value: Any) -> None:
-    console.color = False
-
-
-def _select_json(console: Console, value: Any) -> None:
-    console.output = "json"
-
-
 def global_options(*, environment: bool) -> list[click.Option]:
     """Return the options that every command accepts. Only the root command reads their environment variables (`environment`)."""
 
-    def option(names: Sequence[str], store: Callable[[Console, Any], None], help: str, **kwargs: Any) -> click.Option:
+    def option(names: Sequence[str], attribute: str, help: str, *, const: object = None, **kwargs: Any) -> click.Option:
+        """Return an option that, if it is given, sets an attribute of the `Console` to `const` or, by default, to its value."""
+
+        def store(ctx: click.Context, param: click.Parameter, value: Any) -> None:
+            console = ctx.ensure_object(Console)
+            if value is not None and value is not False:
+                setattr(console, attribute, value if const is None else const)
+
         if not environment:
             kwargs.pop("envvar", None)
-        return click.Option(names, expose_value=False, callback=_console_callback(store), help=help, default=None, **kwargs)
+        return click.Option(names, expose_value=False, callback=store, help=help, default=None, **kwargs)
 
     positive = click.FloatRange(min=0, min_open=True)
     return [
-        option(["--socket"], _setter("socket"), "The agent's socket.", metavar="PATH", envvar="PATHMESH_SOCKET"),
-        option(["--config"], _setter("config"), "The settings file.", metavar="FILE", envvar="PATHMESH_CONFIG"),
+        option(["--socket"], "socket", "The agent's socket.", metavar="PATH", envvar="PATHMESH_SOCKET"),
+        option(["--config"], "config", "The settings file.", metavar="FILE", envvar="PATHMESH_CONFIG"),
         option(
             ["-o", "--output"],
-            _setter("output"),
+            "output",
             "Results as a table, as JSON, or as tab-separated values.",
             type=click.Choice(["table", "json", "tsv"]),
         ),
-        option(["--json"], _select_json, "Short for --output json.", is_flag=True),
-        option(["--no-color"], _disable_color, "No colours, as NO_COLOR does.", is_flag=True),
-        option(["--timeout"], _setter("timeout"), "How long to wait for the agent.", type=positive, metavar="SECONDS"),
-        option(["-q", "--quiet"], _setter("quiet"), "Only results and errors, no other messages.", is_flag=True),
-        option(["-v", "--verbose"], _setter("verbose"), "Show more details.", is_flag=True),
+        option(["--json"], "output", "Short for --output json.", const="json", is_flag=True),
+        option(["--no-color"], "color", "No colours, as NO_COLOR does.", const=False, is_flag=True),
+        option(["--timeout"], "timeout", "How long to wait for the agent.", type=positive, metavar="SECONDS"),
+        option(["-q", "--quiet"], "quiet", "Only results and errors, no other messages.", is_flag=True),
+        option(["-v", "--verbose"], "verbose", "Show more details.", is_flag=True),
     ]
 
 
-class _GlobalOptions(click.Command):
-    """Mixin that adds the global options, unless the command's own options shadow them, and lists them on one line of its help."""
+class Command(click.Command):
+    """A command that accepts the global options, unless its own options shadow them, and lists them on one line of its help."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
@@ -89,10 +73,7 @@ class _GlobalOptions(click.Command):
         for param in self.params:
             value = ctx.params.get(param.name or "")
             if isinstance(value, str | tuple) and not _is_file_param(param):
-                decoded = (
-                    _decode_argument(param, value) if isinstance(value, str) else tuple(_decode_argument(param, word) for word in value)
-                )
-                ctx.params[param.name or ""] = decoded
+                ctx.params[param.name or ""] = _decode_argument(param, value)
         return rest
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
@@ -118,6 +99,8 @@ def _is_file_param(param: click.Parameter) -> bool:
 
 def _decode_argument(param: click.Parameter, word: Any) -> Any:
     """Decode a command-line argument. Bytes that are not UTF-8 are accepted only in comments and reasons (see `store.text_decoding`)."""
+    if isinstance(word, tuple):
+        return tuple(_decode_argument(param, part) for part in word)
     if not isinstance(word, str):
         return word
     text = clean_argument(word)
@@ -131,10 +114,6 @@ def _decode_argument(param: click.Parameter, word: Any) -> Any:
     return text
 
 
-class Command(_GlobalOptions):
-    """A command that accepts the global options."""
-
-
 class CliUsageError(click.UsageError):
     """A usage error raised by Pathmesh. Unlike click's messages, the text is shown unchanged, since it may begin with a file name."""
 
@@ -143,7 +122,7 @@ class _NoCommandError(click.UsageError):
     """Raised when a group is invoked without a command. The message is the group's help text."""
 
 
-class CommandGroup(_GlobalOptions, click.Group):
+class CommandGroup(Command, click.Group):
     """A group of commands. Invoked without a command, it shows its help."""
 
     command_class = Command
@@ -209,19 +188,14 @@ class RootGroup(CommandGroup):
             click.echo(error.format_message(), err=True)
             return EXIT_USAGE
         except click.UsageError as error:
-            _print_usage_error(error)
+            hint = "" if error.ctx is None else f"\n  hint: {error.ctx.command_path} --help"
+            click.echo(f"pathmesh: {printable_line(_usage_message(error))}{hint}", err=True)
             return EXIT_USAGE
         except click.ClickException as error:
             click.echo(f"pathmesh: {printable_line(error.format_message())}", err=True)
             return EXIT_FAILED
         except click.Abort:
             return EXIT_INTERRUPTED
-
-
-def _print_usage_error(error: click.UsageError) -> None:
-    click.echo(f"pathmesh: {printable_line(_usage_message(error))}", err=True)
-    if error.ctx is not None:
-        click.echo(f"  hint: {error.ctx.command_path} --help", err=True)
 
 
 def _usage_message(error: click.UsageError) -> str:

@@ -7,7 +7,7 @@ longer than a status request.
 import json
 import socket
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
@@ -98,10 +98,9 @@ class AgentClient:
             head.append(f"Content-Type: {content_type}")
         if content or method in ("POST", "PUT", "PATCH"):
             head.append(f"Content-Length: {len(content)}")
-        response = self._exchange("\r\n".join(head).encode() + b"\r\n\r\n" + content)
-        if response.status >= 400:
-            raise ApiError.from_response(response.status, response.headers.get("content-type", ""), response.body)
-        return response
+        with self._send(head, content) as reader:
+            status, headers = reader.read_successful_head()
+            return Response(status, headers, reader.read_body(status, headers))
 
     def get(self, path: str, query: Mapping[str, str | None] | None = None) -> Any:
         """Send a GET request and return the parsed JSON body."""
@@ -120,10 +119,8 @@ class AgentClient:
         head = _request_head("GET", path, query, accept)
         if last_event_id is not None:
             head.append(f"Last-Event-ID: {last_event_id}")
-        with self._send("\r\n".join(head).encode() + b"\r\n\r\n") as reader:
-            status, headers = reader.read_final_head()
-            if status >= 400:
-                raise ApiError.from_response(status, headers.get("content-type", ""), reader.read_body(status, headers))
+        with self._send(head) as reader:
+            reader.read_successful_head()
             yield b""
             rest = b""
             for chunk in reader.iter_chunks(idle_timeout):
@@ -133,13 +130,9 @@ class AgentClient:
                 yield from lines
         raise _bad_response()
 
-    def _exchange(self, message: bytes) -> Response:
-        with self._send(message) as reader:
-            return reader.read_response()
-
     @contextmanager
-    def _send(self, message: bytes) -> "Iterator[_ResponseReader]":
-        """Connect, send `message`, and yield a reader for the response."""
+    def _send(self, head: list[str], content: bytes = b"") -> "Iterator[_ResponseReader]":
+        """Connect, send a request, and yield a reader for the response."""
         deadline = time.monotonic() + self.timeout
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(self.timeout)
@@ -150,7 +143,7 @@ class AgentClient:
             except (OSError, ValueError) as error:
                 raise AgentUnreachable.from_connect(self.path, error) from None
             try:
-                connection.sendall(message)
+                connection.sendall("\r\n".join(head).encode() + b"\r\n\r\n" + content)
             except TimeoutError:
                 raise self._timeout_error() from None
             except OSError:
@@ -181,20 +174,17 @@ def _request_head(method: str, path: str, query: Mapping[str, str | None] | None
 class _ResponseReader:
     """Reads one response from a connection, within a deadline."""
 
-    def __init__(self, connection: socket.socket, deadline: float, timeout_error: Any) -> None:
+    def __init__(self, connection: socket.socket, deadline: float, timeout_error: Callable[[], AgentUnreachable]) -> None:
         self.connection, self.deadline, self.timeout_error = connection, deadline, timeout_error
-        self.buffer = b""
+        self.buffer = bytearray()
 
-    def read_response(self) -> Response:
-        status, headers = self.read_final_head()
-        return Response(status, headers, self.read_body(status, headers))
-
-    def read_final_head(self) -> tuple[int, dict[str, str]]:
-        """Read the status and the headers of the final response."""
-        status = 100
-        headers: dict[str, str] = {}
+    def read_successful_head(self) -> tuple[int, dict[str, str]]:
+        """Read the status and the headers of the final response. Raises `ApiError` for a status of 400 or above."""
+        status, headers = self._read_head()
         while status < 200:  # interim responses (1xx) have a head only
             status, headers = self._read_head()
+        if status >= 400:
+            raise ApiError.from_response(status, headers.get("content-type", ""), self.read_body(status, headers))
         return status, headers
 
     def read_body(self, status: int, headers: Mapping[str, str]) -> bytes:
@@ -230,48 +220,34 @@ class _ResponseReader:
                 raise _bad_response()
 
     def _read_chunked(self) -> bytes:
-        parts: list[bytes] = []
-        total = 0
+        body = bytearray()
         for chunk in self.iter_chunks():
-            total += len(chunk)
-            if total > MAX_BODY_BYTES:
+            body += chunk
+            if len(body) > MAX_BODY_BYTES:
                 raise _bad_response()
-            parts.append(chunk)
-        return b"".join(parts)
+        return bytes(body)
 
     def _read_until(self, delimiter: bytes, limit: int) -> bytes:
         while delimiter not in self.buffer:
             if len(self.buffer) > limit or not self._receive():
                 raise _bad_response()
         data, _, self.buffer = self.buffer.partition(delimiter)
-        return data
+        return bytes(data)
 
     def _read_exactly(self, size: int) -> bytes:
         if size > MAX_BODY_BYTES:
             raise _bad_response()
-        parts = [self.buffer]
-        received = len(self.buffer)
-        while received < size:
-            self.buffer = b""
+        while len(self.buffer) < size:
             if not self._receive():
                 raise _bad_response()
-            parts.append(self.buffer)
-            received += len(self.buffer)
-        joined = b"".join(parts)
-        self.buffer = joined[size:]
-        return joined[:size]
+        data, self.buffer = self.buffer[:size], self.buffer[size:]
+        return bytes(data)
 
     def _read_to_eof(self) -> bytes:
-        parts = [self.buffer]
-        total = len(self.buffer)
-        self.buffer = b""
         while self._receive():
-            parts.append(self.buffer)
-            total += len(self.buffer)
-            self.buffer = b""
-            if total > MAX_BODY_BYTES:
+            if len(self.buffer) > MAX_BODY_BYTES:
                 raise _bad_response()
-        return b"".join(parts)
+        return bytes(self.buffer)
 
     def _receive(self) -> bool:
         """Append received data to the buffer. Return False at the end of the stream."""

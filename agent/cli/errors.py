@@ -7,6 +7,7 @@ PathmeshError
 """
 
 import json
+from contextlib import suppress
 from typing import Any
 
 from store.errors import ConflictError, PathmeshError, UnavailableError
@@ -58,10 +59,8 @@ class ApiError(PathmeshError):
         """Build the error from a problem document (RFC 9457). For any other body, quote its first line."""
         document: Any = None
         if "json" in content_type:
-            try:
+            with suppress(ValueError, RecursionError):
                 document = json.loads(body)
-            except (ValueError, RecursionError):
-                document = None
         if not isinstance(document, dict):
             if status == 503:  # the HTTP server itself refuses only when it has too many connections
                 hint = "try again; `ss -xp` shows who holds them"
