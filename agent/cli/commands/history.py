@@ -157,8 +157,8 @@ def _edit_lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
         marks.append(console.paint("late", "warning"))
     if entry.get("kind") != "change" and not entry.get("late"):
         marks.append(printable(str(entry.get("kind"))))
-    author = format_edit_author(entry)
-    head = f"{console.paint(format_edit(entry['edit']), 'bold')}  {entry.get('wall') or '?'}  {author}{format_reason(entry)}  {', '.join(marks)}"
+    edit, author = console.paint(format_edit(entry["edit"]), "bold"), format_edit_author(entry)
+    head = f"{edit}  {entry.get('wall') or '?'}  {author}{format_reason(entry)}  {', '.join(marks)}"
     lines = [line for change in entry.get("changes") or () for line in _change_lines(change, verbose=console.verbose)]
     if entry.get("more_keys"):
         lines.append(f"and {entry['more_keys']} more entries")
