@@ -190,7 +190,7 @@ def test_the_kernels_addresses_are_read():
         pytest.skip("no network namespaces")
     made = "ip link add name a type veth peer name b; ip link set dev a up; ip link set lo up; ip address add 10.0.2.1/24 dev b;"
     made += "".join(f"ip address add {each} dev a;" for each in ("10.0.0.1/24", "10.0.1.1/24", "2001:db8::1/64"))
-    program = "from agent.settings.own_addresses import reachable; print(*(each.ip for each in reachable('tcp://[::]:1')))"
+    program = "from agent.settings.own_addresses import external_addresses as f; print(*(each.ip for each in f('tcp://[::]:1')))"
     said = subprocess.check_output(["unshare", "--net", "sh", "-ec", f'{made} "$@"', "sh", sys.executable, "-c", program], text=True)
     assert said == "10.0.0.1 10.0.1.1 2001:db8::1\n"
 
@@ -206,7 +206,7 @@ def test_the_kernels_addresses_are_read():
     ],
 )
 def test_the_terminal_is_asked_only_where_somebody_can_answer(shell, taken, heard):
-    program = f"from agent.cli.setup.terminal import opened\nwith opened(input_taken={taken}) as it: print(it and it.ask('?'))"
+    program = f"from agent.cli.setup.terminal import open_terminal\nwith open_terminal(stdin_used={taken}) as it: print(it and it.ask('?'))"
     keyboard, line = os.openpty()
     try:
         os.write(keyboard, b"2\n")

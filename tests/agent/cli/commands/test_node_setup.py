@@ -37,9 +37,9 @@ class Calls(ModuleType):
             raise self.fault
         return self.status
 
-    init = run = _call
+    init_cluster = run_daemon = _call
 
-    def join(self, *args: Any) -> JoinReply:
+    def join_cluster(self, *args: Any) -> JoinReply:
         self._call(*args)
         return JoinReply(ok=True, code="ok", cluster_name="s\x1ban", sponsor="n1")
 
