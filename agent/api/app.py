@@ -13,7 +13,7 @@ from starlette.convertors import PathConvertor, register_url_convertor
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response
-from starlette.routing import Route, Router
+from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
 from agent import __version__
@@ -41,7 +41,7 @@ from agent.api.operations import (
     storages,
     web,
 )
-from agent.api.requests import ApiRequest, check_no_body, check_query, json_decoder_for, json_response, with_normalized_query
+from agent.api.requests import check_no_body, check_query, json_decoder_for, json_response, with_normalized_query
 from agent.api.routes import Access, Operation
 from agent.api.startup_gate import StartupGate, is_caught_up
 from agent.node import Node
@@ -89,25 +89,10 @@ def make_app(node: Node) -> Starlette:
     routes = [
         Route(_route_pattern(path), _Endpoint(node, operations, gate), methods=list(operations)) for path, operations in by_path.items()
     ]
-    app = Starlette(
-        exception_handlers={PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error, Exception: handle_unexpected_error}
+    return Starlette(
+        routes=routes,
+        exception_handlers={PathmeshError: handle_pathmesh_error, HTTPException: handle_http_error, Exception: handle_unexpected_error},
     )
-    app.router = _Router(routes)
-    return app
-
-
-class _Router(Router):
-    """A router that finds paths without parameters in a dictionary. Starlette would try each route's pattern in turn."""
-
-    def __init__(self, routes: list[Route]) -> None:
-        super().__init__(routes)
-        self._static_routes = {
-            (method, route.path): route.app for route in routes if not route.param_convertors for method in route.methods or ()
-        }
-
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        endpoint = self._static_routes.get((scope["method"], scope["path"])) if scope["type"] == "http" else None
-        await (endpoint or self.app)(scope, receive, send)
 
 
 def _route_pattern(path: str) -> str:
@@ -140,7 +125,7 @@ class _Endpoint:
         self._startup_gate = gate
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        request = ApiRequest(with_normalized_query(scope), receive, send)
+        request = Request(with_normalized_query(scope), receive, send)
         operation = self._operations["GET" if request.method == "HEAD" else request.method]
         check_query(request, operation.query)
         if operation.access is Access.READ:

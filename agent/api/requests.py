@@ -10,7 +10,6 @@ from urllib.parse import parse_qsl, urlencode
 
 import msgspec
 from msgspec import Meta
-from starlette.datastructures import QueryParams
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.types import Scope
@@ -34,15 +33,6 @@ _Body = TypeVar("_Body")
 OptionValues = dict[str, str | int | bool]
 ReasonText = Annotated[str, Meta(max_length=4096)]
 _ETAG = re.compile(r'(?:W/)?"([0-9a-f]{64})"')
-_NO_QUERY = QueryParams()
-
-
-class ApiRequest(Request):
-    """A request that skips query parsing when the query string is empty."""
-
-    @property
-    def query_params(self) -> QueryParams:
-        return super().query_params if self.scope["query_string"] else _NO_QUERY
 
 
 @cache
@@ -195,8 +185,6 @@ def check_query(request: Request, parameters: Collection[QueryParam]) -> None:
     This rejects unknown parameters (a misspelt `dry_run` must not cause a write), parameters repeated with different values, and
     flags that are neither true nor false.
     """
-    if not request.scope["query_string"]:
-        return
     kinds = dict(parameters)
     values: dict[str, str] = {}
     for name, text in request.query_params.multi_items():
@@ -229,12 +217,9 @@ def _too_large(max_bytes: int) -> UsageError:
     return UsageError(f"the request's body has more than {max_bytes:,} bytes", code="request-too-large")
 
 
-_encoder = msgspec.json.Encoder()
-
-
 def json_response(body: Any, headers: Mapping[str, str] | None = None) -> Response:
     """Return a 200 response with a JSON body."""
-    return Response(_encoder.encode(body), 200, headers, "application/json")
+    return Response(msgspec.json.encode(body), 200, headers, "application/json")
 
 
 def etag_header(digest: str) -> dict[str, str]:
