@@ -46,7 +46,7 @@ class LocalProtocol(TimeoutProtocol):
     concurrent work done by sending a request and disconnecting.
     """
 
-    door: ClassVar[ConnectionGate]
+    gate: ClassVar[ConnectionGate]
     _holder: SlotHolder | None = None
     _refcount = 1
     """One reference for the connection itself, plus one for each request in progress."""
@@ -56,7 +56,7 @@ class LocalProtocol(TimeoutProtocol):
         client = peer_credentials(transport.get_extra_info("socket"))
         self.app_state = {**self.app_state, "client": client}
         try:
-            self._holder = self.door.admit(client)
+            self._holder = self.gate.admit(client)
         except UsageError as error:
             self._refuse(error)
         else:
@@ -69,8 +69,8 @@ class LocalProtocol(TimeoutProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
         self.app = self.config.loaded_app  # break the reference cycle
-        if self in self.door.refused:
-            self.door.refused.remove(self)
+        if self in self.gate.refused:
+            self.gate.refused.remove(self)
         self._release()
 
     async def _run_app(self, scope: Any, receive: Any, send: Any) -> None:
@@ -83,7 +83,7 @@ class LocalProtocol(TimeoutProtocol):
     def _release(self) -> None:
         self._refcount -= 1
         if not self._refcount and self._holder is not None:
-            self.door.quota.release(self._holder)
+            self.gate.quota.release(self._holder)
             self._holder = None
 
     def _refuse(self, error: UsageError) -> None:
@@ -97,15 +97,15 @@ class LocalProtocol(TimeoutProtocol):
         if self.transport.is_closing():  # the client has already disconnected
             return
         self.transport.write_eof()
-        self.door.refused.append(self)
-        if len(self.door.refused) > limit("api_refused"):
-            self.door.refused.pop(0).transport.close()
+        self.gate.refused.append(self)
+        if len(self.gate.refused) > limit("api_refused"):
+            self.gate.refused.pop(0).transport.close()
 
 
 def make_local_protocol(admin_group: str) -> type[LocalProtocol]:
     """Return a protocol class with its own `ConnectionGate` for one socket. uvicorn requires a class, not an instance."""
 
-    class OfOneSocket(LocalProtocol):
-        door = ConnectionGate(admin_group)
+    class SocketProtocol(LocalProtocol):
+        gate = ConnectionGate(admin_group)
 
-    return OfOneSocket
+    return SocketProtocol

@@ -41,6 +41,9 @@ class Access(Enum):
     WRITE = "root, the agent's user, members of the admin group"
 
 
+WRITE = Access.WRITE
+
+
 @dataclass(frozen=True, slots=True)
 class Operation:
     """One HTTP method on one path.

@@ -89,15 +89,10 @@ class LocalServer(uvicorn.Server):
         for server in self.servers:
             server.close()
         await asyncio.sleep(0)  # a client accepted in this loop iteration only becomes a connection in the next
+        connections = [connection for connection in self.server_state.connections if isinstance(connection, TimeoutProtocol)]
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(limit("last_request_ms") / 1000):
-                await asyncio.gather(
-                    *(
-                        self._allow_last_request(connection)
-                        for connection in self.server_state.connections
-                        if isinstance(connection, TimeoutProtocol)
-                    )
-                )
+                await asyncio.gather(*map(self._allow_last_request, connections))
         await super().shutdown(sockets)
 
     @staticmethod

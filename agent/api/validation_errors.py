@@ -12,6 +12,16 @@ import msgspec.inspect as types
 from store.text_decoding import InvalidText, decode_partially, detect_utf16, finish_decoding, has_undecoded_bytes
 
 _MAX_NAME_CHARS = 40
+_JSON_TYPES: dict[type[types.Type], tuple[type, str]] = {
+    types.StructType: (dict, "an object"),
+    types.DictType: (dict, "an object"),
+    types.ListType: (list, "an array"),
+    types.StrType: (str, "a string"),
+    types.BoolType: (bool, "true or false"),
+    types.IntType: (int, "a whole number"),
+    types.NoneType: (type(None), "null"),
+}
+"""For each type that a request uses, the Python type of a matching JSON value, and its description."""
 
 
 def describe_body_error(data: bytes, kind: type) -> str:
@@ -46,9 +56,10 @@ def _reject_constant(constant: str) -> Never:
 def _errors(value: Any, kind: types.Type, location: str) -> Iterator[str]:
     """Yield a message for each way in which `value` does not match `kind`. Types that no request uses are not checked."""
     options = kind.types if isinstance(kind, types.UnionType) else (kind,)
-    matching = [option for option in options if _matches_type(value, option)]
+    matching = [option for option in options if type(option) not in _JSON_TYPES or type(value) is _JSON_TYPES[type(option)][0]]
     if not matching:
-        yield _with_location(location, f"{_describe_value(value)}, expected {' or '.join(map(_describe_type, options))}")
+        expected = " or ".join(_JSON_TYPES[type(option)][1] for option in options)
+        yield _with_location(location, f"{_describe_value(value)}, expected {expected}")
         return
     match matching[0]:
         case types.StructType(fields=fields):
@@ -86,49 +97,10 @@ def _size_errors(size: int, minimum: int | None, maximum: int | None, unit: str,
         yield _with_location(location, f"{size:,}{unit}, expected at most {maximum:,}")
 
 
-def _matches_type(value: Any, kind: types.Type) -> bool:
-    match kind:
-        case types.StructType() | types.DictType():
-            return isinstance(value, dict)
-        case types.ListType():
-            return isinstance(value, list)
-        case types.StrType():
-            return isinstance(value, str)
-        case types.BoolType():
-            return isinstance(value, bool)
-        case types.IntType():
-            return isinstance(value, int) and not isinstance(value, bool)
-        case types.NoneType():
-            return value is None
-    return True
-
-
-def _describe_type(kind: types.Type) -> str:
-    match kind:
-        case types.StructType() | types.DictType():
-            return "an object"
-        case types.ListType():
-            return "an array"
-        case types.StrType():
-            return "a string"
-        case types.BoolType():
-            return "true or false"
-        case types.IntType():
-            return "a whole number"
-    return "null"
-
-
 def _describe_value(value: Any) -> str:
-    match value:
-        case dict():
-            return "an object"
-        case list():
-            return "an array"
-        case str():
-            return "a string"
-        case None | bool():
-            return json.dumps(value)
-    return "a number"
+    if value is None or isinstance(value, bool):
+        return json.dumps(value)
+    return {dict: "an object", list: "an array", str: "a string"}.get(type(value), "a number")
 
 
 def _field_location(location: str, name: str) -> str:

@@ -4,7 +4,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import json_response
-from agent.api.routes import Access, Operation
+from agent.api.routes import WRITE, Operation
 from agent.node import Node
 from store.codes.host import NO_ALERTS
 from store.errors import UsageError
@@ -22,6 +22,6 @@ OPERATIONS = (
         "/v1/alerts/test",
         post_test_alert,
         "Send a test to each destination in this node's settings, and say how it went",
-        Access.WRITE,
+        WRITE,
     ),
 )

@@ -6,7 +6,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import etag_header, json_response, query_int
-from agent.api.routes import Access, Operation, ParameterKind, QueryParam
+from agent.api.routes import WRITE, Operation, ParameterKind, QueryParam
 from agent.api.startup_gate import is_caught_up
 from agent.edits.host_facts import parse_tools_version
 from agent.node import Node
@@ -143,7 +143,6 @@ async def get_readyz(node: Node, _: Request) -> Response:
     )
 
 
-W = Access.WRITE
 OPERATIONS = (
     Operation("GET", "/v1/status", get_status, "The status of the cluster", skip_startup_gate=True),
     Operation("GET", "/v1/nodes", get_nodes, "The nodes and how they fare"),
@@ -157,8 +156,8 @@ OPERATIONS = (
         query=(QueryParam("node"),),
     ),
     Operation("GET", "/v1/apply", get_apply, "This node's apply state"),
-    Operation("POST", "/v1/apply", post_apply, "Apply again now", W),
-    Operation("POST", "/v1/apply/force", post_forced_apply, "Apply again now, even if that damages a map whose sizes are wrong", W),
+    Operation("POST", "/v1/apply", post_apply, "Apply again now", WRITE),
+    Operation("POST", "/v1/apply/force", post_forced_apply, "Apply again now, even if that damages a map whose sizes are wrong", WRITE),
     Operation("GET", "/v1/trace", get_trace, "When changes arrived here", query=(QueryParam("after", ParameterKind.NUMBER),)),
     Operation("GET", "/healthz", get_healthz, "Whether the agent answers", skip_startup_gate=True),
     Operation("GET", "/readyz", get_readyz, "Whether the agent has the cluster's state, and is `caught_up` with its peers"),

@@ -22,7 +22,7 @@ from agent.api.requests import (
     sends_text,
     wants_text,
 )
-from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, Access, Operation
+from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, WRITE, Operation
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import line_numbers_by_wwid, storages_by_wwid
 from agent.edits.writer import MAX_INLINE_SECTIONS, ChangeFunction, EditRejected, ExpectedDigests
@@ -40,11 +40,9 @@ from store.codes.finding import finding_at
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys, is_config_key
 from store.errors import UsageError
 from store.limits import limit
-from store.section_config import free_text_start, parse, to_document
+from store.section_config import DEFAULTS_ID, free_text_start, parse, to_document
 from store.text_decoding import InvalidText
 from store.threads import parse_in_worker, run_in_worker
-
-_DEFAULTS_ID = "global"
 
 
 class SectionBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -111,15 +109,8 @@ async def get_config(node: Node, request: Request) -> Response:
     config = node.view.config
     if wants_text(request):
         return PlainTextResponse(config.text, headers=etag_header(config.digest))
-    return json_response(
-        {
-            "digest": config.digest,
-            "sections": [_section_json(key, config.document[key]) for key in config_keys(config.document)],
-            "problems": [p.problem_json() for p in config.problems],
-            "conflicts": list(config.conflicts),
-        },
-        etag_header(config.digest),
-    )
+    sections = [_section_json(key, config.document[key]) for key in config_keys(config.document)]
+    return _read_response(config, sections=sections, problems=[p.problem_json() for p in config.problems], conflicts=list(config.conflicts))
 
 
 async def put_config(node: Node, request: Request) -> Response:
@@ -131,11 +122,8 @@ async def put_config(node: Node, request: Request) -> Response:
     else:
         body = await body_as(request, DocumentBody, max_bytes=limit("document_request_bytes"))
         large = len(body.sections) > MAX_INLINE_SECTIONS
-        document, reason, lines = (
-            await run_in_worker(_document_from_sections, body.sections) if large else _document_from_sections(body.sections),
-            body.reason,
-            {},
-        )
+        document = await run_in_worker(_document_from_sections, body.sections) if large else _document_from_sections(body.sections)
+        reason, lines = body.reason, {}
     try:
         with with_line_numbers(lambda: line_numbers_by_wwid(lines, node.view)):
             result = await node.writer.replace(
@@ -188,8 +176,8 @@ def _document_from_sections(sections: list[SectionBody]) -> dict[str, dict[str, 
     for section in sections:
         options = option_texts(section.options)
         if section.type == DEFAULTS:
-            if section.id != _DEFAULTS_ID:
-                raise UsageError(f"sections: defaults {section.id[:80]!r}: its id is {_DEFAULTS_ID!r}", code="malformed")
+            if section.id != DEFAULTS_ID:
+                raise UsageError(f"sections: defaults {section.id[:80]!r}: its id is {DEFAULTS_ID!r}", code="malformed")
             key = DEFAULTS
         elif section.type == "wwid":
             key = WWID_PREFIX + section.id
@@ -203,7 +191,7 @@ def _document_from_sections(sections: list[SectionBody]) -> dict[str, dict[str, 
 
 def _section_json(key: str, options: Options) -> dict[str, Any]:
     if key == DEFAULTS:
-        return {"type": DEFAULTS, "id": _DEFAULTS_ID, "options": dict(options)}
+        return {"type": DEFAULTS, "id": DEFAULTS_ID, "options": dict(options)}
     if key.startswith(WWID_PREFIX):
         return {"type": "wwid", "id": key.removeprefix(WWID_PREFIX), "options": dict(options)}
     return {
@@ -218,31 +206,27 @@ def _section_json(key: str, options: Options) -> dict[str, Any]:
 
 async def get_defaults(node: Node, _: Request) -> Response:
     config = node.view.config
-    return json_response({"digest": config.digest, "options": dict(config.document.get(DEFAULTS, {}))}, etag_header(config.digest))
+    return _read_response(config, options=dict(config.document.get(DEFAULTS, {})))
 
 
 async def patch_defaults(node: Node, request: Request) -> Response:
     digest = if_match_digest(request)
     body = await body_as(request, PatchBody)
-    return await _write_change(
-        node,
-        request,
-        lambda document: {DEFAULTS: _patched(document.get(DEFAULTS, {}), DEFAULTS, body.set, body.delete) or None},
-        digest,
-        body.reason,
-    )
+
+    def change(document: Document) -> dict[str, Options | None]:
+        return {DEFAULTS: _patched(document.get(DEFAULTS, {}), DEFAULTS, body.set, body.delete) or None}
+
+    return await _write_change(node, request, change, digest, body.reason)
 
 
 async def get_wwids(node: Node, _: Request) -> Response:
     config = node.view.config
-    return json_response(
-        {"digest": config.digest, "wwids": [_lun_json(key, config) for key in _keys(config, WWID_PREFIX)]}, etag_header(config.digest)
-    )
+    return _read_response(config, wwids=[_lun_json(key, config) for key in _keys(config, WWID_PREFIX)])
 
 
 async def get_wwid(node: Node, request: Request) -> Response:
     config, key = node.view.config, _lun_key(node, request.path_params["wwid"], writing=False)
-    return json_response({"digest": config.digest, **_lun_json(key, config)}, etag_header(config.digest))
+    return _read_response(config, **_lun_json(key, config))
 
 
 async def post_wwid(node: Node, request: Request) -> Response:
@@ -278,29 +262,24 @@ def _lun_key(node: Node, text: str, *, writing: bool = True) -> str:
 
 async def get_storages_config(node: Node, _: Request) -> Response:
     config = node.view.config
-    return json_response(
-        {"digest": config.digest, "storages": [_storage_json(key, config) for key in _keys(config, STORAGE_PREFIX)]},
-        etag_header(config.digest),
-    )
+    return _read_response(config, storages=[_storage_json(key, config) for key in _keys(config, STORAGE_PREFIX)])
 
 
 async def get_storage_config(node: Node, request: Request) -> Response:
     config, key = node.view.config, STORAGE_PREFIX + request.path_params["id"]
     _require_entry(config.document, key)
-    return json_response({"digest": config.digest, **_storage_json(key, config)}, etag_header(config.digest))
+    return _read_response(config, **_storage_json(key, config))
 
 
 async def post_storage(node: Node, request: Request) -> Response:
     digest = if_match_digest(request)
     body = await body_as(request, StorageBody)
     key = STORAGE_PREFIX + body.id
-    return await _write_change(
-        node,
-        request,
-        lambda document: {key: _new_options(node, document, key, {"type": body.type.lower()} | option_texts(body.options))},
-        digest,
-        body.reason,
-    )
+
+    def change(document: Document) -> dict[str, Options | None]:
+        return {key: _new_options(node, document, key, {"type": body.type.lower()} | option_texts(body.options))}
+
+    return await _write_change(node, request, change, digest, body.reason)
 
 
 async def patch_storage(node: Node, request: Request) -> Response:
@@ -339,6 +318,11 @@ async def _write_change(node: Node, request: Request, change: ChangeFunction, di
     check_preview(request)
     result = await node.writer.change(change, ExpectedDigests(config=digest), reason=reason, dry_run=query_flag(request, "dry_run"))
     return json_response({**result.json(), **await preview_field(node, request, result)}, etag_header(result.digest))
+
+
+def _read_response(config: ConfigView, **fields: Any) -> Response:
+    """Return the fields with the digest that a later write must send in `If-Match`."""
+    return json_response({"digest": config.digest, **fields}, etag_header(config.digest))
 
 
 def _lun_json(key: str, config: ConfigView) -> dict[str, Any]:
@@ -406,7 +390,6 @@ def _supports_option(options: Options | None, key: str, name: str) -> bool:
     return scope is not None and normalize_option_name(name) in OPTION_TABLES[scope]
 
 
-W = Access.WRITE
 OPERATIONS = (
     Operation("GET", "/v1/config", get_config, "The configuration as JSON or SectionConfig text", text=True),
     Operation(
@@ -414,7 +397,7 @@ OPERATIONS = (
         "/v1/config",
         put_config,
         "Replace the configuration, all of it or nothing",
-        W,
+        WRITE,
         DocumentBody,
         text=True,
         digest=True,
@@ -425,21 +408,23 @@ OPERATIONS = (
         "/v1/config/edits",
         post_edits,
         "Change several entries in one edit",
-        W,
+        WRITE,
         EditBody,
         digest=True,
         query=DRY_RUN + PREVIEW_QUERY,
     ),
     Operation("GET", "/v1/config/defaults", get_defaults, "The defaults entry"),
-    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the defaults entry", W, PatchBody, digest=True, query=DRY_RUN),
+    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the defaults entry", WRITE, PatchBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/config/wwids", get_wwids, "The allow-listed LUNs"),
-    Operation("POST", "/v1/config/wwids", post_wwid, "Allow-list a LUN", W, LunBody, digest=True, query=DRY_RUN),
+    Operation("POST", "/v1/config/wwids", post_wwid, "Allow-list a LUN", WRITE, LunBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/config/wwids/{wwid}", get_wwid, "One LUN's options"),
-    Operation("PATCH", "/v1/config/wwids/{wwid}", patch_wwid, "Change a LUN's options", W, PatchBody, digest=True, query=DRY_RUN),
-    Operation("DELETE", "/v1/config/wwids/{wwid}", delete_wwid, "Take a LUN from the allow-list", W, digest=True, query=DRY_RUN_REASON),
+    Operation("PATCH", "/v1/config/wwids/{wwid}", patch_wwid, "Change a LUN's options", WRITE, PatchBody, digest=True, query=DRY_RUN),
+    Operation("DELETE", "/v1/config/wwids/{wwid}", delete_wwid, "Take a LUN from the allow-list", WRITE, digest=True, query=DRY_RUN_REASON),
     Operation("GET", "/v1/config/storages", get_storages_config, "The storages' options"),
-    Operation("POST", "/v1/config/storages", post_storage, "Add a storage", W, StorageBody, digest=True, query=DRY_RUN),
+    Operation("POST", "/v1/config/storages", post_storage, "Add a storage", WRITE, StorageBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/config/storages/{id}", get_storage_config, "One storage's options"),
-    Operation("PATCH", "/v1/config/storages/{id}", patch_storage, "Change a storage's options", W, PatchBody, digest=True, query=DRY_RUN),
-    Operation("DELETE", "/v1/config/storages/{id}", delete_storage, "Remove a storage", W, digest=True, query=DRY_RUN_REASON),
+    Operation(
+        "PATCH", "/v1/config/storages/{id}", patch_storage, "Change a storage's options", WRITE, PatchBody, digest=True, query=DRY_RUN
+    ),
+    Operation("DELETE", "/v1/config/storages/{id}", delete_storage, "Remove a storage", WRITE, digest=True, query=DRY_RUN_REASON),
 )

@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import OptionValues, ReasonText, body_as, json_response, query_flag
-from agent.api.routes import DRY_RUN, Access, Operation
+from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.edits.history.edit_json import explain_winner
 from agent.edits.history.previous_values import PreviousValue
 from agent.node import Node
@@ -95,7 +95,5 @@ async def post_resolve(node: Node, request: Request) -> Response:
 
 OPERATIONS = (
     Operation("GET", "/v1/conflicts", get_conflicts, "Entries that were changed on both sides"),
-    Operation(
-        "POST", "/v1/conflicts/{key:path}/resolve", post_resolve, "End a conflict with one value", Access.WRITE, ResolveBody, query=DRY_RUN
-    ),
+    Operation("POST", "/v1/conflicts/{key:path}/resolve", post_resolve, "End a conflict with one value", WRITE, ResolveBody, query=DRY_RUN),
 )

@@ -5,7 +5,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import ReasonText, body_as, etag_header, if_match_digest, json_response, query_flag, query_int
-from agent.api.routes import DRY_RUN, Access, Operation, ParameterKind, QueryParam
+from agent.api.routes import DRY_RUN, WRITE, Operation, ParameterKind, QueryParam
 from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.node import Node
 from store.errors import UsageError
@@ -46,7 +46,6 @@ async def get_rollout(node: Node, request: Request) -> Response:
     return json_response(rollout_json(node.runner.engine, node.view, edit))
 
 
-W = Access.WRITE
 OPERATIONS = (
     Operation(
         "GET",
@@ -56,7 +55,7 @@ OPERATIONS = (
         query=(QueryParam("key"), QueryParam("limit", ParameterKind.NUMBER), QueryParam("cursor")),
     ),
     Operation("GET", "/v1/history/{edit}", get_edit, "One edit, whole"),
-    Operation("POST", "/v1/history/{edit}/revert", post_revert, "Undo an edit by a new one", W, RevertBody, digest=True, query=DRY_RUN),
+    Operation("POST", "/v1/history/{edit}/revert", post_revert, "Undo an edit by a new one", WRITE, RevertBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/rollout", get_rollout, "How far the newest edit of the configuration has come"),
     Operation("GET", "/v1/rollout/{edit}", get_rollout, "How far an edit has come"),
 )

@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import body_partly_decoded, etag_header, if_match_digest, json_response, query_flag, request_reason
-from agent.api.routes import DRY_RUN_REASON, Access, Operation
+from agent.api.routes import DRY_RUN_REASON, WRITE, Operation
 from agent.edits.empty_input_check import NoSection
 from agent.edits.error_positions import with_line_numbers
 from agent.edits.lun_references import headers_by_wwid, line_numbers_by_wwid
@@ -98,7 +98,7 @@ OPERATIONS = (
         "/v1/config/import",
         post_import,
         "Take over a configuration file from elsewhere, which is known by its content (plain text)",
-        Access.WRITE,
+        WRITE,
         text=True,
         digest=True,
         query=DRY_RUN_REASON,

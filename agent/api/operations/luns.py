@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import ReasonText, body_as, json_response, query_flag
-from agent.api.routes import DRY_RUN, Access, Operation
+from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.diagnosis.disks import identity_of
 from agent.diagnosis.grouping import group_findings
 from agent.edits.accept.adapter import accept_adapter
@@ -208,7 +208,7 @@ OPERATIONS = (
         "/v1/luns/{wwid}/confirm-disk",
         post_confirm_disk,
         "Confirm that the serial numbers of a LUN belong to one disk",
-        Access.WRITE,
+        WRITE,
         ConfirmDiskBody,
         query=DRY_RUN,
     ),
@@ -217,21 +217,19 @@ OPERATIONS = (
         "/v1/luns/{wwid}/accept-size",
         post_accept_size,
         "Accept the size to which a LUN has shrunk",
-        Access.WRITE,
+        WRITE,
         AcceptSizeBody,
         query=DRY_RUN,
     ),
     Operation("GET", "/v1/luns/scan", get_scan, "LUNs that are seen and not allow-listed"),
     Operation("GET", "/v1/luns/{wwid}/paths", get_lun_paths, "A LUN's paths on each node, also of a native NVMe subsystem by its NQN"),
-    Operation(
-        "POST", "/v1/luns/{wwid}/accept", post_accept_paths, "Expect the paths that are there now", Access.WRITE, AcceptBody, query=DRY_RUN
-    ),
+    Operation("POST", "/v1/luns/{wwid}/accept", post_accept_paths, "Expect the paths that are there now", WRITE, AcceptBody, query=DRY_RUN),
     Operation(
         "POST",
         "/v1/adapters/accept",
         post_accept_adapter,
         "Give up the paths through ports that this node no longer has",
-        Access.WRITE,
+        WRITE,
         AdapterBody,
         query=DRY_RUN,
     ),

@@ -65,10 +65,8 @@ def _changed_rows(node: Node, request: Request, keys: list[tuple[str, str]]) -> 
     changes = node.view.changes_since(int(number)) if int(epoch) == node.runner.engine.identity.epoch else None
     if changes is None:
         return keys, {"whole": True, "gone": []}
-    return [key for key in keys if key in changes.changed], {
-        "whole": False,
-        "gone": [{"kind": k, "id": i} for k, i in sorted(changes.removed)],
-    }
+    removed = [{"kind": kind, "id": name} for kind, name in sorted(changes.removed)]
+    return [key for key in keys if key in changes.changed], {"whole": False, "gone": removed}
 
 
 _STATES = tuple(dict.fromkeys([state.value for state in (*CellState, *RollUp)]))

@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import ReasonText, body_as, json_response, query_flag
-from agent.api.routes import DRY_RUN, Access, Operation
+from agent.api.routes import DRY_RUN, WRITE, Operation
 from agent.membership.split_brain import changes_since_split
 from agent.node import Node
 from gossip.events import Located
@@ -52,11 +52,10 @@ async def post_rotate(node: Node, request: Request) -> Response:
     # After a leak, new keys are also the way out for a node whose keys are not accepted. A copy must not replace its original's keys.
     if (error := node.runner.refusal()) is not None and error.code == CLONED:
         raise error
-    await (
-        node.key_rotation.abandon_leaked_keys(dry_run=dry_run)
-        if body.leaked
-        else node.key_rotation.rotate(reason=body.reason, dry_run=dry_run)
-    )
+    if body.leaked:
+        await node.key_rotation.abandon_leaked_keys(dry_run=dry_run)
+    else:
+        await node.key_rotation.rotate(reason=body.reason, dry_run=dry_run)
     if not dry_run:
         await node.members.revoke_tokens()  # the tokens contain the old key
     return json_response({**node.key_rotation.describe(), "dry_run": dry_run})
@@ -112,15 +111,16 @@ async def put_address(node: Node, request: Request) -> Response:
     return json_response({"name": name, "connected": connected})
 
 
-W = Access.WRITE
 OPERATIONS = (
     Operation("GET", "/v1/keys", get_keys, "This node's public keys, and how far their last change is"),
-    Operation("POST", "/v1/keys/rotate", post_rotate, "Give this node new keys", W, RotateBody, query=DRY_RUN),
-    Operation("POST", "/v1/keys/accept", post_accept_keys, "Sign another member's new keys after a leak", W, CarriedBody, query=DRY_RUN),
-    Operation("POST", "/v1/members/{name}/vote", post_vote, "This node's vote for making a member an admin", W),
-    Operation("PUT", "/v1/members/{name}/address", put_address, "Look for a member at another address", W, AddressBody),
-    Operation("POST", "/v1/cluster/admin", post_promote, "Make this node an admin, by votes", W, CarriedBody, query=DRY_RUN),
+    Operation("POST", "/v1/keys/rotate", post_rotate, "Give this node new keys", WRITE, RotateBody, query=DRY_RUN),
+    Operation(
+        "POST", "/v1/keys/accept", post_accept_keys, "Sign another member's new keys after a leak", WRITE, CarriedBody, query=DRY_RUN
+    ),
+    Operation("POST", "/v1/members/{name}/vote", post_vote, "This node's vote for making a member an admin", WRITE),
+    Operation("PUT", "/v1/members/{name}/address", put_address, "Look for a member at another address", WRITE, AddressBody),
+    Operation("POST", "/v1/cluster/admin", post_promote, "Make this node an admin, by votes", WRITE, CarriedBody, query=DRY_RUN),
     Operation("GET", "/v1/cluster/fallen", get_revoked, "What fell with evicted members"),
-    Operation("POST", "/v1/cluster/fallen", post_confirm_revoked, "Confirm what fell: hosts follow", W, ConfirmBody, query=DRY_RUN),
+    Operation("POST", "/v1/cluster/fallen", post_confirm_revoked, "Confirm what fell: hosts follow", WRITE, ConfirmBody, query=DRY_RUN),
     Operation("GET", "/v1/cluster/split", get_split, "What was written here since another side retired this node"),
 )

@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import ReasonText, body_as, json_response, query_flag, request_reason
-from agent.api.routes import DRY_RUN, DRY_RUN_REASON, Access, Operation, ParameterKind, QueryParam
+from agent.api.routes import DRY_RUN, DRY_RUN_REASON, WRITE, Operation, ParameterKind, QueryParam
 from agent.membership.admins import admin_names
 from agent.node import Node
 from agent.reports.doctor import doctor_findings, recommendations
@@ -113,11 +113,8 @@ def connectivity_json(node: Node) -> dict[str, Any]:
 async def post_leave(node: Node, request: Request) -> Response:
     body = await body_as(request, LeaveBody)
     node.runner.require_writable()
-    return json_response(
-        await node.departure.leave(
-            purge=body.purge, wait_seconds=body.wait_seconds, reason=body.reason, dry_run=query_flag(request, "dry_run")
-        )
-    )
+    dry_run = query_flag(request, "dry_run")
+    return json_response(await node.departure.leave(purge=body.purge, wait_seconds=body.wait_seconds, reason=body.reason, dry_run=dry_run))
 
 
 async def get_level(node: Node, _: Request) -> Response:
@@ -139,26 +136,31 @@ async def get_doctor(node: Node, _: Request) -> Response:
     return json_response({**body, "recommendations": advice} if advice else body)
 
 
-W = Access.WRITE
 OPERATIONS = (
     Operation("GET", "/v1/members", get_members, "The members"),
     Operation("GET", "/v1/members/tokens", get_tokens, "The join tokens of this node"),
-    Operation("POST", "/v1/members/tokens", post_token, "Make a join token", W, TokenBody),
-    Operation("DELETE", "/v1/members/tokens/{id}", delete_token, "Revoke a join token", W),
+    Operation("POST", "/v1/members/tokens", post_token, "Make a join token", WRITE, TokenBody),
+    Operation("DELETE", "/v1/members/tokens/{id}", delete_token, "Revoke a join token", WRITE),
     Operation(
         "DELETE",
         "/v1/members/{name}",
         delete_member,
         "Retire or evict a member for good",
-        W,
+        WRITE,
         query=(*DRY_RUN_REASON, QueryParam("evict", ParameterKind.FLAG)),
     ),
     Operation(
-        "PUT", "/v1/members/{name}/maintenance", put_maintenance, "Begin or end a member's maintenance", W, MaintenanceBody, query=DRY_RUN
+        "PUT",
+        "/v1/members/{name}/maintenance",
+        put_maintenance,
+        "Begin or end a member's maintenance",
+        WRITE,
+        MaintenanceBody,
+        query=DRY_RUN,
     ),
     Operation("GET", "/v1/members/reach", get_reach, "Who sees whom"),
-    Operation("POST", "/v1/leave", post_leave, "Leave the cluster with this node", W, LeaveBody, query=DRY_RUN),
+    Operation("POST", "/v1/leave", post_leave, "Leave the cluster with this node", WRITE, LeaveBody, query=DRY_RUN),
     Operation("GET", "/v1/cluster/level", get_level, "The feature level of the cluster, and what members speak"),
-    Operation("PUT", "/v1/cluster/level", put_level, "Raise the feature level", W, LevelBody, query=DRY_RUN),
+    Operation("PUT", "/v1/cluster/level", put_level, "Raise the feature level", WRITE, LevelBody, query=DRY_RUN),
     Operation("GET", "/v1/doctor", get_doctor, "What is wrong here and what to do about it"),
 )

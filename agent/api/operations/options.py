@@ -11,6 +11,7 @@ from agent.api.requests import json_response
 from agent.api.routes import Operation
 from agent.node import Node
 from apply.options.lookup import STORAGE_TYPES, describe_options, input_field_for
+from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES
 
 
@@ -19,11 +20,6 @@ def options_json() -> dict[str, Any]:
     """Return the options of each entry type in group order, and the refused options with the reason for each."""
     options: dict[str, list[dict[str, Any]]] = {scope.value: [] for scope in OPTION_TABLES}
     refused: dict[str, dict[str, str]] = {scope.value: {} for scope in OPTION_TABLES}
-    forms = {
-        (scope.value, name): asdict(input_field_for(option.type))
-        for scope, table in OPTION_TABLES.items()
-        for name, option in table.items()
-    }
     for row in describe_options():
         if row.refused:
             refused[row.scope][row.name] = row.refused
@@ -33,7 +29,7 @@ def options_json() -> dict[str, Any]:
                     "name": row.name,
                     "group": row.group,
                     "values": row.type,
-                    "form": forms[row.scope, row.name],
+                    "form": asdict(input_field_for(OPTION_TABLES[Scope(row.scope)][row.name].type)),
                     "default": row.default,
                     "since": row.since,
                     "note": row.note,

@@ -6,7 +6,7 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
 from agent.api.requests import body_text, etag_header, if_match_digest, json_response, query_flag, request_reason, wants_text
-from agent.api.routes import DRY_RUN_REASON, PREVIEW_QUERY, Access, Operation
+from agent.api.routes import DRY_RUN_REASON, PREVIEW_QUERY, WRITE, Operation
 from agent.edits.draft_preview import prepare_preview
 from agent.edits.empty_input_check import check_overrides_not_emptied
 from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests, WriteResult
@@ -76,11 +76,10 @@ async def _write_overrides(node: Node, request: Request, change: Changes | Chang
     return json_response({**result.json(), **await preview_field(node, request, result)}, etag_header(result.overrides_digest))
 
 
-W = Access.WRITE
 _QUERY = DRY_RUN_REASON + PREVIEW_QUERY
 OPERATIONS = (
     Operation("GET", "/v1/overrides", get_overrides, "The free-form overrides", text=True),
-    Operation("PUT", "/v1/overrides", put_overrides, "Replace the overrides (plain text)", W, text=True, digest=True, query=_QUERY),
-    Operation("DELETE", "/v1/overrides", delete_overrides, "Clear the overrides", W, digest=True, query=_QUERY),
+    Operation("PUT", "/v1/overrides", put_overrides, "Replace the overrides (plain text)", WRITE, text=True, digest=True, query=_QUERY),
+    Operation("DELETE", "/v1/overrides", delete_overrides, "Clear the overrides", WRITE, digest=True, query=_QUERY),
     Operation("POST", "/v1/overrides/check", post_overrides_check, "Check overrides without writing them (plain text)", text=True),
 )

@@ -3,7 +3,7 @@
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.routes import Access, Operation
+from agent.api.routes import WRITE, Operation
 from agent.node import Node
 from store.codes.cluster import NO_RECORDING
 from store.errors import UnavailableError
@@ -22,6 +22,6 @@ OPERATIONS = (
         "/v1/recording",
         get_recording,
         "What this agent was told in the last minutes, and the state that it started from, as a file for a replay",
-        Access.WRITE,
+        WRITE,
     ),
 )

@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from agent.api.requests import body_as, json_response, query_flag
-from agent.api.routes import DRY_RUN, Access, Operation, QueryParam
+from agent.api.routes import DRY_RUN, WRITE, Operation, QueryParam
 from agent.node import Node
 from agent.reports.storages import storages_json, volumes_json
 from agent.view.lun_names import lun_names
@@ -104,7 +104,6 @@ async def post_allow_portals(node: Node, request: Request) -> Response:
     return json_response({"portals": sorted(portals), "allowed": not body.revoke, "edit": str(edit) if edit else None, "dry_run": dry_run})
 
 
-W = Access.WRITE
 OPERATIONS = (
     Operation("GET", "/v1/storages", get_storages, "Storages, what they stand on and how they fare on each node"),
     Operation(
@@ -119,21 +118,21 @@ OPERATIONS = (
         "/v1/storages/{id}/activate",
         post_activate,
         "Make a storage or volumes of it ready on this node",
-        W,
+        WRITE,
         ActivateBody,
         query=DRY_RUN,
     ),
-    Operation("POST", "/v1/storages/{id}/deactivate", post_deactivate, "Deactivate logical volumes on this node", W, DeactivateBody),
+    Operation("POST", "/v1/storages/{id}/deactivate", post_deactivate, "Deactivate logical volumes on this node", WRITE, DeactivateBody),
     Operation(
         "POST",
         "/v1/storages/{id}/create-vg",
         post_create_vg,
         "Make a storage's volume group on its base",
-        W,
+        WRITE,
         CreateGroupBody,
         query=DRY_RUN,
     ),
     Operation(
-        "POST", "/v1/portals/allow", post_allow_portals, "Let nodes log in at iSCSI portals, or no longer", W, AllowBody, query=DRY_RUN
+        "POST", "/v1/portals/allow", post_allow_portals, "Let nodes log in at iSCSI portals, or no longer", WRITE, AllowBody, query=DRY_RUN
     ),
 )

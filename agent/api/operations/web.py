@@ -13,7 +13,7 @@ from agent.access import name_service
 from agent.access.clients import Client, may_write
 from agent.access.web_sessions import WebSession
 from agent.api.requests import json_response
-from agent.api.routes import Access, Operation
+from agent.api.routes import WRITE, Operation
 from agent.node import Node
 from agent.view.matrix.cell_json import format_timestamp
 from store.errors import UnavailableError, UsageError
@@ -90,7 +90,7 @@ _SESSIONS = "/v1/web/sessions"
 OPERATIONS = (
     Operation("GET", "/v1/whoami", get_whoami, "Whom the agent takes the client for, and who the agent is"),
     Operation("POST", "/v1/web/links", post_link, "A one-time link to the web page; not for web sessions"),
-    Operation("GET", _SESSIONS, get_sessions, "The open web sessions; not for web sessions", Access.WRITE),
-    Operation("DELETE", _SESSIONS, delete_sessions, "End all web sessions, and forget unused links; not for web sessions", Access.WRITE),
-    Operation("DELETE", f"{_SESSIONS}/{{label}}", delete_session, "End a web session; not for web sessions", Access.WRITE),
+    Operation("GET", _SESSIONS, get_sessions, "The open web sessions; not for web sessions", WRITE),
+    Operation("DELETE", _SESSIONS, delete_sessions, "End all web sessions, and forget unused links; not for web sessions", WRITE),
+    Operation("DELETE", f"{_SESSIONS}/{{label}}", delete_session, "End a web session; not for web sessions", WRITE),
 )

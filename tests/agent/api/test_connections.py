@@ -28,7 +28,7 @@ class Users:
 
     def __init__(self, node: Any) -> None:
         self.node = node
-        self.door = node.server.config.http.door
+        self.gate = node.server.config.http.gate
         self.now = ROOT
         self.held = ExitStack()
 
@@ -62,7 +62,7 @@ def users(node: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Users]:
     monkeypatch.setattr(connections, "peer_credentials", lambda _: made.now)
     with made.held:
         yield made
-    wait_for("all places are free", lambda: not node.call(lambda: made.door.quota.in_use or made.door.refused or node.node.events.streams))
+    wait_for("all places are free", lambda: not node.call(lambda: made.gate.quota.in_use or made.gate.refused or node.node.events.streams))
 
 
 @pytest.mark.parametrize(
@@ -98,6 +98,6 @@ def test_a_request_holds_its_place_when_its_client_has_gone(users: Users, monkey
     wait_for("it is being answered", lambda: len(state.tasks))
     client.close()
     wait_for("it has gone", lambda: not state.connections)
-    taken = users.node.call(lambda: users.door.quota.in_use)
+    taken = users.node.call(lambda: users.gate.quota.in_use)
     users.node.call(done.set)
     assert taken == 1
