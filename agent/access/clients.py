@@ -36,6 +36,11 @@ class Client:
     groups: frozenset[int]
     session: str = ""
 
+    @property
+    def is_owner(self) -> bool:
+        """Whether the client is root or the agent's own user."""
+        return self.uid in (0, os.geteuid())
+
 
 def peer_credentials(connection: socket.socket) -> Client:
     """Return the credentials of the connection's peer, as reported by the kernel."""
@@ -55,7 +60,7 @@ async def may_write(client: Client, admin_group: str) -> bool:
     The user of a web session must still be in the group. Raises UnavailableError `names-unavailable` if the name service is needed
     and does not respond.
     """
-    if client.uid in (0, os.geteuid()):
+    if client.is_owner:
         return True
     admin_gid = await name_service.host_name_service.gid(admin_group)
     if admin_gid is None or admin_gid not in client.groups:

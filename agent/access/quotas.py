@@ -1,6 +1,5 @@
 """Per-user quotas for shared slots, such as connections, so that no local user can lock out another."""
 
-import os
 from collections import Counter
 from enum import Enum
 from typing import NamedTuple
@@ -26,7 +25,7 @@ class SlotHolder(NamedTuple):
 
 def slot_holder_of(client: Client, admin_gid: int | None) -> SlotHolder:
     """Return the user and tier that a client's slots are charged to. `admin_gid` is None if the admin group is unknown."""
-    if client.uid in (0, os.geteuid()):
+    if client.is_owner:
         return SlotHolder(UserTier.OWNER, client.uid)
     return SlotHolder(UserTier.WRITER if admin_gid in client.groups else UserTier.READER, client.uid)
 

@@ -4,16 +4,15 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from agent.diagnosis.cluster import Evidence
+from agent.diagnosis.disks import DATA_RISK_CODES
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS, with_rank
 from store.codes.finding import Finding
-from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
 from store.codes.table import needs_action
 from store.document import STORAGE_PREFIX, WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up
 
 _KEY_PREFIXES = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
-_AT_RISK = frozenset({MERGED_LUNS, LUN_SHRUNK})
 """Codes that concern every node that has the LUN, whichever node reports them."""
 
 
@@ -42,7 +41,7 @@ def _findings_on(findings: Collection[Finding], nodes: Collection[str]) -> Itera
     for finding in findings:
         if affected := tuple(node for node in finding.nodes if node in nodes):
             yield finding._replace(nodes=affected)
-        elif nodes and finding.code in _AT_RISK:
+        elif nodes and finding.code in DATA_RISK_CODES:
             yield finding
 
 

@@ -11,7 +11,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
-from agent.loops.storage.allowed_portals import PORTAL_RECORD_KIND as PORTALS
+from agent.loops.storage.allowed_portals import PORTAL_RECORD_KIND
 from agent.settings.schema import Settings
 from agent.statedir import applied_clock, watermark
 from agent.statedir.bootstrap import found_cluster
@@ -20,7 +20,7 @@ from agent.statedir.recovery import COPY_MARKER, OpenedState, open_state
 from agent.view.config_view import ConfigView
 from apply.config.login_portals import PORTAL_PREFIX, login_portals
 from apply.health.disk_acceptances import DISK_PREFIX
-from gossip.join.tokens import TOKEN_RECORD_KIND as TOKENS
+from gossip.join.tokens import TOKEN_RECORD_KIND
 from store import atomic_file
 from store.document import Options, in_document
 from store.errors import UsageError, abbreviate_list
@@ -83,7 +83,7 @@ async def _write_new_cluster(state: OpenedState, settings: Settings) -> None:
     old, directory = state.identity, settings.node.state_dir
     identity, member, first = found_cluster(settings, state.keys, old.name, old.cluster_name, state.replica.registers.level)
     log = [first]
-    for changes in _carried_over_changes(state.replica, old.name, await state.database.load_records(PORTALS)):
+    for changes in _carried_over_changes(state.replica, old.name, await state.database.load_records(PORTAL_RECORD_KIND)):
         number = len(log) + 1
         edit = Edit(
             identity.actor, number, {identity.actor: len(log)}, number, old.name, time.time(), sorted_changes(changes), "taken along"
@@ -93,7 +93,7 @@ async def _write_new_cluster(state: OpenedState, settings: Settings) -> None:
     (directory / watermark.WATERMARK_FILE).unlink()
     atomic_file.sync_directory(directory)
     meta = {"node": encode_node_identity(identity), "epoch": state.epoch.to_bytes(8, "big")}
-    await state.database.reset_for_new_cluster(meta, log, (applied_clock.APPLIED_RECORD_KIND, TOKENS))
+    await state.database.reset_for_new_cluster(meta, log, (applied_clock.APPLIED_RECORD_KIND, TOKEN_RECORD_KIND))
     (directory / COPY_MARKER).unlink(missing_ok=True)  # The new cluster has no original.
     watermark.write_watermark(directory, watermark.Watermark(identity, state.epoch, len(log), len(log), (member,)))
 

@@ -4,10 +4,11 @@ import shlex
 import shutil
 from collections.abc import Collection, Iterator
 from ipaddress import ip_address
-from typing import Any
 
+from agent.diagnosis.disks import DATA_RISK_CODES
 from agent.node import Node
 from agent.reports.diagnose import current_diagnosis
+from agent.reports.node_findings import list_names
 from agent.statedir.bootstrap import advertised_endpoint
 from agent.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
 from agent.view.connectivity import describe_broken_links, read_connectivity
@@ -29,18 +30,16 @@ from store.codes.entry import Severity
 from store.codes.files import FILE_LIMIT
 from store.codes.finding import Finding, Subject, finding
 from store.codes.host import CLOCK_SKEW
-from store.codes.maps import FLAPPING, LUN_SHRUNK, MERGED_LUNS
+from store.codes.maps import FLAPPING
 from store.codes.settings import RECHECK_WWID_OFF
 from store.codes.table import hint_for
-from store.errors import PathmeshError, UsageError, abbreviate_list
+from store.errors import PathmeshError, UsageError
 from store.health.cells import GOSSIP_REACH, MULTIPATH_MAP, STORAGE
 from store.replica.auth.key_rotation import successor_actor
 from store.replica.clocks import covers
 
 MIN_FREE_DISK_BYTES = 256 * 2**20
-_MAX_LISTED = 5
 _SEVERITY_ORDER = [*Severity]
-_AT_RISK = frozenset({MERGED_LUNS, LUN_SHRUNK})
 
 
 def doctor_findings(node: Node) -> list[Finding]:
@@ -66,7 +65,7 @@ def recommendations(node: Node) -> list[Finding]:
 
 
 def _affects_local_resource(problem: Finding, local_ids: Collection[str]) -> bool:
-    return (problem.about is Subject.STORAGE or problem.code in _AT_RISK) and not set(local_ids).isdisjoint(problem.ids)
+    return (problem.about is Subject.STORAGE or problem.code in DATA_RISK_CODES) and not set(local_ids).isdisjoint(problem.ids)
 
 
 def _check_connections(node: Node) -> Iterator[Finding]:
@@ -81,7 +80,7 @@ def _check_connections(node: Node) -> Iterator[Finding]:
         yield _not_connected(node, peer, Severity.INFO if peer.name in in_maintenance else None, now)
     flapping = [peer.name for peer in engine.peers.values() if engine.failure_detector.flapping(peer.name, now)]
     if flapping:
-        yield finding(FLAPPING, f"lost and found again and again: {_list_names(flapping)}", "its network, its load, its agent")
+        yield finding(FLAPPING, f"lost and found again and again: {list_names(flapping)}", "its network, its load, its agent")
     reports = {name: read_connectivity(node.view.cell(name, GOSSIP_REACH, "reach")) for name in node.view.fresh_nodes()}
     for line in describe_broken_links({**reports, node.identity.name: node.host.connectivity}):
         yield finding(REACH, line)
@@ -167,7 +166,7 @@ def _check_endpoint(node: Node) -> Iterator[Finding]:
         yield finding(ENDPOINT_DIFFERS, message, hint_for(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=address))
     others = [m.name for m in node.runner.engine.replica.registry.active if m.name != member.name and not _is_loopback(m.endpoint)]
     if others and _is_loopback(member.endpoint):
-        message = f"this node is registered at {member.endpoint}, where no other host can reach it; {_list_names(others)} are elsewhere"
+        message = f"this node is registered at {member.endpoint}, where no other host can reach it; {list_names(others)} are elsewhere"
         yield finding(ADVERTISES_LOOPBACK, message)
 
 
@@ -177,8 +176,3 @@ def _is_loopback(endpoint: str) -> bool:
         return host == "localhost" or ip_address(host).is_loopback
     except (UsageError, ValueError):
         return False  # a host name, or a format from another version
-
-
-def _list_names(names: Any) -> str:
-    """Return the first few names in sorted order, and how many more there are."""
-    return abbreviate_list(sorted(names), _MAX_LISTED)

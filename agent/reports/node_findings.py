@@ -95,15 +95,15 @@ def _check_trust(node: Node) -> Iterator[Finding]:
     engine = node.runner.engine
     if engine.damaged:
         yield finding(
-            EDITS_DAMAGED, f"{CODE_TABLE[EDITS_DAMAGED].description}: {_list_names([short_edit_id(dot) for dot in engine.damaged])}"
+            EDITS_DAMAGED, f"{CODE_TABLE[EDITS_DAMAGED].description}: {list_names([short_edit_id(dot) for dot in engine.damaged])}"
         )
     if (member := engine.member) is None or not member.active:
         return
     if unconfirmed := engine.replica.unconfirmed_keys:
-        yield finding(EDITS_FELL, f"{CODE_TABLE[EDITS_FELL].description}: {_list_names(unconfirmed)}")
+        yield finding(EDITS_FELL, f"{CODE_TABLE[EDITS_FELL].description}: {list_names(unconfirmed)}")
     if engine.split_sides:
         yield finding(
-            SPLIT, f"this node and {_list_names(engine.split_sides)} have retired each other, and both go on: two clusters, one storage"
+            SPLIT, f"this node and {list_names(engine.split_sides)} have retired each other, and both go on: two clusters, one storage"
         )
     if not admin_names(engine):
         yield finding(NO_ADMIN, hint=hint_for(NO_ADMIN, NODE=member.name))
@@ -119,7 +119,7 @@ def _check_name_collisions(names: Iterable[str]) -> Iterator[Finding]:
     for variants in spellings.values():
         if len(variants) > 1:
             choice = " or ".join(map(retire, variants[:_MAX_LISTED]))
-            yield finding(NAMES_ALIKE, f"{entry.description}: {_list_names(variants)}", entry.hint.replace(retire("NODE"), choice))
+            yield finding(NAMES_ALIKE, f"{entry.description}: {list_names(variants)}", entry.hint.replace(retire("NODE"), choice))
 
 
 def _check_identity(node: Node) -> Iterator[Finding]:
@@ -132,7 +132,7 @@ def _check_identity(node: Node) -> Iterator[Finding]:
     forgotten = _forgotten_members(node)
     if forgotten:
         message = (
-            f"this node remembers {_list_names(forgotten)} as members from before it was restored, "
+            f"this node remembers {list_names(forgotten)} as members from before it was restored, "
             f"and no other knows of them: what they wrote "
             "may be in effect here, so it is not taken off this host"
         )
@@ -170,10 +170,10 @@ def _check_configuration(node: Node) -> Iterator[Finding]:
         )
         yield finding(LEVEL_ABOVE, message)
     if engine.frozen:
-        message = f"{len(engine.frozen)} keys differ from a peer's beyond repair, so nothing is applied here: {_list_names(engine.frozen)}"
+        message = f"{len(engine.frozen)} keys differ from a peer's beyond repair, so nothing is applied here: {list_names(engine.frozen)}"
         yield finding(FROZEN, message)
     elif engine.diverged:
-        yield finding(DIVERGED, f"the same edits have led to another state on {_list_names(engine.diverged)}")
+        yield finding(DIVERGED, f"the same edits have led to another state on {list_names(engine.diverged)}")
     if engine.snapshot_source is not None:
         received, total = engine.snapshot_progress
         progress = f": {received:,} of {total:,} bytes" if total else ""
@@ -200,6 +200,6 @@ def _name_with_age(node: Node, name: str) -> str:
     return f"{name} (last heard {approximate_duration(age)} ago)" if age > 15 else name
 
 
-def _list_names(names: Collection[str]) -> str:
+def list_names(names: Collection[str]) -> str:
     """Return the first few names in sorted order, and how many more there are."""
     return abbreviate_list(sorted(names), _MAX_LISTED)

@@ -7,12 +7,10 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from agent.settings.file import DEFAULT_PATH
-from agent.settings.file import check_settings as check_settings
+from agent.settings.file import DEFAULT_PATH, check_settings
 from agent.settings.schema import Settings
 from agent.statedir.node_identity import decode_node_identity
-from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME
-from agent.statedir.watermark import Watermark, WatermarkDamaged, read_watermark
+from agent.statedir.watermark import WATERMARK_FILE, Watermark, WatermarkDamaged, read_watermark
 from gossip.wire.keys import NodeKeys
 from store.codes.entry import Code, Severity
 from store.codes.files import (
@@ -74,7 +72,7 @@ def _check_state_dir(settings: Settings) -> Iterator[Finding]:
         yield _error_finding(error)
         return
     except WatermarkDamaged as error:
-        yield finding(GUARD_DAMAGED, f"{directory / GUARD_NAME}: cannot be used: {error}")
+        yield finding(GUARD_DAMAGED, f"{directory / WATERMARK_FILE}: cannot be used: {error}")
         watermark = None
     if mode & 0o077:
         yield finding(STATE_MODE, f"{directory}: mode {mode:04o} lets others look into it", f"chmod 700 {directory}")
@@ -141,8 +139,8 @@ def _has_checkpoint_table(database: sqlite3.Connection) -> bool:
 
 def _check_watermark(path: Path, watermark: Watermark | None, actor: bytes, epoch: int, clock: Vector) -> Iterator[Finding]:
     if watermark is None:
-        yield finding(GUARD_MISSING, f"{path.with_name(GUARD_NAME)}: there is none")
+        yield finding(GUARD_MISSING, f"{path.with_name(WATERMARK_FILE)}: there is none")
     elif watermark.birth.actor != actor:
-        yield finding(GUARD_MISMATCH, f"{path.with_name(GUARD_NAME)}: guards another node, {watermark.birth.name}")
+        yield finding(GUARD_MISMATCH, f"{path.with_name(WATERMARK_FILE)}: guards another node, {watermark.birth.name}")
     elif not watermark.is_consistent_with(epoch, clock):
         yield finding(DATABASE_RESTORED, f"{path}: it is not the newest that this node had")

@@ -1,9 +1,10 @@
 """Value types of settings. Each type parses and validates a TOML value, and describes the values that it accepts."""
 
 import re
+from abc import ABC, abstractmethod
 from ipaddress import ip_address, ip_network
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any
 
 from store.document import parse_bool
 
@@ -16,28 +17,25 @@ WILDCARDS = frozenset(("*", "0.0.0.0", "[::]"))
 _HOST = r"(?:\*|\[[0-9A-Fa-f:.]+(?:%[A-Za-z0-9_.-]+)?\]|[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?)"
 
 
-class SettingType(Protocol):
-    """The type of a setting. `parse` returns the typed value or raises `ValueError`. `expected` describes the valid values."""
+class SettingType(ABC):
+    """The type of a setting. `expected` describes the valid values."""
 
     expected: str
 
-    def parse(self, value: object) -> object: ...
-
-    def show(self, value: Any) -> str: ...
-
-
-class _BaseType:
-    """The base class of all value types. It formats a value as TOML."""
-
-    expected = ""
+    @abstractmethod
+    def parse(self, value: object) -> object:
+        """Return the typed value for a TOML value, or raise `ValueError`."""
 
     def show(self, value: Any) -> str:
+        """Format a typed value as TOML."""
+        if isinstance(value, tuple | list):
+            return f"[{', '.join(map(self.show, value))}]"
         if isinstance(value, bool):
             return "true" if value else "false"
         return str(value) if isinstance(value, int) else f'"{value}"'
 
 
-class IntRange(_BaseType):
+class IntRange(SettingType):
     """An integer from `low` to `high`, inclusive."""
 
     def __init__(self, low: int, high: int) -> None:
@@ -50,7 +48,7 @@ class IntRange(_BaseType):
         return value
 
 
-class BoolType(_BaseType):
+class BoolType(SettingType):
     """A TOML boolean, or a string with the same meaning."""
 
     expected = "true or false"
@@ -62,7 +60,7 @@ class BoolType(_BaseType):
         return parsed
 
 
-class OneOf(_BaseType):
+class OneOf(SettingType):
     """One of a fixed set of strings, ignoring case."""
 
     def __init__(self, *words: str) -> None:
@@ -75,7 +73,7 @@ class OneOf(_BaseType):
         return value.lower()
 
 
-class PatternType(_BaseType):
+class PatternType(SettingType):
     """A string that fully matches a pattern."""
 
     def __init__(self, pattern: re.Pattern[str], expected: str) -> None:
@@ -87,7 +85,7 @@ class PatternType(_BaseType):
         return value
 
 
-class AbsolutePath(_BaseType):
+class AbsolutePath(SettingType):
     """An absolute path. With `for_socket`, its length is limited to `UNIX_PATH_BYTES` bytes."""
 
     def __init__(self, *, for_socket: bool = False) -> None:
@@ -116,7 +114,7 @@ class PathOrNone(AbsolutePath):
         return super().show(value or "")
 
 
-class Networks(_BaseType):
+class Networks(SettingType):
     """A list of IP networks. A single address counts as a network of one host."""
 
     expected = 'a list of IP networks or addresses without ports, as ["10.0.1.0/24", "2001:db8::10"]'
@@ -126,11 +124,8 @@ class Networks(_BaseType):
             raise ValueError
         return tuple(str(ip_network(network)) for network in value)
 
-    def show(self, value: Any) -> str:
-        return "[" + ", ".join(f'"{network}"' for network in value) + "]"
 
-
-class DaemonSocket(_BaseType):
+class DaemonSocket(SettingType):
     """The address of multipathd's socket: `@name` is in the abstract name space, anything else is a path."""
 
     expected = f'"@" and an abstract socket name, or an absolute path, at most {UNIX_PATH_BYTES} bytes'
@@ -143,7 +138,7 @@ class DaemonSocket(_BaseType):
         return value
 
 
-class EndpointType(_BaseType):
+class EndpointType(SettingType):
     """HOST:PORT after a fixed prefix. `wildcard` allows the addresses that are only valid for listening."""
 
     def __init__(self, prefix: str, *, wildcard: bool) -> None:
@@ -207,7 +202,7 @@ class LoopbackEndpoint(EndpointType):
 MAIL_ADDRESS = re.compile(r"[\w+=%'-]{1,64}(?:\.[\w+=%'-]{1,64}){0,8}(?:@[A-Za-z0-9-]{1,63}(?:\.[A-Za-z0-9-]{1,63}){0,8})?", re.ASCII)
 
 
-class MailAddresses(_BaseType):
+class MailAddresses(SettingType):
     """A list of mail addresses, or a single address. Duplicates are removed, ignoring case."""
 
     MAX_COUNT = 8
@@ -221,9 +216,6 @@ class MailAddresses(_BaseType):
             raise ValueError
         return tuple({address.lower(): address for address in addresses}.values())
 
-    def show(self, value: Any) -> str:
-        return "[" + ", ".join(map(super().show, value)) + "]"
-
 
 def is_url(text: str) -> bool:
     """Return whether `text` is an HTTP or HTTPS URL that can be requested without further escaping."""
@@ -236,7 +228,7 @@ def is_url(text: str) -> bool:
         return False
 
 
-class UrlOrFile(_BaseType):
+class UrlOrFile(SettingType):
     """A URL, or the path of a file that contains one."""
 
     expected = "an http:// or https:// URL in ASCII without blanks, or the absolute path of a file that holds one"
@@ -249,7 +241,7 @@ _DECIMAL_MISTAKES = frozenset({400, 440, 444, 500})
 """Read-only modes mistakenly written as decimal integers. They equal 0620, 0670, 0674 and 0764, which would grant write access."""
 
 
-class FileMode(_BaseType):
+class FileMode(SettingType):
     """The permission bits of a file, in octal."""
 
     expected = 'permission bits in octal, "0600" to "0777" (or 0o660 without quotes)'

@@ -15,8 +15,7 @@ from agent.settings.schema import Settings
 from agent.statedir.node_identity import NodeIdentity, encode_node_identity, set_aside_command
 from agent.statedir.recovery import COPY_MARKER
 from agent.statedir.restore_swap import finish_if_interrupted
-from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME
-from agent.statedir.watermark import Watermark, WatermarkDamaged, read_watermark, write_watermark
+from agent.statedir.watermark import WATERMARK_FILE, Watermark, WatermarkDamaged, read_watermark, write_watermark
 from gossip.join.client import build_join_request, request_join
 from gossip.join.messages import JoinCode, JoinReply
 from gossip.join.tokens import JoinToken
@@ -116,7 +115,7 @@ def _routed_address() -> str | None:
 
 def _refuse_if_set_up(settings: Settings, stage: _Stage, token: JoinToken | None = None) -> None:
     directory = settings.node.state_dir
-    traces = (directory / GUARD_NAME, *(settings.node.keys_dir / name for name in _KEY_FILES))
+    traces = (directory / WATERMARK_FILE, *(settings.node.keys_dir / name for name in _KEY_FILES))
     existing = directory / DATABASE_FILE_NAME if stage is not _Stage.NOTHING else next((path for path in traces if path.exists()), None)
     if existing is not None:
         raise UsageError(
@@ -139,7 +138,7 @@ def _describe_cluster(state_dir: Path, token: JoinToken | None) -> str:
 def _undo(settings: Settings) -> None:
     """Remove the files that setup created. The keys are removed first, because only the database marks them as leftovers."""
     _remove_keys(settings)
-    _remove_files(settings.node.state_dir, [GUARD_NAME, *(f"{DATABASE_FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
+    _remove_files(settings.node.state_dir, [WATERMARK_FILE, *(f"{DATABASE_FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
 
 
 def _remove_keys(settings: Settings) -> None:
@@ -253,7 +252,7 @@ async def _read_stage(settings: Settings) -> _Stage:
 
 def _stage_of(settings: Settings, loaded: StoredState) -> _Stage:
     # The watermark file is the last thing that a join writes, and the epoch is the first thing that an agent writes.
-    complete = "node" in loaded.meta and ("epoch" in loaded.meta or (settings.node.state_dir / GUARD_NAME).exists())
+    complete = "node" in loaded.meta and ("epoch" in loaded.meta or (settings.node.state_dir / WATERMARK_FILE).exists())
     if _JOINING in loaded.meta and not complete and not loaded.log:
         return _Stage.JOINING
     if "node" in loaded.meta or loaded.log:

@@ -26,8 +26,15 @@ from agent.statedir.applied_clock import RESTORE_KIND
 from agent.statedir.key_change import KeyChange, identity_after_change, install_decided_keys, watermark_after_change
 from agent.statedir.node_identity import NodeIdentity, decode_node_identity, encode_node_identity, not_a_member_error, set_aside_command
 from agent.statedir.restore_swap import finish_if_interrupted
-from agent.statedir.watermark import COUNTER_BLOCK, Watermark, WatermarkDamaged, WatermarkFile, read_watermark, write_watermark
-from agent.statedir.watermark import WATERMARK_FILE as GUARD_NAME
+from agent.statedir.watermark import (
+    COUNTER_BLOCK,
+    WATERMARK_FILE,
+    Watermark,
+    WatermarkDamaged,
+    WatermarkFile,
+    read_watermark,
+    write_watermark,
+)
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys
 from store import atomic_file
@@ -313,14 +320,14 @@ def _load_replica(identity: NodeIdentity, loaded: StoredState, settings: Setting
 
 def _mismatch_error(directory: Path, actual: str, expected: str) -> UsageError:
     return UsageError(
-        f"{directory}/{GUARD_NAME}: guards {expected}, not {actual} here",
+        f"{directory}/{WATERMARK_FILE}: guards {expected}, not {actual} here",
         code=GUARD_MISMATCH,
     )
 
 
 def _watermark_missing_message(directory: Path, watermark_error: str) -> str:
     detail = f"cannot be used ({watermark_error})" if watermark_error else "is missing"
-    return f"{directory / GUARD_NAME}: the guard file {detail}; without it nobody can tell whether the database is the newest"
+    return f"{directory / WATERMARK_FILE}: the guard file {detail}; without it nobody can tell whether the database is the newest"
 
 
 def _rollback_message(database: Database, watermark: Watermark, epoch: int, counter: int) -> str:

@@ -24,7 +24,7 @@ import msgspec
 import structlog
 
 from agent.statedir.node_identity import NodeIdentity
-from store import atomic_file as durable
+from store import atomic_file
 from store.codes.files import GUARD_NOT_WRITTEN, GUARD_UNREADABLE
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import Member
@@ -116,7 +116,7 @@ def write_watermark(state_dir: Path, watermark: Watermark) -> None:
     """Atomically and durably write the file with mode 0600. On failure, raises UnavailableError and leaves the previous file."""
     path = state_dir / WATERMARK_FILE
     try:
-        durable.write(path, encode_watermark(watermark))
+        atomic_file.write(path, encode_watermark(watermark))
     except OSError as error:
         raise UnavailableError(
             f"{path}: cannot be written: {error.strerror}",

@@ -1,7 +1,5 @@
 """API operations for key rotation, revoked edits, replacing a lost admin, and members that have moved or split off."""
 
-import os
-
 import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
@@ -79,7 +77,7 @@ async def post_promote(node: Node, request: Request) -> Response:
 
 
 def _require_root(request: Request) -> None:
-    if request.state.client.uid not in (0, os.geteuid()):
+    if not request.state.client.is_owner:
         raise PathmeshError("only root speaks for this node in making an admin", code="forbidden", hint="run it as root")
 
 

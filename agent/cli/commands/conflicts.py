@@ -28,7 +28,6 @@ from agent.cli.writes import (
 )
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
-from store.replica.audit_user import format_author
 from store.text_bounds import check_json_nesting
 from store.text_decoding import InvalidText, strip_punctuation
 

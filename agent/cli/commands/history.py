@@ -24,7 +24,6 @@ from agent.cli.output import (
     printable_line,
 )
 from agent.cli.writes import WriteOptions, format_edit, preview_and_write, print_write_result, resolve_digest, write_options
-from store.replica.audit_user import format_author
 
 HISTORY_ROUTE = "/v1/history"
 ROLLOUT_ROUTE = "/v1/rollout"

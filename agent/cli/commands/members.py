@@ -9,18 +9,8 @@ from agent.cli.base import CliUsageError, Command, CommandGroup
 from agent.cli.client import percent_encode
 from agent.cli.commands.member_recovery import anew, evict, fallen, find, promote, split, take_over, vote
 from agent.cli.console import Console
-from agent.cli.output import ColouredCell
-from agent.cli.output import FormattedValue
-from agent.cli.output import TableCell
-from agent.cli.output import format_age
-from agent.cli.output import format_value
-from agent.cli.output import short_digest
-from agent.cli.output import state_cell
-from agent.cli.writes import Duration
-from agent.cli.writes import WriteOptions
-from agent.cli.writes import checked_client
-from agent.cli.writes import succeed_if_exists
-from agent.cli.writes import write_options
+from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest, state_cell
+from agent.cli.writes import Duration, WriteOptions, checked_client, succeed_if_exists, write_options
 from store.errors import PathmeshError
 from store.replica.audit_user import format_author
 

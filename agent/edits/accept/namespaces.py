@@ -1,9 +1,9 @@
 """Accepting that NVMe namespaces, or single paths to them, are gone."""
 
-import time
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from agent.edits.accept.paths import expiry_fields
 from agent.edits.writer import EditWriter
 from agent.view.cluster_view import ClusterView
 from apply.cells.nvme_subsystem import SubsystemDetail
@@ -60,8 +60,7 @@ async def accept_namespaces(
     """Write the edit that makes each node stop expecting its `losses`. Return None for a dry run, or if there are no losses."""
     if not losses:
         return None
-    now = round(time.time())
-    expiry = {"expires": ""} if expires_seconds is None else {"since": str(now), "expires": str(now + expires_seconds)}
+    expiry = expiry_fields(expires_seconds)
     changes = {
         f"ack/{name}/{ACCEPTANCE_PREFIX}{nqn}": {"paths": "\n".join(lost.entries), "reason": reason, "by": by, **expiry}
         for name, lost in losses.items()

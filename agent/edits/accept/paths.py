@@ -118,8 +118,7 @@ async def accept_paths(
         name for name, paths in accepted.items() if not paths.kept and expected is not None and name in expected.nodes
     )
     _require_as_shown(wwid, {name: paths.kept for name, paths in accepted.items()}, shown)
-    now = round(time.time())
-    expiry = {"expires": ""} if expires_seconds is None else {"since": str(now), "expires": str(now + expires_seconds)}
+    expiry = expiry_fields(expires_seconds)
     changes = {
         f"ack/{name}/{wwid}": {"paths": "\n".join(paths.kept), "reason": reason, "by": by, **expiry} for name, paths in accepted.items()
     }
@@ -134,6 +133,12 @@ async def accept_paths(
         return AcceptedPaths(accepted, left_out, None, still_expected)
     edit = await writer.record(changes, reason=reason or f"accepted the paths of {wwid}", dry_run=dry_run)
     return AcceptedPaths(accepted, left_out, edit, still_expected)
+
+
+def expiry_fields(seconds: int | None) -> dict[str, str]:
+    """Return the stored fields of an acceptance that expires after `seconds`, or never."""
+    now = round(time.time())
+    return {"expires": ""} if seconds is None else {"since": str(now), "expires": str(now + seconds)}
 
 
 def _node_paths(node: str, wwid: str, cell: CellView) -> NodePaths:
