@@ -41,6 +41,8 @@ ALARM_REPEAT_SECONDS = 60.0
 """An alarm that repeats within this time produces no new event."""
 MAX_KEYS_PER_EVENT = 16
 
+_MATRIX_KINDS = ("path-lost", "path-failed", "path-back", "paths-expected", "lun", "apply", "cell", "cells", "flapping", "settled")
+"""The kinds of event that a comparison of rows produces, in the order in which they are logged."""
 _COMPACTED, _SNAPSHOTS = "edits_collected", "snapshots_taken"
 
 
@@ -260,16 +262,8 @@ class EventProducer:
     def _log_matrix_changes(self) -> None:
         """Log the changes in the matrix since the last comparison."""
         drafts = self._matrix.collect(time.monotonic())
-        self._log_drafts("path-lost", drafts["path-lost"])
-        self._log_drafts("path-failed", drafts["path-failed"])
-        self._log_drafts("path-back", drafts["path-back"])
-        self._log_drafts("paths-expected", drafts["paths-expected"])
-        self._log_drafts("lun", drafts["lun"])
-        self._log_drafts("apply", drafts["apply"])
-        self._log_drafts("cell", drafts["cell"])
-        self._log_drafts("cells", drafts["cells"])
-        self._log_drafts("flapping", drafts["flapping"])
-        self._log_drafts("settled", drafts["settled"])
+        for kind in _MATRIX_KINDS:
+            self._log_drafts(kind, drafts[kind])
 
     # -- logging ------------------------------------------------------------------------------------------------------
 

@@ -522,8 +522,10 @@ async def test_a_loss_after_a_change_that_nobody_looked_at_is_one_event(memory_c
 
 def test_every_kind_that_is_told_is_listed_and_every_listed_one_is_told() -> None:
     source = Path(event_sources.__file__).read_text()
-    told = set(re.findall(r'(?:note|_tell)\(\s*"([a-z-]+)"', source)) | set(re.findall(r'"(late-edit)" if late else "(?:edit)"', source))
-    told |= {"edit", AGENT_STOPPED, *(f"member-{state.value}" for state in MemberState)}
+    told = set(re.findall(r'(?:append|_log_drafts)\(\s*"([a-z-]+)"', source)) | set(
+        re.findall(r'"(late-edit)" if late else "(?:edit)"', source)
+    )
+    told |= {"edit", *event_sources._MATRIX_KINDS, AGENT_STOPPED, *(f"member-{state.value}" for state in MemberState)}
     assert told == set(EVENT_KINDS)
 
 

@@ -369,7 +369,7 @@ async def test_that_the_kernel_cannot_be_heard_is_a_note(
 
     monkeypatch.setattr("agent.loops.health.uevents.open_monitor", fails)
     defaults = poll_loop.UeventWatcher.__init__.__kwdefaults__
-    monkeypatch.setattr(poll_loop.UeventWatcher.__init__, "__kwdefaults__", {**defaults, "opening": fails})
+    monkeypatch.setattr(poll_loop.UeventWatcher.__init__, "__kwdefaults__", {**defaults, "monitor_factory": fails})
     cluster = memory_cluster("n1")
     await configure(cluster)
     watched = Watched(cluster["n1"], tmp_path, udev="auto")

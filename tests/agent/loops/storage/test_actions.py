@@ -14,7 +14,6 @@ from agent.loops.storage import actions
 from agent.loops.storage.actions import StorageActions
 from agent.loops.storage.poll import STORAGE_STALE_SECONDS, StorageLoop
 from agent.settings.schema import MultipathSettings
-from apply.cells.apply_outcome import ApplyError
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import build_model
 from apply.host.run_command import HostProgramRunner
@@ -58,7 +57,7 @@ class Known:
     why: Finding | None = None
     whole = True
 
-    def held(self) -> ApplyError | None:
+    def hold_reason(self) -> Finding | None:
         return self.why
 
     async def may_remove(self, config: Any) -> bool:

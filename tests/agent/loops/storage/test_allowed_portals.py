@@ -194,7 +194,7 @@ async def test_a_portal_goes_with_the_edit_that_named_it_once_its_fall_is_confir
 
     picture = SimpleNamespace(prepare_config=nothing, config=ConfigView(replica.registers, (), {}))
     portals = AllowedPortals(
-        (), MemoryRecords(), picture, SimpleNamespace(replica=replica), SimpleNamespace(held=lambda: None, may_remove=nothing)
+        (), MemoryRecords(), picture, SimpleNamespace(replica=replica), SimpleNamespace(hold_reason=lambda: None, may_remove=nothing)
     )
     named, evicted = s.write("t", storage(ONE)), s.end("f", "t")
     for signed, allowed in ((named, True), (evicted, True), (s.write("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, named, evicted), False)):

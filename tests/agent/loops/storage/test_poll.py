@@ -43,7 +43,7 @@ class Rig:
         self.elsewhere: dict[str, Cell] = {}
         self.view = SimpleNamespace(
             config=SimpleNamespace(model=build_model({}, {}), members=self.members),
-            freshness=lambda: dict.fromkeys(("n1", *self.elsewhere), Freshness.FRESH),
+            freshness_by_node=lambda: dict.fromkeys(("n1", *self.elsewhere), Freshness.FRESH),
             cell=lambda node, kind, name: self.elsewhere.get(node) if kind == STORAGE else None,
         )
         self.looks = 0
