@@ -52,12 +52,12 @@ class ProblemCollector:
         """
         view = self._node.view
         await view.prepare_config()
-        await view.refresh_in_batches()
+        await view.matrix.refresh_in_batches()
         for count, row in enumerate(self._rows_with_findings(), 1):
             self._row_problems(row)
-            if count % view.rows_per_batch == 0:
+            if count % view.matrix.rows_per_batch == 0:
                 await asyncio.sleep(0)
-        await view.refresh_in_batches()
+        await view.matrix.refresh_in_batches()
         self._row_cache = {(row.kind, row.id): (row, self._row_problems(row)) for row in self._rows_with_findings()}
         diagnosis, epochs = current_diagnosis(self._node), self._boot_epochs()
         general = [item for item in diagnosis.findings if not (item.ids and item.nodes) and item not in diagnosis.local_findings]
@@ -68,7 +68,7 @@ class ProblemCollector:
         return ProblemScan(problems, epochs, diagnosis.state in _HEALTHY_STATES)
 
     def _rows_with_findings(self) -> list[Row]:
-        return [row for kind in RESOURCE_KINDS for row in self._node.view.rows(kind).values() if row.findings]
+        return [row for kind in RESOURCE_KINDS for row in self._node.view.matrix.rows(kind).values() if row.findings]
 
     def _row_problems(self, row: Row) -> list[AlertProblem]:
         cached = self._row_cache.get((row.kind, row.id))
@@ -94,7 +94,7 @@ class ProblemCollector:
     def _boot_epochs(self) -> dict[str, int | None]:
         """Return the boot epoch of each node that has not left and is not in maintenance, or None if the state of its LUNs is unknown."""
         view, streams = self._node.view, self._node.runner.engine.health.streams
-        unhealthy_rows = (row for row in view.rows(MULTIPATH_MAP).values() if row.state not in _HEALTHY_STATES)
+        unhealthy_rows = (row for row in view.matrix.rows(MULTIPATH_MAP).values() if row.state not in _HEALTHY_STATES)
         unknown_nodes = {name for row in unhealthy_rows for name, cell in row.nodes.items() if cell.state in _UNKNOWN_STATES}
         in_maintenance = view.maintenance()
         return {

@@ -40,7 +40,7 @@ class MatrixEvents:
         drafts: dict[str, list[EventDraft]] = defaultdict(list)
         freshness_changes: dict[tuple[str, str], Counter[str]] = {}
         started_flapping: list[FlapKey] = []
-        for (kind, name), (before, after) in self._view.pop_row_changes().items():
+        for (kind, name), (before, after) in self._view.matrix.pop_row_changes().items():
             for node, old, new in _changed_cells(before, after):
                 if kind == MULTIPATH_APPLY:
                     drafts["apply"] += _apply_events(node, old, new)
@@ -100,7 +100,7 @@ class MatrixEvents:
         return EventDraft(message, {"node": node, "resource_kind": kind, "ids": list(names[:MAX_LUNS_PER_EVENT]), "count": len(names)})
 
     def _settled_event(self, kind: str, node: str, names: Sequence[str]) -> EventDraft:
-        rows = self._view.rows(kind)
+        rows = self._view.matrix.rows(kind)
         states = Counter(_cell_state(rows[name].nodes.get(node) if name in rows else None) for name in names)
         summary = ", ".join(f"{count} {state}" for state, count in sorted(states.items())) if len(names) > 1 else next(iter(states))
         message = f"{self._describe_resources(kind, names)} on {node} {'has' if len(names) == 1 else 'have'} settled: {summary}"

@@ -73,7 +73,7 @@ class EventProducer:
         """Log the start of the agent. The current state becomes the reference and produces no events."""
         now = boottime_ms()
         self._logged_status = {name: self._member_status(name, now) for name in self._members}
-        self._view.track_row_changes()
+        self._view.matrix.track_row_changes()
         name, epoch = self._engine.identity.name, self._engine.identity.epoch
         self._events.append("agent-started", f"the agent of {name} started", node=name, version=__version__, epoch=epoch)
 
@@ -117,12 +117,12 @@ class EventProducer:
             if not await self._debouncer.wait(IDLE_COMPARE_SECONDS):
                 self._log_counters()
                 self._log_flapping(tuple(self._flapping))
-                await self._view.refresh_in_batches()
+                await self._view.matrix.refresh_in_batches()
                 self._log_matrix_changes()
                 continue
             await self._view.prepare_config()
             started = time.perf_counter()
-            await self._view.refresh_in_batches()
+            await self._view.matrix.refresh_in_batches()
             self._log_matrix_changes()
             self._debouncer.pause(max(MIN_COMPARE_PAUSE_SECONDS, COMPARE_PAUSE_FACTOR * (time.perf_counter() - started)))
 

@@ -29,7 +29,7 @@ async def snapshot_evidence(node: Node) -> Evidence:
     """
     view = node.view
     await view.prepare_config()
-    await view.refresh_in_batches()
+    await view.matrix.refresh_in_batches()
     current = collect_evidence(node)
     reporters = {
         name: Freshness.UNHEARD if freshness is Freshness.FRESH and view.cell(name, NODE_FACTS, "node") is None else freshness
@@ -102,11 +102,11 @@ def _find_storage(node: Node, name: str, on: str | None) -> Mapping[str, Any]:
 
 def _scope_to_lun(node: Node, part: Evidence, text: str) -> Evidence:
     names = lun_names(node.view)
-    name = text if text in node.view.rows(NVME_SUBSYSTEM) else names.resolve_existing(text)
+    name = text if text in node.view.matrix.rows(NVME_SUBSYSTEM) else names.resolve_existing(text)
     for kind in KINDS_WITH_PATHS:
         if name in part.rows[kind]:
             return scope_to_resources(part, {kind: (name,)})
-        if name in node.view.rows(kind):
+        if name in node.view.matrix.rows(kind):
             hint = f"see `pathmesh lun show {name}`"
             raise UsageError(f"{part.name_of(name)} is no LUN of that node or storage", code="not-found", hint=hint)
     raise names.not_found_error(text)

@@ -8,7 +8,7 @@ from msgspec import UNSET
 from agent.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.node import Node
 from agent.reports.node_findings import persistent_findings, recent_alarms
-from agent.view.cluster_view import ROW_KINDS
+from agent.view.matrix.rows import ROW_KINDS
 from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_apply import ApplyDetail
 from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
@@ -40,7 +40,7 @@ def collect_evidence(node: Node, *, include_self: bool = False) -> Evidence:
     }
     fresh = [name for name, freshness in reporters.items() if freshness is Freshness.FRESH]
     return Evidence(
-        rows=view.rows_including(node.identity.name) if forced else {kind: view.rows(kind) for kind in ROW_KINDS},
+        rows=view.matrix.rows_including(node.identity.name) if forced else {kind: view.matrix.rows(kind) for kind in ROW_KINDS},
         reporters=reporters,
         notes={name: _notes(node, name) for name in fresh},
         problems=(

@@ -49,7 +49,7 @@ def doctor_findings(node: Node) -> list[Finding]:
     lacks it cannot take over, and those about a LUN whose data is at risk.
     """
     name = node.identity.name
-    local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.rows(kind).values() if name in row.nodes}
+    local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.matrix.rows(kind).values() if name in row.nodes}
     cluster_findings = current_diagnosis(node, include_self=True).findings
     relevant = [item for item in cluster_findings if name in item.nodes or not item.nodes or _affects_local_resource(item, local_ids)]
     findings = [*relevant, *_check_connections(node), *_check_resources(node), *_check_clocks(node), *_check_endpoint(node)]

@@ -19,7 +19,7 @@ def subsystem_json(view: ClusterView, row: Row) -> dict[str, Any]:
         "product": next((detail.product for detail in details.values() if detail.product), None),
         "serial": next((detail.serial for detail in details.values() if detail.serial), None),
         "state": row.state.value,
-        **view.state_since(row.kind, row.id).json(),
+        **view.matrix.state_since(row.kind, row.id).json(),
         "namespaces": _namespaces(row, details, view.maintenance()),
         "nodes": {name: _node_json(view, row, name, effective) for name, effective in row.nodes.items()},
     }
@@ -31,7 +31,7 @@ def find_namespace(view: ClusterView, text: str) -> tuple[str, str] | None:
     If several subsystems present the namespace, one that has lost it takes precedence.
     """
     wwid, match = text.removeprefix("/dev/disk/by-id/").removeprefix("nvme-"), None
-    for nqn, row in view.rows(NVME_SUBSYSTEM).items():
+    for nqn, row in view.matrix.rows(NVME_SUBSYSTEM).items():
         for detail in (effective.cell.read(SubsystemDetail) for effective in row.nodes.values() if effective.cell is not None):
             if any(namespace.wwid == wwid for namespace in detail.lost_namespaces or ()):
                 return nqn, wwid

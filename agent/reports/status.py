@@ -37,7 +37,7 @@ async def status_body(node: Node) -> bytes:
     """
     await _encode_in_batches(node)
     view = node.view
-    texts = [view.lun_status_cache.get(wwid) or _encode_lun(node, row) for wwid, row in view.rows(MULTIPATH_MAP).items()]
+    texts = [view.json_cache.lun_status.get(wwid) or _encode_lun(node, row) for wwid, row in view.matrix.rows(MULTIPATH_MAP).items()]
     age = {name: msgspec.json.encode(_rounded(view.host_age_seconds(name))) for name in view.node_names()}
     ages = {names: tuple(age[name] for name in names) for names in {names for _, names in texts}}
     head, tail = msgspec.json.encode(_document(node, [msgspec.Raw(_PLACEHOLDER)])).split(_PLACEHOLDER)
@@ -49,22 +49,25 @@ async def _encode_in_batches(node: Node) -> None:
     view = node.view
     for _ in range(_MAX_PASSES):
         await view.prepare_config()
-        await view.refresh_in_batches()
-        pending, batch_size = list(view.rows(MULTIPATH_MAP).keys() - view.lun_status_cache.keys()), view.rows_per_batch
+        await view.matrix.refresh_in_batches()
+        pending, batch_size = list(view.matrix.rows(MULTIPATH_MAP).keys() - view.json_cache.lun_status.keys()), view.matrix.rows_per_batch
         if len(pending) <= batch_size:
             return
         for start in range(0, len(pending), batch_size):
-            rows = view.rows(MULTIPATH_MAP)
+            rows = view.matrix.rows(MULTIPATH_MAP)
             for wwid in rows.keys() & pending[start : start + batch_size]:
                 _encode_lun(node, rows[wwid])
             await asyncio.sleep(0)
-            await view.refresh_in_batches()
+            await view.matrix.refresh_in_batches()
 
 
 def _encode_lun(node: Node, row: Row) -> tuple[bytes, tuple[str, ...]]:
     """Encode and cache a LUN's JSON as a format string with a placeholder per age. Return it with the nodes that the ages belong to."""
     text = msgspec.json.encode(_build_lun(node, row, lambda _: msgspec.Raw(_PLACEHOLDER)))
-    entry = node.view.lun_status_cache[row.id] = (text.replace(b"%", b"%%").replace(_PLACEHOLDER, b"%b"), _intern_names(tuple(row.nodes)))
+    entry = node.view.json_cache.lun_status[row.id] = (
+        text.replace(b"%", b"%%").replace(_PLACEHOLDER, b"%b"),
+        _intern_names(tuple(row.nodes)),
+    )
     return entry
 
 
@@ -77,7 +80,7 @@ def _intern_names(names: tuple[str, ...]) -> tuple[str, ...]:
 def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
     view = node.view
     config = view.config
-    rows = view.rows(MULTIPATH_MAP)
+    rows = view.matrix.rows(MULTIPATH_MAP)
     diagnosis = current_diagnosis(node)
     return {
         "schema": STATUS_SCHEMA,
@@ -95,7 +98,7 @@ def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
         "findings": [finding.json() for finding in diagnosis.findings],
         "counts": count_states(rows.values()),
         "luns": luns,
-        "subsystems": [subsystem_json(view, row) for row in view.rows(NVME_SUBSYSTEM).values()],
+        "subsystems": [subsystem_json(view, row) for row in view.matrix.rows(NVME_SUBSYSTEM).values()],
         "nodes": [node_json(node, name) for name in view.node_names()],
     }
 
@@ -120,7 +123,7 @@ def _build_lun(node: Node, row: Row, age: Callable[[str], object]) -> dict[str, 
         "size_bytes": _first_reported(detail.size_bytes for detail in details),
         "device": device_path(row.id),
         "state": row.state.value,
-        **view.state_since(row.kind, row.id).json(),
+        **view.matrix.state_since(row.kind, row.id).json(),
         "expected_nodes": sorted(expected.nodes) if expected else [],
         "expected_source": expected.source if expected else "none",
         "consumers": [{"storage": c.storage, "type": c.type, "via": c.via} for c in expected.consumers] if expected else [],
@@ -146,7 +149,7 @@ def node_json(node: Node, name: str) -> dict[str, Any]:
     facts = view.node_facts(name)
     apply_cell = view.cell(name, MULTIPATH_APPLY, "config")
     apply = apply_json(apply_cell)
-    observed_at = view.observed_at(name)
+    observed_at = view.matrix.observed_at(name)
     return {
         "node": name,
         "state": node.members.status_of(name, boottime_ms()),
@@ -157,7 +160,7 @@ def node_json(node: Node, name: str) -> dict[str, Any]:
         "tools_version": facts.tools_version or None,
         "daemon": facts.daemon if is_fresh else "unknown",
         "apply": apply if is_fresh else {**apply, "state": "unknown", "errors": [], "notes": []},
-        "cells": view.map_counts(name),
+        "cells": view.matrix.map_counts(name),
         "notes": facts.notes,
         **({} if is_fresh else {"last": {"daemon": facts.daemon, "apply": apply["state"] if apply_cell is not None else None}}),
     }

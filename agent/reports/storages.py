@@ -25,14 +25,14 @@ def storages_json(node: Node) -> list[dict[str, Any]]:
     view = node.view
     model = view.config.model
     expectations = {name: Expectation(_enabled_nodes(storage, view), wanted=True) for name, storage in model.storages.items()}
-    rows = view.rows(STORAGE)
+    rows = view.matrix.rows(STORAGE)
     managed = [_storage_json(storage, expectations[name], rows.get(name), view) for name, storage in sorted(model.storages.items())]
     return [*managed, *(_proxmox_json(name, kind, rows.get(name), view) for name, kind in sorted(view.proxmox.storages.items()))]
 
 
 def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> dict[str, Any]:
     """Return a Proxmox VE storage in the same format as a managed one. Every node that should have the storage reports it."""
-    rows, nodes = view.rows(MULTIPATH_MAP), view.proxmox.nodes_of(name)
+    rows, nodes = view.matrix.rows(MULTIPATH_MAP), view.proxmox.nodes_of(name)
     luns = sorted({wwid for wwids in nodes.values() for wwid in wwids})
     return {
         "id": name,
@@ -50,7 +50,7 @@ def _proxmox_json(name: str, kind: str, row: Row | None, view: ClusterView) -> d
 
 
 def _storage_json(storage: Storage, expectation: Expectation, row: Row | None, view: ClusterView) -> dict[str, Any]:
-    config, rows = view.config, view.rows(MULTIPATH_MAP)
+    config, rows = view.config, view.matrix.rows(MULTIPATH_MAP)
     luns = set(volumes_of(storage, config.model))
     luns |= {wwid for wwid, entry in config.expected.items() if any(storage.id in (c.storage, c.via) for c in entry.consumers)}
     status = {name: _node_status(name, storage, sorted(luns), row, rows, view) for name in sorted(expectation.nodes)}
@@ -152,7 +152,7 @@ def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
     if not storage.offers_maps:
         hint = f"lvs {storage.options['vgname']}" if "vgname" in storage.options else "set `multipath 1` if they are maps"
         raise UsageError(f"the volumes of the storage {storage_id} are no maps", code="no-volumes", hint=hint)
-    rows, nodes = view.rows(MULTIPATH_MAP), _enabled_nodes(storage, view)
+    rows, nodes = view.matrix.rows(MULTIPATH_MAP), _enabled_nodes(storage, view)
     volumes = []
     for wwid in volumes_of(storage, model) if name in nodes else ():
         by_node = _usage_by_node(rows.get(wwid), nodes)

@@ -144,7 +144,7 @@ class MemoryNode:
     def status(self, **parts: Any) -> dict[str, Any]:
         """Its status, worked out at once and without the texts that are kept."""
         node = self.shown(**parts)
-        return _document(node, [lun_json(node, row) for row in node.view.rows(MULTIPATH_MAP).values()])
+        return _document(node, [lun_json(node, row) for row in node.view.matrix.rows(MULTIPATH_MAP).values()])
 
     def tick(self) -> None:
         """Let the engine look at the clock."""

@@ -46,7 +46,7 @@ def maps_document(node: Node, name: str) -> dict[str, Any]:
     view = node.view
     freshness = view.freshness_by_node()[name]
     maps = []
-    for wwid, row in view.rows(MULTIPATH_MAP).items():
+    for wwid, row in view.matrix.rows(MULTIPATH_MAP).items():
         diagnosed = row.nodes.get(name)
         if diagnosed is not None and diagnosed.cell is not None:
             cell = diagnosed.cell.decoded()

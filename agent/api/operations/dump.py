@@ -54,7 +54,7 @@ async def _maps(node: Node) -> dict[str, Any]:
     nodes, left_out, size = [], [], 0
     for name in sorted(view.node_names(), key=lambda name: name != node.identity.name):
         await asyncio.sleep(0)
-        await view.refresh_in_batches()
+        await view.matrix.refresh_in_batches()
         if size >= limit("dump_maps_bytes") or name not in view.freshness_by_node():
             left_out.append(name)
             continue

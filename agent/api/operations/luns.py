@@ -93,19 +93,19 @@ async def get_scan(node: Node, _: Request) -> Response:
 def _resolve_lun(node: Node, request: Request, *, writing: bool = False) -> tuple[str, str]:
     """Return the WWID of the LUN or the NQN of the NVMe subsystem that the path names, and the WWID of a namespace if it names one."""
     text: str = request.path_params["wwid"]
-    if text in node.view.rows(NVME_SUBSYSTEM):
+    if text in node.view.matrix.rows(NVME_SUBSYSTEM):
         return text, ""
-    if text not in node.view.rows(MULTIPATH_MAP) and (namespace := find_namespace(node.view, text)):
+    if text not in node.view.matrix.rows(MULTIPATH_MAP) and (namespace := find_namespace(node.view, text)):
         return namespace
     return lun_names(node.view).resolve_existing(text, writing=writing), ""
 
 
 async def get_lun(node: Node, request: Request) -> Response:
     wwid, _ = _resolve_lun(node, request)
-    if (subsystem := node.view.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
+    if (subsystem := node.view.matrix.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
         problems = [finding.json() for finding in group_findings(subsystem.findings, str)]
         return json_response({"wwid": wwid, **subsystem_json(node.view, subsystem), "findings": problems})
-    row = node.view.rows(MULTIPATH_MAP).get(wwid)
+    row = node.view.matrix.rows(MULTIPATH_MAP).get(wwid)
     if row is None:
         raise lun_names(node.view).not_found_error(request.path_params["wwid"])
     findings = group_findings(row.findings, lambda _: "")
@@ -115,8 +115,8 @@ async def get_lun(node: Node, request: Request) -> Response:
 async def get_lun_paths(node: Node, request: Request) -> Response:
     """Return a LUN's paths as each node last reported them. A cell whose state is unknown shows the last report, marked as such."""
     wwid, _ = _resolve_lun(node, request)
-    kind = NVME_SUBSYSTEM if wwid in node.view.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
-    row = node.view.rows(kind).get(wwid)
+    kind = NVME_SUBSYSTEM if wwid in node.view.matrix.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
+    row = node.view.matrix.rows(kind).get(wwid)
     if row is None:
         raise lun_names(node.view).not_found_error(request.path_params["wwid"])
     nodes = {}
@@ -159,7 +159,7 @@ async def post_accept_paths(node: Node, request: Request) -> Response:
         "dry_run": query_flag(request, "dry_run"),
     }
     # `shown` lists only paths, so a request that has it accepts no namespace that it does not name.
-    with_namespaces = namespace or (wwid in node.view.rows(NVME_SUBSYSTEM) and body.shown is None)
+    with_namespaces = namespace or (wwid in node.view.matrix.rows(NVME_SUBSYSTEM) and body.shown is None)
     losses = namespace_losses(node.view, wwid, body.nodes, namespace) if with_namespaces else {}
     if namespace:
         accepted = AcceptedPaths({}, {}, None)

@@ -11,8 +11,8 @@ from starlette.responses import Response
 from agent.api.requests import etag_header, query_flag, query_int
 from agent.api.routes import Operation, ParameterKind, QueryParam
 from agent.node import Node
-from agent.view.cluster_view import ROW_KINDS
 from agent.view.lun_names import lun_names
+from agent.view.matrix.rows import ROW_KINDS
 from agent.view.single_flight import join_json_array
 from store.errors import UsageError
 from store.health.matrix import CellState, RollUp
@@ -23,7 +23,7 @@ _FILTERS = ("kind", "state", "node", "resource")
 
 def matrix_version(node: Node) -> str:
     """Return the matrix version, prefixed with this process's boot epoch."""
-    return f"{node.runner.engine.identity.epoch}.{node.view.version}"
+    return f"{node.runner.engine.identity.epoch}.{node.view.matrix.version}"
 
 
 async def get_matrix(node: Node, request: Request) -> Response:
@@ -32,8 +32,8 @@ async def get_matrix(node: Node, request: Request) -> Response:
     tag = f'"{matrix_version(node)}"'
     if request.headers.get("if-none-match") == tag:
         return Response(status_code=304, headers={"etag": tag})
-    await view.refresh_in_batches()
-    version, keys = matrix_version(node), view.row_keys()
+    await view.matrix.refresh_in_batches()
+    version, keys = matrix_version(node), view.matrix.row_keys()
     filters = {name: query[name] for name in _FILTERS if name in query}
     next_cursor = None
     changes: dict[str, Any] = {}
@@ -47,7 +47,7 @@ async def get_matrix(node: Node, request: Request) -> Response:
         name: {"state": freshness.value, "age_seconds": view.age_seconds(name)} for name, freshness in view.freshness_by_node().items()
     }
     head = msgspec.json.encode({"version": version, "kinds": list(ROW_KINDS), "next": next_cursor, "reporters": reporters, **changes})
-    rows = view.brief_rows(keys) if query_flag(request, "brief") else view.encoded_rows(keys)
+    rows = view.json_cache.brief_rows(keys) if query_flag(request, "brief") else view.json_cache.encoded_rows(keys)
     body = await join_json_array(head[:-1] + b',"resources":[', rows, b"]}")
     return Response(body, 200, etag_header(version), "application/json")
 
@@ -62,7 +62,7 @@ def _changed_rows(node: Node, request: Request, keys: list[tuple[str, str]]) -> 
         raise UsageError(
             f"changed_since: {request.query_params['changed_since'][:40]!r} is not the `version` of an earlier answer", code="malformed"
         )
-    changes = node.view.changes_since(int(number)) if int(epoch) == node.runner.engine.identity.epoch else None
+    changes = node.view.matrix.changes_since(int(number)) if int(epoch) == node.runner.engine.identity.epoch else None
     if changes is None:
         return keys, {"whole": True, "gone": []}
     removed = [{"kind": kind, "id": name} for kind, name in sorted(changes.removed)]
@@ -86,7 +86,7 @@ def _filtered(node: Node, keys: list[tuple[str, str]], filters: dict[str, str]) 
     if state is not None and state not in _STATES:
         raise UsageError(f"there is no state {state[:40]!r}: there are {', '.join(_STATES)}", code="malformed")
     if name is not None or state is not None:
-        rows = {kind: node.view.rows(kind) for kind in ROW_KINDS}
+        rows = {kind: node.view.matrix.rows(kind) for kind in ROW_KINDS}
         keys = [key for key in keys if _row_matches(rows[key[0]][key[1]], name, state)]
     return keys
 

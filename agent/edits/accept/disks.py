@@ -87,7 +87,7 @@ async def accept_size(view: ClusterView, writer: EditWriter, wwid: str, *, shown
 
 def _require_row_with_problem(view: ClusterView, wwid: str, codes: Collection[Code], complaint: str) -> Row:
     """Return the LUN's row, provided that it has one of these problems and that all nodes understand the acceptance."""
-    row = view.rows(MULTIPATH_MAP).get(wwid)
+    row = view.matrix.rows(MULTIPATH_MAP).get(wwid)
     if row is None or not any(finding.code in codes for finding in row.findings):
         raise UsageError(f"LUN {wwid} {complaint}", code="nothing-to-accept", hint=f"`pathmesh lun show {wwid}` lists its problems")
     if view.config.level < DISK_ACCEPTANCES_LEVEL:

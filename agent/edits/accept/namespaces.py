@@ -26,7 +26,7 @@ def namespace_losses(view: ClusterView, nqn: str, nodes: Sequence[str] | None, o
 
     Raises UsageError if a node in `nodes` does not report the subsystem or is unreachable.
     """
-    row, freshness = view.rows(NVME_SUBSYSTEM)[nqn], view.freshness_by_node()
+    row, freshness = view.matrix.rows(NVME_SUBSYSTEM)[nqn], view.freshness_by_node()
     losses = {}
     for name in sorted(row.nodes) if nodes is None else nodes:
         if name not in row.nodes:

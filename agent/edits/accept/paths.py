@@ -86,8 +86,8 @@ async def accept_paths(
     Raises UsageError `not-found` or `cell-unknown` if there is nothing to accept, and `nothing-usable` if a node sees paths but
     cannot use any. Raises ConflictError `accept-changed` if the paths differ from `shown`.
     """
-    kind = NVME_SUBSYSTEM if wwid in view.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
-    row = view.rows(kind).get(wwid)
+    kind = NVME_SUBSYSTEM if wwid in view.matrix.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
+    row = view.matrix.rows(kind).get(wwid)
     if row is None or (kind == MULTIPATH_MAP and wwid not in view.config.model.luns):
         suggestion = WwidDigits(view.config.model.luns).contained_in(wwid)
         hint = f"did you mean {suggestion}?" if suggestion else "see `pathmesh lun ls`"

@@ -16,7 +16,6 @@ from store.health.matrix import Expectation
 from store.health.streams import StoredEntry, changed_entry_keys
 
 _APPLY = (MULTIPATH_APPLY, "config")
-_displayed_fields: PerKeyCache[Lun, tuple[str | None, bool]] = PerKeyCache(lambda lun: (lun.alias, lun.enabled))
 
 
 class DirtyRows:
@@ -25,6 +24,7 @@ class DirtyRows:
     def __init__(self, cells: ReportedCells, proxmox: ReportedProxmoxStorages) -> None:
         self._cells = cells
         self._proxmox = proxmox
+        self._displayed_cache: PerKeyCache[Lun, tuple[str | None, bool]] = PerKeyCache(lambda lun: (lun.alias, lun.enabled))
         self._entries: dict[str, Mapping[RowKey, StoredEntry]] = {}
         self._applied: dict[str, str | None] = {}
         self._luns: tuple[Mapping[str, tuple[str | None, bool]], Mapping[str, ExpectedNodes]] = ({}, {})
@@ -47,7 +47,8 @@ class DirtyRows:
     def update_luns(self, config: ConfigView) -> list[RowKey]:
         """Return the keys of the LUNs whose configuration changed."""
         expected, maps = config.expected, self.expectations[MULTIPATH_MAP]
-        (previous_luns, previous_expected), self._luns = self._luns, (_displayed_fields(config.model.luns), expected)
+        previous_luns, previous_expected = self._luns
+        self._luns = (self._displayed_cache(config.model.luns), expected)
         changed = [(MULTIPATH_MAP, wwid) for wwid in changed_keys(previous_luns, self._luns[0]) | changed_keys(previous_expected, expected)]
         for _, wwid in changed:
             if (lun := config.model.luns.get(wwid)) is not None and lun.enabled:

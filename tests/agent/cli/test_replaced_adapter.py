@@ -46,10 +46,10 @@ def test_from_the_loss_to_the_acceptance(tmp_path: Path, settings_in: Any, live_
         for dev in ("sdaa", "sdba"):
             node.ask_host(f"del path {dev}")
         wait_paths(node, (1, 2), (1, 2))
-        since = node.node.view.state_since(MULTIPATH_MAP, B)
+        since = node.node.view.matrix.state_since(MULTIPATH_MAP, B)
     with live_node(settings, luns=luns("bc", "b")) as node:
         wait_paths(node, (2, 3), (1, 2))
-        assert node.node.view.state_since(MULTIPATH_MAP, B) == since and not since.before
+        assert node.node.view.matrix.state_since(MULTIPATH_MAP, B) == since and not since.before
         first, second = (line for line in pathmesh("lun ls").stdout.splitlines() if line.startswith("36"))
         assert first.startswith(B) and "one path left on n1" in first and "one path" not in second
         assert pathmesh("lun ls -o tsv").stdout.count("\tdegraded\t") == 2

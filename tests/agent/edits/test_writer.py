@@ -356,7 +356,7 @@ async def test_no_node_builds_a_lun_again_that_an_edit_leaves_alone(memory_clust
             await n1.writer.change(change, ExpectedDigests(), **more)
         await cluster.converged()
         for node in (n1, n2):
-            node.view.rows(MULTIPATH_MAP)
+            node.view.matrix.rows(MULTIPATH_MAP)
             config = node.view.config
             assert config.model == build_model(config.document, config.order)
         return built.count(other)

@@ -288,6 +288,8 @@ async def test_a_storage_that_this_node_shares_is_its_matter_too(first: Any, clu
     group = {"type": "lvm", "vg": "vg"}
     cluster["n1"].runner.observe([Cell(STORAGE, "vm", "healthy", (), group | {"size_bytes": 1})])
     cluster["n2"].runner.observe([Cell(STORAGE, name, "missing", ("lvm-ignores-map",), group | {"vg": name}) for name in ("vm", "other")])
-    await eventually("n2's word is there", lambda: "n2" in cluster["n1"].view.rows(STORAGE).get("vm", SimpleNamespace(nodes=())).nodes)
+    await eventually(
+        "n2's word is there", lambda: "n2" in cluster["n1"].view.matrix.rows(STORAGE).get("vm", SimpleNamespace(nodes=())).nodes
+    )
     [found] = [each for each in doctor_findings(first) if each.code == "lvm-ignores-map"]
     assert (found.ids, found.nodes) == (("vm",), ("n2",))

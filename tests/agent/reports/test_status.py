@@ -159,7 +159,7 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
     await everybody(cluster, eventually)
     node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Freshness.FRESH)
     ages: dict[str, float | None] = {}
-    monkeypatch.setattr("agent.view.cluster_view.VIEW_BATCH_SIZE", 2)
+    monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 2)
     monkeypatch.setattr("agent.view.single_flight.BYTES_PER_YIELD", 1000)
     monkeypatch.setattr(ClusterView, "age_seconds", lambda _, name: ages[name])
     monkeypatch.setattr(node.engine, "published_freshness", word.get)
@@ -175,12 +175,12 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
         if chance.random() < 0.3:
             continue
         body, anew = await status_body(node.shown()), ClusterView(node.engine)
-        monkeypatch.setattr(anew, "state_since", node.view.state_since)  # who begins anew has seen nothing begin
+        monkeypatch.setattr(anew.matrix, "state_since", node.view.matrix.state_since)  # who begins anew has seen nothing begin
         assert body == msgspec.json.encode(node.status(picture=anew))
-        keys = node.view.row_keys()
-        assert keys == anew.row_keys()
-        assert node.view.encoded_rows(keys) == anew.encoded_rows(keys)
-        assert node.view.brief_rows(keys) == anew.brief_rows(keys)
+        keys = node.view.matrix.row_keys()
+        assert keys == anew.matrix.row_keys()
+        assert node.view.json_cache.encoded_rows(keys) == anew.json_cache.encoded_rows(keys)
+        assert node.view.json_cache.brief_rows(keys) == anew.json_cache.brief_rows(keys)
 
 
 async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) -> None:
@@ -190,19 +190,19 @@ async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) 
     node.runner.observe([applied, *(Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS[1:])])
     await status_body(node.shown())
     await node.runner.submit({f"wwid/{LUNS[1]}": {"alias": "other"}})
-    node.view._mark_dirty()
-    assert {name for _, name in node.view._dirty} == set(LUNS[:2]), "its own, and the one that is pending instead of missing"
-    node.view.row_keys()
-    assert set(node.view.lun_status_cache) == set(LUNS[2:])
+    node.view.matrix._mark_dirty()
+    assert {name for _, name in node.view.matrix._dirty} == set(LUNS[:2]), "its own, and the one that is pending instead of missing"
+    node.view.matrix.row_keys()
+    assert set(node.view.json_cache.lun_status) == set(LUNS[2:])
 
 
 async def test_what_changes_between_the_turns_is_in_the_answer(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.view.cluster_view.VIEW_BATCH_SIZE", 1)
+    monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 1)
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
-    node.view.row_keys()
+    node.view.matrix.row_keys()
     asked = asyncio.create_task(status_body(node.shown()))
     await asyncio.sleep(0)
-    [done] = node.view.lun_status_cache
+    [done] = node.view.json_cache.lun_status
     node.runner.observe([Cell(MULTIPATH_MAP, done, "failed")])
     assert [(lun["wwid"], lun["state"]) for lun in msgspec.json.decode(await asked)["luns"]] == [(done, "failed")]

@@ -41,8 +41,8 @@ async def test_a_row_is_made_of_every_nodes_cell(memory_cluster: Any, eventually
     for name, state in (("n1", "healthy"), ("n2", "degraded"), ("n3", "healthy")):
         cluster[name].runner.observe([cell(state)])
     for viewer in cluster.nodes.values():
-        await eventually("all cells are there", lambda viewer=viewer: len(viewer.view.rows(MULTIPATH_MAP)[A].nodes) == 3)
-        row = viewer.view.rows(MULTIPATH_MAP)[A]
+        await eventually("all cells are there", lambda viewer=viewer: len(viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes) == 3)
+        row = viewer.view.matrix.rows(MULTIPATH_MAP)[A]
         assert {name: shown.state.value for name, shown in row.nodes.items()} == {"n1": "healthy", "n2": "degraded", "n3": "healthy"}
         assert row.state is RollUp.DEGRADED
 
@@ -50,32 +50,32 @@ async def test_a_row_is_made_of_every_nodes_cell(memory_cluster: Any, eventually
 async def test_only_what_moved_is_worked_out_again(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell(), cell(wwid=B)])
-    keys = node.view.row_keys()
-    before = node.view.encoded_rows(keys)
-    version = node.view.version
+    keys = node.view.matrix.row_keys()
+    before = node.view.json_cache.encoded_rows(keys)
+    version = node.view.matrix.version
     node.runner.observe([cell("degraded"), cell(wwid=B)])
-    after = node.view.encoded_rows(keys)
+    after = node.view.json_cache.encoded_rows(keys)
     by_key = dict(zip(keys, zip(before, after, strict=True), strict=True))
     assert by_key[MULTIPATH_MAP, B][0] is by_key[MULTIPATH_MAP, B][1]
     assert by_key[MULTIPATH_MAP, A][0] != by_key[MULTIPATH_MAP, A][1]
-    assert node.view.version > version
-    version = node.view.version
+    assert node.view.matrix.version > version
+    version = node.view.matrix.version
     node.runner.observe([cell("degraded"), cell(wwid=B)])
-    assert node.view.version == version, "an equal snapshot moves nothing"
+    assert node.view.matrix.version == version, "an equal snapshot moves nothing"
 
 
 async def test_rows_come_and_go(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell(), cell(wwid=B)])
-    assert [k for k in node.view.row_keys() if k[0] == MULTIPATH_MAP] == [(MULTIPATH_MAP, B), (MULTIPATH_MAP, A)]
+    assert [k for k in node.view.matrix.row_keys() if k[0] == MULTIPATH_MAP] == [(MULTIPATH_MAP, B), (MULTIPATH_MAP, A)]
     node.runner.observe([cell(wwid=B)])
-    assert list(node.view.rows(MULTIPATH_MAP)) == [B]
+    assert list(node.view.matrix.rows(MULTIPATH_MAP)) == [B]
     await node.writer.change({f"wwid/{A}": {}}, ExpectedDigests())
-    assert node.view.rows(MULTIPATH_MAP)[A].nodes == {} and node.view.rows(MULTIPATH_MAP)[A].state is RollUp.UNUSED
+    assert node.view.matrix.rows(MULTIPATH_MAP)[A].nodes == {} and node.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.UNUSED
     await node.writer.change({f"wwid/{A}": {"disable": "1"}}, ExpectedDigests())
-    assert list(node.view.rows(MULTIPATH_MAP)) == [B]
+    assert list(node.view.matrix.rows(MULTIPATH_MAP)) == [B]
     node.runner.observe([])
-    assert not node.view.rows(MULTIPATH_MAP)
+    assert not node.view.matrix.rows(MULTIPATH_MAP)
 
 
 async def test_the_roll_ups_time_moves_with_the_roll_up_alone(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -83,14 +83,14 @@ async def test_the_roll_ups_time_moves_with_the_roll_up_alone(memory_cluster: An
     monkeypatch.setattr("agent.view.cluster_view.time.time", lambda: float(next(clock)))
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
-    node.view.rows(MULTIPATH_MAP)
-    first = node.view.state_since(MULTIPATH_MAP, A)
+    node.view.matrix.rows(MULTIPATH_MAP)
+    first = node.view.matrix.state_since(MULTIPATH_MAP, A)
     node.runner.observe([Cell(MULTIPATH_MAP, A, "healthy", ("note",), {})])
-    node.view.rows(MULTIPATH_MAP)
-    assert node.view.state_since(MULTIPATH_MAP, A) == first
+    node.view.matrix.rows(MULTIPATH_MAP)
+    assert node.view.matrix.state_since(MULTIPATH_MAP, A) == first
     node.runner.observe([cell("degraded")])
-    node.view.rows(MULTIPATH_MAP)
-    assert node.view.state_since(MULTIPATH_MAP, A) > first
+    node.view.matrix.rows(MULTIPATH_MAP)
+    assert node.view.matrix.state_since(MULTIPATH_MAP, A) > first
 
 
 async def test_a_node_that_is_lost_reads_unknown_and_keeps_its_last_word(memory_cluster: Any, eventually: Any) -> None:
@@ -98,8 +98,8 @@ async def test_a_node_that_is_lost_reads_unknown_and_keeps_its_last_word(memory_
     viewer = cluster["n1"]
     cluster["n2"].runner.observe([cell()])
     await heard(cluster, eventually)
-    await eventually("the cell is there", lambda: "n2" in viewer.view.rows(MULTIPATH_MAP)[A].nodes)
-    assert viewer.view.rows(MULTIPATH_MAP)[A].state is RollUp.HEALTHY
+    await eventually("the cell is there", lambda: "n2" in viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes)
+    assert viewer.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.HEALTHY
     cluster.network.cut(viewer.key, cluster["n2"].key)
 
     def gone() -> bool:
@@ -107,13 +107,13 @@ async def test_a_node_that_is_lost_reads_unknown_and_keeps_its_last_word(memory_
         return viewer.view.freshness_by_node()["n2"] is Freshness.OFFLINE
 
     await eventually("n2 is offline", gone)
-    shown = viewer.view.rows(MULTIPATH_MAP)[A].nodes["n2"]
+    shown = viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes["n2"]
     assert shown.state is CellState.UNKNOWN and shown.reasons == ("reporter-offline",) and shown.cell.state == "healthy"
     assert viewer.view.age_seconds("n2") >= 0 and viewer.view.fresh_nodes() == ["n1"]
     cluster.network.heal_all()
     await heard(cluster, eventually)
     assert viewer.view.fresh_nodes() == ["n1", "n2"]
-    assert viewer.view.rows(MULTIPATH_MAP)[A].state is RollUp.HEALTHY
+    assert viewer.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.HEALTHY
 
 
 async def test_a_look_before_the_judgement_is_no_judgement(memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -122,14 +122,15 @@ async def test_a_look_before_the_judgement_is_no_judgement(memory_cluster: Any, 
     await heard(cluster, eventually)
     node = cluster["n1"]
     cluster["n2"].runner.observe([cell()])
-    await eventually("the cell is there", lambda: A in node.view.rows(MULTIPATH_MAP))
+    await eventually("the cell is there", lambda: A in node.view.matrix.rows(MULTIPATH_MAP))
     with monkeypatch.context() as stopped:
         later = boottime_ms() + 3_600_000
-        stopped.setattr("agent.view.cluster_view.boottime_ms", lambda: later)
+        for module in ("cluster_view", "matrix.rows"):
+            stopped.setattr(f"agent.view.{module}.boottime_ms", lambda: later)
         node.runner.observe([cell()])
         assert set(node.view.freshness_by_node().values()) == {Freshness.STALE}
-        node.view.rows(MULTIPATH_MAP)
-    row = node.view.rows(MULTIPATH_MAP)[A]
+        node.view.matrix.rows(MULTIPATH_MAP)
+    row = node.view.matrix.rows(MULTIPATH_MAP)[A]
     assert {name: shown.state for name, shown in row.nodes.items()} == {"n1": CellState.HEALTHY, "n2": CellState.HEALTHY}
 
 
@@ -140,27 +141,27 @@ async def test_a_lun_that_nobody_names_is_unknown_while_its_only_carriers_daemon
     ]
     await node.writer.change({f"wwid/{A}": {}}, ExpectedDigests())
     node.runner.observe([cell(), Cell(MULTIPATH_MAP, B, "unexpected", (), {"health": "healthy"})])
-    assert {name: row.state for name, row in node.view.rows(MULTIPATH_MAP).items()} == {A: RollUp.HEALTHY, B: RollUp.UNUSED}
+    assert {name: row.state for name, row in node.view.matrix.rows(MULTIPATH_MAP).items()} == {A: RollUp.HEALTHY, B: RollUp.UNUSED}
     node.runner.observe(lost)
-    rows = node.view.rows(MULTIPATH_MAP)
+    rows = node.view.matrix.rows(MULTIPATH_MAP)
     assert {name: row.state for name, row in rows.items()} == {A: RollUp.UNKNOWN, B: RollUp.UNUSED}
     assert rows[A].nodes["n1"].reasons == ("daemon-down",)
     await node.writer.change({f"wwid/{A}": None}, ExpectedDigests())
-    assert node.view.rows(MULTIPATH_MAP)[A].state is RollUp.UNUSED, "nobody wants it any more"
+    assert node.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.UNUSED, "nobody wants it any more"
 
 
 async def test_storages_are_rows_as_far_as_nodes_tell_of_them(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     await node.writer.change({"storage/san": {"type": "multipath"}, "storage/vm": {"type": "lvm", "vgname": "vg"}}, ExpectedDigests())
-    assert node.view.rows(STORAGE) == {}, "nobody has told anything"
+    assert node.view.matrix.rows(STORAGE) == {}, "nobody has told anything"
     node.runner.observe([Cell(STORAGE, "vm", "degraded", ("pv-missing",), {"type": "lvm"})])
-    [row] = node.view.rows(STORAGE).values()
+    [row] = node.view.matrix.rows(STORAGE).values()
     assert (row.id, row.state, row.nodes["n1"].reasons) == ("vm", RollUp.DEGRADED, ("pv-missing",))
-    assert (STORAGE, "vm") in node.view.row_keys()
+    assert (STORAGE, "vm") in node.view.matrix.row_keys()
     node.runner.observe([Cell(STORAGE, "vm", "unknown", ("io-hangs",), {"type": "lvm"})])
-    assert node.view.rows(STORAGE)["vm"].state is RollUp.UNKNOWN
+    assert node.view.matrix.rows(STORAGE)["vm"].state is RollUp.UNKNOWN
     await node.writer.change({"storage/vm": None}, ExpectedDigests())
-    assert node.view.rows(STORAGE)["vm"].state is RollUp.UNUSED, "nobody wants it any more"
+    assert node.view.matrix.rows(STORAGE)["vm"].state is RollUp.UNUSED, "nobody wants it any more"
 
 
 async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_cluster: Any, eventually: Any) -> None:
@@ -176,7 +177,7 @@ async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_clus
         def reads() -> bool:
             for node in cluster.nodes.values():
                 node.tick()
-            return viewer.view.rows(STORAGE)["vm"].state is expected
+            return viewer.view.matrix.rows(STORAGE)["vm"].state is expected
 
         await eventually(f"{cells} is {expected}", reads)
 
@@ -190,9 +191,9 @@ async def test_a_retired_member_is_in_no_row(memory_cluster: Any, eventually: An
     cluster = memory_cluster("n1", "n2")
     cluster["n2"].runner.observe([cell()])
     await heard(cluster, eventually)
-    await eventually("the cell is there", lambda: "n2" in cluster["n1"].view.rows(MULTIPATH_MAP)[A].nodes)
+    await eventually("the cell is there", lambda: "n2" in cluster["n1"].view.matrix.rows(MULTIPATH_MAP)[A].nodes)
     await cluster["n1"].endings.remove("n2", evict=False)
-    assert A not in cluster["n1"].view.rows(MULTIPATH_MAP)
+    assert A not in cluster["n1"].view.matrix.rows(MULTIPATH_MAP)
     assert list(cluster["n1"].view.freshness_by_node()) == ["n1"]
     assert cluster["n1"].view.config.members == {"n1"}
 
@@ -204,16 +205,16 @@ async def test_a_member_that_left_is_shown_and_counts_nowhere(memory_cluster: An
     for node in cluster.nodes.values():
         node.runner.observe([cell(), cell(wwid=B)] if node.name == "n2" else [cell()])
     await heard(cluster, eventually)
-    await eventually("the cells are there", lambda: "n2" in viewer.view.rows(MULTIPATH_MAP)[A].nodes)
-    assert {wwid: row.state for wwid, row in viewer.view.rows(MULTIPATH_MAP).items()} == {A: RollUp.HEALTHY, B: RollUp.HEALTHY}
+    await eventually("the cells are there", lambda: "n2" in viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes)
+    assert {wwid: row.state for wwid, row in viewer.view.matrix.rows(MULTIPATH_MAP).items()} == {A: RollUp.HEALTHY, B: RollUp.HEALTHY}
     left = msgspec.structs.replace(cluster["n2"].engine.member, state=MemberState.LEFT)
     await viewer.writer.record({"member/n2": member_value(left)})
-    rows = viewer.view.rows(MULTIPATH_MAP)
+    rows = viewer.view.matrix.rows(MULTIPATH_MAP)
     assert {wwid: row.state for wwid, row in rows.items()} == {A: RollUp.HEALTHY, B: RollUp.UNUSED}
     assert rows[A].nodes["n2"].state is CellState.UNKNOWN and rows[A].nodes["n2"].reasons == ("reporter-left",)
     assert viewer.view.config.expected[A].nodes == {"n1"}, "nobody expects anything of it"
     viewer.runner.observe([])
-    assert viewer.view.rows(MULTIPATH_MAP)[A].state is not RollUp.HEALTHY, "its last word covers nothing up"
+    assert viewer.view.matrix.rows(MULTIPATH_MAP)[A].state is not RollUp.HEALTHY, "its last word covers nothing up"
 
 
 async def test_a_node_that_was_never_heard_has_no_age(memory_cluster: Any) -> None:
@@ -239,39 +240,39 @@ async def test_what_a_silent_multipathd_told_last_has_the_age_of_its_answer(memo
 async def test_expected_and_not_reported_is_pending_until_the_node_has_applied(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     await node.writer.change({f"wwid/{A}": {"nodes": "n1"}}, ExpectedDigests())
-    assert node.view.rows(MULTIPATH_MAP)[A].nodes["n1"].state is CellState.PENDING
+    assert node.view.matrix.rows(MULTIPATH_MAP)[A].nodes["n1"].state is CellState.PENDING
     applied = {"state": "in-sync", "applied": node.view.config.apply_digest}
     node.runner.observe([Cell(MULTIPATH_APPLY, "config", "healthy", (), applied)])
-    assert node.view.rows(MULTIPATH_MAP)[A].nodes["n1"].state is CellState.MISSING
-    assert node.view.rows(MULTIPATH_MAP)[A].state is RollUp.FAILED
-    assert node.view.rows(MULTIPATH_APPLY)["config"].state is RollUp.HEALTHY
+    assert node.view.matrix.rows(MULTIPATH_MAP)[A].nodes["n1"].state is CellState.MISSING
+    assert node.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.FAILED
+    assert node.view.matrix.rows(MULTIPATH_APPLY)["config"].state is RollUp.HEALTHY
 
 
 async def test_facts_are_no_rows(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})])
     assert node.view.node_facts("n1") == NodeFacts(daemon="running")
-    assert all(kind != NODE_FACTS for kind, _ in node.view.row_keys())
+    assert all(kind != NODE_FACTS for kind, _ in node.view.matrix.row_keys())
 
 
 async def test_moves_are_told_once_each_as_it_was_and_as_it_is(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell(), cell(wwid=B)])
     picture = node.view
-    assert picture.pop_row_changes() == {}, "nobody asked before"
-    picture.track_row_changes()
-    assert picture.pop_row_changes() == {}
+    assert picture.matrix.pop_row_changes() == {}, "nobody asked before"
+    picture.matrix.track_row_changes()
+    assert picture.matrix.pop_row_changes() == {}
     node.runner.observe([cell("degraded")])
-    picture.rows(MULTIPATH_MAP)  # somebody else looks in between
+    picture.matrix.rows(MULTIPATH_MAP)  # somebody else looks in between
     node.runner.observe([cell("failed")])
-    moved = picture.pop_row_changes()
+    moved = picture.matrix.pop_row_changes()
     before, after = moved[MULTIPATH_MAP, A]
     assert before is not None and after is not None
     assert (before.nodes["n1"].state, after.nodes["n1"].state) == (CellState.HEALTHY, CellState.FAILED)
     gone = moved[MULTIPATH_MAP, B]
     assert gone[0] is not None and gone[1] is None and len(moved) == 2
-    assert picture.pop_row_changes() == {}
+    assert picture.matrix.pop_row_changes() == {}
     node.runner.observe([cell("degraded")])
-    picture.rows(MULTIPATH_MAP)
+    picture.matrix.rows(MULTIPATH_MAP)
     node.runner.observe([cell("failed")])
-    assert picture.pop_row_changes() == {}, "it is again what it was"
+    assert picture.matrix.pop_row_changes() == {}, "it is again what it was"

@@ -49,9 +49,9 @@ async def test_luns_and_rows_follow_what_nodes_tell(memory_cluster: Any, eventua
     await eventually("n1 tells of it too", lambda: node.view.proxmox.nodes_of(VM).keys() == {"n1", "n2"})
     expected = node.view.config.expected[A]
     assert (expected.source, expected.consumers) == ("proxmox", (Consumer(VM, "lvm", ""),))
-    assert node.view.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1", "n2"}
+    assert node.view.matrix.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1", "n2"}
     assert node.writer.hosts.snapshot().proxmox_storages() == node.writer.hosts.proxmox_storages() == {A: {"vmdata"}}
-    row = node.view.rows(STORAGE)[VM]
+    row = node.view.matrix.rows(STORAGE)[VM]
     [found] = row.findings
     assert (row.state, found.code, found.nodes) == ("partial", "proxmox-missing", ("n1",))
     assert "vmpool" in found.message and "`pvesm status --storage vmdata`" in found.hint

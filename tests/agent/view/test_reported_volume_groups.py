@@ -35,13 +35,13 @@ async def test_from_a_group_that_another_node_found_it_is_inferred_who_needs_the
     node = cluster["n1"]
     await node.runner.submit({f"wwid/{A}": {}, "storage/vm": {"type": "lvm", "vgname": "vg", "nodes": "n1"}})
     assert node.view.config.expected[A].source == "none"
-    row = node.view.rows(MULTIPATH_MAP)[A]
+    row = node.view.matrix.rows(MULTIPATH_MAP)[A]
     assert row.nodes == {}
     await heard(cluster, eventually, "n2", "n1", told({A: ["vg"], B: ["other"]}))
     await eventually("it is inferred", lambda: node.view.config.expected[A].source == "inferred")
     found = node.view.config.expected[A]
     assert found.nodes == {"n1"} and [(c.storage, c.type, c.via) for c in found.consumers] == [("vm", "lvm", "")]
-    assert node.view.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1"}
+    assert node.view.matrix.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1"}
     assert _retained_wwids(node.view.config) == {A: "the storage vm uses it"}, "its place in the allow-list is not given up"
     await heard(cluster, eventually, "n2", "n1", Cell("x", "x", "healthy"))
     await eventually("it is gone again", lambda: node.view.config.expected[A].source == "none")

@@ -14,31 +14,33 @@ LUNS = {f"wwid/3600{number:02}": {"alias": f"l{number}x"} for number in range(12
 
 
 def rows(picture: ClusterView) -> Any:
-    return picture.row_keys(), {key: picture.rows(key[0])[key[1]] for key in picture.row_keys()}
+    return picture.matrix.row_keys(), {key: picture.matrix.rows(key[0])[key[1]] for key in picture.matrix.row_keys()}
 
 
 async def test_rows_that_were_worked_out_in_turns_are_the_same(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "VIEW_BATCH_SIZE", 3)
+    monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 3)
     node = memory_cluster("n1")["n1"]
-    node.view.track_row_changes()
+    node.view.matrix.track_row_changes()
     await node.writer.change(LUNS, ExpectedDigests())
     node.runner.observe([Cell(MULTIPATH_MAP, f"3600{number:02}", "unexpected") for number in range(8, 16)])
     await node.view.prepare_config()
-    node.view._refresh(3)
-    assert node.view._dirty, "only a part is done"
-    version = node.view.version
+    node.view.matrix._refresh(3)
+    assert node.view.matrix._dirty, "only a part is done"
+    version = node.view.matrix.version
     assert rows(node.view) == rows(ClusterView(node.engine)), "who reads meanwhile reads all"
     await node.writer.change({min(LUNS): None}, ExpectedDigests())
-    await node.view.refresh_in_batches()
-    assert len(node.view._dirty) <= 3
+    await node.view.matrix.refresh_in_batches()
+    assert len(node.view.matrix._dirty) <= 3
     assert rows(node.view) == rows(ClusterView(node.engine))
-    changes = node.view.changes_since(version)
+    changes = node.view.matrix.changes_since(version)
     assert changes is not None and (MULTIPATH_MAP, "360000") in changes.removed
-    assert (MULTIPATH_MAP, "360001") in node.view.pop_row_changes()
+    assert (MULTIPATH_MAP, "360001") in node.view.matrix.pop_row_changes()
 
 
 async def test_what_a_configuration_means_is_worked_out_before_it_is_asked(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "VIEW_BATCH_SIZE", 3)
+    monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 3)
     node = memory_cluster("n1")["n1"]
     await node.runner.submit(LUNS)
     await node.view.prepare_config()

@@ -59,10 +59,10 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
         return str(first.status()["luns"][0]["state"])
 
     await eventually("the failure is seen", lambda: state() == "partial")
-    version = first.view.version
+    version = first.view.matrix.version
     assert await second.members.set_maintenance("n2", True, reason="new HBA", expires_seconds=60) is not None, "editors may"
     await cluster.converged()
-    assert first.view.version > version
+    assert first.view.matrix.version > version
     document = first.status()
     [lun] = document["luns"]
     assert lun["state"] == document["cluster_state"] == "healthy", "n2 does not count"
@@ -72,10 +72,10 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
     assert described["maintenance"]["reason"] == "new HBA" and described["maintenance"]["expires"] > described["maintenance"]["since"]
 
     later, steady = cluster_view.time.time() + 61, persistent_clock.boottime_ms() + 61_000
-    version = first.view.version
+    version = first.view.matrix.version
     monkeypatch.setattr(cluster_view.time, "time", lambda: later)
     monkeypatch.setattr(persistent_clock, "boottime_ms", lambda: steady)
-    assert first.view.version > version, "an unchanged tag would hide that it has ended"
+    assert first.view.matrix.version > version, "an unchanged tag would hide that it has ended"
     assert state() == "partial" and node_json(first.shown(), "n2")["maintenance"] is False
 
 

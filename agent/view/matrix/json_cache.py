@@ -1,0 +1,53 @@
+"""A cache of the encoded JSON of the matrix's rows."""
+
+from collections.abc import Callable, Iterable
+from typing import Any
+
+import msgspec
+
+from agent.view.config_view import ConfigView
+from agent.view.matrix.brief_json import brief_row, configured_fields
+from agent.view.matrix.cell_json import row_json
+from agent.view.matrix.row_versions import RowKey
+from agent.view.matrix.rows import Matrix
+from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import Row
+
+
+class RowJsonCache:
+    """The three JSON forms of each row. An entry is kept until the matrix reports its row as stale.
+
+    `config()` returns the current configuration. `seq(node, kind, id)` returns the stream position of a cell.
+    """
+
+    def __init__(self, matrix: Matrix, config: Callable[[], ConfigView], seq: Callable[[str, str, str], int]) -> None:
+        self._matrix = matrix
+        self._config = config
+        self._seq = seq
+        self._full: dict[RowKey, bytes] = {}
+        self._brief: dict[RowKey, bytes] = {}
+        self.lun_status: dict[str, tuple[bytes, tuple[str, ...]]] = {}
+        """The status report's form of each LUN row, by WWID. The report fills it, after it has read the rows."""
+        matrix.stale_listeners.append(self._evict)
+
+    def encoded_rows(self, keys: Iterable[RowKey]) -> list[bytes]:
+        """Return the JSON of the given rows."""
+        return self._encode(keys, self._full, lambda row: row_json(row, self._seq))
+
+    def brief_rows(self, keys: Iterable[RowKey]) -> list[bytes]:
+        """Return the brief JSON of the given rows. See `agent.view.matrix.brief_json`."""
+
+        def brief(row: Row) -> dict[str, Any]:
+            return brief_row(row, configured_fields(self._config(), row.kind, row.id), self._matrix.state_since(row.kind, row.id))
+
+        return self._encode(keys, self._brief, brief)
+
+    def _encode(self, keys: Iterable[RowKey], cache: dict[RowKey, bytes], to_json: Callable[[Row], dict[str, Any]]) -> list[bytes]:
+        rows = self._matrix.rows_by_kind()  # must come first, because it evicts the stale entries
+        return [cache.get(key) or cache.setdefault(key, msgspec.json.encode(to_json(rows[key[0]][key[1]]))) for key in keys]
+
+    def _evict(self, key: RowKey) -> None:
+        self._full.pop(key, None)
+        self._brief.pop(key, None)
+        if key[0] == MULTIPATH_MAP:
+            self.lun_status.pop(key[1], None)
