@@ -26,7 +26,6 @@ from urllib.parse import SplitResult, unquote_to_bytes, urlsplit
 
 import msgspec
 
-from agent.alerts.host_name import full_host_name
 from agent.alerts.message import AlertMessage
 from agent.settings.schema import AlertsSettings
 from agent.settings.value_types import is_url
@@ -36,6 +35,8 @@ from store.errors import PathmeshError
 from store.text_decoding import InvalidText, read_text
 from store.threads import start_daemon
 
+DNS_TIMEOUT_SECONDS = 3.0
+"""How long a mail waits for the name service. A DNS outage must not use up the time that the delivery needs."""
 _ID_HASH_ITERATIONS = 50_000
 """PBKDF2 iterations for destination ids. Nodes compare ids to recognise a shared destination, and guessing a URL from one must be
 costly.
@@ -248,3 +249,25 @@ class _ThreadedSender:
         except Exception as error:  # its traceback might show a secret
             return DeliveryError(_describe_error(error))
         return None
+
+
+def full_host_name(seconds: float = DNS_TIMEOUT_SECONDS) -> str:
+    """Return the fully qualified name, or the short name if none is found within `seconds`. This blocks, so call it in a worker thread."""
+    short = socket.gethostname()
+    if "." in short:
+        return short
+    try:
+        return start_daemon("host-name", _resolve, short).result(seconds)
+    except TimeoutError:
+        return short
+
+
+def _resolve(short: str) -> str:
+    """Prefer the canonical name, as `hostname --fqdn` does. `socket.getfqdn` can return `localhost.localdomain` or another host's name."""
+    with contextlib.suppress(OSError, UnicodeError):
+        canonical = socket.getaddrinfo(short, None, flags=socket.AI_CANONNAME)[0][3]
+        if "." in canonical and not canonical.startswith("localhost."):
+            return canonical
+        name, aliases, _ = socket.gethostbyaddr(short)
+        return next((alias for alias in (name, *aliases) if alias.lower().startswith(f"{short.lower()}.")), short)
+    return short

@@ -15,9 +15,8 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from agent.alerts.changes import ChangeKind
 from agent.alerts.delivery_state import DeliveryReport, Fingerprints, SentAlert
-from agent.alerts.pending import PendingChanges
+from agent.alerts.pending import ChangeKind, PendingChanges
 from agent.alerts.problem_tracker import UNREACHABLE_KEY, AlertProblem, ProblemSnapshot
 from store.limits import limit
 

@@ -17,9 +17,8 @@ from agent.view.expiry.maintenance import Maintenance
 from agent.view.expiry.timers import ExpiryTimers
 from agent.view.matrix.json_cache import RowJsonCache
 from agent.view.matrix.rows import VIEW_BATCH_SIZE, Matrix
-from agent.view.proxmox_storages import ReportedProxmoxStorages
 from agent.view.reported_cells import ReportedCells
-from agent.view.reported_volume_groups import ReportedVolumeGroups
+from agent.view.reported_storages import ReportedProxmoxStorages, ReportedVolumeGroups
 from apply.config.model_cache import ModelCache
 from apply.multipathd.topology import DaemonSnapshot
 from gossip.engine import Engine

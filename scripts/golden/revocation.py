@@ -16,8 +16,7 @@ from agent.statedir.key_change import KEY_CHANGE_FILE, prepare_key_change, write
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.config_view import ConfigView
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
-from agent.view.expiry.persistent_clock import ClockReading, PersistentTime
-from agent.view.expiry.timers import ValidityPeriod
+from agent.view.expiry.timers import ClockReading, PersistentTime, ValidityPeriod
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
 from scripts.memory_records import MemoryRecords

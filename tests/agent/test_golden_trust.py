@@ -9,8 +9,7 @@ from agent.loops.last_applied import LastAppliedSections
 from agent.statedir.key_change import read_key_change
 from agent.view.config_view import ConfigView
 from agent.view.expiry.maintenance import PREFIX, maintenance_value
-from agent.view.expiry.persistent_clock import ClockReading
-from agent.view.expiry.timers import ExpiryTimers
+from agent.view.expiry.timers import ClockReading, ExpiryTimers
 from gossip.wire.ed25519 import verify_signature
 from scripts.memory_records import MemoryRecords
 from store.replica.edits import decode_edit

@@ -14,8 +14,7 @@ import structlog
 
 from agent.debounce import wait_for_event
 from agent.loops.shared_state import HostState
-from agent.loops.storage.iscsi_discovery_auth import DiscoveryCredentials
-from agent.loops.storage.iscsi_logins import IscsiLogins, SessionKey, login_targets
+from agent.loops.storage.iscsi_logins import DiscoveryCredentials, IscsiLogins, SessionKey, login_targets
 from agent.loops.storage.lvm_cache import LvmCache, MapSummary
 from agent.loops.storage.open_counts import OpenerTracker
 from agent.view.cluster_view import ClusterView

@@ -9,8 +9,11 @@ database.
 """
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager, suppress
+from functools import cache
+from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
@@ -19,14 +22,16 @@ import structlog
 from agent.debounce import wait_for_event
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
 from agent.view.expiry.maintenance import parse_timestamp
-from agent.view.expiry.persistent_clock import ClockReading, PersistentClock, PersistentTime, read_clocks
 from agent.view.write_behind import write_behind
 from gossip.engine import Engine
 from gossip.events import Publish
+from gossip.runner import boottime_ms
 from store.document import Options
 from store.errors import PathmeshError
 from store.kv import Records
 
+WALL_STEP_SECONDS = 1.0
+"""A larger jump of the wall clock means that it was set. Smaller drift is ignored, so that displayed times stay stable."""
 TIMER_RECORD_KIND = "terms"
 _CLOCK_RECORD = "time"
 """The name of the record that stores the persistent clock. All other records are named after their key."""
@@ -34,6 +39,63 @@ CLOCK_SAVE_SECONDS = 60.0
 """How often the clock is saved while a timer runs. Also the retry delay after a failed write."""
 
 log = structlog.get_logger("terms")
+
+
+class ClockReading(msgspec.Struct, frozen=True):
+    """A reading of the host's clocks in seconds. `boot` is the boot ID that `steady` counts from, or empty if unknown."""
+
+    boot: str
+    steady: float
+    wall: float
+
+
+class PersistentTime(msgspec.Struct, frozen=True):
+    """The stored value of the persistent clock, with the reading of the host's clocks at that moment."""
+
+    seconds: float
+    at: ClockReading
+
+
+@cache
+def _boot_id() -> str:
+    try:
+        return Path("/proc/sys/kernel/random/boot_id").read_bytes().strip().decode()
+    except OSError:
+        return ""
+
+
+def read_clocks() -> ClockReading:
+    """Read the host's clocks."""
+    return ClockReading(_boot_id(), boottime_ms() / 1000, time.time())
+
+
+class PersistentClock:
+    """A monotonic clock that continues across restarts and reboots. It resumes from the stored timestamp `last`, or starts at zero.
+
+    Within one boot it follows CLOCK_BOOTTIME. Only the wall clock can measure how long the host was off. If the wall clock went
+    backwards, no time is counted.
+    """
+
+    def __init__(self, clocks: Callable[[], ClockReading], last: PersistentTime | None = None) -> None:
+        self._clocks = clocks
+        now, seconds = clocks(), 0.0
+        if last is not None:
+            same_boot = now.boot and now.boot == last.at.boot
+            seconds = last.seconds + max(0.0, now.steady - last.at.steady if same_boot else now.wall - last.at.wall)
+        self._steady_at_zero = now.steady - seconds
+        self._wall_at_zero = now.wall - seconds
+
+    def now(self) -> PersistentTime:
+        """Return the current timestamp."""
+        now = self._clocks()
+        return PersistentTime(now.steady - self._steady_at_zero, now)
+
+    def to_wall_time(self, seconds: float) -> float:
+        """Convert a value of this clock to Unix seconds, according to the current setting of the wall clock."""
+        now = self.now()
+        if abs(now.at.wall - now.seconds - self._wall_at_zero) > WALL_STEP_SECONDS:
+            self._wall_at_zero = now.at.wall - now.seconds
+        return self._wall_at_zero + seconds
 
 
 class ValidityPeriod(NamedTuple):

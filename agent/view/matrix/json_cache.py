@@ -8,7 +8,7 @@ import msgspec
 from agent.view.config_view import ConfigView
 from agent.view.matrix.brief_json import brief_row, configured_fields
 from agent.view.matrix.cell_json import row_json
-from agent.view.matrix.row_versions import RowKey
+from agent.view.matrix.change_tracking import RowKey
 from agent.view.matrix.rows import Matrix
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Row

@@ -14,11 +14,10 @@ from typing import Protocol
 from agent.diagnosis.rows import DIAGNOSERS, diagnosed_rows
 from agent.view.config_view import ConfigView
 from agent.view.matrix.cell_json import StateSince
-from agent.view.matrix.dirty_rows import DirtyRows
-from agent.view.matrix.row_versions import RowChanges, RowKey, RowVersions
+from agent.view.matrix.change_tracking import DirtyRows, RowChanges, RowKey, RowVersions
 from agent.view.matrix.state_since import RowStateTimes
-from agent.view.proxmox_storages import ReportedProxmoxStorages
 from agent.view.reported_cells import ReportedCells
+from agent.view.reported_storages import ReportedProxmoxStorages
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import boottime_ms

@@ -13,7 +13,7 @@ import msgspec
 import structlog
 
 from agent.view.matrix.cell_json import StateSince
-from agent.view.matrix.row_versions import RowKey
+from agent.view.matrix.change_tracking import RowKey
 from agent.view.write_behind import write_behind
 from store.errors import PathmeshError
 from store.health.matrix import CellState, RollUp, Row

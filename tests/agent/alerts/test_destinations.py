@@ -16,8 +16,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from agent.alerts.destinations import DeliveryError, configured_destinations
-from agent.alerts.host_name import full_host_name
+from agent.alerts.destinations import DeliveryError, configured_destinations, full_host_name
 from agent.settings.file import check_settings
 from agent.settings.schema import AlertsSettings, effective_settings
 

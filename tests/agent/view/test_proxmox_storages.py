@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from agent.view.proxmox_storages import ReportedProxmoxStorages
+from agent.view.reported_storages import ReportedProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES, STORAGE, Cell
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from agent.loops.apply_loop import _retained_wwids
-from agent.view.reported_volume_groups import ReportedVolumeGroups
+from agent.view.reported_storages import ReportedVolumeGroups
 from store.health.cells import MULTIPATH_MAP, STORAGE_GROUPS, Cell
 
 pytestmark = pytest.mark.anyio

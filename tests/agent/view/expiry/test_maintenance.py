@@ -11,7 +11,7 @@ from agent.edits.writer import ExpectedDigests
 from agent.membership import members
 from agent.reports.status import node_json
 from agent.view import cluster_view
-from agent.view.expiry import persistent_clock
+from agent.view.expiry import timers
 from agent.view.expiry.maintenance import PREFIX, Maintenance, maintenance_value, read_maintenance
 from store.errors import PathmeshError, UsageError
 from store.health.cells import MULTIPATH_MAP, Cell
@@ -71,10 +71,10 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
     [_, described] = first.members.describe()
     assert described["maintenance"]["reason"] == "new HBA" and described["maintenance"]["expires"] > described["maintenance"]["since"]
 
-    later, steady = cluster_view.time.time() + 61, persistent_clock.boottime_ms() + 61_000
+    later, steady = cluster_view.time.time() + 61, timers.boottime_ms() + 61_000
     version = first.view.matrix.version
     monkeypatch.setattr(cluster_view.time, "time", lambda: later)
-    monkeypatch.setattr(persistent_clock, "boottime_ms", lambda: steady)
+    monkeypatch.setattr(timers, "boottime_ms", lambda: steady)
     assert first.view.matrix.version > version, "an unchanged tag would hide that it has ended"
     assert state() == "partial" and node_json(first.shown(), "n2")["maintenance"] is False
 

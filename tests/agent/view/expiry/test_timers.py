@@ -8,8 +8,7 @@ import pytest
 
 from agent.view.expiry import timers
 from agent.view.expiry.maintenance import PREFIX, maintenance_value
-from agent.view.expiry.persistent_clock import ClockReading
-from agent.view.expiry.timers import TIMER_RECORD_KIND, ExpiryTimers
+from agent.view.expiry.timers import TIMER_RECORD_KIND, ClockReading, ExpiryTimers
 from gossip.engine import Engine
 from gossip.events import Publish
 from scripts.memory_records import MemoryRecords

@@ -1,11 +1,15 @@
-"""Change tracking for the inputs of the matrix, which determines the rows that must be rebuilt."""
+"""Change tracking for the matrix.
+
+`DirtyRows` compares the inputs to find the rows that must be rebuilt. `RowVersions` records when each row changed, so that a client
+can fetch only the rows that changed since its version.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
 
 from agent.view.config_view import ConfigView
-from agent.view.matrix.row_versions import RowKey
-from agent.view.proxmox_storages import ReportedProxmoxStorages
 from agent.view.reported_cells import ReportedCells
+from agent.view.reported_storages import ReportedProxmoxStorages
 from apply.cells.multipath_apply import ApplyDetail
 from apply.config.expected_nodes import ExpectedNodes, storage_nodes
 from apply.config.model import Lun
@@ -14,7 +18,10 @@ from store.document import changed_keys
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE
 from store.health.matrix import Expectation
 from store.health.streams import StoredEntry, changed_entry_keys
+from store.limits import limit
 
+RowKey = tuple[str, str]
+"""Kind and id of a row."""
 _APPLY = (MULTIPATH_APPLY, "config")
 
 
@@ -83,3 +90,42 @@ class DirtyRows:
         for name in self._proxmox.storages:
             expectations[name] = Expectation(config.members.intersection(self._proxmox.nodes_of(name)), wanted=True)
         return expectations
+
+
+class RowChanges(NamedTuple):
+    """The keys of the rows that were added or changed, and of those that were removed."""
+
+    changed: frozenset[RowKey]
+    removed: frozenset[RowKey]
+
+
+class RowVersions:
+    """The version at which each row last changed. Versions only increase."""
+
+    def __init__(self) -> None:
+        self._changed: dict[RowKey, int] = {}
+        self._removed: dict[RowKey, int] = {}
+        self._forgotten_through = 0
+        """The version up to which removals have been forgotten."""
+
+    def mark_changed(self, keys: Iterable[RowKey], version: int) -> None:
+        """Record that these rows were added or changed."""
+        for key in keys:
+            self._removed.pop(key, None)
+            self._changed[key] = version
+
+    def mark_removed(self, key: RowKey, version: int) -> None:
+        """Record that a row was removed. Above the limit, the oldest removal is forgotten."""
+        self._changed.pop(key, None)
+        self._removed.pop(key, None)
+        self._removed[key] = version
+        if len(self._removed) > limit("matrix_rows_gone"):
+            oldest = next(iter(self._removed))
+            self._forgotten_through = self._removed.pop(oldest)
+
+    def since(self, version: int) -> RowChanges | None:
+        """Return the changes after `version`, or None if they are unknown and the client must read the whole matrix."""
+        if version < self._forgotten_through:
+            return None
+        changed = frozenset(key for key, at in self._changed.items() if at > version)
+        return RowChanges(changed, frozenset(key for key, at in self._removed.items() if at > version))

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.view.matrix.row_versions import RowChanges, RowKey, RowVersions
+from agent.view.matrix.change_tracking import RowChanges, RowKey, RowVersions
 from store.limits import limit
 
 A, B = ("k", "a"), ("k", "b")
