@@ -137,7 +137,7 @@ class MemoryNode:
             "identity": SimpleNamespace(name=self.name, cluster_name="san"),
             "logins": SimpleNamespace(server_error=""),
             "key_rotation": SimpleNamespace(awaits_signature=False),
-            "unserved": {},
+            "port_errors": {},
         }
         return SimpleNamespace(**vars(self) | rest | parts)
 

@@ -22,25 +22,23 @@ class Loop(ApplyLoop):
         async def converge(_desired: object, *, force: bool) -> ApplyOutcome:
             return ApplyOutcome(state, "d1")
 
-        async def reached(*_: object) -> None:
+        async def advance(*_: object) -> None:
             return None
 
         config: Any = SimpleNamespace(apply_digest="d1", clock={}, document={})
-        parts: list[Any] = [
-            SimpleNamespace(converge=converge, live=None, awaited_maps=frozenset()),
-            MemoryRecords(), SimpleNamespace(reached=reached),
-            SimpleNamespace(multipathd=None, config=config), SimpleNamespace(replica=SimpleNamespace(unconfirmed_keys=set())),
-            SimpleNamespace(held=lambda: None),
-        ]  # fmt: skip
-        reconciler, records, clock, picture, engine, knowledge = parts
+        parts: dict[str, Any] = {
+            "reconciler": SimpleNamespace(converge=converge, last_snapshot=None, awaiting_paths=frozenset()),
+            "records": MemoryRecords(),
+            "applied_clock": SimpleNamespace(advance=advance),
+            "view": SimpleNamespace(multipathd=None, config=config),
+            "engine": SimpleNamespace(replica=SimpleNamespace(unconfirmed_keys=set())),
+            "removal_gate": SimpleNamespace(hold_reason=lambda: None),
+        }
 
         async def version() -> None:
             return None
 
-        super().__init__(
-            HostState("n1", MultipathSettings(debounce_ms=0)), reconciler, records, clock, picture, engine, knowledge,
-            retell=lambda _config: None, tools_version=version, host_files=tuple,
-        )  # fmt: skip
+        super().__init__(HostState("n1", MultipathSettings(debounce_ms=0)), report_outcome=lambda _: None, tools_version=version, **parts)
 
     async def _desired_state(self, config: Any, *, explicit: bool) -> Any:
         return None

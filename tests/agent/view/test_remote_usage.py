@@ -18,7 +18,7 @@ def picture(reporter: Freshness, cell: Cell | None, kind: str = MULTIPATH_MAP) -
     mine = Cell(kind, A, "healthy", (), {"used_by": ["mount:/own"], "size_bytes": 5})
     told = {"n1": mine, "n2": packed}
     return SimpleNamespace(
-        freshness=lambda: {"n1": Freshness.FRESH, "n2": reporter}, cell=lambda node, of, _: told[node] if of == kind else None
+        freshness_by_node=lambda: {"n1": Freshness.FRESH, "n2": reporter}, cell=lambda node, of, _: told[node] if of == kind else None
     )
 
 

@@ -43,7 +43,7 @@ class Site:
         node = self.cluster["admin"]
         self.portals = AllowedPortals((), self.records, node.view, node.engine, self)  # type: ignore[arg-type]
 
-    def held(self) -> None:
+    def hold_reason(self) -> None:
         return None
 
     async def may_remove(self, _: object) -> bool:
