@@ -22,6 +22,7 @@ from apply.multipathd.client import (
     MAX_CACHED_REPLIES,
     MAX_COMMAND_BYTES,
     MAX_REPLY_BYTES,
+    QUEUE_FULL_SECONDS,
     CommandFailed,
     DaemonDown,
     DaemonTimeout,
@@ -32,7 +33,6 @@ from apply.multipathd.client import (
     PermissionDenied,
     socket_address,
 )
-from apply.multipathd.connection import QUEUE_FULL_SECONDS
 from store.errors import UsageError
 
 pytestmark = pytest.mark.anyio
