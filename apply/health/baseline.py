@@ -11,6 +11,7 @@ from enum import Enum
 from math import isfinite
 
 import msgspec
+from msgspec.structs import replace
 
 from apply.cells.multipath_map import ReportedAcceptance
 from apply.multipathd.topology import sanitize
@@ -103,20 +104,14 @@ def learn_paths(baseline: Baseline, usable: Collection[str], now: float, window:
     A window of 0 learns paths immediately. If the clock was set back, the window restarts instead of getting longer.
     """
     if baseline.successors and not baseline.successors.keys().isdisjoint(usable):
-        baseline = msgspec.structs.replace(baseline, successors=_successors(baseline, usable, ()))
-    starts = baseline.candidates.values()
-    none_due = not starts or (max(starts) <= now and now - min(starts) < window)
-    if none_due and baseline.candidates.keys() == set(usable).difference(baseline.identities):
-        return baseline
+        baseline = replace(baseline, successors=_successors(baseline, usable, ()))
     since = {name: min(baseline.candidates.get(name, now), now) for name in usable if name not in baseline.identities}
     ready = {name for name, start in since.items() if now - start >= window}
     candidates = {name: start for name, start in sorted(since.items()) if name not in ready}
     if not ready and candidates == baseline.candidates:
         return baseline
-    if not ready and not baseline.successors:
-        return msgspec.structs.replace(baseline, candidates=candidates)
     successors = _successors(baseline, usable, ready)
-    return msgspec.structs.replace(baseline, identities=_union(baseline.identities, ready), candidates=candidates, successors=successors)
+    return replace(baseline, identities=_union(baseline.identities, ready), candidates=candidates, successors=successors)
 
 
 def _successors(baseline: Baseline, present: Collection[str], entering: Collection[str]) -> dict[str, tuple[str, ...]]:
@@ -137,7 +132,7 @@ def forget_absent_paths(baseline: Baseline, present: Collection[str], now: float
     """
     lost = [name for name in baseline.identities if name not in present]
     if not days or not lost:
-        return msgspec.structs.replace(baseline, absent={}) if baseline.absent else baseline
+        return replace(baseline, absent={}) if baseline.absent else baseline
     if len(lost) == len(baseline.identities):
         return baseline
     hour = int(now // 3600)
@@ -147,19 +142,17 @@ def forget_absent_paths(baseline: Baseline, present: Collection[str], now: float
     if not gone and absent == baseline.absent:
         return baseline
     identities = tuple(name for name in baseline.identities if name not in gone)
-    return msgspec.structs.replace(
-        baseline, identities=identities, absent={name: count for name, count in absent.items() if name not in gone}
-    )
+    return replace(baseline, identities=identities, absent={name: count for name, count in absent.items() if name not in gone})
 
 
 def record_priority(baseline: Baseline, priority: int) -> Baseline:
     """Record the priority of the best path that currently serves I/O, if it is the highest so far."""
-    return msgspec.structs.replace(baseline, priority=priority) if priority > baseline.priority else baseline
+    return replace(baseline, priority=priority) if priority > baseline.priority else baseline
 
 
 def reset_candidates(baseline: Baseline) -> Baseline:
     """Restart the learning window of all candidates, because time without observation must not count as usable time."""
-    return msgspec.structs.replace(baseline, candidates={}) if baseline.candidates else baseline
+    return replace(baseline, candidates={}) if baseline.candidates else baseline
 
 
 def durable_part(baseline: Baseline, stored: Baseline) -> Baseline:
@@ -170,14 +163,14 @@ def durable_part(baseline: Baseline, stored: Baseline) -> Baseline:
     with it, so that further path failures do not cost a write each.
     """
     pending = {name: start for name, start in stored.candidates.items() if name not in baseline.identities}
-    return msgspec.structs.replace(baseline, candidates=pending if pending.items() <= baseline.candidates.items() else {})
+    return replace(baseline, candidates=pending if pending.items() <= baseline.candidates.items() else {})
 
 
 def adopt_paths(baseline: Baseline, remembered: Collection[str]) -> Baseline:
     """Merge the paths that peers remember for this node after it lost its baseline. An active acceptance takes precedence."""
     if baseline.accepted is not None or set(remembered) <= set(baseline.identities):
         return baseline
-    return msgspec.structs.replace(baseline, identities=_union(baseline.identities, remembered))
+    return replace(baseline, identities=_union(baseline.identities, remembered))
 
 
 def apply_acceptance(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
@@ -188,9 +181,9 @@ def apply_acceptance(baseline: Baseline, acceptance: Acceptance, now: float) -> 
     if baseline.applied == acceptance.id:
         if baseline.accepted is None or baseline.accepted.expires == acceptance.expires:
             return baseline
-        return msgspec.structs.replace(baseline, accepted=msgspec.structs.replace(baseline.accepted, expires=acceptance.expires))
+        return replace(baseline, accepted=replace(baseline.accepted, expires=acceptance.expires))
     if acceptance.expires and acceptance.expires <= now:
-        return msgspec.structs.replace(baseline, applied=acceptance.id)
+        return replace(baseline, applied=acceptance.id)
     before = _union(baseline.identities, baseline.before) if acceptance.expires else ()
     successors = _successors(baseline, acceptance.identities, acceptance.identities) if before else {}
     return Baseline(_union((), acceptance.identities), {}, acceptance, before, acceptance.id, successors=successors, disk=baseline.disk)
@@ -200,7 +193,7 @@ def expire_acceptance(baseline: Baseline, now: float) -> Baseline:
     """Restore the previously expected paths if the active acceptance has expired."""
     if baseline.accepted is None or not baseline.accepted.expires or baseline.accepted.expires > now:
         return baseline
-    return msgspec.structs.replace(baseline, identities=_union(baseline.identities, baseline.before), accepted=None, before=())
+    return replace(baseline, identities=_union(baseline.identities, baseline.before), accepted=None, before=())
 
 
 def drop_unconfigured(
@@ -214,13 +207,13 @@ def drop_unconfigured(
     result = {}
     for name, baseline in baselines.items():
         if name in configured:
-            result[name] = msgspec.structs.replace(baseline, off=None) if baseline.off else baseline
+            result[name] = replace(baseline, off=None) if baseline.off else baseline
             continue
         hour = int(now // 3600)
         hours, last = baseline.off or (0, hour)
         off = (hours + (last != hour), hour)
         if hours < UNCONFIGURED_RETENTION_HOURS:
-            result[name] = baseline if baseline.off == off else msgspec.structs.replace(baseline, off=off)
+            result[name] = baseline if baseline.off == off else replace(baseline, off=off)
         elif name in accepted:
             result[name] = Baseline(applied=baseline.applied, off=(UNCONFIGURED_RETENTION_HOURS, 0))
     return result
@@ -231,7 +224,7 @@ def record_agreement(baseline: Baseline, peers: Sequence[int]) -> Baseline:
     size = len(baseline.identities)
     if not peers or size == baseline.agreed or any(peer != size for peer in peers):
         return baseline
-    return msgspec.structs.replace(baseline, agreed=size)
+    return replace(baseline, agreed=size)
 
 
 class PeerComparison(Enum):

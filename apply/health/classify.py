@@ -116,11 +116,8 @@ def is_usable(mpath: Map) -> bool:
 
 
 def has_path(mpath: Map, classes: frozenset[PathClass]) -> bool:
-    """Return whether a map has a path in one of `classes`. The first path is tried separately because it usually matches."""
-    groups = mpath.path_groups
-    if groups and groups[0].paths and classify_path(groups[0].paths[0])[0] in classes:
-        return True
-    return not classes.isdisjoint(path_classes(mpath))
+    """Return whether a map has a path in one of `classes`."""
+    return any(classify_path(path)[0] in classes for _, path in mpath.paths())
 
 
 @dataclass(frozen=True)

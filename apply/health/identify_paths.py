@@ -24,15 +24,12 @@ _UNKNOWN = ("", "[undef]", "(null)", "-")
 
 def identify_path(path: DaemonPath, facts: PathFacts, hcil: str = "") -> PathIdentity:
     """Return the identity of one path, without a duplicate count. `hcil` is its H:C:T:L, if known."""
-    if path.host_wwpn not in _UNKNOWN and path.target_wwpn not in _UNKNOWN:
+    if _is_set(path.host_wwpn) and _is_set(path.target_wwpn):
         return PathIdentity(PathKind.FC, path.host_wwpn.lower(), path.target_wwpn.lower())
     if path.dev.startswith("nvme"):
         address = facts.nvme_address(path.dev)
-        return (
-            nvme_identity(address)
-            if address
-            else PathIdentity(PathKind.NVME, _or_placeholder(path.host_adapter), _or_placeholder(path.target_wwnn))
-        )
+        fallback = PathIdentity(PathKind.NVME, _or_placeholder(path.host_adapter), _or_placeholder(path.target_wwnn))
+        return nvme_identity(address) if address else fallback
     if path.target_wwnn.startswith(("iqn.", "eui.", "naa.")):
         return iscsi_identity(_or_placeholder(path.host_adapter), path.target_wwnn, facts.iscsi_portal(path.dev))
     if _is_set(path.target_wwnn):
@@ -86,17 +83,8 @@ def is_stable_identity(name: str) -> bool:
 
 def single_failure_domain(names: Iterable[str]) -> bool:
     """Return whether there are several paths that all share one initiator or target port. Only transports that name both count."""
-    near: set[str] = set()
-    far: set[str] = set()
-    count = 0
-    for ends in map(_endpoints, names):
-        if ends is not None:
-            count += 1
-            near.add(ends[0])
-            far.add(ends[1])
-            if len(near) > 1 and len(far) > 1:
-                return False  # the first two paths usually decide
-    return count > 1
+    endpoints = [ends for ends in map(_endpoints, names) if ends is not None]
+    return len(endpoints) > 1 and any(len(set(ports)) == 1 for ports in zip(*endpoints, strict=True))
 
 
 def _complete_identities(named: list[tuple[str, DaemonPath]], previous: Iterable[str]) -> list[tuple[str, DaemonPath]]:

@@ -4,8 +4,7 @@ The work is incremental: a map is only observed again if its inputs have changed
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import partial
 from typing import NamedTuple
 
 from msgspec import Struct
@@ -17,7 +16,7 @@ from apply.host.path_facts import PathFacts
 from apply.multipathd.topology import DaemonPath, LunPaths, Map, Topology
 from store.codes.entry import MaybeCode
 from store.codes.maps import PATH_SUSPECT
-from store.document import changed_keys
+from store.document import changed_keys, keys_not_in
 
 PathKey = tuple[str, str]
 """WWID and identity."""
@@ -33,28 +32,27 @@ class PathView(Struct, frozen=True):
     path: DaemonPath
 
 
-@dataclass(frozen=True)
-class MapView:
+class MapView(Struct, frozen=True):
     """One map and its paths in the order of their identities."""
 
     map: Map
     paths: tuple[PathView, ...]
     suspended: bool
 
-    @cached_property
+    @property
     def usable(self) -> frozenset[str]:
         """The identities of the paths that can serve I/O, now or after a failover."""
-        return frozenset({view.id for view in self.paths if view.cls in USABLE})
+        return frozenset(view.id for view in self.paths if view.cls in USABLE)
 
-    @cached_property
+    @property
     def best_priority(self) -> int:
         """The highest priority of the paths that serve I/O; 0 if none has one."""
-        return max([view.path.pri for view in self.paths if view.cls in SERVING], default=0)
+        return max((view.path.pri for view in self.paths if view.cls in SERVING), default=0)
 
     @property
     def marginal(self) -> frozenset[str]:
         """The identities of the paths that multipathd flags as marginal, whether or not they are usable."""
-        return frozenset({view.id for view in self.paths if view.path.marginal_st == "marginal"})
+        return frozenset(view.id for view in self.paths if view.path.marginal_st == "marginal")
 
     def count(self, *classes: PathClass) -> int:
         """Return the number of paths in any of `classes`."""
@@ -86,14 +84,12 @@ class MapObservations(Struct, frozen=True):
 
     def outdated(self, current: ObservationInputs) -> set[str]:
         """Return the WWIDs of the maps that must be observed again for the `current` inputs."""
-        old = self.inputs
-        changed = changed_keys(old.tokens, current.tokens)
-        touched = (
-            (wwid for wwid, devs in self.steady.items() if not changed.isdisjoint(devs)) if not changed.isdisjoint(self.devices) else ()
-        )
-        unsteady = self.maps.keys() - self.steady.keys() if len(self.steady) < len(self.maps) else ()
-        pairs = ((old.maps, current.maps), (old.lun_paths, current.lun_paths), (old.expected, current.expected))
-        return {*touched, *unsteady}.union(*[changed_keys(before, after) for before, after in pairs if before != after])
+        changed = {name: changed_keys(old, new) for name, old, new in zip(current._fields, self.inputs, current, strict=True)}
+        devices = changed.pop("tokens")  # all other inputs are keyed by WWID
+        outdated = keys_not_in(self.maps, self.steady).union(*changed.values())
+        if not devices.isdisjoint(self.devices):
+            outdated.update(wwid for wwid, watched in self.steady.items() if not devices.isdisjoint(watched))
+        return outdated
 
 
 NOT_OBSERVED = MapObservations({}, {}, {}, {}, ObservationInputs({}, {}, {}, {}))
@@ -139,7 +135,7 @@ def observe_maps(
 
 def _watched_devices(mpath: Map, present: Collection[str]) -> tuple[str, ...]:
     """Return the map's path devices. If one is not `present`, add the map's own device, which decides whether that path is gone."""
-    devs = tuple([path.dev for group in mpath.path_groups for path in group.paths])
+    devs = tuple(path.dev for group in mpath.path_groups for path in group.paths)
     return devs if all(dev in present for dev in devs) else (*devs, mpath.sysfs)
 
 
