@@ -17,7 +17,6 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 
-from apply.memo import PerKeyCache, cache_last_call
 from apply.syntax.reader import Statement
 
 SIZES_COMMAND = 'show maps raw format "%w|%S"'
@@ -410,8 +409,8 @@ class DaemonSnapshot:
 
     @cached_property
     def names(self) -> Mapping[str, str]:
-        """The name of each map by WWID, in arbitrary order."""
-        return _names_cache(self.maps)
+        """The name of each map by WWID."""
+        return {wwid: mpath.name for wwid, mpath in self.maps.items()}
 
     @cached_property
     def luns(self) -> Mapping[str, Mapping[str, str]]:
@@ -420,12 +419,4 @@ class DaemonSnapshot:
 
     def name_mismatches(self, names: Mapping[str, str]) -> Mapping[str, str]:
         """Return the entries of `names` (by WWID) whose map exists under a different name."""
-        return _name_mismatches(names, self.names)
-
-
-_names_cache: PerKeyCache[Map, str] = PerKeyCache(attrgetter("name"))
-
-
-@cache_last_call
-def _name_mismatches(names: Mapping[str, str], present: Mapping[str, str]) -> Mapping[str, str]:
-    return {wwid: name for wwid, name in names.items() if present.get(wwid, name) != name}
+        return {wwid: name for wwid, name in names.items() if self.names.get(wwid, name) != name}
