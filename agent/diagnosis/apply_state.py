@@ -2,8 +2,7 @@
 
 from collections.abc import Collection, Mapping
 
-from apply.cells.apply_outcome import ApplyState
-from apply.cells.multipath_apply import ApplyDetail, ReportedError
+from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
 from store.codes.entry import Code, Severity
 from store.codes.finding import Finding, finding
 from store.codes.host import APPLY_BEHIND, MAP_AT_RISK

@@ -11,7 +11,7 @@ from agent.events.change_filter import same_event_fields
 from agent.events.flap_damping import FlapDamper, FlapDecision, FlapKey
 from agent.events.path_events import PathEvent, path_events
 from agent.view.cluster_view import ClusterView
-from apply.cells.multipath_apply import ApplyDetail
+from apply.cells.apply_outcome import ApplyDetail
 from store.codes.maps import FLAPPING, RECOVERING
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, CellView

@@ -36,7 +36,7 @@ from apply.files.initramfs import Initramfs
 from apply.files.other_managers import other_manager_notes
 from apply.files.render import NAMES_DROP_IN, keeping_overrides, render_diff, render_drop_ins
 from apply.health.baseline import Baseline
-from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX
+from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX
 from apply.host.run_command import HostProgramRunner
 from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev

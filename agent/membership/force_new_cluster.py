@@ -19,7 +19,7 @@ from agent.statedir.node_identity import encode_node_identity
 from agent.statedir.recovery import COPY_MARKER, OpenedState, open_state
 from agent.view.config_view import ConfigView
 from apply.config.login_portals import PORTAL_PREFIX, login_portals
-from apply.health.disk_acceptances import DISK_PREFIX
+from apply.health.maps.disk_risks import DISK_PREFIX
 from gossip.join.tokens import TOKEN_RECORD_KIND
 from store import atomic_file
 from store.document import Options, in_document

@@ -1,23 +1,25 @@
 """The outcome of this host's last reconcile, and the health cell that reports it to the other nodes."""
 
 import enum
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
 
 import msgspec
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 
-from apply.cells.multipath_apply import ApplyDetail, ReportedError
 from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.codes.host import APPLY_BEHIND, WWID_CREATE_FAILED
 from store.codes.table import hint_for, needs_action
 from store.health.cells import MULTIPATH_APPLY, Cell
+from store.health.detail import Detail
 from store.limits import limit
 from store.replica.clocks import Vector
 
 APPLY_ID = "config"
+APPLIED_CLOCK = "applied_clock"
+"""The name of a field that only nodes use. It is never shown to users."""
 BEHIND_SECONDS = 60.0
 """How long an apply may stay pending before the host is reported as behind."""
 MAP_GRACE_SECONDS = 20.0
@@ -80,6 +82,30 @@ class ApplyOutcome(msgspec.Struct, frozen=True):
     applied_clock: Mapping[str, int] = {}
     differing: frozenset[str] = frozenset()
     keeps_names: bool = False
+
+
+class ReportedError(Detail, frozen=True):
+    """One error or note: its first occurrence, the number of consecutive failed applies that had it, and the affected LUN."""
+
+    code: str = ""
+    message: str = ""
+    hint: str = ""
+    since: str = ""
+    count: int = 1
+    wwid: str | UnsetType = UNSET
+
+
+class ApplyDetail(Detail, frozen=True):
+    """The state of a host relative to the desired configuration (see `ApplyOutcome`). Times are ISO 8601 in UTC."""
+
+    state: str = "pending"
+    desired: str = ""
+    applied: str = ""
+    at: str | None = None
+    errors: Sequence[ReportedError] = []
+    notes: Sequence[ReportedError] = []
+    applied_clock: Mapping[str, int] | UnsetType = UNSET
+    """The vector clock of the edits that this host has applied, keyed by actor in hex."""
 
 
 def reported_clock(clock: Vector) -> Mapping[str, int]:

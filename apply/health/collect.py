@@ -28,10 +28,10 @@ from apply.health.daemon_queries import DaemonPoller, PollReplies
 from apply.health.holddown import HoldDownState, update_holddown, with_holddown
 from apply.health.maps.derive import DerivedCells, PollState, derive_map_cells
 from apply.health.maps.inputs import PollContext, PollInputs
-from apply.health.maps.paths_outside_map import OutsidePaths
 from apply.health.nvme.cells import NvmeKey, Subsystem, nvme_baselines, observe_nvme
 from apply.health.nvme.learning import learn_nvme
 from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
+from apply.health.observation import OutsidePaths
 from apply.health.unconfigured_luns import LUNS_PER_CELL, MAX_VISIBLE_LUNS, overflow_cells, visible_luns
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts, PathFacts

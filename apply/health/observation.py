@@ -1,9 +1,9 @@
-"""The maps as this node currently sees them, with each path identified and classified.
+"""The maps as this node currently sees them, with each path identified and classified, and the devices that they lack.
 
 The work is incremental: a map is only observed again if its inputs have changed or if its state depends on time.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from typing import NamedTuple
 
@@ -18,6 +18,8 @@ from store.codes.entry import MaybeCode
 from store.codes.maps import PATH_SUSPECT
 from store.document import changed_keys, keys_not_in
 
+OUTSIDE_GRACE_SECONDS = 5.0
+"""How long udev and multipathd may take to add a new device to its map."""
 PathKey = tuple[str, str]
 """WWID and identity."""
 
@@ -168,3 +170,26 @@ def _observe_paths(
         code = PATH_SUSPECT if cls is PathClass.SUSPECT and not reason else reason
         views.append(PathView(name, cls, code, groups[id(path)], path))
     return tuple(views), memory
+
+
+class OutsidePaths:
+    """The path devices that exist on the host but are not part of their LUN's map. A path that is just being added is not reported."""
+
+    def __init__(self) -> None:
+        self._since: dict[tuple[str, str], float] = {}
+
+    def update(
+        self, disks: Mapping[str, str], topology: Topology | None, size_of: Callable[[str], int | None], now: float
+    ) -> dict[str, dict[str, int]]:
+        """Return, by WWID, the sizes of the devices that have been outside their map for the grace time.
+
+        `disks` maps the host's SCSI devices to their WWIDs, and `now` is monotonic. A device of size 0 is unmapped and is ignored.
+        """
+        maps = topology.by_wwid if topology is not None and disks else {}
+        members = {path.dev for mpath in maps.values() for group in mpath.path_groups for path in group.paths}
+        self._since = {(wwid, dev): self._since.get((wwid, dev), now) for dev, wwid in disks.items() if dev not in members and wwid in maps}
+        outside: dict[str, dict[str, int]] = {}
+        for (wwid, dev), since in self._since.items():
+            if now - since >= OUTSIDE_GRACE_SECONDS and (size := size_of(dev)):
+                outside.setdefault(wwid, {})[dev] = size
+        return outside

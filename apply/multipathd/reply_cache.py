@@ -1,25 +1,59 @@
-"""A cache of multipathd's parsed replies. Most replies equal the previous one, and in the others most maps are unchanged."""
+"""A cache of multipathd's parsed replies.
 
+Most replies equal the previous one, and in the others most maps are unchanged. Only the maps whose text differs are decoded again.
+"""
+
+import re
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from dataclasses import replace
+from itertools import accumulate
+from sys import intern
+from typing import Generic, NamedTuple, TypeVar
 
-from apply.multipathd.incremental_maps import IncrementalMapParser
-from apply.multipathd.topology import LunPaths, parse_paths, parse_sizes
+import msgspec
 
-ParsedReply = TypeVar("ParsedReply")
+from apply.multipathd.topology import LunPaths, Map, Topology, parse_paths, parse_sizes, parse_topology
+
+_HEAD = re.compile(r'\{\n   "major_version": [0-9],\n   "minor_version": [0-9],\n   "maps": \[')
+_MAP_END, _TAIL = "\n   }", "]\n}\n"
+_decoder = msgspec.json.Decoder(Map)
+COMPARE_BATCH = 32
+"""The number of maps that are compared with their previous text in one step."""
+
+Result = TypeVar("Result")
 
 
-class CachingParser(Generic[ParsedReply]):
+class _ParsedReply(NamedTuple):
+    """A parsed reply. `lengths` has the length of each map's text plus its delimiter, or is empty if the layout is unusual."""
+
+    text: str
+    topology: Topology
+    lengths: list[int]
+
+
+class IncrementalMapParser:
+    """Parses like `parse_topology`, but caches the last reply. An unchanged map stays the same object."""
+
+    def __init__(self) -> None:
+        self._last = _ParsedReply("", parse_topology(""), [])
+
+    def read(self, text: str) -> Topology:
+        """Parse a reply. This may be called from any thread."""
+        last = self._last
+        if text != last.text:
+            last = self._last = _parse_incrementally(text, last) or _parse_fully(text, last)
+        return last.topology
+
+
+class CachingParser(Generic[Result]):
     """Parses a reply unless it equals the last one. `reuse(new, old)` returns `new` with its unchanged parts taken from `old`."""
 
-    def __init__(
-        self, read: Callable[[str], ParsedReply], reuse: Callable[[ParsedReply, ParsedReply], ParsedReply] = lambda new, _old: new
-    ) -> None:
+    def __init__(self, read: Callable[[str], Result], reuse: Callable[[Result, Result], Result] = lambda new, _old: new) -> None:
         self._read = read
         self._reuse = reuse
-        self._last: tuple[str, ParsedReply] | None = None
+        self._last: tuple[str, Result] | None = None
 
-    def read(self, text: str) -> ParsedReply:
+    def read(self, text: str) -> Result:
         """Parse a reply. This may be called from any thread."""
         last = self._last
         if last is None or last[0] != text:
@@ -39,3 +73,48 @@ class ReplyCache:
 
 def _reuse_unchanged_paths(new: dict[str, LunPaths], old: dict[str, LunPaths]) -> dict[str, LunPaths]:
     return {wwid: old[wwid] if old.get(wwid) == lun_paths else lun_paths for wwid, lun_paths in new.items()}
+
+
+def _parse_incrementally(text: str, last: _ParsedReply) -> _ParsedReply | None:
+    """Parse a reply map by map. Return None unless it consists of the usual head, comma-separated maps and the usual tail."""
+    head = _HEAD.match(text)
+    if head is None:
+        return None
+    starts = [*accumulate(last.lengths, initial=head.end())]  # all heads are equally long
+    maps: list[Map] = []
+    lengths: list[int] = []
+    offset = head.end()
+    while not maps or text[offset - 1] == ",":
+        index = len(maps)
+        for stop in (index + COMPARE_BATCH, index + 1) if index % COMPARE_BATCH == 0 else (index + 1,):
+            if stop < len(starts) and text.startswith(last.text[starts[index] : starts[stop]], offset):
+                maps += last.topology.maps[index:stop]
+                lengths += last.lengths[index:stop]
+                offset += starts[stop] - starts[index]
+                break
+        else:
+            try:
+                end = text.index(_MAP_END, offset) + len(_MAP_END)
+                maps.append(_reuse_or_intern(_decoder.decode(text[offset:end]), last))
+            except (ValueError, msgspec.MsgspecError, RecursionError):
+                return None
+            if end == len(text):
+                return None
+            lengths.append(end + 1 - offset)
+            offset = end + 1
+    topology = Topology(tuple(maps))
+    complete = text[offset - 1 :] == _TAIL and len(topology.by_wwid) == len(maps) and "" not in topology.by_wwid
+    return _ParsedReply(text, topology, lengths) if complete else None
+
+
+def _parse_fully(text: str, last: _ParsedReply) -> _ParsedReply:
+    topology = parse_topology(text)
+    return _ParsedReply(text, replace(topology, maps=tuple(_reuse_or_intern(mpath, last) for mpath in topology.maps)), [])
+
+
+def _reuse_or_intern(mpath: Map, last: _ParsedReply) -> Map:
+    """Return the equal map of the last reply if there is one, or else this map with its WWID and name interned."""
+    old = last.topology.by_wwid.get(mpath.uuid, mpath)
+    if old is not mpath and old == mpath:
+        return old
+    return msgspec.structs.replace(mpath, uuid=intern(mpath.uuid), name=intern(mpath.name))

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import msgspec
 
 from apply.health.baseline import Baseline, DiskRecord, encode_baseline
-from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX, confirmation_options, size_options
 from apply.health.disk_identity import DiskConfirmation
+from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX, confirmation_options, size_options
 from store.codes.maps import LUN_SHRUNK
 
 WWID = "3600140500000000a0000000000000001"

@@ -27,7 +27,7 @@ TRUST_LEVEL = 3
 RECHECK_WWID_LEVEL = 4
 """From this level on, `recheck_wwid yes` is the default on every host that Pathmesh configures. See `apply.config.recheck_wwid`."""
 DISK_ACCEPTANCES_LEVEL = 4
-"""From this level on, admins can confirm a disk and accept a smaller size. See `apply.health.disk_acceptances`."""
+"""From this level on, admins can confirm a disk and accept a smaller size. See `apply.health.maps.disk_risks`."""
 MAX_LEVEL = 4
 """The highest level that this version supports. Each feature has its own constant above."""
 LEVEL_KEY = "cluster/level"

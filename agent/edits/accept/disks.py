@@ -12,8 +12,8 @@ from agent.diagnosis.maps import disk_reports, format_precise_size
 from agent.edits.writer import EditWriter
 from agent.view.cluster_view import ClusterView
 from apply.cells.multipath_map import MapDetail
-from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX, confirmation_options, size_options
 from apply.health.disk_identity import DiskConfirmation
+from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX, confirmation_options, size_options
 from store.codes.entry import Code
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, PRODUCT_DIFFERS
 from store.errors import ConflictError, UsageError, abbreviate_list

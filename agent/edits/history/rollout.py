@@ -6,8 +6,7 @@ from typing import Any
 from agent.edits.history.log import EditHistory
 from agent.view.cluster_view import ClusterView
 from agent.view.matrix.cell_json import approximate_duration, format_timestamp
-from apply.cells.apply_outcome import ApplyState
-from apply.cells.multipath_apply import ApplyDetail, ReportedError
+from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
 from gossip.engine import Engine
 from store.document import in_document
 from store.errors import UsageError

@@ -28,7 +28,7 @@ from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model
 from apply.health.baseline import Acceptance
 from apply.health.collect import HealthCollector, parse_acceptance
-from apply.health.disk_acceptances import read_disk_acceptances
+from apply.health.maps.disk_risks import read_disk_acceptances
 from apply.health.maps.inputs import PollContext, same_for_health
 from apply.health.nvme.sysfs import NvmeSysfs
 from apply.host.sysfs import Sysfs

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from msgspec import UNSET
 
-from apply.cells.multipath_apply import APPLIED_CLOCK
+from apply.cells.apply_outcome import APPLIED_CLOCK
 from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths, no_paths
 from apply.health.classify import PathClass
 from store.codes.maps import IO_HANGS, SUSPENDED

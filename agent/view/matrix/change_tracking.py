@@ -10,7 +10,7 @@ from typing import NamedTuple
 from agent.view.config_view import ConfigView
 from agent.view.reported_cells import ReportedCells
 from agent.view.reported_storages import ReportedProxmoxStorages
-from apply.cells.multipath_apply import ApplyDetail
+from apply.cells.apply_outcome import ApplyDetail
 from apply.config.expected_nodes import ExpectedNodes, storage_nodes
 from apply.config.model import Lun
 from apply.memo import PerKeyCache

@@ -1,7 +1,15 @@
 """Outcomes, their cell, and the wait after a failure."""
 
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, mark_pending, merge_error_history, reported_clock
-from apply.cells.multipath_apply import APPLIED_CLOCK
+from apply.cells.apply_outcome import (
+    APPLIED_CLOCK,
+    ApplyError,
+    ApplyOutcome,
+    ApplyState,
+    apply_cell,
+    mark_pending,
+    merge_error_history,
+    reported_clock,
+)
 from apply.reconcile.backoff import Backoff
 from store.codes.finding import Finding
 from store.health.cells import content_hash

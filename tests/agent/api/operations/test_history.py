@@ -8,7 +8,7 @@ from urllib.parse import quote
 import pytest
 
 from agent.statedir.bootstrap import init_cluster
-from apply.cells.multipath_apply import APPLIED_CLOCK
+from apply.cells.apply_outcome import APPLIED_CLOCK
 from scripts.cluster.nodes import wait_for
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"

@@ -9,8 +9,7 @@ import pytest
 from agent.edits.history.log import EditHistory
 from agent.edits.history.rollout import newest_config_edit, rollout_json
 from agent.edits.writer import ExpectedDigests
-from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, reported_clock
-from apply.cells.multipath_apply import APPLIED_CLOCK
+from apply.cells.apply_outcome import APPLIED_CLOCK, ApplyError, ApplyOutcome, ApplyState, apply_cell, reported_clock
 from store.document import WWID_PREFIX
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_APPLY, Cell

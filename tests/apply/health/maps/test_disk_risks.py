@@ -8,10 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.health.baseline import Acceptance, Baseline, apply_acceptance, decode_baseline, encode_baseline
-from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX, confirmation_options, read_disk_acceptances, size_options
 from apply.health.disk_identity import DiskConfirmation, normalized
 from apply.health.maps.derive import PollState, derive_map_cells
-from apply.health.maps.disk_risks import DiskAcceptance
+from apply.health.maps.disk_risks import DISK_PREFIX, SIZE_PREFIX, DiskAcceptance, confirmation_options, read_disk_acceptances, size_options
 from apply.multipathd.topology import parse_paths
 from store.health.cells import Cell
 from tests.apply.health.maps.views import W, a_map, cell, fc, view

@@ -4,12 +4,11 @@ import json
 from pathlib import Path
 
 from apply.health.baseline import Baseline, DiskRecord, decode_baseline
-from apply.health.disk_acceptances import read_disk_acceptances
 from apply.health.disk_identity import DiskConfirmation
-from apply.health.maps.disk_risks import DiskAcceptance
+from apply.health.maps.disk_risks import DiskAcceptance, read_disk_acceptances
 from store.codes.maps import LUN_SHRUNK
 
-GOLDEN = Path(__file__).parents[2] / "data/golden/disks-1"
+GOLDEN = Path(__file__).parents[3] / "data/golden/disks-1"
 
 
 def test_the_released_record_is_read() -> None:

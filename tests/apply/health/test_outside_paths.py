@@ -2,7 +2,7 @@
 
 import pytest
 
-from apply.health.maps.paths_outside_map import GRACE_SECONDS, OutsidePaths
+from apply.health.observation import OUTSIDE_GRACE_SECONDS, OutsidePaths
 from apply.multipathd.topology import Topology
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, only, poll, view
 
@@ -14,9 +14,9 @@ def test_a_device_is_reported_after_the_grace_time_until_it_is_added():
     sizes = {"sda": GIB, "sdb": 2 * GIB, "sdc": 0, "sdd": GIB}.get
     before, after = Topology((a_map(fc("sda")),)), Topology((a_map(fc("sda"), fc("sdb")),))
     assert tracker.update(disks, before, sizes, 0.0) == {}
-    assert tracker.update(disks, before, sizes, GRACE_SECONDS) == {W: {"sdb": 2 * GIB}}
-    assert tracker.update(disks, after, sizes, GRACE_SECONDS + 1) == {}
-    assert tracker.update(disks, before, sizes, GRACE_SECONDS + 2) == {}, "the grace time starts again"
+    assert tracker.update(disks, before, sizes, OUTSIDE_GRACE_SECONDS) == {W: {"sdb": 2 * GIB}}
+    assert tracker.update(disks, after, sizes, OUTSIDE_GRACE_SECONDS + 1) == {}
+    assert tracker.update(disks, before, sizes, OUTSIDE_GRACE_SECONDS + 2) == {}, "the grace time starts again"
 
 
 @pytest.mark.parametrize(
