@@ -5,6 +5,7 @@ The identity of the disk and the risks to its data are compared in `agent.diagno
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
+from operator import attrgetter
 from typing import Annotated
 
 import msgspec
@@ -60,6 +61,11 @@ class DiagnosedDetail(DiskDetail, frozen=True):
     formerly_marginal_paths: Sequence[str] = []
     health: str | UnsetType = UNSET
     used_by: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
+
+
+PER_NODE_FIELDS = frozenset({"used_by"})
+"""The fields of `DiagnosedDetail` in which the nodes of a healthy LUN may differ. Any other difference gets the full diagnosis."""
+_shared_fields = attrgetter(*(name for name in DiagnosedDetail.__struct_fields__ if name not in PER_NODE_FIELDS))
 
 
 def _read_detail(cell: CellView) -> DiagnosedDetail:
@@ -122,11 +128,8 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
         findings[SIZES_DIFFER] = _with_sizes(findings[SIZES_DIFFER], counted, behind)
     if IO_HANGS in findings and not expectation.nodes:
         findings[IO_HANGS] = _with_removal_hint(findings[IO_HANGS])
-    if (
-        ALL_PATHS_FAILED in findings
-        and PATH_FAILED in findings
-        and set(findings[PATH_FAILED].nodes) <= set(findings[ALL_PATHS_FAILED].nodes)
-    ):
+    without_paths = findings[ALL_PATHS_FAILED].nodes if ALL_PATHS_FAILED in findings else ()
+    if PATH_FAILED in findings and set(findings[PATH_FAILED].nodes) <= set(without_paths):
         del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
     return RowDiagnosis(cells, tuple(_with_path_names(findings.values(), details)), RollUp.FAILED if unsafe else min_state)
 
@@ -195,23 +198,13 @@ def _state_if_use_unknown(cells: Mapping[str, EffectiveCell], excluded: Collecti
 
 def _is_uniformly_healthy(cells: Mapping[str, EffectiveCell], details: Mapping[str, DiagnosedDetail]) -> bool:
     """Return whether all nodes are healthy and report the same disk. This is true of most LUNs, which need no further checks."""
-    if (
-        not details
-        or len(details) < len(cells)
-        or any(cell.state is not CellState.HEALTHY or FLAPPING in cell.reasons for cell in cells.values())
-    ):
+    if not details or len(details) < len(cells):
         return False
-    first = next(iter(details.values()))
-    return (
-        not any(
-            other.flags
-            or other.read_only != first.read_only
-            or other.size_bytes != first.size_bytes
-            or not other.describes_same_disk(first)
-            for other in details.values()
-        )
-        and len(first.serials) < 2
-    )
+    if any(cell.state is not CellState.HEALTHY or FLAPPING in cell.reasons for cell in cells.values()):
+        return False
+    first, *others = details.values()
+    shared = _shared_fields(first)
+    return not first.flags and len(first.serials) < 2 and all(other is first or _shared_fields(other) == shared for other in others)
 
 
 def _adjust_for_use(cell: EffectiveCell, detail: DiagnosedDetail) -> EffectiveCell:

@@ -1,54 +1,37 @@
 """A filter for health updates that cannot produce an event, so that their rows need not be rebuilt. It errs on the side of rebuilding."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from functools import lru_cache
+from operator import attrgetter
 
-import msgspec
-
-from agent.diagnosis.maps import DiagnosedDetail
-from apply.health.classify import USABLE, PathClass
+from apply.cells.multipath_map import MapDetail
+from apply.health.classify import PathClass
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.health.cells import MULTIPATH_MAP, CellView, PackedCell
-from store.health.detail import Detail
 from store.health.matrix import CellState
 from store.health.streams import StoredEntry, changed_entry_keys
 
 MAX_FILTERED_CELLS = 16
 """The most changed cells that are inspected during a notification. Larger updates are left to the batched row comparison."""
 
+IGNORED_FIELDS = frozenset(
+    {"alias", "redundancy", "paths", "queueing", "path_sizes", "lun_numbers", "priority", "better_group", "left_out", "acked", "path_list"}
+)
+"""The fields of `MapDetail` whose change alone causes no event. Any other field counts. Of `path_list`, the failed paths still count."""
+_compared_fields = attrgetter(*(name for name in MapDetail.__struct_fields__ if name not in IGNORED_FIELDS))
+
 StreamEntries = Mapping[tuple[str, str], StoredEntry]
 
 
-class _PathClass(Detail, frozen=True):
-    id: str = ""
-    cls: str = msgspec.field(name="class", default="")
-
-
-class EventFields(DiagnosedDetail, frozen=True):
-    """The fields of a map's detail that can cause an event: the inputs of diagnosis, and the expected, missing and failed paths."""
-
-    missing_paths: Sequence[str] = []
-    baseline: Sequence[str] = []
-    path_list: Sequence[_PathClass] = []
-
-    def failed_paths(self) -> list[str]:
-        """Return the identities of the paths that are present and have failed."""
-        return [path.id for path in self.path_list if path.cls == PathClass.FAILED and path.id]
-
-    def usable_paths(self) -> list[str]:
-        """Return the identities of the paths that can serve I/O."""
-        return [path.id for path in self.path_list if path.cls in USABLE]
-
-
-def _event_fields(cell: CellView) -> EventFields:
-    fields = _decode_cached(cell) if isinstance(cell, PackedCell) else cell.read(EventFields)
-    return msgspec.structs.replace(fields, path_list=[path for path in fields.path_list if path.cls == PathClass.FAILED])
+def _event_fields(cell: CellView) -> object:
+    detail = _decode_cached(cell) if isinstance(cell, PackedCell) else cell.read(MapDetail)
+    return _compared_fields(detail), detail.path_ids(PathClass.FAILED)
 
 
 @lru_cache(maxsize=128)
-def _decode_cached(cell: PackedCell) -> EventFields:
+def _decode_cached(cell: PackedCell) -> MapDetail:
     """Decode a packed cell. The result is cached, because the new cell of one comparison is the old cell of the next."""
-    return cell.read(EventFields)
+    return cell.read(MapDetail)
 
 
 def same_event_fields(old: CellView | None, new: CellView | None) -> bool:

@@ -6,8 +6,8 @@ A cell lists the node's expected and missing paths. An unknown cell lists neithe
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from agent.events.change_filter import EventFields
 from apply.cells.multipath_map import MapDetail, MapMeasures
+from apply.health.classify import USABLE, PathClass
 from store.errors import abbreviate_list
 from store.health.cells import CellView
 from store.health.detail import read_detail
@@ -29,24 +29,24 @@ def path_events(old_cell: CellView | None, new_cell: CellView | None) -> Iterato
     """Yield the path events between two cells of a map on one node. The first cell of a map produces no events."""
     if old_cell is None or new_cell is None or old_cell is new_cell or CellState.UNKNOWN in (old_cell.state, new_cell.state):
         return
-    old, new = old_cell.read(EventFields), new_cell.read(EventFields)
+    old, new = old_cell.read(MapDetail), new_cell.read(MapDetail)
     lost, back = _added_and_removed(old.missing_paths, new.missing_paths)
     old_baseline, new_baseline = set(old.baseline), set(new.baseline)
     if lost:
         yield PathEvent("path-lost", f"lost {_describe_paths(lost)}", {"paths": lost[:MAX_PATHS_PER_EVENT], "count": len(lost)})
-    failed, no_longer_failed = _added_and_removed(old.failed_paths(), new.failed_paths())
+    failed, no_longer_failed = _added_and_removed(old.path_ids(PathClass.FAILED), new.path_ids(PathClass.FAILED))
     if failed:
         devices = read_detail(new_cell.measures, MapMeasures).devs
         names = [f"{name} ({devices[name]})" if devices.get(name) else name for name in failed]
         yield PathEvent("path-failed", f"{_describe_paths(names)} failed", {"paths": failed[:MAX_PATHS_PER_EVENT], "count": len(failed)})
     returned = new_baseline.intersection(back).difference(failed)
-    restored = sorted(returned.union(set(no_longer_failed).intersection(new.usable_paths())))
+    restored = sorted(returned.union(set(no_longer_failed).intersection(new.path_ids(*USABLE))))
     if restored:
         yield PathEvent(
             "path-back", f"has {_describe_paths(restored)} again", {"paths": restored[:MAX_PATHS_PER_EVENT], "count": len(restored)}
         )
     if old_baseline and old_baseline != new_baseline:
-        source = new_cell.read(MapDetail).paths["expected_source"]
+        source = new.paths["expected_source"]
         fields = {"before": len(old_baseline), "after": len(new_baseline), "expected_source": source}
         yield PathEvent("paths-expected", f"{len(new_baseline)} paths are expected now, {len(old_baseline)} before ({source})", fields)
 

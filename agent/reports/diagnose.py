@@ -9,8 +9,7 @@ from agent.diagnosis.cluster import ClusterDiagnosis, Evidence, diagnose_cluster
 from agent.node import Node
 from agent.reports.node_findings import persistent_findings, recent_alarms
 from agent.view.matrix.rows import ROW_KINDS
-from apply.cells.apply_outcome import ApplyDetail
-from apply.cells.apply_outcome import ApplyState
+from apply.cells.apply_outcome import ApplyDetail, ApplyState
 from apply.config.checks.shadowed_options import check_ignored_options, defaults_needing_level
 from apply.config.checks.unseen_luns import check_mistyped_wwids
 from store.codes.cluster import LEVEL_ABOVE

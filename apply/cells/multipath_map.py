@@ -113,6 +113,10 @@ class MapDetail(Detail, frozen=True):
     used_by: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
     """The users of the map on its node. UNSET means unknown, whereas an empty list means unused."""
 
+    def path_ids(self, *classes: str) -> list[str]:
+        """Return the identities of the listed paths that are in one of `classes`."""
+        return [path.id for path in self.path_list if path.cls in classes and path.id]
+
 
 class UnknownMap(Detail, frozen=True):
     """The detail of a map whose state is unknown. `last` is the last detail that was reported while it was known."""
