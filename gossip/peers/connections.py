@@ -170,9 +170,6 @@ class Mesh:
         """Whether every member in the view has reported its edits in its current session."""
         return all((peer := self.by_name.get(name)) is not None and peer.stable_clock is not None for name in self.view.peers)
 
-    def open_keys(self) -> tuple[str, ...]:
-        return tuple(peer.key for peer in self.open_peers)
-
     def eager_keys(self, exclude: str = "") -> tuple[str, ...]:
         """Return the keys of the peers to push to: all in a small cluster, ⌈log2 N⌉ + 1 in a large one."""
         names = [peer.name for peer in self.open_peers if peer.key != exclude]

@@ -68,7 +68,7 @@ class AntiEntropy:
         """When each node's health was last requested because of a heartbeat. Contains only the names of members."""
 
     def forget(self, key: str) -> None:
-        """Discard the peer's unfinished exchanges. Edits that it is known to have still count as missing."""
+        """Discard the peer's unfinished exchanges. Edits that it is known to have still count as missing, but suspected ones do not."""
         self.unanswered.pop(key, None)
         self.barrier.forget(key)
         if self.peers_ahead.get(key) is UNKNOWN_CLOCK:
@@ -259,10 +259,6 @@ class AntiEntropy:
         """Assume that every connected peer may have missing edits, after a commit failed."""
         for peer in self._mesh.open_peers:
             self.peers_ahead.setdefault(peer.key, UNKNOWN_CLOCK)
-
-    def on_down(self, peer: Peer) -> None:
-        """Handle a lost connection. Edits that the peer is known to have still count as missing, but suspected ones do not."""
-        self.forget(peer.key)
 
     @property
     def registry_synced(self) -> bool:

@@ -43,7 +43,10 @@ from gossip.health_streams import HealthStreams
 from gossip.peers.connections import EARLY_PROBES, Mesh
 from gossip.peers.heartbeats import Heartbeats
 from gossip.peers.peer import Peer
-from gossip.repair.maintenance import LogMaintenance
+from gossip.repair.checkpoint_writer import CheckpointWriter
+from gossip.repair.compactor import Compactor
+from gossip.repair.divergence_monitor import DivergenceMonitor
+from gossip.repair.snapshot_install import SnapshotInstaller
 from gossip.state import EngineIdentity, EngineState
 from gossip.sync.actor_choice import EditAuthor
 from gossip.sync.anti_entropy import AntiEntropy
@@ -552,7 +555,10 @@ class Parts:
         self.authoring = EditAuthor(self.state, self.mesh, self.intake)
         self.commits = CommitPipeline(self.state, self.mesh, self.intake, self.pull, self.authoring)
         self.pulse = HealthPush(self.state, self.mesh, self.pull, self.vitals, lambda: self.mesh.cloned, now)
-        self.upkeep = LogMaintenance(self.state, self.mesh, self.intake, self.pull, self.authoring, now, compact_after_edits=1)
+        self.checkpoints = CheckpointWriter(self.state, self.intake)
+        self.compactor = Compactor(self.state, self.pull, self.checkpoints, 1, now)
+        self.snapshots = SnapshotInstaller(self.state, self.mesh, self.pull, self.authoring, self.checkpoints)
+        self.divergence = DivergenceMonitor(self.state, self.checkpoints, now)
         self.mesh.update_peers()
         self.vitals.on_members_changed(now)
         self.state.effects.clear()

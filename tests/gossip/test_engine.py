@@ -564,7 +564,7 @@ def test_a_silent_peer_holds_up_no_health(world: Make, seed: int) -> None:
 def test_health_comes_within_a_minute_or_so_even_if_no_ping_is_answered(world: Make) -> None:
     w = world(3).settled()
     w.mute.add(("n2", "n1"))
-    w.nodes["n1"].engine._handlers[Pong] = lambda *_: None
+    w.nodes["n1"].engine._dispatcher.handlers[Pong] = lambda *_: None
     w.report("n2", m1="failed")
     w.run(100)
     w.mute.clear()
@@ -858,7 +858,7 @@ def test_an_observer_fills_nobodys_log(world: Make) -> None:
         assert len(engine.replica) == before
         assert engine.replica.void_count == 0
         assert engine.counters["edits_refused"] >= 1
-        assert not engine._holdback.waiting, "what builds on it is forgotten"
+        assert not engine._replication.holdback.waiting, "what builds on it is forgotten"
         assert engine.caught_up
     request = w.edit("n2", {"wwid/1": lun("b")})
     w.run(500)
@@ -1028,8 +1028,8 @@ def test_refused_sends_queue_nothing_and_the_cluster_still_converges(world: Make
     w.until(lambda: w.shown("n3", "n1") == w.shown("n1", "n1"), 120_000)
     for node in w.up:
         assert len(node.engine._state.effects) == 0
-        assert len(node.engine._commits._requests) == 0
-        assert not node.engine._holdback.waiting
+        assert len(node.engine._replication.commits._requests) == 0
+        assert not node.engine._replication.holdback.waiting
         assert node.engine.counters["sends_refused"] > 10
 
 
@@ -1124,9 +1124,9 @@ def test_a_flood_of_digests_is_answered_ten_times_a_second(world: Make) -> None:
     w.run(3_000)
     answers, _ = digests(w, "n2", "n1", 1_000, 1, digest())
     assert 2 * 5 <= answers <= 2 * 11 + 4
-    assert len(w.nodes["n1"].engine._anti_entropy.unanswered) <= 1
+    assert len(w.nodes["n1"].engine._replication.anti_entropy.unanswered) <= 1
     w.run(500)
-    assert not w.nodes["n1"].engine._anti_entropy.unanswered
+    assert not w.nodes["n1"].engine._replication.anti_entropy.unanswered
 
 
 def test_the_newest_digest_of_many_is_the_one_that_is_answered(world: Make) -> None:
@@ -1256,7 +1256,7 @@ def test_a_hostile_member_neither_stops_nor_bloats_a_node(world: Make, seed: int
         )  # fmt: skip
         say(w, "n2", "n1", message)
         w.run(5)
-    assert len(engine._holdback._queue) <= limit("hold_back_edits")
+    assert len(engine._replication.holdback._queue) <= limit("hold_back_edits")
     assert len(engine._heartbeats._probing) <= 256
     assert sum(a.size for a in engine.health._assemblies.values()) <= limit("stream_bytes")
     assert set(engine.health.streams) <= {"n1", "n2", "n3"}
@@ -1302,10 +1302,10 @@ def test_a_lone_engine_needs_nobody(scribe: Any) -> None:
 
 def test_every_class_of_messages_is_taken_by_one_part(scribe: Any) -> None:
     engine = lone(scribe, scribe.founding("n1"))
-    parts = [part.handlers for part in vars(engine).values() if hasattr(part, "handlers")]
-    own = engine._handlers.keys() - {kind for handlers in parts for kind in handlers}
-    assert len(own) + sum(map(len, parts)) == len(engine._handlers), "two parts take the same"
-    assert engine._handlers.keys() | {Hello} == set(MESSAGE_TYPES.values())
+    owners = (*vars(engine).values(), *vars(engine._replication).values(), engine._replication.commits.early)
+    handlers = {pair for part in owners for pair in getattr(part, "handlers", {}).items()}
+    assert handlers == set(engine._dispatcher.handlers.items()), "two parts take the same"
+    assert engine._dispatcher.handlers.keys() | {Hello} == set(MESSAGE_TYPES.values())
 
 
 def test_a_failed_commit_leaves_the_engine_as_it_was(scribe: Any) -> None:

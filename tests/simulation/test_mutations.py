@@ -12,7 +12,9 @@ from gossip.causal_stability import Stability
 from gossip.engine import Engine
 from gossip.events import Accepted, Commit, Send
 from gossip.peers.failure_detector import FailureDetector
-from gossip.repair.maintenance import LogMaintenance
+from gossip.repair.compactor import Compactor
+from gossip.repair.snapshot_install import SnapshotInstaller
+from gossip.replication import Replication
 from gossip.sync.actor_choice import EditAuthor
 from gossip.sync.anti_entropy import AntiEntropy
 from gossip.sync.commits import CommitPipeline
@@ -85,20 +87,20 @@ def truncated_delta_advances_a_mark(patch: Patch) -> None:
 
 def tombstone_collected_by_age(patch: Patch) -> None:
     """What is some seconds old is taken to be everywhere."""
-    look = LogMaintenance.maybe_compact
+    look = Compactor.maybe_compact
 
-    def mutant(upkeep: LogMaintenance, now_ms: int) -> None:
-        ages = upkeep.__dict__.setdefault("ages", [])
-        ages.append((now_ms, dict(upkeep._state.replica.registers.clock)))
-        look(upkeep, now_ms)
+    def mutant(compactor: Compactor, now_ms: int) -> None:
+        ages = compactor.__dict__.setdefault("ages", [])
+        ages.append((now_ms, dict(compactor._state.replica.registers.clock)))
+        look(compactor, now_ms)
 
-    def stability(upkeep: LogMaintenance) -> Stability:
-        ages = upkeep.__dict__["ages"]
+    def stability(compactor: Compactor) -> Stability:
+        ages = compactor.__dict__["ages"]
         old = [clock for at_ms, clock in ages if at_ms <= ages[-1][0] - 3_000]
-        return Stability(join_clocks(upkeep._state.replica.stable_clock, old[-1] if old else {}), ())
+        return Stability(join_clocks(compactor._state.replica.stable_clock, old[-1] if old else {}), ())
 
-    patch.setattr(LogMaintenance, "maybe_compact", mutant)
-    patch.setattr(LogMaintenance, "stability", stability)
+    patch.setattr(Compactor, "maybe_compact", mutant)
+    patch.setattr(Compactor, "stability", stability)
 
 
 def dot_used_again(patch: Patch) -> None:
@@ -140,7 +142,7 @@ def zombie_by_time_out(patch: Patch) -> None:
             if not member.active and now_ms - since.setdefault(member.actor, now_ms) > 3_000:
                 fold, key = replica.registers, MEMBER_PREFIX + name
                 admissions = [s for s in replica.edits() if (s.edit.changes.get(key) or {}).get("state") == "joined"]
-                if admissions and not engine._maintenance.busy:
+                if admissions and not engine._replication.checkpoints.busy:
                     replica._authors.removals.pop(member.actor, None)
                     fold._siblings[key] = (store.replica.registers.make_sibling(admissions[-1].edit, key),)
                     replica._refresh_registry({name})
@@ -150,7 +152,7 @@ def zombie_by_time_out(patch: Patch) -> None:
 
 def caught_up_at_once(patch: Patch) -> None:
     """A node takes what it has for all there is."""
-    patch.setattr(Engine, "caught_up", property(lambda engine: True))
+    patch.setattr(Replication, "caught_up", property(lambda replication: True))
 
 
 def age_is_not_carried(patch: Patch) -> None:
@@ -160,7 +162,7 @@ def age_is_not_carried(patch: Patch) -> None:
 
 def late_edits_forgotten(patch: Patch) -> None:
     """Who takes a snapshot loses what only it had written."""
-    patch.setattr(LogMaintenance, "_rewrite_late", lambda upkeep, replica, changes: [])
+    patch.setattr(SnapshotInstaller, "_rewrite_late", lambda installer, replica, changes: [])
 
 
 def digest_outgrows_a_message(patch: Patch) -> None:

@@ -7,7 +7,7 @@ from random import Random
 
 import msgspec
 
-import gossip.repair.maintenance
+import gossip.repair.compactor
 from agent.statedir import recovery
 from agent.statedir.node_identity import NodeIdentity
 from gossip.engine import Engine
@@ -90,7 +90,7 @@ def without_a_deletion(checkpoint: bytes | None, rows: Sequence[bytes]) -> tuple
 
 def holdback_size(engine: Engine) -> tuple[int, int]:
     """Return the number and the total size of the edits in the holdback queue."""
-    queue = engine._holdback
+    queue = engine._replication.holdback
     return len(queue._queue), queue._queue_bytes
 
 
@@ -107,13 +107,13 @@ def corrupt_state_hash(engine: Engine, bit: int) -> None:
 @contextmanager
 def override_limits(limits: Mapping[str, int], *, compaction_check_ms: int | None = None) -> Iterator[None]:
     """Temporarily override product limits, so that a small run reaches them. `compaction_check_ms` overrides the compaction interval."""
-    before, interval = dict(LIMITS), gossip.repair.maintenance.COMPACTION_CHECK_MS
+    before, interval = dict(LIMITS), gossip.repair.compactor.COMPACTION_CHECK_MS
     for name, value in limits.items():
         old = LIMITS[name]
         LIMITS[name] = type(old)(value, old.unit, old.reason, old.effect, old.counter)
-    gossip.repair.maintenance.COMPACTION_CHECK_MS = interval if compaction_check_ms is None else compaction_check_ms
+    gossip.repair.compactor.COMPACTION_CHECK_MS = interval if compaction_check_ms is None else compaction_check_ms
     try:
         yield
     finally:
         LIMITS.update(before)
-        gossip.repair.maintenance.COMPACTION_CHECK_MS = interval
+        gossip.repair.compactor.COMPACTION_CHECK_MS = interval

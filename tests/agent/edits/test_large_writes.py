@@ -46,9 +46,9 @@ async def test_all_parts_are_durable_together_or_none_is(memory_cluster: Any) ->
     node = memory_cluster("n1")["n1"]
     node.log.gate.clear()
     write = asyncio.ensure_future(node.writer.replace(luns(20, comment="x" * 100), ExpectedDigests()))
-    while not node.engine._holdback.in_flight:
+    while not node.engine._replication.holdback.in_flight:
         await asyncio.sleep(0.001)
-    assert len(node.engine._holdback.in_flight) > 2, "one transaction"
+    assert len(node.engine._replication.holdback.in_flight) > 2, "one transaction"
     node.log.broken = "the disk is full"
     node.log.gate.set()
     with pytest.raises(Exception, match="the disk is full"):

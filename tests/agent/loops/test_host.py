@@ -159,11 +159,11 @@ def test_a_database_that_knows_nobody_any_more_removes_nothing(node: Any) -> Non
             engine._state.identity = dataclasses.replace(identity, restored=restored, bootstrap=remembered)
             assert node.run(may_remove()) is expected
         engine._state.identity = identity
-        engine._maintenance.diverged.add("n2")
+        engine._replication.divergence.diverged.add("n2")
         assert not node.run(may_remove()), "another has the same edits and another state, and nobody says which is right"
-        engine._maintenance._agreed.add("n3")
+        engine._replication.divergence._agreed.add("n3")
         assert node.run(may_remove()), "a third one has this state"
     finally:
-        engine._maintenance.diverged.clear()
-        engine._maintenance._agreed.clear()
+        engine._replication.divergence.diverged.clear()
+        engine._replication.divergence._agreed.clear()
         engine._state.identity = identity

@@ -79,7 +79,7 @@ def settle(a: Side, b: Side) -> int:
     """As two agents do: again as long as that changes something; returns the messages of the longest round."""
     worst = 0
     for _ in range(4):
-        before = a.readmitted + b.with_restored_deletions
+        before = a.readmitted + b.readmitted
         worst = max(worst, compare(a, b))
         if a.readmitted + b.readmitted == before:
             return worst
@@ -617,9 +617,9 @@ def test_a_comparison_that_gathers_too_much_goes_on_in_the_next(scribe: Any, mon
     pair = Pair(scribe, {f"k{n:04}": ("collected", "a") for n in range(1_500)})
     rounds = 0
     while pair.a.replica.registers.state_hash != pair.b.replica.registers.state_hash:
-        before = pair.a.with_restored_deletions
+        before = pair.a.readmitted
         compare(pair.a, pair.b)
-        assert before < pair.a.with_restored_deletions
+        assert before < pair.a.readmitted
         rounds += 1
     assert rounds > 1
     assert rounds - 1 <= pair.a.counters["repairs_cut"] <= rounds

@@ -275,10 +275,10 @@ def test_another_clock_that_was_not_shown_yet_covers_nothing_and_ends_with_the_c
     writes(scribe, p, 1)
     p.pull.on_committed()
     assert p.pull.peers_ahead == {peer.key: UNKNOWN_CLOCK}
-    p.pull.on_down(peer)
+    p.pull.forget(peer.key)
     assert not p.pull.peers_ahead
     p.pull.record_digest(peer, full(p, {scribe.actor("n2"): 9}))
-    p.pull.on_down(peer)
+    p.pull.forget(peer.key)
     assert p.pull.peers_ahead, "what it has for certain is lacking also while it is away"
 
 

@@ -7,7 +7,9 @@ import pytest
 
 from gossip.causal_stability import clock_hash
 from gossip.events import Rebase, Send
-from gossip.repair.maintenance import COMPACTION_CHECK_MS, DAMAGE_CHECK_MS, REPAIR_EVERY_MS, SNAPSHOT_BACKOFF_MS
+from gossip.repair.compactor import COMPACTION_CHECK_MS
+from gossip.repair.divergence_monitor import DAMAGE_CHECK_MS, REPAIR_EVERY_MS
+from gossip.repair.snapshot_install import SNAPSHOT_BACKOFF_MS
 from gossip.wire.messages import Chunk, Digest, Fetch, Ranges
 from store.codes.finding import Finding
 from store.replica.checkpoint import decode_checkpoint
@@ -37,7 +39,7 @@ def alarms(parts: Any) -> list[str]:
 def look(parts: Any) -> list[Rebase]:
     """Ten seconds later, what is collected."""
     parts.now += COMPACTION_CHECK_MS
-    parts.upkeep.tick(parts.now)
+    parts.compactor.maybe_compact(parts.now)
     return rebases(parts)
 
 
@@ -60,7 +62,7 @@ def test_nothing_is_collected_before_all_members_have_it(scribe: Any, parts: Mak
     p = parts("n2", "n3")
     written(scribe, p, 4)
     p.state.clocks.record_same_clock(p.members["n2"].actor)
-    assert not look(p) and p.upkeep.stability().blocked_by == ("n3",)
+    assert not look(p) and p.compactor.stability().blocked_by == ("n3",)
     p.state.clocks.record_same_clock(p.members["n3"].actor)
     (effect,) = look(p)
     assert effect.log is None and len(effect.gone) == 3 and decode_checkpoint(effect.base).floor == p.state.clocks.own
@@ -71,11 +73,11 @@ def test_a_collection_takes_effect_when_it_is_durable(scribe: Any, parts: Make) 
     edits = written(scribe, p, 4)
     all_have_it(p)
     before = p.state.replica.registers.state_hash
-    assert look(p) and p.upkeep.busy
+    assert look(p) and p.checkpoints.busy
     assert p.state.replica.raw(edits[0].dot) and not p.state.replica.stable_clock
     assert not look(p), "one at a time"
-    p.upkeep.on_installed()
-    assert not p.upkeep.busy and p.state.replica.raw(edits[0].dot) is None and p.state.replica.raw(edits[3].dot)
+    p.checkpoints.on_installed()
+    assert not p.checkpoints.busy and p.state.replica.raw(edits[0].dot) is None and p.state.replica.raw(edits[3].dot)
     assert p.state.replica.registers.state_hash == before and p.state.replica.stable_clock == p.state.clocks.own
     assert (p.state.counters["collections"], p.state.counters["edits_collected"]) == (1, 3)
     assert not look(p), "there is nothing more"
@@ -86,7 +88,7 @@ def test_one_that_fails_leaves_everything_as_it_was_and_is_tried_again(scribe: A
     edits = written(scribe, p, 4)
     all_have_it(p)
     assert look(p)
-    p.upkeep.on_failed()
+    p.checkpoints.on_failed()
     assert p.state.replica.raw(edits[0].dot) and not p.state.counters["collections"]
     assert look(p)
 
@@ -110,7 +112,7 @@ def beyond(scribe: Any, parts: Make, **options: Any) -> tuple[Any, Any]:
     written(scribe, server, 5)
     all_have_it(server)
     look(server)
-    server.upkeep.on_installed()
+    server.checkpoints.on_installed()
     client = parts("n2", "n3", **options)
     client.open("n2")
     client.open("n3")
@@ -122,10 +124,10 @@ def transfer(client: Any, server: Any, fetch: Fetch, *, carrier: str = "n2") -> 
     waiting = [fetch]
     asker = server.open("n3")
     while waiting:
-        server.upkeep.on_fetch(asker, waiting.pop(0), server.now)
+        server.snapshots.on_fetch(asker, waiting.pop(0), server.now)
         for _, chunk in server.sent(Chunk):
             effects = len(client.state.effects)
-            client.upkeep.on_chunk(client.mesh.by_name[carrier], chunk, client.now)
+            client.snapshots.on_chunk(client.mesh.by_name[carrier], chunk, client.now)
             waiting += [e.message for e in client.state.effects[effects:] if isinstance(e, Send) and isinstance(e.message, Fetch)]
 
 
@@ -133,28 +135,28 @@ def test_a_floor_within_reach_asks_for_nothing(scribe: Any, parts: Make) -> None
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
-    assert not p.upkeep.fetch_if_behind(show(p, "n2", p.clock, p.clock), p.now)
+    assert not p.snapshots.fetch_if_behind(show(p, "n2", p.clock, p.clock), p.now)
     assert not p.sent(Fetch) and not p.pull.suspended
 
 
 def test_a_floor_beyond_it_needs_a_witness(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts)
     peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
-    assert not client.upkeep.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
+    assert not client.snapshots.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
     show(client, "n3", dict(server.state.clocks.own))
-    assert client.upkeep.fetch_if_behind(peer, client.now)
+    assert client.snapshots.fetch_if_behind(peer, client.now)
     assert [names for names, _ in client.sent(Fetch)] == [("n2",)]
-    assert client.pull.suspended and client.upkeep.source == "n2"
+    assert client.pull.suspended and client.snapshots.source == "n2"
 
 
 def test_a_node_whose_guard_says_that_it_was_restored_needs_none(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts, restored=True)
     peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
-    assert client.upkeep.fetch_if_behind(peer, client.now)
+    assert client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
     assert rebases(client)
-    client.upkeep.on_installed()
+    client.checkpoints.on_installed()
     assert client.state.clocks.own == server.state.clocks.own
 
 
@@ -162,16 +164,16 @@ def test_a_snapshot_takes_effect_when_it_is_durable_and_until_then_nobody_is_sen
     client, server = beyond(scribe, parts)
     peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     show(client, "n3", dict(server.state.clocks.own))
-    client.upkeep.fetch_if_behind(peer, client.now)
+    client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
     (effect,) = rebases(client)
-    assert effect.log is not None and client.upkeep.busy and client.pull.suspended
+    assert effect.log is not None and client.checkpoints.busy and client.pull.suspended
     assert client.state.replica.registers.value(KEY) is None
-    client.upkeep.on_installed()
+    client.checkpoints.on_installed()
     assert client.state.replica.registers.value(KEY) == {"alias": "lun-4"} and client.state.clocks.own == server.state.clocks.own
-    assert KEY in client.upkeep.changed_keys and not client.upkeep.late_edits
-    client.upkeep.tick(client.now)
+    assert KEY in client.checkpoints.changed_keys and not client.checkpoints.late_edits
+    client.snapshots.tick(client.now)
     assert not client.pull.suspended and client.state.counters["snapshots_taken"] == 1
 
 
@@ -180,16 +182,16 @@ def test_what_only_the_client_had_written_comes_late_as_another_actor(scribe: An
     unseen = scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here")
     client.commit(unseen)
     peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
-    client.upkeep.fetch_if_behind(peer, client.now)
+    client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
     effects = client.effects()
     assert "late-edits" in [e.code for e in effects if isinstance(e, Finding)]
     ((rebase),) = [e for e in effects if isinstance(e, Rebase)]
-    (late,) = client.upkeep.late_edits
+    (late,) = client.checkpoints.late_edits
     assert late.edit.kind == LATE and late.dot.actor != unseen.dot.actor and late.edit.owner == unseen.edit.owner
     assert rebase.log and decode_edit(rebase.log[-1]).dot == late.dot
-    client.upkeep.on_installed()
+    client.checkpoints.on_installed()
     values = [s.value for s in client.state.replica.registers.siblings(KEY)]
     assert sorted(map(str, values)) == ["{'alias': 'lun-4'}", "{'alias': 'unseen'}"], "it stands beside what the others did"
 
@@ -199,12 +201,12 @@ def test_late_edits_of_a_failed_installation_are_discarded(scribe: Any, parts: M
     client, server = beyond(scribe, parts, restored=True)
     client.commit(scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here"))
     peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
-    client.upkeep.fetch_if_behind(peer, client.now)
+    client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
-    assert client.upkeep.late_edits
-    client.upkeep.on_failed()
-    assert not client.upkeep.late_edits
+    assert client.checkpoints.late_edits
+    client.checkpoints.on_failed()
+    assert not client.checkpoints.late_edits
 
 
 @pytest.mark.parametrize("damage", ["garbage", "forged", "floor"])
@@ -212,7 +214,7 @@ def test_a_snapshot_that_cannot_be_believed_changes_nothing(scribe: Any, parts: 
     client, server = beyond(scribe, parts)
     show(client, "n3", dict(server.state.clocks.own))
     peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
-    client.upkeep.fetch_if_behind(peer, client.now)
+    client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     data = make_snapshot(server.state.replica)
     if damage == "floor":  # more is left out than anybody confirms by then
@@ -220,11 +222,11 @@ def test_a_snapshot_that_cannot_be_believed_changes_nothing(scribe: Any, parts: 
         show(client, "n2", client.clock)
     else:
         bad = b"no snapshot" if damage == "garbage" else data.replace(b"lun-4", b"lun-5")
-        server.upkeep._server._make = lambda: bad
+        server.snapshots._server._make = lambda: bad
     transfer(client, server, fetch)
     assert "snapshot-refused" in alarms(client) and client.state.counters["snapshots_refused"] == 1
-    assert not client.upkeep.busy and client.state.clocks.own == client.clock
-    assert client.upkeep.fetch_if_behind(
+    assert not client.checkpoints.busy and client.state.clocks.own == client.clock
+    assert client.snapshots.fetch_if_behind(
         show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock)), client.now
     ) is (damage != "floor")
     assert not client.sent(Fetch), "it is not asked again so soon"
@@ -235,19 +237,19 @@ def test_a_peer_that_led_to_nothing_is_asked_again_later(scribe: Any, parts: Mak
     show(client, "n3", dict(server.state.clocks.own))
     peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     peer.distrusted_until = client.now + SNAPSHOT_BACKOFF_MS
-    assert client.upkeep.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
-    assert client.upkeep.fetch_if_behind(peer, client.now + SNAPSHOT_BACKOFF_MS) and client.sent(Fetch)
+    assert client.snapshots.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
+    assert client.snapshots.fetch_if_behind(peer, client.now + SNAPSHOT_BACKOFF_MS) and client.sent(Fetch)
 
 
 def test_who_does_not_answer_is_given_up(scribe: Any, parts: Make) -> None:
     client, server = beyond(scribe, parts)
     show(client, "n3", dict(server.state.clocks.own))
     peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
-    client.upkeep.fetch_if_behind(peer, client.now)
+    client.snapshots.fetch_if_behind(peer, client.now)
     asked = 0
-    while client.upkeep.source and asked < 100:
+    while client.snapshots.source and asked < 100:
         client.now += 1_000
-        client.upkeep.tick(client.now)
+        client.snapshots.tick(client.now)
         asked += len(client.sent(Fetch))
     assert 1 < asked < 100 and not client.pull.suspended, "asked again and again, then no more"
     assert peer.distrusted_until > client.now
@@ -257,12 +259,12 @@ def test_a_node_serves_no_snapshot_while_it_takes_one_and_none_to_who_is_no_memb
     p = parts("n2")
     peer = p.open("n2")
     p.pull.suspended = True
-    p.upkeep.on_fetch(peer, Fetch(b"", 0), p.now)
+    p.snapshots.on_fetch(peer, Fetch(b"", 0), p.now)
     p.pull.suspended, peer.contested = False, True
-    p.upkeep.on_fetch(peer, Fetch(b"", 0), p.now)
+    p.snapshots.on_fetch(peer, Fetch(b"", 0), p.now)
     assert not p.sent(Chunk)
     peer.contested = False
-    p.upkeep.on_fetch(peer, Fetch(b"", 0), p.now)
+    p.snapshots.on_fetch(peer, Fetch(b"", 0), p.now)
     assert len(p.sent(Chunk)) == 1
 
 
@@ -271,8 +273,8 @@ def test_a_node_serves_no_snapshot_while_it_takes_one_and_none_to_who_is_no_memb
 
 def test_a_peer_in_the_same_state_agrees(parts: Make) -> None:
     p = parts("n2")
-    p.upkeep.compare(p.open("n2"), p.state.replica.registers.state_hash, p.now)
-    assert not p.upkeep.diverged and not p.effects()
+    p.divergence.compare(p.open("n2"), p.state.replica.registers.state_hash, p.now)
+    assert not p.divergence.diverged and not p.effects()
 
 
 def test_a_state_that_was_wrong_in_memory_is_worked_out_anew(scribe: Any, parts: Make) -> None:
@@ -281,32 +283,32 @@ def test_a_state_that_was_wrong_in_memory_is_worked_out_anew(scribe: Any, parts:
     written(scribe, p, 2)
     right = p.state.replica.registers.state_hash
     p.state.replica.registers._hash ^= 1
-    p.upkeep.compare(peer, right, p.now)
-    assert p.state.replica.registers.state_hash == right and KEY in p.upkeep.changed_keys
+    p.divergence.compare(peer, right, p.now)
+    assert p.state.replica.registers.state_hash == right and KEY in p.checkpoints.changed_keys
     assert p.state.counters["states_refolded"] == 1 and not p.sent(Ranges)
-    p.upkeep.compare(peer, right, p.now)
-    assert not p.upkeep.diverged
+    p.divergence.compare(peer, right, p.now)
+    assert not p.divergence.diverged
 
 
 def test_another_state_is_told_once_and_looked_into_now_and_then(parts: Make) -> None:
     p = parts("n2", "n3")
     peer, other = p.open("n2"), p.open("n3")
-    p.upkeep.compare(peer, b"o" * 32, p.now)
+    p.divergence.compare(peer, b"o" * 32, p.now)
     effects = p.effects()
-    assert [e.code for e in effects if isinstance(e, Finding)] == ["diverged"] and p.upkeep.diverged == {"n2"}
+    assert [e.code for e in effects if isinstance(e, Finding)] == ["diverged"] and p.divergence.diverged == {"n2"}
     assert sum(isinstance(e, Send) and isinstance(e.message, Ranges) for e in effects) == 1
     for ms in range(0, REPAIR_EVERY_MS, 1_000):
-        p.upkeep.compare(peer, b"o" * 32, p.now + ms)
+        p.divergence.compare(peer, b"o" * 32, p.now + ms)
     assert not p.effects()
-    p.upkeep.compare(other, b"p" * 32, p.now + REPAIR_EVERY_MS)
-    assert p.upkeep.diverged == {"n2", "n3"} and [names for names, _ in p.sent(Ranges)] == [("n3",)]
+    p.divergence.compare(other, b"p" * 32, p.now + REPAIR_EVERY_MS)
+    assert p.divergence.diverged == {"n2", "n3"} and [names for names, _ in p.sent(Ranges)] == [("n3",)]
 
 
 def checks_of(p: Any, monkeypatch: pytest.MonkeyPatch) -> list[int]:
     """The seconds from now at which all signatures are checked."""
     seconds: list[int] = []
     start = p.now
-    monkeypatch.setattr(p.upkeep, "_find_damage", lambda: seconds.append((p.now - start) // 1000))
+    monkeypatch.setattr(p.divergence, "_find_damage", lambda: seconds.append((p.now - start) // 1000))
     return seconds
 
 
@@ -314,10 +316,10 @@ def test_a_peer_that_differs_by_turns_causes_ever_fewer_checks_and_delays_nobody
     p = parts("n2", "n3")
     peer, other, checks = p.open("n2"), p.open("n3"), checks_of(p, monkeypatch)
     for _ in range(250):
-        p.upkeep.compare(peer, b"o" * 32, p.now)
-        p.upkeep.compare(peer, p.state.replica.registers.state_hash, p.now)
+        p.divergence.compare(peer, b"o" * 32, p.now)
+        p.divergence.compare(peer, p.state.replica.registers.state_hash, p.now)
         p.now += DAMAGE_CHECK_MS
-    p.upkeep.compare(other, b"o" * 32, p.now)
+    p.divergence.compare(other, b"o" * 32, p.now)
     assert checks == [0, 30, 90, 210, 450, 930, 1890, 3810, 7410, 7500]
 
 
@@ -326,7 +328,7 @@ def test_a_check_that_was_too_soon_is_made_later_and_once(parts: Make, monkeypat
     peers, checks = (p.open("n2"), p.open("n3")), checks_of(p, monkeypatch)
     for _ in range(5):
         for peer in peers:
-            p.upkeep.compare(peer, b"o" * 32, p.now)
+            p.divergence.compare(peer, b"o" * 32, p.now)
         p.now += DAMAGE_CHECK_MS
     assert checks == [0, 30]
 
@@ -345,7 +347,7 @@ def compared(sound: Any, other: Any) -> list[str]:
     """The first asks the second, which it takes for n2, until it knows; its alarms."""
     there, here = sound.open("n2"), other.open("n3")
     told: list[str] = []
-    sound.upkeep.compare(there, b"o" * 32, sound.now)
+    sound.divergence.compare(there, b"o" * 32, sound.now)
     while True:
         effects = sound.effects()
         told += [effect.code for effect in effects if isinstance(effect, Finding)]
@@ -353,22 +355,22 @@ def compared(sound: Any, other: Any) -> list[str]:
         if not questions:
             return told
         for question in questions:
-            other.upkeep.on_ranges(here, question, other.now)
+            other.divergence.on_ranges(here, question, other.now)
         for _, reply in other.sent(Ranges):
-            sound.upkeep.on_ranges(there, reply, sound.now)
+            sound.divergence.on_ranges(there, reply, sound.now)
 
 
 def test_what_is_frozen_is_so_until_nobody_differs(scribe: Any, parts: Make) -> None:
     p, other = damaged(scribe, parts)
     assert compared(p, other) == ["diverged", "frozen"]
-    assert p.upkeep.in_doubt
-    assert p.upkeep.frozen == {KEY} and p.state.replica.registers.value(KEY) == {"alias": "lun-0"}, "nothing is taken over"
-    p.upkeep.compare(p.mesh.by_name["n2"], p.state.replica.registers.state_hash, p.now)
-    assert not p.upkeep.frozen and not p.upkeep.diverged
+    assert p.divergence.in_doubt
+    assert p.divergence.frozen == {KEY} and p.state.replica.registers.value(KEY) == {"alias": "lun-0"}, "nothing is taken over"
+    p.divergence.compare(p.mesh.by_name["n2"], p.state.replica.registers.state_hash, p.now)
+    assert not p.divergence.frozen and not p.divergence.diverged
 
 
 def test_who_agrees_with_another_is_not_the_one_to_stand_still(scribe: Any, parts: Make) -> None:
     p, other = damaged(scribe, parts)
-    p.upkeep.compare(p.open("n3"), p.state.replica.registers.state_hash, p.now)
+    p.divergence.compare(p.open("n3"), p.state.replica.registers.state_hash, p.now)
     assert compared(p, other) == ["diverged"]
-    assert not p.upkeep.frozen and p.upkeep.diverged == {"n2"} and not p.upkeep.in_doubt
+    assert not p.divergence.frozen and p.divergence.diverged == {"n2"} and not p.divergence.in_doubt
