@@ -112,7 +112,7 @@ def test_the_failpoint_table_matches_the_code() -> None:
     for package in ("agent", "apply", "gossip", "store"):
         for path in (root / package).rglob("*.py"):
             for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-                reaches = isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in ("failpoint", "_failpoint")
+                reaches = isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in ("failpoint", "_failpoint", "on_step")
                 if reaches and node.args and isinstance(node.args[0], ast.Constant):
                     found.add(node.args[0].value)
     assert found == FAILPOINTS.keys()
