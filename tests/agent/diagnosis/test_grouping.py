@@ -53,3 +53,8 @@ def test_a_command_that_applies_to_all_nodes_is_not_to_be_repeated(judged):
     row = judged({name: lun_cell("degraded", "single-path") for name in ("n1", "n2")}, expected=("n1", "n2"))
     [both] = group_findings(row.findings, str)
     assert both.instructions().endswith("min-paths=1`")
+
+
+def test_a_grouped_finding_keeps_its_message_without_the_names():
+    [grouped] = group_findings([finding(PATH_FAILED, "sdc: timeout", nodes=[node]) for node in ("n1", "n2")], str)
+    assert (grouped.message, grouped.ungrouped_message) == ("n1, n2: sdc: timeout", "sdc: timeout")

@@ -120,3 +120,10 @@ def test_backoff() -> None:
     assert backoff.for_digest("d2").seconds == 0
     assert backoff.failed("d2").seconds == 10
     assert backoff.succeeded("d1").seconds == 0
+
+
+def test_a_finding_keeps_its_lun_and_hint_in_the_stored_form() -> None:
+    findings = [Finding("a", "m", "h", ids=("361",)), Finding("b", "m")]
+    stored = merge_error_history(findings, (), 10.0, counted=True)
+    assert [error.wwid for error in stored] == ["361", ""]
+    assert [error.to_finding() for error in stored] == findings
