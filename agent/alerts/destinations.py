@@ -71,20 +71,16 @@ def configured_destinations(settings: AlertsSettings, cluster: str, seconds: flo
     """Return all destinations that the settings specify. Each delivery attempt times out after `seconds`."""
 
     def make_id(method: str, address: object) -> str:
-        return (
-            f"{method}-{hashlib.pbkdf2_hmac('sha256', str(address).encode(), f'alerts {cluster}'.encode(), _ID_HASH_ITERATIONS, 6).hex()}"
-        )
+        digest = hashlib.pbkdf2_hmac("sha256", str(address).encode(), f"alerts {cluster}".encode(), _ID_HASH_ITERATIONS, 6)
+        return f"{method}-{digest.hex()}"
 
     configured = [
         Destination(make_id("mail", to.lower()), f"mail to {to}", _ThreadedSender(partial(_send_mail, settings, to), seconds))
         for to in settings.mail_to
     ]
     if (webhook := settings.webhook) is not None:
-        configured.append(
-            Destination(
-                make_id("webhook", _without_credentials(webhook)), "webhook", _ThreadedSender(partial(_post_webhook, webhook), seconds)
-            )
-        )
+        send = _ThreadedSender(partial(_post_webhook, webhook), seconds)
+        configured.append(Destination(make_id("webhook", _without_credentials(webhook)), "webhook", send))
     if (program := settings.program) is not None:
         configured.append(Destination(make_id("program", program), "program", partial(_run_program, HostProgramRunner(), program, seconds)))
     return configured

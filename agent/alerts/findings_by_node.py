@@ -108,10 +108,8 @@ class ProblemCollector:
         for name in set(view.fresh_nodes()).intersection(names):
             if (cell := view.cell(name, *AGENT_CELL)) is not None:
                 codes = CONDITIONS.keys() & cell.read(AgentFindings).codes
-                yield from (
-                    AlertProblem(agent_finding, from_agent=True)
-                    for agent_finding in _split_by_node(_agent_finding(code, name) for code in codes)
-                )
+                findings = _split_by_node(_agent_finding(code, name) for code in codes)
+                yield from (AlertProblem(agent_finding, from_agent=True) for agent_finding in findings)
 
 
 def _split_by_node(findings: Iterable[Finding]) -> Iterator[Finding]:

@@ -120,18 +120,13 @@ class Alerts:
         """Start sending the alerts that are due. Return whether a change is still pending."""
         scan, now = await self._collector.collect(), time.monotonic()
         snapshot = self._tracker.update(scan.problems, scan.epochs, now, healthy=scan.healthy, maintenance=self._node.view.maintenance())
-        self._agent_findings = AgentFindings(
-            sorted({finding.code for finding in persistent_findings(self._node) if finding.severity is not Severity.INFO})
-        )
+        codes = {finding.code for finding in persistent_findings(self._node) if finding.severity is not Severity.INFO}
+        self._agent_findings = AgentFindings(sorted(codes))
         reachable = {name for name, freshness in self._node.view.freshness_by_node().items() if freshness in _REACHABLE}
         may_send = self._may_send(now)
         for channel in self._channels:
-            peer_reports = self._peer_reports(channel)
-            if (
-                may_send
-                and not channel.sending.locked()
-                and (due := channel.schedule.due(snapshot, peer_reports, reachable, now)) is not None
-            ):
+            reports = self._peer_reports(channel)
+            if may_send and not channel.sending.locked() and (due := channel.schedule.due(snapshot, reports, reachable, now)) is not None:
                 group.create_task(self._send(channel, due))
         self._publish()
         await self._save()
@@ -213,6 +208,5 @@ class Alerts:
 
 def _has_pending_change(channel: _Channel, snapshot: ProblemSnapshot) -> bool:
     last_marks = channel.schedule.report.sent.marks
-    return (
-        channel.schedule.waiting or (bool(last_marks) and snapshot.settling) or last_marks != snapshot.marks(last_marks, snapshot.problems)
-    )
+    outdated = last_marks != snapshot.marks(last_marks, snapshot.problems)
+    return channel.schedule.waiting or (bool(last_marks) and snapshot.settling) or outdated

@@ -74,19 +74,11 @@ def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str
 
 
 def _luns(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, Any]]:
-    paths = {
-        (problem.finding.ids[0], problem.node): problem.paths for problem in sorted(problems, key=_urgency) if problem.paths is not None
-    }
+    by_urgency = sorted(problems, key=_urgency)
+    summaries = {(problem.finding.ids[0], problem.node): problem.paths for problem in by_urgency if problem.paths is not None}
     return [
-        {
-            "wwid": wwid,
-            "name": origin.name_of(wwid),
-            "node": node,
-            "usable": summary.usable,
-            "expected": summary.expected,
-            "gone": summary.gone,
-        }
-        for (wwid, node), summary in paths.items()
+        {"wwid": wwid, "name": origin.name_of(wwid), "node": node, "usable": paths.usable, "expected": paths.expected, "gone": paths.gone}
+        for (wwid, node), paths in summaries.items()
     ]
 
 
@@ -125,13 +117,9 @@ def _opening(message: AlertMessage, due: DueAlert) -> str:
 def _lines(message: AlertMessage, due: DueAlert) -> Iterator[str]:
     yield _opening(message, due)
     if message["cut_off_from"]:
-        yield from (
-            "",
-            (
-                f"{message['node']} is cut off from {abbreviate_list(message['cut_off_from'], _MAX_LISTED_NAMES)}, "
-                f"and knows nothing of the LUNs there."
-            ),
-        )
+        unreachable = abbreviate_list(message["cut_off_from"], _MAX_LISTED_NAMES)
+        yield ""
+        yield f"{message['node']} is cut off from {unreachable}, and knows nothing of the LUNs there."
         yield "If the network is split, the other side may send a message of its own."
     if message["luns"]:
         yield from ("", "Usable paths:")

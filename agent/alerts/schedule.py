@@ -102,9 +102,8 @@ class Schedule:
         """Merge an alert that another node, or an earlier incarnation of this node, sent `age` seconds ago."""
         last = self.report.sent
         if (sent.number, sent.by) > (last.number, last.by) and len(sent.marks) <= limit("alert_marks") + 1:
-            if (
-                f"{self._name} {UNREACHABLE_KEY}" in sent.marks
-            ):  # after a partition, keep this side's marks for the nodes the sender could not reach
+            # After a partition, keep this side's marks for the nodes that the sender could not reach.
+            if f"{self._name} {UNREACHABLE_KEY}" in sent.marks:
                 local_marks = {key: mark for key, mark in last.marks.items() if f"{key.partition(' ')[0]} {UNREACHABLE_KEY}" in sent.marks}
                 marks = dict(islice({**sent.marks, **local_marks}.items(), limit("alert_marks") + 1))
                 sent, self._healed_at = SentAlert(sent.number, sent.by, sent.at, marks), now

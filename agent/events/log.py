@@ -154,13 +154,8 @@ class EventLog:
         last = stored[-1][0] if stored else since
         reached_end = len(stored) < max_events
         tail = [e for e in self._recent if e.cursor > last] if reached_end else []
-        return self._page(
-            since,
-            [*_valid_events(stored), *tail],
-            self._cursor if reached_end else last,
-            max_events,
-            gap=foreign_cursor or first > since + 1,
-        )
+        end = self._cursor if reached_end else last
+        return self._page(since, [*_valid_events(stored), *tail], end, max_events, gap=foreign_cursor or first > since + 1)
 
     def _page(self, since: int, events: Iterable[LoggedEvent], end: int, max_events: int, *, gap: bool) -> EventPage:
         """Build a page and detect gaps in it. `end` is the next cursor if there are no events.
@@ -205,12 +200,11 @@ class EventLog:
     @contextmanager
     def follower_slot(self, holder: SlotHolder) -> Iterator[None]:
         """Hold one of the stream slots. Raises UsageError `too-many-streams` if the user's quota is exhausted."""
-        followers = self._followers
-        followers.acquire(holder)
+        self._followers.acquire(holder)
         try:
             yield
         finally:
-            followers.release(holder)
+            self._followers.release(holder)
 
     # -- writing ------------------------------------------------------------------------------------------------------
 

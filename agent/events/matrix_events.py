@@ -14,7 +14,7 @@ from agent.view.cluster_view import ClusterView
 from apply.cells.apply_outcome import ApplyDetail
 from store.codes.maps import FLAPPING, RECOVERING
 from store.errors import abbreviate_list
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, CellView
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP
 from store.health.matrix import ROLL_UP_SEVERITY, SEVERITY, CellState, EffectiveCell, RollUp, Row
 
 MAX_LUNS_PER_EVENT = 8
@@ -94,24 +94,15 @@ class MatrixEvents:
 
     def _flapping_event(self, kind: str, node: str, names: Sequence[str]) -> EventDraft:
         subject = self._describe_resources(kind, names)
-        message = (
-            f"{subject} on {node} {'comes and goes' if len(names) == 1 else 'come and go'}: only what is worse is told until that is over"
-        )
-        return EventDraft(message, {"node": node, "resource_kind": kind, "ids": list(names[:MAX_LUNS_PER_EVENT]), "count": len(names)})
+        verb = "comes and goes" if len(names) == 1 else "come and go"
+        return EventDraft(f"{subject} on {node} {verb}: only what is worse is told until that is over", _group_fields(kind, node, names))
 
     def _settled_event(self, kind: str, node: str, names: Sequence[str]) -> EventDraft:
         rows = self._view.matrix.rows(kind)
         states = Counter(_cell_state(rows[name].nodes.get(node) if name in rows else None) for name in names)
         summary = ", ".join(f"{count} {state}" for state, count in sorted(states.items())) if len(names) > 1 else next(iter(states))
         message = f"{self._describe_resources(kind, names)} on {node} {'has' if len(names) == 1 else 'have'} settled: {summary}"
-        fields = {
-            "node": node,
-            "resource_kind": kind,
-            "ids": list(names[:MAX_LUNS_PER_EVENT]),
-            "count": len(names),
-            "states": dict(sorted(states.items())),
-        }
-        return EventDraft(message, fields)
+        return EventDraft(message, _group_fields(kind, node, names) | {"states": dict(sorted(states.items()))})
 
     def _describe_resources(self, kind: str, names: Sequence[str]) -> str:
         if len(names) == 1:
@@ -123,18 +114,19 @@ class MatrixEvents:
         return EventDraft(f"LUN {self._lun_name(wwid)} is {after}, was {before}", {"wwid": wwid, "before": before, "after": after})
 
     def _cell_event(self, kind: str, name: str, node: str, old: EffectiveCell | None, new: EffectiveCell | None) -> EventDraft:
-        subject = f"LUN {self._lun_name(name)}" if kind == MULTIPATH_MAP else f"{kind} {name}"
         before, after, reasons = _cell_state(old), _cell_state(new), _reasons(new)
-        suffix = f" ({', '.join(reasons)})" if reasons else ""
-        change = f"is {after}, was {before}" if before != after else f"is still {after}"
         fields = {"node": node, "resource_kind": kind, "id": name, "before": before, "after": after, "reasons": list(reasons)}
-        return EventDraft(f"{subject} on {node} {change}{suffix}", fields)
+        return EventDraft(f"{self._describe_resources(kind, [name])} on {node} {_describe_change(before, after, reasons)}", fields)
 
     def _path_event(self, wwid: str, node: str, event: PathEvent) -> EventDraft:
         return EventDraft(f"LUN {self._lun_name(wwid)} on {node}: {event.text}", {"node": node, "wwid": wwid, **event.fields})
 
     def _lun_name(self, wwid: str) -> str:
         return self._view.config.model.name_of(wwid)
+
+
+def _group_fields(kind: str, node: str, names: Sequence[str]) -> dict[str, Any]:
+    return {"node": node, "resource_kind": kind, "ids": list(names[:MAX_LUNS_PER_EVENT]), "count": len(names)}
 
 
 def _group_keys(keys: Iterable[FlapKey]) -> Iterator[tuple[str, str, list[str]]]:
@@ -186,9 +178,8 @@ def _only_freshness_changed(old: EffectiveCell | None, new: EffectiveCell | None
         return False
     if _is_not_fresh(old):
         return old.cell == new.cell
-    return _is_not_fresh(new) and (
-        old.cell == new.cell or same_event_fields(old.cell, new.cell)
-    )  # a filtered change may not have been compared yet
+    # A filtered change may not have been compared yet.
+    return _is_not_fresh(new) and (old.cell == new.cell or same_event_fields(old.cell, new.cell))
 
 
 def _freshness_reason(cell: EffectiveCell | None) -> str:
@@ -199,27 +190,26 @@ def _freshness_event(node: str, reason: str, states: Counter[str]) -> EventDraft
     count = states.total()
     summary = ", ".join(f"{n} {state}" for state, n in sorted(states.items()))
     cause = reason.removeprefix("reporter-") if reason else "heard"
-    return EventDraft(
-        f"{count} cells of {node} read {summary}: it is {cause}",
-        {"node": node, "count": count, "states": dict(sorted(states.items())), "reasons": [reason] if reason else []},
-    )
+    fields = {"node": node, "count": count, "states": dict(sorted(states.items())), "reasons": [reason] if reason else []}
+    return EventDraft(f"{count} cells of {node} read {summary}: it is {cause}", fields)
 
 
-def _apply_status(cell: CellView | None) -> tuple[str, tuple[str, ...]]:
+def _apply_status(effective: EffectiveCell | None) -> tuple[str, tuple[str, ...]]:
     """Return the last reported state and error codes of a node's apply."""
-    if cell is None:
+    if effective is None or effective.cell is None:
         return "pending", ()
-    detail = cell.read(ApplyDetail)
+    detail = effective.cell.read(ApplyDetail)
     return detail.state, tuple(error.code for error in detail.errors)
 
 
-def _apply_events(node: str, old_cell: EffectiveCell | None, new_cell: EffectiveCell | None) -> list[EventDraft]:
-    (before, _), (after, codes) = old, new = (
-        _apply_status(old_cell.cell if old_cell else None),
-        _apply_status(new_cell.cell if new_cell else None),
-    )
-    if old == new:
-        return []
-    suffix = f" ({', '.join(codes)})" if codes else ""
+def _describe_change(before: str, after: str, codes: Sequence[str]) -> str:
     change = f"is {after}, was {before}" if before != after else f"is still {after}"
-    return [EventDraft(f"apply on {node} {change}{suffix}", {"node": node, "before": before, "after": after, "codes": list(codes)})]
+    return f"{change} ({', '.join(codes)})" if codes else change
+
+
+def _apply_events(node: str, old_cell: EffectiveCell | None, new_cell: EffectiveCell | None) -> list[EventDraft]:
+    (before, old_codes), (after, codes) = _apply_status(old_cell), _apply_status(new_cell)
+    if (before, old_codes) == (after, codes):
+        return []
+    message = f"apply on {node} {_describe_change(before, after, codes)}"
+    return [EventDraft(message, {"node": node, "before": before, "after": after, "codes": list(codes)})]

@@ -33,18 +33,16 @@ def path_events(old_cell: CellView | None, new_cell: CellView | None) -> Iterato
     lost, back = _added_and_removed(old.missing_paths, new.missing_paths)
     old_baseline, new_baseline = set(old.baseline), set(new.baseline)
     if lost:
-        yield PathEvent("path-lost", f"lost {_describe_paths(lost)}", {"paths": lost[:MAX_PATHS_PER_EVENT], "count": len(lost)})
+        yield PathEvent("path-lost", f"lost {_describe_paths(lost)}", _path_fields(lost))
     failed, no_longer_failed = _added_and_removed(old.path_ids(PathClass.FAILED), new.path_ids(PathClass.FAILED))
     if failed:
         devices = read_detail(new_cell.measures, MapMeasures).devs
         names = [f"{name} ({devices[name]})" if devices.get(name) else name for name in failed]
-        yield PathEvent("path-failed", f"{_describe_paths(names)} failed", {"paths": failed[:MAX_PATHS_PER_EVENT], "count": len(failed)})
+        yield PathEvent("path-failed", f"{_describe_paths(names)} failed", _path_fields(failed))
     returned = new_baseline.intersection(back).difference(failed)
     restored = sorted(returned.union(set(no_longer_failed).intersection(new.path_ids(*USABLE))))
     if restored:
-        yield PathEvent(
-            "path-back", f"has {_describe_paths(restored)} again", {"paths": restored[:MAX_PATHS_PER_EVENT], "count": len(restored)}
-        )
+        yield PathEvent("path-back", f"has {_describe_paths(restored)} again", _path_fields(restored))
     if old_baseline and old_baseline != new_baseline:
         source = new.paths["expected_source"]
         fields = {"before": len(old_baseline), "after": len(new_baseline), "expected_source": source}
@@ -54,6 +52,10 @@ def path_events(old_cell: CellView | None, new_cell: CellView | None) -> Iterato
 def _added_and_removed(before: Sequence[str], after: Sequence[str]) -> tuple[list[str], list[str]]:
     """Return the sorted lists of added and removed items."""
     return sorted(set(after) - set(before)), sorted(set(before) - set(after))
+
+
+def _path_fields(paths: list[str]) -> dict[str, Any]:
+    return {"paths": paths[:MAX_PATHS_PER_EVENT], "count": len(paths)}
 
 
 def _describe_paths(names: Sequence[str]) -> str:

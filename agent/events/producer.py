@@ -57,8 +57,8 @@ class EventProducer:
         self._member_status = member_status
         self._debouncer = Debouncer(COMPARE_DELAY_SECONDS)
         self._clock: dict[Actor, int] = dict(engine.replica.registers.clock)
-        fold = engine.replica.registers
-        self._conflicts = {key: fold.winner(key) for key in fold.conflicts}
+        registers = engine.replica.registers
+        self._conflicts = {key: registers.winner(key) for key in registers.conflicts}
         """The current winner of each key that is in conflict."""
         self._members = self._read_members()
         self._logged_status: dict[str, str] = {}
@@ -152,35 +152,36 @@ class EventProducer:
                 more_keys=max(0, len(keys) - MAX_KEYS_PER_EVENT),
             )
         if (omitted := count - len(arrived)) > 0:
-            self._log_overflow("edit", omitted, f"{omitted} more edits arrived: see `pathmesh config history`")
+            self._events.append("more", f"{omitted} more edits arrived: see `pathmesh config history`", of="edit", count=omitted)
 
     def _log_conflicts(self, keys: Iterable[str]) -> None:
-        fold = self._engine.replica.registers
-        opened = [key for key in sorted(keys) if fold.in_conflict(key) and key not in self._conflicts]
-        resolved = [key for key in sorted(keys) if not fold.in_conflict(key) and key in self._conflicts]
-        still_open = [key for key in sorted(keys) if fold.in_conflict(key) and key in self._conflicts]
-        changed = [key for key in still_open if fold.winner(key) != self._conflicts[key]]
-        self._conflicts.update({key: fold.winner(key) for key in (*opened, *changed)})
+        registers = self._engine.replica.registers
+        opened = [key for key in sorted(keys) if registers.in_conflict(key) and key not in self._conflicts]
+        resolved = [key for key in sorted(keys) if not registers.in_conflict(key) and key in self._conflicts]
+        still_open = [key for key in sorted(keys) if registers.in_conflict(key) and key in self._conflicts]
+        changed = [key for key in still_open if registers.winner(key) != self._conflicts[key]]
+        self._conflicts.update({key: registers.winner(key) for key in (*opened, *changed)})
         for key in resolved:
             del self._conflicts[key]
         opened_events = []
         for key in opened[: limit("events_at_once") + 1]:
-            siblings = fold.siblings(key)
+            siblings = registers.siblings(key)
             writers = sorted({writer_of(self._engine.replica, s) for s in siblings})
-            message = (
-                f"{key} has concurrent values, by {', '.join(writers)}: {describe_winner(fold, key)}, because {explain_winner(fold, key)}"
-            )
+            outcome = f"{describe_winner(registers, key)}, because {explain_winner(registers, key)}"
+            message = f"{key} has concurrent values, by {', '.join(writers)}: {outcome}"
             edits = [str(s.dot) for s in siblings]
-            opened_events.append(EventDraft(message, {"key": key, "edits": edits, "applied": _winning_edit(fold, key), "writers": writers}))
+            opened_events.append(
+                EventDraft(message, {"key": key, "edits": edits, "applied": _winning_edit(registers, key), "writers": writers})
+            )
         self._log_drafts("conflict-opened", opened_events, len(opened))
         changed_events = []
         for key in changed[: limit("events_at_once") + 1]:
-            message = f"{key} is still in conflict: {describe_winner(fold, key)} instead, because {explain_winner(fold, key)}"
-            changed_events.append(EventDraft(message, {"key": key, "applied": _winning_edit(fold, key)}))
+            message = f"{key} is still in conflict: {describe_winner(registers, key)} instead, because {explain_winner(registers, key)}"
+            changed_events.append(EventDraft(message, {"key": key, "applied": _winning_edit(registers, key)}))
         self._log_drafts("conflict-changed", changed_events, len(changed))
         resolved_events = []
         for key in resolved[: limit("events_at_once") + 1]:
-            winner = fold.winner(key)
+            winner = registers.winner(key)
             writers, edit = ([writer_of(self._engine.replica, winner)], str(winner.dot)) if winner else ([], None)
             by = f" by {writers[0]} (edit {short_edit_id(winner.dot)})" if winner is not None else ""
             resolved_events.append(EventDraft(f"the conflict of {key} was resolved{by}", {"key": key, "edit": edit, "writers": writers}))
@@ -194,9 +195,8 @@ class EventProducer:
         by_kind: dict[str, list[EventDraft]] = {}
         for name, (actor, state) in self._members.items():
             if before.get(name) != (actor, state):
-                by_kind.setdefault(f"member-{state.value}", []).append(
-                    EventDraft(f"{name} {_MEMBER_VERBS[state]} the cluster", {"node": name})
-                )
+                draft = EventDraft(f"{name} {_MEMBER_VERBS[state]} the cluster", {"node": name})
+                by_kind.setdefault(f"member-{state.value}", []).append(draft)
         for kind, drafts in by_kind.items():
             self._log_drafts(kind, drafts)
 
@@ -250,9 +250,8 @@ class EventProducer:
         before, self._last_counters = self._last_counters, self._read_counters()
         if (compacted := self._last_counters[_COMPACTED] - before[_COMPACTED]) > 0:
             remaining = len(self._engine.replica)
-            self._events.append(
-                "log-collected", f"{compacted} edits that everybody has left the log, {remaining} are kept", edits=compacted, kept=remaining
-            )
+            message = f"{compacted} edits that everybody has left the log, {remaining} are kept"
+            self._events.append("log-collected", message, edits=compacted, kept=remaining)
         if self._last_counters[_SNAPSHOTS] > before[_SNAPSHOTS]:
             clock = self._engine.replica.registers.clock
             received = sum(counter - self._clock.get(actor, 0) for actor, counter in clock.items())
@@ -274,14 +273,11 @@ class EventProducer:
             self._events.append(kind, message, **fields)
         omitted = (len(drafts) if count is None else count) - len(logged)
         if omitted > 0:
-            self._log_overflow(kind, omitted, f"{omitted} more events of the kind {kind} at once: look at the whole")
-
-    def _log_overflow(self, kind: str, count: int, message: str) -> None:
-        self._events.append("more", message, of=kind, count=count)
+            self._events.append("more", f"{omitted} more events of the kind {kind} at once: look at the whole", of=kind, count=omitted)
 
 
-def _winning_edit(fold: RegisterMap, key: str) -> str | None:
-    winner = fold.winner(key)
+def _winning_edit(registers: RegisterMap, key: str) -> str | None:
+    winner = registers.winner(key)
     return str(winner.dot) if winner is not None else None
 
 

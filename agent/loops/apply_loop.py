@@ -166,11 +166,9 @@ class ApplyLoop:
         """
         config, outcome = self._view.config, self._state.outcome
         keys = self._engine.replica.unconfirmed_keys
-        return (
-            await self._last_applied.restore_sections(config, keys, outcome.applied if outcome else None)
-            if keys and not self._purging
-            else config
-        )
+        if not keys or self._purging:
+            return config
+        return await self._last_applied.restore_sections(config, keys, outcome.applied if outcome else None)
 
     async def run(self) -> None:
         """Apply until cancelled."""
@@ -226,19 +224,14 @@ class ApplyLoop:
                     EDITS_FELL, "edits fell, and it is not known which of them this host has: it stays as it is"
                 )
             config = desired_config or config
-            outcome = (
-                self._held_outcome(digest, hold_reason)
-                if hold_reason is not None
-                else await self._converge(config, force=force, may_harm=may_harm)
-            )
-            if (
-                hold_reason is None
-                and not self._purging
-                and (outcome.applied == config.apply_digest or outcome.state is ApplyState.NOT_APPLICABLE)
-            ):
-                await self._last_applied.record(config)
-            if outcome.state is ApplyState.IN_SYNC and hold_reason is None and not self._purging:
-                await self._clock_store.advance(config.clock, lambda: self._view.config.clock)
+            if hold_reason is not None:
+                outcome = self._held_outcome(digest, hold_reason)
+            else:
+                outcome = await self._converge(config, force=force, may_harm=may_harm)
+                if not self._purging and (outcome.applied == config.apply_digest or outcome.state is ApplyState.NOT_APPLICABLE):
+                    await self._last_applied.record(config)
+                if not self._purging and outcome.state is ApplyState.IN_SYNC:
+                    await self._clock_store.advance(config.clock, lambda: self._view.config.clock)
         except Exception as exc:  # the host can fail in any way: keep its last good state and retry later
             log.error("apply failed", why=str(exc), exc_info=not isinstance(exc, PathmeshError))
             outcome = self._failed_outcome(digest, exc)
@@ -303,17 +296,10 @@ class ApplyLoop:
 
     async def _desired_state(self, config: ConfigView, *, explicit: bool) -> DesiredState:
         if self._purging:
-            empty_model = build_model({}, {})
             digest = apply_digest(config_digest({}), text_digest(""))
-            rendered = render_drop_ins(empty_model, digest=digest, tools_version=None)
+            render = partial(render_drop_ins, build_model({}, {}), digest=digest, tools_version=None)
             return DesiredState(
-                digest,
-                rendered,
-                frozenset(),
-                may_remove=True,
-                empty=True,
-                needed=False,
-                rendering=lambda kept: render_drop_ins(empty_model, digest=digest, tools_version=None, retained=kept),
+                digest, render(), frozenset(), may_remove=True, empty=True, needed=False, rendering=lambda kept: render(retained=kept)
             )
         model = config.model
         version, version_error = None, None
@@ -348,7 +334,6 @@ def _retained_wwids(config: ConfigView) -> dict[str, str]:
             if storage.base is None and (group := storage.options.get("vgname")):
                 used |= {wwid for wwid, groups in config.inferred_groups.items() if group in groups}
             reasons.update(dict.fromkeys(used, f"the storage {storage.id} uses it"))
-    reasons.update(
-        (key.removeprefix(WWID_PREFIX), "its configuration is in conflict") for key in config.conflicts if key.startswith(WWID_PREFIX)
-    )
+    conflicting = [key.removeprefix(WWID_PREFIX) for key in config.conflicts if key.startswith(WWID_PREFIX)]
+    reasons.update(dict.fromkeys(conflicting, "its configuration is in conflict"))
     return reasons

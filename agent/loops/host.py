@@ -86,7 +86,7 @@ class Host:
             accept_renames=multipath.accept_renames,
             timing=DaemonTiming(reconfigure=float(multipath.reconfigure_timeout_seconds)),
         )
-        removal_gate = RemovalGate(name, engine, applied_clock)
+        removal_gate = RemovalGate(engine, applied_clock)
         self.portals = AllowedPortals(multipath.iscsi_portals, records, view, engine, removal_gate)
         """The iSCSI portals at which this host may log in."""
         self._storage_loop = StorageLoop(
@@ -98,7 +98,10 @@ class Host:
         )
         self._poll_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._state.poll.set)
         self._storages_soon = Debouncer(EDIT_DEBOUNCE_SECONDS, self._storage_loop.wake)
-        self._proxmox = self._create_proxmox_loop(settings, records)
+        self._proxmox: ProxmoxLoop | None = None
+        if settings.storage_cfg is not None:
+            watcher = StorageCfgWatcher(settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set)
+            self._proxmox = ProxmoxLoop(name, watcher, self._storage_loop, view, records)
         self.storages = StorageActions(name, view, self._storage_loop, in_use, removal_gate)
         """The operations that an admin can request on this host's storages."""
         self._poll_loop = PollLoop(
@@ -126,13 +129,6 @@ class Host:
             host_files=self.host_files,
             report_outcome=self._poll_loop.report_outcome,
         )
-
-    def _create_proxmox_loop(self, settings: Settings, records: Records) -> ProxmoxLoop | None:
-        """Create the Proxmox VE loop, or return None if storage.cfg is not read on this host."""
-        if settings.storage_cfg is None:
-            return None
-        cfg = StorageCfgWatcher(settings.storage_cfg, HostProgramRunner(), records, self._state.poll.set)
-        return ProxmoxLoop(self._state.name, cfg, self._storage_loop, self._view, records)
 
     def _add_storage_cells(self, maps: Sequence[Cell]) -> list[Cell]:
         """Return the cells of a poll, extended with all storage information."""

@@ -29,17 +29,13 @@ class LastAppliedSections:
         before, self._recorded, self._digest = self._recorded, None, ""  # if the write fails, the next call reloads from disk
         if before is None:
             stored = await self._records.load(_KIND)
-            put, removed = (
-                dict(_encode_records(config, config.document).items() - stored.items()),
-                stored.keys() - config.document.keys() - {_DIGEST},
-            )
+            put = dict(_encode_records(config, config.document).items() - stored.items())
+            removed = stored.keys() - config.document.keys() - {_DIGEST}
         else:
             document, order = before
             changed = changed_keys(document, config.document) | changed_keys(order, config.order)
-            put, removed = (
-                _encode_records(config, changed & config.document.keys()),
-                (changed & document.keys()).difference(config.document),
-            )
+            put = _encode_records(config, changed & config.document.keys())
+            removed = (changed & document.keys()).difference(config.document)
         if put or removed:
             await self._records.change(_KIND, put, removed)
         self._recorded, self._digest = (config.document, config.order), config.apply_digest
@@ -57,6 +53,5 @@ class LastAppliedSections:
 
 def _encode_records(config: ConfigView, keys: Collection[str]) -> dict[str, bytes]:
     """Return the records of these sections and the digest record."""
-    return {key: msgspec.msgpack.encode((config.document[key], config.order[key])) for key in keys} | {
-        _DIGEST: config.apply_digest.encode()
-    }
+    sections = {key: msgspec.msgpack.encode((config.document[key], config.order[key])) for key in keys}
+    return sections | {_DIGEST: config.apply_digest.encode()}

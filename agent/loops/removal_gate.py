@@ -14,8 +14,7 @@ from store.replica.clocks import dominates
 class RemovalGate:
     """Checks of whether this node's configuration is complete. `applied_clock` is the clock that its host last applied."""
 
-    def __init__(self, name: str, engine: Engine, applied_clock: AppliedClock) -> None:
-        self._name = name
+    def __init__(self, engine: Engine, applied_clock: AppliedClock) -> None:
         self._engine = engine
         self._applied_clock = applied_clock
 
@@ -53,7 +52,7 @@ class RemovalGate:
         """
         engine = self._engine
         remembered = engine.identity.bootstrap if engine.identity.restored else ()
-        alone = len(config.members) <= 1 and all(member.name == self._name for member in remembered)
+        alone = len(config.members) <= 1 and all(member.name == engine.identity.name for member in remembered)
         if engine.member is None or not engine.member.active or engine.in_doubt or not (alone or engine.caught_up):
             return False
         if explicit:

@@ -25,7 +25,7 @@ class ConfigView:
 
     def __init__(
         self,
-        fold: RegisterMap,
+        registers: RegisterMap,
         members: Collection[str],
         inferred: Mapping[str, frozenset[str]],
         models: ModelBuilder = build_model,
@@ -35,11 +35,11 @@ class ConfigView:
         self._models = models
         self._texts = texts
         self.members = frozenset(members)
-        self.clock = dict(fold.clock)
-        self.conflicts = tuple(fold.conflicts)
-        self.level = fold.level
+        self.clock = dict(registers.clock)
+        self.conflicts = tuple(registers.conflicts)
+        self.level = registers.level
         """The cluster's feature level."""
-        _, self.document, self.order, others = fold.winners()
+        _, self.document, self.order, others = registers.winners()
         self.acks: dict[str, tuple[str, Options]] = {
             key: (str(winner.dot), winner.value or {}) for key, winner in others.items() if key.startswith("ack/")
         }

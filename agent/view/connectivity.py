@@ -75,9 +75,8 @@ class ConnectivityFilter:
 def connectivity_cell(reach: Connectivity, wall: float) -> Cell:
     """Return the cell that reports this node's connectivity to its peers."""
     detail = _ConnectivityDetail(sorted(reach.unheard)[:MAX_REPORTED_PEERS], sorted(reach.unreached)[:MAX_REPORTED_PEERS])
-    return Cell(
-        GOSSIP_REACH, CONNECTIVITY_CELL_ID, "degraded" if detail != _ConnectivityDetail() else "healthy", (), detail.to_plain(), {}, wall
-    )
+    state = "degraded" if detail != _ConnectivityDetail() else "healthy"
+    return Cell(GOSSIP_REACH, CONNECTIVITY_CELL_ID, state, (), detail.to_plain(), {}, wall)
 
 
 def read_connectivity(cell: CellView | None) -> Connectivity | None:

@@ -161,11 +161,8 @@ def _offer_cells(name: str, baselines: Baselines, wall: float) -> list[Cell]:
             used = 0
         chunks[-1][wwid] = list(names)
         used += size
-    return [
-        Cell(REMEMBERED_PATHS, f"{name}/{n}", "healthy", (), _OfferDetail(chunk).to_plain(), {}, wall)
-        for n, chunk in enumerate(chunks)
-        if chunk
-    ]
+    details = [_OfferDetail(chunk).to_plain() for chunk in chunks if chunk]
+    return [Cell(REMEMBERED_PATHS, f"{name}/{n}", "healthy", (), detail, {}, wall) for n, detail in enumerate(details)]
 
 
 BASELINE_REQUEST_SECONDS = 60.0

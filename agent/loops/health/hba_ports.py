@@ -12,9 +12,8 @@ def host_ports(sysfs: Path = Path("/sys")) -> set[str]:
 
     Raises UsageError if a port's name cannot be read, because that port might be the one that appears to be gone.
     """
-    ports = {str(local.ip) for local in interface_addresses(include_down=True)} | {
-        device.name for device in sysfs.glob("bus/pci/devices/*")
-    }
+    ports = {str(local.ip) for local in interface_addresses(include_down=True)}
+    ports.update(device.name for device in sysfs.glob("bus/pci/devices/*"))
     for host in sysfs.glob("class/fc_host/*"):
         try:
             ports.add((host / "port_name").read_text(errors="replace").strip())

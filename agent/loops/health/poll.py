@@ -114,11 +114,9 @@ class PollLoop:
         self._complete_maps: set[str] = set()
         """The maps that apply is waiting for and that had all their paths at the last poll."""
         self._initiators = initiators
-        self._checks = (
-            PeriodicChecks([*checks, initiators.refresh], clock_offsets, state.poll.set, peer_notes=initiators.notes)
-            if initiators is not None
-            else PeriodicChecks(checks, clock_offsets, state.poll.set)
-        )
+        if initiators is not None:
+            checks = [*checks, initiators.refresh]
+        self._checks = PeriodicChecks(checks, clock_offsets, state.poll.set, peer_notes=initiators.notes if initiators else tuple)
         self._uevents = UeventWatcher(state.poll.set, lambda: self._last_duration) if state.settings.udev == "auto" else None
 
     def on_change(self, change: Publish) -> None:
@@ -164,11 +162,8 @@ class PollLoop:
 
     def _has_recovered(self) -> bool:
         """Return whether a map that apply is waiting for regained all its paths in this poll."""
-        awaited = self._state.awaited_maps
-        before, self._complete_maps = (
-            self._complete_maps,
-            {cell.id for cell in self._cells if cell.id in awaited and _has_all_paths(cell)} if awaited else set(),
-        )
+        awaited, before = self._state.awaited_maps, self._complete_maps
+        self._complete_maps = {cell.id for cell in self._cells if cell.id in awaited and _has_all_paths(cell)} if awaited else set()
         return not self._complete_maps <= before
 
     def _daemon_state(self) -> tuple[str, DaemonVersion | None]:

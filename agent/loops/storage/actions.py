@@ -212,11 +212,8 @@ class StorageActions:
         others = self._other_nodes(model, storage)
         if not others and await self._is_caught_up():
             return
-        detail = (
-            f"is for other nodes too ({abbreviate_list(sorted(others), _MAX_LISTED)})"
-            if others
-            else "may be for other nodes that are not known here yet"
-        )
+        names = abbreviate_list(sorted(others), _MAX_LISTED)
+        detail = f"is for other nodes too ({names})" if others else "may be for other nodes that are not known here yet"
         hint = f"name those that are needed here: pathmesh storage activate {storage.id} VOLUME…; all of them: --all"
         raise UsageError(f"the volume group {group} {detail}, which may use its volumes", code="shared-group", hint=hint)
 
@@ -224,16 +221,16 @@ class StorageActions:
         """Return the LVM interface. Raises UnavailableError if LVM is not used on this host or might hang."""
         if self._loop.lvm is None:
             raise UnavailableError("this node does not use the host's storage tools", code=STORAGE_TOOLS_OFF)
-        if not self._loop.polled:
+        if not self._loop.maps.polled:
             message = "this node has not looked at its maps since the agent's start"
             raise UnavailableError(message, code=MAP_UNKNOWN, hint="try again in a moment")
-        if self._loop.blocks_io:
+        if self._loop.maps.blocks_io:
             message = "a map here has no paths and queues, or is suspended: LVM would hang in reading it"
             raise UnavailableError(message, code=IO_HANGS)
         if self._view.freshness_by_node().get(self._name, Freshness.FRESH) is not Freshness.FRESH:
             message = "what this node knows of its maps is old: a look at them does not end"
             raise UnavailableError(message, code=MAP_UNKNOWN)
-        if self._loop.has_unknown_map:
+        if self._loop.maps.has_unknown:
             message = "the state of a map here was not known yet since the agent's start: LVM may hang in reading it"
             raise UnavailableError(message, code=MAP_UNKNOWN)
         return self._loop.lvm
@@ -290,11 +287,11 @@ class StorageActions:
     def _check_group(self, storage: Storage, model: Model, report: LvmReport) -> None:
         """Verify that the group can be activated: it is unique, complete and on maps, and each map leads to a single disk."""
         remote_luns = {node: group.on for node, group in remote_volume_groups(self._view, self._name, storage.id).items()}
-        group, members = check_activation(storage, model, report, self._loop.readable, remote_luns)
+        group, members = check_activation(storage, model, report, self._loop.maps.readable, remote_luns)
         if self._loop.is_stale:
             message = f"what this node knows of the volumes of {group.name} is old: a look at its devices fails, or does not end"
             raise UnavailableError(message, code=STORAGES_NOT_LOOKED_AT)
-        if active := single_paths(self._loop.direct_disks, group, model):
+        if active := single_paths(self._loop.usage.direct, group, model):
             message = f"volumes of {group.name} are active by a single path: {', '.join(active[:_MAX_LISTED])}"
             hint = f"stop what uses them, then: pathmesh storage deactivate {storage.id}, and activate it anew"
             raise UnavailableError(message, code=LV_ON_PATH, hint=hint)

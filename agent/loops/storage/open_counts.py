@@ -42,11 +42,8 @@ class OpenerTracker:
         retained = {number: uses for number, uses in self.uses.items() if number in numbers - measured}
         before = {number: count for number, count in self._unexplained.items() if number in numbers - measured}
         newly_open = unexplained.keys() - persistent.keys()
-        self.counted, self._previously_measured, self._unexplained = (
-            (self._previously_measured & measured) - newly_open,
-            measured,
-            before | unexplained,
-        )
+        self.counted = (self._previously_measured & measured) - newly_open
+        self._previously_measured, self._unexplained = measured, before | unexplained
         self._polls_since_scan += 1
         if (persistent, own_pids) != self._scan_inputs or self._polls_since_scan >= OPENER_SCAN_POLLS:
             programs = await run_in_thread(find_openers, persistent.keys(), self._root, own_pids)

@@ -82,9 +82,10 @@ class StorageLoop:
         self._root = root
         self._monotonic = monotonic
         self._wall = wall
-        self._usage = HostUsage()
+        self.usage = HostUsage()
+        """The users of the maps at the last poll."""
         self._lvm_cache = LvmCache(self.lvm) if self.lvm is not None else None
-        self._maps = MapSummary()
+        self.maps = MapSummary()
         self._polled: Sequence[Cell] = ()
         self._annotated: dict[tuple[str, str], Cell] = {}
         self._annotation_inputs: object = None
@@ -97,7 +98,8 @@ class StorageLoop:
         self._polled_at = -math.inf
         """The monotonic start time of the poll that produced the current cells and uses."""
         self._cells: list[Cell] = []
-        self._targets: frozenset[str] | None = None
+        self.targets: frozenset[str] | None = None
+        """The lower-case names of the iSCSI targets that this host is logged in to, or None if they were not polled."""
         self._logins = IscsiLogins(state.storages, monotonic, root)
         self._discoveries = DiscoveryCredentials(monotonic, root)
 
@@ -110,44 +112,9 @@ class StorageLoop:
         self._state.storages.set()
 
     @property
-    def direct_disks(self) -> Mapping[str, frozenset[tuple[str, str]]]:
-        """The disks that active logical volumes used without a map at the last poll, by volume group UUID."""
-        return self._usage.direct
-
-    @property
     def lvm_state(self) -> LvmState | None:
         """The latest LVM state, or None if this host is not polled."""
         return self._lvm_cache.state if self._lvm_cache is not None else None
-
-    @property
-    def targets(self) -> frozenset[str] | None:
-        """The lower-case names of the iSCSI targets that this host is logged in to, or None if they were not polled."""
-        return self._targets
-
-    @property
-    def wwids_by_device_number(self) -> Mapping[str, str]:
-        """The WWID of each map and partition at the last poll, by device number."""
-        return self._usage.wwids_by_device_number()
-
-    @property
-    def polled(self) -> bool:
-        """Whether the maps have been polled since the agent started."""
-        return self._maps.polled
-
-    @property
-    def blocks_io(self) -> bool:
-        """Whether a map is queueing without paths or is suspended, so that a read from it would hang."""
-        return self._maps.blocks_io
-
-    @property
-    def has_unknown_map(self) -> bool:
-        """Whether there is a map whose state has never been known."""
-        return self._maps.has_unknown
-
-    @property
-    def readable(self) -> frozenset[str]:
-        """The LUNs whose map on this host has a usable path."""
-        return self._maps.readable
 
     @property
     def is_stale(self) -> bool:
@@ -162,14 +129,14 @@ class StorageLoop:
 
         If a map has no `used_by`, its usage is unknown.
         """
-        before, is_current = self._maps, not self._is_too_old(self._polled_at)
+        before, is_current = self.maps, not self._is_too_old(self._polled_at)
         fresh = changed_by_identity(self._polled, maps) if before.polled and self._annotation_inputs == (self._uses, is_current) else None
         if fresh is None or not before.is_unchanged_by(fresh):
-            self._maps = before.updated([cell for cell in maps if cell.kind == MULTIPATH_MAP])
+            self.maps = before.updated([cell for cell in maps if cell.kind == MULTIPATH_MAP])
         annotated = {cell.key: self._with_uses(cell, is_current) for cell in (maps if fresh is None else fresh)}
         self._annotated = annotated if fresh is None else self._annotated | annotated
         self._polled, self._annotation_inputs = tuple(maps), (self._uses, is_current)
-        if not before.polled or self._maps.readable != before.readable:
+        if not before.polled or self.maps.readable != before.readable:
             self._state.storages.set()  # the LVM query depends on this
         return [*self._annotated.values(), *(self._stale_cells() if self.is_stale else self._cells)]
 
@@ -195,19 +162,16 @@ class StorageLoop:
         config = (await self._desired_config() if self._desired_config is not None else None) or self._view.config
         started, model = self._monotonic(), self._view.config.model
         local_storages = self._local_storages()
-        self._usage = await run_in_thread(scan_usage, self._root)
+        self.usage = await run_in_thread(scan_usage, self._root)
         own_pids = await programs.wait_for_readers(OWN_READERS_WAIT_SECONDS)
-        await self._openers.update(self._usage, await _open_counts(self._usage, programs), own_pids)
+        await self._openers.update(self.usage, await _open_counts(self.usage, programs), own_pids)
         lvm_storages = [storage for storage in local_storages if storage.type == Scope.LVM]
-        await lvm_cache.refresh(self._usage, self._maps, lvm_storages, self._shared_groups(model, lvm_storages))
+        await lvm_cache.refresh(self.usage, self.maps, lvm_storages, self._shared_groups(model, lvm_storages))
         session_counts = await run_in_thread(count_iscsi_sessions, self._root)
-        self._targets = frozenset(target for target, _, _ in session_counts)
+        self.targets = frozenset(target for target, _, _ in session_counts)
         # A node that is not an active member never logs in automatically.
-        login_storages = [
-            candidate
-            for candidate in config.model.storages.values()
-            if self._state.name in config.members and is_enabled_on(candidate, self._state.name)
-        ]
+        is_member = self._state.name in config.members
+        login_storages = [storage for storage in config.model.storages.values() if is_member and is_enabled_on(storage, self._state.name)]
         credentials = await run_in_thread(chap_file.read_chap_file, self._state.settings.chap_file)
         allowed = await self._allowed()
         self._logins.start(login_storages, session_counts, programs, credentials, allowed)
@@ -227,9 +191,9 @@ class StorageLoop:
     ) -> None:
         """Store the result of the poll that began at `started`, and trigger a health poll if the result changed."""
         groups, copies = groups_by_lun(lvm_state, model)
-        numbers = self._usage.wwids_by_device_number()
+        numbers = self.usage.wwids_by_device_number()
         opened = {numbers[number]: uses for number, uses in self._openers.uses.items() if number in numbers}
-        uses = with_groups({wwid: (*map_uses, *opened.get(wwid, ())) for wwid, map_uses in self._usage.uses.items()}, groups, copies)
+        uses = with_groups({wwid: (*map_uses, *opened.get(wwid, ())) for wwid, map_uses in self.usage.uses.items()}, groups, copies)
         uncounted = {wwid for number, wwid in numbers.items() if number not in self._openers.counted}
         uses = {wwid: map_uses for wwid, map_uses in uses.items() if map_uses or wwid not in uncounted}
         cells = []
@@ -260,9 +224,8 @@ class StorageLoop:
         cells_by_id = {cell.id: cell for cell in self._cells if cell.kind == STORAGE}
         for storage in self._local_storages():
             if storage.type == Scope.LVM or target_of(storage) is not None:
-                cells_by_id.setdefault(
-                    storage.id, Cell(STORAGE, storage.id, "unknown", (), StorageDetail(storage.type).to_plain(), {}, self._wall())
-                )
+                unknown = Cell(STORAGE, storage.id, "unknown", (), StorageDetail(storage.type).to_plain(), {}, self._wall())
+                cells_by_id.setdefault(storage.id, unknown)
         stale = (mark_unknown(cell, STORAGES_NOT_LOOKED_AT) for cell in cells_by_id.values())
         return [*stale, *(cell for cell in self._cells if cell.kind != STORAGE)]
 

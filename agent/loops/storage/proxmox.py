@@ -77,7 +77,7 @@ class ProxmoxLoop:
     async def poll(self) -> None:
         """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs if they changed."""
         if self._storages.lvm_state is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
-            self._pools = await run_in_thread(pools_on, self._storages.wwids_by_device_number, self._root)
+            self._pools = await run_in_thread(pools_on, self._storages.usage.wwids_by_device_number(), self._root)
             self._imported = await run_in_thread(imported_pools, self._root)
         if self._luns != self._saved_luns:
             self._saved_luns = dict(self._luns)
@@ -90,13 +90,8 @@ class ProxmoxLoop:
         if self._cfg.is_stale:
             cells = [_with_stale_note(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
         model = self._view.config.model
-        local = LocalStorageView(
-            {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP},
-            self._storages.lvm_state,
-            self._storages.targets,
-            self._pools,
-            self._imported,
-        )
+        maps = {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP}
+        local = LocalStorageView(maps, self._storages.lvm_state, self._storages.targets, self._pools, self._imported)
         storage_cells, reported = [], {}
         for storage in self._cfg.storages:
             if not is_monitored(storage, model, self._names):
@@ -110,9 +105,8 @@ class ProxmoxLoop:
                 reported[name] = DiscoveredProxmoxStorage(storage.type, sorted(health.luns), nodes_needing_luns(storage, self._names))
         self._luns = {name: tuple(entry.luns) for name, entry in reported.items()}
         if reported:
-            storage_cells.append(
-                Cell(PROXMOX_STORAGES, "storages", "healthy", (), ProxmoxStorages(self._fit_in_cell(reported)).to_plain(), {}, time.time())
-            )
+            detail = ProxmoxStorages(self._fit_in_cell(reported)).to_plain()
+            storage_cells.append(Cell(PROXMOX_STORAGES, "storages", "healthy", (), detail, {}, time.time()))
         return [*cells, *storage_cells]
 
     def _previous_luns(self, storage: ProxmoxStorage, local: LocalStorageView) -> Collection[str]:

@@ -26,11 +26,8 @@ class Maintenance(NamedTuple):
 
     def json(self) -> dict[str, Any]:
         """Return the form that the API shows."""
-        return {
-            "reason": self.reason,
-            "since": format_timestamp(self.since),
-            "expires": None if self.expires is None else format_timestamp(self.expires),
-        }
+        expires = None if self.expires is None else format_timestamp(self.expires)
+        return {"reason": self.reason, "since": format_timestamp(self.since), "expires": expires}
 
 
 def maintenance_value(reason: str, since: float, expires: float | None) -> dict[str, str]:

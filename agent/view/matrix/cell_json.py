@@ -61,12 +61,8 @@ def acceptance_json(acceptance: ReportedAcceptance | None) -> dict[str, Any] | N
     """Return the acceptance in force on a cell's node: its edit, author, reason and expiry time (None for never)."""
     if acceptance is None or not acceptance.id:
         return None
-    document = {
-        "id": acceptance.id,
-        "by": acceptance.by,
-        "reason": acceptance.reason,
-        "expires": format_timestamp(acceptance.expires) if acceptance.expires > 0 else None,
-    }
+    expires = format_timestamp(acceptance.expires) if acceptance.expires > 0 else None
+    document = {"id": acceptance.id, "by": acceptance.by, "reason": acceptance.reason, "expires": expires}
     return document | {"person": sanitize_user_name(acceptance.person)} if acceptance.person else document
 
 
@@ -87,17 +83,8 @@ def cell_json(effective: EffectiveCell, seq: int) -> dict[str, Any]:
     cell = effective.cell
     document: dict[str, Any] = {"state": effective.state.value, "reasons": list(effective.reasons)}
     if cell is None:
-        return document | {
-            "redundancy": "none",
-            "paths": no_paths(),
-            "missing_paths": [],
-            "failed_paths": [],
-            "queueing": "none",
-            "flags": [],
-            "observed_at": None,
-            "seq": seq,
-            "acked": None,
-        }
+        paths = {"redundancy": "none", "paths": no_paths(), "missing_paths": [], "failed_paths": [], "queueing": "none", "flags": []}
+        return document | paths | {"observed_at": None, "seq": seq, "acked": None}
     if cell.kind == MULTIPATH_MAP:
         detail = cell.read(MapDetail)
         document |= {**paths_json(detail), "acked": acceptance_json(detail.acked)}
@@ -120,20 +107,14 @@ def map_json(cell: Cell | None) -> dict[str, Any]:
     groups: dict[int, list[dict[str, Any]]] = {}
     for path, fields in listed_paths(cell.detail) if cell is not None else ():
         groups.setdefault(path.group, []).append({"dev": measures.devs.get(path.id), **fields})
-    return {
-        "device": measures.sysfs or None,
-        "path_groups": [{"group": number, "paths": paths} for number, paths in sorted(groups.items())],
-    }
+    path_groups = [{"group": number, "paths": paths} for number, paths in sorted(groups.items())]
+    return {"device": measures.sysfs or None, "path_groups": path_groups}
 
 
 def row_json(row: Row, seq: Callable[[str, str, str], int]) -> dict[str, Any]:
     """Return the JSON form of a matrix row."""
-    return {
-        "kind": row.kind,
-        "id": row.id,
-        "state": row.state.value,
-        "nodes": {node: cell_json(effective, seq(node, row.kind, row.id)) for node, effective in row.nodes.items()},
-    }
+    nodes = {node: cell_json(effective, seq(node, row.kind, row.id)) for node, effective in row.nodes.items()}
+    return {"kind": row.kind, "id": row.id, "state": row.state.value, "nodes": nodes}
 
 
 def approximate_duration(seconds: float) -> str:

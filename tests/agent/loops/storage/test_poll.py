@@ -167,7 +167,7 @@ async def test_cells_that_stay_the_same_objects_follow_their_uses(rig: Rig) -> N
     cells[1] = Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})
     after = rig.loop.cells(cells)
     assert after[0] is before[0] and after[1] is cells[1]
-    assert rig.loop._maps.blocks_io and rig.loop._maps.readable == {A}
+    assert rig.loop.maps.blocks_io and rig.loop.maps.readable == {A}
 
 
 async def test_that_nothing_uses_a_map_is_told_only_if_its_openers_are_known(rig: Rig) -> None:
@@ -247,14 +247,14 @@ async def test_lvm_waits_until_it_is_known_whether_io_hangs(rig: Rig) -> None:
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.look(5)
-    assert rig.calls("lvm") == [] and not rig.loop.polled
+    assert rig.calls("lvm") == [] and not rig.loop.maps.polled
     last = {"state": "failed", "reasons": [], "flags": ["io-hangs"]}
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"last": last})])
-    assert rig.loop.polled and rig.loop.blocks_io, "multipathd cannot be asked: what it said last counts"
+    assert rig.loop.maps.polled and rig.loop.maps.blocks_io, "multipathd cannot be asked: what it said last counts"
     await rig.look(5)
     assert rig.calls("lvm") == []
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"alias": None})])
-    assert rig.loop.has_unknown_map and not rig.loop.blocks_io, "nobody knows how it fares, nor did before"
+    assert rig.loop.maps.has_unknown and not rig.loop.maps.blocks_io, "nobody knows how it fares, nor did before"
     await rig.look(5)
     assert rig.calls("lvm") == []
     await rig.until("why is told", lambda: rig.loop._cells[0].reasons == ("map-unknown",))
@@ -268,7 +268,7 @@ async def test_a_map_that_is_suspended_hangs_too(rig: Rig) -> None:
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "degraded", ("path-lost", "suspended"), {"flags": []})])
     await rig.look(5)
-    assert rig.loop.blocks_io and rig.calls("lvm") == []
+    assert rig.loop.maps.blocks_io and rig.calls("lvm") == []
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "degraded", ("path-lost",), {"flags": []})])
     await rig.until("LVM is asked", lambda: rig.calls("lvm"))
 
@@ -377,7 +377,7 @@ async def test_lvm_is_left_alone_while_io_hangs(rig: Rig) -> None:
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.until("LVM was asked", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy")
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
-    assert rig.loop.blocks_io
+    assert rig.loop.maps.blocks_io
     await rig.until("it is told", lambda: rig.loop._cells[0].reasons == ("io-hangs",))
     asked = len(rig.calls("lvm"))
     await rig.look(3 * LVM_REFRESH_POLLS)
@@ -391,7 +391,7 @@ async def test_an_opener_that_stays_is_told(rig: Rig) -> None:
     rig.program("dmsetup", "echo 253 0 1; echo 253 77 1; echo nonsense")
     await rig.until("it is told, on a host without LVM too", lambda: rig.used_by() == ["open:process"])
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
-    assert rig.loop.blocks_io
+    assert rig.loop.maps.blocks_io
     rig.program("dmsetup", "echo 253 0 0")
     await rig.until("it is gone, and that is seen while I/O hangs too", lambda: rig.loop._uses.get(A) == ())
 

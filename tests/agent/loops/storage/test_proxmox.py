@@ -35,7 +35,9 @@ NOWHERE = LvmState(LvmReport((LvmDevice("/dev/a", "253:0", "map", A),)))
 class Rig:
     def __init__(self, *storages: ProxmoxStorage, root: Path = Path("/nowhere")) -> None:
         self.cfg = SimpleNamespace(storages=storages, is_stale=False)
-        self.host = SimpleNamespace(lvm_state=ON_A, targets=frozenset(), wwids_by_device_number={"253:0": A}, is_stale=False)
+        self.host = SimpleNamespace(
+            lvm_state=ON_A, targets=frozenset(), usage=SimpleNamespace(wwids_by_device_number=lambda: {"253:0": A}), is_stale=False
+        )
         self.elsewhere: dict[str, list[str]] = {}
         proxmox = SimpleNamespace(nodes_of=lambda name: self.elsewhere)
         self.view = SimpleNamespace(config=SimpleNamespace(model=build_model({f"wwid/{A}": {}}, {})), proxmox=proxmox)
