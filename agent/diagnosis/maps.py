@@ -45,6 +45,11 @@ _SHRUNK_AND_NOT_ENABLED = (
     "Only if the LUN was shrunk on purpose, rescan its paths on NODE and run `multipathd resize map MAP`"
 )
 """Nodes remember the sizes of enabled LUNs only, so no other LUN has a size to accept."""
+_HANGS_AND_NOT_WANTED = (
+    "Restore a path. If the disk is gone permanently, run `multipathd disablequeueing map MAP` on NODE (the queued I/O is lost), "
+    "stop the processes that use the map, then run `multipath -f MAP`"
+)
+"""How to remove a map that is no longer wanted but still has queued I/O."""
 
 
 class _LastDisk(DiskDetail, frozen=True):
@@ -111,12 +116,11 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     cells.update({node: _escalate(cell, CellState.DEGRADED, FLAPPING) for node, cell in cells.items() if _is_up_but_flapping(cell)})
     findings = cell_findings(Subject.LUN, wwid, cells, expectation, excluded, flags)
     if disks.apart:
-        findings[MERGED_LUNS] = _with_text(
-            findings[MERGED_LUNS], f"data at risk: its nodes see different disks: {describe_disks(reports, disks.apart)}"
-        )
+        message = f"data at risk: its nodes see different disks: {describe_disks(reports, disks.apart)}"
+        findings[MERGED_LUNS] = findings[MERGED_LUNS]._replace(message=message)
     if disks.renamed:
         message = f"nodes see different product names: {describe_disks(reports, disks.renamed)}"
-        findings[PRODUCT_DIFFERS] = _with_text(findings[PRODUCT_DIFFERS], message)
+        findings[PRODUCT_DIFFERS] = findings[PRODUCT_DIFFERS]._replace(message=message)
     if LUN_SHRUNK in findings and all(reports[node].disk.accepted_size for node in findings[LUN_SHRUNK].nodes):
         findings[LUN_SHRUNK] = _not_resized(findings[LUN_SHRUNK], reports)
     elif LUN_SHRUNK in findings and (expectation.stray or {detail.allowed for detail in details.values()} == {False}):
@@ -127,7 +131,7 @@ def diagnose_map(wwid: str, reported: Mapping[str, EffectiveCell], expectation: 
     if behind:
         findings[SIZES_DIFFER] = _with_sizes(findings[SIZES_DIFFER], counted, behind)
     if IO_HANGS in findings and not expectation.nodes:
-        findings[IO_HANGS] = _with_removal_hint(findings[IO_HANGS])
+        findings[IO_HANGS] = findings[IO_HANGS]._replace(hint=_HANGS_AND_NOT_WANTED)
     without_paths = findings[ALL_PATHS_FAILED].nodes if ALL_PATHS_FAILED in findings else ()
     if PATH_FAILED in findings and set(findings[PATH_FAILED].nodes) <= set(without_paths):
         del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
@@ -159,7 +163,7 @@ def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding
     size = format_precise_size(reports[finding.nodes[0]].disk.accepted_size)
     message = f"data at risk: the map is larger than the LUN's accepted size of {size}"
     hint = "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`"
-    return _with_text(finding, message, hint)
+    return finding._replace(message=message, hint=hint)
 
 
 def _is_up_but_flapping(cell: EffectiveCell) -> bool:
@@ -179,9 +183,8 @@ def _with_path_names(findings: Iterable[Finding], details: Mapping[str, Diagnose
             message = problem.message
             if paths:
                 subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {abbreviate_list(paths, 4)} are"
-                message = (
-                    f"{subject} flapping" if problem.code == FLAPPING else f"{subject} still in the recovery time after being marginal"
-                )
+                condition = "flapping" if problem.code == FLAPPING else "still in the recovery time after being marginal"
+                message = f"{subject} {condition}"
             nodes_by_message.setdefault(message, []).append(node)
         yield from (problem._replace(message=message, nodes=tuple(nodes)) for message, nodes in nodes_by_message.items())
 
@@ -231,9 +234,8 @@ def _read_only_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str,
     """Return the nodes that need the LUN and cannot write to it, if another node can. Older versions report neither."""
     if not any(detail.read_only is False for detail in details.values()):
         return []
-    return [
-        node for node, detail in details.items() if detail.read_only and (cells[node].state is not CellState.UNEXPECTED or _is_used(detail))
-    ]
+    read_only = (node for node, detail in details.items() if detail.read_only)
+    return [node for node in read_only if cells[node].state is not CellState.UNEXPECTED or _is_used(details[node])]
 
 
 def _undersized_nodes(details: Mapping[str, DiagnosedDetail], cells: Mapping[str, EffectiveCell]) -> dict[str, int]:
@@ -249,20 +251,9 @@ def _with_sizes(finding: Finding, details: Mapping[str, DiagnosedDetail], behind
     largest = max(detail.size_bytes or 0 for detail in details.values())
     ahead = sorted(node for node, detail in details.items() if detail.size_bytes == largest)
     smaller = [f"{node} sees {format_precise_size(size)}" for node, size in sorted(behind.items())][:4]
-    return _with_text(finding, f"nodes see different sizes: {', '.join(smaller)}, {', '.join(ahead[:4])} {format_precise_size(largest)}")
-
-
-def _with_removal_hint(finding: Finding) -> Finding:
-    """Return the finding with a hint on how to remove a map that is no longer wanted but still has queued I/O."""
-    hint = (
-        "Restore a path. If the disk is gone permanently, run `multipathd disablequeueing map MAP` on NODE (the queued I/O is lost), "
-        "stop the processes that use the map, then run `multipath -f MAP`"
+    return finding._replace(
+        message=f"nodes see different sizes: {', '.join(smaller)}, {', '.join(ahead[:4])} {format_precise_size(largest)}"
     )
-    return _with_text(finding, finding.message, hint)
-
-
-def _with_text(finding: Finding, message: str, hint: str = "") -> Finding:
-    return finding._replace(message=message, hint=hint or finding.hint)
 
 
 def format_precise_size(size: int) -> str:

@@ -3,7 +3,6 @@
 import enum
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
-from functools import lru_cache
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -159,11 +158,6 @@ def outcome_detail(outcome: ApplyOutcome) -> ApplyDetail:
     )
 
 
-def is_time_dependent(outcome: ApplyOutcome) -> bool:
-    """Return whether the outcome's cell can change through the passage of time alone."""
-    return bool(outcome.errors) or outcome.state is ApplyState.PENDING
-
-
 def apply_cell(outcome: ApplyOutcome, wall: float) -> Cell:
     """Build the cell that reports this node's apply state. `wall` is the current time in unix seconds."""
     outcome = _downgrade_transient_errors(outcome, wall)
@@ -189,6 +183,5 @@ def _reported_error(error: ApplyError) -> ReportedError:
     return ReportedError(error.code, error.message, error.hint, _iso(error.since), error.count, error.wwid or UNSET)
 
 
-@lru_cache(maxsize=64)
 def _iso(seconds: float) -> str:
     return datetime.fromtimestamp(int(seconds), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -103,7 +103,7 @@ def learn_paths(baseline: Baseline, usable: Collection[str], now: float, window:
 
     A window of 0 learns paths immediately. If the clock was set back, the window restarts instead of getting longer.
     """
-    if baseline.successors and not baseline.successors.keys().isdisjoint(usable):
+    if not baseline.successors.keys().isdisjoint(usable):
         baseline = replace(baseline, successors=_successors(baseline, usable, ()))
     since = {name: min(baseline.candidates.get(name, now), now) for name in usable if name not in baseline.identities}
     ready = {name for name, start in since.items() if now - start >= window}

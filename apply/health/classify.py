@@ -129,6 +129,7 @@ class PathMemory:
 
 
 _SETTLED = {cls: PathMemory(cls) for cls in PathClass}
+"""Shared by the thousands of paths whose checks are finished."""
 
 
 def debounce_class(observed: PathClass, memory: PathMemory | None, now: float) -> tuple[PathClass, PathMemory]:
@@ -222,9 +223,8 @@ def _diagnose_without_io(classes: Sequence[PathClass], reasons: Sequence[Code], 
     standby = PathClass.STANDBY in classes
     if PathClass.TRANSIENT in classes and not unsafe and (standby or set(classes) == {PathClass.TRANSIENT}):
         return MapDiagnosis(MapHealth.PENDING, (PATHS_SETTLING,), Redundancy.NONE)
-    return MapDiagnosis(
-        MapHealth.FAILED, (*reasons, STANDBY_ONLY if standby else ALL_PATHS_FAILED if classes else NO_PATHS), Redundancy.NONE
-    )
+    cause = STANDBY_ONLY if standby else ALL_PATHS_FAILED if classes else NO_PATHS
+    return MapDiagnosis(MapHealth.FAILED, (*reasons, cause), Redundancy.NONE)
 
 
 def _has_unexplained_loss(usable: int, visible: int, expected: PathExpectation, reasons: Sequence[Code]) -> bool:

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from msgspec.structs import asdict, replace
 
-from apply.cells.apply_outcome import ApplyOutcome, apply_cell, is_time_dependent
+from apply.cells.apply_outcome import apply_cell
 from apply.cells.node_facts import VisibleLun
 from apply.health.baseline import (
     Acceptance,
@@ -70,9 +70,8 @@ def parse_acceptance(options: Mapping[str, str], dot: str) -> Acceptance:
     expires = options.get("expires", "")
     identities = tuple(line for line in options.get("paths", "").splitlines() if line)
     seconds = float(expires) if expires.replace(".", "", 1).isdecimal() else 0.0
-    return Acceptance(
-        dot, identities, seconds, options.get("reason", ""), options.get("by", ""), non_optimized=options.get(NON_OPTIMIZED) == "yes"
-    )
+    non_optimized = options.get(NON_OPTIMIZED) == "yes"
+    return Acceptance(dot, identities, seconds, options.get("reason", ""), options.get("by", ""), non_optimized=non_optimized)
 
 
 class HealthCollector:
@@ -125,7 +124,6 @@ class HealthCollector:
         self._flushed_at = monotonic()
         self._facts_cache: tuple[object, list[Cell]] = (None, [])
         """The inputs of the node's facts cells, and the cells built from them."""
-        self._apply_cell_cache: tuple[ApplyOutcome, Cell] | None = None
         self._lost_baselines: tuple[str, ...] = ()
         """The LUNs whose stored baselines were unreadable at startup."""
 
@@ -162,12 +160,7 @@ class HealthCollector:
         self._memory = derived.memory
         nvme = await self._observe_nvme(view, learning=context.learning and not error)
         cells = [*derived.cells, *nvme, *self._facts_cells(view, derived.truncated, error)]
-        return [*cells, self._apply_cell(context.outcome, view.wall)] if context.outcome else cells
-
-    def _apply_cell(self, outcome: ApplyOutcome, wall: float) -> Cell:
-        if self._apply_cell_cache is None or self._apply_cell_cache[0] is not outcome or is_time_dependent(outcome):
-            self._apply_cell_cache = (outcome, apply_cell(outcome, wall))
-        return replace(self._apply_cell_cache[1], observed_at=wall)
+        return [*cells, apply_cell(context.outcome, wall)] if context.outcome else cells
 
     def device_names(self) -> dict[str, str]:
         """Return the WWID behind each device name of the last poll: map names, `dm-N` names and path devices.

@@ -38,7 +38,7 @@ class DaemonPoller:
         self.facts = DaemonFacts("unknown")
         """The last known state of the daemon."""
         self._conversation = conversation
-        self._maps, self._paths, self._sizes = reply_cache.maps, reply_cache.paths, reply_cache.sizes
+        self._reply_cache = reply_cache
         self._last_status = ""
         self._last: tuple[float, PollReplies] | None = None
         """The time (monotonic seconds) and result of the last successful poll."""
@@ -56,9 +56,9 @@ class DaemonPoller:
         if self.facts.state == "timeout":
             return self._on_failure(DAEMON_TIMEOUT, now)
         try:
-            topology = self._maps.read(await daemon.ask("show maps json"))
-            lun_paths = self._paths.read(await daemon.ask(PATHS_COMMAND))
-            sizes = self._sizes.read(await daemon.ask(SIZES_COMMAND))
+            topology = self._reply_cache.read_maps(await daemon.ask("show maps json"))
+            lun_paths = self._reply_cache.read_paths(await daemon.ask(PATHS_COMMAND))
+            sizes = self._reply_cache.read_sizes(await daemon.ask(SIZES_COMMAND))
         except MultipathdError as error:
             self.facts = replace(unreachable_facts(error, self.facts), answered=answered)
             return self._on_failure(error.code, now)
@@ -72,12 +72,8 @@ class DaemonPoller:
 
     def _on_failure(self, code: MaybeCode, now: float) -> PollReplies:
         """Return a failure, or the previous result if the daemon is merely busy: `reconfigure` checks every path before it replies."""
-        if (
-            code == DAEMON_TIMEOUT
-            and not is_daemon_idle(self._last_status)
-            and self._last is not None
-            and now - self._last[0] < MAX_BUSY_SECONDS
-        ):
+        busy = code == DAEMON_TIMEOUT and not is_daemon_idle(self._last_status)
+        if busy and self._last is not None and now - self._last[0] < MAX_BUSY_SECONDS:
             self.facts = replace(self.facts, state="busy", doing=self._last_status)
             return msgspec.structs.replace(self._last[1], fresh=False)
         return PollReplies(None, failure=code)

@@ -39,11 +39,8 @@ def compare_disks(
     serials: frozenset[str], vendors: frozenset[str], products: frozenset[str], confirmations: Collection[DiskConfirmation]
 ) -> DiskMismatch:
     """Compare all `normalized` values that are reported for one WWID. The vendor alone may differ: mirrored arrays do that."""
-    if (
-        len(serials) > 1
-        and not has_serial_per_controller(vendors, products)
-        and not any(serials <= entry.serials for entry in confirmations)
-    ):
+    confirmed = any(serials <= entry.serials for entry in confirmations)
+    if len(serials) > 1 and not confirmed and not has_serial_per_controller(vendors, products):
         return DiskMismatch.DISKS
     if len(products) < 2 or any(products <= entry.products for entry in confirmations):
         return DiskMismatch.NONE

@@ -46,12 +46,8 @@ def next_holddown(before: HoldDownState | None, state: str, reasons: tuple[Code,
         return HoldDownState(state, reasons)
     if before.state == state and before.reasons == reasons and not before.better_polls:
         return before
-    if (
-        before.state not in _BAD
-        or state == "unknown"
-        or STATE_RANK[state] >= STATE_RANK[before.state]
-        or before.better_polls + 1 >= GOOD_POLLS
-    ):
+    recovering = before.state in _BAD and state != "unknown" and STATE_RANK[state] < STATE_RANK[before.state]
+    if not recovering or before.better_polls + 1 >= GOOD_POLLS:
         return replace(before, state=state, reasons=reasons, better_polls=0)
     return replace(before, better_polls=before.better_polls + 1)
 

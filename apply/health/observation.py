@@ -73,8 +73,7 @@ class ObservationInputs(NamedTuple):
 class MapObservations(Struct, frozen=True):
     """The maps of one poll by WWID, and the state for the next poll: the path classes, and since when maps are suspended.
 
-    `steady` has the maps that cannot change through time alone, each with the devices whose tokens it depends on. `devices` is the
-    union of those devices.
+    `steady` has the maps that cannot change through time alone, each with the devices whose tokens it depends on.
     """
 
     maps: dict[str, MapView]
@@ -82,14 +81,13 @@ class MapObservations(Struct, frozen=True):
     suspended: Mapping[str, float]
     steady: dict[str, Collection[str]]
     inputs: ObservationInputs
-    devices: frozenset[str] = frozenset()
 
     def outdated(self, current: ObservationInputs) -> set[str]:
         """Return the WWIDs of the maps that must be observed again for the `current` inputs."""
         changed = {name: changed_keys(old, new) for name, old, new in zip(current._fields, self.inputs, current, strict=True)}
         devices = changed.pop("tokens")  # all other inputs are keyed by WWID
         outdated = keys_not_in(self.maps, self.steady).union(*changed.values())
-        if not devices.isdisjoint(self.devices):
+        if devices:
             outdated.update(wwid for wwid, watched in self.steady.items() if not devices.isdisjoint(watched))
         return outdated
 
@@ -119,20 +117,22 @@ def observe_maps(
     maps, memory, steady = before.maps.copy(), before.paths.copy(), before.steady.copy()  # `dict` is slow after a `pop`
     for wwid in outdated & maps.keys():
         steady.pop(wwid, None)
-        for path in (maps[wwid] if wwid in inputs.maps else maps.pop(wwid)).paths:  # remaining maps keep their order
-            memory.pop((wwid, path.id), None)
+        for view in (maps[wwid] if wwid in inputs.maps else maps.pop(wwid)).paths:  # remaining maps keep their order
+            memory.pop((wwid, view.id), None)
     since: dict[str, float] = {}
     for wwid, names in _known_identities(sorted(outdated & inputs.maps.keys()), paths, inputs.expected).items():
         mpath = inputs.maps[wwid]
         if mpath.dm_st == "suspend":
             since[wwid] = suspended.get(wwid, now)
-        views, path_memory = _observe_paths(mpath, list(mpath.paths()), facts, luns[wwid].hcil if wwid in luns else {}, names, paths, now)
-        memory.update(path_memory)
-        maps[wwid] = MapView(mpath, views, wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
-        if wwid not in since and all(entry.transient_since is None for entry in path_memory.values()):
+        views = []
+        for name, group, path in _identified_paths(mpath, facts, luns[wwid].hcil if wwid in luns else {}, names):
+            raw, reason = classify_path(path)
+            cls, memory[wwid, name] = debounce_class(raw, paths.get((wwid, name)), now)
+            views.append(PathView(name, cls, PATH_SUSPECT if cls is PathClass.SUSPECT and not reason else reason, group, path))
+        maps[wwid] = MapView(mpath, tuple(views), wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
+        if wwid not in since and all(memory[wwid, view.id].transient_since is None for view in views):
             steady[wwid] = _watched_devices(mpath, inputs.tokens)
-    same = all(steady.get(wwid) == before.steady.get(wwid) for wwid in outdated)
-    return MapObservations(maps, memory, since, steady, inputs, before.devices if same else frozenset().union(*steady.values()))
+    return MapObservations(maps, memory, since, steady, inputs)
 
 
 def _watched_devices(mpath: Map, present: Collection[str]) -> tuple[str, ...]:
@@ -150,26 +150,13 @@ def _known_identities(wwids: Iterable[str], paths: Iterable[PathKey], expected: 
     return names
 
 
-def _observe_paths(
-    mpath: Map,
-    grouped: Iterable[tuple[int, DaemonPath]],
-    facts: PathFacts,
-    hcil: Mapping[str, str],
-    previous: Collection[str],
-    before: Mapping[PathKey, PathMemory],
-    now: float,
-) -> tuple[tuple[PathView, ...], dict[PathKey, PathMemory]]:
-    """Return the paths of one map, sorted by identity, and their updated memory."""
+def _identified_paths(mpath: Map, facts: PathFacts, hcil: Mapping[str, str], previous: Iterable[str]) -> list[tuple[str, int, DaemonPath]]:
+    """Return the identity, the group number and the data of each path of a map, sorted by identity."""
+    grouped = list(mpath.paths())
     groups = {id(path): group for group, path in grouped}
     gone = partial(facts.is_removed, sysfs=mpath.sysfs, wwid=mpath.uuid)
-    views, memory = [], {}
-    for name, path in identify_map_paths([path for _, path in grouped], facts, hcil, gone, previous):
-        raw, reason = classify_path(path)
-        key = (mpath.uuid, name)
-        cls, memory[key] = debounce_class(raw, before.get(key), now)
-        code = PATH_SUSPECT if cls is PathClass.SUSPECT and not reason else reason
-        views.append(PathView(name, cls, code, groups[id(path)], path))
-    return tuple(views), memory
+    identified = identify_map_paths((path for _, path in grouped), facts, hcil, gone, previous)
+    return [(name, groups[id(path)], path) for name, path in identified]
 
 
 class OutsidePaths:

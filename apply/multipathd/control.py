@@ -77,12 +77,8 @@ class DaemonControl:
             pid = re.match(r"pid ([0-9]+)", await daemon.ask("show daemon"))
             if pid is None:
                 raise MalformedReply("multipathd's answer to `show daemon` makes no sense")
-            replies = (
-                int(pid[1]),
-                await daemon.ask("show config local"),
-                await daemon.ask("show maps json"),
-                await daemon.ask(PATHS_COMMAND),
-            )
+            config, maps, paths = [await daemon.ask(command) for command in ("show config local", "show maps json", PATHS_COMMAND)]
+        replies = (int(pid[1]), config, maps, paths)
         if self.last is None or replies != self._last_replies:  # otherwise keep the snapshot and everything derived from it
             self.last, self._last_replies = await run_in_thread(self._parse_replies, *replies), replies
         self.reconfigure_sent = False
@@ -92,10 +88,10 @@ class DaemonControl:
         config = read_incrementally(config_text)
         if not any(config.sections()):
             raise MalformedReply("multipathd's answer to `show config local` makes no sense")
-        topology = self._reply_cache.maps.read(maps)
+        topology = self._reply_cache.read_maps(maps)
         if not topology.complete or topology.unreadable:
             raise MalformedReply(f"multipathd's list of maps cannot be read whole: {'; '.join(topology.issues[:3])}")
-        snapshot = DaemonSnapshot(pid, config, topology, self._reply_cache.paths.read(paths))
+        snapshot = DaemonSnapshot(pid, config, topology, self._reply_cache.read_paths(paths))
         return self.last if self.last is not None and self.last.config is config and self.last == snapshot else snapshot
 
     async def read_map_states(self) -> MapStates:

@@ -9,6 +9,7 @@ from typing import Protocol
 from msgspec import UNSET
 
 from apply.cells.node_facts import DaemonMeasures, NodeFacts, VisibleLun
+from apply.host.sysfs import read_text
 from apply.multipathd.client import DaemonTimeout, MalformedReply, MultipathdError, NotInstalled
 from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DISABLED_CMDLINE, MODULE_MISSING
@@ -85,7 +86,7 @@ async def read_version(client: CommandClient) -> DaemonVersion | None:
 def host_notes(root: Path = Path("/")) -> tuple[str, ...]:
     """Return the codes of host conditions that may prevent multipathd from running at all."""
     notes = []
-    words = _read(root / "proc" / "cmdline").split()
+    words = read_text(root / "proc" / "cmdline").split()
     if "nompath" in words or "multipath=off" in words:
         notes.append(DISABLED_CMDLINE)
     if (root / "sys" / "module").is_dir() and not (root / "sys" / "module" / "dm_multipath").is_dir():
@@ -96,21 +97,8 @@ def host_notes(root: Path = Path("/")) -> tuple[str, ...]:
 def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[VisibleLun], wall: float) -> Cell:
     """Build the cell with this node's facts. `visible` are the unconfigured LUNs that the daemon sees."""
     unresponsive = facts.state not in ("running", "not-installed")
-    detail = NodeFacts(
-        ".".join(map(str, facts.version)) if facts.version else None,
-        facts.state,
-        list(notes),
-        visible,
-        answered=facts.answered if unresponsive and facts.answered else UNSET,
-    )
+    version = ".".join(map(str, facts.version)) if facts.version else None
+    detail = NodeFacts(version, facts.state, list(notes), visible, answered=facts.answered if unresponsive and facts.answered else UNSET)
     state = "unknown" if unresponsive and facts.state != "busy" else "healthy"
-    return Cell(
-        NODE_FACTS, FACTS_ID, state, tuple(map(Code, notes)), detail.to_plain(), DaemonMeasures(facts.pid, facts.doing).to_plain(), wall
-    )
-
-
-def _read(path: Path) -> str:
-    try:
-        return path.read_text("utf-8", "replace")
-    except OSError:
-        return ""
+    measures = DaemonMeasures(facts.pid, facts.doing)
+    return Cell(NODE_FACTS, FACTS_ID, state, tuple(map(Code, notes)), detail.to_plain(), measures.to_plain(), wall)

@@ -4,11 +4,11 @@ Most replies equal the previous one, and in the others most maps are unchanged. 
 """
 
 import re
-from collections.abc import Callable
 from dataclasses import replace
+from functools import lru_cache
 from itertools import accumulate
 from sys import intern
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -20,8 +20,6 @@ _decoder = msgspec.json.Decoder(Map)
 COMPARE_BATCH = 32
 """The number of maps that are compared with their previous text in one step."""
 
-Result = TypeVar("Result")
-
 
 class _ParsedReply(NamedTuple):
     """A parsed reply. `lengths` has the length of each map's text plus its delimiter, or is empty if the layout is unusual."""
@@ -31,48 +29,31 @@ class _ParsedReply(NamedTuple):
     lengths: list[int]
 
 
-class IncrementalMapParser:
-    """Parses like `parse_topology`, but caches the last reply. An unchanged map stays the same object."""
+class ReplyCache:
+    """The parsers for one daemon, each of which caches its last reply. They may be called from any thread.
+
+    Unchanged results keep their identity, so values derived from them can be cached too.
+    """
 
     def __init__(self) -> None:
-        self._last = _ParsedReply("", parse_topology(""), [])
+        self._maps = _ParsedReply("", parse_topology(""), [])
+        self._paths: tuple[str, dict[str, LunPaths]] = ("", {})
+        self.read_sizes = lru_cache(maxsize=1)(parse_sizes)
 
-    def read(self, text: str) -> Topology:
-        """Parse a reply. This may be called from any thread."""
-        last = self._last
+    def read_maps(self, text: str) -> Topology:
+        """Parse a reply like `parse_topology`. An unchanged map stays the same object."""
+        last = self._maps
         if text != last.text:
-            last = self._last = _parse_incrementally(text, last) or _parse_fully(text, last)
+            last = self._maps = _parse_incrementally(text, last) or _parse_fully(text, last)
         return last.topology
 
-
-class CachingParser(Generic[Result]):
-    """Parses a reply unless it equals the last one. `reuse(new, old)` returns `new` with its unchanged parts taken from `old`."""
-
-    def __init__(self, read: Callable[[str], Result], reuse: Callable[[Result, Result], Result] = lambda new, _old: new) -> None:
-        self._read = read
-        self._reuse = reuse
-        self._last: tuple[str, Result] | None = None
-
-    def read(self, text: str) -> Result:
-        """Parse a reply. This may be called from any thread."""
-        last = self._last
-        if last is None or last[0] != text:
-            parsed = self._read(text)
-            last = self._last = (text, parsed if last is None else self._reuse(parsed, last[1]))
-        return last[1]
-
-
-class ReplyCache:
-    """The caching parsers for one daemon. Unchanged results keep their identity, so values derived from them can be cached too."""
-
-    def __init__(self) -> None:
-        self.maps = IncrementalMapParser()
-        self.paths = CachingParser(parse_paths, _reuse_unchanged_paths)
-        self.sizes = CachingParser(parse_sizes)
-
-
-def _reuse_unchanged_paths(new: dict[str, LunPaths], old: dict[str, LunPaths]) -> dict[str, LunPaths]:
-    return {wwid: old[wwid] if old.get(wwid) == lun_paths else lun_paths for wwid, lun_paths in new.items()}
+    def read_paths(self, text: str) -> dict[str, LunPaths]:
+        """Parse a reply like `parse_paths`. The paths of an unchanged LUN stay the same object."""
+        last_text, luns = self._paths
+        if text != last_text:
+            luns = {wwid: luns[wwid] if luns.get(wwid) == new else new for wwid, new in parse_paths(text).items()}
+            self._paths = (text, luns)
+        return luns
 
 
 def _parse_incrementally(text: str, last: _ParsedReply) -> _ParsedReply | None:

@@ -54,16 +54,9 @@ def parse_map_states(maps: str, paths: str) -> MapStates:
         fields = [field.strip() for field in line.split("|", 8)]
         if len(fields) == 9 and fields[0]:
             wwid, device, size, queueing, active, queued, access, features, name = fields
-            queues = QUEUE_FEATURE in features.split()
+            size_bytes, queues, read_only = parse_size_bytes(size) or 0, QUEUE_FEATURE in features.split(), access == "ro"
             states[wwid] = MapState(
-                sanitize(name),
-                device,
-                parse_size_bytes(size) or 0,
-                sanitize(queueing),
-                queues,
-                _count(active),
-                _count(queued),
-                access == "ro",
+                sanitize(name), device, size_bytes, sanitize(queueing), queues, _count(active), _count(queued), read_only
             )
     devices: dict[str, dict[str, PathState]] = {}
     for line in paths.splitlines():

@@ -8,6 +8,8 @@ the host's processes, for example in a container on the host's network, cannot d
 from collections.abc import Iterator
 from pathlib import Path
 
+from apply.host.sysfs import read_text
+
 ADDRESSES = frozenset({"@/org/kernel/linux/storage/multipathd", "/run/multipathd.socket"})
 """The addresses of the real multipathd. Any other address belongs to a program that systemd does not start."""
 _NAME = "multipathd"
@@ -29,16 +31,15 @@ class ActivationProbe:
 
     def is_stopped(self) -> bool:
         """Return whether the socket is listening although the daemon is not running. Return False if that cannot be determined."""
-        if self._address not in ADDRESSES or (
-            self._cached_process is not None and self._daemon_process(self._cached_process[0]) == self._cached_process
-        ):
+        cached = self._cached_process
+        if self._address not in ADDRESSES or (cached is not None and self._daemon_process(cached[0]) == cached):
             return False
         self._cached_process = next((process for pid in self._candidates() if (process := self._daemon_process(pid)) is not None), None)
         return self._cached_process is None and self._in_host_pid_namespace() and self._is_listening()
 
     def _candidates(self) -> Iterator[str]:
         """Yield the pids that may belong to the daemon, starting with the one in its pid file."""
-        yield _read_text(self._pid_file).strip()
+        yield read_text(self._pid_file)
         try:
             yield from (path.name for path in self._proc.iterdir() if path.name.isdecimal())
         except OSError:
@@ -48,7 +49,7 @@ class ActivationProbe:
         """Return (pid, start time) if the process is a live multipathd, or else None."""
         if not pid.isdecimal():
             return None
-        before, _, after = _read_text(self._proc / pid / "stat").rpartition(")")
+        before, _, after = read_text(self._proc / pid / "stat").rpartition(")")
         fields = after.split()
         if before.partition("(")[2] != _NAME or len(fields) < 20 or fields[0] in ("Z", "X"):
             return None
@@ -62,12 +63,5 @@ class ActivationProbe:
             return False
 
     def _is_listening(self) -> bool:
-        lines = (line.split() for line in _read_text(self._proc / "net" / "unix").splitlines())
+        lines = (line.split() for line in read_text(self._proc / "net" / "unix").splitlines())
         return any(len(fields) == 8 and fields[3] == _LISTENING_FLAGS and fields[7] == self._address for fields in lines)
-
-
-def _read_text(path: Path) -> str:
-    try:
-        return path.read_text("utf-8", "replace")
-    except OSError:
-        return ""

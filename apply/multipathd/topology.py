@@ -8,7 +8,7 @@ listed, so that callers do not mistake them for missing maps. Field names and va
 import itertools
 import json
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from operator import attrgetter
@@ -168,10 +168,14 @@ REVISION_LENGTH = 8
 MAX_DAEMON_TEXT = 256
 """The maximum length of a string from the daemon. Real ones have at most 128 characters, and cells are sent to every node."""
 
-Built = TypeVar("Built", Map, PathGroup, DaemonPath)
+Built = TypeVar("Built", bound=msgspec.Struct)
+_NESTED: dict[str, type[msgspec.Struct]] = {"path_groups": PathGroup, "paths": DaemonPath}
+"""The type of the items of each field that is a list."""
 
 _decoder = msgspec.json.Decoder(_Document)
 _lenient_json = json.JSONDecoder(strict=False)
+_JSON_START = re.compile(r"^[ \t]*\{", re.MULTILINE)
+"""The first `{` that starts a line, after any log lines and prompts."""
 _MAP_START = re.compile(r'\{\s*"name"\s*:')
 _STRING_LINE = re.compile(r'^([ \t]*"[a-z_0-9]+"\s*:\s*)"(.*)"([ \t\r]*+,?[ \t\r]*+)$', re.MULTILINE)
 _SIZE = re.compile(r"([0-9]{1,4}(?:\.[0-9]+)?)([KMGTP])")  # the tools switch to the next unit at 1,024
@@ -188,23 +192,15 @@ def parse_topology(text: str | bytes) -> Topology:
     """Parse a reply to `show maps json`. Never raises: a reply without JSON yields an empty, incomplete topology."""
     if isinstance(text, bytes):
         text = text.decode("utf-8", "replace")
-    start = _json_start(text)
-    if start is None:
+    match = _JSON_START.search(text)
+    if match is None:
         return Topology((), complete=False, issues=("the answer holds no JSON",))
-    issues = () if not text[:start].strip() else (f"{len(text[:start].splitlines())} lines before the JSON were skipped",)
-    body = text[start:] if start else text
+    skipped, body = text[: match.end() - 1], text[match.end() - 1 :]
+    issues = (f"{len(skipped.splitlines())} lines before the JSON were skipped",) if skipped.strip() else ()
     try:
         return deduplicate_maps(_decoder.decode(body).maps, issues)
     except (msgspec.MsgspecError, RecursionError):
         return _salvage(body, issues)
-
-
-def _json_start(text: str) -> int | None:
-    """Return the offset of the first `{` that starts a line, skipping any log lines and prompts."""
-    if text.startswith("{"):
-        return 0
-    match = re.search(r"^[ \t]*\{", text, re.MULTILINE)
-    return None if match is None else match.end() - 1
 
 
 def deduplicate_maps(maps: tuple[Map, ...], issues: tuple[str, ...]) -> Topology:
@@ -235,8 +231,7 @@ def _salvage(body: str, issues: tuple[str, ...]) -> Topology:
     notes = list(issues)
     document = _value_at(body)
     if isinstance(document, dict) and isinstance(document.get("maps"), list):
-        values = [(value, "") for value in document["maps"]]
-        return _build_topology(values, notes, complete=True)
+        return _build_topology([(value, "") for value in document["maps"]], notes, complete=True)
     starts = [match.start() for match in _MAP_START.finditer(body)]
     pieces = [body[a:b] for a, b in itertools.pairwise([*starts, len(body)])]
     complete = bool(pieces) and _is_last(pieces[-1])
@@ -273,7 +268,7 @@ def _build_topology(values: list[tuple[Any, str]], notes: list[str], *, complete
     unreadable: set[str] = set()
     for value, piece in values:
         if isinstance(value, dict):
-            maps.append(_parse_map(value, notes))
+            maps.append(_build(Map, value, notes))
             continue
         match = _UUID.search(piece)
         if match is None:
@@ -282,42 +277,26 @@ def _build_topology(values: list[tuple[Any, str]], notes: list[str], *, complete
             unreadable.add(match[1])
         notes.append(f"map {match[1] if match else 'without a readable WWID'} could not be read")
     topology = deduplicate_maps(tuple(maps), tuple(notes))
-    lost = unreadable - {mpath.uuid for mpath in topology.maps}
-    return Topology(topology.maps, frozenset(lost), complete, topology.issues)
-
-
-def _parse_map(value: Mapping[str, Any], notes: list[str]) -> Map:
-    return msgspec.structs.replace(_build(Map, value, notes), path_groups=_parse_list(value.get("path_groups"), _parse_group, notes))
-
-
-def _parse_group(value: Mapping[str, Any], notes: list[str]) -> PathGroup:
-    return msgspec.structs.replace(_build(PathGroup, value, notes), paths=_parse_list(value.get("paths"), _parse_path, notes))
-
-
-def _parse_path(value: Mapping[str, Any], notes: list[str]) -> DaemonPath:
-    return _build(DaemonPath, value, notes)
-
-
-def _parse_list(values: Any, read: Callable[[Mapping[str, Any], list[str]], Built], notes: list[str]) -> tuple[Built, ...]:
-    if not isinstance(values, list):
-        return ()
-    return tuple(read(value, notes) for value in values if isinstance(value, dict))
+    return Topology(topology.maps, frozenset(unreadable - topology.by_wwid.keys()), complete, topology.issues)
 
 
 def _build(kind: type[Built], value: Mapping[str, Any], notes: list[str]) -> Built:
-    """Build a struct from the scalar fields of `value`. A field of the wrong type keeps its default and adds a note."""
-    fields: dict[str, str | int] = {}
+    """Build a struct from `value`. A field of the wrong type keeps its default, and adds a note unless it should be a list."""
+    fields: dict[str, object] = {}
     for member in msgspec.structs.fields(kind):
-        if member.type not in (str, Int64) or member.name not in value:
+        if member.name not in value:
             continue
         raw = value[member.name]
-        if member.type is Int64 and type(raw) is int and raw.bit_length() < 64:
+        if member.name in _NESTED:
+            items = raw if isinstance(raw, list) else []
+            fields[member.name] = tuple(_build(_NESTED[member.name], item, notes) for item in items if isinstance(item, dict))
+        elif member.type is Int64 and type(raw) is int and raw.bit_length() < 64:
             fields[member.name] = raw
         elif member.type is str and isinstance(raw, str | int | float):
             fields[member.name] = str(raw).encode(errors="replace").decode()  # JSON can encode a lone surrogate
         else:
             notes.append(f"field {member.name} holds {type(raw).__name__}")
-    return msgspec.convert(fields, type=kind)
+    return kind(**fields)
 
 
 def parse_sizes(text: str) -> dict[str, int]:
@@ -356,9 +335,8 @@ def parse_paths(text: str) -> dict[str, LunPaths]:
         fields = [part.strip() for part in line.split("|", 6)]
         if len(fields) == 7 and fields[0]:
             wwid, hcil, dev, size, in_map, serial, device = fields
-            info = PathDiskInfo(
-                hcil, size if parse_size_bytes(size) else "", "" if serial == "[undef]" else serial, *_split_vendor_product(device)
-            )
+            vendor, product = _split_vendor_product(device)
+            info = PathDiskInfo(hcil, size if parse_size_bytes(size) else "", "" if serial == "[undef]" else serial, vendor, product)
             rows.setdefault(intern(wwid), []).append((dev, in_map, info))
     return {wwid: _build_lun_paths(wwid, lun_rows) for wwid, lun_rows in rows.items()}
 
@@ -402,7 +380,7 @@ class DaemonSnapshot:
     topology: Topology
     lun_paths: Mapping[str, LunPaths]
 
-    @cached_property
+    @property
     def maps(self) -> dict[str, Map]:
         """The maps by WWID."""
         return self.topology.by_wwid

@@ -94,7 +94,8 @@ def update_record(record: DiskRecord, disk: ObservedDisk, map_size: int | None, 
         [(low, high)] = disk.sizes
         if low > record.min_size or (accepted.size_edit != record.size_edit and low <= accepted.size <= high):
             updated = replace(record, min_size=low, size_edit=accepted.size_edit)
-    serials = () if _serial_per_controller(disk) else tuple(disk.summary.serials) or record.serials
+    summary = disk.summary
+    serials = () if has_serial_per_controller(summary.vendors, summary.products) else tuple(summary.serials) or record.serials
     updated = replace(updated, serials=serials, risks=disk_faults(disk, map_size, updated, accepted).unsafe)
     return record if updated == record else updated
 
@@ -108,11 +109,5 @@ def pending_size(disk: ObservedDisk, record: DiskRecord, accepted: DiskAcceptanc
 
 def _mismatch(disk: ObservedDisk, accepted: DiskAcceptance) -> DiskMismatch:
     lun = disk.lun_paths
-    if len(lun.serials) < 2 and len(lun.products) < 2:
-        return DiskMismatch.NONE
     vendors = [path.vendor for path in lun.paths.values()]
     return compare_disks(normalized(lun.serials), normalized(vendors), normalized(lun.products), [accepted.confirmation])
-
-
-def _serial_per_controller(disk: ObservedDisk) -> bool:
-    return has_serial_per_controller(disk.summary.vendors, disk.summary.products)

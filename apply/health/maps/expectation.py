@@ -29,14 +29,10 @@ def path_expectation(inputs: MapInputs, baseline: Baseline) -> PathExpectation:
         return PathExpectation(count, source, min_paths=minimum, fewer_than_peers=len(present) < (count or 0))
     missing = missing_portals(portals, identities)
     names = frozenset((*baseline.identities, *missing))
-    return PathExpectation(
-        max(len(names), sum(map(len, portals.values()))),
-        "portals" if missing or not baseline.identities else baseline.source,
-        names,
-        explicit=accepted,
-        min_paths=minimum,
-        fewer_than_peers=compare_with_peers(inputs, baseline) is PeerComparison.FEWER,
-    )
+    count = max(len(names), sum(map(len, portals.values())))
+    source = "portals" if missing or not baseline.identities else baseline.source
+    fewer = compare_with_peers(inputs, baseline) is PeerComparison.FEWER
+    return PathExpectation(count, source, names, explicit=accepted, min_paths=minimum, fewer_than_peers=fewer)
 
 
 def compare_with_peers(inputs: MapInputs, baseline: Baseline) -> PeerComparison:

@@ -1,7 +1,6 @@
 """The disk attributes that the paths of a map report: serial number, vendor, product, size and LUN number."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -39,8 +38,7 @@ SizeRanges = frozenset[tuple[int, int]]
 """The sizes that the paths report, each as a lower and an upper bound in bytes."""
 
 
-@dataclass(frozen=True)
-class ObservedDisk:
+class ObservedDisk(NamedTuple):
     """The disk behind a LUN: its paths and the summary that its cell reports.
 
     `exact` has the path sizes by device, where the kernel reported them. `size` is the last size in bytes on which the paths and
@@ -56,12 +54,10 @@ class ObservedDisk:
 
 def observe_disk(lun: LunPaths, exact: Mapping[str, int], map_size: int | None, before: ObservedDisk | None) -> ObservedDisk:
     """Return the state of a disk after this poll. `map_size` is in bytes. See `path_size_ranges` for `exact`."""
-    unchanged = before is not None and before.lun_paths is lun and before.exact == exact
-    sizes = before.sizes if before is not None and unchanged else path_size_ranges(lun, exact)
-    agreed = agreed_size(sizes, map_size)
-    size = agreed if agreed is not None or before is None else before.size
-    if before is not None and unchanged:
-        return before if before.size == size else replace(before, size=size)
+    sizes = path_size_ranges(lun, exact)
+    size = agreed_size(sizes, map_size)
+    if size is None and before is not None:
+        size = before.size
     return ObservedDisk(lun, exact, summarize_disk(lun, exact), sizes, size)
 
 

@@ -89,8 +89,7 @@ NvmeKey = tuple[str, str, int]
 """NQN, controller identity and NSID. The NSID 0 denotes the controller itself."""
 
 
-@dataclass(frozen=True)
-class NvmeObserved:
+class NvmeObserved(msgspec.Struct, frozen=True):
     """The cells of one poll, and the memory for the next."""
 
     cells: list[Cell]
@@ -243,9 +242,8 @@ def _subsystem_cell(
         # The kernel queues I/O as long as a live controller has a path, even if the array reports that path as inaccessible.
         io_waits |= diagnosis.state is MapHealth.FAILED and any(controller.state == "live" for controller, _ in paths)
         states = {ids[controller.name]: sanitize(ana) or "none" for controller, ana in paths}
-        namespaces.append(
-            ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, diagnosis.state.value, states, missing or msgspec.UNSET)
-        )
+        state, lost_paths = diagnosis.state.value, missing or msgspec.UNSET
+        namespaces.append(ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, state, states, lost_paths))
     worst = max(diagnoses, key=lambda diagnosis: _SEVERITY.index(diagnosis.state))
     all_reasons = [reason for diagnosis in diagnoses for reason in diagnosis.reasons]
     reasons = tuple(dict.fromkeys(CONTROLLER_LOST if reason == PATH_LOST else reason for reason in all_reasons))

@@ -4,9 +4,8 @@ from collections.abc import Iterable, Mapping
 
 from apply.config.model import PathmeshDefaults
 from apply.health.baseline import Acceptance, Baseline, expire_acceptance, forget_absent_paths, learn_paths, reset_candidates
-from apply.health.nvme import namespaces
 from apply.health.nvme.cells import Subsystem, all_controllers, live_controllers, nvme_baselines, present_namespaces
-from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX
+from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX, accept_losses, learn_namespaces
 
 
 def learn_nvme(
@@ -27,7 +26,7 @@ def learn_nvme(
     for name, acceptance in acceptances.items():
         key = BASELINE_PREFIX + name.removeprefix(ACCEPTANCE_PREFIX)
         if name.startswith(ACCEPTANCE_PREFIX) and key in after:
-            after[key] = namespaces.accept_losses(after[key], acceptance, wall)
+            after[key] = accept_losses(after[key], acceptance, wall)
     for name in nvme_baselines(after) & after.keys():
         after[name] = expire_acceptance(after[name], wall)
     window = settings.learn_window_seconds
@@ -40,7 +39,5 @@ def learn_nvme(
             controllers = reset_candidates(controllers)
         after[subsystem.nqn] = controllers
         key = BASELINE_PREFIX + subsystem.nqn
-        after[key] = namespaces.learn_namespaces(
-            after.get(key, Baseline()), present_namespaces(subsystem), controllers.identities, wall, window
-        )
+        after[key] = learn_namespaces(after.get(key, Baseline()), present_namespaces(subsystem), controllers.identities, wall, window)
     return after

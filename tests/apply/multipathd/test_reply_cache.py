@@ -6,7 +6,7 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.multipathd.reply_cache import COMPARE_BATCH, IncrementalMapParser, ReplyCache
+from apply.multipathd.reply_cache import COMPARE_BATCH, ReplyCache
 from apply.multipathd.topology import parse_paths, parse_topology
 
 
@@ -17,7 +17,7 @@ def test_what_is_equal_stays_the_same_object_and_nothing_else_does(hosts: list[d
     for host in hosts:
         maps = json.dumps({"maps": [{"uuid": wwid, "name": word} for wwid, word in host.items()]})
         paths = "".join(f"{wwid}|0:0:0:1|sd{word}|64G|m|S|V,P\n" for wwid, word in host.items())
-        topology, seen = readings.maps.read(maps), readings.paths.read(paths)
+        topology, seen = readings.read_maps(maps), readings.read_paths(paths)
         assert (topology, seen) == (parse_topology(maps), parse_paths(paths))
         parts: list[object] = [*topology.maps, *seen.values()]
         assert all(new is old for new in parts for old in before if new == old)
@@ -31,33 +31,33 @@ def printed(maps: list[tuple[str, str]]) -> str:
 
 @given(st.lists(st.lists(st.tuples(st.sampled_from([*"abcd", ""]), st.sampled_from(["x", "yy", 'q"'])), max_size=4), max_size=6))
 def test_maps_come_change_and_go(hosts: list[list[tuple[str, str]]]) -> None:
-    reader, before = IncrementalMapParser(), parse_topology("")
+    reader, before = ReplyCache(), parse_topology("")
     for text in map(printed, hosts):
-        found = reader.read(text)
-        assert found == parse_topology(text) and len(reader._last.lengths) in (0, len(found.maps))
+        found = reader.read_maps(text)
+        assert found == parse_topology(text) and len(reader._maps.lengths) in (0, len(found.maps))
         assert all(new is old for new in found.maps for old in before.maps if new == old)
         before = found
 
 
 def test_damage_in_each_place() -> None:
-    reader, whole = IncrementalMapParser(), printed([("a", "x"), ("b", "y")])
+    reader, whole = ReplyCache(), printed([("a", "x"), ("b", "y")])
     for at in range(len(whole) + 1):
         for text in (whole[:at], *(whole[:at] + other + whole[at + 1 :] for other in ("", ",", "a", "\n   }"))):
-            assert (reader.read(whole), reader.read(text)) == (parse_topology(whole), parse_topology(text))
+            assert (reader.read_maps(whole), reader.read_maps(text)) == (parse_topology(whole), parse_topology(text))
 
 
 def test_the_real_daemon_is_read_map_by_map() -> None:
     texts = (path.read_text() for path in sorted((Path(__file__).parents[2] / "data" / "captures").glob("*/*json*")))
-    reader, lists = IncrementalMapParser(), [text for text in texts if '"maps": [{' in text]
+    reader, lists = ReplyCache(), [text for text in texts if '"maps": [{' in text]
     assert lists
     for text in lists:
-        assert reader.read(text) == parse_topology(text) and reader._last.lengths
+        assert reader.read_maps(text) == parse_topology(text) and reader._maps.lengths
 
 
 @given(st.lists(st.tuples(st.integers(0, 3 * COMPARE_BATCH), st.sampled_from([None, "x", "longer"])), max_size=6))
 def test_long_lists_change_anywhere(steps: list[tuple[int, str | None]]) -> None:
-    reader, maps = IncrementalMapParser(), dict.fromkeys(range(3 * COMPARE_BATCH), "x")
+    reader, maps = ReplyCache(), dict.fromkeys(range(3 * COMPARE_BATCH), "x")
     for number, name in [(0, "x"), *steps]:
         maps[number] = name
         text = printed([(str(wwid), name) for wwid, name in maps.items() if name])
-        assert reader.read(text) == parse_topology(text) and reader._last.lengths
+        assert reader.read_maps(text) == parse_topology(text) and reader._maps.lengths
