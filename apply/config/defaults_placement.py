@@ -46,5 +46,5 @@ def place_defaults(model: Model, options: Mapping[str, str]) -> PlacedDefaults:
 
 def overridden_keywords(root: Statement) -> frozenset[str]:
     """Return the keywords that the free-form overrides set for all maps or for a kind of device."""
-    sections = [*root.sections("overrides"), *(device for devices in root.sections("devices") for device in devices.sections("device"))]
+    sections = [*root.sections("overrides"), *root.devices()]
     return frozenset(SYNONYMS.get(keyword, keyword) for section in sections for keyword in section.values())

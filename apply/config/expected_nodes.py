@@ -4,7 +4,7 @@ A storage without `nodes` is available on all members. A storage that is based o
 It is therefore available on the intersection of the nodes of all storages down to the LUN, as in Proxmox VE's storage.cfg.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from types import MappingProxyType
@@ -106,9 +106,7 @@ def _expected_for_lun(
     if proxmox:
         consumers = tuple(sorted(proxmox, key=lambda consumer: consumer.storage))
         return ExpectedNodes(_proxmox_nodes(proxmox.values(), members, _union(fallback, members)), "proxmox", consumers)
-    if fallback:
-        return ExpectedNodes(_union(fallback, members), "fallback")
-    return ExpectedNodes(frozenset(), "none")
+    return ExpectedNodes(_union(fallback, members), "fallback" if fallback else "none")
 
 
 def _proxmox_nodes(storages: Collection[ProxmoxNodes], members: frozenset[str], fallback: frozenset[str]) -> frozenset[str]:
@@ -168,17 +166,10 @@ def _union(storages: Collection[Storage], members: frozenset[str]) -> frozenset[
     return frozenset().union(*(_nodes(storage, members) for storage in storages))
 
 
-def _unknown_node_warnings(model: Model, members: frozenset[str]) -> list[Finding]:
+def _unknown_node_warnings(model: Model, members: frozenset[str]) -> Iterator[Finding]:
     node_lists = [(WWID_PREFIX + lun.wwid, f"LUN {lun.wwid}", lun.nodes) for lun in model.luns.values() if lun.nodes]
     node_lists += [(STORAGE_PREFIX + s.id, f"storage {s.id}", s.nodes) for s in model.storages.values() if s.nodes]
-    return [
-        finding_at(
-            "unknown-node",
-            key,
-            f"{title}: {', '.join(sorted(nodes - members))} is no member of this cluster",
-            "nodes",
-            severity=Severity.WARNING,
-        )
-        for key, title, nodes in node_lists
-        if nodes - members
-    ]
+    for key, title, nodes in node_lists:
+        if unknown := nodes - members:
+            message = f"{title}: {', '.join(sorted(unknown))} is no member of this cluster"
+            yield finding_at("unknown-node", key, message, "nodes", severity=Severity.WARNING)

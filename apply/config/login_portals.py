@@ -66,19 +66,15 @@ def check_unapproved_portals(
         portals = {portal for portal in login_portals([storage]) if storage.enabled and portal not in allowed}
         if admin:
             if carried := portals.intersection(login_portals([old] if old else [])).difference(allowed.decided):
-                message = (
-                    f"storage {storage.id}: no admin has allowed {abbreviate_list(sorted(carried), _MAX_LISTED)}, "
-                    f"and this edit would in passing"
-                )
+                message = f"storage {storage.id}: no admin has allowed {_listed(carried)}, and this edit would in passing"
                 yield finding_at(
                     PORTAL_NOT_ALLOWED, key, message, "portals", f"{allow_portals_hint(carried)}; else take it out of `portals`"
                 )
             portals.intersection_update(allowed.decided)
         if portals:
-            nodes = abbreviate_list(sorted(node for node in members if is_enabled_on(storage, node)), _MAX_LISTED) or "its nodes"
+            nodes = _listed(node for node in members if is_enabled_on(storage, node)) or "its nodes"
             message = (
-                f"storage {storage.id}: {nodes} will not log in at "
-                f"{abbreviate_list(sorted(portals), _MAX_LISTED)} before an admin allows it, "
+                f"storage {storage.id}: {nodes} will not log in at {_listed(portals)} before an admin allows it, "
                 "unless the node's own multipath.iscsi_portals does"
             )
             yield finding_at(PORTAL_NOT_ALLOWED, key, message, "portals", allow_portals_hint(portals), Severity.WARNING)
@@ -91,11 +87,13 @@ def check_leftover_sessions(before: Model, after: Model, members: Collection[str
         target = target_of(storage)
         if target is None or not (removed := [portal for portal in target.portals if (target.name, portal) not in in_use]):
             continue
-        nodes = (
-            abbreviate_list(sorted(node for node in members if storage.nodes is None or node in storage.nodes), _MAX_LISTED) or "its nodes"
-        )
+        nodes = _listed(node for node in members if storage.nodes is None or node in storage.nodes) or "its nodes"
         message = f"storage {storage.id}: sessions and open-iscsi's records of {target.name} at {', '.join(removed)} stay on {nodes}"
         command = shlex.join(["iscsiadm", "-m", "node", "-T", target.name, "-p", removed[0]])
         hint = f"on each node, once nothing uses their paths: `{command} --logout`, then `{command} -o delete`"
         hint += ". Do the same for the other portals" if len(removed) > 1 else ""
         yield finding_at(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)
+
+
+def _listed(names: Iterable[str]) -> str:
+    return abbreviate_list(sorted(names), _MAX_LISTED)

@@ -8,6 +8,8 @@ writes if another node uses the same name for a different LUN.
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property
+from itertools import takewhile
+from operator import eq
 
 from apply.options.wwid import check_wwid, parse_wwid
 from apply.options.wwid_notations import PARTITION, interpret_wwid, naa_length_error, strip_decoration
@@ -179,20 +181,12 @@ def _typo_distance(left: str, right: str) -> int:
     longer, shorter = max(len(left), len(right)), min(len(left), len(right))
     if longer - shorter > _MAX_TYPO_LENGTH:
         return longer
-    prefix = _common_prefix_length(left, right, shorter)
-    return longer - prefix - _common_prefix_length(left[::-1], right[::-1], shorter - prefix)
+    prefix = _common_prefix_length(left, right)
+    return longer - prefix - _common_prefix_length(left[prefix:][::-1], right[prefix:][::-1])
 
 
-def _common_prefix_length(left: str, right: str, high: int) -> int:
-    """Return the length of the common prefix, up to `high`, by binary search."""
-    low = 0
-    while low < high:
-        middle = (low + high + 1) // 2
-        if right.startswith(left[:middle]):
-            low = middle
-        else:
-            high = middle - 1
-    return low
+def _common_prefix_length(left: str, right: str) -> int:
+    return sum(takewhile(bool, map(eq, left, right)))
 
 
 def _variants(text: str) -> tuple[str, ...]:

@@ -6,13 +6,13 @@ everything else applies. The rules for this depend only on the document and the 
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from sys import intern
 from typing import Literal
 
 from apply.config.option_conflicts import check_option_conflicts
-from apply.options.lookup import STORAGE_TYPES, check_option, conf_value, storage_scope
+from apply.options.lookup import STORAGE_TYPES, check_option, conf_value, section_scope, storage_scope
 from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES, STORAGE_TYPE_INFO
 from apply.options.values import STORAGE_ID, split_list
@@ -133,12 +133,8 @@ def build_model(document: Document, order: EditOrder, level: int = FIRST_LEVEL, 
     luns, by_order = _build_luns(sections, order, problems)
     if reusable:
         luns = dict(sorted({**reusable, **luns}.items()))
-    storages = {
-        key.removeprefix(STORAGE_PREFIX): _build_storage(key, options)
-        for key, options in sections.items()
-        if key.startswith(STORAGE_PREFIX)
-    }
-    storages = _without_broken_bases(storages, problems)
+    written = [_build_storage(key, options) for key, options in sections.items() if key.startswith(STORAGE_PREFIX)]
+    storages = _without_broken_bases({storage.id: storage for storage in written}, problems)
     problems += _check_references(storages, luns)
     text = document.get(OVERRIDES, {}).get("text", "")
     errors = [problem for problem in overrides_text.check_overrides_text(text) if problem.severity is Severity.ERROR] if text else []
@@ -159,20 +155,17 @@ def build_model(document: Document, order: EditOrder, level: int = FIRST_LEVEL, 
 
 def _scope(key: str, options: Options, problems: list[Finding]) -> Scope | None:
     """Return the scope of a section. For a section that this version cannot interpret, add a problem and return None."""
-    if key == DEFAULTS:
-        return Scope.DEFAULTS
     if key.startswith(WWID_PREFIX):
         try:
             check_wwid(key.removeprefix(WWID_PREFIX))
         except UsageError as error:
             problems.append(finding_at(error.code, key, error.message, hint=error.hint))
             return None
-        return Scope.WWID
-    if key.startswith(STORAGE_PREFIX):
+    elif key.startswith(STORAGE_PREFIX):
         return _storage_scope(key, options, problems)
-    if key != OVERRIDES:
+    elif key not in (DEFAULTS, OVERRIDES):
         problems.append(finding_at("unknown-section", key, f"this version knows no entry {key!r}", severity=Severity.WARNING))
-    return None
+    return section_scope(key, options)
 
 
 def _storage_scope(key: str, options: Options, problems: list[Finding]) -> Scope | None:
@@ -229,20 +222,17 @@ def _build_luns(sections: Mapping[str, dict[str, str]], order: EditOrder, proble
     _drop_bad_aliases(distinct, sections, problems)
     by_order = len(problems) > problem_count
     defaults = sections.get(DEFAULTS, {})
-    dropped = check_option_conflicts(DEFAULTS, defaults, {})
-    problems += dropped
-    for problem in dropped:
-        defaults.pop(problem.option, None)
-    luns: dict[str, Lun] = {}
+    _drop_conflicting_options(DEFAULTS, defaults, {}, problems)
     for key in sorted(distinct):
-        options = sections[key]
-        dropped = check_option_conflicts(key, options, defaults)
-        problems += dropped
-        for problem in dropped:
-            options.pop(problem.option, None)
-        lun = _build_lun(key, options)
-        luns[lun.wwid] = lun
-    return luns, by_order
+        _drop_conflicting_options(key, sections[key], defaults, problems)
+    luns = [_build_lun(key, sections[key]) for key in sorted(distinct)]
+    return {lun.wwid: lun for lun in luns}, by_order
+
+
+def _drop_conflicting_options(key: str, options: dict[str, str], defaults: Mapping[str, str], problems: list[Finding]) -> None:
+    for problem in check_option_conflicts(key, options, defaults):
+        problems.append(problem)
+        options.pop(problem.option, None)
 
 
 def _distinct_wwids(keys: list[str], problems: list[Finding]) -> list[str]:
@@ -339,7 +329,7 @@ def _without_broken_bases(storages: Mapping[str, Storage], problems: list[Findin
         if error:
             key = STORAGE_PREFIX + storage.id
             problems.append(finding_at("broken-base", key, f"storage {storage.id}: {error}", "base"))
-            storage = Storage(storage.id, storage.type, storage.enabled, storage.nodes, None, storage.wwids, storage.options)
+            storage = replace(storage, base=None)
         result[storage.id] = storage
     return result
 

@@ -46,17 +46,11 @@ def enabled_options(options: Mapping[str, str], names: tuple[str, ...]) -> list[
 def _check_prio(key: str, options: Mapping[str, str]) -> Iterator[Finding]:
     prio = options.get("prio")
     if prio is None and "prio-args" in options:
-        yield finding_at(
-            "prio-args", key, "prio-args is set without a prio in the same entry, which it would be for", "prio-args", "set prio as well"
-        )
+        message = "prio-args is set without a prio in the same entry, which it would be for"
+        yield finding_at("prio-args", key, message, "prio-args", "set prio as well")
     if prio in PRIO_NEEDS_ARGS and "prio-args" not in options:
-        yield finding_at(
-            "prio-args",
-            key,
-            f"prio {prio} is set without prio-args in the same entry, and does not work without",
-            "prio",
-            "set prio-args as well",
-        )
+        message = f"prio {prio} is set without prio-args in the same entry, and does not work without"
+        yield finding_at("prio-args", key, message, "prio", "set prio-args as well")
 
 
 def _check_path_errors(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Finding]:
@@ -69,9 +63,8 @@ def _check_path_errors(key: str, options: Mapping[str, str], defaults: Mapping[s
         marginal = []
     legacy = enabled_options(options, SAN_PATH_ERR)
     if enabled_options(options, tuple(marginal)) and legacy:
-        yield from _problem_per_option(
-            "marginal-path-excludes", key, legacy, "san-path-err and marginal-path options are both set, and exclude each other"
-        )
+        message = "san-path-err and marginal-path options are both set, and exclude each other"
+        yield from _problem_per_option("marginal-path-excludes", key, legacy, message)
         legacy = []
     if effective.get("marginal-pathgroups") == "fpin":
         message = "marginal-pathgroups is fpin, which excludes the marginal-path and san-path-err options"

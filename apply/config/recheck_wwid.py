@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from apply.config.host_facts import HostFacts
 from apply.config.model import Model
-from apply.options.option import Scope, ToolsVersion
+from apply.options.option import Scope, ToolsVersion, format_release
 from apply.options.tables import OPTION_TABLES
 from apply.syntax.effective_value import same_value
 from apply.syntax.reader import Statement, read_conf
@@ -54,7 +54,7 @@ def level_change_notices(before: Model, after: Model, hosts: HostFacts) -> Itera
     )
     oldest = hosts.oldest_tools()
     if oldest is not None and oldest[0] < _OPTION.since:
-        message += f" Nodes with multipath-tools older than {'.'.join(map(str, _OPTION.since))}, such as {oldest[1]}, do not get it."
+        message += f" Nodes with multipath-tools older than {format_release(_OPTION.since)}, such as {oldest[1]}, do not get it."
     hint = "To keep the check disabled, run `pathmesh defaults set recheck-wwid=no` before you raise the level."
     yield finding_at(RECHECK_WWID_DEFAULT, DEFAULTS, message, _OPTION.name, hint, Severity.INFO)
 
@@ -71,10 +71,6 @@ def _sets_keyword(text: str) -> bool:
     """Return whether a file sets a valid value for the whole host. A device section needs no care: it takes precedence over a default."""
     if KEYWORD not in text:
         return False
-    values = (
-        child.value
-        for section in read_conf(text).sections("defaults", "overrides")
-        for child in section.children
-        if child.keyword == KEYWORD
-    )
+    sections = read_conf(text).sections("defaults", "overrides")
+    values = (child.value for section in sections for child in section.children if child.keyword == KEYWORD)
     return any(same_value(KEYWORD, valid_value, value) for value in values for valid_value in ("yes", "no"))

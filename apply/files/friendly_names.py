@@ -6,14 +6,14 @@ read before all others, so any other alias for the map takes precedence.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 
 from apply.files.header import with_header
 from apply.files.render import NAMES_DROP_IN, RenderedFile, rendered_text
+from apply.options.wwid import ALIAS_PATTERN
 from apply.syntax.lexer import quote
 from apply.syntax.reader import read_conf
 
-_NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:+@=-]{0,126}")
 _WWID = re.compile(r"[^\s/\"#][^/\"\n]{0,126}")
 _ON = ("yes", "1", "on")
 
@@ -25,9 +25,9 @@ def friendly_names_file(names: Mapping[str, str]) -> RenderedFile:
     return RenderedFile(with_header(f"{about}multipaths {{\n{blocks}}}\n"), 0o644)
 
 
-def aliases_in(text: str) -> dict[str, str]:
-    """Return the aliases that a configuration text sets, by WWID."""
-    return {wwid: values["alias"] for wwid, values in read_conf(text).luns().items() if "alias" in values}
+def aliases_in(*texts: str) -> dict[str, str]:
+    """Return the aliases that these configuration texts set, by WWID. Later texts take precedence."""
+    return {wwid: values["alias"] for text in texts for wwid, values in read_conf(text).luns().items() if "alias" in values}
 
 
 def names_in_drop_in(files: Mapping[str, RenderedFile]) -> dict[str, str]:
@@ -37,7 +37,7 @@ def names_in_drop_in(files: Mapping[str, RenderedFile]) -> dict[str, str]:
 
 def can_preserve_name(wwid: str, name: str) -> bool:
     """Return whether the name can be written as an alias. device-mapper mangles other names, and other WWIDs cannot be allow-listed."""
-    return _NAME.fullmatch(name) is not None and name != "control" and _WWID.fullmatch(wwid) is not None
+    return ALIAS_PATTERN.fullmatch(name) is not None and name != "control" and _WWID.fullmatch(wwid) is not None
 
 
 def uses_friendly_names(options: Mapping[str, str]) -> bool:
@@ -55,8 +55,3 @@ def parse_bindings(bindings: str) -> dict[str, str]:
             used_names.add(words[0])
             names.setdefault(words[1], words[0])
     return names
-
-
-def aliases_in_texts(texts: Iterable[str]) -> dict[str, str]:
-    """Return the aliases that these texts set together, by WWID. Later texts take precedence."""
-    return {wwid: name for text in texts for wwid, name in aliases_in(text).items()}

@@ -54,25 +54,25 @@ class HostPaths:
 
     def read_bindings(self) -> str:
         """Return the text of `bindings`, or "" if it cannot be read."""
-        return _text(self.bindings)
+        return read_or_empty(self.bindings)
 
     def read_fstab(self) -> str:
         """Return the text of `fstab`, or "" if it cannot be read."""
-        return _text(self.fstab)
+        return read_or_empty(self.fstab)
 
     def later_files(self) -> dict[str, str]:
         """Return the text, by path, of the foreign drop-ins that are read after the managed main file and so override it."""
-        return {str(path): _text(path) for path in self._drop_ins() if path.name > MAIN_DROP_IN and path.name not in DROP_IN_NAMES}
+        return {str(path): read_or_empty(path) for path in self._drop_ins() if path.name > MAIN_DROP_IN and path.name not in DROP_IN_NAMES}
 
     def foreign_files(self) -> dict[str, str]:
         """Return the text, by path, of every foreign file that multipathd reads, in reading order."""
-        return {str(path): _text(path) for path in (self.main_conf, *self._drop_ins()) if path.name not in DROP_IN_NAMES}
+        return {str(path): read_or_empty(path) for path in (self.main_conf, *self._drop_ins()) if path.name not in DROP_IN_NAMES}
 
     def fingerprint(self) -> str:
         """Return a hash of all files that multipathd reads. While it is unchanged, rereading them would change nothing."""
         digest = hashlib.sha256()
         for path in (self.main_conf, *self._drop_ins()):
-            digest.update(f"{path.name}\0{_text(path)}\0".encode("utf-8", "surrogateescape"))
+            digest.update(f"{path.name}\0{read_or_empty(path)}\0".encode("utf-8", "surrogateescape"))
         return digest.hexdigest()
 
     def _drop_ins(self) -> list[Path]:
@@ -83,8 +83,9 @@ class HostPaths:
             return []
 
 
-def _text(path: Path) -> str:
+def read_or_empty(path: Path, errors: str = "surrogateescape") -> str:
+    """Return the text of a file, or "" if it cannot be read. `errors` is the handler for invalid UTF-8."""
     try:
-        return path.read_text("utf-8", "surrogateescape")
+        return path.read_text("utf-8", errors)
     except OSError:
         return ""

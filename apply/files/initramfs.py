@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from apply.files.friendly_names import aliases_in, parse_bindings
-from apply.files.host_paths import HostPaths
+from apply.files.host_paths import HostPaths, read_or_empty
 from store.codes.finding import encode_note
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 
@@ -56,9 +56,10 @@ class Initramfs:
         """Return a warning for each map name in a `root=` argument that the image does not define."""
         in_image = set(parse_bindings(self._paths.read_bindings()).values())
         if _mtime(self._paths.main_conf) <= built:
-            in_image.update(aliases_in(_text(self._paths.main_conf)).values())
-        drop_in_only = {name: wwid for path in self._drop_ins() for wwid, name in aliases_in(_text(path)).items() if name not in in_image}
-        wanted = {name: file for file in _BOOT_FILES for name in _ROOT.findall(_text(self._root / file))}
+            in_image.update(aliases_in(read_or_empty(self._paths.main_conf, "replace")).values())
+        texts = [read_or_empty(path, "replace") for path in self._drop_ins()]
+        drop_in_only = {name: wwid for text in texts for wwid, name in aliases_in(text).items() if name not in in_image}
+        wanted = {name: file for file in _BOOT_FILES for name in _ROOT.findall(read_or_empty(self._root / file, "replace"))}
         return [
             encode_note(
                 BOOT_NAME, f"/{file} has root=/dev/mapper/{name}, and {self._image} does not know that name of {drop_in_only[name]}"
@@ -71,14 +72,6 @@ class Initramfs:
         """Yield the drop-ins and their directory, whose modification time changes when a file is removed."""
         yield self._paths.conf_dir
         yield from self._paths.conf_dir.glob("*.conf")
-
-
-def _text(path: Path) -> str:
-    """Return the text of a file, or "" if it cannot be read."""
-    try:
-        return path.read_text(errors="replace")
-    except OSError:
-        return ""
 
 
 def _mtime(path: Path) -> int:

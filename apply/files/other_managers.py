@@ -6,11 +6,9 @@ reported only when it takes precedence (`overridden-locally`).
 """
 
 import re
-from collections.abc import Iterator
-from pathlib import Path
 
-from apply.files.host_paths import HostPaths
-from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN
+from apply.files.host_paths import HostPaths, read_or_empty
+from apply.files.render import MAIN_DROP_IN
 from apply.syntax.reader import Statement, read_conf
 from store.codes.finding import encode_note
 from store.codes.host import DUPLICATE_MULTIPATH_OWNER
@@ -38,12 +36,11 @@ def manager_of(text: str) -> str:
 
 def other_manager_notes(paths: HostPaths) -> tuple[str, ...]:
     """Return a note, prefixed with its code, for each file of another manager that overlaps with Pathmesh's. This call blocks."""
-    managed = read_conf(_text(paths.conf_dir / MAIN_DROP_IN))
+    managed = read_conf(read_or_empty(paths.conf_dir / MAIN_DROP_IN))
     if not managed.children:
         return ()
     notes = []
-    for path in _foreign_paths(paths):
-        text = _text(path)
+    for path, text in paths.foreign_files().items():
         owner = manager_of(text)
         overlap = _overlap(managed, read_conf(text)) if owner else []
         if overlap:
@@ -54,23 +51,8 @@ def other_manager_notes(paths: HostPaths) -> tuple[str, ...]:
     return tuple(notes)
 
 
-def _foreign_paths(paths: HostPaths) -> Iterator[Path]:
-    yield paths.main_conf
-    try:
-        yield from sorted(path for path in paths.conf_dir.iterdir() if path.name.endswith(".conf") and path.name not in DROP_IN_NAMES)
-    except OSError:
-        return
-
-
 def _overlap(managed: Statement, foreign: Statement) -> list[str]:
     """Return the keywords of `defaults` and the LUNs that both files set."""
     keywords = {*foreign.merged("defaults"), *foreign.merged("overrides")}
     luns = managed.luns().keys() & foreign.luns().keys()
     return [*sorted(managed.merged("defaults").keys() & keywords), *sorted(luns)]
-
-
-def _text(path: Path) -> str:
-    try:
-        return path.read_text("utf-8", "surrogateescape")
-    except OSError:
-        return ""

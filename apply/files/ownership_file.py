@@ -81,11 +81,8 @@ def decode_ownership(data: bytes, host: str) -> OwnershipRecord | None:
     """Decode the output of `encode_ownership`. Return None for another host's file or any invalid data."""
     try:
         file = msgspec.json.decode(data[: MAX_OWNERSHIP_BYTES + 1], type=_File)
-        if len(data) > MAX_OWNERSHIP_BYTES or (file.kind, file.host, file.sha256) != (
-            OWNERSHIP_FORMAT,
-            host,
-            _checksum(host, bytes(file.written)),
-        ):
+        expected = (OWNERSHIP_FORMAT, host, _checksum(host, bytes(file.written)))
+        if len(data) > MAX_OWNERSHIP_BYTES or (file.kind, file.host, file.sha256) != expected:
             return None
         return msgspec.json.decode(file.written, type=OwnershipRecord)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):

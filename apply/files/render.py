@@ -24,8 +24,8 @@ from apply.files.line_diff import DiffChunk, unified_chunk_diff
 from apply.files.main_file import MainFile, lun_section_text
 from apply.memo import PerKeyCache, cache_last_call
 from apply.options.lookup import spelling_for_version
-from apply.options.option import Option, Scope, ToolsVersion
-from apply.options.tables import OPTION_TABLES, PINNED
+from apply.options.option import ToolsVersion, format_release
+from apply.options.tables import OPTIONS_BY_KEYWORD, PINNED
 from apply.syntax.incremental_reader import intern_section
 from apply.syntax.reader import EMPTY_CONF, Statement, read_conf
 from store.codes.entry import Severity
@@ -133,7 +133,7 @@ def _build_main_file(
     placed = PlacedDefaults()
     if not model.empty:
         pinned = {name.replace("-", "_"): value for name, value in PINNED.items()}
-        placed = place_defaults(model, _supported_options(DEFAULTS, Scope.DEFAULTS, model.level, model.defaults, version, skipped))
+        placed = place_defaults(model, _supported_options(DEFAULTS, model.level, model.defaults, version, skipped))
         defaults = {**placed.defaults, **pinned}
     luns: dict[str, Mapping[str, str]] = {
         wwid: {"wwid": wwid} | ({} if name == wwid else {"alias": name}) for wwid, name in retained.items()
@@ -152,16 +152,11 @@ def _new_section_cache(version: ToolsVersion | None, level: int, common: Mapping
         if not lun.enabled:
             return _EMPTY, ()
         skipped: list[Finding] = []
-        options = _supported_options(WWID_PREFIX + lun.wwid, Scope.WWID, level, lun.options, version, skipped)
+        options = _supported_options(WWID_PREFIX + lun.wwid, level, lun.options, version, skipped)
         alias = {} if lun.alias is None else {"alias": lun.alias}
         return intern_section({**common, **options, "wwid": lun.wwid, **alias}), tuple(skipped)
 
     return PerKeyCache(render_lun)
-
-
-_OPTIONS: Mapping[Scope, Mapping[str, Option]] = {
-    scope: {option.keyword: option for option in OPTION_TABLES[scope].values()} for scope in (Scope.DEFAULTS, Scope.WWID)
-}
 
 
 _HELD_BACK: Mapping[str, ToolsVersion] = {
@@ -173,19 +168,19 @@ _HELD_BACK: Mapping[str, ToolsVersion] = {
 
 
 def _supported_options(
-    key: str, scope: Scope, level: int, options: Mapping[str, str], version: ToolsVersion | None, skipped: list[Finding]
+    key: str, level: int, options: Mapping[str, str], version: ToolsVersion | None, skipped: list[Finding]
 ) -> dict[str, str]:
     """Return the options in this release's spelling. Unsupported options are omitted and added to `skipped`."""
     result: dict[str, str] = {}
     for keyword, value in sorted(options.items()):
-        option = _OPTIONS[scope][keyword]
+        option = OPTIONS_BY_KEYWORD[keyword]
         spelled = spelling_for_version(option, value, version)
         if spelled is not None and (version is None or level >= ALL_RELEASES_LEVEL or version >= _HELD_BACK.get(keyword, version)):
             result[keyword] = spelled
             continue
-        release = ".".join(map(str, version or ()))
-        message, needed = f"multipath-tools {release} knows no {option.name} {value}; left out on this node", option.values_since.get(value)
-        hint = f"it needs {'.'.join(map(str, max(option.since, needed or option.since)))}"
+        assert version is not None, "the newest release supports every option"
+        message = f"multipath-tools {format_release(version)} knows no {option.name} {value}; left out on this node"
+        hint = f"it needs {format_release(max(option.since, option.values_since.get(value, option.since)))}"
         if spelled is not None:
             message = f"{option.name} {value} is left out on this node"
             hint = f"`pathmesh cluster level --raise {ALL_RELEASES_LEVEL}` puts it in"

@@ -7,10 +7,11 @@ from enum import StrEnum
 from functools import lru_cache
 
 from apply.options.multipath import Precedence, precedence_of
-from apply.options.option import Option, OptionGroup, Refusal, Scope, ToolsVersion
+from apply.options.option import Option, OptionGroup, Refusal, Scope, ToolsVersion, format_release
 from apply.options.portals import PortalList
 from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS, REFUSED_PER_LUN, STORAGE_TYPE_INFO
 from apply.options.values import Choice, Comment, Integer, NameList, NumericFlag, Printable, Selector, ValueType, YesNo
+from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Options
 from store.errors import UsageError, describe_bad_value, quote_for_message
 from store.section_config import MAX_VALUE_BYTES
 
@@ -21,6 +22,15 @@ STORAGE_TYPES: tuple[str, ...] = tuple(sorted(scope.value for scope in STORAGE_T
 def canonical_name(name: str) -> str:
     """Return the kebab-case name under which an option is stored. Users may write `_` for `-`."""
     return name.replace("_", "-")
+
+
+def section_scope(key: str, options: Options) -> Scope | None:
+    """Return the scope of a section of a document, or None if this version knows no options for it."""
+    if key == DEFAULTS:
+        return Scope.DEFAULTS
+    if key.startswith(WWID_PREFIX):
+        return Scope.WWID
+    return storage_scope(options.get("type", "")) if key.startswith(STORAGE_PREFIX) else None
 
 
 def storage_scope(kind: str) -> Scope | None:
@@ -116,8 +126,8 @@ def describe_options() -> tuple[OptionDescription, ...]:
     rows = []
     for scope, table in OPTION_TABLES.items():
         for option in table.values():
-            since = ".".join(map(str, option.since)) if option.since > (0, 0, 0) else ""
-            notes = [option.note] + [f"{word} since {'.'.join(map(str, v))}" for word, v in option.values_since.items()]
+            since = format_release(option.since) if option.since > (0, 0, 0) else ""
+            notes = [option.note] + [f"{word} since {format_release(v)}" for word, v in option.values_since.items()]
             notes += [_PRECEDENCE_NOTES[scope][option.name]] if option.name in _PRECEDENCE_NOTES.get(scope, {}) else []
             columns = (option.type.text, option.default, since, "; ".join(notes))
             rows.append(OptionDescription(scope.value, option.group, option.name, *columns, option.rendered, option.required))
@@ -127,14 +137,10 @@ def describe_options() -> tuple[OptionDescription, ...]:
     return tuple(rows)
 
 
-def _refusals(scope: Scope) -> dict[str, Refusal]:
-    match scope:
-        case Scope.DEFAULTS:
-            return dict(REFUSED_OPTIONS)
-        case Scope.WWID:
-            return {**REFUSED_OPTIONS, **REFUSED_PER_LUN}
-        case _:
-            return {}
+def _refusals(scope: Scope) -> Mapping[str, Refusal]:
+    if scope is Scope.WWID:
+        return {**REFUSED_OPTIONS, **REFUSED_PER_LUN}
+    return REFUSED_OPTIONS if scope is Scope.DEFAULTS else {}
 
 
 class InputControl(StrEnum):

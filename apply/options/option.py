@@ -99,3 +99,8 @@ class Refusal:
     code: str
     reason: str
     hint: str = ""
+
+
+def format_release(version: ToolsVersion) -> str:
+    """Return a release of multipath-tools as text, such as 0.9.4."""
+    return ".".join(map(str, version))

@@ -130,6 +130,9 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
     ),
 }
 
+OPTIONS_BY_KEYWORD: Mapping[str, Option] = {option.keyword: option for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered}
+"""The options that are written to multipath.conf. Those of a LUN are a subset, apart from its alias."""
+
 STORAGE_TYPE_INFO: Mapping[Scope, StorageType] = {
     Scope.MULTIPATH: StorageType("A storage whose volumes are LUNs: `pathmesh storage add multipath ID`.", offers_maps=True),
     Scope.ISCSI: StorageType("An iSCSI target: `pathmesh storage add iscsi ID target=IQN portals=ADDRESS,…`. See [Storages](storages.md)."),

@@ -58,10 +58,7 @@ class NumericFlag:
         return "1 or 0"
 
     def parse(self, value: str) -> str:
-        enabled = parse_bool(value)
-        if enabled is None:
-            raise ValueError
-        return "1" if enabled else "0"
+        return "1" if YesNo().parse(value) == "yes" else "0"
 
 
 @dataclass(frozen=True)
@@ -151,10 +148,8 @@ class Features:
         for word in rest:
             argument = None if word in self.flags else next(rest, "")
             if word in used_words or not self._accepts(word, argument):
-                raise ValueError(
-                    f"{quote_for_message(word)} "
-                    f"{'stands there twice' if word in used_words else 'is not known, or not with what follows it'}"
-                )
+                cause = "stands there twice" if word in used_words else "is not known, or not with what follows it"
+                raise ValueError(f"{quote_for_message(word)} {cause}")
             used_words.add(word)
         return " ".join([str(len(words)), *words])
 

@@ -18,8 +18,8 @@ DM_WWID_LIMIT = 122
 _BY_ID_PREFIXES = ("dm-uuid-mpath-", "scsi-", "nvme-", "ata-", "virtio-", "usb-")
 _DEVICE = re.compile(r"sd[a-z]+\d*|dm-\d+|nvme\d+(c\d+)?n\d+(p\d+)?|vd[a-z]+\d*|dasd[a-z]+\d*")
 _HCTL = re.compile(r"\d+:\d+:\d+:\d+")
-_FRIENDLY = re.compile(r"mpath[a-z]+")
-_ALIAS = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:+@=-]{0,126}")
+FRIENDLY_NAME = re.compile(r"mpath[a-z]+")
+ALIAS_PATTERN = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.:+@=-]{0,126}")
 _NOT_IN_ALIAS = re.compile(r"[^A-Za-z0-9_.:+@=-]")
 _ALIAS_OF_DEVICE = re.compile(r"dm-\d+|sd[a-z]+|nvme\d+.*|\d+:\d+")
 _NAA = re.compile(r"(?:wwn-0x|naa\.|0x)([0-9a-fA-F]{16}|[0-9a-fA-F]{32})|([56][0-9a-fA-F]{15}|[56][0-9a-fA-F]{31})")
@@ -53,14 +53,9 @@ def check_wwid(text: str) -> str:
 def _bad_wwid(text: str, reason: str, suggestions: tuple[str, ...]) -> UsageError:
     if not suggestions and (embedded := _EMBEDDED.search(text.lower())) is not None and embedded[0] != text:
         suggestions = (embedded[0],)
-    hint = (
-        f"did you mean {' or '.join(suggestions)}?"
-        if suggestions
-        else "'multipathd show paths format \"%d %w\"' lists the WWIDs of a node's devices"
-    )
-    return UsageError(
-        f"{quote_for_message(text)} is not a WWID{': ' if reason else ' as multipathd shows it'}{reason}", code="bad-wwid", hint=hint
-    )
+    hint = "'multipathd show paths format \"%d %w\"' lists the WWIDs of a node's devices"
+    message = f"{quote_for_message(text)} is not a WWID{': ' if reason else ' as multipathd shows it'}{reason}"
+    return UsageError(message, code="bad-wwid", hint=f"did you mean {' or '.join(suggestions)}?" if suggestions else hint)
 
 
 def _is_other_notation(text: str) -> bool:
@@ -94,8 +89,7 @@ class AliasType:
         return "a name of 1 to 127 letters, digits and _ . : + @ = -, beginning with a letter, digit or _, and unlike sda, dm-0 and mpatha"
 
     def parse(self, value: str) -> str:
-        error = _alias_error(value)
-        if error:
+        if error := _alias_error(value):
             raise ValueError(error)
         return value
 
@@ -110,7 +104,7 @@ def _wwid_error(text: str) -> str:
         return "it is the name of a device, which changes from boot to boot"
     if _HCTL.fullmatch(text):
         return "it is the address of a path, which changes from boot to boot"
-    if _FRIENDLY.fullmatch(text) or text.startswith("dm-name-"):
+    if FRIENDLY_NAME.fullmatch(text) or text.startswith("dm-name-"):
         return "it is the name of a map, which every node may give differently"
     if len(text) > 127:
         return "it is longer than 127 characters"
@@ -123,13 +117,13 @@ def _alias_error(text: str) -> str:
     """Return why `text` is not a valid alias, or "" if it is valid."""
     if text == "control":
         return "device-mapper keeps this name for itself"
-    if _FRIENDLY.fullmatch(text):
+    if FRIENDLY_NAME.fullmatch(text):
         return "multipathd gives such names by itself, and not the same on every node"
     if _ALIAS_OF_DEVICE.fullmatch(text):
         return "the kernel gives such names to devices"
     if len(text) > 127:
         return f"it has {len(text)} characters"
-    if _ALIAS.fullmatch(text):
+    if ALIAS_PATTERN.fullmatch(text):
         return ""
     bad_char = _NOT_IN_ALIAS.search(text)
     if bad_char is None:

@@ -6,7 +6,6 @@ configured later. A line without an ownership row is unmanaged, which is the saf
 
 import contextlib
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
@@ -26,14 +25,6 @@ from store.errors import PathmeshError
 PRUNE_RETRY_SECONDS = 2 * MAX_BACKOFF_SECONDS
 """How long to wait before removing a line again that multipathd wrote back. Each attempt costs a `reconfigure`."""
 _TRIES = 5
-
-
-@dataclass(frozen=True)
-class PruneDecision:
-    """The lines that may be removed now, and an error for each line that may not."""
-
-    ready: tuple[str, ...]
-    deferred: tuple[Finding, ...]
 
 
 class AllowListOwnership:
@@ -110,8 +101,10 @@ class AllowListOwnership:
         if rows:
             await self._store.update_ownership({wwid: msgspec.structs.replace(row, name=names[wwid]) for wwid, row in rows.items()})
 
-    async def check_prunable(self, plan: ReconcilePlan, owned: Mapping[str, OwnedLine], *, force: bool) -> PruneDecision:
-        """Determine which of the plan's unwanted lines may be removed. If a line is already gone, its row needs no check."""
+    async def check_prunable(
+        self, plan: ReconcilePlan, owned: Mapping[str, OwnedLine], *, force: bool
+    ) -> tuple[tuple[str, ...], tuple[Finding, ...]]:
+        """Return the plan's unwanted lines that may be removed now, and an error for each of the others. A missing line needs no check."""
         active = read_allow_list(self._path).active
         ready = []
         deferred = [_deferred(wwid, cause) for wwid, cause in plan.retained.items()]
@@ -121,7 +114,7 @@ class AllowListOwnership:
                 deferred.append(_deferred(wwid, f"in use: {reason}"))
             else:
                 ready.append(wwid)
-        return PruneDecision(tuple(ready), tuple(deferred))
+        return tuple(ready), tuple(deferred)
 
     async def _prune_blocker(self, wwid: str, row: OwnedLine, *, force: bool) -> str:
         if row.deferred_until > self._clock() and not force:

@@ -10,7 +10,17 @@ from apply.cells.apply_outcome import ApplyOutcome, ApplyState, merge_error_hist
 from apply.files.allow_list import AllowList
 from apply.files.header import with_body
 from apply.files.main_file import MainFile, read_main_file
-from apply.files.render import DROP_IN_NAMES, MAIN_DROP_IN, OVERRIDES_DROP_IN, RenderedFile, hashes_of, is_managed, rendered_text, sha256
+from apply.files.render import (
+    DROP_IN_NAMES,
+    MAIN_DROP_IN,
+    NAMES_DROP_IN,
+    OVERRIDES_DROP_IN,
+    RenderedFile,
+    hashes_of,
+    is_managed,
+    rendered_text,
+    sha256,
+)
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.journal import MAX_KNOWN_HASHES, Journal, JournalState
 from apply.reconcile.plan import DesiredState, ReconcilePlan, names_to_free
@@ -245,25 +255,21 @@ class ApplyPreview:
     overrides: RenderedFile | None = None
 
 
-def build_preview(
-    append: Sequence[str],
-    disable: Sequence[str],
-    names: Mapping[str, str],
-    live: DaemonSnapshot | None,
-    *,
-    deferred: Sequence[Finding] = (),
-    refused: Sequence[Finding] = (),
-) -> ApplyPreview:
-    """Build a preview. `names` are the wanted map names of all allow-listed LUNs, by WWID."""
-    present = live.names if live is not None else {}
-    visible = live.lun_paths if live is not None else {}
+def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
+    """Return the preview of an attempt that has been planned and checked. `refused` are the errors of those checks."""
+    live, names, rendered = attempt.before, attempt.names, attempt.desired.rendered
+    present, visible = (live.names, live.lun_paths) if live is not None else ({}, {})
     return ApplyPreview(
-        tuple(append),
-        tuple(disable),
-        tuple(deferred),
-        {wwid: (present[wwid], name) for wwid, name in sorted(names.items()) if present.get(wwid, name) != name},
-        tuple(wwid for wwid in sorted(names) if wwid in visible and wwid not in present),
-        tuple(wwid for wwid in disable if wwid in present),
-        tuple(refused),
-        live is not None,
+        append=tuple(sorted({*attempt.plan.append, *attempt.unmanaged_wwids})),
+        disable=attempt.prunable,
+        deferred=attempt.postponed,
+        renamed={wwid: (present[wwid], name) for wwid, name in sorted(names.items()) if present.get(wwid, name) != name},
+        made=tuple(wwid for wwid in sorted(names) if wwid in visible and wwid not in present),
+        released=tuple(wwid for wwid in attempt.prunable if wwid in present),
+        refused=tuple(refused),
+        daemon=live is not None,
+        kept_names={wwid: name for wwid, (name, _) in attempt.retained_names.items() if wwid in rendered.main.luns},
+        friendly_names=rendered.files.get(NAMES_DROP_IN),
+        standing=frozenset(rendered.files.keys() - attempt.plan.install.keys()),
+        overrides=attempt.saved.get(OVERRIDES_DROP_IN),
     )

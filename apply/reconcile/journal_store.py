@@ -40,10 +40,10 @@ class JournalStore:
         apply = await self._records.load(JOURNAL_KIND)
         rows, _ = self._rows(await self._records.load(OWNERSHIP_KIND))
         return JournalState(
-            _decode(apply.get(_JOURNAL), Journal),
-            _decode(apply.get(_OUTCOME), ApplyOutcome),
-            _decode(apply.get(_COMMITTED), CommittedFiles) or CommittedFiles(),
-            _decode(apply.get(_PRUNING), tuple[str, ...]) or (),
+            decode_record(apply.get(_JOURNAL), Journal),
+            decode_record(apply.get(_OUTCOME), ApplyOutcome),
+            decode_record(apply.get(_COMMITTED), CommittedFiles) or CommittedFiles(),
+            decode_record(apply.get(_PRUNING), tuple[str, ...]) or (),
             rows,
             written=mirrored.files if self._mirror and (mirrored := self._mirror.read()) else {},
         )
@@ -55,9 +55,9 @@ class JournalStore:
         """
         mirrored = self._mirror.read() if self._mirror else None
         stored = await self._records.load(OWNERSHIP_KIND)
-        if mirrored is not None and mirrored.number > (_decode(stored.get(_SEQUENCE_KEY), int) or 0):
+        if mirrored is not None and mirrored.number > (decode_record(stored.get(_SEQUENCE_KEY), int) or 0):
             rows = {wwid: OwnedLine(now, "", confirmed=True, name=name) for wwid, name in mirrored.lines.items() if wwid in allowed}
-            confirmed = {wwid: row for wwid in rows if (row := _decode(stored.get(wwid), OwnedLine)) is not None and row.confirmed}
+            confirmed = {wwid: row for wwid in rows if (row := decode_record(stored.get(wwid), OwnedLine)) is not None and row.confirmed}
             put = {wwid: _encode(confirmed.get(wwid, row)) for wwid, row in rows.items()}
             gone = stored.keys() - rows.keys() - {_SEQUENCE_KEY}
             await self._records.change(OWNERSHIP_KIND, {**put, _SEQUENCE_KEY: _encode(mirrored.number)}, sorted(gone))
@@ -71,12 +71,12 @@ class JournalStore:
             return
         stored, before = await self._records.load(OWNERSHIP_KIND), self._mirror.read()
         if files is None:
-            committed = _decode((await self._records.load(JOURNAL_KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
+            committed = decode_record((await self._records.load(JOURNAL_KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
             files = committed.hashes if before is None else before.files
         _, lines = self._rows(stored)
         if (before.files, before.lines) == (files, lines) if before else not (files or lines):
             return
-        number = max(_decode(stored.get(_SEQUENCE_KEY), int) or 0, before.number if before else 0) + 1
+        number = max(decode_record(stored.get(_SEQUENCE_KEY), int) or 0, before.number if before else 0) + 1
         await self._records.change(OWNERSHIP_KIND, {_SEQUENCE_KEY: _encode(number)})
         try:
             await run_uninterrupted(self._mirror.write, OwnershipRecord(number, files, lines))
@@ -114,7 +114,7 @@ class JournalStore:
 
 
 def _decode_rows(lines: Mapping[str, bytes]) -> tuple[Mapping[str, OwnedLine], Mapping[str, str]]:
-    rows = {intern(wwid): row for wwid, data in lines.items() if (row := _decode(data, OwnedLine)) is not None}
+    rows = {intern(wwid): row for wwid, data in lines.items() if (row := decode_record(data, OwnedLine)) is not None}
     return rows, {wwid: intern(row.name) for wwid, row in rows.items() if row.confirmed}
 
 
@@ -122,7 +122,8 @@ def _encode(value: object) -> bytes:
     return msgspec.msgpack.encode(value, order="deterministic")
 
 
-def _decode(data: bytes | None, kind: type[RecordT]) -> RecordT | None:
+def decode_record(data: bytes | None, kind: type[RecordT]) -> RecordT | None:
+    """Decode a stored record. Return None if it is absent or unreadable."""
     if data is None:
         return None
     try:

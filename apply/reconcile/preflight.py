@@ -12,19 +12,23 @@ from types import MappingProxyType
 import msgspec
 
 from apply.cells.apply_outcome import ApplyOutcome
-from apply.config.checks.blacklist import BlacklistMatch, blacklisted_unmanaged_maps, describe_blacklist_match, new_matches
+from apply.config.checks.blacklist import (
+    BlacklistMatch,
+    describe_blacklist_match,
+    newly_hidden_maps,
+)
 from apply.config.checks.lint import keep_name_hint
 from apply.config.host_facts import ReportedLun
 from apply.files import allow_list_file
-from apply.files.friendly_names import names_in_drop_in
-from apply.files.host_paths import HostPaths
+from apply.files.friendly_names import aliases_in, names_in_drop_in
+from apply.files.host_paths import HostPaths, read_or_empty
 from apply.files.render import OVERRIDES_DROP_IN, RenderedFile
 from apply.health.identify_paths import identify_path
 from apply.host.path_facts import NoFacts
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.plan import DesiredState, abbreviate_names, leaving_names
-from apply.reconcile.unmanaged_maps import affected_maps, names_of_absent_luns
+from apply.reconcile.unmanaged_maps import affected_maps, names_in_use, names_of_absent_luns
 from apply.syntax.reader import Statement, read_conf
 from apply.volumes.in_use import UsageCheck, fstab_mount_point
 from store.codes.finding import Finding
@@ -67,7 +71,7 @@ async def add_unverified_aliases(attempt: Attempt, live: DaemonSnapshot, paths: 
     """
     if attempt.records.journal is None:
         return
-    local = {wwid for text in paths.foreign_files().values() for wwid, options in read_conf(text).luns().items() if "alias" in options}
+    local = aliases_in(*paths.foreign_files().values())
     unverified = {
         holder: await in_use.reason(holder, name)
         for _, name, holder in _unassigned_names(attempt.names, live.names)
@@ -93,16 +97,13 @@ def legacy_refusal(attempt: Attempt) -> ApplyOutcome | None:
 
 def check_fstab_names(renamed: Mapping[str, str], fstab: str) -> list[Finding]:
     """Return an error for each map that would lose the name by which fstab mounts it. `renamed` maps WWIDs to current names."""
-    return [
-        Finding(
-            FOREIGN_MAP_AFFECTED,
-            f"the map {name!r} of {wwid} would lose the name by which fstab has it for {place}: this host would not come up again",
-            "let /etc/fstab mount it by UUID= first (`lsblk -o NAME,UUID`), or leave multipath.accept_renames off",
-            ids=(wwid,),
-        )
-        for wwid, name in sorted(renamed.items())
-        if (place := fstab_mount_point(fstab, name))
-    ]
+    errors = []
+    hint = "let /etc/fstab mount it by UUID= first (`lsblk -o NAME,UUID`), or leave multipath.accept_renames off"
+    for wwid, name in sorted(renamed.items()):
+        if place := fstab_mount_point(fstab, name):
+            loss = f"the map {name!r} of {wwid} would lose the name by which fstab has it for {place}"
+            errors.append(Finding(FOREIGN_MAP_AFFECTED, f"{loss}: this host would not come up again", hint, ids=(wwid,)))
+    return errors
 
 
 def hidden_by_overrides(
@@ -114,9 +115,7 @@ def hidden_by_overrides(
     """
     maps = {wwid: (_reported_lun(mpath, live.lun_paths.get(wwid)),) for wwid, mpath in live.maps.items() if wwid not in managed}
     elsewhere = [section for root in others for section in root.children]
-    hidden = blacklisted_unmanaged_maps(after.children, maps, elsewhere)
-    hidden_before = blacklisted_unmanaged_maps(before.children, maps, elsewhere) if hidden else {}
-    return list(map(_hidden_error, new_matches(hidden, hidden_before).values()))
+    return list(map(_hidden_error, newly_hidden_maps(before.children, after.children, maps, elsewhere)))
 
 
 def _reported_lun(mpath: Map, lun: LunPaths | None) -> ReportedLun:
@@ -124,13 +123,9 @@ def _reported_lun(mpath: Map, lun: LunPaths | None) -> ReportedLun:
     paths = [path for _, path in mpath.paths()]
     named = (identify_path(path, NoFacts()).protocol for path in paths)
     vendor, product = (lun.vendor, lun.product) if lun else mpath.device
-    return ReportedLun(
-        "",
-        vendor,
-        product,
-        tuple(sorted({path.dev for path in paths if path.dev not in ("", "-")} | set(lun.hcil if lun else ()))),
-        tuple(sorted({protocol for protocol in named if protocol.startswith("scsi:")})),
-    )
+    devnodes = {path.dev for path in paths if path.dev not in ("", "-")}.union(lun.hcil if lun else ())
+    protocols = {protocol for protocol in named if protocol.startswith("scsi:")}
+    return ReportedLun("", vendor, product, tuple(sorted(devnodes)), tuple(sorted(protocols)))
 
 
 def _hidden_error(loss: BlacklistMatch) -> Finding:
@@ -164,13 +159,8 @@ def _affected_errors(maps: Mapping[str, str], fate: str) -> list[Finding]:
     if not maps:
         return []
     names = abbreviate_names(f"{name} ({wwid})" if name != wwid else name for wwid, name in maps.items())
-    return [
-        Finding(
-            FOREIGN_MAP_AFFECTED,
-            f"maps that are not configured here would be {fate}: {names}",
-            "no file can keep them: let go of them, or set multipath.accept_renames = true",
-        )
-    ]
+    hint = "no file can keep them: let go of them, or set multipath.accept_renames = true"
+    return [Finding(FOREIGN_MAP_AFFECTED, f"maps that are not configured here would be {fate}: {names}", hint)]
 
 
 def check_name_conflicts(
@@ -199,11 +189,7 @@ def _other_device(node: Path, wwid: str, sysfs: Path) -> str:
     """Describe `/dev/mapper/<name>` if it exists and is not this LUN's map. Otherwise return an empty string."""
     if not (node.is_symlink() or node.exists()):
         return ""
-    device = sysfs / "block" / node.resolve().name / "dm" / "uuid"
-    try:
-        uuid = device.read_text().strip()
-    except OSError:
-        uuid = ""
+    uuid = read_or_empty(sysfs / "block" / node.resolve().name / "dm" / "uuid", "replace").strip()
     return "" if uuid == f"mpath-{wwid}" else f"{node}{f' ({uuid})' if uuid else ''}"
 
 
@@ -226,10 +212,7 @@ async def with_names_in_use(
     """
     if desired.rendering is None:
         return desired, {}
-    names = {}
-    for wwid, name in (await run_in_thread(leaving_names, desired, verified, owned)).items():
-        if use := await in_use.reason(wwid, name):
-            names[wwid] = (name, use)
+    names = await names_in_use(await run_in_thread(leaving_names, desired, verified, owned), in_use)
     if not names:
         return desired, {}
     return replace(desired, rendered=desired.rendering({wwid: name for wwid, (name, _) in names.items()})), names

@@ -36,7 +36,7 @@ from apply.files.dropins import DropIns, FailpointHook
 from apply.files.header import with_body
 from apply.files.host_paths import HostPaths
 from apply.files.ownership_file import OwnershipFile
-from apply.files.render import MAIN_DROP_IN, NAMES_DROP_IN, OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
+from apply.files.render import MAIN_DROP_IN, OVERRIDES_DROP_IN, hashes_of, keeping_overrides, rendered_text
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.host.udev import NoUdev, UdevNotifier
 from apply.memo import PerKeyCache
@@ -83,7 +83,7 @@ from store.codes.host import (
     WWID_CREATE_FAILED,
 )
 from store.errors import PathmeshError
-from store.failpoints import failpoint as real_reach
+from store.failpoints import failpoint
 from store.kv import Records
 from store.threads import run_in_thread
 
@@ -119,7 +119,7 @@ class Reconciler:
         timing: DaemonTiming | None = None,
         reply_cache: ReplyCache | None = None,
         conversation: Callable[[], contextlib.AbstractContextManager[CommandClient]] | None = None,
-        failpoint: FailpointHook = real_reach,
+        failpoint: FailpointHook = failpoint,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self._paths = paths
@@ -132,15 +132,7 @@ class Reconciler:
         self._dropins = DropIns(paths.conf_dir, paths.backup_dir)
         self._map_guard = MapGuard(self._daemon, records, self._in_use, sizes, clock, node)
         self._steps = ReconcileSteps(
-            paths,
-            self._dropins,
-            self._store,
-            self._ownership,
-            self._daemon,
-            self._map_guard,
-            attached=attached,
-            udev=udev or NoUdev(),
-            failpoint=failpoint,
+            paths, self._dropins, self._store, self._ownership, self._daemon, self._map_guard, attached, udev or NoUdev(), failpoint
         )
         self._repairer = MapRepairer(self._daemon, records, facts or NoFacts())
         missing = MissingMaps(self._daemon, self._map_guard, direct_use, node)
@@ -240,18 +232,7 @@ class Reconciler:
             refused = await self._preflight(attempt, attempt.before)
             with contextlib.suppress(MultipathdError):
                 refused += await self._map_guard.check(attempt) if attempt.reconfigures else []
-        lines = sorted({*attempt.plan.append, *attempt.unmanaged_wwids})
-        result = build_preview(lines, attempt.prunable, attempt.names, attempt.before, deferred=attempt.postponed, refused=refused)
-        unchanged = attempt.desired.rendered.files.keys() - attempt.plan.install.keys()
-        blocks, friendly = attempt.desired.rendered.main.luns, attempt.desired.rendered.files.get(NAMES_DROP_IN)
-        retained = {wwid: name for wwid, (name, _) in attempt.retained_names.items() if wwid in blocks}
-        return replace(
-            result,
-            kept_names=retained,
-            friendly_names=friendly,
-            standing=frozenset(unchanged),
-            overrides=attempt.saved.get(OVERRIDES_DROP_IN),
-        )
+        return build_preview(attempt, refused)
 
     async def _begin(self, desired: DesiredState, records: JournalState, *, force: bool) -> Attempt:
         """Read the host's files, adjust the desired state for names that must stay, and plan the attempt."""
@@ -362,7 +343,7 @@ class Reconciler:
             attempt.notes.append(to_finding(error))
             return final_outcome(attempt, ApplyState.NOT_APPLICABLE, [], self._clock())
         await self._steps.check_prunable(attempt)
-        if attempt.plan.has_changes or attempt.must_reconfigure or attempt.prunable:
+        if attempt.reconfigures:
             await self._transaction.tear_down_without_daemon(attempt)
         attempt.notes.append(to_finding(error))
         return final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self._clock())
@@ -372,12 +353,8 @@ class Reconciler:
         errors = await preflight_errors(attempt, live, self._paths, self._in_use, accept_renames=self._accept_renames)
         wanted = attempt.desired.rendered
         before = ReservationKeys(attempt.saved_main, attempt.saved_overrides.merged("defaults"))
-        return [
-            *errors,
-            *await check_reservation_keys(
-                before, ReservationKeys(wanted.main, wanted.overrides.merged("defaults")), live, self._daemon.ask
-            ),
-        ]
+        after = ReservationKeys(wanted.main, wanted.overrides.merged("defaults"))
+        return [*errors, *await check_reservation_keys(before, after, live, self._daemon.ask)]
 
     def _restart_pid(self, attempt: Attempt, pid: int) -> int:
         """Return the daemon's pid if it needs a restart, or else 0. The restart is left to an admin because I/O may depend on it."""

@@ -6,8 +6,8 @@ finds the remaining work in the journal or on disk.
 
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
 from functools import partial
-from typing import Protocol
 
 import msgspec
 
@@ -20,52 +20,33 @@ from apply.health.classify import is_usable
 from apply.host.udev import UdevNotifier
 from apply.memo import PerKeyCache
 from apply.multipathd.control import DaemonControl, ReconfigureFailed
-from apply.multipathd.topology import DaemonSnapshot
+from apply.multipathd.topology import DaemonSnapshot, Map
 from apply.reconcile.allow_list_ownership import AllowListOwnership
 from apply.reconcile.attempt import Attempt, build_journal, main_with_freed_aliases
 from apply.reconcile.journal_store import JournalStore
+from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.verify import VerifyResult, WantedState, verify_host, working_maps
 from store.codes.finding import Finding
 from store.codes.host import UDEV_NOT_TOLD
 from store.threads import run_in_thread, run_uninterrupted
 
 
-class ReconfigureGuard(Protocol):
-    """The hooks around each `reconfigure`: see `apply.reconcile.maps.reconfigure_guard`."""
-
-    async def before(self, attempt: Attempt) -> None: ...
-
-    async def after(self) -> None: ...
-
-
+@dataclass
 class ReconcileSteps:
     """Executes the steps on one host. `attached` returns the WWIDs that the kernel has."""
 
-    def __init__(
-        self,
-        paths: HostPaths,
-        dropins: DropIns,
-        store: JournalStore,
-        ownership: AllowListOwnership,
-        daemon: DaemonControl,
-        map_guard: ReconfigureGuard,
-        *,
-        attached: Callable[[], Collection[str]],
-        udev: UdevNotifier,
-        failpoint: FailpointHook,
-    ) -> None:
-        self._paths = paths
-        self._dropins = dropins
-        self._store = store
-        self._ownership = ownership
-        self._daemon = daemon
-        self._map_guard = map_guard
-        self._attached = attached
-        self._udev = udev
-        self._failpoint = failpoint
-        self._usable_cache = PerKeyCache(is_usable)
-        self._failed_triggers: frozenset[str] = frozenset()
-        """The LUNs for whose paths the udev trigger failed."""
+    paths: HostPaths
+    dropins: DropIns
+    store: JournalStore
+    ownership: AllowListOwnership
+    daemon: DaemonControl
+    map_guard: MapGuard
+    attached: Callable[[], Collection[str]]
+    udev: UdevNotifier
+    failpoint: FailpointHook
+    _usable_cache: PerKeyCache[Map, bool] = field(init=False, default_factory=lambda: PerKeyCache(is_usable))
+    _failed_triggers: frozenset[str] = field(init=False, default=frozenset())
+    """The LUNs for whose paths the udev trigger failed."""
 
     # -- managed files ------------------------------------------------------------------------------------------------
 
@@ -78,19 +59,19 @@ class ReconcileSteps:
         if attempt.main is not None and attempt.must_free_names:
             files += [(MAIN_DROP_IN, main_with_freed_aliases(attempt, attempt.main)), (MAIN_DROP_IN, attempt.main)]
         try:
-            await run_uninterrupted(self._dropins.prepare, files)
+            await run_uninterrupted(self.dropins.prepare, files)
             yield
         finally:
-            self._dropins.clear_temporaries()
+            self.dropins.clear_temporaries()
 
     async def open_journal(self, attempt: Attempt) -> None:
         """Back up the files that a rollback would restore, and write the journal. This must precede any write to a managed file."""
-        if self._dropins.backups() != attempt.saved:
+        if self.dropins.backups() != attempt.saved:
             await self.back_up(attempt.saved)
         working = working_maps(attempt.before, self._usable_cache) if attempt.before else {}
-        attempt.journal = build_journal(attempt, self._dropins.installed_bytes(), read_allow_list(self._paths.wwids), working)
-        await self._store.open(attempt.journal)
-        self._failpoint("apply.reconcile.journal.written")
+        attempt.journal = build_journal(attempt, self.dropins.installed_bytes(), read_allow_list(self.paths.wwids), working)
+        await self.store.open(attempt.journal)
+        self.failpoint("apply.reconcile.journal.written")
 
     async def install(self, attempt: Attempt) -> None:
         """Write the changed files and remove the unwanted ones. A name that moves to another LUN is released first.
@@ -99,17 +80,17 @@ class ReconcileSteps:
         """
         files, main = dict(attempt.plan.install), attempt.main
         if next(iter(files), "") == NAMES_DROP_IN:
-            await run_uninterrupted(self._dropins.install, NAMES_DROP_IN, files.pop(NAMES_DROP_IN), self._failpoint)
+            await run_uninterrupted(self.dropins.install, NAMES_DROP_IN, files.pop(NAMES_DROP_IN), self.failpoint)
         if main is not None and attempt.must_free_names:
             files[MAIN_DROP_IN] = main
-            await run_uninterrupted(self._dropins.install, MAIN_DROP_IN, main_with_freed_aliases(attempt, main), self._failpoint)
+            await run_uninterrupted(self.dropins.install, MAIN_DROP_IN, main_with_freed_aliases(attempt, main), self.failpoint)
             await self.reload(attempt)
             await self._wait_for_freed_names(attempt)
         for name, file in files.items():
-            await run_uninterrupted(self._dropins.install, name, file, self._failpoint)
+            await run_uninterrupted(self.dropins.install, name, file, self.failpoint)
         for name in attempt.plan.remove:
-            await run_uninterrupted(self._dropins.remove, name)
-        self._failpoint("apply.installed")
+            await run_uninterrupted(self.dropins.remove, name)
+        self.failpoint("apply.installed")
 
     async def _wait_for_freed_names(self, attempt: Attempt) -> None:
         before = attempt.before.names if attempt.before else {}
@@ -118,18 +99,18 @@ class ReconcileSteps:
         def still_named(live: DaemonSnapshot) -> list[str]:
             return sorted(wwid for wwid in waiting if live.names.get(wwid) == before[wwid])
 
-        unreleased = await self._daemon.poll_until(still_named, lambda unreleased: not unreleased)
+        unreleased = await self.daemon.poll_until(still_named, lambda unreleased: not unreleased)
         if unreleased:
             raise ReconfigureFailed(f"multipathd did not give up the name of {', '.join(unreleased)}")
 
     async def back_up(self, files: Mapping[str, RenderedFile]) -> None:
         """Back up verified files for a rollback."""
-        await run_uninterrupted(self._dropins.save_backups, files)
+        await run_uninterrupted(self.dropins.save_backups, files)
 
     async def restore(self, attempt: Attempt) -> None:
         """Restore the verified files, and have the daemon read them."""
-        await run_uninterrupted(self._dropins.restore, attempt.saved)
-        self._failpoint("apply.rollback.restored")
+        await run_uninterrupted(self.dropins.restore, attempt.saved)
+        self.failpoint("apply.rollback.restored")
         await self.reload(attempt)
 
     # -- the daemon ---------------------------------------------------------------------------------------------------
@@ -139,21 +120,21 @@ class ReconcileSteps:
         if not attempt.open_journal.told:
             await self._reconfigure(attempt)
             attempt.journal = msgspec.structs.replace(attempt.open_journal, told=True)
-            await self._store.open(attempt.journal)
-        await self._daemon.wait_idle()
-        await self._map_guard.after()
-        self._failpoint("apply.reconfigured")
+            await self.store.open(attempt.journal)
+        await self.daemon.wait_idle()
+        await self.map_guard.after()
+        self.failpoint("apply.reconfigured")
 
     async def reload(self, attempt: Attempt) -> None:
         """Send `reconfigure` regardless of the journal, and wait until the daemon is idle."""
         await self._reconfigure(attempt)
-        await self._daemon.wait_idle()
-        await self._map_guard.after()
+        await self.daemon.wait_idle()
+        await self.map_guard.after()
 
     async def _reconfigure(self, attempt: Attempt) -> None:
         """Send `reconfigure`, which no other code may do. Raises MapsAtRisk instead if it would damage a map."""
-        await self._map_guard.before(attempt)
-        await self._daemon.reconfigure()
+        await self.map_guard.before(attempt)
+        await self.daemon.reconfigure()
 
     async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: DaemonSnapshot | None = None) -> VerifyResult:
         """Verify the daemon's state, polling until it is correct or the settle time (times `patience`) ends.
@@ -165,46 +146,43 @@ class ReconcileSteps:
             main=rendered.main,
             names=attempt.names,
             overrides=rendered.overrides,
-            allow_list=str(self._paths.wwids),
+            allow_list=str(self.paths.wwids),
             working=attempt.journal.working if attempt.journal else {},
-            attached=await run_in_thread(self._attached),
-            local_files=self._paths.later_files(),
+            attached=await run_in_thread(self.attached),
+            local_files=self.paths.later_files(),
             others=_preserved_names(attempt),
         )
         verify = partial(verify_host, wanted, usable_cache=self._usable_cache)
         if untouched is not None and not (findings := verify(untouched)).errors:
             return findings
-        return await self._daemon.poll_until(verify, lambda result: not result.errors, patience=patience)
+        return await self.daemon.poll_until(verify, lambda result: not result.errors, patience=patience)
 
     # -- the allow-list -----------------------------------------------------------------------------------------------
 
     async def allow(self, attempt: Attempt) -> None:
         """Add the missing allow-list lines."""
-        attempt.added = await self._ownership.allow(
-            attempt.open_journal, attempt.desired.allow_list, attempt.names, attempt.unmanaged_wwids
-        )
+        attempt.added = await self.ownership.allow(attempt.open_journal, attempt.desired.allow_list, attempt.names, attempt.unmanaged_wwids)
         await self.trigger(attempt, attempt.added)
 
     async def withdraw(self, attempt: Attempt) -> None:
         """Remove the lines that `allow` added."""
         added, attempt.added = attempt.added, ()
-        await self._ownership.withdraw(added)
+        await self.ownership.withdraw(added)
         await self.trigger(attempt, added)
 
     async def recheck_prunable(self, attempt: Attempt) -> None:
         """Repeat `check_prunable` after a `reconfigure`. udev briefly opens each renamed map, which must not count as a use."""
         if attempt.prunable:
-            await self._udev.settle()
+            await self.udev.settle()
         await self.check_prunable(attempt)
 
     async def check_prunable(self, attempt: Attempt) -> None:
         """Determine which unwanted lines may be removed now."""
-        decision = await self._ownership.check_prunable(attempt.plan, attempt.records.owned, force=attempt.force)
-        attempt.prunable, attempt.deferred = decision.ready, decision.deferred
+        attempt.prunable, attempt.deferred = await self.ownership.check_prunable(attempt.plan, attempt.records.owned, force=attempt.force)
 
     async def forget(self, attempt: Attempt, wwids: Collection[str], others: Collection[str]) -> None:
         """Delete the rows of lines that the daemon no longer has. `others` is the result of `AllowListOwnership.disable`."""
-        attempt.removed, restored = await self._ownership.forget(attempt.records.owned, wwids, others)
+        attempt.removed, restored = await self.ownership.forget(attempt.records.owned, wwids, others)
         attempt.deferred = (*attempt.deferred, *restored)
         await self.trigger(attempt, attempt.removed)
 
@@ -213,7 +191,7 @@ class ReconcileSteps:
     async def trigger(self, attempt: Attempt, wwids: Collection[str]) -> None:
         """Trigger a udev change event for the paths of these LUNs. If that fails, the next attempt retries."""
         luns = attempt.before.lun_paths if attempt.before else {}
-        error = await self._udev.trigger_change(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
+        error = await self.udev.trigger_change(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
         self._failed_triggers = self._failed_triggers.union(wwids) if error else self._failed_triggers.difference(wwids)
         note = Finding(UDEV_NOT_TOLD, f"udev could not be told to look again at the paths of LUNs: {error}")
         if error and note not in attempt.notes:

@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import msgspec
 
@@ -36,32 +36,20 @@ ADD_MAP_PATIENCE = 0.3
 """The share of the time to settle for a map to appear after `add map`. It is short because a rollback may be waiting."""
 
 
+@dataclass(frozen=True)
 class ApplyTransaction:
     """Writes and verifies the configuration of one host. `clock` returns unix seconds."""
 
-    def __init__(
-        self,
-        paths: HostPaths,
-        store: JournalStore,
-        ownership: AllowListOwnership,
-        steps: ReconcileSteps,
-        maps: MapRepairer,
-        map_guard: MapGuard,
-        missing: MissingMaps,
-        in_use: UsageCheck,
-        clock: Callable[[], float],
-        failpoint: FailpointHook,
-    ) -> None:
-        self._paths = paths
-        self._store = store
-        self._ownership = ownership
-        self._steps = steps
-        self._repairer = maps
-        self._map_guard = map_guard
-        self._missing = missing
-        self._in_use = in_use
-        self._clock = clock
-        self._failpoint = failpoint
+    paths: HostPaths
+    store: JournalStore
+    ownership: AllowListOwnership
+    steps: ReconcileSteps
+    repairer: MapRepairer
+    map_guard: MapGuard
+    missing: MissingMaps
+    in_use: UsageCheck
+    clock: Callable[[], float]
+    failpoint: FailpointHook
 
     async def check(self, attempt: Attempt) -> ApplyOutcome:
         """Verify a host on which everything is already written. Reconfigure only if a foreign configuration file has changed.
@@ -69,26 +57,26 @@ class ApplyTransaction:
         The daemon may have read that file already, but it cannot reuse a name in the same pass in which another map releases it.
         `reconfigure` also runs again if that is the only way to restore a map's configured queueing.
         """
-        await self._ownership.record_names(attempt.records.owned, attempt.names)
-        findings = await self._steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
+        await self.ownership.record_names(attempt.records.owned, attempt.names)
+        findings = await self.steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
         findings = await self._with_missing_maps(attempt, findings) if attempt.force else findings
-        fingerprint = self._paths.fingerprint()
+        fingerprint = self.paths.fingerprint()
         if (findings.errors and fingerprint != attempt.records.committed.fingerprint) or await self._must_restore_queueing(attempt):
-            if risks := [*await self._map_guard.check(attempt), *await self._queued_io_errors(attempt)]:
+            if risks := [*await self.map_guard.check(attempt), *await self._queued_io_errors(attempt)]:
                 attempt.notes.extend(risks)
-                return verified_outcome(attempt, findings, self._clock())
-            await self._repairer.record_tables(attempt)
-            await self._steps.reload(attempt)
-            findings = await self._steps.read_back(attempt)
-            await self._store.commit(
-                verified_outcome(attempt, findings, self._clock()), self._committed_files(attempt, attempt.desired.rendered.files)
+                return verified_outcome(attempt, findings, self.clock())
+            await self.repairer.record_tables(attempt)
+            await self.steps.reload(attempt)
+            findings = await self.steps.read_back(attempt)
+            await self.store.commit(
+                verified_outcome(attempt, findings, self.clock()), self._committed_files(attempt, attempt.desired.rendered.files)
             )
-        return verified_outcome(attempt, findings, self._clock())
+        return verified_outcome(attempt, findings, self.clock())
 
     async def _with_missing_maps(self, attempt: Attempt, findings: VerifyResult) -> VerifyResult:
         """Create the missing maps of configured LUNs, and return the findings after that."""
-        requested, skipped = await self._missing.create(attempt.names)
-        findings = await self._steps.read_back(attempt, patience=ADD_MAP_PATIENCE) if requested else findings
+        requested, skipped = await self.missing.create(attempt.names)
+        findings = await self.steps.read_back(attempt, patience=ADD_MAP_PATIENCE) if requested else findings
         explained = (skipped.get(error.wwid, error) if error.code == WWID_CREATE_FAILED else error for error in findings.luns)
         return replace(findings, luns=tuple(explained))
 
@@ -100,11 +88,11 @@ class ApplyTransaction:
         """
         if attempt.before is None:
             return False
-        main, rejected = attempt.desired.rendered.main, [wwid for wwid in await self._map_guard.rejected() if wwid in attempt.before.maps]
+        main, rejected = attempt.desired.rendered.main, [wwid for wwid in await self.map_guard.rejected() if wwid in attempt.before.maps]
         unverifiable = any("no_path_retry" not in main.luns.get(wwid, {}) for wwid in rejected)
         if not unverifiable and not wrong_queueing(main, attempt.before, attempt.names if attempt.force else rejected):
             return False
-        return attempt.force or not await self._map_guard.check(attempt)
+        return attempt.force or not await self.map_guard.check(attempt)
 
     async def _queued_io_errors(self, attempt: Attempt) -> list[Finding]:
         """Return an error for each used map whose queued I/O a `reconfigure` would fail, although the managed files are unchanged."""
@@ -112,60 +100,60 @@ class ApplyTransaction:
             return []
         main, names = attempt.desired.rendered.main, attempt.before.names
         at_risk = queued_io_at_risk(main, main, attempt.before, writes=True)
-        return queued_io_errors({wwid: names[wwid] for wwid in at_risk if await self._in_use.reason(wwid, names[wwid])})
+        return queued_io_errors({wwid: names[wwid] for wwid in at_risk if await self.in_use.reason(wwid, names[wwid])})
 
     async def write(self, attempt: Attempt) -> ApplyOutcome:
         """Write and activate the changes, or roll them back. Raises PathmeshError if the attempt must be retried."""
-        async with self._steps.stage_files(attempt):
+        async with self.steps.stage_files(attempt):
             return await self._write(attempt)
 
     async def _write(self, attempt: Attempt) -> ApplyOutcome:
         attempt.changed = True
-        await self._repairer.record_tables(attempt)
-        await self._steps.open_journal(attempt)
-        await self._steps.allow(attempt)
+        await self.repairer.record_tables(attempt)
+        await self.steps.open_journal(attempt)
+        await self.steps.allow(attempt)
         if attempt.desired.empty:
             return await self._tear_down(attempt)
         try:
-            await self._steps.install(attempt)
-            await self._steps.reconfigure_once(attempt)
-            findings = await self._with_missing_maps(attempt, await self._steps.read_back(attempt))
+            await self.steps.install(attempt)
+            await self.steps.reconfigure_once(attempt)
+            findings = await self._with_missing_maps(attempt, await self.steps.read_back(attempt))
         except DaemonTimeout as error:
             raise ReconfigurePending(error.message) from error
         except WriteFailed as error:
-            await self._steps.withdraw(attempt)
+            await self.steps.withdraw(attempt)
             return await self._roll_back(attempt, [to_finding(error)])
         except (ReconfigureFailed, MultipathdError) as error:
             return await self._roll_back(attempt, [to_finding(error)])
         if findings.broken:
             return await self._roll_back(attempt, findings.errors)
-        self._failpoint("apply.verified")
+        self.failpoint("apply.verified")
         return await self._commit(attempt, findings)
 
     async def tear_down_without_daemon(self, attempt: Attempt) -> None:
         """Remove all managed files and lines from a host without multipath-tools. Nothing is reconfigured or verified."""
         attempt.changed = True
-        await self._steps.open_journal(attempt)
-        others = await self._ownership.disable(attempt.prunable)
-        await self._steps.install(attempt)
-        await self._steps.forget(attempt, attempt.prunable, others)
-        await self._commit_teardown(attempt, final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self._clock()))
+        await self.steps.open_journal(attempt)
+        others = await self.ownership.disable(attempt.prunable)
+        await self.steps.install(attempt)
+        await self.steps.forget(attempt, attempt.prunable, others)
+        await self._commit_teardown(attempt, final_outcome(attempt, ApplyState.NOT_APPLICABLE, attempt.postponed, self.clock()))
 
     async def _commit(self, attempt: Attempt, findings: VerifyResult) -> ApplyOutcome:
         files = attempt.desired.rendered.files
-        await self._ownership.record_names(attempt.records.owned, attempt.names)
-        await self._steps.recheck_prunable(attempt)
+        await self.ownership.record_names(attempt.records.owned, attempt.names)
+        await self.steps.recheck_prunable(attempt)
         ready = () if findings.overridden else attempt.prunable
-        outcome = verified_outcome(attempt, findings, self._clock())
-        await self._store.commit(outcome, self._committed_files(attempt, files), ready)
-        await self._steps.back_up(files)
+        outcome = verified_outcome(attempt, findings, self.clock())
+        await self.store.commit(outcome, self._committed_files(attempt, files), ready)
+        await self.steps.back_up(files)
         if ready:
-            others = await self._ownership.disable(ready)
-            await self._steps.reload(attempt)
-            await self._steps.forget(attempt, ready, others)
-            outcome = verified_outcome(attempt, findings, self._clock())
-            await self._store.record(outcome, pruned=True)
-        self._failpoint("apply.done")
+            others = await self.ownership.disable(ready)
+            await self.steps.reload(attempt)
+            await self.steps.forget(attempt, ready, others)
+            outcome = verified_outcome(attempt, findings, self.clock())
+            await self.store.record(outcome, pruned=True)
+        self.failpoint("apply.done")
         return outcome
 
     async def _tear_down(self, attempt: Attempt) -> ApplyOutcome:
@@ -173,20 +161,20 @@ class ApplyTransaction:
 
         A host that allows LUNs automatically writes the lines again. Those lines are unmanaged.
         """
-        others = await self._ownership.disable(attempt.prunable)
-        others = others.union(attempt.prunable) if allows_luns_automatically(self._paths) else others
-        await self._steps.install(attempt)
-        await self._steps.reconfigure_once(attempt)
-        await self._steps.forget(attempt, attempt.prunable, others)
-        findings = await self._steps.read_back(attempt)
-        self._failpoint("apply.verified")
-        return await self._commit_teardown(attempt, verified_outcome(attempt, findings, self._clock()))
+        others = await self.ownership.disable(attempt.prunable)
+        others = others.union(attempt.prunable) if allows_luns_automatically(self.paths) else others
+        await self.steps.install(attempt)
+        await self.steps.reconfigure_once(attempt)
+        await self.steps.forget(attempt, attempt.prunable, others)
+        findings = await self.steps.read_back(attempt)
+        self.failpoint("apply.verified")
+        return await self._commit_teardown(attempt, verified_outcome(attempt, findings, self.clock()))
 
     async def _commit_teardown(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
         files = attempt.desired.rendered.files
-        await self._store.commit(outcome, self._committed_files(attempt, files))
-        await self._steps.back_up(files)
-        self._failpoint("apply.done")
+        await self.store.commit(outcome, self._committed_files(attempt, files))
+        await self.steps.back_up(files)
+        self.failpoint("apply.done")
         return outcome
 
     async def _roll_back(self, attempt: Attempt, errors: Collection[Finding]) -> ApplyOutcome:
@@ -196,14 +184,14 @@ class ApplyTransaction:
         next attempt must reconfigure it in any case.
         """
         try:
-            await self._steps.restore(attempt)
+            await self.steps.restore(attempt)
         except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending, MapsAtRisk) as error:
-            await self._store.open(msgspec.structs.replace(attempt.open_journal, told=False))
+            await self.store.open(msgspec.structs.replace(attempt.open_journal, told=False))
             causes = error.errors if isinstance(error, MapsAtRisk) else [to_finding(error)]
-            return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self._clock())
-        outcome = final_outcome(attempt, ApplyState.FAILED, errors, self._clock())
-        await self._store.commit(outcome, self._committed_files(attempt, attempt.saved))
+            return final_outcome(attempt, ApplyState.FAILED, [*errors, *causes], self.clock())
+        outcome = final_outcome(attempt, ApplyState.FAILED, errors, self.clock())
+        await self.store.commit(outcome, self._committed_files(attempt, attempt.saved))
         return outcome
 
     def _committed_files(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:
-        return CommittedFiles(hashes_of(files), self._paths.fingerprint(), attempt.restart_pid)
+        return CommittedFiles(hashes_of(files), self.paths.fingerprint(), attempt.restart_pid)

@@ -18,7 +18,6 @@ from dataclasses import replace
 from apply.files import allow_list_file
 from apply.files.friendly_names import (
     aliases_in,
-    aliases_in_texts,
     can_preserve_name,
     friendly_names_file,
     names_in_drop_in,
@@ -48,7 +47,7 @@ def preserved_names(
     managed = file is not None and is_managed(file.content, records.known_hashes(NAMES_DROP_IN))
     names = names_in_drop_in(saved) | (names_in_drop_in(present) if managed else {})
     texts = paths.foreign_files().values() if names else ()
-    elsewhere = aliases_in_texts(text for text in texts if any(wwid in text or name in text for wwid, name in names.items()))
+    elsewhere = aliases_in(*(text for text in texts if any(wwid in text or name in text for wwid, name in names.items())))
     return {wwid: name for wwid, name in names.items() if wwid not in elsewhere and name not in elsewhere.values()}
 
 
@@ -64,10 +63,7 @@ async def with_preserved_names(
         preserves = not accept_renames
         names = {wwid: name for wwid, name in preserved.items() if preserves and wwid not in desired.allow_list and name not in taken}
         return _with_names(desired, names), {}
-    retained = {}
-    for wwid, name in _names_lost_on_teardown(preserved, paths).items():
-        if use := await in_use.reason(wwid, name):
-            retained[wwid] = (name, use)
+    retained = await names_in_use(_names_lost_on_teardown(preserved, paths), in_use)
     return _with_names(desired, {wwid: name for wwid, (name, _) in retained.items()}), retained
 
 
@@ -76,10 +72,7 @@ async def preserve_unmanaged_maps(
 ) -> None:
     """Extend the attempt to preserve the names and lines that maps would otherwise lose. Call this before anything is written."""
     if attempt.desired.empty:
-        new = {}
-        for wwid, name in _renamed_on_teardown(attempt, live, paths).items():
-            if use := await in_use.reason(wwid, name):
-                new[wwid] = (name, use)
+        new = await names_in_use(_renamed_on_teardown(attempt, live, paths), in_use)
         attempt.retained_names = {**attempt.retained_names, **new}
         _add_names(attempt, {wwid: name for wwid, (name, _) in new.items()})
         return
@@ -90,6 +83,11 @@ async def preserve_unmanaged_maps(
         return
     at_risk = {**names_of_absent_luns(attempt, live, paths), **renamed}
     _add_names(attempt, {wwid: name for wwid, name in at_risk.items() if can_preserve_name(wwid, name)})
+
+
+async def names_in_use(names: Mapping[str, str], in_use: UsageCheck) -> dict[str, tuple[str, str]]:
+    """Return the name and user of each of these maps (WWID to name) that is in use, by WWID."""
+    return {wwid: (name, use) for wwid, name in names.items() if (use := await in_use.reason(wwid, name))}
 
 
 def _add_names(attempt: Attempt, names: Mapping[str, str]) -> None:
@@ -145,7 +143,7 @@ def _renamed_on_teardown(attempt: Attempt, live: DaemonSnapshot, paths: HostPath
     """Return the maps (WWID to name) that multipathd would rename once the pinned defaults are removed."""
     if not uses_friendly_names(_foreign_defaults(paths)):
         return {}
-    bound, elsewhere = parse_bindings(paths.read_bindings()), aliases_in_texts(paths.foreign_files().values())
+    bound, elsewhere = parse_bindings(paths.read_bindings()), aliases_in(*paths.foreign_files().values())
     pinned = aliases_in(attempt.desired.rendered.main.text()).keys() | names_in_drop_in(attempt.desired.rendered.files).keys()
     return {
         wwid: name for wwid, name in sorted(live.names.items()) if bound.get(wwid) != name and wwid not in elsewhere and wwid not in pinned

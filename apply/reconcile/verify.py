@@ -123,17 +123,8 @@ def _describe_loss(new: Map | None) -> str:
 
 def _overridden(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     effective, free_form = live.config.merged("defaults"), wanted.overrides.merged("defaults")
-    errors = [
-        _not_effective(wanted, key, value, effective.get(key))
-        for key, value in sorted(wanted.main.defaults.items())
-        if key not in free_form and not same_value(key, value, effective.get(key))
-    ]
-    overrides = live.config.merged("overrides")
-    errors += [
-        _not_effective(wanted, key, value, overrides.get(key))
-        for key, value in sorted(wanted.main.overrides.items())
-        if not same_value(key, value, overrides.get(key))
-    ]
+    defaults = {key: value for key, value in wanted.main.defaults.items() if key not in free_form}
+    errors = [*_differences(wanted, defaults, effective), *_differences(wanted, wanted.main.overrides, live.config.merged("overrides"))]
     if wanted.names and effective.get("wwids_file", DEFAULT_ALLOW_LIST) not in (DEFAULT_ALLOW_LIST, wanted.allow_list):
         errors.append(_not_effective(wanted, "wwids_file", wanted.allow_list, effective["wwids_file"]))
     if "user_friendly_names" in wanted.main.defaults:
@@ -141,28 +132,25 @@ def _overridden(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
             inside = [part.values("user_friendly_names") for part in (section, *section.sections())]
             if any(options.get("user_friendly_names") in ("yes", "1", "on") for options in inside):
                 errors.append(_not_effective(wanted, "user_friendly_names", "no", f"yes in {section.keyword} {{}}"))
-    blocks = live.luns
-    mismatched = {
-        wwid: wanted.main.luns[wwid] for wwid in changed_keys(blocks, wanted.main.luns) if wwid in wanted.main.luns and wwid in live.maps
-    }
-    for wwid, values in sorted(mismatched.items()):
-        for key, value in sorted(values.items()):
-            actual = blocks.get(wwid, {}).get(key)
-            if not same_value(key, value, actual):
-                errors.append(_not_effective(wanted, key, value, actual, wwid))
+    for wwid in sorted(changed_keys(live.luns, wanted.main.luns)):
+        if wwid in wanted.main.luns and wwid in live.maps:
+            errors += _differences(wanted, wanted.main.luns[wwid], live.luns.get(wwid, {}), wwid)
     return errors
+
+
+def _differences(wanted: WantedState, section: Mapping[str, str], effective: Mapping[str, str], wwid: str = "") -> Iterator[Finding]:
+    for key, value in sorted(section.items()):
+        if not same_value(key, value, effective.get(key)):
+            yield _not_effective(wanted, key, value, effective.get(key), wwid)
 
 
 def _not_effective(wanted: WantedState, key: str, value: str, effective: str | None, wwid: str = "") -> Finding:
     where = [name for name, text in sorted(wanted.local_files.items()) if re.search(rf"^\s*{re.escape(key)}\s", text, re.MULTILINE)]
     of = f" of {wwid}" if wwid else ""
     actual = "not set" if effective is None else f"{effective!r}"
-    return Finding(
-        OVERRIDDEN_LOCALLY,
-        f"{key}{of} is {actual} instead of {value!r}" + (f", set by {where[-1]}" if where else ""),
-        f"remove `{key}` from {where[-1]}" if where else "look for the setting in /etc/multipath/conf.d, or run `multipathd reconfigure`",
-        ids=(wwid,) if wwid else (),
-    )
+    message = f"{key}{of} is {actual} instead of {value!r}" + (f", set by {where[-1]}" if where else "")
+    hint = f"remove `{key}` from {where[-1]}" if where else "look for the setting in /etc/multipath/conf.d, or run `multipathd reconfigure`"
+    return Finding(OVERRIDDEN_LOCALLY, message, hint, ids=(wwid,) if wwid else ())
 
 
 def _shadowed_overrides(wanted: WantedState, live: DaemonSnapshot) -> Iterator[Finding]:
@@ -200,11 +188,9 @@ def _shadowed_options(
 def _devices(root: Statement) -> dict[tuple[str, str, str], dict[str, str]]:
     """Return the options of each device by vendor, product and revision. For equal devices, the later entry takes precedence."""
     result: dict[tuple[str, str, str], dict[str, str]] = {}
-    for section in root.sections("devices"):
-        for device in section.sections("device"):
-            values = device.values()
-            names = (values.get("vendor", ""), values.get("product", ""), values.get("revision", ""))
-            result.setdefault(names, {}).update(_canonical_keywords(values))
+    for values in (device.values() for device in root.devices()):
+        names = (values.get("vendor", ""), values.get("product", ""), values.get("revision", ""))
+        result.setdefault(names, {}).update(_canonical_keywords(values))
     return result
 
 
@@ -215,16 +201,11 @@ def _canonical_keywords(values: Mapping[str, str]) -> dict[str, str]:
 
 def _wrong_names(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     """Return errors for the names that multipathd refused. A name that a foreign file sets is reported as an override instead."""
-    blocks = live.luns
+    hint = "multipathd refused the name; journalctl -u multipathd says by what it is used"
     return [
-        Finding(
-            ALIAS_CONFLICT,
-            f"the map of {wwid} is named {live.names[wwid]!r} instead of {name!r}",
-            "multipathd refused the name; journalctl -u multipathd says by what it is used",
-            ids=(wwid,),
-        )
+        Finding(ALIAS_CONFLICT, f"the map of {wwid} is named {live.names[wwid]!r} instead of {name!r}", hint, ids=(wwid,))
         for wwid, name in sorted(live.name_mismatches(wanted.names).items())
-        if live.names[wwid] != blocks.get(wwid, {}).get("alias")
+        if live.names[wwid] != live.luns.get(wwid, {}).get("alias")
     ]
 
 

@@ -8,20 +8,17 @@ multipath-tools 0.9.4.
 
 from collections.abc import Mapping
 
-from apply.options.option import Scope
 from apply.options.posix_regex import try_compile_regex
-from apply.options.tables import OPTION_TABLES
+from apply.options.tables import OPTIONS_BY_KEYWORD
 from apply.options.values import ValueType, YesNo
 from apply.syntax.keywords import SYNONYMS
 from apply.syntax.reader import Statement
-
-_MATCH_KEYWORDS = ("vendor", "product")
 
 _MISPRINTED = frozenset({"force_sync", "retrigger_tries"})
 """multipath-tools 0.9.4 always prints `yes` and `0` for these. It also prints `max` for a `max_fds` that equals the system limit."""
 
 _TYPES: Mapping[str, ValueType] = {
-    **{option.keyword: option.type for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered},
+    **{keyword: option.type for keyword, option in OPTIONS_BY_KEYWORD.items()},
     **dict.fromkeys(("user_friendly_names", "retain_attached_hw_handler"), YesNo()),
 }
 _VERBATIM = frozenset({"alias", "wwid", "vendor", "product", "revision", "product_blacklist", "prio_args", "enable_foreign"})
@@ -31,12 +28,10 @@ _VERBATIM = frozenset({"alias", "wwid", "vendor", "product", "revision", "produc
 def array_settings(config: Statement, vendor: str, product: str) -> dict[str, str]:
     """Return the values that `devices` sets for this kind of array, by keyword. Later matching sections take precedence."""
     settings: dict[str, str] = {}
-    for section in config.sections("devices"):
-        for device in section.sections("device"):
-            values = device.values()
-            if all(_matches(values.get(name), text) for name, text in zip(_MATCH_KEYWORDS, (vendor, product), strict=True)):
-                settings.update({SYNONYMS.get(keyword, keyword): value for keyword, value in values.items()})
-    return {keyword: value for keyword, value in settings.items() if keyword not in (*_MATCH_KEYWORDS, "revision", "product_blacklist")}
+    for values in (device.values() for device in config.devices()):
+        if _matches(values.get("vendor"), vendor) and _matches(values.get("product"), product):
+            settings.update({SYNONYMS.get(keyword, keyword): value for keyword, value in values.items()})
+    return {keyword: value for keyword, value in settings.items() if keyword not in ("vendor", "product", "revision", "product_blacklist")}
 
 
 def effective_lun_settings(config: Statement, array: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:

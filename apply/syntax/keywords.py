@@ -13,10 +13,10 @@ from functools import lru_cache
 from typing import Protocol
 
 from apply.options.multipath import DEFAULTS_ONLY, PER_MAP
-from apply.options.option import Option, Scope, ToolsVersion
+from apply.options.option import Option, ToolsVersion
 from apply.options.posix_regex import compile_regex
 from apply.options.posix_regex_parser import ExpressionError
-from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS
+from apply.options.tables import OPTIONS_BY_KEYWORD, REFUSED_OPTIONS
 from apply.options.values import Choice, Features, Selector, ValueType
 from store.errors import describe_bad_value, quote_for_message
 
@@ -51,6 +51,10 @@ class ValueOutcome:
 VALUE_ACCEPTED = ValueOutcome(ValueEffect.ACCEPTED)
 
 
+def _ignored(value: str, rule: str) -> ValueOutcome:
+    return ValueOutcome(ValueEffect.IGNORED, f"{describe_bad_value(value, rule)}; multipathd ignores it")
+
+
 class ValueReader(Protocol):
     """A model of how multipathd parses the values of a keyword."""
 
@@ -65,9 +69,7 @@ class Words:
     words: tuple[str, ...]
 
     def read(self, value: str) -> ValueOutcome:
-        if value in self.words:
-            return VALUE_ACCEPTED
-        return ValueOutcome(ValueEffect.IGNORED, f"{describe_bad_value(value, 'one of ' + ', '.join(self.words))}; multipathd ignores it")
+        return VALUE_ACCEPTED if value in self.words else _ignored(value, "one of " + ", ".join(self.words))
 
 
 @dataclass(frozen=True)
@@ -84,16 +86,14 @@ class Number:
             return VALUE_ACCEPTED
         if re.fullmatch(r"\s*[+-]?[0-9]{1,40}\s*", value) is None:
             kinds = [*self.words, f"a whole number {max(self.low, int(self.unset))} to {self.high}"]
-            return ValueOutcome(ValueEffect.IGNORED, f"{describe_bad_value(value, ' or '.join(kinds))}; multipathd ignores it")
+            return _ignored(value, " or ".join(kinds))
         number = int(value)
         capped = min(max(number, self.low), self.high)
         if self.unset and capped == 0:
             return ValueOutcome(ValueEffect.UNSET, f"{number}: to multipathd that is no value at all")
-        return (
-            VALUE_ACCEPTED
-            if capped == number
-            else ValueOutcome(ValueEffect.CHANGED, f"is capped by multipathd: it takes {capped} for {number}")
-        )
+        if capped != number:
+            return ValueOutcome(ValueEffect.CHANGED, f"is capped by multipathd: it takes {capped} for {number}")
+        return VALUE_ACCEPTED
 
 
 @dataclass(frozen=True)
@@ -105,9 +105,7 @@ class LossTimeout:
             return VALUE_ACCEPTED
         match = re.match(r"\s*([+-]?[0-9]{1,40})", value)
         if match is None:
-            return ValueOutcome(
-                ValueEffect.IGNORED, f"{describe_bad_value(value, 'infinity or a number of seconds')}; multipathd ignores it"
-            )
+            return _ignored(value, "infinity or a number of seconds")
         number = int(match[1])
         effective = number & UINT_MAX if abs(number) <= ULONG_MAX else UINT_MAX
         if not effective:
@@ -124,11 +122,7 @@ class Octal:
 
     def read(self, value: str) -> ValueOutcome:
         is_valid = re.fullmatch("[0-7]{1,5}", value) is not None and int(value, 8) <= 0o777
-        return (
-            VALUE_ACCEPTED
-            if is_valid
-            else ValueOutcome(ValueEffect.IGNORED, f"{describe_bad_value(value, 'an octal mode up to 0777')}; multipathd ignores it")
-        )
+        return VALUE_ACCEPTED if is_valid else _ignored(value, "an octal mode up to 0777")
 
 
 @dataclass(frozen=True)
@@ -207,7 +201,6 @@ class SectionGrammar:
 
 # -- the keywords -----------------------------------------------------------------------------------------------------
 
-_OPTIONS = {option.keyword: option for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered}
 _YES_NO = Words(("yes", "no", "1", "0"))
 _NO_OR_NUMBER = Number(1, words=("no", "0"))
 _OFF_OR_NUMBER = Number(1, words=("off", "0"))
@@ -217,7 +210,7 @@ _POSITIVE = Number(0, unset=True)
 
 def _as_option(keyword: str) -> TypedValue:
     """Return a reader that accepts the values of the option with that keyword. No other values work."""
-    return TypedValue(_OPTIONS[keyword].type)
+    return TypedValue(OPTIONS_BY_KEYWORD[keyword].type)
 
 
 def _as_options(table: Mapping[str, Option], excluded: Collection[str]) -> dict[str, ValueReader]:
@@ -228,13 +221,11 @@ def _as_options(table: Mapping[str, Option], excluded: Collection[str]) -> dict[
 _ON_OFF = ("off", "no", "0", "on", "yes", "1")
 _HANDLERS = Choice(("0", "1 alua", "1 emc", "1 rdac", "1 hp_sw"))
 
-_RESERVATION_KEY = TypedValue(_OPTIONS["reservation_key"].type, ValueEffect.IGNORED)
+_RESERVATION_KEY = TypedValue(OPTIONS_BY_KEYWORD["reservation_key"].type, ValueEffect.IGNORED)
 _ACCESS: Mapping[str, ValueReader] = {"mode": Octal(), "uid": AnyText(), "gid": AnyText(), "reservation_key": _RESERVATION_KEY}
 
 _PER_MAP: Mapping[str, ValueReader] = _as_options(PER_MAP, _ACCESS) | {
-    "path_grouping_policy": Words(
-        ("failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name", "group_by_tpg"),
-    ),
+    "path_grouping_policy": Words(("failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name", "group_by_tpg")),
     "path_selector": TypedValue(_NativeSelector()),
     "prio": _as_option("prio"),
     "prio_args": AnyText(),
@@ -296,9 +287,9 @@ _DEFAULTS: Mapping[str, ValueReader] = _as_options(DEFAULTS_ONLY, _PER_PATH) | {
     "max_retries": Number(0, 5, ("off",)),
 }
 
-_SINCE: Mapping[str, ToolsVersion] = {option.keyword: option.since for option in _OPTIONS.values()} | {"vpd_vendor": (0, 8, 4)}
+_SINCE: Mapping[str, ToolsVersion] = {option.keyword: option.since for option in OPTIONS_BY_KEYWORD.values()} | {"vpd_vendor": (0, 8, 4)}
 _VALUES_SINCE: Mapping[str, Mapping[str, ToolsVersion]] = {
-    **{option.keyword: option.values_since for option in _OPTIONS.values() if option.values_since},
+    **{option.keyword: option.values_since for option in OPTIONS_BY_KEYWORD.values() if option.values_since},
     "flush_on_last_del": dict.fromkeys(("always", "unused", "never"), (0, 9, 9)),
 }
 _OBSOLETE = (

@@ -59,13 +59,9 @@ def _check_cached(text: str) -> tuple[Finding, ...]:
 def check_new_overrides(text: str, severity: Severity = Severity.ERROR) -> tuple[Finding, ...]:
     """Return the additional problems for which a newly written text is rejected. An already stored text stays in effect despite them."""
     statements = [child for section in parse_conf(text)[0].sections("defaults") for child in section.children if child.keyword in _ACCESS]
-    reason = "can open every map on every host to a user; access to maps belongs to udev rules"
-    return limit_problems(
-        [
-            problem_at(OVERRIDES_ACCESS, child, f"{child.keyword} in the overrides {reason}", hint_for(OVERRIDES_ACCESS), severity)
-            for child in statements
-        ]
-    )
+    reason = "in the overrides can open every map on every host to a user; access to maps belongs to udev rules"
+    hint = hint_for(OVERRIDES_ACCESS)
+    return limit_problems([problem_at(OVERRIDES_ACCESS, child, f"{child.keyword} {reason}", hint, severity) for child in statements])
 
 
 def limit_problems(problems: Sequence[Finding]) -> tuple[Finding, ...]:
@@ -104,9 +100,8 @@ def _check_characters(text: str) -> Iterator[Finding]:
             yield _problem_at_position("overrides-encoding", line, control.start() + 1, f"the line holds a control character: {name}")
         bare = 0 if content.isascii() else _bare_non_ascii(content)
         if bare:
-            yield _problem_at_position(
-                "overrides-encoding", line, bare, f"{content[bare - 1]!r} is not ASCII: such characters must be in quotes or in a comment"
-            )
+            message = f"{content[bare - 1]!r} is not ASCII: such characters must be in quotes or in a comment"
+            yield _problem_at_position("overrides-encoding", line, bare, message)
 
 
 def _bare_non_ascii(line: str) -> int:
@@ -162,9 +157,8 @@ class _Checker:
         keyword = statement.keyword
         if name == "" and keyword == "multipaths":
             message = "options of single LUNs do not belong here"
-            yield problem_at(
-                "overrides-multipaths", statement, message, f"set them in the LUN's own entry: pathmesh lun set; {_WHOLE_FILE}"
-            )
+            hint = f"set them in the LUN's own entry: pathmesh lun set; {_WHOLE_FILE}"
+            yield problem_at("overrides-multipaths", statement, message, hint)
         elif keyword in grammar.sections:
             yield from self.check_section(keyword, grammar.sections[keyword], statement.children)
             yield from _check_incomplete(name, statement)
@@ -229,9 +223,7 @@ def _check_incomplete(parent: str, statement: Statement) -> Iterator[Finding]:
         elif parent in _FILTERS and len(missing) == 2:
             message = "a device without vendor and product is dropped by multipathd"
             yield problem_at("overrides-incomplete", statement, message, severity=Severity.WARNING)
-    elif statement.keyword == "protocol" and not any(
-        _PROTOCOL_TYPE.read(kind).effect is ValueEffect.ACCEPTED for kind in _protocol_types(statement)
-    ):
+    elif statement.keyword == "protocol" and not any(map(_is_known_protocol_type, statement.children)):
         message = "a protocol without a type that multipathd knows is dropped"
         yield problem_at("overrides-incomplete", statement, message, "such as type scsi:fcp", Severity.WARNING)
 
@@ -253,8 +245,8 @@ def _check_intervals(statements: Sequence[Statement]) -> Iterator[Finding]:
 _PROTOCOL_TYPE = FILE_GRAMMAR.sections["overrides"].sections["protocol"].keywords["type"].reader
 
 
-def _protocol_types(protocol: Statement) -> list[str]:
-    return [child.value for child in protocol.children if child.keyword == "type" and child.value is not None]
+def _is_known_protocol_type(setting: Statement) -> bool:
+    return setting.keyword == "type" and setting.value is not None and _PROTOCOL_TYPE.read(setting.value).effect is ValueEffect.ACCEPTED
 
 
 def _check_duplicate_devices(statements: Sequence[Statement]) -> Iterator[Finding]:

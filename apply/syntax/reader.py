@@ -63,6 +63,10 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
         """Return the combined values of all subsections called `name`. Later ones take precedence."""
         return {keyword: value for section in self.sections(name) for keyword, value in section.values().items()}
 
+    def devices(self) -> list["Statement"]:
+        """Return the `device` sections of all `devices` sections, in file order. Call this on the root statement."""
+        return [device for section in self.sections("devices") for device in section.sections("device")]
+
     def luns(self) -> Mapping[str, Mapping[str, str]]:
         """Return the settings in `multipaths` by WWID. Call this on the root statement."""
         result: dict[str, dict[str, str]] = {}
@@ -140,9 +144,7 @@ def _parse_tokens(text: str) -> tuple[Statement, tuple[ConfSyntaxError, ...]]:
             continue
         if is_brace(tokens[0], "}"):
             if len(tokens) > 1:
-                errors.append(
-                    _error_at(line, tokens[1], f"{quote_for_message(tokens[1].text)} stands behind '}}': put it on a line of its own")
-                )
+                errors.append(_misplaced_token(line, tokens[1], "}"))
             if len(stack) > 1:
                 stack.pop()
             else:
@@ -161,10 +163,8 @@ def _parse_tokens(text: str) -> tuple[Statement, tuple[ConfSyntaxError, ...]]:
                 siblings.append(statement)
         if error is not None:
             errors.append(error)
-    errors += [
-        ConfSyntaxError(unclosed.line, unclosed.column, f"the section {quote_for_message(unclosed.keyword)} is never closed")
-        for unclosed, _, _ in stack[1:]
-    ]
+    for unclosed, _, _ in stack[1:]:
+        errors.append(ConfSyntaxError(unclosed.line, unclosed.column, f"the section {quote_for_message(unclosed.keyword)} is never closed"))
     return root, tuple(errors)
 
 
@@ -180,11 +180,11 @@ def _is_header(tokens: Sequence[Token], grammar: SectionGrammar | None) -> bool:
 def _header_error(line: ConfLine, tokens: Sequence[Token]) -> ConfSyntaxError | None:
     if len(tokens) < 2 or not is_brace(tokens[1], "{"):
         return _error_at(line, tokens[0], f"there is no '{{' behind {quote_for_message(tokens[0].text)}: both must stand on one line")
-    return (
-        _error_at(line, tokens[2], f"{quote_for_message(tokens[2].text)} stands behind '{{': put it on a line of its own")
-        if tokens[2:]
-        else None
-    )
+    return _misplaced_token(line, tokens[2], "{") if tokens[2:] else None
+
+
+def _misplaced_token(line: ConfLine, token: Token, brace: str) -> ConfSyntaxError:
+    return _error_at(line, token, f"{quote_for_message(token.text)} stands behind '{brace}': put it on a line of its own")
 
 
 def _parse_setting(line: ConfLine, tokens: list[Token]) -> tuple[ConfSyntaxError | None, Statement | None]:
@@ -199,23 +199,16 @@ def _parse_setting(line: ConfLine, tokens: list[Token]) -> tuple[ConfSyntaxError
         return _error_at(line, rest[0], f"the value of {quote_for_message(keyword)} is a brace, which must be in double quotes"), None
     statement = Statement(keyword, value, line.number, first.column, rest[0].column)
     if rest[0].kind is TokenKind.WORD:
-        extra = (
-            f"the value of {quote_for_message(keyword)} has several words: "
-            f"put it in double quotes, or multipathd drops all after its first word"
-        )
-        return (_error_at(line, rest[1], extra) if rest[1:] else None), statement
+        hint = "put it in double quotes, or multipathd drops all after its first word"
+        message = f"the value of {quote_for_message(keyword)} has several words: {hint}"
+        return (_error_at(line, rest[1], message) if rest[1:] else None), statement
     after_quotes = [n for n, token in enumerate(rest[1:], start=2) if token.kind is TokenKind.QUOTE]
     if not after_quotes:
         return _error_at(line, rest[0], "the closing quote is missing"), statement
-    return (
-        _error_at(
-            line,
-            rest[after_quotes[0]],
-            f"{quote_for_message(rest[after_quotes[0]].text)} stands behind the closing quote, where nothing may",
-        )
-        if rest[after_quotes[0] :]
-        else None
-    ), statement
+    if extra := rest[after_quotes[0] :]:
+        message = f"{quote_for_message(extra[0].text)} stands behind the closing quote, where nothing may"
+        return _error_at(line, extra[0], message), statement
+    return None, statement
 
 
 def _error_at(line: ConfLine, token: Token, message: str) -> ConfSyntaxError:

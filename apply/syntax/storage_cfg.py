@@ -91,18 +91,15 @@ def read_storage_cfg(text: str | bytes) -> StorageCfg:
     Only an empty line ends a section. Of two properties with the same name, the first is used. Of two sections with the same ID,
     the second is used. Undocumented types are skipped, as is everything beyond the limits on bytes and storages.
     """
-    decoded = (
-        text[: limit("storage_cfg_bytes")].decode("utf-8", "replace") if isinstance(text, bytes) else text[: limit("storage_cfg_bytes")]
-    )
+    head = text[: limit("storage_cfg_bytes")]
+    decoded = head.decode("utf-8", "replace") if isinstance(head, bytes) else head
     reader = _Reader()
     for number, line in enumerate(decoded.split("\n"), start=1):
         reader.feed(number, line)
     reader.end_section()
     storages, max_storages, skipped = list(reader.storages.values()), limit("storage_cfg_storages"), reader.skipped
-    skipped += [
-        Skipped(storage.line, f"storage {storage.id} is skipped: only {max_storages} storages are read")
-        for storage in storages[max_storages:]
-    ]
+    for storage in storages[max_storages:]:
+        skipped.append(Skipped(storage.line, f"storage {storage.id} is skipped: only {max_storages} storages are read"))
     if len(text) > limit("storage_cfg_bytes"):
         message = f"the rest of the file is skipped: only {limit('storage_cfg_bytes'):,} bytes are read"
         skipped.append(Skipped(decoded.count("\n") + 1, message))

@@ -5,13 +5,14 @@ cancels rules with the same criterion. The managed main file has a WWID exceptio
 affect those LUNs. Unmanaged maps have no such exception. Sources: multipath.conf(5), and the behaviour of multipath-tools 0.9.4.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from apply.config.host_facts import HostFacts, ReportedLun
+from apply.config.model import Model
 from apply.options.posix_regex import Regex, try_compile_regex
 from apply.syntax.overrides import problem_at
-from apply.syntax.reader import Statement
+from apply.syntax.reader import Statement, read_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 
@@ -54,13 +55,34 @@ class BlacklistMatch:
     luns: Mapping[str, str] = field(default_factory=dict)
 
 
+def check_blacklist_change(before: Model, after: Model, hosts: HostFacts) -> list[Finding]:
+    """Report the blacklist rules that exclude paths as a result of the change from `before` to `after`.
+
+    Unmanaged maps are checked only if the overrides change, because other changes do not affect them.
+    """
+    if not after.overrides:
+        return []
+    old, new = (read_conf(model.overrides).children for model in (before, after))
+    wwids = after.enabled_wwids if before.overrides != after.overrides else after.enabled_wwids - before.enabled_wwids
+    matches = new_matches(blacklisted_luns(new, wwids, hosts), blacklisted_luns(old, before.enabled_wwids & wwids, hosts))
+    problems = [blacklisted_lun_problem(loss) for loss in matches.values()]
+    if before.overrides != after.overrides:
+        problems += map(blacklisted_map_problem, newly_hidden_maps(old, new, hosts.maps_except(after.enabled_wwids)))
+    return problems
+
+
+def newly_hidden_maps(
+    before: Sequence[Statement], after: Sequence[Statement], maps: Mapping[str, Sequence[ReportedLun]], others: Sequence[Statement] = ()
+) -> Iterable[BlacklistMatch]:
+    """Return the rules in `after` that exclude unmanaged maps which `before` did not. See `blacklisted_unmanaged_maps`."""
+    return new_matches(blacklisted_unmanaged_maps(after, maps, others), blacklisted_unmanaged_maps(before, maps, others)).values()
+
+
 def blacklisted_luns(statements: Sequence[Statement], wwids: Collection[str], hosts: HostFacts) -> dict[tuple[str, ...], BlacklistMatch]:
     """Return the rules that exclude paths of these allow-listed LUNs, by rule key."""
     filters = _Filters(statements)
     matches: dict[tuple[str, ...], BlacklistMatch] = {}
-    if filters.empty:
-        return matches
-    for wwid in sorted(wwids):
+    for wwid in sorted(wwids) if not filters.empty else ():
         _record_match(matches, wwid, filters.first_match(hosts.lun_reports(wwid)))
     return matches
 
@@ -155,8 +177,7 @@ class _Filters:
                 return rule, f"{matched} on {report.node}" if criterion in ("devnode", "protocol") and report.node else matched
         return None
 
-    def _matching_rule(self, *subject: str) -> FilterRule | None:
-        criterion, first, second = subject
+    def _matching_rule(self, criterion: str, first: str, second: str) -> FilterRule | None:
         if (criterion, first, second) not in self._match_cache:
             excepted = any(rule.criterion == criterion and rule.matches(first, second) for rule in self._exceptions)
             matching = (rule for rule in self._blacklist if rule.criterion == criterion and rule.matches(first, second))

@@ -6,8 +6,8 @@ from apply.config.host_facts import NO_HOST_FACTS, HostFacts
 from apply.config.model import Lun, Model
 from apply.config.option_conflicts import DEFAULT_POLLING_INTERVAL, SAN_PATH_ERR, fast_io_fail_conflict
 from apply.options.lookup import spelling_for_version
-from apply.options.option import Scope, ToolsVersion
-from apply.options.tables import OPTION_TABLES
+from apply.options.option import format_release
+from apply.options.tables import OPTIONS_BY_KEYWORD
 from apply.options.wwid import DM_WWID_LIMIT, AliasType
 from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
@@ -17,8 +17,6 @@ from store.codes.settings import MAP_REMOVED, SHARED_KEY
 from store.codes.table import hint_for
 from store.document import DEFAULTS, WWID_PREFIX
 from store.errors import abbreviate_list
-
-_BY_KEYWORD = {scope: {option.keyword: option for option in OPTION_TABLES[scope].values()} for scope in (Scope.DEFAULTS, Scope.WWID)}
 
 SHARED_KEY_REASON = "each node needs its own; with one for all, who fences one node takes the LUN from all"
 KEY_PER_NODE_HINT = hint_for(SHARED_KEY)
@@ -93,13 +91,12 @@ def check_unsupported_options(model: Model, hosts: HostFacts) -> list[Finding]:
     if oldest is None:
         return []
     version, node = oldest
-    sections = [(DEFAULTS, Scope.DEFAULTS, model.defaults)]
-    sections += [(WWID_PREFIX + lun.wwid, Scope.WWID, lun.options) for lun in model.luns.values() if lun.enabled]
+    sections = {DEFAULTS: model.defaults} | {WWID_PREFIX + lun.wwid: lun.options for lun in model.luns.values() if lun.enabled}
     problems = []
-    for key, scope, options in sections:
-        for option, value in ((_BY_KEYWORD[scope][keyword], value) for keyword, value in options.items()):
+    for key, options in sections.items():
+        for option, value in ((OPTIONS_BY_KEYWORD[keyword], value) for keyword, value in options.items()):
             if spelling_for_version(option, value, version) is None:
-                message = f"multipath-tools {_release(version)} of node {node} knows no {option.name} {value}; it is left out there"
+                message = f"multipath-tools {format_release(version)} of node {node} knows no {option.name} {value}; it is left out there"
                 problems.append(_warning("unsupported-option", key, message, option.name))
     return problems
 
@@ -109,8 +106,7 @@ def _lint_defaults(model: Model) -> Iterator[Finding]:
     yield from _check_queueing(DEFAULTS, options.get("no_path_retry"), options.get("features"))
     yield from _lint_section(DEFAULTS, options, {})
     loss = options.get("dev_loss_tmo", "infinity")
-    conflict = fast_io_fail_conflict(options)
-    if conflict:
+    if conflict := fast_io_fail_conflict(options):
         yield _warning("fast-io-fail-tmo", DEFAULTS, conflict, "fast-io-fail-tmo")
     retry = options.get("no_path_retry", "fail")
     if loss != "infinity" and retry.isdigit():
@@ -184,10 +180,6 @@ def _warning(code: str, key: str, message: str, option: str = "", hint: str = ""
 
 def _info(code: str, key: str, message: str, option: str = "", hint: str = "") -> Finding:
     return finding_at(code, key, message, option, hint, Severity.INFO)
-
-
-def _release(version: ToolsVersion) -> str:
-    return ".".join(map(str, version))
 
 
 def keyed_luns(model: Model) -> list[str]:

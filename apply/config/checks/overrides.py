@@ -1,28 +1,19 @@
-"""Checks of the overrides against the cluster: the options that they shadow, the oldest node's support, and blacklisted LUNs."""
+"""Checks of the overrides against the cluster: the options that they shadow, and the oldest node's support."""
 
 import shlex
 from collections.abc import Iterator, Sequence
 
-from apply.config.checks.blacklist import (
-    blacklisted_lun_problem,
-    blacklisted_luns,
-    blacklisted_map_problem,
-    blacklisted_unmanaged_maps,
-    new_matches,
-    unverifiable_rules,
-)
+from apply.config.checks.blacklist import unverifiable_rules
 from apply.config.host_facts import HostFacts
 from apply.config.model import Model
 from apply.config.option_conflicts import fast_io_fail_conflict
-from apply.options.option import Scope, ToolsVersion
-from apply.options.tables import OPTION_TABLES
+from apply.options.option import ToolsVersion, format_release
+from apply.options.tables import OPTIONS_BY_KEYWORD
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, first_release
 from apply.syntax.overrides import check_overrides_text, limit_problems, problem_at
 from apply.syntax.reader import Statement, read_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding
-
-_DEFAULTS_OPTIONS = frozenset(option.keyword for option in OPTION_TABLES[Scope.DEFAULTS].values() if option.rendered)
 
 
 def advise_overrides(model: Model, hosts: HostFacts) -> list[Finding]:
@@ -37,28 +28,6 @@ def advise_overrides(model: Model, hosts: HostFacts) -> list[Finding]:
     if oldest is not None:
         problems += _check_unsupported(FILE_GRAMMAR, statements, *oldest)
     return list(limit_problems(problems))
-
-
-def check_blacklist_change(before: Model, after: Model, hosts: HostFacts) -> list[Finding]:
-    """Report the blacklist rules that exclude paths as a result of the change from `before` to `after`.
-
-    Unmanaged maps are checked only if the overrides change, because other changes do not affect them.
-    """
-    if not after.overrides:
-        return []
-    enabled = {wwid for wwid, lun in after.luns.items() if lun.enabled}
-    earlier = {wwid for wwid, lun in before.luns.items() if lun.enabled}
-    wwids = enabled if before.overrides != after.overrides else enabled - earlier
-    matches = blacklisted_luns(read_conf(after.overrides).children, wwids, hosts)
-    if matches and before.overrides:
-        previous = blacklisted_luns(read_conf(before.overrides).children, earlier & wwids, hosts)
-        matches = new_matches(matches, previous)
-    problems = [blacklisted_lun_problem(loss) for loss in matches.values()]
-    if before.overrides != after.overrides and (maps := hosts.maps_except(enabled)):
-        hidden = blacklisted_unmanaged_maps(read_conf(after.overrides).children, maps)
-        previous = blacklisted_unmanaged_maps(read_conf(before.overrides).children, maps) if hidden and before.overrides else {}
-        problems += map(blacklisted_map_problem, new_matches(hidden, previous).values())
-    return problems
 
 
 def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator[Finding]:
@@ -79,35 +48,29 @@ def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator
             if configured is not None and configured != value:
                 message = f"{keyword} {value!r} goes before {configured!r} in the defaults entry of the configuration"
                 yield _precedence_problem(setting, message)
-            elif section.keyword == "defaults" and configured is None and keyword in _DEFAULTS_OPTIONS:
-                yield _precedence_problem(
-                    setting,
-                    f"{keyword} is an option of the configuration too",
-                    f"pathmesh defaults set {shlex.quote(f'{keyword}={value}')}",
-                )
+            elif section.keyword == "defaults" and configured is None and keyword in OPTIONS_BY_KEYWORD:
+                hint = f"pathmesh defaults set {shlex.quote(f'{keyword}={value}')}"
+                yield _precedence_problem(setting, f"{keyword} is an option of the configuration too", hint)
             if section.keyword == "overrides":
                 yield from _check_shadowed_devices(setting, devices)
                 exempt = sorted(wwid for wwid, lun in model.luns.items() if lun.options.get(keyword, value) != value)
                 if exempt:
                     more = f" and {len(exempt) - 1} more LUNs" if len(exempt) > 1 else ""
-                    yield _precedence_problem(
-                        setting, f"{keyword} {value!r} does not hold for LUN {exempt[0]}{more}: their own setting goes before"
-                    )
+                    message = f"{keyword} {value!r} does not hold for LUN {exempt[0]}{more}: their own setting goes before"
+                    yield _precedence_problem(setting, message)
 
 
 def _check_timeouts(root: Statement, model: Model) -> Iterator[Finding]:
     """Report sections that set one remote port timeout in conflict with the other, wherever the other is set."""
     overrides = root.merged("overrides")
-    devices = [device for parent in root.sections("devices") for device in parent.sections("device")]
+    devices = root.devices()
     protocols = [protocol for parent in root.sections("overrides") for protocol in parent.sections("protocol")]
     for section in [*root.sections("overrides"), *devices, *protocols]:
         own = section.values("fast_io_fail_tmo", "dev_loss_tmo")
         values = {**model.defaults, **own, **overrides} if section in devices else {**model.defaults, **overrides, **own}
-        conflict = fast_io_fail_conflict(values) if own else ""
-        if conflict:
-            yield problem_at(
-                "overrides-timeouts", next(s for s in section.children if s.keyword in own), conflict, severity=Severity.WARNING
-            )
+        if own and (conflict := fast_io_fail_conflict(values)):
+            first = next(setting for setting in section.children if setting.keyword in own)
+            yield problem_at("overrides-timeouts", first, conflict, severity=Severity.WARNING)
 
 
 def _check_shadowed_devices(setting: Statement, devices: Sequence[Statement]) -> Iterator[Finding]:
@@ -135,10 +98,6 @@ def _check_unsupported(grammar: SectionGrammar, statements: Sequence[Statement],
             required = first_release(statement.keyword, statement.value, spec)
         if required > tools:
             subject = statement.keyword if statement.value is None else f"{statement.keyword} {statement.value}"
-            message = f"multipath-tools {_release(tools)} of node {node} does not know {subject} and ignores it"
-            hint = f"it needs {_release(required)}"
+            message = f"multipath-tools {format_release(tools)} of node {node} does not know {subject} and ignores it"
+            hint = f"it needs {format_release(required)}"
             yield problem_at("overrides-unsupported", statement, message, hint, Severity.WARNING)
-
-
-def _release(version: ToolsVersion) -> str:
-    return ".".join(map(str, version))

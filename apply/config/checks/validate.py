@@ -6,22 +6,22 @@ sections. These never block an unrelated change.
 
 from collections.abc import Collection, Iterator
 
+from apply.config.checks.blacklist import check_blacklist_change
 from apply.config.checks.lint import advise_change, check_unsupported_options, keyed_luns, lint
-from apply.config.checks.overrides import advise_overrides, check_blacklist_change
+from apply.config.checks.overrides import advise_overrides
 from apply.config.checks.shadowed_options import advise_defaults, check_ignored_options, escalate_if_newly_set
 from apply.config.host_facts import NO_HOST_FACTS, HostFacts
 from apply.config.model import Model, build_model
 from apply.config.model_cache import AffectedSections, ModelBuilder, find_affected_sections
-from apply.options.lookup import storage_scope
+from apply.options.lookup import section_scope
 from apply.options.normalize import normalize_option_name, normalize_option_value
-from apply.options.option import Scope
 from apply.syntax import overrides as overrides_text
 from apply.syntax.overrides import limit_problems
 from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.codes.settings import OVERRIDES_ACCESS
-from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, changed_keys, config_keys
+from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, changed_keys, config_keys
 from store.errors import UsageError, abbreviate_list
 from store.section_config import MAX_CONFIG_BYTES, MAX_WWIDS, write_section
 
@@ -84,8 +84,6 @@ def _introduced_problems(
         *_check_removed_luns(before, after, new),
         *_check_proxmox_storages(before, after, hosts),
         *size_problems,
-    ]
-    problems += [
         *_advice(new, hosts, of_defaults=globals_changed),
         *advise_change(old, new, hosts),
         *check_blacklist_change(old, new, hosts),
@@ -108,11 +106,8 @@ def check_overrides(document: Document, text: str, hosts: HostFacts = NO_HOST_FA
     order = dict.fromkeys(document, (0, b""))
     rest = {key: options for key, options in document.items() if key != OVERRIDES}
     without, model = build_model(rest, order), build_model({**rest, OVERRIDES: {"text": text}}, order)
-    return list(
-        limit_problems(
-            [*overrides_text.check_new_overrides(text), *advise_overrides(model, hosts), *check_blacklist_change(without, model, hosts)]
-        )
-    )
+    advice = [*advise_overrides(model, hosts), *check_blacklist_change(without, model, hosts)]
+    return list(limit_problems([*overrides_text.check_new_overrides(text), *advice]))
 
 
 def _reword_removed_base(problem: Finding, before: Document, after: Document) -> Finding:
@@ -170,7 +165,7 @@ def _advice(model: Model, hosts: HostFacts, *, of_defaults: bool) -> list[Findin
 def _canonical_section(key: str, options: Options) -> dict[str, str]:
     if key == OVERRIDES:
         return dict(options)
-    scope = _scope(key, options)
+    scope = section_scope(key, options)
     result: dict[str, str] = {}
     for name, value in options.items():
         kebab = normalize_option_name(name)
@@ -183,14 +178,6 @@ def _canonical_section(key: str, options: Options) -> dict[str, str]:
             except UsageError:
                 continue
     return {name: value for name, value in result.items() if value and (name, value) != ("disable", "0")}
-
-
-def _scope(key: str, options: Options) -> Scope | None:
-    if key == DEFAULTS:
-        return Scope.DEFAULTS
-    if key.startswith(WWID_PREFIX):
-        return Scope.WWID
-    return storage_scope(options.get("type", "")) if key.startswith(STORAGE_PREFIX) else None
 
 
 def _check_lun_count(before: Document, after: Document) -> Finding | None:

@@ -13,14 +13,14 @@ from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
 from apply.options.normalize import normalize_option_value
 from apply.options.option import Scope
-from apply.options.wwid import parse_wwid
+from apply.options.wwid import FRIENDLY_NAME, parse_wwid
 from apply.syntax.reader import Statement
 from store.codes.entry import Severity
 from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, quote_for_message
 
 _WWIDS_LINE = re.compile(r"/([^/\s]+)/")
-_FRIENDLY_NAME = re.compile(r"mpath[a-z]+(?:-part\d+)?")
+_GENERATED_NAME = re.compile(FRIENDLY_NAME.pattern + r"(?:-part\d+)?")
 
 
 def read_bindings(text: str) -> Importer:
@@ -36,14 +36,13 @@ def read_bindings(text: str) -> Importer:
             present = imported.sections.get(key, document.get(key, {})).get("alias")
             if present == name:
                 continue
-            if _FRIENDLY_NAME.fullmatch(name):
+            if _GENERATED_NAME.fullmatch(name):
                 message = f"{name} is a name that multipathd gives by itself, and each node may give it to another LUN (not taken)"
                 imported.note("import-name", key, position, message, f"pathmesh {command}NAME", Severity.INFO)
             elif present:
-                imported.note(
-                    "import-name", key, position, f"the LUN is named {present} already, and that holds", f"pathmesh {command}{name}"
-                )
-            elif _is_configured_or_visible(key, document, hosts):
+                message = f"the LUN is named {present} already, and that holds"
+                imported.note("import-name", key, position, message, f"pathmesh {command}{name}")
+            elif key in document or hosts.lun_reports(wwid):
                 imported.sections.setdefault(key, {})["alias"] = name
                 imported.positions[key, "alias"] = position
             else:
@@ -69,7 +68,7 @@ def read_wwids(text: str) -> Importer:
             key = WWID_PREFIX + wwid
             if key in document:
                 continue
-            if _is_configured_or_visible(key, document, hosts):
+            if hosts.lun_reports(wwid):
                 imported.sections[key] = {}
                 imported.positions[key, ""] = position
             else:
@@ -86,10 +85,6 @@ def _note_unseen(imported: ImportedFile, wwid: str, position: Statement, command
     imported.note("import-unseen", WWID_PREFIX + wwid, position, f"no node sees the LUN {wwid} (not taken)", hint, Severity.INFO)
 
 
-def _is_configured_or_visible(key: str, document: Document, hosts: HostFacts) -> bool:
-    return key in document or bool(hosts.lun_reports(key.removeprefix(WWID_PREFIX)))
-
-
 def _parse_bindings(text: str, imported: ImportedFile) -> Iterator[tuple[str, str, Statement]]:
     for position, line in _lines(text):
         name, _, rest = line.replace(" = ", " ").partition(" ")
@@ -97,7 +92,7 @@ def _parse_bindings(text: str, imported: ImportedFile) -> Iterator[tuple[str, st
         if not wwid:
             continue
         try:
-            yield (name if _FRIENDLY_NAME.fullmatch(name) else normalize_option_value(Scope.WWID, "alias", name)), wwid, position
+            yield (name if _GENERATED_NAME.fullmatch(name) else normalize_option_value(Scope.WWID, "alias", name)), wwid, position
         except UsageError as error:
             imported.note(error.code, WWID_PREFIX + wwid, position, f"the name is not taken: {error.message}", error.hint)
 
@@ -114,7 +109,6 @@ def _parse_wwid(imported: ImportedFile, position: Statement, text: str) -> str:
     try:
         return parse_wwid(text)
     except UsageError as error:
-        imported.note(
-            error.code, "", position, f"not taken: {error.message if text else quote_for_message(text) + ' names no LUN'}", error.hint
-        )
+        reason = error.message if text else f"{quote_for_message(text)} names no LUN"
+        imported.note(error.code, "", position, f"not taken: {reason}", error.hint)
         return ""

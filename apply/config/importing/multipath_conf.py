@@ -125,9 +125,8 @@ def read_multipath_conf(text: str) -> ImportedFile:
         else:
             similar = closest_keyword(statement.keyword, tuple(FILE_GRAMMAR.sections))
             hint = f"did you mean {similar}?" if similar else ""
-            imported.note(
-                "import-unknown", "", statement, f"multipathd knows no section {statement.keyword[:60]!r}; nothing of it is taken", hint
-            )
+            message = f"multipathd knows no section {statement.keyword[:60]!r}; nothing of it is taken"
+            imported.note("import-unknown", "", statement, message, hint)
     imported.override_sections = [
         replace(parts[0], children=[_fix_spelling(child, FILE_GRAMMAR.sections[name]) for part in parts for child in part.children])
         for name, parts in override_sections.items()
@@ -144,12 +143,8 @@ def plan_import(imported: ImportedFile, document: Document, hosts: HostFacts, mo
     The rest of the document is kept. Imported settings that conflict with the document or with each other are skipped. Existing
     overrides are extended and never replaced.
     """
-    draft = ImportedFile(
-        {key: dict(options) for key, options in imported.sections.items()},
-        imported.override_sections,
-        list(imported.notes),
-        imported.positions,
-    )
+    sections = {key: dict(options) for key, options in imported.sections.items()}
+    draft = ImportedFile(sections, imported.override_sections, list(imported.notes), imported.positions)
     present = document.get(OVERRIDES, {}).get("text", "")
     if draft.override_sections and parse_conf(present)[1]:
         message = "the present overrides are not in order: those of the file are not taken"
@@ -186,12 +181,8 @@ def _import_lun(imported: ImportedFile, block: Statement) -> None:
         return
     wwid_statements = {child.value: child for child in block.children if child.keyword == "wwid"}
     if len(wwid_statements) > 1:
-        imported.note(
-            "import-duplicate",
-            "",
-            list(wwid_statements.values())[1],
-            "this section names two LUNs: what it says could be of either (not taken)",
-        )
+        message = "this section names two LUNs: what it says could be of either (not taken)"
+        imported.note("import-duplicate", "", list(wwid_statements.values())[1], message)
         return
     wwid = next(iter(wwid_statements), None)
     if wwid is None:
@@ -258,11 +249,7 @@ def _fix_spelling(statement: Statement, grammar: SectionGrammar) -> Statement:
         subgrammar = grammar.sections.get(statement.keyword)
         return replace(statement, children=[_fix_spelling(child, subgrammar) for child in statement.children]) if subgrammar else statement
     spec, name = grammar.keywords.get(statement.keyword), normalize_option_name(statement.keyword)
-    if (
-        spec is None
-        or name not in OPTION_TABLES[Scope.DEFAULTS]
-        or spec.reader.read(statement.value).effect not in (ValueEffect.IGNORED, ValueEffect.BREAKS)
-    ):
+    if spec is None or spec.reader.read(statement.value).effect not in (ValueEffect.IGNORED, ValueEffect.BREAKS):
         return statement
     try:
         option = conf_value(find_option(Scope.DEFAULTS, name), normalize_option_value(Scope.DEFAULTS, name, statement.value))
@@ -287,9 +274,8 @@ def _drop_invalid_overrides(imported: ImportedFile) -> None:
                 imported.note(problem.code, OVERRIDES, statement, f"{_reason(problem)} (not taken)", problem.hint)
         imported.override_sections = _without(imported.override_sections, {id(origin[problem.line - 1]) for problem in bad})
     else:
-        imported.note(
-            "overrides-more", OVERRIDES, imported.override_sections[0], "too much of these sections is wrong: nothing of them is taken"
-        )
+        message = "too much of these sections is wrong: nothing of them is taken"
+        imported.note("overrides-more", OVERRIDES, imported.override_sections[0], message)
         imported.override_sections = []
     imported.override_sections = [section for section in imported.override_sections if section.children]
 

@@ -95,14 +95,11 @@ def _bad_values(sections: tuple[Section, ...]) -> Iterator[Issue]:
 
 def section_positions(sections: tuple[Section, ...]) -> dict[tuple[str, str], int]:
     """Return the line numbers of sections and options, for use in messages."""
-    return {
-        key: line
-        for section in sections
-        for key, line in [
-            ((section.key, ""), section.line),
-            *(((section.key, normalize_option_name(name)), line) for name, line in section.option_lines.items()),
-        ]
-    }
+    positions = {}
+    for section in sections:
+        positions[section.key, ""] = section.line
+        positions |= {(section.key, normalize_option_name(name)): line for name, line in section.option_lines.items()}
+    return positions
 
 
 def read_json(text: str) -> ImportedSections | str:

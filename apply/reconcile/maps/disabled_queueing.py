@@ -75,8 +75,7 @@ def must_disable_again(before: NotQueueing, after: MapState, setting: str) -> bo
 
 def _devices(config: Statement, vendor: str, product: str) -> Iterator[dict[str, str]]:
     """Yield the device entries that apply to an array, in order of precedence."""
-    entries = [device.values() for section in config.sections("devices") for device in section.sections("device")]
-    for entry in reversed(entries):
+    for entry in (device.values() for device in reversed(config.devices())):
         if _matches(entry.get("vendor"), vendor) and _matches(entry.get("product"), product):
             yield entry
 

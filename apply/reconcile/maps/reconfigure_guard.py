@@ -19,6 +19,7 @@ from apply.multipathd.control import DaemonControl, ReconfigurePending
 from apply.multipathd.snapshot import MapStates, PathState
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
+from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps.disabled_queueing import NotQueueing, is_queueing_off, must_disable_again, queueing_settings, record_not_queueing
 from apply.reconcile.maps.side_effects import side_effects
 from apply.reconcile.maps.sizes import maps_at_risk, sizes_differ
@@ -171,10 +172,7 @@ class MapGuard:
         return abs(self._clock() - at) <= RESUME_SECONDS
 
     async def _load(self) -> LastReconfigure:
-        try:
-            return msgspec.msgpack.decode((await self._records.load(RECONFIGURE_KIND)).get(_KEY, b"\x80"), type=LastReconfigure)
-        except msgspec.MsgspecError:
-            return LastReconfigure()
+        return decode_record((await self._records.load(RECONFIGURE_KIND)).get(_KEY), LastReconfigure) or LastReconfigure()
 
     async def _store(self, last: LastReconfigure) -> None:
         if last.not_queueing or last.rejected:

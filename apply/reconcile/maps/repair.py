@@ -19,16 +19,10 @@ from apply.memo import PerKeyCache
 from apply.multipathd.control import DaemonControl
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
+from apply.reconcile.journal_store import decode_record
+from apply.reconcile.maps import tables
 from apply.reconcile.maps.drift import find_drift, has_stale_queueing, queued_io_message
-from apply.reconcile.maps.tables import (
-    PendingRepair,
-    RepairAction,
-    after_load,
-    after_reconfigure,
-    all_paths_usable,
-    before_reconfigure,
-    next_repair_action,
-)
+from apply.reconcile.maps.tables import PendingRepair, RepairAction
 from store.codes.finding import Finding
 from store.codes.maps import MAP_DIFFERS
 from store.document import changed_keys
@@ -79,7 +73,7 @@ class MapRepairer:
         self._before = self._before or views
         in_order = self._in_order_cache(views)
         degraded = {wwid: views[wwid] for wwid, fine in in_order.items() if not fine}
-        await self._store(before_reconfigure(pending, degraded, _regrouped(attempt, degraded)))
+        await self._store(tables.before_reconfigure(pending, degraded, _regrouped(attempt, degraded)))
 
     async def repair(self, attempt: Attempt) -> tuple[list[Finding], frozenset[str]]:
         """Perform the due repairs. Return notes about the configured maps that still drift, and their WWIDs.
@@ -96,11 +90,8 @@ class MapRepairer:
                 self._before = None
             if pending or self._before is not None or attempt.force:
                 live = await self._daemon.read()
-                if (
-                    self._before is not None
-                    or attempt.force
-                    or any(entry.before is not None and entry.left is None for entry in pending.values())
-                ):
+                uncompared = any(entry.before is not None and entry.left is None for entry in pending.values())
+                if self._before is not None or attempt.force or uncompared:
                     await self._compare(attempt, live)
                 live = await self._run_due_repairs(live)
         except PathmeshError:
@@ -133,7 +124,7 @@ class MapRepairer:
                 continue
             view, previous = views[wwid], pending.get(wwid, PendingRepair())
             reconfigured = before or (previous.before is not None and previous.left is None)  # False if a forced apply wrote nothing
-            repair = after_reconfigure(previous, before.get(wwid), view) if reconfigured else previous
+            repair = tables.after_reconfigure(previous, before.get(wwid), view) if reconfigured else previous
             if wwid in renamed:
                 repair = PendingRepair(lags=True)
             if wwid in attempt.desired.allow_list and has_stale_queueing(view.map):
@@ -147,7 +138,9 @@ class MapRepairer:
         pending = await self._load()
         views = await self._views(live) if pending else {}
         due = {
-            wwid: next_repair_action(repair, views.get(wwid)) for wwid, repair in pending.items() if wwid not in live.topology.unreadable
+            wwid: tables.next_repair_action(repair, views.get(wwid))
+            for wwid, repair in pending.items()
+            if wwid not in live.topology.unreadable
         }
         await self._store({wwid: PendingRepair() for wwid, step in due.items() if step is RepairAction.FORGET})
         loaded = [wwid for wwid, step in due.items() if step is RepairAction.LOAD and await self._daemon.reload_map(live.names[wwid])]
@@ -166,7 +159,7 @@ class MapRepairer:
                 await self._daemon.disable_queueing(live.names[wwid])
             live = await self._daemon.read()
         views = await self._views(live)
-        changed = {wwid: after_load(pending[wwid], views.get(wwid)) or PendingRepair() for wwid in loaded}
+        changed = {wwid: tables.after_load(pending[wwid], views.get(wwid)) or PendingRepair() for wwid in loaded}
         changed.update({wwid: msgspec.structs.replace(pending[wwid], ends_queueing=False) for wwid in ended})
         await self._store(changed)
         return live
@@ -190,9 +183,8 @@ class MapRepairer:
 
     async def _load(self) -> dict[str, PendingRepair]:
         if self._pending is None:
-            self._pending = {
-                wwid: repair for wwid, data in (await self._records.load(REPAIRS_KIND)).items() if (repair := _decode(data)) is not None
-            }
+            stored = await self._records.load(REPAIRS_KIND)
+            self._pending = {wwid: repair for wwid, data in stored.items() if (repair := decode_record(data, PendingRepair)) is not None}
         return self._pending
 
     async def _store(self, changed: Mapping[str, PendingRepair]) -> None:
@@ -207,7 +199,7 @@ class MapRepairer:
 
 
 def _is_in_order(view: MapView) -> bool:
-    return all_paths_usable(view) and not has_stale_queueing(view.map)
+    return tables.all_paths_usable(view) and not has_stale_queueing(view.map)
 
 
 def _regrouped(attempt: Attempt, wwids: Iterable[str]) -> Collection[str]:
@@ -221,10 +213,3 @@ def _regrouped(attempt: Attempt, wwids: Iterable[str]) -> Collection[str]:
 def _grouping(main: MainFile, wwid: str) -> list[str | None]:
     values = main.options_of(wwid)
     return [values.get(keyword) for keyword in _GROUPING]
-
-
-def _decode(data: bytes) -> PendingRepair | None:
-    try:
-        return msgspec.msgpack.decode(data, type=PendingRepair)
-    except msgspec.MsgspecError:
-        return None
