@@ -94,7 +94,7 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
 def maintenance(console: Console, name: str, state: str, expires: int | None, write: WriteOptions) -> None:
     """Begin or end a member's maintenance: what it reports is still shown, and makes no LUN and not the cluster look bad.
 
-    
+    \b
     Example:
       pathmesh member maintenance n3 on --expires 2h --reason "new HBA"
     """

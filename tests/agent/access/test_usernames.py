@@ -26,7 +26,7 @@ def test_a_hanging_lookup_holds_up_no_write_and_no_other_name(lone: Any, monkeyp
 
     monkeypatch.setattr(name_service, "user_name", user_name)
     for module in ("app", "connections"):
-        monkeypatch.setattr(f"agent.api.{module}.people", people)
+        monkeypatch.setattr(f"agent.api.{module}.username_cache", people)
     try:
         assert written("one") == written("two") == ("n1", str(me))
         wait_for("another's name", lambda: people.name(me + 1) == "bob")
