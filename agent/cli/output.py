@@ -89,12 +89,14 @@ def printable_line(text: str) -> str:
 
 def format_table(header: Sequence[str], rows: Iterable[Sequence[TableCell]], *, color: bool, indent: str = "") -> list[str]:
     """Return the lines of a table. Columns are as wide as their widest cell and two spaces apart, with no trailing spaces."""
-    plain = [[printable(_cell_text(cell)) for cell in row] for row in rows_list(rows)]
-    roles = [[cell.role if isinstance(cell, ColouredCell) else "" for cell in row] for row in rows_list(rows)]
+    rows = list(rows)
+    plain = [[printable(_cell_text(cell)) for cell in row] for row in rows]
+    roles = [[cell.role if isinstance(cell, ColouredCell) else "" for cell in row] for row in rows]
     widths = [len(title) for title in header]
     for row in plain:
         widths = [max(width, len(text)) for width, text in zip(widths, row, strict=True)]
-    lines = [paint_if(indent + _header_line(header, widths), "bold", color)] if any(header) else []
+    titles = indent + "  ".join(title.ljust(width) for title, width in zip(header, widths, strict=True)).rstrip()
+    lines = [paint(titles, "bold") if color else titles] if any(header) else []
     for row, row_roles in zip(plain, roles, strict=True):
         padded = [text.ljust(width) for text, width in zip(row, widths, strict=True)]
         last = max((i for i, text in enumerate(row) if text), default=0)
@@ -185,19 +187,5 @@ def format_value(value: Any) -> str:
     return str(value)
 
 
-def paint_if(text: str, role: str, color: bool) -> str:
-    """Return `text`, coloured if `color` is true."""
-    return paint(text, role) if color else text
-
-
-def rows_list(rows: Iterable[Sequence[TableCell]]) -> Sequence[Sequence[TableCell]]:
-    """Return the rows as a sequence that can be iterated more than once."""
-    return rows if isinstance(rows, list | tuple) else list(rows)
-
-
 def _cell_text(cell: TableCell) -> str:
     return cell.text if isinstance(cell, ColouredCell) else cell
-
-
-def _header_line(header: Sequence[str], widths: Sequence[int]) -> str:
-    return "  ".join(title.ljust(width) for title, width in zip(header, widths, strict=True)).rstrip()

@@ -108,3 +108,7 @@ def test_a_line_is_cut_by_what_is_seen_of_it() -> None:
 
 def test_counts_say_what_partial_means() -> None:
     assert format_counts({"healthy": 2, "partial": 1}, ("partial", "healthy")) == "1 down on some nodes, 2 healthy"
+
+
+def test_table_rows_may_be_an_iterator() -> None:
+    assert format_table(("A",), iter([["x"]]), color=False) == ["A", "x"]
