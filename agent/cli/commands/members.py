@@ -74,6 +74,8 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
         target = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
         if target is None:
             raise PathmeshError(f"no member named {name!r}", code="not-found", hint="see `pathmesh member ls`")
+        if console.output == "json":
+            console.json({"retired": name, "evicted": False, "dry_run": True})
         console.info(f"dry run: {name} ({target.get('role')}, {target.get('state')}) would be removed, nothing was written")
         return
     query = {"reason": write.reason}

@@ -405,3 +405,8 @@ def test_two_of_a_kind_are_one_line_that_names_both(capsys: pytest.CaptureFixtur
         "warning: one thing",
         "warning: another",
     ]
+
+
+def test_a_dry_run_of_retire_prints_json(run: Run) -> None:
+    result = run("member", "retire", "n2", "--dry-run", "--json")
+    assert json.loads(result.stdout) == {"retired": "n2", "evicted": False, "dry_run": True}
