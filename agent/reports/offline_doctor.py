@@ -139,7 +139,8 @@ def _has_checkpoint_table(database: sqlite3.Connection) -> bool:
 
 def _check_watermark(path: Path, watermark: Watermark | None, actor: bytes, epoch: int, clock: Vector) -> Iterator[Finding]:
     if watermark is None:
-        yield finding(GUARD_MISSING, f"{path.with_name(WATERMARK_FILE)}: there is none")
+        if not path.with_name(WATERMARK_FILE).exists():  # a damaged file has already been reported
+            yield finding(GUARD_MISSING, f"{path.with_name(WATERMARK_FILE)}: there is none")
     elif watermark.birth.actor != actor:
         yield finding(GUARD_MISMATCH, f"{path.with_name(WATERMARK_FILE)}: guards another node, {watermark.birth.name}")
     elif not watermark.is_consistent_with(epoch, clock):

@@ -144,3 +144,8 @@ async def test_a_database_in_use_is_left_alone(settings: Any) -> None:
         assert [finding.code for finding in check_offline(settings.source)] == ["already-running"]
     finally:
         await held.close()
+
+
+def test_a_damaged_watermark_file_is_not_also_reported_as_missing(settings: Any) -> None:
+    bad_guard(settings)
+    assert codes(settings) == ["guard-damaged"]
