@@ -42,10 +42,7 @@ def bind_socket(settings: ApiSettings) -> socket.socket:
         listener.listen(limit("api_clients"))
     except OSError as error:
         prefix = f"{error.filename}: " if error.filename else ""
-        raise UnavailableError(
-            f"{path}: the local socket cannot be made: {prefix}{error.strerror}",
-            code=SOCKET_FAILED,
-        ) from None
+        raise UnavailableError(f"{path}: the local socket cannot be made: {prefix}{error.strerror}", code=SOCKET_FAILED) from None
     return listener
 
 

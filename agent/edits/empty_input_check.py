@@ -30,10 +30,7 @@ def check_overrides_not_emptied(text: str, current: Options | None, command: str
     `command` is shown in the hint as the way to clear the overrides deliberately.
     """
     if not _has_section(text) and _has_section((current or {}).get("text", "")):
-        raise NoSection(
-            "there is no section in it: all overrides would go",
-            f"if that is meant, say it: `{command}`",
-        )
+        raise NoSection("there is no section in it: all overrides would go", f"if that is meant, say it: `{command}`")
 
 
 def _has_section(text: str) -> bool:

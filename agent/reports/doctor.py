@@ -19,13 +19,7 @@ from gossip.peers.peer import SESSION_ACTIVE_MS, Peer
 from gossip.runner import boottime_ms
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.sockets import check_file_limit
-from store.codes.cluster import (
-    ADVERTISES_LOOPBACK,
-    DISK_LOW,
-    ENDPOINT_DIFFERS,
-    NOT_CONNECTED,
-    REACH,
-)
+from store.codes.cluster import ADVERTISES_LOOPBACK, DISK_LOW, ENDPOINT_DIFFERS, NOT_CONNECTED, REACH
 from store.codes.entry import Severity
 from store.codes.files import FILE_LIMIT
 from store.codes.finding import Finding, Subject, finding

@@ -7,17 +7,8 @@ from dataclasses import fields
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from agent.settings.schema import (
-    SETTINGS_TABLES,
-    AlertsSettings,
-    Settings,
-    value_type_of,
-)
-from agent.settings.value_types import (
-    WILDCARDS,
-    OneOf,
-    is_loopback,
-)
+from agent.settings.schema import SETTINGS_TABLES, AlertsSettings, Settings, value_type_of
+from agent.settings.value_types import WILDCARDS, OneOf, is_loopback
 from store.codes.files import SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
 from store.errors import UnavailableError, UsageError
 from store.limits import limit

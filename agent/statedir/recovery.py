@@ -312,17 +312,11 @@ def _load_replica(identity: NodeIdentity, loaded: StoredState, settings: Setting
         checkpoint = decode_checkpoint(loaded.checkpoint) if loaded.checkpoint is not None else None
         return Replica(identity.cluster_id, verify_signature, (decode_edit(raw) for raw in loaded.log), checkpoint)
     except (EditError, ValueError) as error:
-        raise UnavailableError(
-            f"{settings.node.state_dir}: the log of edits is damaged: {error}",
-            code=DATABASE_CORRUPT,
-        ) from None
+        raise UnavailableError(f"{settings.node.state_dir}: the log of edits is damaged: {error}", code=DATABASE_CORRUPT) from None
 
 
 def _mismatch_error(directory: Path, actual: str, expected: str) -> UsageError:
-    return UsageError(
-        f"{directory}/{WATERMARK_FILE}: guards {expected}, not {actual} here",
-        code=GUARD_MISMATCH,
-    )
+    return UsageError(f"{directory}/{WATERMARK_FILE}: guards {expected}, not {actual} here", code=GUARD_MISMATCH)
 
 
 def _watermark_missing_message(directory: Path, watermark_error: str) -> str:

@@ -118,10 +118,7 @@ def write_watermark(state_dir: Path, watermark: Watermark) -> None:
     try:
         atomic_file.write(path, encode_watermark(watermark))
     except OSError as error:
-        raise UnavailableError(
-            f"{path}: cannot be written: {error.strerror}",
-            code=GUARD_NOT_WRITTEN,
-        ) from None
+        raise UnavailableError(f"{path}: cannot be written: {error.strerror}", code=GUARD_NOT_WRITTEN) from None
 
 
 class WatermarkFile:
