@@ -177,9 +177,9 @@ def _bursts(page: Page, change: Callable[[int, int], None], rounds: int) -> tupl
     degraded = False
 
     def altered(route: Route) -> None:
-        answer = route.on_fetch()
+        answer = route.fetch()
         body = answer.json()
-        whole = route.on_fetch(url=route.request.url.partition("&changed_since")[0]).json()
+        whole = route.fetch(url=route.request.url.partition("&changed_since")[0]).json()
         body["resources"] = [row for row in whole["resources"] if row["kind"] == "multipath.map"]
         for row in body["resources"]:
             for name in list(row["cells"])[:CELLS_PER_ROW]:
