@@ -64,7 +64,7 @@ async def test_what_was_there_once_is_missed_also_after_a_restart() -> None:
     assert rig.state() == "healthy"
     assert rig.told()[PROXMOX_STORAGES].detail == {"storages": {"proxmox:vm": {"type": "lvmthin", "luns": [A], "nodes": []}}}
     await rig.loop.poll()
-    rig.host.known = NOWHERE
+    rig.host.lvm_state = NOWHERE
     assert rig.state() == "missing"
     rig.loop = rig.started()
     assert rig.state() is None
@@ -75,7 +75,7 @@ async def test_what_was_there_once_is_missed_also_after_a_restart() -> None:
 async def test_only_of_what_is_shared_another_node_tells_where_it_should_be() -> None:
     for storage, state in ((SHARED, "missing"), (OWN, None)):
         rig = Rig(storage)
-        rig.host.known = NOWHERE
+        rig.host.lvm_state = NOWHERE
         rig.elsewhere = {"n1": [A]}
         assert rig.state() is None, "its own word is no other node's"
         rig.elsewhere = {"n2": [A]}
@@ -86,7 +86,7 @@ async def test_only_of_what_is_shared_another_node_tells_where_it_should_be() ->
 async def test_only_a_shared_storage_needs_its_luns_on_its_other_nodes(shared: bool, nodes: list[str]) -> None:
     rig = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared, nodes=frozenset({"N1", "n2"})))
     assert rig.told()[PROXMOX_STORAGES].detail["storages"]["proxmox:vm"]["nodes"] == nodes
-    rig.loop, rig.host.known, rig.elsewhere = rig.started(), NOWHERE, {"n2": [A]}
+    rig.loop, rig.host.lvm_state, rig.elsewhere = rig.started(), NOWHERE, {"n2": [A]}
     assert rig.state() == ("missing" if shared else None)
 
 
@@ -116,7 +116,7 @@ async def test_an_own_pool_forgets_the_lun_of_another_node_unless_it_was_here(tm
 
 async def test_a_lun_that_was_given_to_other_nodes_is_not_missed() -> None:
     rig = Rig(SHARED)
-    rig.host.known, rig.elsewhere = NOWHERE, {"n2": [A]}
+    rig.host.lvm_state, rig.elsewhere = NOWHERE, {"n2": [A]}
     for nodes, state in (("n2", None), ("n1,n2", "missing")):
         rig.view.config.model = build_model({f"wwid/{A}": {"nodes": nodes}}, {})
         assert rig.state() == state
