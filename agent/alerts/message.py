@@ -7,7 +7,7 @@ from agent.alerts.problem_tracker import AlertProblem
 from agent.alerts.schedule import AlertKind, DueAlert
 from agent.diagnosis.grouping import group_findings
 from agent.diagnosis.rank import LAST_PATH_LABEL, RANK_OK, is_last_path, paths_rank
-from agent.view.matrix.cell_json import format_timestamp
+from agent.view.time_format import format_timestamp
 from store.codes.entry import Severity
 from store.codes.table import worst_first
 from store.errors import abbreviate_list

@@ -19,7 +19,7 @@ import structlog
 from agent.access.quotas import SlotHolder, SlotQuota
 from agent.debounce import Debouncer
 from agent.events.kinds import AGENT_STOPPED, EVENT_KINDS
-from agent.view.matrix.cell_json import format_timestamp
+from agent.view.time_format import format_timestamp
 from store.errors import PathmeshError
 from store.limits import limit
 

@@ -9,7 +9,7 @@ from agent.membership.admins import require_admin
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.cluster_view import ClusterView
 from agent.view.expiry.maintenance import PREFIX, Maintenance, maintenance_reason, maintenance_value
-from agent.view.matrix.cell_json import format_timestamp
+from agent.view.time_format import format_timestamp
 from gossip.engine import Engine
 from gossip.join.messages import JoinCode, JoinMember, JoinReply, JoinRequest
 from gossip.join.tokens import TokenStore

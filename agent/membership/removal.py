@@ -4,7 +4,7 @@ from typing import Any
 
 from agent.edits.writer import EditWriter
 from agent.membership.admins import require_admin
-from agent.view.matrix.cell_json import format_timestamp
+from agent.view.time_format import format_timestamp
 from gossip.engine import Engine
 from store.document import WWID_PREFIX, in_document
 from store.errors import ConflictError, UsageError, abbreviate_list

@@ -12,7 +12,7 @@ from agent.reports.node_findings import list_names
 from agent.statedir.bootstrap import advertised_endpoint
 from agent.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
 from agent.view.connectivity import describe_broken_links, read_connectivity
-from agent.view.matrix.cell_json import approximate_duration
+from agent.view.time_format import approximate_duration
 from apply.config import recheck_wwid
 from gossip.peers.failure_detector import PeerStatus
 from gossip.peers.peer import SESSION_ACTIVE_MS, Peer

@@ -6,7 +6,7 @@ from agent.edits.history.edit_json import short_edit_id
 from agent.membership.admins import admin_names
 from agent.node import Node
 from agent.statedir.node_identity import rejoin_steps
-from agent.view.matrix.cell_json import approximate_duration
+from agent.view.time_format import approximate_duration
 from gossip.sync import quotas
 from gossip.sync.actor_choice import Continuity
 from store.codes.cluster import (

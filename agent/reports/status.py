@@ -11,8 +11,9 @@ import msgspec
 from agent.node import Node
 from agent.reports.diagnose import current_diagnosis
 from agent.reports.nvme import subsystem_json
-from agent.view.matrix.cell_json import cell_json, format_timestamp
+from agent.view.matrix.cell_json import cell_json
 from agent.view.single_flight import join_json_array
+from agent.view.time_format import format_timestamp
 from apply.cells.apply_outcome import ApplyDetail, ReportedError
 from apply.cells.multipath_map import MapDetail
 from apply.options.wwid import device_path

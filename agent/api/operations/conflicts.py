@@ -13,7 +13,7 @@ from agent.edits.history.edit_json import explain_winner
 from agent.edits.history.previous_values import PreviousValue
 from agent.node import Node
 from agent.view.lun_names import lun_names
-from agent.view.matrix.cell_json import format_timestamp
+from agent.view.time_format import format_timestamp
 from apply.options.normalize import option_texts
 from store.document import WWID_PREFIX
 from store.errors import UsageError

@@ -15,7 +15,7 @@ from agent.access.web_sessions import WebSession
 from agent.api.requests import json_response
 from agent.api.routes import WRITE, Operation
 from agent.node import Node
-from agent.view.matrix.cell_json import format_timestamp
+from agent.view.time_format import format_timestamp
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 

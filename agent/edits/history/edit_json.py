@@ -7,7 +7,7 @@ from typing import Any
 from agent.edits.history.previous_values import KeyHistory, edit_sort_key
 from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
 from agent.view.expiry.maintenance import maintenance_reason
-from agent.view.matrix.cell_json import format_timestamp
+from agent.view.time_format import format_timestamp
 from store.document import WWID_PREFIX, Options
 from store.errors import abbreviate_list
 from store.replica.audit_user import audit_user_of, format_author

@@ -5,7 +5,7 @@ from typing import Any
 
 from agent.edits.history.log import EditHistory
 from agent.view.cluster_view import ClusterView
-from agent.view.matrix.cell_json import approximate_duration, format_timestamp
+from agent.view.time_format import approximate_duration, format_timestamp
 from apply.cells.apply_outcome import ApplyDetail, ApplyState, ReportedError
 from gossip.engine import Engine
 from store.document import in_document

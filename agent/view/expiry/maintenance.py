@@ -7,7 +7,7 @@ A window is stored under `ack/maintenance/<name>`, which editors may write. Its 
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from agent.view.matrix.cell_json import format_timestamp
+from agent.view.time_format import format_timestamp
 from store.document import Options
 
 PREFIX = "ack/maintenance/"

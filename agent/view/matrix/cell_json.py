@@ -1,17 +1,15 @@
-"""The public JSON form of cells, rows and timestamps.
+"""The public JSON form of cells and rows.
 
 A cell's detail comes from another node, which may run another version or be malicious. Values that do not have the expected form
 are omitted.
 """
 
 from collections.abc import Callable
-from datetime import UTC, datetime
-from functools import lru_cache
-from math import isfinite
 from typing import Any, NamedTuple
 
 from msgspec import UNSET
 
+from agent.view.time_format import format_timestamp
 from apply.cells.apply_outcome import APPLIED_CLOCK
 from apply.cells.multipath_map import MapDetail, MapMeasures, ReportedAcceptance, listed_paths, no_paths
 from apply.health.classify import PathClass
@@ -20,16 +18,6 @@ from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView, La
 from store.health.detail import read_detail
 from store.health.matrix import CellState, EffectiveCell, Row
 from store.replica.audit_user import sanitize_user_name
-
-_LAST_SECOND = 253_402_300_799
-"""The end of the year 9999, the latest time that RFC 3339 can express."""
-
-
-@lru_cache(maxsize=4096)
-def format_timestamp(seconds: float) -> str:
-    """Format a Unix time as RFC 3339 in UTC, to the second. Out-of-range values from a peer's clock are clamped."""
-    clamped = min(max(seconds, 0), _LAST_SECOND) if isfinite(seconds) else 0
-    return datetime.fromtimestamp(clamped, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 class StateSince(NamedTuple):
@@ -115,14 +103,6 @@ def row_json(row: Row, seq: Callable[[str, str, str], int]) -> dict[str, Any]:
     """Return the JSON form of a matrix row."""
     nodes = {node: cell_json(effective, seq(node, row.kind, row.id)) for node, effective in row.nodes.items()}
     return {"kind": row.kind, "id": row.id, "state": row.state.value, "nodes": nodes}
-
-
-def approximate_duration(seconds: float) -> str:
-    """Format a duration in the largest unit that gives a value of at least two."""
-    for size, unit in ((86400, "days"), (3600, "hours"), (60, "minutes")):
-        if seconds >= 2 * size:
-            return f"{seconds // size:.0f} {unit}"
-    return f"{seconds:.0f} s"
 
 
 _BLOCKING_CODES = frozenset({IO_HANGS, SUSPENDED})

@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.view.matrix.cell_json import approximate_duration, blocks_io, cell_json, format_timestamp, map_problem_codes, row_json
+from agent.view.matrix.cell_json import blocks_io, cell_json, map_problem_codes, row_json
+from agent.view.time_format import approximate_duration, format_timestamp
 from apply.cells.multipath_map import no_paths
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState, EffectiveCell, RollUp, Row
