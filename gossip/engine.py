@@ -16,7 +16,6 @@ All times are integer milliseconds of one clock that keeps running during suspen
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from gossip.causal_stability import MemberClocks, Stability
 from gossip.dispatch import Dispatcher
@@ -29,6 +28,7 @@ from gossip.events import (
     LocalEdit,
     LocalSnapshot,
     Located,
+    RandomSource,
     Rebased,
     RebaseFailed,
     SendRefused,
@@ -55,9 +55,6 @@ from store.replica.clocks import Dot, Vector
 from store.replica.edits import SignedEdit
 from store.replica.replica import Replica
 
-if TYPE_CHECKING:
-    from random import Random
-
 TICK_MS = 500
 FAST_TICK_MS = 100
 """Tick interval while a short deadline is pending, such as a delayed push or the verdict on a lost peer."""
@@ -75,7 +72,7 @@ class Engine:
         identity: EngineIdentity,
         replica: Replica,
         streams: Mapping[str, HealthStream],
-        random: "Random",
+        random: RandomSource,
         now_ms: int,
         *,
         pull_ms: int = 1_000,

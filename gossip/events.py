@@ -6,8 +6,9 @@ Until then, its edits are not advertised, acknowledged or recorded as seen.
 Recordings store the class and field names of events, so those names must not change.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableSequence, Sequence
 from dataclasses import dataclass, field
+from typing import Any, Protocol, TypeVar
 
 import msgspec
 
@@ -18,6 +19,21 @@ from store.document import Options
 from store.health.cells import Cell
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, SignedEdit
+
+_Item = TypeVar("_Item")
+
+
+class RandomSource(Protocol):
+    """The part of `random.Random` that the engine uses. The caller supplies it, so that a run can be replayed."""
+
+    def choice(self, seq: Sequence[_Item], /) -> _Item: ...
+    def sample(self, population: Sequence[_Item], k: int, /) -> list[_Item]: ...
+    def shuffle(self, items: MutableSequence[Any], /) -> None: ...
+    def randrange(self, stop: int, /) -> int: ...
+    def uniform(self, low: float, high: float, /) -> float: ...
+    def randbytes(self, count: int, /) -> bytes: ...
+    def getstate(self) -> tuple[Any, ...]: ...
+    def setstate(self, state: tuple[Any, ...], /) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,10 +4,9 @@ import itertools
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from gossip.causal_stability import MemberClocks
-from gossip.events import EngineEffect, Publish, Send
+from gossip.events import EngineEffect, Publish, RandomSource, Send
 from gossip.health_streams import HealthStreams
 from gossip.wire.messages import SESSION_BYTES, WireMessage
 from store.codes.entry import Code
@@ -16,9 +15,6 @@ from store.replica.auth.members import Member
 from store.replica.clocks import Dot
 from store.replica.edits import Verify
 from store.replica.replica import Replica
-
-if TYPE_CHECKING:
-    from random import Random
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +50,7 @@ class EngineState:
     clocks: MemberClocks
     health: HealthStreams
     counters: Counter[str]
-    random: "Random"
+    random: RandomSource
     effects: list[EngineEffect] = field(default_factory=list)
     nonces: Iterator[int] = field(default_factory=lambda: itertools.count(1))
     """The source of ping nonces."""

@@ -13,12 +13,10 @@ about log N hops.
 
 import hashlib
 from collections.abc import Collection, Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
+from gossip.events import RandomSource
 from store.limits import limit
-
-if TYPE_CHECKING:
-    from random import Random
 
 EXTRA_DEGREE = 5
 """Average connections per node beyond log2 N. With this many, the graph stays connected while a quarter of the nodes are down."""
@@ -79,7 +77,7 @@ def fanout(count: int) -> int:
     return (count - 1).bit_length() + 1
 
 
-def choose_push_targets(view: OverlayView, open_names: Sequence[str], count: int, random: "Random") -> list[str]:
+def choose_push_targets(view: OverlayView, open_names: Sequence[str], count: int, random: RandomSource) -> list[str]:
     """Choose the connected peers to push to in a cluster of `count` members: the ring neighbours, then random others."""
     if view.full_mesh:
         return list(open_names)

@@ -4,8 +4,9 @@ from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from gossip.events import RandomSource
 from gossip.health_streams import ReplyCursor
 from gossip.wire.messages import Hello, WireMessage
 from store.limits import limit
@@ -74,10 +75,6 @@ class PeerSessions:
     def refuses(self, session: bytes) -> bool:
         """Return whether this session was refused as the newer of two concurrent ones."""
         return session in self._refused
-
-
-if TYPE_CHECKING:
-    from random import Random
 
 
 @dataclass(slots=True)
@@ -155,7 +152,7 @@ MessageHandlers = dict[type[WireMessage], Callable[[Peer, Any, int], None]]
 class RandomRoundRobin:
     """Randomized round-robin selection: each peer is chosen once per round, and each round has a new order."""
 
-    def __init__(self, random: "Random") -> None:
+    def __init__(self, random: RandomSource) -> None:
         self._random = random
         self._queue: list[str] = []
 

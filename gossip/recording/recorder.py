@@ -15,12 +15,11 @@ recording contains no secrets. It does contain this node's signatures, because a
 import hashlib
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from gossip.engine import Engine
-from gossip.events import EngineEffect, EngineEvent
+from gossip.events import EngineEffect, EngineEvent, RandomSource
 from gossip.recording.encoding import RecordedHealth, event_to_record, record_to_event
 from gossip.state import EngineIdentity
 from gossip.wire import codec
@@ -33,9 +32,6 @@ from store.replica.auth.members import Member
 from store.replica.checkpoint import decode_checkpoint, encode_checkpoint
 from store.replica.edits import Verify, decode_edit
 from store.replica.replica import Replica
-
-if TYPE_CHECKING:
-    from random import Random
 
 RECORDING_VERSION = 1
 _MAGIC = "pathmesh-recording"
@@ -86,7 +82,7 @@ class EngineImage(msgspec.Struct, frozen=True):
         return self.signatures.get(_tag(body)) or hashlib.sha512(body).digest()
 
 
-def start_from_image(image: EngineImage, random: "Random", verify: Verify) -> tuple[Engine, list[EngineEffect]]:
+def start_from_image(image: EngineImage, random: RandomSource, verify: Verify) -> tuple[Engine, list[EngineEffect]]:
     """Start an engine from an image, and return it with its initial effects. `random` is reset to the recorded state.
 
     Raises RecordingError if the image is damaged.
@@ -111,7 +107,7 @@ def initial_image(
     identity: EngineIdentity,
     replica: Replica,
     streams: Mapping[str, HealthStream],
-    random: "Random",
+    random: RandomSource,
     now_ms: int,
     options: EngineOptions,
 ) -> EngineImage:
@@ -130,7 +126,7 @@ def initial_image(
     )  # fmt: skip
 
 
-def running_image(engine: Engine, random: "Random", now_ms: int, options: EngineOptions) -> tuple[EngineImage, tuple[EngineEvent, ...]]:
+def running_image(engine: Engine, random: RandomSource, now_ms: int, options: EngineOptions) -> tuple[EngineImage, tuple[EngineEvent, ...]]:
     """Return the image of a running engine as if it restarted now, and the events that restore its connections."""
     me = engine.identity
     others = {name: stream for name, stream in engine.health.streams.items() if name != me.name}
