@@ -100,7 +100,8 @@ def _size_errors(size: int, minimum: int | None, maximum: int | None, unit: str,
 def _describe_value(value: Any) -> str:
     if value is None or isinstance(value, bool):
         return json.dumps(value)
-    return {dict: "an object", list: "an array", str: "a string"}.get(type(value), "a number")
+    names: dict[type, str] = {dict: "an object", list: "an array", str: "a string"}
+    return names.get(type(value), "a number")
 
 
 def _field_location(location: str, name: str) -> str:
