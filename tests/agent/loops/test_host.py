@@ -132,7 +132,7 @@ def test_who_knows_less_than_was_in_effect_removes_nothing(node: Any) -> None:
     config = node.node.view.config
 
     async def may_remove(told: bool) -> bool:
-        found: bool = await node.node.host._removal_gate.may_remove(config, explicit=told)
+        found: bool = await loop._removal_gate.may_remove(config, explicit=told)
         return found
 
     assert node.run(may_remove(False))
