@@ -18,6 +18,11 @@ def escape_unprintable(error: object) -> str:
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in str(error))
 
 
+def format_author(node: object, person: object) -> str:
+    """Format the author of an edit as `alice@n1`, or as the node alone if no user is recorded."""
+    return f"{person}@{node}" if person else str(node)
+
+
 def abbreviate_list(names: Sequence[str], max_shown: int) -> str:
     """Join the first `max_shown` names and count the rest, as in "a, b and 3 more"."""
     return ", ".join(names[:max_shown]) + (f" and {len(names) - max_shown} more" if len(names) > max_shown else "")

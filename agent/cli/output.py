@@ -4,8 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from store.errors import redact_tokens
-from store.replica.audit_user import format_author
+from store.errors import format_author, redact_tokens
 from store.text_decoding import escape_undecoded_bytes, is_visible_char
 
 

@@ -22,9 +22,10 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.codes.finding import Finding
+from store.errors import format_author
 from store.health.matrix import Freshness
 from store.limits import limit
-from store.replica.audit_user import audit_user_of, format_author
+from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, MemberState
 from store.replica.clocks import Actor, Dot
 from store.replica.registers import RegisterMap

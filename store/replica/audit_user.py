@@ -39,8 +39,3 @@ def audit_user_of(signed: SignedEdit | None) -> str | None:
 def sanitize_user_name(name: str) -> str:
     """Truncate a name to its limit and replace unprintable characters with `?`."""
     return "".join(c if c.isprintable() else "?" for c in name[: limit("person_chars")])
-
-
-def format_author(node: object, person: object) -> str:
-    """Format the author of an edit as `alice@n1`, or as the node alone if no user is recorded."""
-    return f"{person}@{node}" if person else str(node)

@@ -15,7 +15,8 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from store.document import Options
-from store.replica.audit_user import audit_user_of, format_author
+from store.errors import format_author
+from store.replica.audit_user import audit_user_of
 from store.replica.clocks import Dot, covers
 from store.replica.edits import Edit, SignedEdit
 from store.replica.registers import replaces

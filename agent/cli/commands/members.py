@@ -11,8 +11,7 @@ from agent.cli.commands.member_recovery import anew, evict, fallen, find, promot
 from agent.cli.console import Console
 from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest, state_cell
 from agent.cli.writes import Duration, WriteOptions, checked_client, succeed_if_exists, write_options
-from store.errors import PathmeshError
-from store.replica.audit_user import format_author
+from store.errors import PathmeshError, format_author
 
 TOKENS_ROUTE = "/v1/members/tokens"
 LEVEL_ROUTE = "/v1/cluster/level"

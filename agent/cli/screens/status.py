@@ -31,8 +31,7 @@ from store.codes.cluster import CONFLICTS
 from store.codes.finding import decode_note
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.codes.table import describe_code, hint_for
-from store.errors import abbreviate_list
-from store.replica.audit_user import format_author
+from store.errors import abbreviate_list, format_author
 
 BAD_LUNS_SHOWN = 20
 GOOD_LUNS_SHOWN = 12

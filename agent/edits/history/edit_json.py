@@ -9,8 +9,8 @@ from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
 from agent.view.expiry.maintenance import maintenance_reason
 from agent.view.time_format import format_timestamp
 from store.document import WWID_PREFIX, Options
-from store.errors import abbreviate_list
-from store.replica.audit_user import audit_user_of, format_author
+from store.errors import abbreviate_list, format_author
+from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, read_member
 from store.replica.clocks import Dot, covers
 from store.replica.edits import LATE, Edit, SignedEdit

@@ -20,9 +20,9 @@ from agent.view.cluster_view import ClusterView
 from agent.view.lun_names import lun_names
 from gossip.engine import Engine
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Options, in_document
-from store.errors import ConflictError, UsageError
+from store.errors import ConflictError, UsageError, format_author
 from store.limits import limit
-from store.replica.audit_user import audit_user_of, format_author
+from store.replica.audit_user import audit_user_of
 from store.replica.auth.members import MEMBER_PREFIX
 from store.replica.clocks import ACTOR_BYTES, Dot, Vector
 from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
