@@ -138,11 +138,11 @@ class Agent:
         self.engine = engine = Engine(identity, scribe.replica(*disk.log.edits), streams, Random(nonce), boottime_ms())
         member = engine.replica.registry.by_name[name]
         self.settings = Settings(node=NodeSettings(name=name, state_dir=host.root), gossip=GossipSettings(advertise=member.endpoint))
-        self.birth, self.view, self.alarms = NodeIdentity(name, identity.actor, scribe.cluster, "san"), ClusterView(engine), Alarms()
+        self.identity, self.view, self.alarms = NodeIdentity(name, identity.actor, scribe.cluster, "san"), ClusterView(engine), Alarms()
         self.transport = MemoryTransport(cluster.network, member.curve_key, member.endpoint, engine.allowed, self._received)
         self.runner = Runner(engine, self.transport, disk.log, published=self._published, alarmed=lambda _: None)
         self.writer = EditWriter(engine, self.runner, self.view)
-        self.members = MemberAdmin(engine, self.writer, self.view, TokenStore(disk.records), self.birth)
+        self.members = MemberAdmin(engine, self.writer, self.view, TokenStore(disk.records), self.identity)
         self._state = HostState(name, MultipathSettings(udev="off"))
         self._polling = PollLoop(
             self._state,
@@ -154,14 +154,14 @@ class Agent:
             storages=list,
             uptime=lambda: 86_400,
         )
-        self.host, self.clock_skew, self.port_errors = self, SimpleNamespace(known=dict), {}
-        self.logins, self.keys = SimpleNamespace(fault=""), SimpleNamespace(awaits_signature=False)
+        self.host, self.clock_skew, self.port_errors = self, SimpleNamespace(offsets=dict), {}
+        self.logins, self.keys = SimpleNamespace(server_error=""), SimpleNamespace(awaits_signature=False)
         with patch("agent.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
             self.alerts = Alerts(self, disk.records)
         self.runner._perform(engine.start(boottime_ms()))
 
     @property
-    def reach(self) -> Any:
+    def connectivity(self) -> Any:
         return self._polling.connectivity
 
     async def poll(self) -> None:

@@ -68,7 +68,7 @@ async def ask(agent: Any) -> Answers:
     status = json.loads(await status_body(agent))
     matrix = json.loads(bytes((await get_matrix(agent, Request({"type": "http", "headers": [], "query_string": b""}))).body))
     check = await check_document(agent, lun=None, on=None, storage=None, per_lun=False)
-    own_check = await check_document(agent, lun=None, on=agent.birth.name, storage=None, per_lun=True)
+    own_check = await check_document(agent, lun=None, on=agent.identity.name, storage=None, per_lun=True)
     families = text_string_to_metric_families((await metrics_text(agent)).decode())
     metrics = {family.name: {sample.labels.get("wwid", ""): int(sample.value) for sample in family.samples} for family in families}
     return Answers(

@@ -122,7 +122,7 @@ class Sequences(RuleBasedStateMachine):
     @rule(node=a_node, wwid=a_lun)
     def paths_are_accepted(self, node: str, wwid: str) -> None:
         agent, lun = self._admin(), self.truth.luns[node, wwid]
-        options: dict[str, Any] = {"by": agent.birth.name, "reason": "", "expires_seconds": None, "dry_run": False}
+        options: dict[str, Any] = {"by": agent.identity.name, "reason": "", "expires_seconds": None, "dry_run": False}
         try:
             self._run(accept_paths(agent.view, agent.writer, wwid, [node], **options))
         except UsageError:
