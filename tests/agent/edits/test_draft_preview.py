@@ -17,7 +17,7 @@ NOW = {"defaults": {"polling-interval": "5"}, f"wwid/{A}": {"alias": "a"}}
 def picture(document: Any, **versions: object) -> Any:
     """A picture of a configuration, and of members with these releases of the tools."""
     config = SimpleNamespace(members=frozenset(versions), order={}, model=build_model(document, {}))
-    return SimpleNamespace(config=config, models=build_model, node_facts=lambda name: NodeFacts(tools_version=versions[name]))
+    return SimpleNamespace(config=config, model_cache=build_model, node_facts=lambda name: NodeFacts(tools_version=versions[name]))
 
 
 def test_nodes_with_the_same_release_have_one_preview() -> None:

@@ -33,7 +33,7 @@ pytestmark = pytest.mark.anyio
 
 def patient(node: Any, settings: Any) -> Any:
     """A node in memory, as the doctor sees it."""
-    return node.shown(settings=settings, host=SimpleNamespace(connectivity=Connectivity()), skew=SimpleNamespace(known=dict))
+    return node.shown(settings=settings, host=SimpleNamespace(connectivity=Connectivity()), clock_skew=SimpleNamespace(offsets=dict))
 
 
 @pytest.fixture
@@ -117,7 +117,7 @@ def shows(monkeypatch: pytest.MonkeyPatch, name: str, value: Any) -> None:
         ("config_behind", True, "config-behind"),
         ("frozen", frozenset({"wwid/1"}), "frozen"),
         ("diverged", {"n2"}, "diverged"),
-        ("catching_up", "n2", "catching-up"),
+        ("snapshot_source", "n2", "catching-up"),
     ],
 )
 async def test_what_the_engine_says_of_itself(

@@ -277,7 +277,7 @@ def test_a_host_that_was_installed_anew_is_told_the_way_back(tmp_path: Path, set
     join_cluster(settings_in(tmp_path / "old"), made(sponsor), "anew")
     settings, token = settings_in(tmp_path / "new"), made(sponsor)
     assert "pathmesh member retire anew" in refusal(settings, token, "anew").hint
-    sponsor.run(sponsor.node.endings.remove("anew", evict=False))
+    sponsor.run(sponsor.node.removals.remove("anew", evict=False))
     assert join_cluster(settings, token, "anew").cluster_name == "san"
 
 
@@ -294,7 +294,7 @@ def test_a_node_that_was_retired_before_its_answer_came_begins_anew(
         patched.setattr("agent.statedir.bootstrap.request_join", lost)
         with pytest.raises(UnavailableError):
             join_cluster(settings, token, "ended")
-    sponsor.run(sponsor.node.endings.remove("ended", evict=False))
+    sponsor.run(sponsor.node.removals.remove("ended", evict=False))
     with pytest.raises(UsageError) as caught:
         join_cluster(settings, token, "ended")
     assert caught.value.code == "retired" and not files(tmp_path)

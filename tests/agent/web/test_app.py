@@ -246,7 +246,7 @@ def test_a_session_ends_in_the_middle_of_an_answer_at_its_time(browser: Browser,
     session = web.sessions()[-1]
 
     async def soon() -> None:
-        for timeout in web._refcount[session.id]:
+        for timeout in web._request_timeouts[session.id]:
             timeout.reschedule(web_node._loop.time() + 0.05)
 
     with following(browser) as stream:
