@@ -136,10 +136,10 @@ def test_who_knows_less_than_was_in_effect_removes_nothing(node: Any) -> None:
         return found
 
     assert node.run(may_remove(False))
-    node.run(loop._in_effect._watermark_file.advance_applied({**config.clock, b"lost".ljust(16): 1}))
+    node.run(loop._clock_store._watermark_file.advance_applied({**config.clock, b"lost".ljust(16): 1}))
     assert not node.run(may_remove(False)) and not node.run(may_remove(False))
     assert node.run(may_remove(True)) and node.run(may_remove(False))
-    assert node.run(loop._in_effect.read()) == dict(config.clock)
+    assert node.run(loop._clock_store.read()) == dict(config.clock)
 
 
 def test_a_database_that_knows_nobody_any_more_removes_nothing(node: Any) -> None:
