@@ -149,7 +149,7 @@ def test_a_database_that_knows_nobody_any_more_removes_nothing(node: Any) -> Non
     other = Member("n2", b"2" * 16, "k" * 40, b"s" * 32, "tcp://n2:7946", Role.ADMIN, MemberState.JOINED)
 
     async def may_remove() -> bool:
-        found: bool = await host._removal_gate.may_remove(node.node.view.config)
+        found: bool = await host.apply_loop._removal_gate.may_remove(node.node.view.config)
         return found
 
     identity = engine.identity
