@@ -91,12 +91,12 @@ class SendRefused:
 
 @dataclass(frozen=True, slots=True)
 class Rebased:
-    """The checkpoint of a `Rebase` is durable."""
+    """The checkpoint of a `InstallCheckpoint` is durable."""
 
 
 @dataclass(frozen=True, slots=True)
 class RebaseFailed:
-    """A `Rebase` failed and changed nothing on disk."""
+    """A `InstallCheckpoint` failed and changed nothing on disk."""
 
     why: str
 
@@ -149,7 +149,7 @@ class Commit:
 
 
 @dataclass(frozen=True, slots=True)
-class Rebase:
+class InstallCheckpoint:
     """Install a checkpoint and remove edits from the log, in one transaction.
 
     If `log` is given, it replaces the whole log. Otherwise the edits in `gone` are removed.
@@ -196,7 +196,7 @@ class Disconnect:
 
 
 @dataclass(frozen=True, slots=True)
-class Remake:
+class Reconnect:
     """Close and reopen the connection to this peer, which is established but unresponsive."""
 
     key: str
@@ -219,5 +219,5 @@ class Rejected:
     message: str
 
 
-EngineEffect = Send | Commit | Rebase | SetEpoch | Publish | Connect | Disconnect | Remake | Accepted | Rejected | Finding
+EngineEffect = Send | Commit | InstallCheckpoint | SetEpoch | Publish | Connect | Disconnect | Reconnect | Accepted | Rejected | Finding
 """A `Finding` is an alarm for the operator. If its `hint` is empty, the hint from the code table applies."""

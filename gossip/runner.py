@@ -22,14 +22,14 @@ from gossip.events import (
     EngineEffect,
     EngineEvent,
     EpochSet,
+    InstallCheckpoint,
     LocalEdit,
     LocalSnapshot,
     Publish,
-    Rebase,
     Rebased,
     RebaseFailed,
+    Reconnect,
     Rejected,
-    Remake,
     Send,
     SendRefused,
     SetEpoch,
@@ -76,8 +76,8 @@ class DurableLog(Protocol):
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
         """Store the batch durably, and return the time at which it became durable (CLOCK_MONOTONIC, ns)."""
 
-    async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
-        """Durably install the checkpoint, and either remove the edits in `gone` or replace all edits with `log`."""
+    async def install_checkpoint(self, checkpoint: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
+        """Durably install the checkpoint, and either remove the edits in `compacted` or replace all edits with `log`."""
 
     async def set_epoch(self, epoch: int) -> None:
         """Store the boot epoch durably."""
@@ -86,7 +86,7 @@ class DurableLog(Protocol):
 class ReconnectingTransport(Transport, Protocol):
     """A transport that can re-establish a connection on request."""
 
-    def remake(self, key: str) -> None:
+    def reconnect(self, key: str) -> None:
         """Close the connection to the peer and open it again."""
 
 
@@ -254,19 +254,19 @@ class Runner:
         self.dispatch(LocalSnapshot(tuple(cells)))
 
     def _perform(self, effects: list[EngineEffect]) -> None:
-        self.writing_checkpoint = self.writing_checkpoint or Rebase in map(type, effects)
+        self.writing_checkpoint = self.writing_checkpoint or InstallCheckpoint in map(type, effects)
         pending = deque(effects)
         blocked: set[str] = set()
         while pending:
             effect = pending.popleft()
             match effect:
-                case Send() | Connect() | Remake() if self._withdrawn:
+                case Send() | Connect() | Reconnect() if self._withdrawn:
                     pass
                 case Send():
                     pending.extend(self._send(effect, blocked))
                 case Commit():
                     self._commit(effect.batch)
-                case Rebase():
+                case InstallCheckpoint():
                     self._on_publish(Publish())  # lets readers process the latest edits before they leave the log
                     self._start_write(self._install_checkpoint(effect))
                 case SetEpoch():
@@ -279,8 +279,8 @@ class Runner:
                     self._transport.add_peer(effect.key, effect.endpoint)
                 case Disconnect():
                     self._transport.remove_peer(effect.key)
-                case Remake():
-                    self._transport.remake(effect.key)
+                case Reconnect():
+                    self._transport.reconnect(effect.key)
                 case Accepted():
                     future = self._requests.pop(effect.request)
                     if not future.done():
@@ -327,9 +327,9 @@ class Runner:
         except Exception as fault:
             self._fail(fault)
 
-    async def _install_checkpoint(self, effect: Rebase) -> None:
+    async def _install_checkpoint(self, effect: InstallCheckpoint) -> None:
         try:
-            await self._log.rebase(effect.base, effect.gone, effect.log)
+            await self._log.install_checkpoint(effect.base, effect.gone, effect.log)
         except PathmeshError as error:
             done: EngineEvent = RebaseFailed(error.message)
         else:

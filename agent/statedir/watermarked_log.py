@@ -34,19 +34,19 @@ class WatermarkedLog:
         self._watermark_file.on_committed(max(counters))
         return durable_at
 
-    async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
+    async def install_checkpoint(self, checkpoint: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         """Durably install a checkpoint.
 
         If `log` is given, it replaces the whole log. It may contain local edits that this node had lost, and may omit other edits.
         """
         if log is None:
-            await self._database.install_checkpoint(base, gone)
+            await self._database.install_checkpoint(checkpoint, compacted)
             return
         log = tuple(log)
-        clock = _clock_of_log(base, log)
+        clock = _clock_of_log(checkpoint, log)
         await self._watermark_file.reserve(clock.get(self._actor, 0))
         async with self._applied.replacing_log(clock):
-            await self._database.install_checkpoint(base, gone, log)
+            await self._database.install_checkpoint(checkpoint, compacted, log)
 
     async def set_epoch(self, epoch: int) -> None:
         """Durably record the epoch. The database is written first, because a watermark that is ahead implies an outdated database."""

@@ -8,7 +8,7 @@ been cloned.
 
 from collections.abc import Callable, Iterator
 
-from gossip.events import Connect, Disconnect, Remake
+from gossip.events import Connect, Disconnect, Reconnect
 from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS, PULL_ONLY_MAX_MEMBERS_LEGACY, Overlay, OverlayView, choose_push_targets
 from gossip.peers.peer import SESSION_ACTIVE_MS, Peer, PeerSessions, SessionVerdict
 from gossip.state import EngineState
@@ -293,7 +293,7 @@ class Mesh:
             peer.bad_messages, peer.up, peer.expelled_ms, peer.sessions = 0, False, now_ms, PeerSessions()
             peer.end_session()
             self._forget(peer.key)
-            state.effects.append(Remake(peer.key))
+            state.effects.append(Reconnect(peer.key))
 
     def _has_departed(self, peer: Peer, now_ms: int) -> bool:
         """Return whether the peer has left the cluster and its grace period is over. The first call after it left starts that period."""
@@ -330,7 +330,7 @@ class Mesh:
                 self._reindex()
             elif peer.up and peer.hello is None and now_ms - peer.up_ms >= HELLO_TIMEOUT_MS:
                 peer.up = False
-                self._state.effects.append(Remake(peer.key))
+                self._state.effects.append(Reconnect(peer.key))
             elif peer.other_session_since_ms is not None:
                 self.resend_hello(peer, now_ms)  # its hello may have been lost
         if not self.view.full_mesh and now_ms >= self._random_contact_due:

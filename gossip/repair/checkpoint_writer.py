@@ -6,7 +6,7 @@ and nothing else is written meanwhile. A failed operation changes nothing, and i
 
 from collections.abc import Callable
 
-from gossip.events import Rebase
+from gossip.events import InstallCheckpoint
 from gossip.state import EngineState
 from gossip.sync.holdback_queue import HoldbackQueue
 from store.replica.checkpoint import encode_checkpoint
@@ -38,7 +38,7 @@ class CheckpointWriter:
         """Whether neither a checkpoint nor a batch of edits is being written."""
         return not self.busy and not self._holdback.in_flight
 
-    def begin(self, effect: Rebase, finish: Callable[[], None]) -> None:
+    def begin(self, effect: InstallCheckpoint, finish: Callable[[], None]) -> None:
         """Start writing a checkpoint. `finish` is called once it is durable."""
         self._finish = finish
         self._state.effects.append(effect)
@@ -63,7 +63,7 @@ class CheckpointWriter:
             self.size_after_compaction = (0, 0)
             on_replaced()
 
-        self.begin(Rebase(encode_checkpoint(replica.checkpoint), (), tuple(signed.raw for signed in replica.edits())), finish)
+        self.begin(InstallCheckpoint(encode_checkpoint(replica.checkpoint), (), tuple(signed.raw for signed in replica.edits())), finish)
 
     def switch_to(self, replica: Replica) -> None:
         """Switch to a replica that matches the disk."""

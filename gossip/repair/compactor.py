@@ -1,7 +1,7 @@
 """Scheduling of log compaction, which removes causally stable edits from the log. `store.replica.compaction` selects the edits."""
 
 from gossip.causal_stability import Stability
-from gossip.events import Rebase
+from gossip.events import InstallCheckpoint
 from gossip.repair.checkpoint_writer import CheckpointWriter
 from gossip.state import EngineState
 from gossip.sync.anti_entropy import AntiEntropy
@@ -52,4 +52,4 @@ class Compactor:
             self._state.counters["collections"] += 1
             self._state.counters["edits_collected"] += len(compaction.removed)
 
-        self._writer.begin(Rebase(encode_checkpoint(compaction.checkpoint), compaction.removed), finish)
+        self._writer.begin(InstallCheckpoint(encode_checkpoint(compaction.checkpoint), compaction.removed), finish)

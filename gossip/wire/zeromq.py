@@ -112,7 +112,7 @@ class ZeroMQTransport:
         if link is not None:
             link.close(flush=True)
 
-    def remake(self, key: str) -> None:
+    def reconnect(self, key: str) -> None:
         """Reconnect to a peer that is connected but unresponsive. Unknown keys are ignored."""
         link = self._links.get(key)
         if link is not None:

@@ -231,7 +231,7 @@ class MemoryTransport:
         if self.links.pop(key, None) is not None:
             self._network.disconnect(self.key, key)
 
-    def remake(self, key: str) -> None:
+    def reconnect(self, key: str) -> None:
         """Reconnect to the peer. Unknown keys are ignored."""
         link = self.links.get(key)
         if link is not None:

@@ -17,10 +17,10 @@ from gossip.events import (
     Disconnect,
     EngineEffect,
     EngineEvent,
+    InstallCheckpoint,
     Publish,
-    Rebase,
+    Reconnect,
     Rejected,
-    Remake,
     Send,
     SetEpoch,
 )
@@ -84,7 +84,7 @@ def _summarize_effects(effects: Iterable[EngineEffect]) -> str:
                 sent[type(effect.message).__name__.lower()] += len(effect.keys)
             case Commit():
                 words.append(f"w{len(effect.batch)}")
-            case Rebase():
+            case InstallCheckpoint():
                 words.append(f"W{len(effect.gone) if effect.log is None else len(effect.log)}")
             case SetEpoch():
                 words.append(f"n{effect.epoch}")
@@ -92,7 +92,7 @@ def _summarize_effects(effects: Iterable[EngineEffect]) -> str:
                 words.append(f"p{len(effect.keys)}/{len(effect.health)}/{len(effect.standing)}{' settled' if effect.settled else ''}")
             case Connect():
                 words.append(f"c {effect.key[:6]}")
-            case Disconnect() | Remake():
+            case Disconnect() | Reconnect():
                 words.append(f"d {effect.key[:6]}")
             case Accepted():
                 words.append(f"a{effect.request}")

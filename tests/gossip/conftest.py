@@ -27,13 +27,13 @@ from gossip.events import (
     EngineEffect,
     EngineEvent,
     EpochSet,
+    InstallCheckpoint,
     LocalEdit,
     LocalSnapshot,
     Publish,
-    Rebase,
     Rebased,
+    Reconnect,
     Rejected,
-    Remake,
     Send,
     SendRefused,
     SetEpoch,
@@ -356,7 +356,7 @@ class World:
                     commit = (node, node.life, effect.batch)
                     self._commits.append(commit)
                     self._at(self.now + self.random.randint(*self.commit_ms), partial(self._commit_done, commit))
-                case Rebase():
+                case InstallCheckpoint():
                     self._later(self.random.randint(*self.commit_ms), node, partial(self._rebase_done, node, effect))
                 case SetEpoch():
                     self._later(self.random.randint(*self.commit_ms), node, partial(self._epoch_done, node, effect.epoch))
@@ -366,7 +366,7 @@ class World:
                     self._connect_later(node, effect.key, self.random.randint(1, 20))
                 case Disconnect():
                     node.links.pop(effect.key).generation += 1
-                case Remake():
+                case Reconnect():
                     link = node.links[effect.key]
                     link.up, link.generation = False, link.generation + 1
                     self._connect_later(node, effect.key, 20)
@@ -391,7 +391,7 @@ class World:
         self._persist(node, batch)
         self.dispatch(node, Committed(batch))
 
-    def _rebase_done(self, node: Node, effect: Rebase) -> None:
+    def _rebase_done(self, node: Node, effect: InstallCheckpoint) -> None:
         node.base = effect.base
         if effect.log is None:
             gone = set(effect.gone)

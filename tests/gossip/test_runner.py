@@ -14,10 +14,10 @@ from gossip.events import (
     EngineEffect,
     EngineEvent,
     EpochSet,
+    InstallCheckpoint,
     LocalEdit,
     LocalSnapshot,
     Publish,
-    Rebase,
     Rebased,
     RebaseFailed,
     SendRefused,
@@ -57,7 +57,7 @@ class FakeTransport:
         self.calls.append(("remove", key))
 
     def reconnect(self, key: str) -> None:
-        self.calls.append(("remake", key))
+        self.calls.append(("reconnect", key))
 
     def send(self, key: str, frames: Frames) -> bool:
         self.asked += 1
@@ -90,11 +90,11 @@ class FakeLog:
         self.log += batch
         return DURABLE_AT
 
-    async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
+    async def install_checkpoint(self, checkpoint: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         await self.go.wait()
         if self.fault is not None:
             raise self.fault
-        self.rebased.append((base, tuple(gone), log))
+        self.rebased.append((checkpoint, tuple(compacted), log))
 
     async def set_epoch(self, epoch: int) -> None:
         if self.fault is not None:
@@ -255,7 +255,7 @@ class Asking:
 
 
 async def test_a_rebase_is_answered_when_it_is_durable(bench: Bench) -> None:
-    asking = Asking(bench, Rebase(b"base", (Dot(b"a" * 16, 1),), (b"raw",)))
+    asking = Asking(bench, InstallCheckpoint(b"base", (Dot(b"a" * 16, 1),), (b"raw",)))
     bench.log.go.clear()
     bench.runner.dispatch(Tick())
     await asyncio.sleep(0.01)
@@ -266,7 +266,7 @@ async def test_a_rebase_is_answered_when_it_is_durable(bench: Bench) -> None:
 
 
 async def test_a_rebase_that_the_disk_refuses_is_told(bench: Bench) -> None:
-    asking = Asking(bench, Rebase(b"base"))
+    asking = Asking(bench, InstallCheckpoint(b"base"))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
     await bench.until(lambda: asking.told == [Tick(), RebaseFailed("no space")])
@@ -406,7 +406,7 @@ async def test_a_peer_that_sends_garbage_is_remade(bench: Bench) -> None:
     bench.meet()
     for _ in range(20):
         bench.runner.dispatch(MessageReceived(bench.peer.curve_key, b"bad", b""))
-    assert bench.transport.calls[-1] == ("remake", bench.peer.curve_key)
+    assert bench.transport.calls[-1] == ("reconnect", bench.peer.curve_key)
     assert {a.code for a in bench.alarms} == {"bad-peer"}
 
 
@@ -477,7 +477,7 @@ async def test_it_is_known_while_a_rebase_is_under_way(bench: Bench, fails: bool
     bench.runner.recording = Recording(0, renew)
     old = initial_image(bench.engine.identity, bench.engine.replica, {}, Random(1), boottime_ms() - 60_000, EngineOptions())
     bench.runner.recording.start_segment(old)
-    asking = Asking(bench, Rebase(b"base"))
+    asking = Asking(bench, InstallCheckpoint(b"base"))
     bench.log.go.clear()
     bench.runner.dispatch(Tick())
     bench.runner.dispatch(Tick())

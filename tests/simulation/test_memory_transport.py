@@ -158,7 +158,7 @@ def test_an_endpoint_is_used_once() -> None:
 def test_a_remade_or_moved_link_goes_down_and_up() -> None:
     network = MemoryNetwork()
     a, b = mesh(network)
-    a.transport.remake("b")
+    a.transport.reconnect("b")
     network.run()
     assert a.links() == [PeerUp("b"), PeerDown("b"), PeerUp("b")]
     a.transport.add_peer("b", "mem://elsewhere")
@@ -168,7 +168,7 @@ def test_a_remade_or_moved_link_goes_down_and_up() -> None:
     network.run()
     assert a.links()[4:] == [PeerUp("b")]
     a.transport.add_peer("b", b.transport.endpoint)
-    a.transport.remake("nobody")
+    a.transport.reconnect("nobody")
     network.run()
     assert len(a.links()) == 5
 

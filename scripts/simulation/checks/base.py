@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from gossip.events import Rebase
+from gossip.events import InstallCheckpoint
 from scripts.simulation.checks.oracle import ExpectedState
 from scripts.simulation.checks.state import StateChecks
 from scripts.simulation.checks.tracked_edit import EditSet, TrackedEdit
@@ -16,7 +16,7 @@ from store.replica.edits import CHANGE, LATE, RESOLVE, decode_edit
 class CheckpointChecks(StateChecks):
     """Checks of compactions, snapshots and repairs."""
 
-    def check_checkpoint(self, machine: Machine, effect: Rebase) -> None:
+    def check_checkpoint(self, machine: Machine, effect: InstallCheckpoint) -> None:
         """Check a new checkpoint.
 
         A compaction may only drop edits that all members have, and no live value. A replaced log is checked by `_check_snapshot`.
@@ -55,7 +55,7 @@ class CheckpointChecks(StateChecks):
             if not self.ever_stored.get(member.actor, 0) & edit.bit:
                 self.fail(5, machine, f"compaction drops {edit.dot}, which {member.name} never had")
 
-    def _check_snapshot(self, machine: Machine, effect: Rebase) -> None:
+    def _check_snapshot(self, machine: Machine, effect: InstallCheckpoint) -> None:
         """Check that each edit that only this node has is in the new log, is rewritten there, or no longer has any effect."""
         process = self.processes[machine]
         before = process.state
@@ -114,7 +114,7 @@ class CheckpointChecks(StateChecks):
     def _has_no_effect(self, edit: TrackedEdit) -> bool:
         return edit.kind not in (CHANGE, RESOLVE, LATE)
 
-    def record_checkpoint(self, machine: Machine, effect: Rebase) -> EditSet:
+    def record_checkpoint(self, machine: Machine, effect: InstallCheckpoint) -> EditSet:
         """Return the set of edits on the disk once the checkpoint is installed."""
         if effect.log is None:
             return machine.disk.edit_set

@@ -21,9 +21,9 @@ from gossip.events import (
     Committed,
     EngineEffect,
     EngineEvent,
+    InstallCheckpoint,
     LocalEdit,
     Publish,
-    Rebase,
     Rebased,
     Rejected,
 )
@@ -95,7 +95,7 @@ class Checker(CheckpointChecks):
         match effect:
             case Commit():
                 self.check_commit(machine, effect.batch)
-            case Rebase():
+            case InstallCheckpoint():
                 self.check_checkpoint(machine, effect)
             case Accepted():
                 self.check_accepted(machine, effect)
@@ -110,7 +110,7 @@ class Checker(CheckpointChecks):
             case Publish():
                 self.health.published(machine, effect)
 
-    def on_write(self, machine: Machine, effect: Commit | Rebase) -> int:
+    def on_write(self, machine: Machine, effect: Commit | InstallCheckpoint) -> int:
         """Return the set of edits on the disk after this transaction."""
         if isinstance(effect, Commit):
             return self.record_commit(machine, effect.batch)

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NoReturn
 
-from gossip.events import Accepted, Commit, LocalEdit, Rebase
+from gossip.events import Accepted, Commit, InstallCheckpoint, LocalEdit
 from scripts.simulation.checks.oracle import ExpectedState, Oracle
 from scripts.simulation.checks.tracked_edit import EditSet, TrackedEdit
 from scripts.simulation.world import fake_keys, product_hooks
@@ -139,7 +139,7 @@ class EditTracker(Observer):
             self.fail(3, machine, f"{edit_name(signed)} has Lamport timestamp {tracked.lamport}, but its past requires {minimum} or more")
         return tracked
 
-    def on_write_lost(self, machine: Machine, effect: Commit | Rebase) -> None:
+    def on_write_lost(self, machine: Machine, effect: Commit | InstallCheckpoint) -> None:
         """Withdraw the edits that were new in a failed commit, or that the engine rewrote for a log that was never installed."""
         if isinstance(effect, Commit):
             self._withdraw_unstored(

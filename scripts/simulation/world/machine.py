@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from gossip.engine import Engine
-from gossip.events import Commit, EngineEvent, Rebase, Rejected
+from gossip.events import Commit, EngineEvent, InstallCheckpoint, Rejected
 from scripts.simulation.world.disk import MachineImage, SimulatedDisk, SimulatedWatermark
 from scripts.simulation.world.network import Frame, SimulatedLink
 from store.codes.finding import Finding
@@ -76,7 +76,7 @@ class Machine:
     """When it was last started or resumed."""
     links: dict[str, SimulatedLink] = field(default_factory=dict)
     inbox: list[InboundEvent] = field(default_factory=list)
-    writing: Commit | Rebase | None = None
+    writing: Commit | InstallCheckpoint | None = None
     due_ms: int = 0
     events: int = 0
     crash_at: int = -1

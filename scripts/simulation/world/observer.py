@@ -5,7 +5,7 @@ An observer never changes the world or draws a random number, so a run is the sa
 
 from collections.abc import Collection
 
-from gossip.events import Commit, EngineEffect, EngineEvent, Rebase
+from gossip.events import Commit, EngineEffect, EngineEvent, InstallCheckpoint
 from gossip.wire.messages import WireMessage
 from scripts.simulation.world.disk import SimulatedDisk
 from scripts.simulation.world.machine import Machine
@@ -48,11 +48,11 @@ class Observer:
 
     # -- disks --------------------------------------------------------------------------------------------------------
 
-    def on_write(self, machine: Machine, effect: Commit | Rebase) -> int:
+    def on_write(self, machine: Machine, effect: Commit | InstallCheckpoint) -> int:
         """Handle a transaction that becomes durable. The result is stored in `SimulatedDisk.edit_set`."""
         return 0
 
-    def on_write_lost(self, machine: Machine, effect: Commit | Rebase) -> None:
+    def on_write_lost(self, machine: Machine, effect: Commit | InstallCheckpoint) -> None:
         """Handle a transaction that failed or was lost in a crash."""
 
     def on_disk_replaced(self, machine: Machine, before: SimulatedDisk) -> None:

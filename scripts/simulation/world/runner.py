@@ -10,10 +10,10 @@ from gossip.events import (
     Disconnect,
     EngineEffect,
     EngineEvent,
+    InstallCheckpoint,
     Publish,
-    Rebase,
+    Reconnect,
     Rejected,
-    Remake,
     Send,
     SetEpoch,
     Tick,
@@ -89,7 +89,7 @@ class SimulatedRunner:
             match effect:
                 case Send():
                     queue.extend(self.wires.send(machine, effect))
-                case Commit() | Rebase() | SetEpoch():
+                case Commit() | InstallCheckpoint() | SetEpoch():
                     self.storage.write(machine, effect)
                 case Connect():
                     old = machine.links.get(effect.key)
@@ -99,7 +99,7 @@ class SimulatedRunner:
                     world.later(world.random.randint(1, 20), machine, self.wires.connect, machine, link, link.generation)
                 case Disconnect():
                     machine.links.pop(effect.key).reset()
-                case Remake():
+                case Reconnect():
                     link = machine.links[effect.key]
                     link.reset()
                     world.later(world.random.randint(10, 40), machine, self.wires.connect, machine, link, link.generation)

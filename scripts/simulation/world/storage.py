@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from gossip.events import Commit, CommitFailed, Committed, EpochSet, Rebase, Rebased, RebaseFailed, SetEpoch
+from gossip.events import Commit, CommitFailed, Committed, EpochSet, InstallCheckpoint, Rebased, RebaseFailed, SetEpoch
 from scripts.simulation.world.disk import clock_minimum
 from scripts.simulation.world.machine import InboundEvent, Machine
 from scripts.simulation.world.observer import Violation
@@ -23,7 +23,7 @@ class SimulatedStorage:
         self._world = world
         self._deliver = deliver
 
-    def write(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
+    def write(self, machine: Machine, effect: Commit | InstallCheckpoint | SetEpoch) -> None:
         world = self._world
         if not isinstance(effect, SetEpoch):
             if machine.writing is not None:
@@ -37,7 +37,7 @@ class SimulatedStorage:
         ms = world.disks.randint(low, high) if world.now >= machine.slow_until else world.disks.randint(200, 3_000)
         world.later(ms, machine, self._complete, machine, effect)
 
-    def _complete(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
+    def _complete(self, machine: Machine, effect: Commit | InstallCheckpoint | SetEpoch) -> None:
         world = self._world
         failed = world.now < machine.full_until or (world.commit_failure > 0 and world.disks.random() < world.commit_failure)
         if isinstance(effect, SetEpoch):
@@ -57,7 +57,7 @@ class SimulatedStorage:
         self.persist(machine, effect)
         self._deliver(machine, InboundEvent(Committed(effect.batch) if isinstance(effect, Commit) else Rebased()))
 
-    def persist(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
+    def persist(self, machine: Machine, effect: Commit | InstallCheckpoint | SetEpoch) -> None:
         world = self._world
         disk = machine.disk
         match effect:
@@ -68,7 +68,7 @@ class SimulatedStorage:
                 if world.on_durable is not None:
                     for dot in raws:
                         world.on_durable(machine, dot)
-            case Rebase():
+            case InstallCheckpoint():
                 log = None if effect.log is None else {decode_edit(raw).dot: raw for raw in effect.log}
                 disk.edit_set = world.observer.on_write(machine, effect)
                 disk.install_checkpoint(effect.base, effect.gone, log)

@@ -37,7 +37,7 @@ class Disk:
         self._note()
         return 5
 
-    async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
+    async def install_checkpoint(self, checkpoint: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         self._note()
 
     async def load_records(self, kind: str) -> dict[str, bytes]:
@@ -84,9 +84,9 @@ async def test_edits_of_others_and_of_sessions_cost_no_write(bench: Bench, scrib
 async def test_a_log_that_is_replaced_may_bring_own_edits_back(bench: Bench, scribe: Any) -> None:
     actor = scribe.actor("n1")
     base = encode_checkpoint(Checkpoint(clock={actor: 500}))
-    await bench.log.rebase(base, ())
+    await bench.log.install_checkpoint(base, ())
     assert bench.keeper.watermark.ceiling == 1, "a collection moves no clock"
-    await bench.log.rebase(base, (), (scribe.founding("n1").raw,))
+    await bench.log.install_checkpoint(base, (), (scribe.founding("n1").raw,))
     during = bench.disk.guards[-1]
     assert during is not None and during.is_consistent_with(1, {actor: 1}) and during.is_consistent_with(1, {actor: 500})
 
@@ -95,9 +95,9 @@ async def test_what_a_replaced_log_has_not_is_waited_for_by_nobody(bench: Bench,
     mine, theirs = scribe.actor("n1"), scribe.actor("n2")
     applied = bench.applied
     await applied.advance({mine: 7, theirs: 3}, lambda: {mine: 7, theirs: 3})
-    await bench.log.rebase(encode_checkpoint(Checkpoint(clock={mine: 4, theirs: 9})), ())
+    await bench.log.install_checkpoint(encode_checkpoint(Checkpoint(clock={mine: 4, theirs: 9})), ())
     assert await applied.read() == {mine: 7, theirs: 3}, "a collection loses nothing"
-    await bench.log.rebase(encode_checkpoint(Checkpoint(clock={mine: 4, theirs: 9})), (), ())
+    await bench.log.install_checkpoint(encode_checkpoint(Checkpoint(clock={mine: 4, theirs: 9})), (), ())
     assert await applied.read() == {mine: 4, theirs: 3}
     during = bench.disk.guards[-1]
     assert during is not None and during.applied == {mine: 4, theirs: 3}, (

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from gossip.causal_stability import clock_hash
-from gossip.events import Rebase, Send
+from gossip.events import InstallCheckpoint, Send
 from gossip.repair.compactor import COMPACTION_CHECK_MS
 from gossip.repair.divergence_monitor import DAMAGE_CHECK_MS, REPAIR_EVERY_MS
 from gossip.repair.snapshot_install import SNAPSHOT_BACKOFF_MS
@@ -28,15 +28,15 @@ def written(scribe: Any, parts: Any, count: int, author: str = "n2") -> list[Sig
     return made
 
 
-def rebases(parts: Any) -> list[Rebase]:
-    return [effect for effect in parts.effects() if isinstance(effect, Rebase)]
+def rebases(parts: Any) -> list[InstallCheckpoint]:
+    return [effect for effect in parts.effects() if isinstance(effect, InstallCheckpoint)]
 
 
 def alarms(parts: Any) -> list[str]:
     return [effect.code for effect in parts.effects() if isinstance(effect, Finding)]
 
 
-def look(parts: Any) -> list[Rebase]:
+def look(parts: Any) -> list[InstallCheckpoint]:
     """Ten seconds later, what is collected."""
     parts.now += COMPACTION_CHECK_MS
     parts.compactor.maybe_compact(parts.now)
@@ -187,7 +187,7 @@ def test_what_only_the_client_had_written_comes_late_as_another_actor(scribe: An
     transfer(client, server, fetch)
     effects = client.effects()
     assert "late-edits" in [e.code for e in effects if isinstance(e, Finding)]
-    ((rebase),) = [e for e in effects if isinstance(e, Rebase)]
+    ((rebase),) = [e for e in effects if isinstance(e, InstallCheckpoint)]
     (late,) = client.checkpoints.late_edits
     assert late.edit.kind == LATE and late.dot.actor != unseen.dot.actor and late.edit.owner == unseen.edit.owner
     assert rebase.log and decode_edit(rebase.log[-1]).dot == late.dot

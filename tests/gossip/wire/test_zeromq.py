@@ -959,7 +959,7 @@ async def test_remake_and_a_changed_endpoint_connect_anew() -> None:
     with nodes(3) as (a, b, elsewhere):
         await connected(a, b)
         a.events.clear()
-        a.transport.remake(b.key)
+        a.transport.reconnect(b.key)
         assert a.events == []
         await until(lambda: a.events == [PeerDown(b.key), PeerUp(b.key)])
         a.transport.add_peer(b.key, b.transport.endpoint)
@@ -969,7 +969,7 @@ async def test_remake_and_a_changed_endpoint_connect_anew() -> None:
         await until(lambda: a.count(PeerDown(b.key)) == 2)
         a.transport.add_peer(b.key, b.transport.endpoint)
         await until(lambda: a.count(PeerUp(b.key)) == 2)
-        a.transport.remake("nobody")
+        a.transport.reconnect("nobody")
 
 
 async def test_the_loss_is_told_first_however_quick_the_new_connection_is(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -978,7 +978,7 @@ async def test_the_loss_is_told_first_however_quick_the_new_connection_is(monkey
         a.events.clear()
         made, loop = a.transport._links[b.key], asyncio.get_running_loop()
         monkeypatch.setattr(made, "open", lambda: loop.call_soon(made._on_event, zmq.EVENT_HANDSHAKE_SUCCEEDED, 0))
-        a.transport.remake(b.key)
+        a.transport.reconnect(b.key)
         await until(lambda: len(a.events) == 2)
         assert a.events == [PeerDown(b.key), PeerUp(b.key)]
 
@@ -987,7 +987,7 @@ async def test_closing_right_after_remake_tells_nothing_more() -> None:
     with nodes(2) as (a, b):
         await connected(a, b)
         a.events.clear()
-        a.transport.remake(b.key)
+        a.transport.reconnect(b.key)
         a.transport.remove_peer(b.key)
         await asyncio.sleep(0)
         assert a.events == []
@@ -1175,7 +1175,7 @@ async def test_a_member_with_a_senseless_entry_is_down_and_harms_nobody(key: str
     with nodes(2) as (a, b):
         a.transport.add_peer(key, endpoint)
         assert not a.transport.send(key, (b"", b""))
-        a.transport.remake(key)
+        a.transport.reconnect(key)
         await connected(a, b)
         a.transport.remove_peer(key)
 

@@ -526,9 +526,9 @@ async def main() -> None:
     database = await Database.open(Path(sys.argv[1]))
     edits = [decode_edit(bytes.fromhex(raw)) for raw in sys.argv[3:]]
     if sys.argv[2] == "gone":
-        await database.rebase(b"after", [edits[0].dot, edits[2].dot])
+        await database.install_checkpoint(b"after", [edits[0].dot, edits[2].dot])
     else:
-        await database.rebase(b"after", (), [edits[1].raw, edits[3].raw])
+        await database.install_checkpoint(b"after", (), [edits[1].raw, edits[3].raw])
     print("told")
 
 asyncio.run(main())
