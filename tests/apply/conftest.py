@@ -1,4 +1,4 @@
-"""Shared by the tests of the host side."""
+"""Fixtures shared by the host-side tests."""
 
 import os
 
@@ -9,7 +9,7 @@ from scripts.hostlab.checks import dropin
 
 @pytest.fixture(scope="session")
 def real_parser() -> None:
-    """Skips, with the reason, where the parser of multipath-tools cannot be run; fails where it has to."""
+    """Skip the test if the multipath-tools parser cannot run, or fail if the environment requires the parser."""
     reason = dropin.why_not()
     if reason and os.environ.get(dropin.REQUIRE):
         pytest.fail(reason)

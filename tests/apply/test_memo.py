@@ -1,4 +1,4 @@
-"""What is kept by key is what would be worked out anew."""
+"""Memoization, which must return the same results as recomputing."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -7,7 +7,7 @@ from apply.memo import PerKeyCache, cache_last_call
 
 
 @given(st.lists(st.dictionaries(st.sampled_from("abc"), st.integers(0, 2)), max_size=6))
-def test_only_what_changed_is_worked_out_and_only_the_last_is_held(steps: list[dict[str, int]]) -> None:
+def test_only_changed_entries_are_recomputed_and_only_the_latest_are_cached(steps: list[dict[str, int]]) -> None:
     asked: list[int] = []
 
     def work(value: int) -> str:

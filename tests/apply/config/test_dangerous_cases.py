@@ -1,7 +1,7 @@
-"""Drop-ins that the real multipathd takes without a word and then breaks on: none of them gets through an edit here.
+"""Drop-ins that the real multipathd accepts silently and then fails on. No edit may produce one.
 
-The cases are those of `tests/data/captures/config_cases.json`, recorded from the real parser, and those that were given to a real
-daemon with two maps. Each is either refused, as overrides or as options, or it is harmless for the reason given.
+The cases come from `tests/data/captures/config_cases.json`, recorded from the real parser, and from runs of a real daemon with two
+maps. Each case is either refused, as overrides or as options, or is harmless for the reason given.
 """
 
 import json
@@ -55,14 +55,14 @@ REFUSED_AS_TEXT = {
     "060_two_values": "in double quotes",
 }
 HARMLESS_AS_TEXT = {
-    "000_baseline": "it is what our file says itself",
+    "000_baseline": "the managed file contains the same settings",
     "001_unknown_keyword_defaults": "multipathd ignores the keyword, and a warning says so",
     "030_defaults_three_files": "good texts; which file is read last is no question where one file has a fixed name",
-    "031_two_defaults_same_file": "the last one holds, and a warning says so",
+    "031_two_defaults_same_file": "the last one applies, and a warning says so",
     "039_no_final_newline": "one is added when the text is rendered",
     "040_empty_file": "nothing is nothing",
-    "042_names_filter": "the text is good, and the name of the file is ours",
-    "042b_dotconf_hidden_only": "the text is good, and the name of the file is ours",
+    "042_names_filter": "the text is valid, and Pathmesh chooses the file name",
+    "042b_dotconf_hidden_only": "the text is valid, and Pathmesh chooses the file name",
     "053_device_section": "multipathd drops the device without a vendor, and a warning says so",
     "054_no_main_conf": "the text is good, and needs no other file",
     "056_tab_and_space_mixes": "blanks mean nothing",
@@ -102,7 +102,7 @@ REFUSED_AS_OPTIONS: Mapping[str, list[tuple[dict[str, dict[str, str]], str]]] = 
     ],
 }
 
-REFUSED_OF_THE_DAEMON: Mapping[str, tuple[dict[str, dict[str, str]], str]] = {
+REFUSED_DAEMON_CASES: Mapping[str, tuple[dict[str, dict[str, str]], str]] = {
     "alias_128": ({f"wwid/{A}": {"alias": "a" * 128}}, "bad-value"),
     "alias_backslash": ({f"wwid/{A}": {"alias": "a\\b"}}, "bad-value"),
     "alias_bang_hash": ({f"wwid/{A}": {"alias": "a!b#c"}}, "bad-value"),
@@ -128,7 +128,7 @@ REFUSED_OF_THE_DAEMON: Mapping[str, tuple[dict[str, dict[str, str]], str]] = {
     "find_multipaths_yes": ({"overrides": {"text": "defaults {\n\tfind_multipaths yes\n}\n"}}, "overrides-pinned"),
     "wwids_file_elsewhere": ({"overrides": {"text": "defaults {\n\twwids_file /tmp/wwids\n}\n"}}, "overrides-pinned"),
 }
-HARMLESS_OF_THE_DAEMON: Mapping[str, tuple[dict[str, dict[str, str]], str]] = {
+HARMLESS_DAEMON_CASES: Mapping[str, tuple[dict[str, dict[str, str]], str]] = {
     "alias_127": ({f"wwid/{A}": {"alias": "a" * 127}}, "device-mapper takes 127 characters"),
     "alias_swap": ({f"wwid/{A}": {"alias": "b"}, f"wwid/{B}": {"alias": "a"}}, "it is applied in two steps, with neutral names between"),
     "blacklist_wwid": ({"overrides": {"text": f'blacklist {{\n\twwid "{A}"\n}}\n'}}, "each LUN has an exception in our main file"),
@@ -145,14 +145,14 @@ def errors(change: Mapping[str, Mapping[str, str]]) -> list[str]:
     return [problem.code for problem in problems if problem.severity is Severity.ERROR]
 
 
-def test_every_case_is_judged() -> None:
+def test_every_case_is_classified() -> None:
     assert REFUSED_AS_TEXT.keys() | HARMLESS_AS_TEXT.keys() == CASES.keys()
     assert not REFUSED_AS_TEXT.keys() & HARMLESS_AS_TEXT.keys()
     assert REFUSED_AS_OPTIONS.keys() <= CASES.keys()
 
 
 @pytest.mark.parametrize(("case", "words"), REFUSED_AS_TEXT.items())
-def test_as_overrides_it_is_refused(case: str, words: str) -> None:
+def test_dangerous_overrides_are_refused(case: str, words: str) -> None:
     found = [p for text in texts(case) for p in check_overrides(LUNS, text) if p.severity is Severity.ERROR]
     assert any(words in problem.message for problem in found), found
     assert all(problem.line and problem.message.startswith(f"line {problem.line}, column {problem.column}: ") for problem in found)
@@ -160,30 +160,30 @@ def test_as_overrides_it_is_refused(case: str, words: str) -> None:
 
 
 @pytest.mark.parametrize(("case", "reason"), HARMLESS_AS_TEXT.items())
-def test_as_overrides_it_is_harmless(case: str, reason: str) -> None:
+def test_harmless_overrides_are_accepted(case: str, reason: str) -> None:
     problems = [p for text in texts(case) for p in check_overrides(LUNS, text)]
     assert not [p for p in problems if p.severity is Severity.ERROR]
     assert ("a warning says so" in reason) == any(p.severity is Severity.WARNING for p in problems)
 
 
 @pytest.mark.parametrize(("case", "change", "code"), [(case, *edit) for case, edits in REFUSED_AS_OPTIONS.items() for edit in edits])
-def test_as_options_it_is_refused(case: str, change: dict[str, dict[str, str]], code: str) -> None:
+def test_dangerous_options_are_refused(case: str, change: dict[str, dict[str, str]], code: str) -> None:
     assert code in errors(change)
 
 
-@pytest.mark.parametrize("case", REFUSED_OF_THE_DAEMON)
-def test_what_broke_the_daemon_is_refused(case: str) -> None:
-    change, code = REFUSED_OF_THE_DAEMON[case]
+@pytest.mark.parametrize("case", REFUSED_DAEMON_CASES)
+def test_cases_that_broke_the_daemon_are_refused(case: str) -> None:
+    change, code = REFUSED_DAEMON_CASES[case]
     assert errors(change) == [code]
 
 
-@pytest.mark.parametrize("case", HARMLESS_OF_THE_DAEMON)
-def test_what_did_not_break_the_daemon_is_taken(case: str) -> None:
-    change, reason = HARMLESS_OF_THE_DAEMON[case]
+@pytest.mark.parametrize("case", HARMLESS_DAEMON_CASES)
+def test_cases_that_did_not_break_the_daemon_are_accepted(case: str) -> None:
+    change, reason = HARMLESS_DAEMON_CASES[case]
     assert errors(canonical_document(change)) == [] and reason
 
 
-def test_two_sections_of_one_lun_are_no_document() -> None:
-    """Case 028: multipathd merges them, and nobody knows what holds."""
+def test_two_sections_for_one_lun_are_refused() -> None:
+    """Case 028: multipathd merges the sections, so it is unclear which values apply."""
     parsed = parse(f"wwid: {A}\n\talias a1\n\nwwid: {A}\n\talias a2\n\n")
     assert [issue.line for issue in parsed.issues] == [4]

@@ -1,4 +1,4 @@
-"""What `defaults` set is written where it holds: for the LUNs of the configuration, and for no other map."""
+"""Placement of `defaults` options in the rendered file, so that they apply to the configured LUNs and to no other map."""
 
 from collections.abc import Mapping
 
@@ -100,7 +100,7 @@ RENDERED = [option for option in OPTION_TABLES[Scope.DEFAULTS].values() if optio
 
 
 @given(st.dictionaries(st.sampled_from([option.name for option in RENDERED]), st.just("")), st.booleans())
-def test_each_option_stands_where_it_reaches_and_nowhere_else(names: Mapping[str, str], own: bool) -> None:
+def test_each_option_is_written_only_where_it_takes_effect(names: Mapping[str, str], own: bool) -> None:
     defaults = {name: _some_value(name) for name in names}
     document = {"defaults": defaults, f"wwid/{A}": {"no-path-retry": "77"} if own else {}}
     first, second = main(document, 1), main(document, 2)
@@ -133,14 +133,14 @@ def _some_value(name: str) -> str:
         'devices {\n\tdevice {\n\t\tvendor "NETAPP"\n\t\tproduct "LUN"\n\t\tno_path_retry 30\n\t\tdev_loss_tmo 90\n\t}\n}\n',
     ],
 )
-def test_what_the_overrides_set_is_left_to_them(text: str) -> None:
+def test_options_set_in_the_overrides_are_not_written(text: str) -> None:
     found = main({**DOCUMENT, "overrides": {"text": text}}, 2)
     assert found.defaults["no_path_retry"] == "5" and found.defaults["dev_loss_tmo"] == "60"
     assert found.overrides == {"fast_io_fail_tmo": "8"}
     assert found.luns[B] == {"failback": "10", "wwid": B} and found.luns[A]["no_path_retry"] == "12"
 
 
-def test_what_the_overrides_set_as_a_default_takes_the_place_of_ours() -> None:
+def test_a_default_in_the_overrides_replaces_the_configured_default() -> None:
     found = main({**DOCUMENT, "overrides": {"text": "defaults {\n\tno_path_retry 30\n\tdev_loss_tmo 90\n\tprio const\n}\n"}}, 2)
     assert found.overrides == {"fast_io_fail_tmo": "8", "dev_loss_tmo": "90"}
     assert (found.luns[A]["no_path_retry"], found.luns[B]["no_path_retry"], found.defaults["prio"]) == ("12", "30", "alua")

@@ -1,4 +1,4 @@
-"""What changes for the LUNs, from what multipathd goes by now: with a new level, and with an edit."""
+"""Changes to the effective settings of LUNs that a new feature level or an edit causes."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -33,7 +33,7 @@ def test_a_level_names_the_luns_that_change() -> None:
     assert list(effective_changes(after, replace(after, level=3), Attached())) == []
 
 
-def test_an_edit_names_those_that_are_here_or_were_configured() -> None:
+def test_an_edit_lists_the_luns_that_are_attached_or_were_configured() -> None:
     before, after = build_model({f"wwid/{B}": {}}, {}, 2), build_model({**DOCUMENT, f"wwid/{B}": {}}, {}, 2)
     assert [str(effect) for effect in effective_changes(before, after, Attached())] == [
         "pool-a: no-path-retry 5 instead of queue",
@@ -43,14 +43,14 @@ def test_an_edit_names_those_that_are_here_or_were_configured() -> None:
     assert list(effective_changes(before, disabled, Attached())) == []
 
 
-def test_of_many_so_many_are_named() -> None:
+def test_the_list_of_changed_luns_is_limited() -> None:
     before = build_model({"defaults": {"no-path-retry": "5"}, **{f"wwid/3600a0980{n:024x}": {} for n in range(130)}}, {})
     found, more = truncate_changes(effective_changes(before, replace(before, level=2), NoHostFacts()))
     assert (len(found), more) == (100, 30)
 
 
 class Arrays(NoHostFacts):
-    """A is on an array with settings of its own, B on one without."""
+    """Host facts in which only the array of LUN A has its own settings."""
 
     def array_of(self, wwid: str) -> ArrayModel | None:
         return ArrayModel("V", wwid, {"no_path_retry": "queue", "prio": "ontap"} if wwid == A else {}, alua=wwid == A)
@@ -59,7 +59,7 @@ class Arrays(NoHostFacts):
         return {"no_path_retry": "queue", "prio": "ontap"} if wwid == A else {"no_path_retry": "12", "prio": "const"}
 
 
-def test_a_mere_default_changes_the_luns_whose_array_has_nothing_of_its_own() -> None:
+def test_a_plain_default_changes_only_luns_whose_array_has_no_own_setting() -> None:
     luns = {f"wwid/{A}": {"alias": "a"}, f"wwid/{B}": {"alias": "b"}}
     before, after = luns | {"defaults": {"no-path-retry": "12"}}, luns | {"defaults": {"no-path-retry": "5", "prio": "random"}}
     told = {

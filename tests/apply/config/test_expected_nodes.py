@@ -1,4 +1,4 @@
-"""Expected nodes: who should see a LUN, and for whom."""
+"""The nodes that are expected to see a LUN, and the storages that need it there."""
 
 import pytest
 from hypothesis import given
@@ -95,7 +95,7 @@ def test_a_volume_group_that_nodes_found_on_the_map():
     inferred = {A: frozenset({"vg"})}
     assert expect(document, inferred)[0] == ExpectedNodes(frozenset({"n1", "n2"}), "inferred", (Consumer("data", "lvm", ""),))
     assert expect(document, inferred, B)[0].source == "none"
-    assert expect(document | SAN, inferred)[0].source == "inferred", "who is known to need it goes before all who might"
+    assert expect(document | SAN, inferred)[0].source == "inferred", "nodes known to need the LUN take precedence over possible users"
     assert expect(document | SAN, inferred, B)[0].source == "fallback"
     chain = SAN | {"storage/upper": lvm(f"san:{A}", nodes="n3")}
     assert expect(document | chain, inferred)[0].source == "storage-chain"
@@ -168,8 +168,8 @@ def test_any_storages_give_members_only_and_a_source_that_fits(sections, members
         (SAN, None, ALL),  # who else is Proxmox VE's is not known
     ],
 )
-def test_proxmox_says_who_needs_a_lun(document, named, nodes):
-    """n2 tells of the storage; the others may run an older version."""
+def test_proxmox_storages_determine_the_expected_nodes(document, named, nodes):
+    """Only n2 reports the storage. The other nodes may run an older version."""
     user = Consumer("proxmox:vm", "lvm", "")
     users = {A: {user: ProxmoxNodes(frozenset({"n2", "gone"}), None if named is None else frozenset(named))}}
     found, _ = expected_nodes(build_model({f"wwid/{A}": {}} | document, {}), ALL, proxmox=users)

@@ -1,4 +1,4 @@
-"""Which portals a LUN is expected at, and which of them are missing."""
+"""Expected and missing iSCSI portals of a LUN."""
 
 from collections.abc import Mapping
 
@@ -50,7 +50,7 @@ def test_the_target_of_a_storage() -> None:
         ({"tgt": TGT | {"wwids": A, "ifaces": "b0,b1"}}, (), (P1, P1, P2, P2)),
     ],
 )
-def test_what_is_expected(storages: Mapping[str, Mapping[str, str]], known: tuple[str, ...], portals: tuple[str, ...] | None) -> None:
+def test_expected_portals(storages: Mapping[str, Mapping[str, str]], known: tuple[str, ...], portals: tuple[str, ...] | None) -> None:
     assert expected(storages, *known) == ({} if portals is None else {IQN: portals})
 
 
@@ -70,7 +70,7 @@ def test_two_targets_with_one_lun_are_both_expected() -> None:
         (("fc:0x1>0x2", "other:pci/host", "iscsi:>"), (f"iscsi:*>{P1},*,{IQN}", f"iscsi:*>{P2},*,{IQN}")),
     ],
 )
-def test_what_is_missing(known: tuple[str, ...], missing: tuple[str, ...]) -> None:
+def test_missing_portals(known: tuple[str, ...], missing: tuple[str, ...]) -> None:
     assert missing_portals({IQN: (P1, P2)}, known) == missing
 
 
@@ -90,8 +90,8 @@ portals = st.sampled_from([P1, P2, "[2001:db8::1]:3260"])
 
 
 @given(st.dictionaries(st.sampled_from([IQN, IQN + "b"]), st.lists(portals, max_size=6)), st.lists(portals.map(path)))
-def test_what_is_missing_and_what_is_there_make_what_is_expected(wanted: dict[str, list[str]], known: list[str]) -> None:
-    """As many names are missing as paths are, and each of them would fill its gap."""
+def test_missing_and_present_paths_add_up_to_the_expected_paths(wanted: dict[str, list[str]], known: list[str]) -> None:
+    """There is one missing name per missing path, and each name matches its gap."""
     missing = missing_portals(wanted, known)
     assert len(set(missing)) == len(missing)
     assert missing_portals(wanted, [*known, *missing]) == ()

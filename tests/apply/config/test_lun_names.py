@@ -1,4 +1,7 @@
-"""Which LUN a text names: what is stored goes first, then aliases, what is seen, notations, and last what hosts call their devices."""
+"""Resolution of a name to a LUN.
+
+The order is: stored keys, aliases, visible WWIDs, WWID notations, and finally the device names of hosts.
+"""
 
 from collections.abc import Mapping
 
@@ -12,7 +15,7 @@ from apply.config.lun_names import LunNames, WwidDigits, closest_name
 from apply.config.model import build_model
 from apply.options.wwid import device_path, parse_wwid
 from store.errors import UsageError
-from tests.apply.config.checks.test_unseen_luns import Seeing, hints
+from tests.apply.config.checks.test_unseen_luns import VisibleLuns, hints
 
 A = "3600140500000000c0000000000000003"
 B = "3600140500000000d0000000000000004"
@@ -61,8 +64,8 @@ def test_a_lun_is_found_by_any_of_its_names(text: str) -> None:
     assert known.find(text) == known.find(text, writing=True) == known.resolve_new(text) == known.resolve_existing(text) == A
 
 
-def test_what_is_stored_under_these_letters_goes_first() -> None:
-    """Released versions stored such keys: they must be shown and removed, also where the LUN itself is there."""
+def test_an_exact_stored_key_takes_precedence() -> None:
+    """Released versions stored such keys. They must be shown and removable, even if the real LUN is configured too."""
     known = names(COLONS, A, f"0X{B[1:]}", A[:-1])
     for literal in (COLONS, f"0X{B[1:]}", A[:-1]):
         assert known.find(literal, writing=True) == known.resolve_header(literal) == literal
@@ -70,7 +73,7 @@ def test_what_is_stored_under_these_letters_goes_first() -> None:
 
 
 @given(st.text(min_size=1, max_size=60), st.lists(st.sampled_from([A, B, C, COLONS, "mpatha"]), unique=True))
-def test_a_stored_key_wins_whatever_it_is(literal: str, others: list[str]) -> None:
+def test_any_stored_key_takes_precedence(literal: str, others: list[str]) -> None:
     known = names(literal, *others, aliases={literal: A}, seen=(A, literal), hosts={"n1": {literal: B}, "n2": {literal: C}})
     assert (
         known.find(literal, writing=True)
@@ -82,7 +85,7 @@ def test_a_stored_key_wins_whatever_it_is(literal: str, others: list[str]) -> No
 
 
 @given(st.one_of(st.text(max_size=140), st.sampled_from([A[:-1], EUI, f"0x{EUI}", "sdb", "/dev/mapper/x", "wwid=", "naa."])))
-def test_whatever_is_typed_has_an_answer_or_a_clear_refusal(text: str) -> None:
+def test_any_input_is_resolved_or_clearly_refused(text: str) -> None:
     known = names(A, aliases={"data1": A}, seen=(B,), hosts={"n1": {"sdb": A}, "n2": {"sdb": B}})
     assert isinstance(known.resolve_existing(text), str) and isinstance(known.resolve_header(text), str)
     assert known.not_found_error(text).hint
@@ -92,7 +95,7 @@ def test_whatever_is_typed_has_an_answer_or_a_clear_refusal(text: str) -> None:
         assert fault.code in ("bad-wwid", "ambiguous-name") and fault.hint and "\n" not in fault.message
 
 
-def test_an_eui_64_is_the_disk_that_is_known() -> None:
+def test_an_eui_64_resolves_to_the_known_disk() -> None:
     assert names(seen=(f"2{EUI}",)).resolve_new(f"0x{EUI}") == names(f"2{EUI}").resolve_new(f"eui.{EUI}") == f"2{EUI}"
     assert names(seen=(f"eui.{EUI}",)).resolve_new(EUI.upper()) == names().resolve_new(f"eui.{EUI}") == f"eui.{EUI}"
     assert names(f"eui.{EUI}", seen=(f"2{EUI}",)).resolve_new(EUI) == f"eui.{EUI}"
@@ -100,7 +103,7 @@ def test_an_eui_64_is_the_disk_that_is_known() -> None:
         names(seen=(f"eui.{EUI}", f"2{EUI}")).resolve_new(EUI)
 
 
-def test_a_hosts_own_name_is_that_of_the_asked_node() -> None:
+def test_a_device_name_is_resolved_on_the_queried_node() -> None:
     hosts = {"n1": {"sdb": A, "mpatha": A, "dm-3": A}, "n2": {"sdb": B, "mpatha": A, "sdc": C}}
     known = names(hosts=hosts)
     for name in ("sdb", "/dev/sdb", "mpatha", "/dev/mapper/mpatha", "dm-3", "/dev/dm-3"):
@@ -112,7 +115,7 @@ def test_a_hosts_own_name_is_that_of_the_asked_node() -> None:
     assert known.find("sdc") is None and known.hint("/dev/sdc") == f"on n2 that is {C}"
 
 
-def test_an_alias_that_edits_gave_twice_writes_nothing() -> None:
+def test_a_duplicate_alias_cannot_be_used_for_a_write() -> None:
     document = {f"wwid/{wwid}": {"alias": "data"} for wwid in (A, B)}
     known = LunNames(document, {"data": B}, frozenset, dict, "n1")
     assert known.find("data") == B
@@ -132,7 +135,7 @@ def test_an_alias_that_edits_gave_twice_writes_nothing() -> None:
         ("something", "see `pathmesh lun ls` and `pathmesh lun scan`"),
     ],
 )
-def test_a_name_of_nothing_comes_with_what_was_probably_meant(text: str, hint: str) -> None:
+def test_an_unknown_name_gets_a_suggestion(text: str, hint: str) -> None:
     assert names(A, aliases={"data1": A}, seen=(B,)).not_found_error(text).hint == hint
 
 
@@ -143,13 +146,13 @@ def test_a_lun_that_is_only_seen_is_not_called_missing() -> None:
         assert refusal.message.startswith(f"LUN {B}: it is seen, but not allow-listed") and f"lun add {B}" in refusal.hint
 
 
-def test_a_new_lun_with_a_slip_in_it_comes_with_the_one_that_is_seen() -> None:
+def test_a_mistyped_new_wwid_suggests_the_visible_one() -> None:
     with pytest.raises(UsageError) as caught:
         names(A, seen=(B,)).resolve_new(f"{B[:-1]}O")
     assert caught.value.code == "bad-wwid" and caught.value.hint == f"did you mean {B}?"
 
 
-def test_a_new_lun_of_an_odd_length_is_taken_as_it_stands() -> None:
+def test_a_new_wwid_of_unusual_length_is_accepted_unchanged() -> None:
     short = f"{B[:20]}{B[21:]}"
     assert names(A, seen=(B,)).resolve_new(short) == short
 
@@ -179,9 +182,11 @@ def test_every_place_that_takes_a_wwid_suggests_the_visible_lun(text: str) -> No
     suggestion = f"did you mean {NETAPP}?"
     assert names(seen=(NETAPP, SIBLING)).hint(text) == names(NETAPP).hint(text) == suggestion
     for importing in (read_wwids(f"/{text}/\n"), read_bindings(f"data {text}\n")):
-        assert [note.hint for note in importing({}, Seeing(NETAPP), build_model)[1]] == [suggestion]
+        assert [note.hint for note in importing({}, VisibleLuns(NETAPP), build_model)[1]] == [suggestion]
     document = {"storage/san": {"type": "multipath", "wwids": text}, "storage/vg": {"type": "lvm", "vgname": "vg", "base": f"san:{text}"}}
-    assert [problem.hint for problem in with_suggestions(build_model(document, {}).problems, document, Seeing(NETAPP))] == [suggestion] * 2
+    assert [problem.hint for problem in with_suggestions(build_model(document, {}).problems, document, VisibleLuns(NETAPP))] == [
+        suggestion
+    ] * 2
 
 
 def test_a_text_that_cannot_be_a_wwid_is_refused_with_the_suggestion() -> None:

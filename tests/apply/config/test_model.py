@@ -1,4 +1,4 @@
-"""The model: what is left out when edits met, and that building never fails."""
+"""Model building, which never fails and omits the parts of concurrent edits that conflict."""
 
 import pytest
 from hypothesis import given, settings
@@ -34,7 +34,7 @@ def test_an_empty_document_asks_for_nothing():
         ({"overrides": {"text": "}"}}, False),
     ],
 )
-def test_what_is_empty(document, empty):
+def test_which_documents_are_empty(document, empty):
     assert build_model(document, {}).empty is empty
 
 
@@ -94,14 +94,14 @@ class TestAliases:
             ({}, B),
         ],
     )
-    def test_the_earlier_one_keeps_it(self, order, keeps):
+    def test_the_earlier_lun_keeps_a_duplicate_alias(self, order, keeps):
         model = build_model(TWINS, order)
         assert {wwid: lun.alias for wwid, lun in model.luns.items()} == {A: None, B: None} | {keeps: "x"}
         loser = A if keeps == B else B
         assert codes(model) == [("duplicate-alias", f"wwid/{loser}", "alias")]
         assert keeps in model.problems[0].message
 
-    def test_a_disabled_lun_never_takes_it_from_an_enabled_one(self):
+    def test_a_disabled_lun_never_takes_the_alias_of_an_enabled_one(self):
         document = {f"wwid/{A}": {"alias": "x"}, f"wwid/{B}": {"alias": "x", "disable": "1"}}
         model = build_model(document, {f"wwid/{A}": (9, b""), f"wwid/{B}": (1, b"")})
         assert model.luns[A].alias == "x" and model.luns[B].alias is None
@@ -111,7 +111,7 @@ class TestAliases:
         assert model.luns[A].alias is None and model.luns[B].alias == B
         assert codes(model) == [("alias-is-wwid", f"wwid/{A}", "alias")]
 
-    def test_case_makes_two_aliases(self):
+    def test_aliases_are_case_sensitive(self):
         assert not build_model({f"wwid/{A}": {"alias": "x"}, f"wwid/{B}": {"alias": "X"}}, {}).problems
 
 
@@ -154,7 +154,7 @@ class TestGroups:
             (MARGINAL | {"marginal-pathgroups": "fpin"}, {"marginal_pathgroups"}, "marginal-path-excludes"),
         ],
     )
-    def test_what_cannot_stand_together_in_defaults(self, options, left, code):
+    def test_incompatible_defaults_are_left_out(self, options, left, code):
         model = build_model({"defaults": dict(options)}, {})
         assert model.defaults.keys() == left
         assert {problem.code for problem in model.problems} == ({code} if code else set())
@@ -219,20 +219,20 @@ class TestStorages:
         assert [(p.code, p.severity) for p in model.problems] == ([(code, Severity.WARNING)] if code else [])
         assert model.storages["data"].base is not None
 
-    def test_a_type_of_a_newer_version_is_kept_as_a_user(self):
+    def test_a_storage_of_a_newer_type_still_counts_as_a_dependent(self):
         document = {f"wwid/{A}": {}, "storage/san": {"type": "multipath"}, "storage/new": {"type": "zfs", "x": "y", "base": f"san:{A}"}}
         model = build_model(document, {})
         assert model.storages["new"] == Storage("new", "zfs", base=("san", A), options={"x": "y", "base": f"san:{A}"})
         assert [(p.code, p.severity) for p in model.problems] == [("unknown-storage-type", Severity.WARNING)]
 
-    def test_a_bad_id_and_what_a_type_requires(self):
+    def test_a_bad_id_and_missing_required_options(self):
         assert codes(build_model({"storage/1x": {"type": "lvm", "vgname": "v"}, "storage/data": {"type": "lvm"}}, {})) == [
             ("bad-storage-id", "storage/1x", ""),
             ("missing-option", "storage/data", "vgname"),
         ]
 
 
-def test_settings_without_a_word_about_them():
+def test_settings_that_are_not_configured():
     settings = build_model({}, {}).settings
     assert (settings.min_paths, settings.expected_paths, settings.learn_window_seconds, settings.forget_after_days) == (2, "auto", 600, 0)
     assert build_model({"defaults": {}}, {}).settings == settings
@@ -287,7 +287,7 @@ def test_any_document_has_one_model(document, order, random):
 
 @settings(max_examples=2 * settings().max_examples)
 @given(documents, orders, orders)
-def test_a_model_tells_whether_another_order_may_make_another(document, order, other):
+def test_a_model_reports_whether_it_depends_on_the_edit_order(document, order, other):
     model = build_model(document, order)
     if not model.order_dependent:
         assert build_model(document, other) == model
@@ -295,8 +295,8 @@ def test_a_model_tells_whether_another_order_may_make_another(document, order, o
 
 @settings(max_examples=2 * settings().max_examples)
 @given(documents, orders)
-def test_what_the_model_left_out_is_all_that_was_wrong(document, order):
-    """A document of only what a model renders has no problem, and renders the same."""
+def test_a_document_without_the_omitted_parts_has_no_problems(document, order):
+    """A document reduced to the rendered parts of its model has no problems and renders the same files."""
     model = build_model(document, order)
     kept = {"defaults": model.defaults}
     for lun in model.luns.values():

@@ -1,4 +1,4 @@
-"""The models that are shared are those that would be built, and each is built once."""
+"""The model cache: a cached model equals a freshly built one, and each model is built once."""
 
 from apply.config.model import build_model
 from apply.config.model_cache import ModelCache
@@ -19,20 +19,20 @@ def test_equal_documents_have_one_model() -> None:
     assert models(TWO, A_FIRST) == build_model(TWO, {}) != first
 
 
-def test_the_last_two_are_held() -> None:
+def test_the_last_two_models_are_cached() -> None:
     models = ModelCache()
     found = [models(document, {}) for document in (ONE, TWO, ONE, THREE, ONE, THREE, TWO)]
     assert found[0] is found[2] is found[4] and found[3] is found[5] and found[1] is not found[6]
 
 
-def test_where_the_order_decides_it_counts() -> None:
+def test_the_edit_order_is_part_of_the_key_when_it_matters() -> None:
     models = ModelCache()
     found = [models(TWINS, order) for order in (A_FIRST, B_FIRST, A_FIRST)]
     assert [[wwid for wwid, lun in model.luns.items() if lun.alias] for model in found] == [[A], [B], [A]]
     assert found[0] is found[2]
 
 
-def test_the_level_of_the_cluster_counts() -> None:
+def test_the_feature_level_is_part_of_the_key() -> None:
     levels = iter([1, 1, 2, 2])
     models = ModelCache(lambda: next(levels))
     found = [models(ONE, {}) for _ in range(4)]

@@ -1,4 +1,4 @@
-"""Which hosts get the `recheck_wwid yes` default, and what the dry run of the level reports."""
+"""The `recheck_wwid yes` default: the hosts that get it, and its description in the dry run of a feature level."""
 
 from dataclasses import replace
 

@@ -1,4 +1,7 @@
-"""An edit in parts: each part is valid by itself, nothing that stays is ever missing, and all of them make what one edit would."""
+"""Splitting a large edit into parts.
+
+Each part is valid on its own, no section that remains is ever missing, and the parts together equal the whole edit.
+"""
 
 from itertools import pairwise
 
@@ -16,8 +19,8 @@ from store.limits import limit
 WWIDS = ["3600a", "3600b", "3600B", "3600c", "3600d", "3600e"]
 
 
-def made(before: Document, after: Document, most: int) -> list[Document]:
-    """The documents after each part, from the one before on."""
+def documents_after_parts(before: Document, after: Document, most: int) -> list[Document]:
+    """Return the initial document and the document after each part."""
     changes: dict[str, Options | None] = {key: after.get(key) for key in {*before, *after} if before.get(key) != after.get(key)}
     documents = [before]
     for part in split_changes(before, changes, most):
@@ -59,7 +62,7 @@ def documents(draw: st.DrawFn) -> Document:
 
 
 def valid(document: dict[str, dict[str, str]]) -> Document:
-    """The document without what nobody could have written."""
+    """Return the document without the parts that validation would refuse."""
     document = {key: value for key, value in document.items() if "base" not in value or WWID_PREFIX + value["base"][4:] in document}
     while errors := [problem for problem in check_edit({}, document) if problem.severity is Severity.ERROR]:
         for problem in errors:
@@ -72,7 +75,7 @@ def valid(document: dict[str, dict[str, str]]) -> Document:
 def test_each_part_is_valid_and_the_last_one_makes_the_whole(before: Document, after: Document, most: int) -> None:
     assume(before != after and not has_errors(check_edit({}, before)) and not has_errors(check_edit(before, after)))
     try:
-        steps = made(before, after, most)
+        steps = documents_after_parts(before, after, most)
     except IndivisibleEditError as fault:
         assert fault.code == "edit-too-large" and fault.hint
         return
@@ -81,36 +84,40 @@ def test_each_part_is_valid_and_the_last_one_makes_the_whole(before: Document, a
         assert not has_errors(check_edit(old, new)), (old, new, check_edit(old, new))
 
 
-def test_what_is_small_goes_in_one_edit() -> None:
+def test_a_small_edit_is_not_split() -> None:
     changes = {WWID_PREFIX + "3600a": {"alias": "a"}, WWID_PREFIX + "3600b": None}
     assert split_changes({}, changes, edit_bytes(changes)) == [changes]
 
 
-def test_what_is_removed_goes_last() -> None:
+def test_removals_come_last() -> None:
     before = {WWID_PREFIX + f"3600{n}": {"alias": f"old{n}x"} for n in range(5)}
     after = {WWID_PREFIX + f"3601{n}": {"alias": f"new{n}x"} for n in range(5)}
-    steps = made(before, after, 60)
+    steps = documents_after_parts(before, after, 60)
     assert len(steps) > 4 and steps[-1] == after
     assert all(before.keys() <= step.keys() or after.keys() <= step.keys() for step in steps)
 
 
-def test_names_that_go_round_change_together_and_a_row_of_them_one_after_the_other() -> None:
+def test_a_cycle_of_aliases_changes_together_and_a_chain_in_sequence() -> None:
     before = {WWID_PREFIX + f"3600{n}": {"alias": f"l{n}x"} for n in range(6)}
     row = {key: {"alias": f"l{n + 1}x"} for n, key in enumerate(before)}
-    assert len(made(before, row, 60)) > 3
+    assert len(documents_after_parts(before, row, 60)) > 3
     ring = {key: {"alias": f"l{(n + 1) % 6}x"} for n, key in enumerate(before)}
     with pytest.raises(IndivisibleEditError, match="5 more entries that can only change together"):
-        made(before, ring, 60)
+        documents_after_parts(before, ring, 60)
 
 
 def test_overrides_come_after_the_luns_that_they_may_be_about() -> None:
     after = {OVERRIDES: {"text": "#\n"}, WWID_PREFIX + "3600a": {"alias": "a"}, "defaults": {"comment": "x"}}
-    assert [sorted({*new} - {*old}) for old, new in pairwise(made({}, after, 30))] == [["defaults"], [WWID_PREFIX + "3600a"], [OVERRIDES]]
+    assert [sorted({*new} - {*old}) for old, new in pairwise(documents_after_parts({}, after, 30))] == [
+        ["defaults"],
+        [WWID_PREFIX + "3600a"],
+        [OVERRIDES],
+    ]
 
 
 @pytest.mark.slow
 def test_all_luns_are_replaced_within_the_bounds() -> None:
-    """4,096 others with the same names, under as many storages: none can be added before one is gone."""
+    """4,096 new LUNs reuse the aliases, under as many storages. None can be added until an old one is removed."""
     old, new = ([f"3600{letter}{n:027x}" for n in range(limit("wwid_sections"))] for letter in "ab")
     options = {"no-path-retry": "12", "prio": "alua", "comment": "x" * 150}
     before, after = (
@@ -119,7 +126,7 @@ def test_all_luns_are_replaced_within_the_bounds() -> None:
         | {f"storage/vg{n}": {"type": "lvm", "vgname": f"vg{n}", "base": f"san:{wwid}"} for n, wwid in enumerate(wwids)}
         for wwids in (old, new)
     )
-    steps = made(before, after, 700_000)
+    steps = documents_after_parts(before, after, 700_000)
     assert steps[-1] == after and 2 < len(steps) < 6
     for step in steps:
         assert sum(key.startswith(WWID_PREFIX) for key in step) <= limit("wwid_sections")

@@ -1,4 +1,4 @@
-"""Options: what each takes, how it is kept, and what is refused with which advice."""
+"""Option lookup: accepted values, their stored form, and the hints for refused options."""
 
 from itertools import groupby
 from pathlib import Path
@@ -71,7 +71,7 @@ EVERY_OPTION = [(scope, name) for scope, table in OPTION_TABLES.items() for name
         ("lvm", "content", "rootdir images", "images,rootdir"),
     ],
 )
-def test_what_is_taken_and_how_it_is_kept(scope, name, value, kept):
+def test_accepted_values_and_their_stored_form(scope, name, value, kept):
     assert check_option(Scope(scope), name, value) == kept
 
 
@@ -185,13 +185,13 @@ def test_a_bad_value_comes_first_then_its_cause_then_the_rule(name, value, cause
         ("lvm", "rr-min-io", "unknown-option", "no option"),
     ],
 )
-def test_options_that_are_not_taken(scope, name, code, words):
+def test_refused_options(scope, name, code, words):
     with pytest.raises(UsageError) as caught:
         find_option(Scope(scope), name)
     assert (caught.value.code, words in caught.value.message) == (code, True)
 
 
-def test_a_lun_s_refusal_says_where_the_option_can_go():
+def test_a_refused_lun_option_names_the_section_that_accepts_it():
     for name in ("fast-io-fail-tmo", "dev-loss-tmo", "eh-deadline", "detect-prio", "recheck-wwid", "path-checker"):
         assert "overrides" in REFUSED_PER_LUN[name].hint
     assert "overrides" not in REFUSED_PER_LUN["checker-timeout"].hint
@@ -239,7 +239,7 @@ def test_names_are_kebab_case_and_keywords_are_not():
         assert OPTION_TABLES[scope][name].keyword == name.replace("-", "_")
 
 
-def test_versions_decide_what_is_rendered_and_how():
+def test_the_tools_version_determines_the_rendering():
     table = OPTION_TABLES[Scope.DEFAULTS]
     assert conf_value(table["path-selector"], "queue-length") == "queue-length 0"
     flush = table["flush-on-last-del"]
@@ -261,14 +261,14 @@ def test_descriptions_cover_all_options_and_refusals():
     assert all(row.type or row.refused for row in rows.values())
 
 
-def test_every_option_says_in_a_short_sentence_what_it_is_for():
+def test_every_option_has_a_short_description():
     for scope, name in EVERY_OPTION:
         note = OPTION_TABLES[scope][name].note
         assert 8 <= len(note) <= 180, (scope, name)
         assert not note.endswith(".") and "\n" not in note, (scope, name)
 
 
-def test_every_option_stands_with_those_of_its_group():
+def test_options_of_one_group_are_adjacent():
     for scope, table in OPTION_TABLES.items():
         groups = [group for group, _ in groupby(option.group for option in table.values())]
         assert groups == [group for group in OptionGroup if group in groups], scope
@@ -293,7 +293,7 @@ likely = st.one_of(
 
 
 @given(st.sampled_from(EVERY_OPTION), likely)
-def test_a_kept_value_is_kept_as_it_is_and_can_stand_in_both_formats(where, value):
+def test_a_stored_value_is_stable_and_valid_in_both_formats(where, value):
     scope, name = where
     try:
         kept = check_option(scope, name, value)
@@ -308,7 +308,7 @@ ALL = [pytest.param(option, id=f"{scope.value}.{name}") for scope, table in OPTI
 
 
 @pytest.mark.parametrize("option", ALL)
-def test_what_a_form_offers_is_taken_as_it_stands(option: Option) -> None:
+def test_values_offered_by_a_form_are_accepted_unchanged(option: Option) -> None:
     form = input_field_for(option.type)
     assert all(option.type.parse(word) == word for word in form.words)
     if form.control is InputControl.NUMBER:
@@ -327,7 +327,7 @@ def test_what_a_form_offers_is_taken_as_it_stands(option: Option) -> None:
 
 
 @pytest.mark.parametrize("option", ALL)
-def test_the_default_is_something_that_the_form_can_show(option: Option) -> None:
+def test_the_form_can_show_the_default(option: Option) -> None:
     form = input_field_for(option.type)
     if option.default and form.control is InputControl.CHOICE:
         assert option.default in form.words

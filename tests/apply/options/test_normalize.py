@@ -1,4 +1,4 @@
-"""Names and values as people write them."""
+"""Normalization of option names and values as users type them."""
 
 import pytest
 from hypothesis import given
@@ -42,7 +42,7 @@ def test_one_value_in_every_spelling(name: str, text: str, value: str) -> None:
 @pytest.mark.parametrize(
     ("name", "text"), [("prio", "aluar"), ("prio", '"alua'), ("no-path-retry", "-1"), ("alias", "= mpatha"), ("alias", '""')]
 )
-def test_what_means_nothing_is_refused_as_it_was_written(name: str, text: str) -> None:
+def test_an_invalid_value_is_refused_in_its_original_spelling(name: str, text: str) -> None:
     with pytest.raises(UsageError) as caught:
         normalize_option_value(Scope.WWID, name, text)
     assert ascii(text) in caught.value.message and caught.value.code == "bad-value"
@@ -58,6 +58,6 @@ _WORDS = [
 
 
 @given(st.sampled_from(_WORDS), st.sampled_from([str.upper, str.title, str.swapcase]), st.sampled_from(["{}", '"{}"', "= {}", " {}"]))
-def test_every_word_is_read_in_any_case(word: tuple[str, str], case: object, frame: str) -> None:
+def test_every_choice_is_case_insensitive(word: tuple[str, str], case: object, frame: str) -> None:
     name, value = word
     assert normalize_option_value(Scope.DEFAULTS, name, frame.format(case(value))) == check_option(Scope.DEFAULTS, name, value)  # type: ignore[operator]

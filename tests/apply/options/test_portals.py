@@ -1,4 +1,4 @@
-"""Portals: what people may write, and the one form in which they are kept."""
+"""Accepted notations of portals, and their normalized form."""
 
 import pytest
 from hypothesis import given
@@ -32,14 +32,14 @@ def test_a_list_is_sorted_and_has_each_once() -> None:
 
 
 @given(st.lists(st.tuples(st.ip_addresses(), st.integers(1, 65535)), min_size=1, max_size=MAX_PORTALS))
-def test_what_is_kept_stays_as_it_is(places: list[tuple[object, int]]) -> None:
+def test_normalization_is_idempotent(places: list[tuple[object, int]]) -> None:
     kept = PortalList().parse(" ".join(format_portal(str(address), port) for address, port in places if "%" not in str(address)))
     assert PortalList().parse(kept) == kept
     assert all(canonical_portal(word) == word for word in kept.split(","))
 
 
 @given(st.text())
-def test_no_text_is_too_odd(text: str) -> None:
+def test_any_text_is_parsed_or_cleanly_refused(text: str) -> None:
     assert canonical_portal(canonical_portal(text)) == canonical_portal(text)
 
 

@@ -1,4 +1,4 @@
-"""Regular expressions: the same ones as the C library takes, matching the same texts, and never slowly."""
+"""POSIX regular expressions, which must accept and match the same inputs as the C library, and never run slowly."""
 
 import ctypes
 import time
@@ -14,7 +14,7 @@ _EXTENDED_NOSUB = 1 | 8
 
 
 class _Regex(ctypes.Structure):
-    """glibc's regex_t: 64 bytes on 64-bit machines; more room does no harm."""
+    """glibc's `regex_t`, which has 64 bytes on 64-bit machines. The extra space is harmless."""
 
     _fields_ = (("room", ctypes.c_char * 128),)
 
@@ -23,7 +23,7 @@ _LIBC = ctypes.CDLL(None)
 
 
 def by_libc(pattern: str, subject: str) -> bool | None:
-    """What regcomp and regexec say; None if the text is no expression."""
+    """Return whether `regexec` matches, or None if `regcomp` rejects the pattern."""
     regex = _Regex()
     if _LIBC.regcomp(ctypes.byref(regex), pattern.encode(), _EXTENDED_NOSUB):
         return None
@@ -33,7 +33,7 @@ def by_libc(pattern: str, subject: str) -> bool | None:
         _LIBC.regfree(ctypes.byref(regex))
 
 
-def ours(pattern: str, subject: str) -> bool | None:
+def by_pathmesh(pattern: str, subject: str) -> bool | None:
     try:
         return compile_regex(pattern, invertible=False).matches(subject)
     except ExpressionError:
@@ -64,8 +64,8 @@ subjects = st.text("aab01_.- c]", max_size=8)
 @example("[z-a]", "z")
 @example("x{1", "x{1")
 @example("\\{1", "{1")
-def test_the_c_library_says_the_same(pattern: str, subject: str) -> None:
-    assert ours(pattern, subject) == by_libc(pattern, subject)
+def test_results_agree_with_the_c_library(pattern: str, subject: str) -> None:
+    assert by_pathmesh(pattern, subject) == by_libc(pattern, subject)
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,7 @@ def test_the_c_library_says_the_same(pattern: str, subject: str) -> None:
         ("[[.space.]]", "collating"),
     ],
 )
-def test_what_is_no_expression_is_told_why(text: str, words: str) -> None:
+def test_an_invalid_expression_is_refused_with_a_reason(text: str, words: str) -> None:
     with pytest.raises(ExpressionError) as caught:
         compile_regex(text)
     assert words in str(caught.value) and try_compile_regex(text) is None
@@ -110,7 +110,7 @@ def test_inverted_rules(text: str, subject: str, says: bool) -> None:
     assert compile_regex(text).matches(subject) is says
 
 
-def test_a_mark_of_inversion_is_plain_where_there_is_none() -> None:
+def test_the_inversion_mark_is_literal_if_inversion_is_not_allowed() -> None:
     assert compile_regex("!x", invertible=False).matches("a!x")
 
 

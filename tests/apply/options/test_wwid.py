@@ -1,4 +1,4 @@
-"""WWIDs and aliases: what passes, what is refused, what was meant."""
+"""Validation of WWIDs and aliases, and suggestions for mistyped values."""
 
 import pytest
 from hypothesis import given
@@ -75,7 +75,7 @@ def test_wwids_that_arrays_have_pass_unchanged(wwid):
         ("nvme-eui.0025388a81b4e1f6", "eui.0025388a81b4e1f6"),
     ],
 )
-def test_no_section_has_another_notation_and_what_was_meant_is_said(text, meant):
+def test_another_notation_is_refused_as_a_key_with_a_suggestion(text, meant):
     with pytest.raises(UsageError) as caught:
         check_wwid(text)
     assert (caught.value.code, caught.value.hint) == ("bad-wwid", f"did you mean {meant}?")
@@ -115,14 +115,14 @@ def test_no_section_has_another_notation_and_what_was_meant_is_said(text, meant)
         "a�",
     ],
 )
-def test_what_no_wwid_can_be_has_a_reason_in_one_line(text):
+def test_an_invalid_wwid_has_a_one_line_reason(text):
     with pytest.raises(UsageError) as caught:
         check_wwid(text)
     assert caught.value.code == "bad-wwid" and "\n" not in caught.value.message and caught.value.hint
 
 
 @given(st.text(max_size=140))
-def test_what_passes_fits_into_every_file_and_message(text):
+def test_a_valid_wwid_is_safe_in_every_file_and_message(text):
     try:
         wwid = check_wwid(text)
     except UsageError:
@@ -149,7 +149,7 @@ def test_what_passes_fits_into_every_file_and_message(text):
     ],
 )
 def test_which_stored_sections_are_luns_stays_as_released(text, stands):
-    """Nodes of all versions must render the same of them: this changes only with a cluster level."""
+    """Nodes of all versions must render the same sections, so this may change only with a feature level."""
     if stands:
         assert check_wwid(text) == text
     else:

@@ -1,4 +1,4 @@
-"""One WWID, written in many ways: every notation means it, and what is no notation stays letter by letter."""
+"""WWID notations: every notation resolves to the same WWID, and any other text is left unchanged."""
 
 import pytest
 from hypothesis import given
@@ -14,21 +14,21 @@ HEX = st.text("0123456789abcdef", min_size=1)
 
 
 def grouped(digits: str, size: int, separator: str) -> str:
-    """60:01:40:50, the first group shorter where the digits do not fill it."""
+    """Group digits as in 60:01:40:50. The first group is shorter if the digits do not divide evenly."""
     first = len(digits) % size or size
     return separator.join([digits[:first], *(digits[at : at + size] for at in range(first, len(digits), size))])
 
 
 @st.composite
 def scsi_wwids(draw: st.DrawFn) -> str:
-    """WWIDs with a NAA identifier, and with an EUI-64."""
+    """Generate WWIDs with an NAA identifier or an EUI-64."""
     begins, count = draw(st.sampled_from([("36", 31), ("35", 15), ("2", 16), ("2", 32)]))
     return begins + draw(st.text("0123456789abcdef", min_size=count, max_size=count))
 
 
 @given(scsi_wwids(), st.data())
 def test_every_notation_of_a_wwid_means_it(wwid: str, data: st.DataObject) -> None:
-    """With or without its kind, in groups or not, in capitals or not, as a link, a key or a setting, and whatever stands around it."""
+    """Vary the type prefix, the grouping, the case, the form (link, key or setting) and the surrounding characters."""
     written = [wwid, f"mpath-{wwid}", f"dm-uuid-mpath-{wwid}", f"dm-uuid-part2-mpath-{wwid}", f"scsi-{wwid}", f"scsi-{wwid}-part1"]
     written += [f"/dev/disk/by-id/scsi-{wwid}", f"/dev/mapper/{wwid}", device_path(wwid), f"0x{wwid}", f"wwid/{wwid}"]
     if wwid.startswith("3"):
@@ -60,7 +60,7 @@ def test_every_notation_of_a_wwid_means_it(wwid: str, data: st.DataObject) -> No
         "BTWA5283088T080BGN",
     ],
 )
-def test_a_vendors_text_stays_letter_by_letter(wwid: str) -> None:
+def test_a_vendor_specific_wwid_is_left_unchanged(wwid: str) -> None:
     assert parse_wwid(wwid) == parse_wwid(f" {wwid},") == parse_wwid(f"dm-uuid-mpath-{wwid}") == parse_wwid(device_path(wwid)) == wwid
 
 
@@ -78,12 +78,12 @@ def test_a_vendors_text_stays_letter_by_letter(wwid: str) -> None:
         ("/dev/disk/by-id/dm-uuid-mpath-a\\x2cb", "a,b"),
     ],
 )
-def test_what_is_no_scsi_number(text: str, wwid: str) -> None:
+def test_wwids_that_are_not_scsi_numbers(text: str, wwid: str) -> None:
     assert parse_wwid(text) == wwid
 
 
 @pytest.mark.parametrize("text", [f"0x{EUI}", EUI, "00:25:38:5b:71:b0:a1:c2", f"wwn-0x{EUI}"])
-def test_an_eui_64_alone_does_not_say_whose_it_is(text: str) -> None:
+def test_a_bare_eui_64_is_ambiguous(text: str) -> None:
     assert {f"2{EUI}", f"eui.{EUI}"} <= {*interpret_wwid(text).wwids}
     with pytest.raises(UsageError) as caught:
         parse_wwid(text)
@@ -109,7 +109,7 @@ def test_an_eui_64_alone_does_not_say_whose_it_is(text: str) -> None:
         ("LUN 5", "it may hold letters", ""),
     ],
 )
-def test_what_is_wrong_with_a_number_is_said(text: str, why: str, hint: str) -> None:
+def test_a_malformed_number_is_refused_with_a_reason(text: str, why: str, hint: str) -> None:
     with pytest.raises(UsageError) as caught:
         parse_wwid(text)
     assert why in caught.value.message and (caught.value.hint == hint or (not hint and "did you mean" not in caught.value.hint))
@@ -121,7 +121,7 @@ WORDS = st.sampled_from(
 
 
 @given(st.one_of(st.text(max_size=140), st.lists(st.one_of(WORDS, HEX), max_size=12).map("".join)))
-def test_whatever_is_typed_is_a_wwid_or_has_a_clear_refusal(text: str) -> None:
+def test_any_input_is_a_wwid_or_clearly_refused(text: str) -> None:
     found = interpret_wwid(text)
     try:
         wwid = parse_wwid(text)

@@ -1,4 +1,4 @@
-"""What the daemon prints against what was written, keyword by keyword."""
+"""Comparison of the values that multipathd prints with the written values, for each keyword."""
 
 import pytest
 from hypothesis import given
@@ -62,7 +62,7 @@ def test_other_spellings_are_the_same(key: str, wanted: str, found: str) -> None
 
 
 @pytest.mark.parametrize(("key", "wanted", "found"), DIFFERENT)
-def test_what_differs_is_told(key: str, wanted: str, found: str | None) -> None:
+def test_different_values_are_detected(key: str, wanted: str, found: str | None) -> None:
     assert not same_value(key, wanted, found)
 
 

@@ -1,4 +1,4 @@
-"""Block by block, a text says what it says as a whole."""
+"""The incremental reader, which must give the same result block by block as a parse of the whole text."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,8 +12,8 @@ LINES = TEXT.split("\n")
 OTHERS = [*dict.fromkeys(LINES), "\t}\n}", "multipath", 'alias "a', "# a", "multipaths {\nmultipath {\nwwid 361\nprio b\n}\n}"]
 
 
-def said(statement: Statement) -> object:
-    return statement.keyword, statement.value, statement.column, [*map(said, statement.children)]
+def as_tree(statement: Statement) -> object:
+    return statement.keyword, statement.value, statement.column, [*map(as_tree, statement.children)]
 
 
 def compare(changes: list[tuple[int, int, str]]) -> None:
@@ -21,7 +21,7 @@ def compare(changes: list[tuple[int, int, str]]) -> None:
     for at, gone, line in changes:
         lines[at : at + gone] = [line]
     text = "\n".join(lines)
-    assert (said(read_incrementally(text)), read_incrementally(text).luns()) == (said(read_conf(text)), read_conf(text).luns())
+    assert (as_tree(read_incrementally(text)), read_incrementally(text).luns()) == (as_tree(read_conf(text)), read_conf(text).luns())
 
 
 CHANGES = [(at, gone, line) for at in range(len(LINES)) for gone in (0, 1) for line in OTHERS]
@@ -37,14 +37,14 @@ def test_several_changes(changes: list[tuple[int, int, str]]) -> None:
     compare(changes)
 
 
-def test_a_block_is_read_once_and_not_all_are_kept() -> None:
+def test_a_block_is_parsed_once_and_the_cache_is_bounded() -> None:
     one, other = (read_incrementally(TEXT.replace("a362", name)).luns() for name in "bc")
     assert one["361"] is other["361"] and other["362"]["alias"] == "c"
     assert all(cache.cache_info().maxsize for cache in (read_incrementally, _parse_surroundings, _parse_block))
 
 
 @given(st.lists(st.sampled_from(CHANGES), max_size=4))
-def test_what_was_read_before_has_no_say(changes: list[tuple[int, int, str]]) -> None:
+def test_earlier_reads_do_not_affect_the_result(changes: list[tuple[int, int, str]]) -> None:
     for change in changes:
         read_incrementally.cache_clear()
         compare([])

@@ -1,4 +1,4 @@
-"""Keywords of multipath.conf: all that the tools know, and how they read the values of each."""
+"""The multipath.conf keywords that multipath-tools knows, and the parsing of their values."""
 
 import json
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ from store.errors import UsageError
 FACTS: dict[str, dict[str, Any]] = json.loads((Path(__file__).parents[2] / "data" / "multipath_keywords.json").read_text())
 FACTS.pop("about")
 UNSET_BY_0 = {"failback", "rr_min_io", "rr_min_io_rq", "max_sectors_kb", "max_fds", "checker_timeout", "dev_loss_tmo"}
-"""With these 0 says as much as nothing, and the file is as if they were not in it."""
+"""Keywords for which 0 has the same effect as omitting the line."""
 KEYWORDS = [(place, keyword) for place, keywords in FACTS.items() for keyword in keywords]
 
 
@@ -92,7 +92,7 @@ def test_options_that_are_rendered_are_keywords_of_the_tools() -> None:
         assert {option.keyword for option in OPTION_TABLES[scope].values() if option.rendered} <= FACTS[place].keys()
 
 
-def test_what_holds_for_all_maps_only_is_refused_for_one_with_the_place_where_it_goes() -> None:
+def test_a_global_option_is_refused_for_a_lun_with_a_hint_where_to_set_it() -> None:
     for keyword in FACTS["defaults"].keys() - FACTS["multipaths.multipath"].keys():
         name = canonical_name(keyword)
         with pytest.raises(UsageError) as caught:
@@ -117,7 +117,7 @@ def test_the_nearest_keyword(word: str, meant: str | None) -> None:
 
 
 @given(st.sampled_from([k for k in KEYWORDS if FACTS[k[0]][k[1]]["kind"] != "section"]), st.text(max_size=20))
-def test_any_value_is_judged_in_one_line(where: tuple[str, str], value: str) -> None:
+def test_any_value_gets_a_one_line_verdict(where: tuple[str, str], value: str) -> None:
     reading = SECTIONS[where[0]].keywords[where[1]].reader.read(value)
     assert (reading.effect is ValueEffect.ACCEPTED) == (reading.reason == "") and "\n" not in reading.reason
 
@@ -139,13 +139,13 @@ def test_any_value_is_judged_in_one_line(where: tuple[str, str], value: str) -> 
         ("inf", ValueEffect.IGNORED, "multipathd ignores it"),
     ],
 )
-def test_how_long_a_lost_path_is_kept_is_read_as_the_tools_read_it(value: str, effect: ValueEffect, words: str) -> None:
+def test_dev_loss_tmo_is_read_as_the_tools_read_it(value: str, effect: ValueEffect, words: str) -> None:
     reading = SECTIONS["overrides"].keywords["dev_loss_tmo"].reader.read(value)
     assert reading.effect is effect and words in reading.reason
 
 
 @pytest.mark.parametrize("value", ["0", "-3", "+0", " 00 "])
-def test_a_number_that_counts_as_none_is_told(value: str) -> None:
+def test_a_number_that_counts_as_unset_is_reported(value: str) -> None:
     reading = SECTIONS["defaults"].keywords["failback"].reader.read(value)
     assert reading.effect is ValueEffect.UNSET and "no value at all" in reading.reason
     assert SECTIONS["defaults"].keywords["failback"].reader.read("5 ").effect is ValueEffect.ACCEPTED

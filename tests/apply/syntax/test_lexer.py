@@ -1,4 +1,4 @@
-"""Lines and words of multipath.conf: as multipathd cuts them."""
+"""Splitting multipath.conf into lines and tokens in the same way as multipathd."""
 
 import pytest
 from hypothesis import given
@@ -44,7 +44,7 @@ def test_tokens(line: str, tokens: list[str]) -> None:
     assert [token.text for token in tokenise(ConfLine(1, line))] == tokens
 
 
-def test_columns_count_from_one_and_go_on_behind_a_cut() -> None:
+def test_columns_start_at_one_and_continue_after_a_line_split() -> None:
     assert [(t.text, t.column) for t in tokenise(ConfLine(1, '\tpath "x ""y" # z'))] == [("path", 2), ('"', 7), ('x "y', 8), ('"', 13)]
     first, second = split_conf_lines("a" + " " * CONF_LINE_BYTES + "b c")
     assert [(t.text, t.column) for line in (first, second) for t in tokenise(line)] == [("a", 1), ("b", 1025), ("c", 1027)]
@@ -85,7 +85,7 @@ pieces = st.sampled_from(
 
 @given(st.lists(pieces, max_size=12).map("".join))
 def test_the_simulated_daemon_reads_the_same_value(line: str) -> None:
-    """It has a reader of its own, which was held against the recorded answers of the real one."""
+    """The simulated daemon has its own reader, which was verified against recorded replies of the real daemon."""
     parsed = parse_as_daemon(f"defaults {{\nprio_args {line}\n}}\n".encode(), "x.conf")
     items = parsed.blocks[0].items
     taken = [item.value for item in items if isinstance(item, ConfSetting) and item.keyword == "prio_args" and item.line == 2]
@@ -102,7 +102,7 @@ def test_a_quoted_value_is_one_token(value: str) -> None:
 
 
 @given(st.text())
-def test_anything_can_be_cut(text: str) -> None:
+def test_any_text_can_be_tokenized(text: str) -> None:
     for line in split_conf_lines(text):
         for token in tokenise(line):
             assert token.column >= line.column and token.kind in TokenKind
@@ -114,7 +114,7 @@ def test_where_a_comment_begins(line: str, begins: int) -> None:
 
 
 @given(st.text('ab "#!{}\t', max_size=30))
-def test_no_word_is_in_a_comment(line: str) -> None:
+def test_no_token_is_inside_a_comment(line: str) -> None:
     begins = conf_comment_start(line)
     assert tokenise(ConfLine(1, line)) == tokenise(ConfLine(1, line[:begins]))
     assert line[begins : begins + 1] in ("", "#", "!")

@@ -1,4 +1,4 @@
-"""The overrides text: tokens and errors as multipathd has them."""
+"""Syntax checks of the overrides text, which follow multipathd's tokens and errors."""
 
 import pytest
 from hypothesis import given
@@ -140,13 +140,13 @@ def test_errors_name_their_line(text, line, words):
         ),
     ],
 )
-def test_what_is_only_a_warning(text, code, place, words, hint):
+def test_problems_that_are_only_warnings(text, code, place, words, hint):
     (problem,) = check_overrides_text(text)
     assert (problem.code, problem.severity, problem.line, problem.column, problem.hint) == (code, Severity.WARNING, *place, hint)
     assert problem.message.startswith(f"line {place[0]}, column {place[1]}: ") and words in problem.message
 
 
-def test_an_interval_above_the_longest_one_is_told():
+def test_an_interval_above_the_maximum_is_reported():
     text = "defaults {\n\tmax_polling_interval %s\n}\ndefaults {\n\tpolling_interval %s\n}\n"
     assert [(p.code, p.line) for p in check_overrides_text(text % ("7", "600"))] == [("overrides-value", 2), ("overrides-duplicate", 4)]
     assert "multipathd takes 7 for both" in check_overrides_text(text % ("7", "600"))[0].message
@@ -164,7 +164,7 @@ def test_devices_that_differ_in_their_revision_are_two():
     assert [p.code for p in check_overrides_text("devices {\n" + device % "1" + device % "1" + "}\n")] == ["overrides-duplicate"]
 
 
-def test_a_protocol_of_a_type_that_is_not_known_is_told_to_be_dropped():
+def test_a_protocol_of_unknown_type_is_reported_as_dropped():
     found = check_overrides_text("overrides {\n\tprotocol {\n\t\ttype fcp\n\t\tdev_loss_tmo 5\n\t}\n}\n")
     assert [(p.code, p.line) for p in found] == [("overrides-incomplete", 2), ("overrides-value", 3)]
 
@@ -231,5 +231,5 @@ def test_no_text_makes_the_check_fail(text):
         assert problem.key == "overrides" and "\n" not in problem.message
 
 
-def test_queueing_in_features_is_harmless_beside_a_number_of_checks() -> None:
+def test_queueing_in_features_is_harmless_with_a_numeric_no_path_retry() -> None:
     assert check_overrides_text('overrides {\n\tfeatures "1 queue_if_no_path"\n\tno_path_retry 5\n}\n') == ()

@@ -1,7 +1,9 @@
-"""Made-up overrides, judged by our check and by the real parser: what passes is taken as it was meant, what is objected to was told.
+"""Generated overrides, checked by both Pathmesh and the real parser.
 
-The texts follow from their seeds. They are made of the keywords and sections that there are, with values at and beyond the edges of what
-each takes, in every spelling of a line that the format allows; some are then broken in a place.
+A text that Pathmesh accepts must take effect as written, and Pathmesh must report every problem that the parser warns about.
+
+Each text is derived from a seed. It uses the existing keywords and sections, values at and beyond their bounds, and every line
+format that is allowed. Some texts are then corrupted in one place.
 """
 
 import random
@@ -54,11 +56,11 @@ KEYS = ("file", "0x1", "123abc", "0xffffffffffffffff", "0x1:aptpl", "junk", "0x1
 TEXTS = ("a", "a b", "x" * 200, 'q"q', "a/b", "", "#x", "{", "}", "p", "-part")
 
 
-# -- made-up texts ----------------------------------------------------------------------------------------------------
+# -- Generated texts --------------------------------------------------------------------------------------------------
 
 
 def values(reader: ValueReader) -> tuple[str, ...]:
-    """What to try with a keyword."""
+    """Return the values to try for a keyword."""
     match reader:
         case Words(words=words):
             return (*words, "junk")
@@ -82,8 +84,8 @@ def values(reader: ValueReader) -> tuple[str, ...]:
             return (*TEXTS, *(SELECTORS if not isinstance(reader, AnyText) else ()))
 
 
-class Maker:
-    """Makes one text."""
+class TextGenerator:
+    """A generator of one overrides text from a seed."""
 
     def __init__(self, seed: int) -> None:
         self._random = random.Random(seed)
@@ -150,11 +152,11 @@ class Maker:
                 lines[at] = lines[at].replace('"', "", 1)
 
 
-# -- what the parser made of them -------------------------------------------------------------------------------------
+# -- Parser results ---------------------------------------------------------------------------------------------------
 
 
 class Case(NamedTuple):
-    """A text, and what the parser says of it."""
+    """A text and the parser's result for it."""
 
     seed: int
     text: str
@@ -162,9 +164,9 @@ class Case(NamedTuple):
 
 
 @lru_cache(maxsize=1)
-def judged() -> list[Case]:
-    """All texts, each parsed by itself in one run."""
-    texts = [Maker(seed).text() for seed in SEEDS]
+def parsed_cases() -> list[Case]:
+    """Return all cases. One run of the parser checks each text separately."""
+    texts = [TextGenerator(seed).text() for seed in SEEDS]
     verdicts = dropin.check_each(
         [{f"conf.d/{OVERRIDES_DROP_IN}": (text if text.endswith("\n") else text + "\n").encode()} for text in texts]
     )
@@ -176,7 +178,7 @@ def is_refused(text: str) -> bool:
 
 
 def found(effective: Statement, where: tuple[str, ...], keyword: str) -> str | None:
-    """What is in effect for a keyword in `defaults`, `overrides`, a protocol or a device."""
+    """Return the effective value of a keyword in `defaults`, `overrides`, a protocol or a device."""
     match where:
         case ("protocol", kind):
             blocks = [block for section in effective.sections("overrides") for block in section.sections("protocol")]
@@ -192,8 +194,8 @@ def found(effective: Statement, where: tuple[str, ...], keyword: str) -> str | N
 Place = tuple[str, ...]
 
 
-def meant(text: str) -> Iterator[tuple[Place, SectionGrammar, Statement]]:
-    """Every setting of a text, with where it holds and the grammar there."""
+def written_settings(text: str) -> Iterator[tuple[Place, SectionGrammar, Statement]]:
+    """Yield every setting of a text with its location and the grammar of that location."""
     for section in read_conf(text).children:
         grammar = FILE_GRAMMAR.sections[section.keyword]
         if section.keyword in ("defaults", "overrides"):
@@ -208,10 +210,12 @@ def meant(text: str) -> Iterator[tuple[Place, SectionGrammar, Statement]]:
 
 
 def settings(text: str) -> Mapping[tuple[Place, str], str]:
-    """What should be in effect: of each keyword the last value, unless the check has told something of it."""
-    told = {problem.line for problem in check_overrides_text(text) if problem.code not in ("overrides-duplicate", "overrides-queueing")}
+    """Return the settings that should be in effect: the last value of each keyword, unless the check reported it."""
+    reported_lines = {
+        problem.line for problem in check_overrides_text(text) if problem.code not in ("overrides-duplicate", "overrides-queueing")
+    }
     result: dict[tuple[Place, str], str] = {}
-    for place, grammar, each in meant(text):
+    for place, grammar, each in written_settings(text):
         known = grammar.keywords.get(each.keyword)
         if known is None or each.value is None:
             continue
@@ -219,7 +223,7 @@ def settings(text: str) -> Mapping[tuple[Place, str], str]:
         later = first_release(each.keyword, each.value, known) > dropin.version()
         if not later and known.reader.read(each.value).effect is not ValueEffect.IGNORED:  # the former value holds no more
             result.pop((place, keyword), None)
-            if each.line not in told and not known.obsolete and each.value not in ("", "undef", *UNSUPPORTED_VALUES):
+            if each.line not in reported_lines and not known.obsolete and each.value not in ("", "undef", *UNSUPPORTED_VALUES):
                 result[place, keyword] = each.value
     return result
 
@@ -229,7 +233,7 @@ def same(keyword: str, wanted: str, got: str | None) -> bool:
 
 
 def unlisted(text: str, effective: str) -> list[str]:
-    """The rules of the filters that are not in effect."""
+    """Return the filter rules that are not in effect."""
     return [
         each.keyword
         for section in read_conf(text).children
@@ -242,8 +246,8 @@ def unlisted(text: str, effective: str) -> list[str]:
 # -- the tests --------------------------------------------------------------------------------------------------------
 
 
-def test_what_passes_our_check_has_no_other_fault() -> None:
-    passed = [case for case in judged() if not is_refused(case.text)]
+def test_an_accepted_text_has_no_unreported_problem() -> None:
+    passed = [case for case in parsed_cases() if not is_refused(case.text)]
     assert len(passed) > len(SEEDS) / 6 and sum(not check_overrides_text(case.text) for case in passed) > 20, (
         "the texts are too bad to prove anything"
     )
@@ -252,9 +256,9 @@ def test_what_passes_our_check_has_no_other_fault() -> None:
         assert unexpected_warnings(files, case.verdict, dropin.version()) == [], f"seed {case.seed}:\n{case.text}"
 
 
-def test_what_passes_our_check_is_in_effect_as_it_was_meant() -> None:
+def test_an_accepted_text_takes_effect_as_written() -> None:
     compared = set()
-    for case in judged():
+    for case in parsed_cases():
         if is_refused(case.text):
             continue
         effective = read_conf(case.verdict.effective)
@@ -266,11 +270,11 @@ def test_what_passes_our_check_is_in_effect_as_it_was_meant() -> None:
     assert len(compared) > 60, "too few settings were compared to prove anything"
 
 
-def test_what_the_parser_objects_to_in_a_refused_text_was_told_too() -> None:
-    """Not where the form itself is broken: from there on the two count sections differently."""
+def test_parser_warnings_about_a_refused_text_were_reported_too() -> None:
+    """Texts with syntax errors are exempt, because the two parsers count sections differently after such an error."""
     lines = re.compile(r" line ([0-9]+)[,:]")
     crashed = 0
-    for case in judged():
+    for case in parsed_cases():
         problems = check_overrides_text(case.text)
         codes = {problem.code for problem in problems if problem.severity is Severity.ERROR}
         if not codes or codes & {"overrides-syntax", "overrides-encoding"}:
@@ -284,5 +288,5 @@ def test_what_the_parser_objects_to_in_a_refused_text_was_told_too() -> None:
 
 
 def test_nothing_that_passes_makes_the_parser_fail() -> None:
-    ends = [case for case in judged() if any("exit status" in line for line in case.verdict.warnings)]
+    ends = [case for case in parsed_cases() if any("exit status" in line for line in case.verdict.warnings)]
     assert ends and all(is_refused(case.text) for case in ends)

@@ -1,4 +1,4 @@
-"""Reading multipath.conf: the daemon's own output, files, and anything else without an error."""
+"""The multipath.conf reader, on daemon output, files and arbitrary text."""
 
 from pathlib import Path
 
@@ -45,27 +45,27 @@ def test_anything_can_be_read(text: str) -> None:
     assert all(fault.line >= 1 and fault.column >= 1 for fault in faults)
 
 
-def test_what_the_daemon_printed_has_no_fault() -> None:
+def test_the_daemon_s_output_has_no_syntax_error() -> None:
     texts = [path.read_text() for path in CAPTURES.rglob("config*.out")]
     assert len(texts) > 10 and all(parse_conf(text)[1] == () for text in texts)
 
 
 def test_a_keyword_without_a_value_sets_nothing() -> None:
-    """multipathd tells that the value is missing, and keeps what it had."""
+    """multipathd reports the missing value and keeps the previous one."""
     text = "defaults {\n\tprio alua\n\tprio\n}\n"
     assert read_conf(text).merged("defaults") == {"prio": "alua"}
     assert [(fault.line, fault.column) for fault in parse_conf(text)[1]] == [(3, 2)]
 
 
 @pytest.mark.parametrize("text", ["defaults\n\tprio alua\n}\n", "defaults\n{\n\tprio alua\n}\n", "defaults x\nprio alua"])
-def test_the_name_of_a_section_opens_it_whatever_stands_behind(text: str) -> None:
-    """The braces are for people: multipathd asks only for the one that closes."""
+def test_a_section_name_opens_the_section_regardless_of_the_rest_of_the_line(text: str) -> None:
+    """The opening brace is optional: multipathd requires only the closing one."""
     root, faults = parse_conf(text)
     assert root.merged("defaults") == {"prio": "alua"}
     assert faults[0] == ConfSyntaxError(1, 1, "there is no '{' behind 'defaults': both must stand on one line")
 
 
-def test_what_a_section_sets() -> None:
+def test_the_values_of_a_section() -> None:
     root = read_conf("devices {\n\tdevice {\n\t\tvendor A\n\t}\n\tdevice {\n\t\tvendor B\n\t\tvendor C\n\t}\n}\ndevices {\n\tx 1\n}\n")
     first, second = root.sections("devices")
     assert [device.values() for device in first.sections("device")] == [{"vendor": "A"}, {"vendor": "C"}]

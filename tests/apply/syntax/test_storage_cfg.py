@@ -1,4 +1,4 @@
-"""Proxmox VE's storage.cfg: what is taken of it, and what never is."""
+"""Parsing of Proxmox VE's storage.cfg: the properties that are read, and those that never are."""
 
 import pytest
 from hypothesis import given
@@ -36,7 +36,7 @@ cifs: files
 """
 
 
-def test_what_is_taken() -> None:
+def test_the_properties_that_are_read() -> None:
     local, thin, san, vmdata, files = read_storage_cfg(PLAIN).storages
     assert local == ProxmoxStorage("dir", "local", 1)
     assert thin == ProxmoxStorage("lvmthin", "local-lvm", 5, vgname="pve")
@@ -67,7 +67,7 @@ def test_the_first_property_and_the_last_section_count() -> None:
     assert (storage.vgname, storage.line) == ("two", 4)
 
 
-def test_a_missing_empty_line_is_told() -> None:
+def test_a_missing_empty_line_is_reported() -> None:
     found = read_storage_cfg("lvm: ab\n vgname one\nlvm: cd\n vgname two\n nodes pve2\n")
     assert [storage.vgname for storage in found.storages] == ["one"]
     assert found.swallowed == (3,)
@@ -107,8 +107,8 @@ def test_any_text_is_read(text: str | bytes) -> None:
         max_size=6,
     )
 )
-def test_nothing_else_is_taken(sections: list[tuple[str, dict[str, str], str]]) -> None:
-    """Each storage is found, and nothing of any other property is in what comes out."""
+def test_no_other_property_is_read(sections: list[tuple[str, dict[str, str], str]]) -> None:
+    """Every storage is found, and the result contains no part of any other property."""
     text = "".join(
         f"{kind}: store{number}\n" + "".join(f"{indent}{key} SECRET{value}\n" for key, value in options.items()) + "\n"
         for number, (kind, options, indent) in enumerate(sections)
@@ -122,7 +122,7 @@ def test_nothing_else_is_taken(sections: list[tuple[str, dict[str, str], str]]) 
     st.dictionaries(st.sampled_from([name for name in READ_PROPERTIES if name not in ("nodes", "shared", "disable")]), _WORDS),
     st.booleans(),
 )
-def test_what_is_written_is_read(options: dict[str, str], reverse: bool) -> None:
+def test_written_sections_are_read_back(options: dict[str, str], reverse: bool) -> None:
     lines = [f"\t{key} {value}" for key, value in options.items()]
     [storage] = read_storage_cfg("\n".join(["lvm: ab", *(reversed(lines) if reverse else lines)])).storages
     assert all(getattr(storage, key) == value for key, value in options.items())

@@ -1,4 +1,4 @@
-"""The blacklist: which LUNs lose paths to which rule, as the simulated daemon would have it too."""
+"""Detection of LUNs that lose paths to a blacklist rule, cross-checked against the simulated multipathd."""
 
 from collections.abc import Collection, Mapping, Sequence
 
@@ -25,8 +25,8 @@ SEEN = {
 }
 
 
-class Reported:
-    """Nodes that said this."""
+class FakeHostFacts:
+    """Host facts with fixed LUN reports."""
 
     def __init__(self, seen: Mapping[str, Sequence[ReportedLun]]) -> None:
         self._seen = seen
@@ -41,10 +41,10 @@ class Reported:
         return {}
 
 
-def lost(text: str, wwids: Sequence[str] = (A, B), seen: Mapping[str, Sequence[ReportedLun]] = SEEN) -> dict[str, str]:
-    """WWID to what of it was matched."""
+def blacklisted(text: str, wwids: Sequence[str] = (A, B), seen: Mapping[str, Sequence[ReportedLun]] = SEEN) -> dict[str, str]:
+    """Return the matched attribute of each blacklisted LUN, by WWID."""
     statements = read_conf(text).children
-    return {wwid: what for loss in blacklisted_luns(statements, wwids, Reported(seen)).values() for wwid, what in loss.luns.items()}
+    return {wwid: what for loss in blacklisted_luns(statements, wwids, FakeHostFacts(seen)).values() for wwid, what in loss.luns.items()}
 
 
 def blacklist(*rules: str) -> str:
@@ -80,21 +80,21 @@ def exceptions(*rules: str) -> str:
         ("", {}),
     ],
 )
-def test_what_a_rule_takes(text: str, taken: dict[str, str]) -> None:
-    assert lost(text) == taken
+def test_luns_matched_by_a_rule(text: str, taken: dict[str, str]) -> None:
+    assert blacklisted(text) == taken
 
 
-def test_of_a_lun_that_nobody_sees_only_what_takes_everything_counts() -> None:
+def test_only_catch_all_rules_match_a_lun_that_no_node_sees() -> None:
     for rule in ('devnode "^sd"', 'protocol "scsi"', 'device {\nvendor ".*"\n}', 'property "DEVNAME"'):
-        assert lost(blacklist(rule), seen={}) == {A: "", B: ""}, rule
+        assert blacklisted(blacklist(rule), seen={}) == {A: "", B: ""}, rule
     for rule in ('devnode "^sda$"', 'protocol "fcp"', 'device {\nvendor "PURE"\n}', 'property "ID_USB"'):
-        assert lost(blacklist(rule), seen={}) == {}, rule
+        assert blacklisted(blacklist(rule), seen={}) == {}, rule
 
 
 def test_the_problem_is_at_the_rule_and_names_some_luns() -> None:
     statements = read_conf("#\n" + blacklist("\tdevnode sd")).children
     many = [f"36{n:031x}" for n in range(9)]
-    (loss,) = blacklisted_luns(statements, [A, *many], Reported(SEEN)).values()
+    (loss,) = blacklisted_luns(statements, [A, *many], FakeHostFacts(SEEN)).values()
     problem = blacklisted_lun_problem(loss)
     assert (problem.code, problem.severity, problem.line, problem.column) == ("overrides-blacklist", Severity.ERROR, 3, 2)
     assert f"{many[0]}, {many[1]}, {many[2]} and 7 more LUNs" in problem.message and "blacklist_exceptions" in problem.hint
@@ -114,10 +114,10 @@ rules = st.one_of(
 
 
 @given(st.lists(rules, max_size=3), st.lists(rules, max_size=2), st.sampled_from(["sda", "sdb", "sdab"]), st.sampled_from(["PURE", "LUN"]))
-def test_the_simulated_daemon_hides_the_same(black: list[str], white: list[str], dev: str, vendor: str) -> None:
+def test_the_simulated_daemon_hides_the_same_paths(black: list[str], white: list[str], dev: str, vendor: str) -> None:
     text = blacklist(*black) + exceptions(*white)
     path = PathSpec(dev, "8:0", (0, 0, 0, 0), "", "0x1", "", "0x2", "", "0x0", "scsi:fcp", PathCondition.READY, 1, False)
     lun = LunSpec(A, vendor, "LUN 1", "1", "", 512, "0", False, ())
     config = merge_config_files([parse_as_daemon(text.encode(), "x.conf")])
     seen = {A: [ReportedLun("n1", vendor, "LUN 1", (dev,), (path.protocol,))]}
-    assert (A in lost(text, [A], seen)) == config.is_blacklisted(lun, path)
+    assert (A in blacklisted(text, [A], seen)) == config.is_blacklisted(lun, path)

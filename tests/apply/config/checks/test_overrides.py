@@ -1,4 +1,4 @@
-"""What the overrides do to a cluster: winners, what old tools make of them, and edits that hide LUNs."""
+"""Checks of the overrides against a cluster: precedence, old multipath-tools releases, and edits that hide LUNs."""
 
 from collections.abc import Collection, Mapping, Sequence
 
@@ -16,8 +16,8 @@ A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
 
 
-class Reported(NoHostFacts):
-    """Nodes that said this."""
+class FakeHostFacts(NoHostFacts):
+    """Host facts with fixed LUN reports, maps and oldest tools version."""
 
     def __init__(
         self,
@@ -37,14 +37,14 @@ class Reported(NoHostFacts):
         return {wwid: seen for wwid, seen in self._maps.items() if wwid not in wwids}
 
 
-SEEN = Reported({A: [ReportedLun("n1", "PURE", "FlashArray", ("sdb",), ("scsi:fcp",))]}, ((0, 9, 4), "n2"))
+SEEN = FakeHostFacts({A: [ReportedLun("n1", "PURE", "FlashArray", ("sdb",), ("scsi:fcp",))]}, ((0, 9, 4), "n2"))
 
 
-def found(document: Mapping[str, Mapping[str, str]], text: str, code: str) -> list[Finding]:
+def findings(document: Mapping[str, Mapping[str, str]], text: str, code: str) -> list[Finding]:
     return [p for p in check_overrides(document, text, SEEN) if p.code == code]
 
 
-def test_what_goes_before_what_is_told() -> None:
+def test_precedence_between_settings_is_reported() -> None:
     document = {
         "defaults": {"no-path-retry": "5", "path-selector": "queue-length", "failback": "manual"},
         f"wwid/{A}": {"no-path-retry": "7"},
@@ -69,7 +69,7 @@ defaults {
 	mode 0660
 }
 """
-    told = [(p.line, p.message.partition(": ")[2], p.hint) for p in found(document, text, "overrides-winner")]
+    told = [(p.line, p.message.partition(": ")[2], p.hint) for p in findings(document, text, "overrides-winner")]
     section = "in the defaults entry of the configuration"
     assert told == [
         (5, f"no_path_retry '3' goes before '5' {section}, which is only a default then: for other arrays, too", ""),
@@ -80,10 +80,10 @@ defaults {
         (14, "verbosity is an option of the configuration too", "pathmesh defaults set verbosity=3"),
         (15, f"failback 'followover' goes before 'manual' {section}", ""),
     ]
-    assert {p.severity for p in found(document, text, "overrides-winner")} == {Severity.INFO}
+    assert {p.severity for p in findings(document, text, "overrides-winner")} == {Severity.INFO}
 
 
-def test_an_edit_of_defaults_that_overrides_go_before_is_told_so() -> None:
+def test_an_edit_of_defaults_that_overrides_shadow_is_reported() -> None:
     before = {"defaults": {"no-path-retry": "5"}, "overrides": {"text": "overrides {\n\tno_path_retry 12\n}\n"}}
     (told,) = check_edit(before, before | {"defaults": {"no-path-retry": "6"}}, SEEN)
     assert "'12' goes before '6'" in told.message
@@ -99,8 +99,8 @@ def test_an_edit_of_defaults_that_overrides_go_before_is_told_so() -> None:
         ("devices {\n device {\n  vendor A\n  product B\n  flush_on_last_del never\n }\n}\n", 5, "does not know flush_on_last_del never"),
     ],
 )
-def test_what_the_oldest_tools_do_not_know_is_a_warning(text: str, line: int, words: str) -> None:
-    (problem,) = found({}, text, "overrides-unsupported")
+def test_settings_unknown_to_the_oldest_tools_are_a_warning(text: str, line: int, words: str) -> None:
+    (problem,) = findings({}, text, "overrides-unsupported")
     assert (
         (problem.severity, problem.line) == (Severity.WARNING, line)
         and words in problem.message
@@ -110,8 +110,8 @@ def test_what_the_oldest_tools_do_not_know_is_a_warning(text: str, line: int, wo
 
 def test_a_section_that_the_oldest_tools_do_not_know() -> None:
     text = "overrides {\n\tprotocol {\n\t\ttype scsi:fcp\n\t\tfast_io_fail_tmo 5\n\t}\n}\n"
-    assert found({}, text, "overrides-unsupported") == []
-    old = Reported({}, ((0, 8, 9), "n1"))
+    assert findings({}, text, "overrides-unsupported") == []
+    old = FakeHostFacts({}, ((0, 8, 9), "n1"))
     (problem,) = (p for p in check_overrides({}, text, old) if p.code == "overrides-unsupported")
     assert "does not know protocol and ignores it" in problem.message and problem.line == 2
 
@@ -142,7 +142,7 @@ def test_a_lun_that_the_overrides_hide_is_refused() -> None:
     assert not has_errors(check_edit(before, before | {f"wwid/{B}": {}}, SEEN))
 
 
-def test_what_is_hidden_already_stands_in_nobodys_way() -> None:
+def test_an_already_hidden_lun_does_not_block_other_edits() -> None:
     before: dict[str, dict[str, str]] = {"overrides": {"text": HIDES_A}, f"wwid/{A}": {}}
     assert not has_errors(check_edit(before, before | {f"wwid/{B}": {}}, SEEN))
     assert not has_errors(check_edit(before, {"overrides": {"text": HIDES_A}}, SEEN))
@@ -152,7 +152,7 @@ def test_what_is_hidden_already_stands_in_nobodys_way() -> None:
 
 
 BOOT = "360000000000000000e00000000010001"
-USED = Reported({}, maps={BOOT: [ReportedLun("n3", "LOCAL", "RAID", ("sda",), (), "boot")], A: SEEN.lun_reports(A)})
+USED = FakeHostFacts({}, maps={BOOT: [ReportedLun("n3", "LOCAL", "RAID", ("sda",), (), "boot")], A: SEEN.lun_reports(A)})
 
 
 @pytest.mark.parametrize(
@@ -165,16 +165,16 @@ USED = Reported({}, maps={BOOT: [ReportedLun("n3", "LOCAL", "RAID", ("sda",), ()
         (f'blacklist {{\n\twwid ".*"\n}}\nblacklist_exceptions {{\n\twwid "^{BOOT}$"\n}}\n', ""),
     ],
 )
-def test_overrides_that_hide_a_map_that_nobody_configured_are_refused(text: str, words: str) -> None:
+def test_overrides_that_hide_an_unconfigured_map_are_refused(text: str, words: str) -> None:
     before: dict[str, dict[str, str]] = {f"wwid/{A}": {}}
     problems = check_edit(before, before | {"overrides": {"text": text}}, USED)
     assert has_errors(problems) is bool(words) and all(words in p.message for p in problems)
     hiding = before | {"overrides": {"text": text}}
-    assert not has_errors(check_edit(hiding, hiding | {f"wwid/{B}": {}}, USED)), "it stands already"
+    assert not has_errors(check_edit(hiding, hiding | {f"wwid/{B}": {}}, USED)), "the rule existed before the edit"
     assert not has_errors(check_edit(hiding, hiding | {"overrides": {"text": f"# moved\n{text}"}}, USED))
 
 
-def test_a_lun_that_goes_may_be_hidden_by_a_rule_that_stands() -> None:
+def test_a_removed_lun_may_be_hidden_by_an_existing_rule() -> None:
     before = {f"wwid/{A}": {}, "overrides": {"text": 'blacklist {\n\twwid ".*"\n}\n'}}
     assert not has_errors(check_edit(before, {"overrides": before["overrides"]}, USED))
 
@@ -195,8 +195,8 @@ def test_a_disabled_lun_that_has_a_map_is_not_hidden() -> None:
         ("", "data", ""),
     ],
 )
-def test_a_new_lun_that_has_a_map_of_another_name_is_told(name: str, alias: str, hint: str) -> None:
-    hosts = Reported({A: [ReportedLun("n1", name=name)]})
+def test_a_new_lun_whose_map_has_another_name_is_reported(name: str, alias: str, hint: str) -> None:
+    hosts = FakeHostFacts({A: [ReportedLun("n1", name=name)]})
     section = {"alias": alias} if alias else {}
     for before in ({}, {f"wwid/{A}": section | {"disable": "1"}}):
         problems = [p for p in check_edit(before, {f"wwid/{A}": section}, hosts) if p.code == "alias-changed"]
@@ -204,7 +204,7 @@ def test_a_new_lun_that_has_a_map_of_another_name_is_told(name: str, alias: str,
         assert all(p.severity is Severity.WARNING and "node n1" in p.message and hint in p.hint for p in problems)
 
 
-def test_errors_of_the_text_come_alone() -> None:
+def test_errors_in_the_text_suppress_other_findings() -> None:
     problems = check_overrides({f"wwid/{A}": {}}, HIDES_A + "}\n", SEEN)
     assert [p.code for p in problems] == ["overrides-syntax"]
 

@@ -21,7 +21,7 @@ DGC = ArrayModel("DGC", "VRAID", {"prio": "emc", "detect_checker": "no"})
 PURE = ArrayModel("PURE", "FlashArray", {"prio": "alua"})
 
 
-class Attached(NoHostFacts):
+class SingleArray(NoHostFacts):
     def __init__(self, array: ArrayModel | None, tools: ToolsVersion = (0, 11, 1)) -> None:
         self._array, self._tools = array, tools
 
@@ -32,38 +32,45 @@ class Attached(NoHostFacts):
         return self._tools, "n3"
 
 
-ALUA = Attached(ArrayModel("NETAPP", "LUN", {"prio": "ontap"}, alua=True))
+ALUA = SingleArray(ArrayModel("NETAPP", "LUN", {"prio": "ontap"}, alua=True))
 
 
-def told(before: Mapping[str, Mapping[str, str]], after: Mapping[str, Mapping[str, str]], hosts: Attached = ALUA) -> list[tuple[str, str]]:
+def detection_findings(
+    before: Mapping[str, Mapping[str, str]], after: Mapping[str, Mapping[str, str]], hosts: SingleArray = ALUA
+) -> list[tuple[str, str]]:
     return [(p.severity.value, p.option) for p in check_edit(before, after, hosts) if p.code.startswith("detected-")]
 
 
 @pytest.mark.parametrize(("option", "value", "same"), [("prio", "const", "alua"), ("path-grouping-policy", "multibus", "group_by_prio")])
-def test_what_would_do_nothing_is_refused(option: str, value: str, same: str) -> None:
-    assert told({KEY: {}}, {KEY: {option: value}}) == [("error", option)]
+def test_an_option_without_effect_is_refused(option: str, value: str, same: str) -> None:
+    assert detection_findings({KEY: {}}, {KEY: {option: value}}) == [("error", option)]
     (problem,) = [p for p in check_edit({KEY: {}}, {KEY: {option: value}}, ALUA) if p.option == option]
     assert "NETAPP LUN" in problem.message and 'vendor "NETAPP" product "LUN" detect_' in problem.hint
-    assert told({KEY: {}}, {KEY: {option: same}}) == []
-    assert told({KEY: {}}, {KEY: {option: value}}, Attached(ArrayModel("LIO-ORG", "disk", {}))) == []
-    assert told({KEY: {}}, {KEY: {option: value}}, Attached(None)) == [], "nobody here knows the array"
+    assert detection_findings({KEY: {}}, {KEY: {option: same}}) == []
+    assert detection_findings({KEY: {}}, {KEY: {option: value}}, SingleArray(ArrayModel("LIO-ORG", "disk", {}))) == []
+    assert detection_findings({KEY: {}}, {KEY: {option: value}}, SingleArray(None)) == [], "the array is unknown"
 
 
-def test_what_is_stored_stands_in_nobodys_way() -> None:
+def test_a_stored_shadowed_option_does_not_block_other_edits() -> None:
     stored = {KEY: {"prio": "const", "path-grouping-policy": "multibus"}}
-    assert told(stored, {KEY: stored[KEY] | {"no-path-retry": "5"}}) == []
-    assert told({**stored, "defaults": {"detect-prio": "no"}}, stored) == [("warning", "prio"), ("warning", "path-grouping-policy")]
+    assert detection_findings(stored, {KEY: stored[KEY] | {"no-path-retry": "5"}}) == []
+    assert detection_findings({**stored, "defaults": {"detect-prio": "no"}}, stored) == [
+        ("warning", "prio"),
+        ("warning", "path-grouping-policy"),
+    ]
 
 
-def test_it_holds_where_detection_is_off() -> None:
+def test_the_option_applies_when_detection_is_off() -> None:
     own = {KEY: {"prio": "const", "path-grouping-policy": "multibus"}}
-    assert told({}, {**own, "defaults": {"detect-prio": "no"}}) == [], "without ALUA's priorities nothing is detected of groups"
-    assert told({}, {**own, "overrides": {"text": SECTION.format("detect_prio no")}}) == []
+    assert detection_findings({}, {**own, "defaults": {"detect-prio": "no"}}) == [], (
+        "without ALUA's priorities nothing is detected of groups"
+    )
+    assert detection_findings({}, {**own, "overrides": {"text": SECTION.format("detect_prio no")}}) == []
     policy = {KEY: {"path-grouping-policy": "multibus"}}
-    assert told({}, {**policy, "overrides": {"text": SECTION.format("detect_pgpolicy no")}}) == []
-    assert told({}, {**policy, "overrides": {"text": SECTION.format("detect_pgpolicy no").replace("NETAPP", "PURE")}}) != []
-    old = Attached(ArrayModel("NETAPP", "LUN", {}, alua=True), (0, 9, 4))
-    assert told({}, own, old) == [("error", "prio"), ("warning", "path-grouping-policy")], "the older tools go by it"
+    assert detection_findings({}, {**policy, "overrides": {"text": SECTION.format("detect_pgpolicy no")}}) == []
+    assert detection_findings({}, {**policy, "overrides": {"text": SECTION.format("detect_pgpolicy no").replace("NETAPP", "PURE")}}) != []
+    old = SingleArray(ArrayModel("NETAPP", "LUN", {}, alua=True), (0, 9, 4))
+    assert detection_findings({}, own, old) == [("error", "prio"), ("warning", "path-grouping-policy")], "the older tools go by it"
 
 
 class AttachedArrays(NoHostFacts):
@@ -81,7 +88,7 @@ def advice(level: int, *arrays: ArrayModel, overrides: str = "", **defaults: str
     return [(problem.option, problem.severity.value, f"{problem.message}; {problem.hint}") for problem in found]
 
 
-def test_what_a_map_can_have_needs_no_word_once_it_reaches_the_luns() -> None:
+def test_per_map_defaults_need_no_advice_once_they_reach_the_luns() -> None:
     assert advice(2, NETAPP, PURE, no_path_retry="5", failback="10", polling_interval="7") == []
     ((option, severity, text),) = advice(1, NETAPP, PURE, no_path_retry="5")
     assert (option, severity) == ("no-path-retry", "warning")
@@ -89,7 +96,7 @@ def test_what_a_map_can_have_needs_no_word_once_it_reaches_the_luns() -> None:
 
 
 @pytest.mark.parametrize("level", [1, 2])
-def test_arrays_that_keep_their_own_are_named(level: int) -> None:
+def test_arrays_with_their_own_settings_are_listed(level: int) -> None:
     ((option, severity, text),) = advice(level, DGC, PURE, prio="alua")
     assert (option, severity) == ("prio", "warning") and "DGC VRAID (emc)" in text and "PURE" not in text
     assert "pathmesh lun set LUN prio=" in text and "--raise" not in text
@@ -97,21 +104,21 @@ def test_arrays_that_keep_their_own_are_named(level: int) -> None:
     assert "device section" in advice(level, NETAPP, path_checker="directio")[0][2]
 
 
-def test_without_a_word_of_the_daemon_it_is_told_that_arrays_may() -> None:
+def test_without_array_data_the_advice_is_generic() -> None:
     ((_, severity, text),) = advice(2, prio="alua")
     assert severity == "info" and "keeps that" in text
 
 
-def test_what_holds_for_all_ports_says_so() -> None:
+def test_advice_mentions_options_that_apply_to_all_ports() -> None:
     assert ["boots from" in text for *_, text in advice(2, NETAPP, dev_loss_tmo="60", fast_io_fail_tmo="9")] == [True, True]
 
 
-def test_what_the_overrides_set_is_their_matter() -> None:
+def test_options_set_in_the_overrides_get_no_advice() -> None:
     assert advice(2, NETAPP, prio="alua", dev_loss_tmo="60", overrides="overrides {\n\tprio const\n\tdev_loss_tmo 90\n}\n") == []
 
 
 @pytest.mark.parametrize("level", [1, 2])
-def test_arrays_with_alua_say_some_of_it_themselves(level: int) -> None:
+def test_alua_arrays_determine_some_options_themselves(level: int) -> None:
     assert advice(level, NETAPP, prio="alua", path_grouping_policy="group_by_prio") == []
     found = advice(level, NETAPP, prio="const", path_grouping_policy="multibus")
     assert [option for option, *_ in found] == ["path-grouping-policy", "prio"] and all(

@@ -1,4 +1,4 @@
-"""New LUNs that no node sees: taken, with a word about them."""
+"""New LUNs that no node sees, which are accepted with a warning."""
 
 from collections.abc import Collection
 
@@ -9,10 +9,10 @@ from store.codes.entry import Severity
 
 A = "3600140500000000c0000000000000003"
 B = "3600140500000000d0000000000000004"
-SLIP = f"{B[:20]}7{B[21:]}"
+MISTYPED = f"{B[:20]}7{B[21:]}"
 
 
-class Seeing(NoHostFacts):
+class VisibleLuns(NoHostFacts):
     def __init__(self, *wwids: str) -> None:
         self._wwids = wwids
 
@@ -21,43 +21,43 @@ class Seeing(NoHostFacts):
 
 
 def hints(before: dict[str, dict[str, str]], *new: str, seen: tuple[str, ...] = (A, B)) -> dict[str, str]:
-    found = list(check_unseen_luns(before, before | {f"wwid/{wwid}": {} for wwid in new}, Seeing(*seen)))
+    found = list(check_unseen_luns(before, before | {f"wwid/{wwid}": {} for wwid in new}, VisibleLuns(*seen)))
     assert all(problem.code == "lun-not-seen" and problem.severity is Severity.WARNING for problem in found)
     return {problem.key.removeprefix("wwid/"): problem.hint for problem in found}
 
 
-def test_the_nearest_that_is_seen_and_not_listed_is_named() -> None:
-    assert hints({}, SLIP, A) == {SLIP: f"did you mean {B}, which is seen and not allow-listed?"}
-    assert hints({f"wwid/{B}": {}}, SLIP) == {SLIP: "its map is made as soon as a node sees it"}
+def test_the_closest_visible_unconfigured_wwid_is_suggested() -> None:
+    assert hints({}, MISTYPED, A) == {MISTYPED: f"did you mean {B}, which is seen and not allow-listed?"}
+    assert hints({f"wwid/{B}": {}}, MISTYPED) == {MISTYPED: "its map is made as soon as a node sees it"}
     assert hints({f"wwid/{B}": {"alias": "data1"}}, "DATA1") == {
         "DATA1": f"did you mean the LUN data1 ({B}), which is allow-listed already?"
     }
 
 
-def test_nothing_is_said_of_old_ones_nor_while_no_node_tells() -> None:
-    assert hints({f"wwid/{SLIP}": {}}) == {}
-    assert list(check_unseen_luns({}, {f"wwid/{SLIP}": {}}, NoHostFacts())) == []
+def test_no_warning_for_existing_luns_or_without_node_reports() -> None:
+    assert hints({f"wwid/{MISTYPED}": {}}) == {}
+    assert list(check_unseen_luns({}, {f"wwid/{MISTYPED}": {}}, NoHostFacts())) == []
 
 
-def test_many_are_told_together() -> None:
-    found = list(check_unseen_luns({}, {f"wwid/36{n:031}": {} for n in range(4096)}, Seeing()))
+def test_many_unseen_luns_share_one_warning() -> None:
+    found = list(check_unseen_luns({}, {f"wwid/36{n:031}": {} for n in range(4096)}, VisibleLuns()))
     assert len(found) == 5 and "4092 more of the new LUNs" in found[-1].message and len(found[-1].message) < 500
 
 
-def test_an_odd_length_is_said() -> None:
-    [problem] = check_unseen_luns({}, {"wwid/36001405000": {}}, Seeing())
+def test_an_unusual_length_is_reported() -> None:
+    [problem] = check_unseen_luns({}, {"wwid/36001405000": {}}, VisibleLuns())
     assert "a WWID that begins with 36 has 33 digits; this has 11" in problem.message
 
 
-def test_what_older_versions_kept_as_it_was_typed_is_told_while_nobody_sees_it() -> None:
+def test_an_unnormalized_wwid_from_an_older_version_is_reported_while_unseen() -> None:
     colons = ":".join(A[at : at + 2] for at in range(1, 33, 2))
     stored = {f"wwid/{wwid}": {} for wwid in (A, colons, B[:-1], "t10.ATA_____X", "1IET_00010001", "eui.0025385b71b0a1c2")}
-    found = {problem.key.removeprefix("wwid/"): problem for problem in check_mistyped_wwids(build_model(stored, {}), Seeing(A))}
+    found = {problem.key.removeprefix("wwid/"): problem for problem in check_mistyped_wwids(build_model(stored, {}), VisibleLuns(A))}
     assert found.keys() == {colons, B[:-1]}
     assert found[colons].hint == f"it means {A}: add it under that, and `pathmesh lun rm {colons}`"
     assert "33 digits; this has 32" in found[B[:-1]].message
     assert (
-        list(check_mistyped_wwids(build_model(stored, {}), Seeing(colons, B[:-1])))
+        list(check_mistyped_wwids(build_model(stored, {}), VisibleLuns(colons, B[:-1])))
         == list(check_mistyped_wwids(build_model(stored, {}), NoHostFacts()))
         == []
     )

@@ -1,4 +1,4 @@
-"""Edits: what is refused, what is only advised against, and whose fault it is."""
+"""Validation of edits: errors, warnings, and problems that existed before the edit."""
 
 import pytest
 
@@ -22,7 +22,7 @@ BASE = {
 
 
 def edit(**sections):
-    """The problems of an edit of BASE, as (severity, code, key)."""
+    """Return the problems of an edit of `BASE` as (severity, code, key)."""
     after = dict(BASE)
     for key, options in sections.items():
         key = key.replace("A_", f"wwid/{A}").replace("B_", f"wwid/{B}").replace("storage_", "storage/")
@@ -32,7 +32,7 @@ def edit(**sections):
     return [(problem.severity.value, problem.code, problem.key) for problem in check_edit(BASE, after)]
 
 
-def test_a_good_edit_has_nothing():
+def test_a_valid_edit_has_no_problems():
     assert edit(defaults={"no-path-retry": "5", "path-selector": "queue-length"}) == []
     assert check_edit({}, BASE) == []
 
@@ -41,7 +41,7 @@ def test_a_good_edit_has_nothing():
     ("removed", "under"),
     [("storage/san", "the storage san"), (f"wwid/{A}", f"the LUN a ({A})")],
 )
-def test_what_others_stand_on_is_refused_by_their_names(removed, under):
+def test_removing_a_dependency_is_refused_and_lists_its_dependents(removed, under):
     after = {key: options for key, options in BASE.items() if key != removed}
     [problem] = [problem for problem in check_edit(BASE, after) if problem.severity is Severity.ERROR]
     assert problem.message == f"storage data stands on {under}, which cannot be removed under it"
@@ -50,20 +50,20 @@ def test_what_others_stand_on_is_refused_by_their_names(removed, under):
     assert not has_errors(check_edit(BASE, after))
 
 
-def test_a_lun_under_a_storage_of_proxmox_is_told_of_when_it_goes():
-    class Told(NoHostFacts):
+def test_removing_a_lun_under_a_proxmox_storage_is_reported():
+    class ProxmoxFacts(NoHostFacts):
         def proxmox_storages(self):
             return {B: {"vmdata"}}
 
     after = {key: options for key, options in BASE.items() if key != f"wwid/{B}"}
     assert "under-proxmox" not in {problem.code for problem in check_edit(BASE, after)}
-    [found] = [problem for problem in check_edit(BASE, after, Told()) if problem.code == "under-proxmox"]
+    [found] = [problem for problem in check_edit(BASE, after, ProxmoxFacts()) if problem.code == "under-proxmox"]
     assert found.severity is Severity.WARNING and "has the storage vmdata on it" in found.message
-    assert check_edit(BASE, BASE, Told()) == []
+    assert check_edit(BASE, BASE, ProxmoxFacts()) == []
 
 
 @pytest.mark.parametrize("section", [None, {"alias": "a", "disable": "1"}])
-def test_the_map_of_a_removed_or_disabled_lun_is_said_to_be_removed(section):
+def test_removing_or_disabling_a_lun_announces_the_removal_of_its_map(section):
     after = {key: options for key, options in BASE.items() if key != f"wwid/{A}"} | ({f"wwid/{A}": section} if section else {})
     found = [problem for problem in check_edit(BASE, after) if problem.code in ("alias-changed", "map-removed")]
     assert [(problem.code, problem.severity, problem.key) for problem in found] == [("map-removed", Severity.WARNING, f"wwid/{A}")]
@@ -113,22 +113,22 @@ def test_a_lun_without_an_alias_loses_its_map_too_and_a_disabled_one_has_none():
         ({"defaults": {"prio-args": "x\n", "prio": "iet"}}, "not-writable", "defaults"),
     ],
 )
-def test_what_is_refused(sections, code, key):
+def test_invalid_edits_are_refused(sections, code, key):
     assert ("error", code, key) in edit(**sections)
 
 
-def test_a_lun_goes_together_with_what_stands_on_it():
+def test_a_lun_can_be_removed_together_with_its_dependents():
     for sections in (
         {"storage_data": None},
         {"storage_data": {"type": "lvm", "vgname": "vg"}},
         {"storage_data": None, "storage_san": None},
     ):
         assert "error" not in {severity for severity, *_ in edit(A_=None, **sections)}
-    assert "error" not in {severity for severity, *_ in edit(B_=None)}, "nothing stands on it"
+    assert "error" not in {severity for severity, *_ in edit(B_=None)}, "nothing depends on the LUN"
     [told] = [each for each in check_edit(BASE, {key: BASE[key] for key in BASE if key != f"wwid/{A}"}) if each.severity is Severity.ERROR]
     assert f"a ({A})" in told.message and "pathmesh storage rm data" in told.hint
     without = {key: BASE[key] for key in BASE if key != f"wwid/{A}"}
-    assert not has_errors(check_edit(without, without | {"defaults": {}})), "what lacks its LUN already is in nobody's way"
+    assert not has_errors(check_edit(without, without | {"defaults": {}})), "an already missing LUN does not block other edits"
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_a_lun_goes_together_with_what_stands_on_it():
         ({"overrides": {"text": "defaults {\n\tverbosity 9\n}\n"}}, "overrides-value", "overrides"),
     ],
 )
-def test_what_is_only_advised_against(sections, code, key):
+def test_risky_edits_are_accepted_with_a_warning(sections, code, key):
     found = edit(**sections)
     assert ("warning", code, key) in found
     assert "error" not in {severity for severity, *_ in found}
@@ -167,7 +167,7 @@ def test_what_is_only_advised_against(sections, code, key):
         ({"defaults": {"recheck-wwid": "no"}}, "recheck-wwid"),
     ],
 )
-def test_good_to_know(sections, code):
+def test_informational_findings(sections, code):
     assert ("info", code) in {(severity, found) for severity, found, _ in edit(**sections)}
 
 
@@ -175,7 +175,7 @@ def test_two_aliases_can_be_swapped_in_one_edit():
     assert {code for _, code, _ in edit(A_={"alias": "b"}, B_={"alias": "a"})} == {"alias-changed"}
 
 
-def test_faults_that_were_there_do_not_refuse_another_edit():
+def test_existing_errors_do_not_block_another_edit():
     before = BASE | {f"wwid/{B}": {"alias": "a", "future": "1"}, "storage/new": {"type": "zfs"}, "member/x": {}}
     assert check_edit(before, before | {"defaults": {"no-path-retry": "7"}}) == []
     assert check_edit(before, before | {f"wwid/{B}": before[f"wwid/{B}"] | {"comment": "x"}}) == []
@@ -183,7 +183,7 @@ def test_faults_that_were_there_do_not_refuse_another_edit():
     assert [problem.code for problem in worse] == ["not-per-lun"] and has_errors(worse)
 
 
-def test_a_fault_can_be_mended():
+def test_an_existing_error_can_be_fixed():
     before = BASE | {f"wwid/{B}": {"alias": "a"}}
     assert not has_errors(check_edit(before, BASE))
 
@@ -232,13 +232,13 @@ def test_a_document_with_every_default_passes_and_survives_its_text():
     assert to_document(parse(write(document))) == canonical_document(document)
 
 
-def test_queueing_in_features_is_harmless_beside_a_number_of_checks():
+def test_queueing_in_features_is_harmless_with_a_numeric_no_path_retry():
     assert edit(A_={"alias": "a", "features": "1 queue_if_no_path", "no-path-retry": "5"}) == []
     assert edit(defaults={"no-path-retry": "5"}, A_={"alias": "a", "features": "1 queue_if_no_path"}) == []
 
 
 @pytest.mark.parametrize(("fail", "loss", "warned"), [("5", "5", True), ("6", "5", True), ("4", "5", False), ("off", "5", False)])
-def test_io_that_would_fail_no_sooner_than_the_devices_go(fail, loss, warned):
+def test_warning_when_fast_io_fail_is_not_below_dev_loss(fail, loss, warned):
     expected = ["fast-io-fail-tmo"] * warned
     assert [code for _, code, _ in edit(defaults={"fast-io-fail-tmo": fail, "dev-loss-tmo": loss})] == expected
     text = f"overrides {{\n\tfast_io_fail_tmo {fail}\n\tdev_loss_tmo {loss}\n}}\n"

@@ -1,4 +1,4 @@
-"""Sections of a file and overrides that are there: both stay."""
+"""Merging the sections of an imported file into existing overrides without losing either."""
 
 import pytest
 from hypothesis import given
@@ -20,47 +20,47 @@ def device(vendor: str, *more: str) -> str:
 PRESENT = f"# ours\ndevices {{\n{device('ACME', 'no_path_retry 12')}}}\n\noverrides {{\n\tprio alua # all\n}}\n"
 
 
-def brought(file: str, present: str = PRESENT) -> tuple[str, list[str]]:
-    changes, told = plan_import(read_multipath_conf(file), {"overrides": {"text": present}}, NO_HOST_FACTS)
-    return (changes.get("overrides") or {"text": present})["text"], [note.message for note in told]
+def import_overrides(file: str, present: str = PRESENT) -> tuple[str, list[str]]:
+    changes, findings = plan_import(read_multipath_conf(file), {"overrides": {"text": present}}, NO_HOST_FACTS)
+    return (changes.get("overrides") or {"text": present})["text"], [note.message for note in findings]
 
 
-def test_a_second_vendors_device_stands_beside_the_first() -> None:
-    text, told = brought(f"devices {{\n{device('OTHER', 'no_path_retry 24')}}}\n")
+def test_a_device_of_another_vendor_is_added() -> None:
+    text, findings = import_overrides(f"devices {{\n{device('OTHER', 'no_path_retry 24')}}}\n")
     other = device("OTHER").replace("\t}", '\t\tno_path_retry "24"\n\t}')
-    assert text == PRESENT.replace("}\n\noverrides", other + "}\n\noverrides") and told == []
+    assert text == PRESENT.replace("}\n\noverrides", other + "}\n\noverrides") and findings == []
 
 
 def test_the_same_device_is_not_replaced() -> None:
-    text, told = brought(f"devices {{\n{device('ACME', 'no_path_retry 24')}}}\n")
+    text, findings = import_overrides(f"devices {{\n{device('ACME', 'no_path_retry 24')}}}\n")
     assert text == PRESENT
-    assert told == ["line 2, column 2: device 'ACME B' is in the overrides already, and that one holds (line 3 there) (not taken)"]
-    assert brought(f"devices {{\n{device('ACME', 'no_path_retry 12')}}}\n") == (PRESENT, [])
+    assert findings == ["line 2, column 2: device 'ACME B' is in the overrides already, and that one holds (line 3 there) (not taken)"]
+    assert import_overrides(f"devices {{\n{device('ACME', 'no_path_retry 12')}}}\n") == (PRESENT, [])
 
 
-def test_a_setting_that_is_there_holds() -> None:
-    text, told = brought("overrides {\n\tprio rdac\n\tfailback 5\n}\n")
+def test_an_existing_setting_takes_precedence() -> None:
+    text, findings = import_overrides("overrides {\n\tprio rdac\n\tfailback 5\n}\n")
     assert text == PRESENT.replace("# all\n", '# all\n\tfailback "5"\n')
-    assert told == ["line 2, column 2: prio is 'alua' in the overrides already, and that holds (not taken)"]
+    assert findings == ["line 2, column 2: prio is 'alua' in the overrides already, and that holds (not taken)"]
 
 
 def test_rules_add_up() -> None:
     rules = 'blacklist {\n\tdevnode "^ram"\n}\n'
-    once, _ = brought(rules)
-    twice, told = brought('blacklist {\n\tdevnode "^ram"\n\tdevnode "^loop"\n}\n', once)
-    assert once == PRESENT + rules and twice == PRESENT + rules.replace("}", '\tdevnode "^loop"\n}') and told == []
+    once, _ = import_overrides(rules)
+    twice, findings = import_overrides('blacklist {\n\tdevnode "^ram"\n\tdevnode "^loop"\n}\n', once)
+    assert once == PRESENT + rules and twice == PRESENT + rules.replace("}", '\tdevnode "^loop"\n}') and findings == []
 
 
-def test_what_would_hide_luns_is_left_out_by_its_own_line() -> None:
+def test_a_rule_that_would_hide_luns_is_skipped_and_its_line_reported() -> None:
     document = {"overrides": {"text": PRESENT}, "wwid/3624a9370e92ace0b12e941bf000cb4d5": {}}
-    changes, told = plan_import(read_multipath_conf('blacklist {\n\tdevnode "^ram"\n\tdevnode ".*"\n}\n'), document, NO_HOST_FACTS)
+    changes, findings = plan_import(read_multipath_conf('blacklist {\n\tdevnode "^ram"\n\tdevnode ".*"\n}\n'), document, NO_HOST_FACTS)
     assert changes == {"overrides": {"text": PRESENT + 'blacklist {\n\tdevnode "^ram"\n}\n'}}
-    assert [(note.code, note.line) for note in told] == [("overrides-blacklist", 3)]
+    assert [(note.code, note.line) for note in findings] == [("overrides-blacklist", 3)]
 
 
 @pytest.mark.parametrize("text", ["devices {\n", "devices\n{\n}\n"])
 def test_overrides_that_are_broken_are_left_alone(text: str) -> None:
-    assert brought("blacklist {\n\tdevnode x\n}\n", text)[0] == text
+    assert import_overrides("blacklist {\n\tdevnode x\n}\n", text)[0] == text
 
 
 _devices = st.lists(
@@ -75,7 +75,7 @@ _sections = st.tuples(
 ).map("# kept\n".join)
 
 
-def said(text: str) -> set[tuple[str, ...]]:
+def settings_in(text: str) -> set[tuple[str, ...]]:
     def all_of(statement: Statement, *place: str) -> set[tuple[str, ...]]:
         inside = {found for child in statement.children for found in all_of(child, *place, statement.keyword)}
         return inside | ({(*place, statement.keyword, statement.value)} if statement.value is not None else set())
@@ -84,11 +84,11 @@ def said(text: str) -> set[tuple[str, ...]]:
 
 
 @given(_sections, _sections)
-def test_nothing_that_is_there_is_lost_and_all_else_is_taken_or_told(present: str, file: str) -> None:
+def test_existing_settings_survive_and_all_others_are_imported_or_reported(present: str, file: str) -> None:
     new, held = missing_statements(list(read_conf(file).sections()), present)
     text = "".join(f"{line}\n" for line, _ in merge_sections(new, present))
     rest = iter(text.split("\n"))
     assert all(line in rest for line in present.removesuffix("\n").split("\n")), "each line is there, in its order"
     assert not [problem for problem in check_overrides_text(text) if problem.severity is Severity.ERROR]
-    assert said(present) <= said(text) and (held or said(file) <= said(text))
+    assert settings_in(present) <= settings_in(text) and (held or settings_in(file) <= settings_in(text))
     assert missing_statements(list(read_conf(file).sections()), text)[0] == []

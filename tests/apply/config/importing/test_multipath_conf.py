@@ -1,4 +1,4 @@
-"""Importing a multipath.conf: what becomes of each line."""
+"""Import of a multipath.conf, line by line."""
 
 import time
 
@@ -134,7 +134,7 @@ def test_the_file_of_vdsm() -> None:
 
 
 @pytest.mark.parametrize("written", [f"0x{A[1:]}", f"naa.{A[1:].upper()}", f"mpath-{A}"])
-def test_a_lun_is_taken_under_its_wwid_however_the_file_writes_it(written: str) -> None:
+def test_a_lun_is_imported_under_its_normalized_wwid(written: str) -> None:
     found = read_multipath_conf(f'multipaths {{\n multipath {{\n  wwid "{written}"\n  alias a\n }}\n}}\n')
     assert found.sections == {f"wwid/{A}": {"alias": "a"}}
 
@@ -182,7 +182,7 @@ def test_comments_that_are_not_ascii_do_no_harm() -> None:
         ('overrides {\n\tprio_args "a\x01b"\n}\n', 2, "overrides-encoding", "control character"),
     ],
 )
-def test_what_is_left_behind_is_told_with_its_line(text: str, line: int, code: str, words: str) -> None:
+def test_skipped_settings_are_reported_with_their_line(text: str, line: int, code: str, words: str) -> None:
     found = read_multipath_conf(text)
     told = [note for note in found.notes if (note.line, note.code) == (line, code)]
     assert any(words in note.message + note.hint for note in told), found.notes
@@ -190,7 +190,7 @@ def test_what_is_left_behind_is_told_with_its_line(text: str, line: int, code: s
     assert not has_errors(check_edit({}, {k: v for k, v in plan_import(found, {}, NO_HOST_FACTS)[0].items() if v is not None}))
 
 
-def test_what_is_good_beside_a_fault_is_taken() -> None:
+def test_valid_settings_next_to_an_error_are_imported() -> None:
     text = f"""\
 defaults {{
 	polling_interval 7
@@ -223,7 +223,7 @@ multipaths {{
     assert notes(found) == [(3, "overrides-syntax"), (4, "unknown-option"), (10, "overrides-value"), (19, "import-duplicate")]
 
 
-def test_words_mean_the_same_in_every_section() -> None:
+def test_values_mean_the_same_in_every_section() -> None:
     words = ["prio ALUA", "path_grouping_policy group-by-prio", "flush_on_last_del Yes", 'path_selector "Service-Time 0"', "checker TUR"]
     lines = "".join(f"\t{word}\n" for word in words)
     found = read_multipath_conf(f"defaults {{\n{lines}}}\noverrides {{\n{lines}}}\n")
@@ -252,23 +252,23 @@ def test_old_names_of_options_and_sections_are_known() -> None:
     assert found.overrides == 'blacklist {\n\tdevnode "x"\n}\n' and found.notes == []
 
 
-def test_a_section_that_was_copied_alone_is_taken_where_it_belongs() -> None:
+def test_a_section_without_its_parent_is_imported_in_the_right_place() -> None:
     found = read_multipath_conf(f'device {{\n\tvendor "V"\n\tproduct "P"\n}}\nmultipath {{\n\twwid {A}\n\talias a\n}}\n')
     assert found.sections == {f"wwid/{A}": {"alias": "a"}} and notes(found) == [(1, "import-loose"), (5, "import-loose")]
     assert found.overrides == 'devices {\n\tdevice {\n\t\tvendor "V"\n\t\tproduct "P"\n\t}\n}\n'
 
 
-def test_a_section_of_two_luns_is_of_neither() -> None:
+def test_a_section_with_two_wwids_applies_to_neither() -> None:
     found = read_multipath_conf(f"multipaths {{\n\tmultipath {{\n\t\twwid {A}\n\t\talias a\n\t\twwid {B}\n\t\talias b\n\t}}\n}}\n")
     assert found.sections == {} and notes(found) == [(5, "import-duplicate")]
 
 
-def test_the_line_ends_and_the_mark_of_other_systems_are_tolerated() -> None:
+def test_foreign_line_endings_and_a_byte_order_mark_are_tolerated() -> None:
     found = read_multipath_conf("\ufeffdefaults {\r\n\tpolling_interval 7\r\n}\r\n")
     assert found.sections == {"defaults": {"polling-interval": "7"}} and not found.notes
 
 
-def test_what_cannot_stand_together_is_left_out() -> None:
+def test_incompatible_options_are_skipped() -> None:
     luns = "".join(f"\tmultipath {{\n\t\twwid {wwid}\n\t\talias same\n\t}}\n" for wwid in (A, B))
     found = read_multipath_conf(f"multipaths {{\n{luns}}}\ndefaults {{\n\tprio_args x\n\tmarginal_path_err_sample_time 200\n}}\n")
     changes, told = plan_import(found, {}, NO_HOST_FACTS)
@@ -279,7 +279,7 @@ def test_what_cannot_stand_together_is_left_out() -> None:
     assert {note.code for note in told} == {"duplicate-alias", "prio-args", "marginal-path-incomplete"}
 
 
-def test_what_the_document_says_beside_stays() -> None:
+def test_other_settings_of_the_document_are_preserved() -> None:
     document = {
         "defaults": {"polling-interval": "5", "min-paths": "1"},
         f"wwid/{A}": {"alias": "mine", "comment": "x"},
@@ -318,7 +318,7 @@ def test_an_import_does_not_hide_the_luns_of_the_document() -> None:
         ("polling_interval 7\n", False),
     ],
 )
-def test_the_two_formats_are_told_apart(text: str, says: bool) -> None:
+def test_the_two_formats_are_distinguished(text: str, says: bool) -> None:
     assert is_multipath_conf(text) is says
 
 
@@ -333,7 +333,7 @@ pieces = st.sampled_from(
 
 
 @given(st.one_of(st.lists(pieces, max_size=25).map("\n".join), st.text(max_size=80)), st.booleans())
-def test_whatever_is_imported_can_be_written(text: str, beside: bool) -> None:
+def test_any_import_result_can_be_written(text: str, beside: bool) -> None:
     document = {f"wwid/{B}": {"alias": "x"}, "defaults": {"prio": "alua"}} if beside else {}
     changes, told = plan_import(read_multipath_conf(text), document, NO_HOST_FACTS)
     after = {**document, **{key: value for key, value in changes.items() if value is not None}}
@@ -367,7 +367,7 @@ def test_a_key_that_is_stored_for_all_is_named() -> None:
     assert named(defaults="0x1", a="0x2") == ["defaults"] and named(a="0x2", b="0x3") == [f"LUN {B}, a"]
 
 
-def test_thousands_of_unknown_options_take_no_longer_than_they_are_told() -> None:
+def test_thousands_of_unknown_options_are_reported_quickly() -> None:
     begun = time.process_time()
     found = read_multipath_conf("defaults {\n" + "".join(f"\tjunk{number} 1\n" for number in range(40_000)) + "}\n")
     assert len(found.notes) == 40_000 and not found.sections["defaults"]

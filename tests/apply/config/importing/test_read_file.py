@@ -1,4 +1,4 @@
-"""Files from elsewhere: what each is taken for, and what it brings."""
+"""Format detection for imported files, and the sections that each format yields."""
 
 import json
 import time
@@ -56,8 +56,8 @@ DOCUMENT: Document = {"defaults": {"no-path-retry": "12"}, f"wwid/{A}": {"alias"
 
 
 @dataclass
-class Seen(NoHostFacts):
-    """Nodes that see some LUNs."""
+class VisibleLuns(NoHostFacts):
+    """Host facts in which one node sees the given LUNs."""
 
     wwids: set[str] = field(default_factory=set)
 
@@ -65,7 +65,7 @@ class Seen(NoHostFacts):
         return [ReportedLun("n1")] if wwid in self.wwids else []
 
 
-def brought(
+def import_text(
     text: str, document: Document | None = None, hosts: HostFacts = NO_HOST_FACTS
 ) -> tuple[Mapping[str, Options | None], tuple[Finding, ...]]:
     kind = detect_file_format(text)
@@ -95,37 +95,37 @@ def brought(
         ("server {\n\tlisten 80;\n}\n", None),
     ],
 )
-def test_each_is_known_by_its_content(text: str, kind: FileFormat | None) -> None:
+def test_the_format_is_detected_from_the_content(text: str, kind: FileFormat | None) -> None:
     assert detect_file_format(text) is kind
 
 
 def test_names_of_maps_become_aliases() -> None:
-    changes, told = brought(BINDINGS + f"other {A}\n", hosts=Seen({A, B}))
+    changes, told = import_text(BINDINGS + f"other {A}\n", hosts=VisibleLuns({A, B}))
     assert changes == {f"wwid/{B}": {"alias": "vmpool"}, f"wwid/{A}": {"alias": "other"}}
     assert [(note.line, note.hint) for note in told] == [(6, f"pathmesh lun add {A} --alias NAME")]
 
 
-def test_an_alias_that_is_there_stays() -> None:
-    changes, told = brought(f"other {A}\nthird {B}\n", {**DOCUMENT, f"wwid/{B}": {"comment": "x"}})
+def test_an_existing_alias_is_preserved() -> None:
+    changes, told = import_text(f"other {A}\nthird {B}\n", {**DOCUMENT, f"wwid/{B}": {"comment": "x"}})
     assert changes == {f"wwid/{B}": {"comment": "x", "alias": "third"}}
     assert "named data1 already" in told[0].message and told[0].line == 1
-    changes, told = brought(f"one {B}\ntwo {B}\n", hosts=Seen({B}))
+    changes, told = import_text(f"one {B}\ntwo {B}\n", hosts=VisibleLuns({B}))
     assert changes == {f"wwid/{B}": {"alias": "one"}} and "named one already" in told[0].message
 
 
 @pytest.mark.parametrize(("text", "command"), [(f"one {A}\ntwo {B}\n", f"lun add {A} --alias one"), (f"/{A}/\n/{B}/\n", f"lun add {A}")])
-def test_what_no_node_sees_is_offered_and_not_taken(text: str, command: str) -> None:
-    changes, (note,) = brought(text, hosts=Seen({B}))
+def test_a_lun_that_no_node_sees_is_suggested_but_not_imported(text: str, command: str) -> None:
+    changes, (note,) = import_text(text, hosts=VisibleLuns({B}))
     assert list(changes) == [f"wwid/{B}"] and note.hint == f"pathmesh {command}"
 
 
 def test_the_allow_list_of_a_host() -> None:
-    assert brought(WWIDS, hosts=Seen({A, B}))[0] == {f"wwid/{A}": {}}
-    assert brought(WWIDS, DOCUMENT)[0] == {}
+    assert import_text(WWIDS, hosts=VisibleLuns({A, B}))[0] == {f"wwid/{A}": {}}
+    assert import_text(WWIDS, DOCUMENT)[0] == {}
 
 
 def test_storages_of_proxmox() -> None:
-    changes, told = brought(STORAGE_CFG, DOCUMENT)
+    changes, told = import_text(STORAGE_CFG, DOCUMENT)
     iscsi = {"type": "iscsi", "portals": "10.0.1.1", "target": "iqn.2001-05.com.example:san", "multipath": "1", "wwids": A}
     assert changes == {
         "storage/san": iscsi,
@@ -142,7 +142,7 @@ def test_storages_of_proxmox() -> None:
 def test_a_base_names_its_lun_by_either_link(link: str) -> None:
     group = f"lvm: guests\n\tvgname guests\n\tbase san:0.0.12.{link}{A}\n"
     assert detect_file_format(group) is FileFormat.STORAGE_CFG
-    changes, told = brought(f"iscsi: san\n\tportal 10.0.1.1\n\ttarget iqn.2001-05.com.example:san\n\n{group}", DOCUMENT)
+    changes, told = import_text(f"iscsi: san\n\tportal 10.0.1.1\n\ttarget iqn.2001-05.com.example:san\n\n{group}", DOCUMENT)
     assert (changes["storage/guests"]["base"], changes["storage/san"]["wwids"], list(told)) == (f"san:{A}", A, [])
 
 
@@ -155,7 +155,7 @@ def test_every_skipped_storage_is_listed_with_its_line() -> None:
         "  lvm: indented\n\tvgname bad\n",
         "lvm: twice\n\tvgname second\n\tcontent images\nlinstor: attached\n",
     ]
-    changes, told = brought("\n".join(sections), DOCUMENT)
+    changes, told = import_text("\n".join(sections), DOCUMENT)
     assert changes == {"storage/twice": {"type": "lvm", "vgname": "second"}}
     assert [note.line for note in told] == [1, 4, 7, 10, 13, 19]
     assert "flash" in told[0].message and "vendor_plugin" in told[0].message and "line 16" in told[1].message
@@ -181,8 +181,8 @@ def as_json(document: Document) -> str:
         ({"digest": "0", "text": 'blacklist {\n\tdevnode "x"\n}\n'}, {"overrides": {"text": 'blacklist {\n\tdevnode "x"\n}\n'}}),
     ],
 )
-def test_every_answer_about_the_configuration_is_taken(body: object, sections: object) -> None:
-    assert brought(json.dumps(body))[0] == sections
+def test_every_api_response_with_configuration_is_accepted(body: object, sections: object) -> None:
+    assert import_text(json.dumps(body))[0] == sections
 
 
 @pytest.mark.parametrize(
@@ -200,7 +200,7 @@ def test_every_answer_about_the_configuration_is_taken(body: object, sections: o
 )
 def test_other_json_is_refused_with_the_place(text: str, says: str) -> None:
     with pytest.raises(UsageError, match=says):
-        brought(text)
+        import_text(text)
 
 
 _WWIDS = [A, B, "36001405c3b1d4f5e9a7b4c2d1e0f3a4b", "eui.0025385b71b0a1c2"]
@@ -211,13 +211,13 @@ _others = st.sampled_from([{}, {"defaults": {"no-path-retry": "5"}}, {"storage/v
 
 
 @given(_luns, _others)
-def test_what_is_written_every_reader_reads_back(luns: Document, others: Document) -> None:
+def test_every_exported_format_can_be_read_back(luns: Document, others: Document) -> None:
     document = {**luns, **others}
-    assert brought(write(document))[0] == brought(as_json(document))[0] == document
+    assert import_text(write(document))[0] == import_text(as_json(document))[0] == document
 
 
 @given(st.text(st.sampled_from('ab:/# \n\t{}"=[],.13') | st.characters(), max_size=60))
-def test_no_text_is_more_than_refused(text: str) -> None:
+def test_any_text_is_imported_or_cleanly_refused(text: str) -> None:
     kind = detect_file_format(text)
     if kind is not None:
         try:
@@ -258,13 +258,13 @@ def conf(count: int, *, repeated: int = 1) -> str:
     return f"multipaths {{\n{''.join(blocks)}}}\n"
 
 
-def test_as_many_luns_as_there_may_be_are_read() -> None:
+def test_the_maximum_number_of_luns_is_read() -> None:
     check_size(conf(limit("wwid_sections")))
     check_size(conf(2 * limit("wwid_sections"), repeated=2))
     check_size("".join(f"wwid: 3600{n:028x}\n\n" for n in range(limit("wwid_sections"))))
 
 
-def test_one_more_is_refused_with_its_line_and_at_once() -> None:
+def test_one_lun_too_many_is_refused_immediately_with_its_line() -> None:
     text = conf(50_000)
     begun = time.process_time()
     with pytest.raises(UsageError, match=r"^line 12291: more than 4096 LUNs; '36000+1000' is the first") as caught:
@@ -272,7 +272,7 @@ def test_one_more_is_refused_with_its_line_and_at_once() -> None:
     assert caught.value.code == "too-many-luns" and time.process_time() - begun < 0.5
 
 
-def test_sections_of_our_own_format_are_counted_too() -> None:
+def test_sections_of_the_native_format_are_counted_too() -> None:
     with pytest.raises(UsageError, match=r"^line 8193: more than 4096 LUNs"):
         check_size("".join(f"wwid: 3600{n:028x}\n\n" for n in range(limit("wwid_sections") + 1)))
 

@@ -1,4 +1,4 @@
-"""The quick way through a text that a program printed leads where the tokens do."""
+"""The fast path for program-generated text, which must give the same result as the tokenizer."""
 
 import itertools
 
@@ -20,7 +20,7 @@ def test_each_line_in_each_place() -> None:
 
 
 @given(st.dictionaries(st.sampled_from(["361", "eui.2", "363"]), st.dictionaries(st.sampled_from(["alias", "prio"]), st.text("a #"))))
-def test_our_own_file_goes_that_way(luns: dict[str, dict[str, str]]) -> None:
+def test_the_managed_file_uses_the_fast_path(luns: dict[str, dict[str, str]]) -> None:
     main = MainFile({"prio": "alua"}, {wwid: {**options, "wwid": wwid} for wwid, options in luns.items()})
     assert (parse_generated(main.text()), ()) == _parse_tokens(main.text())
     assert read_main_file(main.text()) == main
