@@ -1,4 +1,4 @@
-"""Outcomes, their cell, and the wait after a failure."""
+"""Apply outcomes, the cells that report them, and the backoff after a failure."""
 
 from apply.cells.apply_outcome import (
     APPLIED_CLOCK,
@@ -45,10 +45,10 @@ def test_the_cell_of_an_outcome() -> None:
     assert content_hash(cell) == content_hash(apply_cell(outcome, 5.0))
 
 
-def test_the_lun_that_an_error_is_about_is_told() -> None:
+def test_the_cell_names_the_lun_of_an_error() -> None:
     errors = (ApplyError("wwid-create-failed", "no map", wwid="361"), ApplyError("write-failed", "full"))
-    told = apply_cell(ApplyOutcome(ApplyState.FAILED, "d", errors=errors), 0.0).detail["errors"]
-    assert [error.get("wwid") for error in told] == ["361", None]
+    reported = apply_cell(ApplyOutcome(ApplyState.FAILED, "d", errors=errors), 0.0).detail["errors"]
+    assert [error.get("wwid") for error in reported] == ["361", None]
 
 
 def test_the_cell_state_of_each_apply_state() -> None:
@@ -62,7 +62,7 @@ def test_the_cell_state_of_each_apply_state() -> None:
     }
 
 
-def test_what_waits_for_a_minute_is_behind() -> None:
+def test_an_apply_pending_for_a_minute_is_behind() -> None:
     waits = ApplyOutcome(ApplyState.PENDING, "d2", "d1", since=1000.0)
     assert [apply_cell(waits, now).state for now in (1000.0, 1059.0, 1060.0)] == ["pending", "pending", "degraded"]
     assert apply_cell(waits, 1060.0).reasons == ("apply-behind",) and apply_cell(waits, 1060.0).detail["state"] == "pending"
@@ -82,19 +82,21 @@ def test_a_lun_that_was_just_allowed_may_have_its_map_in_a_moment() -> None:
     assert apply_cell(worse, 1010.0).reasons == ("write-failed",) and apply_cell(worse, 1010.0).state == "failed"
 
 
-def test_the_cell_tells_up_to_which_edits_it_applied_unless_those_are_of_too_many_authors() -> None:
+def test_the_cell_reports_the_applied_clock_unless_it_has_too_many_actors() -> None:
     clock = {bytes([n]) * 16: n for n in (2, 1)}
-    told = reported_clock(clock)
-    assert told == {"01" * 16: 1, "02" * 16: 2}
-    outcome = ApplyOutcome(ApplyState.IN_SYNC, "d", "d", applied_clock=told)
-    assert apply_cell(outcome, 0.0).detail[APPLIED_CLOCK] == told
-    assert mark_pending(outcome, "d2", 1.0).applied_clock == told, "it stays told while something newer waits"
+    reported = reported_clock(clock)
+    assert reported == {"01" * 16: 1, "02" * 16: 2}
+    outcome = ApplyOutcome(ApplyState.IN_SYNC, "d", "d", applied_clock=reported)
+    assert apply_cell(outcome, 0.0).detail[APPLIED_CLOCK] == reported
+    assert mark_pending(outcome, "d2", 1.0).applied_clock == reported, (
+        "the applied clock is still reported while a newer version is pending"
+    )
     assert APPLIED_CLOCK not in apply_cell(ApplyOutcome(ApplyState.IN_SYNC, "d", "d"), 0.0).detail
     most = {n.to_bytes(16): 1 for n in range(limit("applied_clock"))}
     assert len(reported_clock(most)) == len(most) and reported_clock({**most, b"x" * 16: 1}) == {}
 
 
-def test_the_same_fault_keeps_its_time_and_is_counted() -> None:
+def test_a_repeated_error_keeps_its_start_time_and_is_counted() -> None:
     first = merge_error_history([Finding("a", "m"), Finding("a", "m"), Finding("b", "m")], (), 10.0, counted=True)
     assert first == (ApplyError("a", "m", "", 10.0, 1), ApplyError("b", "m", "", 10.0, 1))
     second = merge_error_history([Finding("b", "m", "new hint"), Finding("a", "other")], first, 20.0, counted=True)
@@ -102,7 +104,7 @@ def test_the_same_fault_keeps_its_time_and_is_counted() -> None:
     assert merge_error_history([Finding("b", "m")], second, 30.0, counted=False)[0].count == 2
 
 
-def test_a_row_of_edits_does_not_make_pending_young_again() -> None:
+def test_successive_edits_do_not_reset_the_pending_time() -> None:
     first = mark_pending(ApplyOutcome(ApplyState.IN_SYNC, "d1", "d1", since=5.0), "d2", 10.0)
     assert (first.state, first.desired, first.applied, first.since) == (ApplyState.PENDING, "d2", "d1", 10.0)
     assert mark_pending(first, "d3", 50.0) == ApplyOutcome(ApplyState.PENDING, "d3", "d1", since=10.0)

@@ -1,4 +1,4 @@
-"""Which paths went with an adapter, and which count as new."""
+"""Detection of the paths that were lost with a replaced adapter, and of the new paths that replace them."""
 
 import pytest
 
@@ -31,13 +31,13 @@ def test_new_paths_count_whether_learned_or_not_and_other_losses_stay(since: tup
 
 
 @pytest.mark.parametrize("meanwhile", ["b1", "b1 c1"])
-def test_what_was_given_up_for_a_time_is_found(meanwhile: str) -> None:
+def test_temporarily_accepted_losses_are_found(meanwhile: str) -> None:
     baseline = apply_acceptance(learned("a1 b1"), Acceptance("x", tuple(paths(meanwhile)), expires=9), 0)
     assert found(learn_paths(baseline, paths("b1 c1"), 0, 0), "b1 c1") == Replacement(paths("a1"), paths("c1"), paths("b1 c1"), "")
 
 
 @pytest.mark.parametrize("steps", ["a1 b1, b1", "a1 b1, b1 b2", "a1 a2 b1, b1 c1", "a1, b1, a1 b1, b1", "a1 b1, b1 c1, b1"])
-def test_without_new_paths_in_their_place_it_is_left_out(steps: str) -> None:
+def test_a_lun_without_replacement_paths_is_skipped(steps: str) -> None:
     each = found(learned(*steps.split(",")), steps.rpartition(",")[2])
     assert each is not None and each.obstacle
 

@@ -1,4 +1,4 @@
-"""Learned baselines: they grow by themselves and shrink by a person's word only."""
+"""Path baselines, which grow automatically and shrink only on an admin's instruction."""
 
 import msgspec
 import pytest
@@ -25,12 +25,12 @@ HOUR = 3600.0
 A, B, C = "fc:a>x", "fc:b>x", "fc:c>x"
 
 
-def test_at_once_without_a_learning_time() -> None:
+def test_paths_are_learned_immediately_without_a_learn_window() -> None:
     baseline = learn_paths(Baseline(), {A, B}, 1000.0, 0)
     assert (baseline.identities, baseline.source) == ((A, B), "learned")
 
 
-def test_learning_takes_its_time_without_a_break() -> None:
+def test_learning_requires_an_uninterrupted_window() -> None:
     baseline = learn_paths(Baseline(), {A, B}, 1000.0, 600)
     assert (baseline.identities, baseline.source) == ((), "none")
     baseline = learn_paths(baseline, {A}, 1300.0, 600)
@@ -41,7 +41,7 @@ def test_learning_takes_its_time_without_a_break() -> None:
     assert baseline.identities == (A, B)
 
 
-def test_a_clock_set_back_starts_the_wait_anew() -> None:
+def test_a_clock_set_back_restarts_the_window() -> None:
     baseline = learn_paths(Baseline(), {A}, 10_000.0, 600)
     baseline = learn_paths(baseline, {A}, 1000.0, 600)
     assert not baseline.identities
@@ -49,7 +49,7 @@ def test_a_clock_set_back_starts_the_wait_anew() -> None:
     assert baseline.identities == (A,)
 
 
-def test_nothing_leaves_by_itself() -> None:
+def test_no_path_is_removed_automatically() -> None:
     baseline = learn_paths(Baseline(), {A, B}, 0.0, 0)
     assert learn_paths(baseline, set(), 1e9, 0).identities == (A, B)
 
@@ -65,7 +65,7 @@ def test_acceptance_shrinks_once() -> None:
     assert apply_acceptance(grown, Acceptance("dot2", (C,)), 30.0).identities == (C,)
 
 
-def test_an_expired_acceptance_gives_back_what_was_known() -> None:
+def test_an_expired_acceptance_restores_the_previous_baseline() -> None:
     baseline = learn_paths(Baseline(), {A, B}, 0.0, 0)
     accepted = apply_acceptance(baseline, Acceptance("dot1", (A,), expires=100.0), 10.0)
     assert expire_acceptance(accepted, 99.0).identities == (A,)
@@ -81,14 +81,14 @@ def test_an_acceptance_that_comes_too_late_changes_nothing() -> None:
     assert late.applied == "dot1"
 
 
-def test_a_second_expiring_acceptance_remembers_what_the_first_hid() -> None:
+def test_a_second_temporary_acceptance_remembers_the_paths_of_the_first() -> None:
     baseline = learn_paths(Baseline(), {A, B, C}, 0.0, 0)
     first = apply_acceptance(baseline, Acceptance("dot1", (A, B), expires=100.0), 10.0)
     second = apply_acceptance(first, Acceptance("dot2", (A,), expires=200.0), 20.0)
     assert expire_acceptance(second, 200.0).identities == (A, B, C)
 
 
-def test_peers_memory_is_taken_over_unless_a_person_spoke() -> None:
+def test_the_baseline_from_peers_is_adopted_unless_an_acceptance_exists() -> None:
     assert adopt_paths(Baseline((A,)), (B,)).identities == (A, B)
     accepted = apply_acceptance(Baseline((A, B)), Acceptance("dot1", (A,)), 0.0)
     assert adopt_paths(accepted, (B,)) == accepted
@@ -113,7 +113,7 @@ def test_peers_memory_is_taken_over_unless_a_person_spoke() -> None:
         (4, 2, [4, 2, 2], PeerComparison.MORE),
     ],
 )
-def test_beside_the_other_nodes(size: int, agreed: int, peers: list[int], found: PeerComparison) -> None:
+def test_comparison_with_peers(size: int, agreed: int, peers: list[int], found: PeerComparison) -> None:
     assert compare_path_counts(size, agreed, peers) is found
 
 
@@ -123,7 +123,7 @@ def test_of_nodes_that_agreed_only_the_one_that_changed_is_named(size: int, peer
     assert compare_path_counts(2, 2, [size, *[2] * (peers - 1)]) is PeerComparison.ALIKE
 
 
-def test_who_agrees_with_all_remembers_it() -> None:
+def test_a_node_remembers_that_it_agreed_with_all_peers() -> None:
     two = Baseline((A, B))
     assert record_agreement(two, [2, 2]).agreed == 2
     assert record_agreement(two, [2, 4]) is record_agreement(two, []) is two
@@ -134,53 +134,53 @@ def test_who_agrees_with_all_remembers_it() -> None:
 PAIR = Baseline((A, B))
 
 
-def watched(baseline: Baseline, present: set[str], hours: list[float], days: int = 1) -> Baseline:
+def after_polls(baseline: Baseline, present: set[str], hours: list[float], days: int = 1) -> Baseline:
     for hour in hours:
         baseline = forget_absent_paths(baseline, present, hour * HOUR, days)
     return baseline
 
 
 def test_a_path_that_does_not_come_back_is_forgotten_after_so_many_days() -> None:
-    almost = watched(PAIR, {A}, [1000.0 + n for n in range(24)])
+    almost = after_polls(PAIR, {A}, [1000.0 + n for n in range(24)])
     assert (almost.identities, almost.absent) == ((A, B), {B: (23, 1023)})
-    gone = watched(almost, {A}, [1024.0])
+    gone = after_polls(almost, {A}, [1024.0])
     assert (gone.identities, gone.absent, gone.source) == ((A,), {}, "learned")
     assert learn_paths(gone, {A, B}, 1e9, 0).identities == (A, B), "it may come back as any other"
 
 
 def test_within_an_hour_nothing_is_counted_and_nothing_has_to_be_stored() -> None:
-    once = watched(PAIR, {A}, [1000.0])
-    assert watched(once, {A}, [1000.1, 1000.5, 1000.9]) is once
+    once = after_polls(PAIR, {A}, [1000.0])
+    assert after_polls(once, {A}, [1000.1, 1000.5, 1000.9]) is once
 
 
-def test_a_path_that_was_there_meanwhile_is_lost_anew() -> None:
-    back = watched(watched(PAIR, {A}, [1000.0 + n for n in range(24)]), {A, B}, [1024.0])
+def test_the_absence_count_restarts_when_a_path_returns() -> None:
+    back = after_polls(after_polls(PAIR, {A}, [1000.0 + n for n in range(24)]), {A, B}, [1024.0])
     assert back == PAIR
-    assert watched(back, {A}, [1025.0 + n for n in range(24)]).identities == (A, B)
+    assert after_polls(back, {A}, [1025.0 + n for n in range(24)]).identities == (A, B)
 
 
-def test_never_is_never() -> None:
-    assert watched(PAIR, {A}, [1000.0 + n for n in range(10_000)], days=0) is PAIR
-    assert watched(watched(PAIR, {A}, [1000.0, 1001.0]), {A}, [1002.0], days=0) == PAIR, "switched off, it begins anew"
+def test_paths_are_never_forgotten_if_forgetting_is_disabled() -> None:
+    assert after_polls(PAIR, {A}, [1000.0 + n for n in range(10_000)], days=0) is PAIR
+    assert after_polls(after_polls(PAIR, {A}, [1000.0, 1001.0]), {A}, [1002.0], days=0) == PAIR, "disabling resets the count"
 
 
 @pytest.mark.parametrize("leap", [-5000.0, 90_000.0])
-def test_hours_in_which_nobody_looked_do_not_count_whatever_the_clock_says(leap: float) -> None:
-    before = watched(PAIR, {A}, [1000.0 + n for n in range(12)])
-    after = watched(before, {A}, [1011.0 + leap])
+def test_hours_without_polls_do_not_count_despite_clock_jumps(leap: float) -> None:
+    before = after_polls(PAIR, {A}, [1000.0 + n for n in range(12)])
+    after = after_polls(before, {A}, [1011.0 + leap])
     assert (after.identities, after.absent) == ((A, B), {B: (12, int(1011 + leap))})
 
 
-def test_what_is_wholly_gone_is_not_forgotten() -> None:
-    assert watched(PAIR, set(), [1000.0 + n for n in range(100)]) is PAIR
-    assert watched(PAIR, {C}, [1000.0 + n for n in range(100)]) is PAIR, "others stand in its place: a person has to say so"
+def test_a_lun_with_no_paths_left_keeps_its_baseline() -> None:
+    assert after_polls(PAIR, set(), [1000.0 + n for n in range(100)]) is PAIR
+    assert after_polls(PAIR, {C}, [1000.0 + n for n in range(100)]) is PAIR, "others stand in its place: a person has to say so"
 
 
-def test_an_acceptance_that_runs_out_gives_back_what_is_then_counted_anew() -> None:
+def test_an_expired_acceptance_restarts_the_absence_count() -> None:
     accepted = apply_acceptance(PAIR, Acceptance("dot1", (A,), expires=100.0), 10.0)
-    back = expire_acceptance(watched(accepted, {A}, [0.0]), 100.0)
-    assert back.identities == (A, B) and watched(back, {A}, [float(n) for n in range(24)]).identities == (A, B)
-    assert watched(back, {A}, [float(n) for n in range(25)]).identities == (A,)
+    back = expire_acceptance(after_polls(accepted, {A}, [0.0]), 100.0)
+    assert back.identities == (A, B) and after_polls(back, {A}, [float(n) for n in range(24)]).identities == (A, B)
+    assert after_polls(back, {A}, [float(n) for n in range(25)]).identities == (A,)
 
 
 NAMES = st.frozensets(st.text(max_size=5), max_size=4)
@@ -225,33 +225,33 @@ def test_a_record_of_an_earlier_version_is_read() -> None:
     assert decode_baseline(old) == Baseline(("x",))
 
 
-# -- LUNs that were taken out of the configuration ----------------------------------------------------------------------
+# -- LUNs that were removed from the configuration ----------------------------------------------------------------------
 
 
-def off(baseline: Baseline, hours: list[float], accepted: frozenset[str] = frozenset()) -> dict[str, Baseline]:
+def while_unconfigured(baseline: Baseline, hours: list[float], accepted: frozenset[str] = frozenset()) -> dict[str, Baseline]:
     known = {"361": baseline}
     for hour in hours:
         known = drop_unconfigured(known, (), accepted, hour * HOUR)
     return known
 
 
-def test_what_was_learned_of_a_lun_outlives_it_for_a_week() -> None:
-    almost = off(PAIR, [1000.0 + n for n in range(168)])
+def test_a_baseline_outlives_its_lun_for_a_week() -> None:
+    almost = while_unconfigured(PAIR, [1000.0 + n for n in range(168)])
     assert almost["361"].identities == (A, B)
-    assert drop_unconfigured(almost, ["361"], (), 1170 * HOUR) == {"361": PAIR}, "it is back, and judged by what was known"
-    assert off(PAIR, [1000.0 + n for n in range(170)]) == {}
-    assert off(PAIR, [1000.0, 9000.0, 1.0])["361"].identities == (A, B), "a clock that was set, or a node that was down"
-    once = off(PAIR, [1000.0])["361"]
-    assert off(once, [1000.1, 1000.9])["361"] is once, "nothing has to be stored"
+    assert drop_unconfigured(almost, ["361"], (), 1170 * HOUR) == {"361": PAIR}, "the old baseline applies again"
+    assert while_unconfigured(PAIR, [1000.0 + n for n in range(170)]) == {}
+    assert while_unconfigured(PAIR, [1000.0, 9000.0, 1.0])["361"].identities == (A, B), "a clock that was set, or a node that was down"
+    once = while_unconfigured(PAIR, [1000.0])["361"]
+    assert while_unconfigured(once, [1000.1, 1000.9])["361"] is once, "nothing has to be stored"
 
 
-def test_an_acceptance_of_a_former_life_is_not_applied_again() -> None:
+def test_an_acceptance_from_before_the_lun_was_removed_is_not_applied_again() -> None:
     acceptance = Acceptance("dot1", (A,))
-    gone = off(apply_acceptance(PAIR, acceptance, 0.0), [1000.0 + n for n in range(175)], frozenset({"361"}))
+    gone = while_unconfigured(apply_acceptance(PAIR, acceptance, 0.0), [1000.0 + n for n in range(175)], frozenset({"361"}))
     assert gone["361"].identities == ()
     back = drop_unconfigured(gone, ["361"], ["361"], 1200 * HOUR)["361"]
     assert apply_acceptance(back, acceptance, 1200 * HOUR).source == "none"
-    assert drop_unconfigured(gone, (), (), 1200 * HOUR) == {}, "nobody holds the acceptance any more"
+    assert drop_unconfigured(gone, (), (), 1200 * HOUR) == {}, "the acceptance no longer exists"
 
 
 def test_the_end_of_an_acceptance_moves_with_a_clock_that_is_set() -> None:
@@ -262,7 +262,7 @@ def test_the_end_of_an_acceptance_moves_with_a_clock_that_is_set() -> None:
 
 @given(st.lists(st.tuples(st.sets(st.sampled_from([A, B])), st.sampled_from([0.0, 300.0, 600.0, 900.0]))))
 def test_a_candidate_that_went_changes_nothing_for_the_others(polls: list[tuple[set[str], float]]) -> None:
-    """With it, everything is worked out anew."""
+    """The extra candidate forces a full recomputation."""
     baseline = Baseline()
     for usable, now in polls:
         anew = learn_paths(msgspec.structs.replace(baseline, candidates={**baseline.candidates, C: 0.0}), usable, now, 600)

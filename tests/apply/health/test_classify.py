@@ -1,4 +1,4 @@
-"""Path classes and map states, as tables."""
+"""Table-driven tests of path classes and map states."""
 
 import itertools
 from collections.abc import Sequence
@@ -25,7 +25,7 @@ from apply.multipathd.topology import DaemonPath, Map
 
 ACTIVE, STANDBY, MARGINAL, TRANSIENT, SUSPECT, FAILED = PathClass
 
-WORDS = {
+FIELD_VALUES = {
     "dm_st": ["active", "failed", "undef", "", "new word"],
     "chk_st": ["ready", "ghost", "undef", "i/o pending", "shaky", "delayed", "faulty", "i/o timeout", "disconnected", "down", "", "new"],
     "dev_st": ["running", "offline", "unknown", ""],
@@ -72,8 +72,8 @@ def test_path_classes(found: DaemonPath, cls: PathClass, reason: str) -> None:
     assert classify_path(found) == (cls, reason)
 
 
-def test_every_combination_of_words_is_judged_and_only_clean_ones_are_active() -> None:
-    for dm, chk, dev_st, marginal in itertools.product(*WORDS.values()):
+def test_every_state_combination_is_classified_and_only_clean_ones_are_active() -> None:
+    for dm, chk, dev_st, marginal in itertools.product(*FIELD_VALUES.values()):
         cls, reason = classify_path(path(dm, chk, dev_st, marginal))
         if cls is ACTIVE:
             assert (dm, chk, dev_st) == ("active", "ready", "running")
@@ -156,7 +156,7 @@ def test_a_long_suspension_degrades() -> None:
     assert (verdict.state, verdict.reasons) == (MapHealth.DEGRADED, ("suspended",))
 
 
-def test_what_is_unsafe_fails_a_map_that_works() -> None:
+def test_an_unsafe_condition_fails_a_working_map() -> None:
     verdict = diagnose_map_paths([ACTIVE, FAILED], ["fault"], ["p0", "p1"], learned(2), suspended=False, unsafe=["merged-luns"])
     assert (verdict.state, verdict.reasons, verdict.redundancy) == (
         MapHealth.FAILED,
@@ -167,7 +167,7 @@ def test_what_is_unsafe_fails_a_map_that_works() -> None:
     assert (settling.state, settling.reasons) == (MapHealth.FAILED, ("merged-luns", "all-paths-failed"))
 
 
-def test_a_map_without_paths_that_is_suspended_says_both() -> None:
+def test_a_suspended_map_without_paths_reports_both_reasons() -> None:
     verdict = diagnose_map_paths([FAILED], ["fault"], ["p0"], NONE, suspended=True)
     assert (verdict.state, verdict.reasons) == (MapHealth.FAILED, ("fault", "suspended", "all-paths-failed"))
 
@@ -193,7 +193,7 @@ def test_queueing(word: str, flag: str) -> None:
     assert queueing_mode(Map(queueing=word)) == flag
 
 
-def test_queueing_that_nobody_configures_is_what_the_map_does() -> None:
+def test_unconfigured_queueing_is_read_from_the_map() -> None:
     left = "2 queue_if_no_path retain_attached_hw_handler"
     assert queueing_mode(Map(queueing="-", features=left)) == "on"
     assert queueing_mode(Map(queueing="-", features="1 retain_attached_hw_handler")) == "none"

@@ -1,4 +1,4 @@
-"""The collector: one poll from socket to cells, with what it keeps."""
+"""The health collector: a poll from the socket to the cells, and the state that it stores."""
 
 import asyncio
 import socket
@@ -41,8 +41,8 @@ W, OTHER = "35000c500a0b00001", "35000c500a0b00002"
 FIRST, SECOND = "other:->-,0:0:1", "other:->-,0:0:1#2"
 
 
-class Script:
-    """Answers from one capture, or with one error."""
+class FakeDaemon:
+    """A fake multipathd that replies from one capture or raises a given error."""
 
     def __init__(self, capture: str) -> None:
         self.asked: list[str] = []
@@ -78,10 +78,10 @@ class Script:
 
 
 class Node:
-    """A collector with everything around it."""
+    """A collector with fakes for all its dependencies."""
 
     def __init__(self) -> None:
-        self.script = Script("03_healthy_2paths")
+        self.script = FakeDaemon("03_healthy_2paths")
         self.records = MemoryRecords()
         self.now = 0.0
         model = Model(settings=PathmeshDefaults(learn_window_seconds=0), luns={W: Lun(W)}, empty=False)
@@ -130,15 +130,15 @@ async def test_one_poll() -> None:
     assert (await node.baselines())[W].identities == (FIRST, SECOND)
 
 
-async def test_what_the_daemon_is_doing_excuses_a_missing_map_for_a_while() -> None:
+async def test_a_busy_daemon_excuses_a_missing_map_for_a_while() -> None:
     node = Node()
     node.script.capture, node.script.doing = "13_all_paths_removed", "configure"
     polls = [(await node.poll())[W] for _ in range(7)]
     assert [(cell.state, cell.reasons) for cell in polls] == [("pending", ("daemon-starting",))] * 6 + [("missing", ("not-visible",))]
 
 
-async def test_a_map_that_nobody_configured_is_visible_too() -> None:
-    """A host that ran multipath before: its LUNs are what an admin looks for first."""
+async def test_an_unconfigured_map_is_visible_too() -> None:
+    """On a host that already ran multipath, an admin looks for its existing LUNs first."""
     node = Node()
     node.context["model"] = Model()
     node.context["expected"] = {}
@@ -147,7 +147,7 @@ async def test_a_map_that_nobody_configured_is_visible_too() -> None:
     assert {seen["wwid"] for seen in cells["node"].detail["visible"]} == {W, OTHER}
 
 
-async def test_a_record_that_cannot_be_read_is_said_and_learned_anew() -> None:
+async def test_an_unreadable_record_is_reported_and_learned_again() -> None:
     node = Node()
     await node.poll()
     assert not await node.collector.has_lost_baselines()
@@ -180,8 +180,8 @@ async def test_baselines_outlive_a_restart_and_acceptance_is_applied_once() -> N
     assert (back[W].detail["paths"]["expected"], back[W].detail["paths"]["expected_source"]) == (2, "learned")
 
 
-async def test_a_lun_that_comes_back_after_a_week_begins_anew() -> None:
-    """It is zoned otherwise by then; what its former life had is in no record any more."""
+async def test_a_lun_that_returns_after_a_week_gets_a_new_baseline() -> None:
+    """The LUN is zoned differently by then, and no record contains its earlier paths."""
     node = Node()
     node.context["acceptances"] = {W: Acceptance("dot1", (FIRST, SECOND, "fc:old>port"))}
     assert (await node.poll())[W].reasons == ("path-lost",)
@@ -199,7 +199,7 @@ async def test_a_lun_that_comes_back_after_a_week_begins_anew() -> None:
     assert await node.baselines() == {}
 
 
-async def test_a_lost_memory_is_given_back_by_peers() -> None:
+async def test_a_lost_baseline_is_restored_from_peers() -> None:
     node = Node()
     node.script.capture = "06_one_path_removed"
     await node.collector.adopt({W: (FIRST, SECOND)})
@@ -244,7 +244,7 @@ async def test_a_daemon_that_cannot_be_asked(error: MultipathdError, daemon: str
 
 
 async def test_a_daemon_that_reads_its_files_is_busy_for_a_while() -> None:
-    """`reconfigure` looks at every path before anybody is answered; `show daemon` needs not wait for that."""
+    """`reconfigure` scans every path before multipathd replies to other commands. Only `show daemon` does not wait."""
     node = Node()
     first = await node.poll()
     node.script.doing, node.script.fail = "configure", {"show maps json": DaemonTimeout("x")}
@@ -286,7 +286,7 @@ async def test_garbage_in_the_list_of_maps() -> None:
     assert "no JSON" in cells["node"].detail["notes"][-1]
 
 
-async def test_the_version_is_asked_for_once_a_daemon() -> None:
+async def test_the_version_is_queried_once_per_daemon_process() -> None:
     node = Node()
     await node.poll()
     await node.poll()
@@ -298,7 +298,7 @@ async def test_the_version_is_asked_for_once_a_daemon() -> None:
 
 @pytest.mark.parametrize("command", ["show daemon", "show maps json", PATHS_COMMAND, SIZES_COMMAND])
 @pytest.mark.parametrize("error", [DaemonTimeout("busy"), MalformedReply("cut"), DaemonDown("stopped"), CommandFailed("no")])
-async def test_a_question_that_fails_does_not_change_the_tools(command: str, error: MultipathdError) -> None:
+async def test_a_failed_command_does_not_change_the_tools(command: str, error: MultipathdError) -> None:
     node = Node()
     await node.poll()
     node.script.fail[command] = error
@@ -318,10 +318,10 @@ async def test_garbage_instead_of_maps_or_of_a_pid_does_not_change_the_tools() -
     node.script.answers["show maps json"] = "nothing"
     await node.poll()
     assert node.collector.facts == DaemonFacts("garbage", 801, "idle", (0, 9, 4))
-    assert await read_facts(Mute(), node.collector.facts) == DaemonFacts("garbage", 801, "", (0, 9, 4))
+    assert await read_facts(SilentDaemon(), node.collector.facts) == DaemonFacts("garbage", 801, "", (0, 9, 4))
 
 
-class Mute:
+class SilentDaemon:
     async def ask(self, command: str) -> str:
         return ""
 
@@ -338,7 +338,7 @@ async def test_the_version_goes_with_the_package() -> None:
     assert node.collector.facts.version == (0, 11, 1)
 
 
-async def test_a_new_daemon_has_no_version_until_it_says_so() -> None:
+async def test_a_new_daemon_has_no_version_until_it_reports_one() -> None:
     node = Node()
     await node.poll()
     node.script.pid = 802
@@ -358,7 +358,7 @@ async def test_the_tools_are_asked_before_the_first_poll() -> None:
 
 
 class FullDisk(MemoryRecords):
-    """Records that can be read or written only if they are told so."""
+    """Records whose loads or changes fail on request."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -392,7 +392,7 @@ async def test_a_full_disk_hides_no_failure() -> None:
     assert (await node.baselines())[W].identities == (FIRST, SECOND)
 
 
-async def test_what_was_learned_before_stays_in_force_on_a_full_disk() -> None:
+async def test_the_baseline_still_applies_on_a_full_disk() -> None:
     node = Node()
     node.records = disk = FullDisk()
     node.restart()
@@ -423,7 +423,7 @@ async def test_a_locked_database_at_the_start_hides_no_failure() -> None:
     assert (await node.poll())[W].reasons[0] == "path-lost"
 
 
-async def test_the_kernel_is_looked_at_beside_the_loop() -> None:
+async def test_the_kernel_is_read_in_a_worker_thread() -> None:
     turned = threading.Event()
 
     class Slow(NoFacts):
@@ -454,14 +454,14 @@ async def test_exact_sizes_win() -> None:
 
 
 async def test_facts_never_raise() -> None:
-    class Odd(Script):
+    class Odd(FakeDaemon):
         async def ask(self, command: str) -> str:
             if command == "show daemon":
                 return "shrug"
             raise CommandFailed("no")
 
     assert await read_facts(Odd("03_healthy_2paths")) == DaemonFacts("garbage")
-    script = Script("03_healthy_2paths")
+    script = FakeDaemon("03_healthy_2paths")
     script.answers["show maps version"] = "fail?"
     facts = await read_facts(script)
     assert (facts.state, facts.version) == ("running", None)
@@ -576,7 +576,7 @@ async def test_a_session_without_a_disk_is_a_note_once_it_lasts() -> None:
     assert (await node.poll())["node"].detail["notes"] == []
 
 
-async def test_the_path_that_a_session_does_not_bring_is_flagged() -> None:
+async def test_the_missing_path_of_a_session_is_flagged() -> None:
     class Sessions(NoFacts):
         def sessions(self) -> tuple[IscsiSession, ...]:
             return (IscsiSession("iqn.a", "10.0.0.1:3260", "default", True),)
@@ -600,20 +600,20 @@ def learning_node() -> Node:
 
 
 async def poll_with(node: Node, failed: int) -> Baseline:
-    """What is kept after a poll that finds so many paths failed."""
+    """Return the stored baseline after a poll in which `failed` paths are faulty."""
     node.script.capture = "03_healthy_2paths"
     node.script.answers["show maps json"] = node.script.answers["show maps json"].replace('"ready"', '"faulty"', failed)
     await node.poll()
     return (await node.baselines())[W]
 
 
-async def test_the_end_of_a_wait_is_kept_at_once_and_its_beginning_within_a_minute() -> None:
+async def test_a_learned_path_is_stored_immediately_and_a_candidate_within_a_minute() -> None:
     node = learning_node()
     assert [len((await poll_with(node, failed)).candidates) for failed in (0, 1, 0, 1, 0, 0, 1, 0)] == [2, 0, 0, 0, 0, 2, 0, 0]
 
 
 @pytest.mark.parametrize("restart", range(1, 15))
-async def test_a_restart_never_makes_a_path_expected_sooner_and_what_is_expected_is_kept(restart: int) -> None:
+async def test_a_restart_neither_speeds_up_learning_nor_loses_the_baseline(restart: int) -> None:
     node, learned = learning_node(), []
     for number in range(17):
         if number == restart:

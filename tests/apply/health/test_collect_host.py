@@ -1,4 +1,4 @@
-"""The collector against the simulated multipathd: a path fails, comes back, is removed, is accepted; the tools go and come back."""
+"""The collector against the simulated multipathd: failed, restored and removed paths, and the loss and return of the tools."""
 
 import asyncio
 from collections.abc import AsyncIterator

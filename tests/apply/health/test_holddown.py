@@ -1,4 +1,4 @@
-"""Worse at once, better after two polls."""
+"""The hold-down: a worse state is shown immediately, a better state after two polls."""
 
 import pytest
 from hypothesis import given
@@ -40,6 +40,6 @@ def test_reasons_follow_the_shown_state() -> None:
 
 
 @given(st.lists(st.sampled_from(sorted(STATE_RANK)), min_size=1, max_size=30))
-def test_worsening_is_never_held_back(states: list[str]) -> None:
+def test_a_worse_state_is_never_delayed(states: list[str]) -> None:
     for state, shown in zip(states, play(*states), strict=True):
         assert shown.state == "unknown" or STATE_RANK[shown.state] >= STATE_RANK[state]

@@ -1,4 +1,4 @@
-"""Path identities: stable across renumbering, told apart by count where equal."""
+"""Path identities, which survive renumbering and are numbered if they are equal."""
 
 import random
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ IQN = "iqn.2001-05.com.example:a"
 
 
 class Facts(NoFacts):
-    """A host whose every path has the same answers."""
+    """Device facts that are the same for every path."""
 
     def __init__(self, portal: IscsiPortal | None = None, nvme: NvmeAddress | None = None, ancestry: str | None = None) -> None:
         self._portal, self._nvme, self._ancestry = portal, nvme, ancestry
@@ -75,7 +75,7 @@ def test_equal_identities_are_counted() -> None:
     ]
 
 
-def test_phantoms_never_look_like_a_port() -> None:
+def test_phantom_paths_never_get_a_port_identity() -> None:
     assert [name for name, _ in identify_map_paths([DaemonPath(), DaemonPath(), FC])] == [
         "fc:0x10000090fa1b2c3d>0x524a937a1b2c3d00",
         "phantom",
@@ -99,7 +99,7 @@ A, B = f"iscsi:10.0.2.5>10.0.2.10:3260,1,{IQN}", f"iscsi:10.0.3.5>10.0.3.10:3260
         ("[undef]", "10.0.2.10", (f"{A}#2", "fc:0x1>0x2"), A),
     ],
 )
-def test_an_iscsi_path_without_a_connection_is_the_one_that_is_known(
+def test_a_disconnected_iscsi_path_keeps_its_known_identity(
     initiator: str, portal: str | None, known: Sequence[str], expected: str
 ) -> None:
     facts = Facts(IscsiPortal(portal, 3260, 1) if portal else None)
@@ -116,7 +116,7 @@ def test_of_two_equal_paths_one_that_loses_its_connection_stays_the_second(down:
 
 @given(st.permutations(["sda", "sdb", "sdc"]), st.sets(st.sampled_from(["sda", "sdb", "sdc"])))
 def test_a_known_identity_is_given_once(order: list[str], down: set[str]) -> None:
-    """Three initiators at one portal; whichever lose their connection, the three stay three and those that are up stay who they are."""
+    """Three initiators use one portal. Whichever disconnect, there are three identities, and connected paths keep their own."""
     facts = Facts(IscsiPortal("10.0.2.10", 3260, 1))
 
     def paths(down: set[str]) -> list[DaemonPath]:
@@ -129,9 +129,9 @@ def test_a_known_identity_is_given_once(order: list[str], down: set[str]) -> Non
     assert all(after[dev] == before[dev] for dev in order if dev not in down)
 
 
-def test_a_path_whose_device_is_gone_takes_no_lesser_identity() -> None:
+def test_a_path_whose_device_is_gone_gets_no_fallback_identity() -> None:
     class Vanishing(Facts):
-        """The kernel takes `sdb` away while its facts are read."""
+        """Device facts in which the kernel removes `sdb` while it is being read."""
 
         def __init__(self) -> None:
             super().__init__(ancestry="pci0000:00/host")

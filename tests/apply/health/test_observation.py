@@ -1,4 +1,4 @@
-"""What one poll makes of the daemon's answer, with the memory of the polls before."""
+"""Observation of maps from the daemon's reply and the state of earlier polls."""
 
 import pytest
 
@@ -31,14 +31,14 @@ def poll(before: MapObservations | None, address: str, chk_st: str, known: tuple
 
 @pytest.mark.parametrize("chk_st", ["ready", "faulty"])
 def test_a_session_that_lost_its_connection_stays_the_same_path(chk_st: str) -> None:
-    """The kernel tells no initiator any more before the checker finds the path faulty, and until it is connected again."""
+    """The kernel stops reporting the initiator before the checker finds the path faulty, and until the session reconnects."""
     before = poll(None, "10.0.3.5", "ready")
     after = poll(before, "[undef]", chk_st).maps[W]
     assert [path.id for path in after.paths] == [A, B]
     assert after.count(PathClass.FAILED) == (chk_st == "faulty")
 
 
-def test_it_is_known_after_a_restart_from_what_was_learned() -> None:
+def test_a_disconnected_path_is_identified_from_the_baseline_after_a_restart() -> None:
     found = poll(None, "[undef]", "faulty", known=(A, B)).maps[W]
     assert [path.id for path in found.paths] == [A, B]
     nothing_known = poll(None, "[undef]", "faulty").maps[W]

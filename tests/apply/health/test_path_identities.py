@@ -1,4 +1,4 @@
-"""The identity of a path on a host of each transport, as sysfs and the daemon show it; and after the kernel numbered everything anew."""
+"""Path identities for each transport, from sysfs and multipathd, before and after the kernel renumbers the devices."""
 
 from collections.abc import Callable
 from pathlib import Path as FilePath
@@ -14,7 +14,7 @@ PORT_PAGE = b"\0\x83\0\x08\x61\x94\0\x04\0\0\0\x02"  # of the target's port: rel
 
 
 class Host:
-    """A sysfs tree. `add` hangs a disk below a place in the device tree."""
+    """A fake sysfs tree. `add` creates a disk at a position in the device tree."""
 
     def __init__(self, root: FilePath) -> None:
         self.root = root
@@ -42,7 +42,12 @@ def fibre_channel(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
     ports = [("0x10000090FA1B2C3D", "0x524a937a1b2c3d00"), ("0x10000090fa1b2c3e", "0x524a937a1b2c3d10")]
     for n, dev in enumerate(devs):
         host.add(dev, f"pci0000:3a/0000:3b:00.{n}/host{number + n}/rport-{number + n}:0-1/target{number + n}:0:0/{number + n}:0:0:1")
-    return host.names(*(DaemonPath(dev=dev, host_wwpn=ours, target_wwpn=theirs) for dev, (ours, theirs) in zip(devs, ports, strict=True)))
+    return host.names(
+        *(
+            DaemonPath(dev=dev, host_wwpn=host_port, target_wwpn=target_port)
+            for dev, (host_port, target_port) in zip(devs, ports, strict=True)
+        )
+    )
 
 
 def iscsi(host: Host, number: int, devs: tuple[str, str]) -> list[str]:
@@ -97,7 +102,7 @@ EXPECTED = {
 
 
 @pytest.mark.parametrize("transport", EXPECTED, ids=lambda transport: transport.__name__)
-def test_identities_outlive_a_new_numbering(tmp_path: FilePath, transport: Callable[[Host, int, tuple[str, str]], list[str]]) -> None:
+def test_identities_survive_renumbering(tmp_path: FilePath, transport: Callable[[Host, int, tuple[str, str]], list[str]]) -> None:
     before = transport(Host(tmp_path / "before"), 0, ("sda", "sdb"))
     after = transport(Host(tmp_path / "after"), 7, ("sdx", "sdaa"))
     assert before == after == EXPECTED[transport]
@@ -113,7 +118,7 @@ def test_several_sessions_to_one_portal_are_counted(tmp_path: FilePath) -> None:
     assert host.names(*(DaemonPath(dev=dev, host_adapter="10.0.0.5", target_wwnn=IQN) for dev in ("sda", "sdb"))) == [one, f"{one}#2"]
 
 
-def test_two_ports_behind_one_adapter_are_told_by_what_the_disk_says(tmp_path: FilePath) -> None:
+def test_two_ports_behind_one_adapter_are_distinguished_by_the_vpd_page(tmp_path: FilePath) -> None:
     host = Host(tmp_path)
     for n, dev in ((1, "sda"), (2, "sdb")):
         host.add(dev, f"pci0000:00/0000:00:04.0/virtio1/host3/target3:0:{n}/3:0:{n}:1", PORT_PAGE[:-1] + bytes([n]))
@@ -121,14 +126,14 @@ def test_two_ports_behind_one_adapter_are_told_by_what_the_disk_says(tmp_path: F
     assert host.names(DaemonPath(dev="sda"), DaemonPath(dev="sdb")) == [f"{place}:0:1/:0:1:1,1", f"{place}:0:2/:0:2:1,2"]
 
 
-def test_udevs_name_of_the_place_where_sysfs_has_none(tmp_path: FilePath) -> None:
+def test_the_udev_path_is_used_if_sysfs_has_no_ancestry(tmp_path: FilePath) -> None:
     host = Host(tmp_path)
     host.write("sys/block/dasda/dev", "94:0")
     host.write("udev/b94:0", "S:disk/by-path/ccw-0.0.1000\nE:ID_PATH=ccw-0.0.1000\nE:ID_PATH_TAG=ccw-0_0_1000")
     assert host.names(DaemonPath(dev="dasda", lun_hex="0x0")) == ["other:ccw-0.0.1000"]
 
 
-def test_a_device_is_read_once_and_its_successor_anew(tmp_path: FilePath) -> None:
+def test_a_device_is_read_once_and_again_when_it_is_replaced(tmp_path: FilePath) -> None:
     host = Host(tmp_path)
     host.add("sda", "pci0000:00/host1/target1:0:0/1:0:0:1", PORT_PAGE)
     assert host.sysfs.target_port("sda") == "2"

@@ -1,4 +1,4 @@
-"""The LUNs that nobody configured: which are disks of one host, and how they fit into cells."""
+"""Unconfigured LUNs: detection of local disks, and packing the list into cells."""
 
 import msgspec
 import pytest
@@ -31,8 +31,8 @@ def test_disks_of_one_host(wwid: str, paths: int, places: list[str], local: bool
 
 
 @pytest.mark.slow
-def test_all_luns_are_told_as_far_as_a_stream_has_room() -> None:
-    """Also with the longest names that there are."""
+def test_all_luns_are_reported_up_to_the_capacity_of_a_health_stream() -> None:
+    """This includes LUNs with the longest possible names."""
     rows = "".join(f"{n:0>127}|0:0:0:{n}|sd{n}{p:02}|2.0T|[orphan]|SN{n}|{'V' * 8},{'P' * 16}\n" for n in range(5000) for p in range(40))
     luns = visible_luns(parse_paths(rows), {"x"}, NoFacts())
     cells = overflow_cells(luns, 1.0)

@@ -46,7 +46,7 @@ def frame(body: bytes) -> bytes:
 
 @asynccontextmanager
 async def server(path: Path, behave: Behaviour) -> AsyncIterator[list[bytes]]:
-    """A server that reads whole requests, keeps them, and then behaves."""
+    """Run a server that reads and records complete requests and then calls `behave`."""
     requests: list[bytes] = []
     tasks: set[asyncio.Task[None]] = set()
 
@@ -149,7 +149,7 @@ async def test_broken_answers_are_garbage(tmp_path: Path, data: bytes) -> None:
 
 
 @pytest.mark.parametrize("behave", [hangs, drips])
-async def test_no_answer_in_time_is_asked_twice(tmp_path: Path, behave: Behaviour) -> None:
+async def test_a_command_that_times_out_is_retried_once(tmp_path: Path, behave: Behaviour) -> None:
     async with server(tmp_path / "sock", behave) as requests:
         with pytest.raises(DaemonTimeout, match="show daemon"):
             await client(tmp_path, timeout=0.15).ask("show daemon")
@@ -193,7 +193,7 @@ def test_a_daemon_that_may_be_busy_for_long_is_waited_for(tmp_path: Path) -> Non
         (b"permission deny: need to be root\n\0", PermissionDenied, 1),
     ],
 )
-async def test_the_daemons_words_become_errors(tmp_path: Path, word: bytes, error: type[MultipathdError], tries: int) -> None:
+async def test_error_replies_become_exceptions(tmp_path: Path, word: bytes, error: type[MultipathdError], tries: int) -> None:
     async with server(tmp_path / "sock", sends(frame(word))) as requests:
         with pytest.raises(error):
             await client(tmp_path).ask("reconfigure")
@@ -281,7 +281,7 @@ async def test_no_connection_is_left_open(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can listen as another user")
 @pytest.mark.parametrize("installed", [True, False])
-async def test_another_user_at_the_socket_is_neither_asked_nor_believed(tmp_path: Path, installed: bool) -> None:
+async def test_a_socket_of_another_user_is_neither_queried_nor_trusted(tmp_path: Path, installed: bool) -> None:
     name, program = f"@pathmesh-test-{uuid.uuid4()}", tmp_path / "multipathd"
     if installed:
         program.touch()
@@ -298,7 +298,7 @@ async def test_another_user_at_the_socket_is_neither_asked_nor_believed(tmp_path
 
 
 @pytest.mark.parametrize("usual", [b"abcdefg\0", b"abcdefgh\0", b"abcdefghij\0", b"a\xffcdefgh\0"])
-async def test_a_long_answer_says_the_same_whatever_came_before(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, usual: bytes) -> None:
+async def test_a_long_reply_does_not_depend_on_earlier_replies(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, usual: bytes) -> None:
     monkeypatch.setattr("apply.multipathd.client.REPLY_CHUNK_BYTES", 4)
     asking, sent = client(tmp_path), [b""]
 
@@ -319,7 +319,7 @@ async def test_a_long_answer_says_the_same_whatever_came_before(tmp_path: Path, 
 
 
 async def echoes(request: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Any number of questions; `late` is answered only when the next one comes."""
+    """Echo any number of requests. Reply to `late` only when the next request arrives."""
     while True:
         if request == b"late\0":
             await reader.readexactly(1)
@@ -328,7 +328,7 @@ async def echoes(request: bytes, reader: asyncio.StreamReader, writer: asyncio.S
 
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
-def test_a_conversation_has_one_connection_until_an_answer_is_late_which_is_waited_for_once(tmp_path: Path, run: Any) -> None:
+def test_a_conversation_reuses_its_connection_until_a_reply_times_out(tmp_path: Path, run: Any) -> None:
     async def converse() -> list[bytes]:
         async with server(tmp_path / "s", echoes) as firsts:
             with MultipathdClient(str(tmp_path / "s"), tmp_path, 0.3).conversation() as daemon:
@@ -341,7 +341,7 @@ def test_a_conversation_has_one_connection_until_an_answer_is_late_which_is_wait
     assert run(converse()) == [b"a\0", b"d\0"]
 
 
-async def test_a_conversation_goes_on_with_a_daemon_that_hangs_up_unless_it_was_stopped(tmp_path: Path, monkeypatch: Any) -> None:
+async def test_a_conversation_reconnects_after_a_hangup_unless_the_daemon_was_stopped(tmp_path: Path, monkeypatch: Any) -> None:
     async with server(tmp_path / "s", sends(frame(b"ok\0"))) as requests:
         with MultipathdClient(str(tmp_path / "s"), tmp_path).conversation() as daemon:
             assert [await daemon.ask(word) for word in "ab"] == ["ok", "ok"]
@@ -352,7 +352,7 @@ async def test_a_conversation_goes_on_with_a_daemon_that_hangs_up_unless_it_was_
 
 
 @pytest.mark.parametrize("answer", [b"timeout\n\0", b"fail\n\0"])
-async def test_a_failed_question_keeps_nothing_alive(tmp_path: Path, answer: bytes) -> None:
+async def test_a_failed_command_keeps_no_objects_alive(tmp_path: Path, answer: bytes) -> None:
     async with server(tmp_path / "sock", sends(frame(answer))):
         gc.disable()
         try:

@@ -1,4 +1,4 @@
-"""What becomes of odd and old answers of the daemon, from its text to the cell; and what in them is no news."""
+"""Unusual and old multipathd replies, from the text to the cell, and the fields that must not change a cell."""
 
 import json
 from typing import Any
@@ -104,7 +104,7 @@ def test_queueing_that_counts_down_hangs() -> None:
         assert found.detail["path_list"][0]["id"] == f"iscsi:9.1.2.3>{IQN}"
 
 
-def test_one_path_that_is_meant_and_one_that_was_removed() -> None:
+def test_a_single_path_by_design_differs_from_a_removed_path() -> None:
     before = poll(answer(a_map(*GOOD)))
     lost = cell(poll(answer(a_map(GOOD[0])), before, 10.0))
     assert (lost.reasons, lost.detail["missing_paths"]) == (("path-lost", "single-path"), ["fc:0x11>0x21"])
@@ -126,7 +126,7 @@ def test_no_answer_makes_unknown_and_never_missing(text: str) -> None:
     assert (found.state, found.reasons, found.detail["last"]["state"]) == ("unknown", ("daemon-garbage",), "healthy")
 
 
-def test_one_damaged_map_costs_no_other() -> None:
+def test_a_damaged_map_does_not_affect_other_maps() -> None:
     other = a_map(*GOOD, uuid=OTHER, name=OTHER)
     before = poll(answer(a_map(*GOOD), other))
     text = answer(a_map(*GOOD), other)
@@ -169,7 +169,7 @@ VOLATILE_OF_PATHS = {
 
 @settings(max_examples=2 * settings().max_examples)
 @given(st.fixed_dictionaries({}, optional=VOLATILE_OF_MAPS), st.fixed_dictionaries({}, optional=VOLATILE_OF_PATHS), st.integers(0, 59))
-def test_what_is_volatile_is_no_news(of_map: dict[str, Any], of_path: dict[str, Any], seconds: int) -> None:
+def test_volatile_fields_do_not_change_the_cell(of_map: dict[str, Any], of_path: dict[str, Any], seconds: int) -> None:
     plain = a_map(*GOOD, queueing="60 sec")
     moved = a_map({**GOOD[0], **of_path}, GOOD[1], **{**of_map, "queueing": f"{seconds} sec"})
     before = poll(answer(plain))

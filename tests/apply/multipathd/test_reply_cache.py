@@ -1,4 +1,4 @@
-"""An answer that is read after others says what it says alone."""
+"""The reply cache: parsing a reply after earlier ones gives the same result as parsing it alone."""
 
 import json
 from pathlib import Path
@@ -11,7 +11,7 @@ from apply.multipathd.topology import parse_paths, parse_topology
 
 
 @given(st.lists(st.dictionaries(st.sampled_from("abc"), st.sampled_from("xy")), max_size=5))
-def test_what_is_equal_stays_the_same_object_and_nothing_else_does(hosts: list[dict[str, str]]) -> None:
+def test_only_unchanged_entries_stay_the_same_object(hosts: list[dict[str, str]]) -> None:
     readings = ReplyCache()
     before: list[object] = []
     for host in hosts:

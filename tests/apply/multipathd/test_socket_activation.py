@@ -1,4 +1,4 @@
-"""Who listens for multipathd: the daemon, or systemd in place of one that was stopped."""
+"""Detection of whether multipathd listens on its socket, or systemd does so for a stopped daemon."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ CONNECTED = f"0000000024bba343: 00000002 00000000 00000000 0001 03   179 {ADDRES
 
 
 class Proc:
-    """A host's processes, as far as they are looked at."""
+    """A fake /proc with the files that the check reads."""
 
     def __init__(self, root: Path, unix: str = OPEN) -> None:
         self.root = root
@@ -24,7 +24,7 @@ class Proc:
         self.in_namespace(4026531836)
 
     def in_namespace(self, number: int) -> None:
-        """Whose processes are seen; the host's own namespace has always the same number."""
+        """Set the PID namespace. The host's initial namespace always has the same number."""
         link = self.root / "proc" / "self" / "ns" / "pid"
         link.unlink(missing_ok=True)
         link.symlink_to(f"pid:[{number}]")
@@ -51,11 +51,11 @@ def test_a_daemon_that_runs_is_asked_until_it_is_stopped(tmp_path: Path) -> None
     (tmp_path / "run" / "multipathd.pid").write_text("950")
     assert not listener.is_stopped()
     host.process(950, "multipathd", state="Z")
-    assert listener.is_stopped(), "it has ended, and nobody has taken note yet"
+    assert listener.is_stopped(), "the process has exited but is not reaped yet"
 
 
 @pytest.mark.parametrize(("unix", "stopped"), [(OPEN, True), ("", False), (CONNECTED, False), (OPEN.replace("multipathd", "other"), False)])
-def test_where_nobody_listens_the_socket_refuses_by_itself(tmp_path: Path, unix: str, *, stopped: bool) -> None:
+def test_a_socket_without_a_listener_is_left_to_refuse_the_connection(tmp_path: Path, unix: str, *, stopped: bool) -> None:
     Proc(tmp_path, unix)
     assert ActivationProbe(ADDRESS, tmp_path).is_stopped() is stopped
 
@@ -69,11 +69,11 @@ def test_where_the_hosts_processes_are_not_seen_the_daemon_is_asked(tmp_path: Pa
     assert not ActivationProbe(ADDRESS, tmp_path).is_stopped()
 
 
-def test_a_socket_of_anybody_else_is_just_asked(tmp_path: Path) -> None:
+def test_any_other_socket_is_queried_directly(tmp_path: Path) -> None:
     Proc(tmp_path, OPEN.replace(ADDRESS, "/tmp/h1/multipathd.sock"))
     assert "/tmp/h1/multipathd.sock" not in ADDRESSES
     assert not ActivationProbe("/tmp/h1/multipathd.sock", tmp_path).is_stopped()
 
 
-def test_a_host_that_does_not_tell_is_asked(tmp_path: Path) -> None:
+def test_the_daemon_is_queried_if_proc_is_unavailable(tmp_path: Path) -> None:
     assert not ActivationProbe(ADDRESS, tmp_path).is_stopped()

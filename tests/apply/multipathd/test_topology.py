@@ -1,4 +1,4 @@
-"""Reading the daemon's listings: real captures, damaged ones, and arbitrary bytes."""
+"""Parsing of multipathd's listings: real captures, damaged replies, and arbitrary bytes."""
 
 import json
 import time
@@ -64,7 +64,7 @@ def test_a_capture_in_detail() -> None:
     assert rows == {"sdb": (1, "failed", "faulty", "offline"), "sdd": (2, "active", "ready", "running")}
 
 
-def test_a_held_map_without_paths() -> None:
+def test_an_open_map_without_paths() -> None:
     (found,) = parse_topology((CAPTURES / "14_all_paths_removed_map_open" / "maps.json.out").read_text()).maps
     assert (list(found.paths()), found.vend) == ([], "##")
 
@@ -105,7 +105,7 @@ def test_no_json_at_all_is_incomplete(text: str) -> None:
     assert topology.issues
 
 
-def test_a_cut_answer_keeps_the_whole_maps_and_says_so() -> None:
+def test_a_truncated_reply_keeps_complete_maps_and_is_marked_incomplete() -> None:
     text = answer(*(a_map(f"36000000{n}", [a_path(f"sd{n}")]) for n in range(3)))
     cut = text[: text.rindex('"chk_st"')]
     topology = parse_topology(cut)
@@ -156,7 +156,7 @@ def test_one_map_listed_twice_and_one_path_in_two_groups() -> None:
     assert topology.issues == (f"{WWID} is listed twice",)
 
 
-def test_phantom_paths_are_all_kept() -> None:
+def test_all_phantom_paths_are_listed() -> None:
     (found,) = parse_topology(answer(a_map(WWID, [a_path("-", dev_t="#:#"), a_path("-", dev_t="#:#")]))).maps
     assert len(list(found.paths())) == 2
 
@@ -217,20 +217,20 @@ def test_the_raw_listings() -> None:
         "500.1 | some log line\nok\n"
     )
     seen = parse_paths(text)
-    told = (frozenset({"2.0T"}), frozenset({"SN1"}))
+    reported = (frozenset({"2.0T"}), frozenset({"SN1"}))
     paths = {
         "sda": PathDiskInfo("0:0:0:1", "2.0T", "SN1", "PURE", "Flash|Array"),
         "sdb": PathDiskInfo("1:0:0:1", "2.0T", "", "PURE", "FlashArray"),
     }
     hcil, products = {"sda": "0:0:0:1", "sdb": "1:0:0:1"}, frozenset({"Flash|Array", "FlashArray"})
-    assert seen["361"] == LunPaths("361", hcil, False, "PURE", "Flash|Array", 2 << 40, *told, products, paths)
+    assert seen["361"] == LunPaths("361", hcil, False, "PURE", "Flash|Array", 2 << 40, *reported, products, paths)
     assert seen["362"].assembled
     assert (seen["362"].sizes, seen["362"].serials) == ({"64M"}, {"A", "B"})
     assert seen.keys() == {"361", "362"}
 
 
 @pytest.mark.parametrize(
-    ("told", "device"),
+    ("reported", "device"),
     [
         ("NETAPP,LUN C-Mode", ("NETAPP", "LUN C-Mode")),
         ("NETAPP,LUN C-Mode,9151", ("NETAPP", "LUN C-Mode")),
@@ -240,13 +240,13 @@ def test_the_raw_listings() -> None:
         ("##,##", ("", "")),
     ],
 )
-def test_a_revision_is_no_part_of_the_product(told: str, device: tuple[str, str]) -> None:
-    seen = parse_paths(f"361|0:0:0:1|sda|2.0T|[orphan]|SN1|{told}\n")["361"]
+def test_a_revision_is_no_part_of_the_product(reported: str, device: tuple[str, str]) -> None:
+    seen = parse_paths(f"361|0:0:0:1|sda|2.0T|[orphan]|SN1|{reported}\n")["361"]
     assert (seen.vendor, seen.product) == device
 
 
 def test_paths_of_different_revisions_lead_to_one_product() -> None:
-    """As they do while an array's firmware is replaced."""
+    """Revisions differ during a firmware upgrade of the array."""
     seen = parse_paths("361|0:0:0:1|sda|2.0T|a|S|PURE,FlashArray,8888\n361|1:0:0:1|sdb|2.0T|a|S|PURE,FlashArray,9999\n")["361"]
     assert (seen.vendor, seen.product, seen.products) == ("PURE", "FlashArray", {"FlashArray"})
 

@@ -1,4 +1,4 @@
-"""The cells of a node, from captures of the real daemon and from made-up topologies."""
+"""Derivation of a node's map cells from captures of the real daemon and from synthetic topologies."""
 
 from collections.abc import Sequence
 from pathlib import Path as FilePath
@@ -24,7 +24,7 @@ CAPTURES = FilePath(__file__).parents[3] / "data" / "captures"
 def captured(name: str, now: float, **changes: Any) -> PollInputs:
     folder = CAPTURES / name
     sizes = {W: 64 << 20}
-    # The captured listing has the columns of the tools' own test format; ours are picked from it.
+    # The capture has the columns of the multipath-tools test format. Select the columns that Pathmesh queries.
     rows = [line.split("|") for line in (folder / "paths_raw_format.out").read_text().splitlines()]
     seen = parse_paths("".join(f"{r[0]}|{r[1]}|{r[2]}|{r[9]}|{r[12]}|{r[10]}|{r[8]}\n" for r in rows))
     return msgspec.structs.replace(
@@ -65,7 +65,7 @@ def test_a_healthy_map_in_full() -> None:
     assert found.measures["sysfs"] == "dm-0"
 
 
-def test_the_captured_life_of_a_map() -> None:
+def test_the_captured_lifecycle_of_a_map() -> None:
     names = ["03_healthy_2paths", "04_one_path_offline", "05_path_restored", "05_path_restored"]
     names += ["06_one_path_removed", "08_all_paths_failed"]
     derived = poll(*(captured(name, 10.0 * n) for n, name in enumerate(names)))
@@ -121,7 +121,7 @@ def test_acceptance_clears_a_lost_path() -> None:
     assert found.detail["paths"]["expected_source"] == "accepted"
 
 
-def test_the_acceptance_in_force_is_told() -> None:
+def test_the_active_acceptance_is_reported() -> None:
     given = Acceptance("n1/7", ("fc:0xb>0xbbbb",), 1e9 + 60.0, "two ports\nare enough", "n2")
     accepted = {W: apply_acceptance(LEARNED[W], given, 0.0)}
     told = {"id": "n1/7", "by": "n2", "reason": "two ports\ufffdare enough", "expires": 1e9 + 60.0}
@@ -134,9 +134,9 @@ def test_the_acceptance_in_force_is_told() -> None:
     assert only(view(there), baselines=LEARNED).detail["acked"] is None
 
 
-def test_an_acceptance_without_end_is_told_as_one() -> None:
+def test_a_permanent_acceptance_is_reported_as_permanent() -> None:
     endless = apply_acceptance(Baseline(), Acceptance("dot", (), float("inf")), 0.0).reported_acceptance()
-    assert endless == ReportedAcceptance("dot", "", "", 0.0), "a cell with an infinite number is refused by everybody"
+    assert endless == ReportedAcceptance("dot", "", "", 0.0), "every node would refuse a cell with an infinite number"
 
 
 @pytest.mark.parametrize(
@@ -166,10 +166,10 @@ def test_more_paths_than_peers_have_are_a_flag() -> None:
     two = [a_map(fc("sda"), fc("sdb"))]
     found = only(view(two, peer_sizes={W: (1, 1)}))
     assert (found.state, found.detail["flags"]) == ("healthy", ["more-than-peers"])
-    assert only(view(two, peer_sizes={W: (1,)})).detail["flags"] == ["unlike-peer"], "of two nodes nobody knows which is wrong"
+    assert only(view(two, peer_sizes={W: (1,)})).detail["flags"] == ["unlike-peer"], "either of two nodes may be wrong"
     assert only(view(two, peer_sizes={W: (2, 2, 1)})).detail["flags"] == []
     accepted = {W: apply_acceptance(Baseline(), Acceptance("dot", LEARNED[W].identities), 0.0)}
-    assert only(view(two, peer_sizes={W: (1, 1)}), baselines=accepted).detail["flags"] == [], "a person said that it is right"
+    assert only(view(two, peer_sizes={W: (1, 1)}), baselines=accepted).detail["flags"] == [], "an admin accepted the paths"
 
 
 def test_of_two_nodes_the_one_that_changed_is_named() -> None:
@@ -181,7 +181,7 @@ def test_of_two_nodes_the_one_that_changed_is_named() -> None:
     assert [(cell(each).state, cell(each).detail["flags"]) for each in other] == [("healthy", [])] * 2
 
 
-def test_until_it_has_learned_a_node_says_that_it_does_not_know() -> None:
+def test_a_node_reports_an_unknown_expectation_until_it_has_a_baseline() -> None:
     window, two = model(learn_window_seconds=600), [a_map(fc("sda"), fc("sdb"))]
     polls = poll(*(view(two, now, model=window) for now in (0.0, 599.0, 600.0)))
     assert [(cell(each).state, cell(each).reasons) for each in polls] == [("healthy", ("paths-not-learned",))] * 2 + [("healthy", ())]
@@ -191,7 +191,7 @@ def test_until_it_has_learned_a_node_says_that_it_does_not_know() -> None:
     assert lone.reasons == ("single-path",), "what is wrong is enough"
 
 
-def test_while_a_node_learns_the_others_know_more() -> None:
+def test_peers_provide_the_expectation_while_a_node_is_learning() -> None:
     window, two = model(learn_window_seconds=600), [a_map(fc("sda"), fc("sdb"))]
     known = only(view(two, model=window, peer_sizes={W: (2, 2)}))
     assert (known.state, known.reasons, known.detail["paths"]["expected_source"]) == ("healthy", ("paths-not-learned",), "peers")
@@ -205,13 +205,13 @@ def test_a_lost_path_is_forgotten_after_the_days_that_were_set() -> None:
 
     one = polled([a_map(fc("sda"))])
     assert [cell(derived).detail["paths"]["expected"] for derived in one] == [2] * 24 + [1] * 2
-    assert cell(one[-1]).reasons == ("single-path",) and cell(one[-1]).detail["missing_paths"] == [], "but one path is too few for ever"
+    assert cell(one[-1]).reasons == ("single-path",) and cell(one[-1]).detail["missing_paths"] == [], "one path is always too few"
     assert cell(polled([a_map(fc("sda"), fc("sdb", dm_st="failed"))])[-1]).detail["paths"]["expected"] == 2, "it is there, and failed"
     assert cell(polled([])[-1]).detail["paths"]["expected"] == 2, "the whole LUN is gone"
     assert cell(polled([a_map(fc("sda"))], learning=False)[-1]).detail["paths"]["expected"] == 2, "in maintenance"
 
 
-def test_nothing_is_learned_while_not_learning_nor_of_strangers() -> None:
+def test_nothing_is_learned_while_learning_is_off_or_for_unconfigured_luns() -> None:
     (derived,) = poll(view([a_map(fc("sda"), fc("sdb")), a_map(fc("sdc"), wwid="36other")], learning=False))
     assert not derived.baselines
     (derived,) = poll(view([a_map(fc("sda"), fc("sdb")), a_map(fc("sdc"), wwid="36other")]))
@@ -253,7 +253,7 @@ def test_a_missing_map_is_pending_for_a_while() -> None:
     assert [only(v).state for v in (young, old)] == ["pending", "missing"]
 
 
-def test_a_map_that_was_there_is_missing_at_once_however_new_it_is() -> None:
+def test_a_vanished_map_is_missing_immediately_however_new_it_is() -> None:
     since = {W: 1e9}
     polls = poll(view([], allowed_since=since), view([a_map(fc("sda"), fc("sdb"))], 5.0), view([], 10.0, allowed_since=since))
     assert [cell(each).state for each in polls] == ["pending", "healthy", "missing"]
@@ -300,13 +300,13 @@ def test_a_map_that_is_missing_stays_so_while_the_daemon_reads_its_files() -> No
 
 
 @pytest.mark.parametrize(("failure", "shown"), [("daemon-down", "pending"), ("not-installed", "pending"), ("daemon-timeout", "missing")])
-def test_only_a_daemon_that_was_gone_has_its_time_to_start_anew(failure: str, shown: str) -> None:
+def test_the_startup_grace_time_restarts_only_if_the_daemon_was_gone(failure: str, shown: str) -> None:
     busy = view([], 0.0, daemon_status="configure")
     polls = poll(busy, view(None, 50.0, failure=failure), msgspec.structs.replace(busy, now=61.0))
     assert [cell(d).state for d in polls] == ["pending", "unknown", shown]
 
 
-def test_a_daemon_that_came_to_rest_has_its_time_anew() -> None:
+def test_the_grace_time_restarts_after_the_daemon_was_idle() -> None:
     there = view([a_map(fc("sda"), fc("sdb"))], 50.0, daemon_status="idle")
     polls = poll(view([], daemon_status="configure"), there, view([], 61.0, daemon_status="configure"))
     assert [cell(d).state for d in polls] == ["pending", "healthy", "pending"]
@@ -329,13 +329,13 @@ def test_all_is_unknown_when_the_daemon_cannot_be_asked(code: str) -> None:
     assert cell(derived[3]).state == "healthy"
 
 
-def test_unknown_from_the_start_shows_what_is_expected() -> None:
+def test_unknown_from_the_start_shows_the_expected_luns() -> None:
     found = only(view(None, failure="not-installed", model=model(Lun(W, alias="pool"))))
     assert (found.state, found.detail) == ("unknown", {"alias": "pool", "allowed": True})
 
 
-def test_unknown_from_the_start_shows_what_was_carried_before() -> None:
-    """Also of a LUN that no storage names: without it, it would read as unused until the daemon is back."""
+def test_unknown_from_the_start_shows_previously_mapped_luns() -> None:
+    """This includes a LUN that no storage refers to, which would otherwise appear unused until the daemon is back."""
     down: dict[str, Any] = {"failure": "daemon-down", "expected": {}}
     found = only(view(None, **down), baselines=LEARNED)
     assert (found.state, found.reasons) == ("unknown", ("daemon-down",))
@@ -345,14 +345,14 @@ def test_unknown_from_the_start_shows_what_was_carried_before() -> None:
         assert poll(view(None, **down, model=model(lun)), baselines=LEARNED)[0].cells == []
     assert poll(view(None, **down), baselines={W: Baseline()})[0].cells == [], "nothing was learned of it here"
     elsewhere = {**down, "expected": {W: ExpectedNodes(frozenset({"n2"}), "explicit")}}
-    assert poll(view(None, **elsewhere), baselines=LEARNED)[0].cells == [], "the nodes that should have it tell of it"
+    assert poll(view(None, **elsewhere), baselines=LEARNED)[0].cells == [], "the expected nodes report the LUN"
     gone = poll(view([a_map(fc("sdc"), wwid="36other")], expected={}), view(None, 10.0, **down), baselines=LEARNED)
     assert [c.id for c in gone[1].cells] == ["36other"], "it was not there when the daemon last answered"
     back = poll(view(None, **down), view([], 10.0, expected={}), baselines=LEARNED)
-    assert back[1].cells == [], "the daemon says that it is not there"
+    assert back[1].cells == [], "the daemon reports no such map"
 
 
-def test_a_cut_answer_makes_unknown_and_never_missing() -> None:
+def test_a_truncated_reply_yields_unknown_and_never_missing() -> None:
     both = view([a_map(fc("sda"), fc("sdb")), a_map(fc("sdc"), wwid="36other")])
     cut = msgspec.structs.replace(both, now=10.0, topology=Topology((a_map(fc("sdc"), wwid="36other"),), complete=False))
     derived = poll(both, cut)
@@ -365,7 +365,7 @@ def test_a_cut_answer_makes_unknown_and_never_missing() -> None:
     assert [(c.id, c.state) for c in derived[1].cells] == [(W, "healthy"), ("36other", "unknown")]
 
 
-def test_a_path_being_checked_does_not_blink() -> None:
+def test_a_pending_path_check_does_not_change_the_state() -> None:
     checks = [("ready", 0.0), ("i/o pending", 10.0), ("i/o pending", 41.0)]
     polls = [view([a_map(fc("sda"), fc("sdb", chk_st=word))], now) for word, now in checks]
     derived = poll(*polls)
@@ -378,13 +378,13 @@ def test_a_suspended_map() -> None:
     assert [(cell(d).state, cell(d).reasons) for d in derived] == [("healthy", ()), ("healthy", ()), ("degraded", ("suspended",))]
 
 
-def test_flapping_is_said() -> None:
+def test_flapping_is_reported() -> None:
     good, bad = [a_map(fc("sda"), fc("sdb"))], [a_map(fc("sda"), fc("sdb", dm_st="failed"))]
     derived = poll(*(view(bad if n % 2 else good, 10.0 * n) for n in range(6)))
     assert cell(derived[-1]).reasons[-1] == "flapping"
 
 
-def test_counters_and_countdowns_are_no_content() -> None:
+def test_counters_and_countdowns_do_not_change_the_cell() -> None:
     one = a_map(fc("sda"), fc("sdb"), queueing="25 sec", path_faults=1)
     two = a_map(fc("sda"), fc("sdb"), queueing="7 sec", path_faults=9, map_loads=3, sysfs="dm-7")
     assert content_hash(only(view([one]))) == content_hash(only(view([two], 5.0)))

@@ -1,4 +1,4 @@
-"""What a node remembers of a disk across restarts, and what admins can accept."""
+"""The disk properties that a node remembers across restarts, and their acceptance by an admin."""
 
 from collections.abc import Mapping
 from typing import Any

@@ -1,4 +1,4 @@
-"""A LUN of an iSCSI storage is expected to have a path by each portal, learned or not."""
+"""The expectation that a LUN of an iSCSI storage has a path through each portal, with or without a baseline."""
 
 from dataclasses import replace
 
@@ -21,7 +21,7 @@ NO_SECOND = f"iscsi:*>{P2}:3260,*,{IQN}"
 
 
 class Sessions(NoFacts):
-    """`sda` came by the first portal, `sdb` by the second."""
+    """Device facts in which `sda` uses the first portal and `sdb` the second."""
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         return IscsiPortal({"sda": P1, "sdb": P2}[dev], 3260, 1)
@@ -71,7 +71,7 @@ def test_a_map_that_is_not_there_misses_every_portal() -> None:
     assert (found.state, expectation(found)) == ("missing", (2, "portals", [f"iscsi:*>{P1}:3260,*,{IQN}", NO_SECOND]))
 
 
-def test_what_a_person_says_goes_before_portals() -> None:
+def test_an_explicit_expectation_takes_precedence_over_portals() -> None:
     accepted = apply_acceptance(Baseline(), Acceptance("a:1", (FIRST,)), 0.0)
     assert (cell("sda", baseline=accepted).state, expectation(cell("sda", baseline=accepted))) == ("healthy", (1, "accepted", []))
     for value, wanted in (("1", (1, "configured", [])), ("none", (None, "none", []))):

@@ -1,4 +1,4 @@
-"""Whether I/O goes to the controller that owns a LUN."""
+"""Detection of I/O that does not go to the controller that owns the LUN."""
 
 import pytest
 
@@ -7,24 +7,24 @@ from apply.multipathd.topology import PathGroup
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, only, poll, view
 
 NOT_OPTIMIZED = ("degraded", ("no-optimized",))
-WELL = ("healthy", ())
+HEALTHY = ("healthy", ())
 
 
 @pytest.mark.parametrize(
     ("handler", "priorities", "known", "expected"),
     [
-        ("1 alua", (50, 50), 0, WELL),
-        ("1 alua", (50, 10), 0, WELL),
+        ("1 alua", (50, 50), 0, HEALTHY),
+        ("1 alua", (50, 10), 0, HEALTHY),
         ("1 alua", (10, 10), 0, NOT_OPTIMIZED),
         ("1 alua", (90, 90), 0, NOT_OPTIMIZED),  # the preferred port group, and not optimized
-        ("1 alua", (130, 10), 0, WELL),
-        ("1 alua", (1, 1), 0, WELL),  # `prio const`
-        ("1 alua", (-1, -1), 0, WELL),  # not known
-        ("1 alua", (10, 37), 0, WELL),  # `prio path_latency`
-        ("0", (10, 10), 0, WELL),
-        ("0", (10, 10), 10, WELL),
+        ("1 alua", (130, 10), 0, HEALTHY),
+        ("1 alua", (1, 1), 0, HEALTHY),  # `prio const`
+        ("1 alua", (-1, -1), 0, HEALTHY),  # not known
+        ("1 alua", (10, 37), 0, HEALTHY),  # `prio path_latency`
+        ("0", (10, 10), 0, HEALTHY),
+        ("0", (10, 10), 10, HEALTHY),
         ("0", (10, 10), 50, NOT_OPTIMIZED),
-        ("0", (40, 10), 50, WELL),
+        ("0", (40, 10), 50, HEALTHY),
         ("1 rdac", (2, 2), 6, NOT_OPTIMIZED),
     ],
 )
@@ -34,8 +34,8 @@ def test_the_priorities_of_its_paths(handler: str, priorities: tuple[int, int], 
     assert (found.state, found.reasons) == expected
 
 
-def test_a_fall_is_told_until_somebody_accepts_it() -> None:
-    """By a scale that nobody knows."""
+def test_a_priority_drop_is_reported_until_it_is_accepted() -> None:
+    """The scale of the priorities is unknown here."""
     high, low = ([a_map(fc("sda", pri=n), fc("sdb", pri=n))] for n in (7, 2))  # type: ignore[arg-type]
     derived = poll(view(high), view(low, 10.0))
     assert [cell(one).reasons for one in derived] == [(), ("no-optimized",)]
@@ -44,16 +44,16 @@ def test_a_fall_is_told_until_somebody_accepts_it() -> None:
     assert only(view(low, peer_priorities={W: 7}), baselines=accepted).state == "healthy"
 
 
-def test_only_a_higher_priority_is_news() -> None:
+def test_only_a_higher_priority_changes_the_baseline() -> None:
     assert record_priority(Baseline(priority=5), 5) == record_priority(Baseline(priority=5), 1) == Baseline(priority=5)
     assert record_priority(Baseline(), 5) == Baseline(priority=5)
 
 
 def grouped_map(*groups, **words):
-    """Return a map with one path per group. Each group is (dm state, priority, further words of its path)."""
+    """Return a map with one path per group. Each group is (dm state, priority, other fields of its path)."""
     path_groups = tuple(
-        PathGroup(group=number, dm_st=state, paths=(fc(dev, pri=priority, **path_words),))
-        for number, (dev, (state, priority, path_words)) in enumerate(zip(("sda", "sdb", "sdc"), groups, strict=False), 1)
+        PathGroup(group=number, dm_st=state, paths=(fc(dev, pri=priority, **path_fields),))
+        for number, (dev, (state, priority, path_fields)) in enumerate(zip(("sda", "sdb", "sdc"), groups, strict=False), 1)
     )
     return a_map(path_groups=path_groups, **{"hwhandler": "1 alua", "failback": "manual", **words})
 

@@ -1,4 +1,4 @@
-"""What the paths of a map say of the disk behind them, and what that means."""
+"""Checks that all paths of a map lead to the same disk, based on the size and identity that each path reports."""
 
 from typing import Any
 
@@ -14,8 +14,8 @@ from tests.apply.health.maps.views import W, a_map, cell, fc, only, poll, view
 BOTH = [a_map(fc("sda"), fc("sdb"))]
 
 
-def said(first: str, second: str) -> dict[str, Any]:
-    """Two paths, each with its H:C:T:L, size, serial number, vendor and product."""
+def path_reports(first: str, second: str) -> dict[str, Any]:
+    """Return poll inputs for two paths, each given as H:C:T:L, size, serial number, and vendor with product."""
     rows = [
         f"{W}|{hcil}|{dev}|{size}|a|{serial}|{name}\n"
         for dev, text in (("sda", first), ("sdb", second))
@@ -24,7 +24,7 @@ def said(first: str, second: str) -> dict[str, Any]:
     return {"lun_paths": parse_paths("".join(rows))}
 
 
-def judged(found: Cell) -> tuple[str, tuple[str, ...], list[str]]:
+def diagnosis(found: Cell) -> tuple[str, tuple[str, ...], list[str]]:
     return found.state, found.reasons, found.detail["flags"]
 
 
@@ -49,23 +49,23 @@ def judged(found: Cell) -> tuple[str, tuple[str, ...], list[str]]:
     ],
 )  # fmt: skip
 def test_one_disk_or_several(first: str, second: str, expected: tuple[str, tuple[str, ...], list[str]]) -> None:
-    assert judged(only(view(BOTH, sizes={W: 64 << 30}, **said(first, second)))) == expected
+    assert diagnosis(only(view(BOTH, sizes={W: 64 << 30}, **path_reports(first, second)))) == expected
 
 
 def test_a_lun_that_grows_path_by_path_never_reads_as_one_that_shrank() -> None:
-    """Also where the map was made anew meanwhile, from the first path: then it is the second that is behind."""
+    """This also applies if the map was recreated from the first path meanwhile, so that the second path lags behind."""
     small, large = "0:0:0:1 64G SN1 PURE,FA", "1:0:0:1 128G SN1 PURE,FA"
     steps = [(small, small, 64), (large, small, 64), (large, small, 128), (large, large, 128)]
-    polls = poll(*(view(BOTH, 10.0 * n, sizes={W: size << 30}, **said(a, b)) for n, (a, b, size) in enumerate(steps)))
+    polls = poll(*(view(BOTH, 10.0 * n, sizes={W: size << 30}, **path_reports(a, b)) for n, (a, b, size) in enumerate(steps)))
     assert [cell(one).state for one in polls] == ["healthy", "degraded", "degraded", "degraded"]
     assert [cell(one).reasons for one in polls[1:3]] == [("path-sizes-differ",)] * 2
     assert cell(polls[3]).reasons == ("path-sizes-differ", "recovering")
 
 
-def test_the_kernel_knows_what_the_daemon_rounds_away() -> None:
-    """2 TiB and 40 GiB more are both `2.0T`."""
+def test_exact_kernel_sizes_reveal_differences_that_the_daemon_rounds_away() -> None:
+    """multipathd prints `2.0T` both for 2 TiB and for 40 GiB more."""
     usual, more = 2 << 40, (2 << 40) + (40 << 30)
-    told = said("0:0:0:1 2.0T SN1 PURE,FA", "1:0:0:1 2.0T SN1 PURE,FA")
+    told = path_reports("0:0:0:1 2.0T SN1 PURE,FA", "1:0:0:1 2.0T SN1 PURE,FA")
     steps = [((usual, usual), usual), ((more, usual), usual), ((more, more), usual), ((more, more), more), ((more, usual), more)]
     polls = poll(
         *(
@@ -82,20 +82,20 @@ def test_the_kernel_knows_what_the_daemon_rounds_away() -> None:
 def test_a_lun_that_shrank_stays_at_risk_when_its_map_is_cut_to_the_new_size() -> None:
     small, usual = "0:0:0:1 32G SN1 PURE,FA", "0:0:0:1 64G SN1 PURE,FA"
     steps = [(usual, 64), (small, 64), (small, 32), (small, 32)]
-    polls = poll(*(view(BOTH, 10.0 * n, sizes={W: size << 30}, **said(text, text)) for n, (text, size) in enumerate(steps)))
+    polls = poll(*(view(BOTH, 10.0 * n, sizes={W: size << 30}, **path_reports(text, text)) for n, (text, size) in enumerate(steps)))
     assert [cell(one).state for one in polls] == ["healthy", "failed", "failed", "failed"]
 
 
-def test_what_the_paths_say_is_told_and_by_path_where_they_differ() -> None:
-    alike = only(view(BOTH, **said("0:0:0:1 64G SN1 PURE,FA", "1:0:0:1 64G SN1 PURE,FA")))
+def test_disk_details_are_reported_per_path_if_they_differ() -> None:
+    alike = only(view(BOTH, **path_reports("0:0:0:1 64G SN1 PURE,FA", "1:0:0:1 64G SN1 PURE,FA")))
     told = {"serials": ["SN1"], "vendors": ["PURE"], "products": ["FA"], "path_sizes": [64 << 30], "lun_numbers": [1]}
     assert {name: alike.detail[name] for name in told} == told
     assert all("serial" not in path and "lun_number" not in path for path in alike.detail["path_list"])
-    other = only(view(BOTH, **said("0:0:0:1 64G SN1 PURE,FA", "1:0:0:9 64G SN2 PURE,FA"))).read(MapDetail)
+    other = only(view(BOTH, **path_reports("0:0:0:1 64G SN1 PURE,FA", "1:0:0:9 64G SN2 PURE,FA"))).read(MapDetail)
     assert [(path.serial, path.lun_number) for path in other.path_list] == [("SN1", 1), ("SN2", 9)]
 
 
-def test_what_is_told_of_a_disk_is_bounded() -> None:
+def test_reported_disk_details_are_bounded() -> None:
     rows = "".join(f"{W}|{n}:0:0:{n}|sd{chr(97 + n)}|{n + 10}G|a|{n:02}{'x' * 999}|V{n},P{n}\n" for n in range(20))
     found = only(view(BOTH, lun_paths=parse_paths(rows))).detail
     names = ("serials", "vendors", "products", "path_sizes", "lun_numbers")
@@ -103,7 +103,7 @@ def test_what_is_told_of_a_disk_is_bounded() -> None:
     assert len(found["serials"][0]) == 256
 
 
-def test_a_map_of_which_no_paths_are_listed_tells_nothing_of_a_disk() -> None:
+def test_a_map_without_listed_paths_reports_no_disk_details() -> None:
     assert "serials" not in only(view(BOTH)).detail
 
 
@@ -111,7 +111,7 @@ def test_lun_numbers() -> None:
     assert [lun_number(text) for text in ("0:0:0:7", "0:0:0:16391", "0:0:0:49409", "#:#:#:#", "")] == [7, 7, 49409, None, None]
 
 
-def test_a_path_that_says_nothing_of_its_disk_is_no_other_disk() -> None:
-    seen = said("0:0:0:1 64G SN1 PURE,FA", "#:#:#:# 0 [undef] ##,##")
+def test_a_path_without_disk_details_is_not_a_different_disk() -> None:
+    seen = path_reports("0:0:0:1 64G SN1 PURE,FA", "#:#:#:# 0 [undef] ##,##")
     found = only(msgspec.structs.replace(view(BOTH, sizes={W: 64 << 30}), **seen))
-    assert judged(found) == ("healthy", (), [])
+    assert diagnosis(found) == ("healthy", (), [])

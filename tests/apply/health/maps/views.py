@@ -1,4 +1,4 @@
-"""What a node sees of a LUN of two paths, made up, and the cells that come of it."""
+"""Builders for synthetic poll inputs of a LUN with two paths, and helpers that derive its cells."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any

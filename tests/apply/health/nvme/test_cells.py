@@ -1,4 +1,4 @@
-"""Native NVMe: what sysfs shows of subsystems, and how they are judged."""
+"""Native NVMe: reading subsystems from sysfs and diagnosing their health."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -82,7 +82,7 @@ def test_a_subsystem_is_read(host: Host) -> None:
     )
 
 
-def test_disks_of_this_host_alone_and_discovery_are_left_out(host: Host) -> None:
+def test_local_disks_and_discovery_subsystems_are_left_out(host: Host) -> None:
     assert host.sysfs.subsystems() == ()
     local = host.subsystem(0, "nqn.2014.08.org.nvmexpress:local")
     host.controller(local, 0, 0, "pcie")
@@ -124,7 +124,7 @@ def subsystem(first: str = "live", second: str | None = "live", *namespaces: tup
     return Subsystem(NQN, "M", "S", firmware, "numa", tuple(controllers), heads)
 
 
-def judged(*states: Subsystem, learned: tuple[str, ...] = (), step: float = 10.0) -> list[Cell]:
+def diagnose(*states: Subsystem, learned: tuple[str, ...] = (), step: float = 10.0) -> list[Cell]:
     memory: Mapping[NvmeKey, PathMemory] = {}
     cells = []
     for number, each in enumerate(states):
@@ -151,20 +151,20 @@ def judged(*states: Subsystem, learned: tuple[str, ...] = (), step: float = 10.0
     ],
 )
 def test_the_state_of_a_subsystem(found: Subsystem, learned: tuple[str, ...], state: str, reasons: tuple[str, ...]) -> None:
-    [cell] = judged(found, learned=learned)
+    [cell] = diagnose(found, learned=learned)
     assert (cell.kind, cell.id, cell.state, cell.reasons) == ("nvme.subsystem", NQN, state, reasons)
 
 
-def test_a_subsystem_whose_connections_are_being_learned_says_so() -> None:
+def test_a_subsystem_reports_that_its_connections_are_being_learned() -> None:
     [cell] = observe_nvme([subsystem()], {NQN: Baseline(candidates={ONE: 1e9})}, {}, 0.0, 1e9).cells
     assert (cell.state, cell.reasons) == ("healthy", ("paths-not-learned",))
 
 
-def test_what_a_cell_tells() -> None:
-    [cell] = judged(subsystem("live", None, firmware="7"), learned=(ONE, TWO))
+def test_the_details_of_a_cell() -> None:
+    [cell] = diagnose(subsystem("live", None, firmware="7"), learned=(ONE, TWO))
     assert cell.detail["missing_paths"] == [TWO] and cell.detail["redundancy"] == "single"
     assert (cell.detail["paths"]["usable"], cell.detail["paths"]["expected"], cell.detail["paths"]["expected_source"]) == (1, 2, "learned")
-    [namespace] = judged(subsystem("live", "live", ("optimized", "inaccessible")))[0].detail["namespaces"]
+    [namespace] = diagnose(subsystem("live", "live", ("optimized", "inaccessible")))[0].detail["namespaces"]
     assert namespace == {
         "nsid": 1,
         "wwid": "eui.1",
@@ -174,21 +174,21 @@ def test_what_a_cell_tells() -> None:
     }
 
 
-def test_a_controller_that_resets_does_not_blink_and_one_that_stays_away_is_lost() -> None:
+def test_a_brief_controller_reset_is_ignored_and_a_long_one_is_a_loss() -> None:
     up, away = subsystem("live", "live", ("optimized", "optimized")), subsystem("live", "connecting", ("optimized", "optimized"))
-    cells = judged(up, away, away, away, away, away)
+    cells = diagnose(up, away, away, away, away, away)
     assert [cell.state for cell in cells] == ["healthy"] * 4 + ["degraded"] * 2
     assert cells[-1].reasons == ("controller-lost",)
 
 
-def test_numbers_of_discovery_and_firmware_are_no_content() -> None:
+def test_discovery_numbers_and_firmware_do_not_change_the_cell() -> None:
     one = subsystem("live", "live", ("optimized", "optimized"))
     renamed = Subsystem(
         NQN, "M", "S", "2", "numa",
         (Controller("nvme9", TWO, "tcp", "live"), Controller("nvme7", ONE, "tcp", "live")),
         (Namespace(1, "eui.1", 512, {"nvme9": "optimized", "nvme7": "optimized"}),),
     )  # fmt: skip
-    assert content_hash(judged(one)[0]) == content_hash(judged(renamed)[0])
+    assert content_hash(diagnose(one)[0]) == content_hash(diagnose(renamed)[0])
 
 
 def test_a_subsystem_that_the_kernel_gave_up_has_failed_until_that_is_accepted() -> None:
@@ -199,7 +199,7 @@ def test_a_subsystem_that_the_kernel_gave_up_has_failed_until_that_is_accepted()
     assert observe_nvme([], {NQN: Baseline()}, {}, 0.0, 1e9).cells == []
 
 
-def test_the_acceptance_in_force_is_told() -> None:
+def test_the_active_acceptance_is_reported() -> None:
     accepted = {NQN: apply_acceptance(Baseline((ONE, TWO)), Acceptance("n1/7", (ONE,), 0.0, "one is enough", "n2"), 0.0)}
     told = {"id": "n1/7", "by": "n2", "reason": "one is enough", "expires": 0.0}
     for found in ([subsystem("live", None)], []):
@@ -218,43 +218,43 @@ ANA_STATES = st.sampled_from(["optimized", "non-optimized", "inaccessible"])
 
 @pytest.mark.parametrize("state", ["connecting", "resetting"])
 def test_a_subsystem_without_a_live_controller_fails_at_the_next_poll(state: str) -> None:
-    _, down = judged(subsystem("live", "live", BOTH), subsystem(state, state, BOTH), learned=(ONE, TWO))
+    _, down = diagnose(subsystem("live", "live", BOTH), subsystem(state, state, BOTH), learned=(ONE, TWO))
     assert (down.state, down.reasons) == ("failed", ("controller-lost", "all-paths-failed"))
     assert (down.detail["paths"]["usable"], down.detail["queueing"], down.detail["flags"]) == (0, "on", ["io-hangs"])
 
 
 def test_an_agent_that_starts_during_the_outage_reports_it_immediately() -> None:
-    [cell] = judged(subsystem("connecting", "connecting", BOTH), learned=(ONE, TWO))
+    [cell] = diagnose(subsystem("connecting", "connecting", BOTH), learned=(ONE, TWO))
     assert cell.state == "failed" and "io-hangs" in cell.detail["flags"]
 
 
 def test_the_first_connection_to_a_subsystem_is_no_outage() -> None:
-    [cell] = judged(subsystem("connecting", None))
+    [cell] = diagnose(subsystem("connecting", None))
     assert cell.state == "pending" and "io-hangs" not in cell.detail["flags"]
 
 
 def test_the_stale_ana_state_of_a_reconnecting_controller_is_ignored() -> None:
     ana = ("optimized", "inaccessible")
-    _, down = judged(subsystem("live", "live", ana), subsystem("connecting", "live", ana), learned=(ONE, TWO))
+    _, down = diagnose(subsystem("live", "live", ana), subsystem("connecting", "live", ana), learned=(ONE, TWO))
     assert down.state == "failed" and "io-hangs" in down.detail["flags"]
     assert [each["class"] for each in down.detail["path_list"]] == ["failed", "active"]
 
 
 def test_a_controller_that_is_still_reconnecting_after_an_outage_stays_lost() -> None:
     polls = [subsystem(first, second, BOTH) for first, second in (("live", "live"), ("connecting", "connecting"), ("live", "connecting"))]
-    last = judged(*polls, learned=(ONE, TWO), step=1.0)[-1]
+    last = diagnose(*polls, learned=(ONE, TWO), step=1.0)[-1]
     assert (last.state, last.reasons, last.detail["flags"]) == ("degraded", ("controller-lost",), [])
 
 
 def test_io_waits_for_inaccessible_paths_but_not_for_dead_controllers() -> None:
-    [inaccessible] = judged(subsystem("live", "live", ("inaccessible", "inaccessible")))
-    [dead] = judged(subsystem("dead", "deleting", BOTH))
+    [inaccessible] = diagnose(subsystem("live", "live", ("inaccessible", "inaccessible")))
+    [dead] = diagnose(subsystem("dead", "deleting", BOTH))
     assert (inaccessible.detail["flags"], dead.detail["flags"]) == (["io-hangs"], [])
 
 
 @given(st.lists(st.tuples(*[st.sampled_from(["live", "connecting", "resetting", "dead"])] * 2, *[ANA_STATES] * 2), min_size=1, max_size=6))
 def test_a_namespace_without_a_working_path_always_fails_its_subsystem(polls: list[tuple[str, str, str, str]]) -> None:
-    cells = judged(*(subsystem(first, second, (a, b)) for first, second, a, b in polls), learned=(ONE, TWO), step=1.0)
+    cells = diagnose(*(subsystem(first, second, (a, b)) for first, second, a, b in polls), learned=(ONE, TWO), step=1.0)
     for (first, second, a, b), cell in zip(polls, cells, strict=True):
         works = any(state == "live" and ana != "inaccessible" for state, ana in ((first, a), (second, b)))
         assert works or cell.state == "failed"
@@ -262,11 +262,11 @@ def test_a_namespace_without_a_working_path_always_fails_its_subsystem(polls: li
 
 
 def test_a_failed_namespace_is_listed_however_many_there_are() -> None:
-    [cell] = judged(subsystem("live", "live", *[BOTH] * 100, ("inaccessible", "inaccessible")))
+    [cell] = diagnose(subsystem("live", "live", *[BOTH] * 100, ("inaccessible", "inaccessible")))
     assert (cell.detail["namespace_count"], cell.detail["namespaces"][-1]["nsid"]) == (101, 101)
 
 
-def test_the_nsid_is_read_and_not_taken_from_the_device_name(host: Host) -> None:
+def test_the_nsid_comes_from_sysfs_and_not_from_the_device_name(host: Host) -> None:
     place = host.subsystem()
     controller = host.controller(place, 0, 0)
     host.namespace(place, 0, 1, {0: "optimized"})

@@ -1,4 +1,4 @@
-"""What did not change is not worked out again: that makes a poll cheap, and must never show."""
+"""The cache of unchanged map cells, which makes a poll cheap and must never change its result."""
 
 import dataclasses
 import itertools
@@ -28,7 +28,7 @@ IQN = "iqn.2001-05.com.example:a"
 
 
 class Kernel(NoFacts):
-    """A host whose devices may be others at each poll, under the same names."""
+    """Device facts in which the same names may refer to different devices at each poll."""
 
     def __init__(self, version: int) -> None:
         self.version = version
@@ -91,12 +91,12 @@ POLLS = st.fixed_dictionaries({}, optional={name: st.sampled_from(values) for na
 REST: list[dict[str, Any]] = [{}] * 3
 
 
-def timeless(cells):
+def without_timestamps(cells):
     return [msgspec.structs.replace(each, observed_at=0.0) for each in cells]
 
 
 def compare(polls: list[dict[str, Any]]) -> PollState:
-    """What a poll does not name is as it was at the one before."""
+    """Run the polls with and without the cache and compare the results. Inputs that a poll omits keep their previous value."""
     memory, now = PollState(), 0.0
     present: dict[str, Any] = {
         "maps": MAPS[1],
@@ -113,23 +113,23 @@ def compare(polls: list[dict[str, Any]]) -> PollState:
         seen = view(present["maps"], now, **{name: value for name, value in present.items() if name not in ("maps", "seconds", "set_back")})
         seen = msgspec.structs.replace(seen, wall=seen.wall - present["set_back"])
         found = derive_map_cells(seen, memory, known)
-        anew = derive_map_cells(seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, cell_cache={}), known)
-        assert timeless(found.cells) == timeless(anew.cells) and found.baselines == anew.baselines
+        uncached = derive_map_cells(seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, cell_cache={}), known)
+        assert without_timestamps(found.cells) == without_timestamps(uncached.cells) and found.baselines == uncached.baselines
         memory, known = found.memory, found.baselines
-        assert (memory.paths, memory.holds, memory.disks) == (anew.memory.paths, anew.memory.holds, anew.memory.disks)
+        assert (memory.paths, memory.holds, memory.disks) == (uncached.memory.paths, uncached.memory.holds, uncached.memory.disks)
         if seen.topology is not None:
-            assert memory.observed == anew.memory.observed
+            assert memory.observed == uncached.memory.observed
             assert {*memory.cell_cache, *memory.disks} == seen.topology.by_wwid.keys()
     return memory
 
 
 @given(st.lists(st.tuples(POLLS, st.integers(1, 4)), max_size=8))
-def test_a_poll_with_a_memory_tells_what_one_without_does(polls: list[tuple[dict[str, Any], int]]) -> None:
+def test_cached_and_uncached_polls_give_the_same_result(polls: list[tuple[dict[str, Any], int]]) -> None:
     compare([each for each, times in polls for _ in range(times)])
 
 
 @pytest.mark.slow
-def test_each_single_change_reaches_a_map_at_rest() -> None:
+def test_each_single_change_reaches_a_cached_map() -> None:
     assert compare(REST).cell_cache[W].expiry == math.inf
     pasts: list[list[dict[str, Any]]] = [
         [],
@@ -188,13 +188,13 @@ def test_only_comments_and_options_for_multipathd_are_irrelevant_to_health() -> 
     assert not any(same_for_health(model(), other) for other in others)
 
 
-def test_what_did_not_change_is_the_same_object() -> None:
+def test_an_unchanged_cell_is_the_same_object() -> None:
     there = [a_map(fc("sda"), fc("sdb"))]
     *_, before, last = poll(*(view(there, now, model=MODELS[0]) for now in (0.0, 10.0, 20.0, 30.0)))
     assert cell(last) is cell(before)
 
 
-def test_what_apply_finds_of_a_map_that_did_not_change_is_told_at_once() -> None:
+def test_drift_of_an_unchanged_map_is_reported_immediately() -> None:
     there = [a_map(fc("sda"), fc("sdb"))]
     outcomes = [ApplyOutcome(ApplyState.IN_SYNC, "d", differing=frozenset(found)) for found in ([], [W], [])]
     polls = [view(there, 10.0 * n, model=MODELS[0], outcome=outcome) for n, outcome in enumerate([outcomes[0], *outcomes])]
@@ -205,9 +205,9 @@ def test_from_each_model_to_each_other() -> None:
     for one, other in itertools.product(MODELS, MODELS):
         before = poll(*(view(MAPS[1], model=one) for _ in range(2)))[-1]
         seen = view(MAPS[1], model=other)
-        anew = derive_map_cells(seen, msgspec.structs.replace(before.memory, cell_cache={}), before.baselines).cells
-        assert derive_map_cells(seen, before.memory, before.baselines).cells == anew
-        assert anew == before.cells or not same_for_health(one, other)
+        uncached = derive_map_cells(seen, msgspec.structs.replace(before.memory, cell_cache={}), before.baselines).cells
+        assert derive_map_cells(seen, before.memory, before.baselines).cells == uncached
+        assert uncached == before.cells or not same_for_health(one, other)
 
 
 def test_a_path_that_the_kernel_lacks_is_gone_once_it_has_the_map() -> None:
