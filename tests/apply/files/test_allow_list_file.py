@@ -1,4 +1,4 @@
-"""The allow-list file: appended and disabled in place, under the lock that the tools take."""
+"""The allow-list file, which is appended to and edited in place under the lock that multipath-tools uses."""
 
 import asyncio
 import fcntl
@@ -52,7 +52,7 @@ async def test_a_file_without_a_final_newline(tmp_path: Path) -> None:
     assert path.read_bytes() == b"/3600hand/\n/36new/\n"
 
 
-async def test_nothing_missing_is_nothing_written(tmp_path: Path) -> None:
+async def test_nothing_is_written_if_no_wwid_is_missing(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE)
     path.chmod(0o400)
@@ -69,7 +69,7 @@ async def test_a_file_that_changed_meanwhile_is_not_written(tmp_path: Path) -> N
     assert path.read_bytes() == HAND_MADE + b"/36other/\n"
 
 
-async def test_disabling_turns_one_slash(tmp_path: Path) -> None:
+async def test_disabling_replaces_one_slash(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(b"/a/\n/b/\n/a/ again\n#c/\n")
     inode = path.stat().st_ino
@@ -125,7 +125,7 @@ def locked_elsewhere(path: Path) -> Iterator[subprocess.Popen[str]]:
             process.wait(10)
 
 
-async def test_another_process_with_the_lock_is_waited_for_and_no_longer(tmp_path: Path) -> None:
+async def test_the_wait_for_another_process_s_lock_is_bounded(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE)
     with locked_elsewhere(path) as process:
@@ -157,8 +157,8 @@ async def test_waiting_for_the_lock_can_be_cancelled_and_nothing_is_written_afte
 
 
 @contextmanager
-def files_of_at_most(size: int) -> Iterator[None]:
-    """A file system that is full, as far as a process can make one: writing beyond `size` bytes fails, what is below is written."""
+def file_size_limit(size: int) -> Iterator[None]:
+    """Simulate a full file system: writes beyond `size` bytes fail, and the bytes below that limit are written."""
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size, before[1]))
     try:
@@ -170,7 +170,7 @@ def files_of_at_most(size: int) -> Iterator[None]:
 async def test_an_append_that_fails_half_way_leaves_nothing(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE)
-    with files_of_at_most(len(HAND_MADE) + 9), pytest.raises(WwidsError, match="File too large") as caught:
+    with file_size_limit(len(HAND_MADE) + 9), pytest.raises(WwidsError, match="File too large") as caught:
         await append_to_allow_list(path, read_allow_list(path), {"36new", "36newer"})
     assert caught.value.code == "write-failed"
     assert path.read_bytes() == HAND_MADE
@@ -178,16 +178,16 @@ async def test_an_append_that_fails_half_way_leaves_nothing(tmp_path: Path) -> N
     assert path.read_bytes() == HAND_MADE + b"/36new/\n/36newer/\n"
 
 
-async def test_a_failed_append_disables_again_what_it_had_enabled(tmp_path: Path) -> None:
+async def test_a_failed_append_disables_the_lines_that_it_enabled(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE + b"#36old/\n")
     before = path.read_bytes()
-    with files_of_at_most(len(before) + 3), pytest.raises(WwidsError):
+    with file_size_limit(len(before) + 3), pytest.raises(WwidsError):
         await append_to_allow_list(path, read_allow_list(path), {"36old", "36new"})
     assert path.read_bytes() == before
 
 
-async def test_cutting_back_only_what_was_read(tmp_path: Path) -> None:
+async def test_truncation_requires_the_content_that_was_read(tmp_path: Path) -> None:
     path = tmp_path / "wwids"
     path.write_bytes(HAND_MADE + b"/36ne")
     torn = read_allow_list(path)
@@ -200,8 +200,8 @@ async def test_cutting_back_only_what_was_read(tmp_path: Path) -> None:
     assert path.read_bytes() == HAND_MADE
 
 
-async def test_our_lock_is_one_that_the_tools_respect(tmp_path: Path) -> None:
-    """A plain fcntl lock of another process is refused while ours is held, also after this process closed the file elsewhere."""
+async def test_the_lock_excludes_multipath_tools(tmp_path: Path) -> None:
+    """Another process cannot take a plain fcntl lock meanwhile, even after this process closes another descriptor of the file."""
     from apply.files.allow_list_file import _lock  # the lock itself has no public name
 
     path = tmp_path / "wwids"
@@ -219,7 +219,7 @@ async def test_our_lock_is_one_that_the_tools_respect(tmp_path: Path) -> None:
         fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 
-async def test_what_cannot_be_written_is_said(tmp_path: Path) -> None:
+async def test_a_write_failure_is_reported(tmp_path: Path) -> None:
     directory = tmp_path / "wwids"
     directory.mkdir()
     with pytest.raises(WwidsError) as caught:
@@ -250,7 +250,7 @@ WWIDS = st.frozensets(st.sampled_from(["360", "361", "362", "36a.b+c"]), max_siz
 
 
 @given(LINES, st.booleans(), WWIDS)
-def test_an_addition_allows_exactly_what_was_asked_for(lines: list[bytes], ended: bool, wwids: frozenset[str]) -> None:
+def test_an_addition_allows_exactly_the_requested_wwids(lines: list[bytes], ended: bool, wwids: frozenset[str]) -> None:
     before = AllowList(b"\n".join(lines) + (b"\n" if ended and lines else b""))
     addition = before.addition(wwids)
     after = AllowList(with_marks(before.content, addition.enable.values(), b"/") + addition.payload)

@@ -1,4 +1,4 @@
-"""What earlier versions left on a host is known again by every later one."""
+"""Compatibility with the files that earlier versions left on a host."""
 
 from pathlib import Path
 
@@ -9,12 +9,12 @@ from scripts.golden.ownership_file import HOST, WRITTEN
 DIRECTORY = Path(__file__).parents[2] / "data" / "golden" / "notes-1"
 
 
-def test_the_note_says_what_it_always_said() -> None:
+def test_the_released_ownership_file_is_read_unchanged() -> None:
     data = (DIRECTORY / "written.json").read_bytes()
     assert decode_ownership(data, HOST) == WRITTEN
     assert decode_ownership(data, HOST[::-1]) is None, "another host's"
 
 
-def test_a_drop_in_is_known_by_its_checksum() -> None:
+def test_a_drop_in_is_recognized_by_its_checksum() -> None:
     content = (DIRECTORY / "90-pathmesh.conf").read_bytes()
     assert is_intact(content) and not is_intact(content.replace(b"vmpool-a", b"vmpool-b"))

@@ -1,4 +1,4 @@
-"""What the top of a file of ours tells: whose it is, and whether anybody has touched it since."""
+"""The header of a managed file, which identifies its writer and reveals later modifications."""
 
 import hashlib
 
@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from apply.files.header import has_marker, is_intact, strip_header, with_body, with_header
 
 FILE = with_header('defaults {\n}\n\nmultipaths {\n\talias "ä"\n}\n', "d1")
-WITHOUT = b"# Written by pathmesh.\n# schema 1\n# digest d1\n\ndefaults {\n}\n"
-"""As older versions wrote them."""
+WITHOUT_CHECKSUM = b"# Written by pathmesh.\n# schema 1\n# digest d1\n\ndefaults {\n}\n"
+"""A file without a checksum, as older versions wrote it."""
 
 
 def test_the_checksum_is_that_of_all_other_lines() -> None:
@@ -22,13 +22,15 @@ def test_the_checksum_is_that_of_all_other_lines() -> None:
 
 
 @given(st.integers(0, len(FILE) - 1), st.binary(max_size=3))
-def test_any_edit_shows(place: int, new: bytes) -> None:
+def test_any_modification_is_detected(place: int, new: bytes) -> None:
     for edited in (FILE[:place] + new + FILE[place + 1 :], FILE[:place] + new + FILE[place:]):
         assert is_intact(edited) == (edited == FILE)
 
 
-@pytest.mark.parametrize("content", [b"", b"\n\n", WITHOUT, FILE[:200], FILE + b"# note\n", FILE.replace(b"\n", b"\r\n"), FILE + FILE])
-def test_what_is_not_whole_or_has_no_checksum_is_not_intact(content: bytes) -> None:
+@pytest.mark.parametrize(
+    "content", [b"", b"\n\n", WITHOUT_CHECKSUM, FILE[:200], FILE + b"# note\n", FILE.replace(b"\n", b"\r\n"), FILE + FILE]
+)
+def test_a_damaged_file_or_one_without_a_checksum_is_not_intact(content: bytes) -> None:
     assert not is_intact(content)
 
 
@@ -36,4 +38,4 @@ def test_what_is_not_whole_or_has_no_checksum_is_not_intact(content: bytes) -> N
 def test_another_body_gets_its_own_checksum(text: str, digest: str) -> None:
     changed = with_body(with_header("x", digest), text)
     assert is_intact(changed) and changed == with_header(text, digest)
-    assert with_body(WITHOUT, text) == WITHOUT.partition(b"\n\n")[0] + b"\n\n" + text.encode()
+    assert with_body(WITHOUT_CHECKSUM, text) == WITHOUT_CHECKSUM.partition(b"\n\n")[0] + b"\n\n" + text.encode()

@@ -1,4 +1,4 @@
-"""Whether the initramfs holds what the host has: told by the times of files made for the test."""
+"""Detection of an outdated initramfs from file modification times."""
 
 import os
 from pathlib import Path
@@ -13,7 +13,7 @@ WITH_DROP_INS = HOOK + "cp -r /etc/multipath/conf.d $DESTDIR/etc/multipath/\n"
 
 
 class Host:
-    """A host on which something happens once a second."""
+    """A fake host whose clock advances one second per write."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
@@ -46,14 +46,14 @@ def host(tmp_path: Path) -> Host:
     return Host(tmp_path)
 
 
-def test_a_newer_allow_list_is_told_until_the_image_is_made_anew(host: Host) -> None:
+def test_a_newer_allow_list_is_reported_until_the_image_is_rebuilt(host: Host) -> None:
     host.write(host.image)
     assert host.note() == ""
     host.write(host.paths.wwids)
-    told = f"initramfs-stale: {host.image} holds an older allow-list (wwids); when it suits: update-initramfs -u"
-    assert host.note() == told
+    expected = f"initramfs-stale: {host.image} holds an older allow-list (wwids); when it suits: update-initramfs -u"
+    assert host.note() == expected
     host.write(host.root / "boot" / "initrd.img-6.2")
-    assert host.note() == told, "the image of another kernel"
+    assert host.note() == expected, "the image of another kernel"
     host.write(host.image)
     assert host.note() == ""
 
@@ -75,7 +75,7 @@ def test_drop_ins_count_where_the_hook_copies_them(host: Host) -> None:
     assert "older configuration (conf.d);" in host.note(), "it is in the image still"
 
 
-def test_without_the_package_or_an_image_there_is_nothing_to_say(host: Host) -> None:
+def test_nothing_is_reported_without_the_package_or_an_image(host: Host) -> None:
     assert host.note() == ""
     host.write(host.image)
     host.write(host.paths.wwids)
@@ -94,15 +94,15 @@ ALIAS = 'multipaths {\n\tmultipath {\n\t\twwid "3600a"\n\t\talias "system"\n\t}\
         ("etc/kernel/cmdline", "root=/dev/mapper/system-part2"),
     ],
 )
-def test_a_root_that_only_a_drop_in_names_is_told_until_the_image_has_the_name(host: Host, file: str, text: str) -> None:
+def test_a_root_alias_from_a_drop_in_is_reported_until_the_image_contains_it(host: Host, file: str, text: str) -> None:
     host.write(host.drop_in, ALIAS)
     host.write(host.image)
-    assert host.note() == "", "nobody looks for it"
+    assert host.note() == "", "nothing refers to the alias"
     host.write(host.root / file, text)
-    told = f"boot-name: /{file} has root=/dev/mapper/system, and {host.image} does not know that name of 3600a"
-    assert host.note() == told
+    expected = f"boot-name: /{file} has root=/dev/mapper/system, and {host.image} does not know that name of 3600a"
+    assert host.note() == expected
     host.write(host.paths.main_conf, ALIAS)
-    assert host.note() == told, "the image is older than the file"
+    assert host.note() == expected, "the image is older than the file"
     host.write(host.image)
     assert host.note() == ""
 
@@ -111,7 +111,7 @@ def test_a_root_that_only_a_drop_in_names_is_told_until_the_image_has_the_name(h
     "root",
     ["root=UUID=5f1c", "root=/dev/mapper/system-root", "root=/dev/mapper/mpatha", "root=/dev/mapper/systems", "noroot=/dev/mapper/x"],
 )
-def test_a_root_with_another_name_is_none_of_ours(host: Host, root: str) -> None:
+def test_a_root_with_an_unmanaged_name_is_ignored(host: Host, root: str) -> None:
     host.write(host.drop_in, ALIAS + ALIAS.replace("system", "mpatha").replace("3600a", "3600b"))
     host.write(host.paths.bindings, "mpatha 3600b\n")
     host.write(host.root / "boot/grub/grub.cfg", f"linux /vmlinuz {root} ro")

@@ -1,4 +1,4 @@
-"""Differences of files with thousands of LUNs: right whatever goes, comes and moves, and made in no time."""
+"""Diffs of files with thousands of LUNs: correctness for removed, added and moved blocks, and speed."""
 
 import time
 from pathlib import PurePath
@@ -15,7 +15,7 @@ pieces = st.lists(st.tuples(st.integers(0, 9), st.lists(st.sampled_from(["a", "b
 
 
 @given(pieces, pieces)
-def test_the_difference_has_exactly_what_goes_and_comes(old: list[tuple[int, list[str]]], new: list[tuple[int, list[str]]]) -> None:
+def test_the_diff_contains_exactly_the_removed_and_added_lines(old: list[tuple[int, list[str]]], new: list[tuple[int, list[str]]]) -> None:
     before, after = ([line for _, lines in each for line in lines] for each in (old, new))
     found = list(unified_chunk_diff([DiffChunk(*each) for each in old], [DiffChunk(*each) for each in new], "old", "new"))
     gone = [line[1:] for line in found[2:] if line.startswith("-")]

@@ -1,4 +1,4 @@
-"""What the main file sets: written, read back, and with names taken out."""
+"""The settings of the main drop-in: writing, reading back, and removing aliases."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,7 +12,7 @@ LUNS = {w: Lun(w, alias=a, options={"no_path_retry": "5"}) for w, a in [("361", 
 WORDS = st.text(alphabet='ab"# {}!é', min_size=1, max_size=6).filter(lambda text: text.strip() == text)
 
 
-def test_names_are_taken_out_of_the_named_luns_only() -> None:
+def test_aliases_are_removed_from_the_given_luns_only() -> None:
     rendered = render_drop_ins(Model(luns=LUNS, empty=False), digest="d", tools_version=None)
     present = rendered.files[MAIN_DROP_IN]
     neutral = with_body(present.content, rendered.main.without_aliases({"362", "363"}).text())
@@ -28,7 +28,7 @@ def test_any_name_is_read_back(aliases: dict[str, str]) -> None:
     assert read_main_file(main.without_aliases(aliases).text()).luns == {wwid: {"wwid": wwid} for wwid in aliases}
 
 
-def test_what_is_not_there_sets_nothing() -> None:
+def test_a_missing_file_sets_nothing() -> None:
     assert read_main_file("") == MainFile()
 
 

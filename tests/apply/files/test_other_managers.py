@@ -1,4 +1,4 @@
-"""Other programs that write multipath's configuration."""
+"""Detection of other programs that write the multipath configuration."""
 
 from pathlib import Path
 
@@ -7,7 +7,7 @@ import pytest
 from apply.files.host_paths import HostPaths
 from apply.files.other_managers import manager_of, other_manager_notes
 
-OURS = """defaults {
+MANAGED = """defaults {
 	find_multipaths "strict"
 	polling_interval "5"
 }
@@ -43,7 +43,7 @@ def test_owners(text: str, owner: str) -> None:
 def paths(tmp_path: Path) -> HostPaths:
     found = HostPaths(tmp_path / "multipath", tmp_path / "state")
     found.conf_dir.mkdir(parents=True)
-    (found.conf_dir / "90-pathmesh.conf").write_text(OURS)
+    (found.conf_dir / "90-pathmesh.conf").write_text(MANAGED)
     return found
 
 
@@ -57,7 +57,7 @@ def paths(tmp_path: Path) -> HostPaths:
         ("blacklist {\n\tdevnode sda\n}\n", ""),
     ],
 )
-def test_an_owner_counts_if_it_sets_the_same(paths: HostPaths, body: str, shared: str) -> None:
+def test_another_manager_is_reported_if_it_sets_the_same_options(paths: HostPaths, body: str, shared: str) -> None:
     for path in (paths.main_conf, paths.conf_dir / "vdsm.conf"):
         path.write_text("# VDSM REVISION 2.2\n# VDSM PRIVATE\n" + body)
         notes = other_manager_notes(paths)
@@ -68,7 +68,7 @@ def test_an_owner_counts_if_it_sets_the_same(paths: HostPaths, body: str, shared
         path.unlink()
 
 
-def test_where_nothing_of_ours_is_nobody_is_in_the_way(paths: HostPaths) -> None:
+def test_no_manager_conflicts_without_managed_files(paths: HostPaths) -> None:
     paths.main_conf.write_text("# VDSM PRIVATE\ndefaults {\n\tpolling_interval 9\n}\n")
     (paths.conf_dir / "90-pathmesh.conf").unlink()
     assert other_manager_notes(paths) == ()

@@ -1,4 +1,4 @@
-"""What is rendered goes through the real parser of multipath-tools: it objects to nothing, and what it makes of it is what was meant."""
+"""Rendered files in the real multipath-tools parser, which must accept them and read the intended values."""
 
 from collections.abc import Mapping
 
@@ -37,15 +37,15 @@ NEEDS: Mapping[str, Mapping[str, str]] = {
         if name.startswith("marginal-path-")
     },
 }
-"""What has to stand beside an option for it to be taken at all."""
+"""The companion options that an option needs in order to be accepted."""
 
 
 def wwid(number: int) -> str:
     return f"36001405{number:025x}"
 
 
-def edges(kind: ValueType) -> list[str]:
-    """The values of a type that are most likely to be taken otherwise: its words, its ends, and what needs quoting."""
+def edge_values(kind: ValueType) -> list[str]:
+    """Return the values of a type that are most likely to be misread: its keywords, its bounds, and values that need quoting."""
     match kind:
         case Integer():
             return [str(kind.low), str(kind.high), *kind.words]
@@ -66,7 +66,7 @@ def edges(kind: ValueType) -> list[str]:
 
 
 def values(kind: ValueType) -> st.SearchStrategy[str]:
-    """Any value that the type takes."""
+    """Return a strategy for any value that the type accepts."""
     if isinstance(kind, Integer):
         numbers = st.integers(kind.low, kind.high).map(str)
         return numbers | st.sampled_from(kind.words) if kind.words else numbers
@@ -74,19 +74,19 @@ def values(kind: ValueType) -> st.SearchStrategy[str]:
         return st.integers(1, 2**64 - 1).map(lambda key: f"0x{key:x}")
     if isinstance(kind, Printable) and not kind.regex:
         printable = st.characters(min_codepoint=32, max_codepoint=126, exclude_characters=kind.forbidden)
-        return st.text(printable, min_size=1, max_size=kind.max_length).filter(lambda text: _taken(kind, text))
-    return st.sampled_from(edges(kind))
+        return st.text(printable, min_size=1, max_size=kind.max_length).filter(lambda text: _is_accepted(kind, text))
+    return st.sampled_from(edge_values(kind))
 
 
-def _taken(kind: ValueType, text: str) -> bool:
+def _is_accepted(kind: ValueType, text: str) -> bool:
     try:
         return kind.parse(text) == text
     except ValueError:
         return False
 
 
-def judged(model: Model) -> None:
-    """The parser has no objection, and all that was rendered is in effect."""
+def assert_parser_accepts(model: Model) -> None:
+    """Assert that the parser has no warnings and that every rendered setting is in effect."""
     rendered = render_drop_ins(model, digest="d", tools_version=dropin.version())
     verdict = dropin.check_files({f"conf.d/{name}": file.content for name, file in rendered.files.items()})
     assert verdict.warnings == ()
@@ -110,7 +110,7 @@ def judged(model: Model) -> None:
 def test_every_option_of_a_lun_with_every_edge_of_its_values() -> None:
     document = {}
     for name, option in OFFERED[Scope.WWID].items():
-        for value in edges(option.type):
+        for value in edge_values(option.type):
             needed = {"prio-args": "a"} if value in WITH_ARGUMENTS else NEEDS.get(name, {})
             document[f"wwid/{wwid(len(document))}"] = {**needed, name: value}
     model = build_model(document, {})
@@ -118,15 +118,15 @@ def test_every_option_of_a_lun_with_every_edge_of_its_values() -> None:
     for key, options in document.items():
         kept = model.luns[key.removeprefix("wwid/")]
         assert len(kept.options) + (kept.alias is not None) == len(options), (options, kept)
-    judged(model)
+    assert_parser_accepts(model)
 
 
 @pytest.mark.parametrize("level", [1, 2])
-@pytest.mark.parametrize("column", range(max(len(edges(option.type)) for option in OFFERED[Scope.DEFAULTS].values())))
+@pytest.mark.parametrize("column", range(max(len(edge_values(option.type)) for option in OFFERED[Scope.DEFAULTS].values())))
 def test_every_option_of_defaults_with_every_edge_of_its_values(column: int, level: int) -> None:
-    """One parse for the first value of all options, one for the second, and so on: each option has its turn with each of its values."""
-    options = {name: edges(option.type)[column % len(edges(option.type))] for name, option in OFFERED[Scope.DEFAULTS].items()}
-    judged(build_model({"defaults": options, f"wwid/{wwid(1)}": {}}, {}, level))
+    """Parse the first value of all options together, then the second, and so on, until every value of every option is covered."""
+    options = {name: edge_values(option.type)[column % len(edge_values(option.type))] for name, option in OFFERED[Scope.DEFAULTS].items()}
+    assert_parser_accepts(build_model({"defaults": options, f"wwid/{wwid(1)}": {}}, {}, level))
 
 
 @pytest.mark.parametrize(("own", "expected"), [("", "yes"), ("recheck_wwid no", "no"), ("recheck_wwid 0", "no"), ("recheck_wwid x", "yes")])
@@ -147,12 +147,12 @@ def sections(options: Mapping[str, Option]) -> st.SearchStrategy[dict[str, str]]
 @given(sections(OFFERED[Scope.DEFAULTS]), st.lists(sections(OFFERED[Scope.WWID]), max_size=6), st.sampled_from([1, 2, 4]))
 def test_any_configuration(defaults: dict[str, str], luns: list[dict[str, str]], level: int) -> None:
     document = {f"wwid/{wwid(number)}": {"alias": f"lun{number}", **options} for number, options in enumerate(luns)}
-    judged(build_model({**document, "defaults": {**defaults, "verbosity": "1"}}, {}, level))
+    assert_parser_accepts(build_model({**document, "defaults": {**defaults, "verbosity": "1"}}, {}, level))
 
 
 @pytest.mark.parametrize(("level", "retries", "loss"), [(1, "queue", "infinity"), (2, "5", "60")])
-def test_what_is_set_for_all_luns_goes_before_the_table_of_arrays(level: int, retries: str, loss: str) -> None:
-    """And a disk that nobody configured, which the host may boot from, keeps what the table says of its array."""
+def test_defaults_for_all_luns_take_precedence_over_the_hardware_table(level: int, retries: str, loss: str) -> None:
+    """An unconfigured disk, which may be the boot disk, keeps the settings of its array from the hardware table."""
     document = {"defaults": {"no-path-retry": "5", "dev-loss-tmo": "60"}, f"wwid/{wwid(1)}": {"alias": "pool-a"}}
     rendered = render_drop_ins(build_model(document, {}, level), digest="d", tools_version=dropin.version())
     effective = read_conf(dropin.check_files({f"conf.d/{name}": file.content for name, file in rendered.files.items()}).effective)
@@ -167,7 +167,7 @@ def test_what_is_set_for_all_luns_goes_before_the_table_of_arrays(level: int, re
 @settings(max_examples=20)
 @given(st.text(st.characters(min_codepoint=32, max_codepoint=126), min_size=1, max_size=60))
 def test_a_quoted_value_is_read_as_it_was_meant(value: str) -> None:
-    """The quoting itself, in a keyword that takes any text."""
+    """Test the quoting alone, with a keyword that accepts any text."""
     text = f'devices {{\n\tdevice {{\n\t\tvendor {quote("V" + value)}\n\t\tproduct "P"\n\t}}\n}}\n'
     verdict = dropin.check_files({f"conf.d/{OVERRIDES_DROP_IN}": text.encode()})
     vendors = [block.values()["vendor"] for section in read_conf(verdict.effective).sections("devices") for block in section.sections()]
@@ -176,6 +176,6 @@ def test_a_quoted_value_is_read_as_it_was_meant(value: str) -> None:
 
 
 def test_the_parser_would_object() -> None:
-    """The other way round: a check that never objects would prove nothing."""
+    """Negative control: a check that never warns would prove nothing."""
     verdict = dropin.check_files({f"conf.d/{MAIN_DROP_IN}": b'defaults {\n\tpolling_interval "often"\n}\n'}, shown="here")
     assert verdict.warnings == (f'here/conf.d/{MAIN_DROP_IN} line 2, invalid value for polling_interval: "often"',)

@@ -1,4 +1,4 @@
-"""Rendering: stable bytes, sorted, quoted, and read back as what was meant."""
+"""Rendering of the drop-ins: stable, sorted and quoted output that reads back to the same values."""
 
 import itertools
 from dataclasses import replace
@@ -107,7 +107,7 @@ def test_a_reservation_key_in_the_overrides_too():
     assert (files[MAIN_DROP_IN].mode, files[OVERRIDES_DROP_IN].mode) == (0o644, 0o600)
 
 
-def test_options_that_the_tools_do_not_know_are_left_out_and_told():
+def test_options_unknown_to_the_tools_are_skipped_and_reported():
     document = {"defaults": {"auto-resize": "grow_only", "prio": "alua"}, f"wwid/{A}": {"path-grouping-policy": "group_by_tpg"}}
     result = rendered(document, (0, 9, 4))
     assert (
@@ -120,7 +120,7 @@ def test_options_that_the_tools_do_not_know_are_left_out_and_told():
     assert rendered(document, (0, 9, 7)).skipped == rendered(document, None).skipped == ()
 
 
-def test_options_that_older_releases_know_go_there_from_the_second_level_on():
+def test_options_that_older_releases_know_are_rendered_for_them_from_level_2():
     document = {"defaults": {"recheck-wwid": "yes", "eh-deadline": "30"}}
     files = {}
     for level in (1, 2):
@@ -146,18 +146,18 @@ def test_the_allow_list_is_the_enabled_luns():
     assert Model().enabled_wwids == frozenset()
 
 
-def test_names_that_are_kept_stand_beside_the_configured_ones():
+def test_retained_aliases_are_rendered_with_the_configured_ones():
     kept = {"3600a098038314353763f505349676e35": "rootdisk", "361": "elsewhere"}
     model = build_model({"wwid/361": {"alias": "data", "no-path-retry": "5"}}, {})
     text = render_drop_ins(model, digest="d", tools_version=NEW, retained=kept).files[MAIN_DROP_IN].content.decode()
     blocks = read_conf(text).luns()
     assert blocks["3600a098038314353763f505349676e35"] == {"wwid": "3600a098038314353763f505349676e35", "alias": "rootdisk"}
-    assert blocks["361"] == {"wwid": "361", "alias": "data", "no_path_retry": "5"}, "what is configured goes before"
+    assert blocks["361"] == {"wwid": "361", "alias": "data", "no_path_retry": "5"}, "the configured alias takes precedence"
     assert '\twwid "^3600a098038314353763f505349676e35$"\n' in text
     assert render_drop_ins(model, digest="d", tools_version=NEW) == render_drop_ins(model, digest="d", tools_version=NEW, retained={})
 
 
-def test_of_an_empty_document_the_kept_names_are_all_there_is():
+def test_an_empty_document_renders_only_the_retained_aliases():
     result = render_drop_ins(build_model({}, {}), digest="d", tools_version=NEW, retained={"361": "rootdisk"})
     assert list(result.files) == [MAIN_DROP_IN]
     found = read_conf(result.files[MAIN_DROP_IN].content.decode())
@@ -172,13 +172,13 @@ def test_marker_and_body():
     assert strip_header(b"x\n\ny") == b"x\n\ny"
 
 
-def test_what_only_pathmesh_reads_changes_no_body():
+def test_pathmesh_only_options_do_not_change_the_body():
     noted = DOCUMENT | {f"wwid/{A}": DOCUMENT[f"wwid/{A}"] | {"comment": "y", "min-paths": "3"}, "storage/san": {"type": "multipath"}}
     assert strip_header(rendered(noted).files[MAIN_DROP_IN].content) == strip_header(rendered(DOCUMENT).files[MAIN_DROP_IN].content)
 
 
 def values_of(option):
-    """Values that an option may have, from its own table."""
+    """Return a strategy for valid values of an option, derived from its type."""
     kind = option.type
     words = [*getattr(kind, "words", ()), option.default, "yes", "file", "1 queue_if_no_path", 'a""b"', "x"]
     words += [str(getattr(kind, "low", "")), str(getattr(kind, "high", ""))]
@@ -207,7 +207,7 @@ versions = st.sampled_from([None, (0, 8, 4), (0, 9, 4), (0, 9, 9), NEW])
 
 @settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large])
 @given(documents, versions)
-def test_what_is_rendered_is_read_back_as_it_was_meant(document, version):
+def test_rendered_files_read_back_to_the_same_values(document, version):
     model = build_model(document, {})
     result = render_drop_ins(model, digest="d", tools_version=version)
     assert result == render_drop_ins(build_model(dict(reversed(document.items())), {}), digest="d", tools_version=version)

@@ -1,4 +1,4 @@
-"""A host that ran multipath before anybody configured it here, with a simulated multipathd."""
+"""Fixtures for a host that ran multipath before Pathmesh was installed, with a simulated multipathd."""
 
 import json
 from collections.abc import Callable, Iterable, Mapping
@@ -21,7 +21,7 @@ FRIENDLY_HOST = 'defaults {\n\tuser_friendly_names "yes"\n\tfind_multipaths "yes
 
 
 class OldHost(SimulatedHost):
-    """One host with what outlives the agent on it."""
+    """A host with the files and records that survive a restart of the agent."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
@@ -32,7 +32,7 @@ class OldHost(SimulatedHost):
         self.write("10-local.conf", FRIENDLY_HOST)
 
     def visible(self, *wwids: str, held: Iterable[str] = (), dead: Iterable[str] = ()) -> None:
-        """What the host sees: all paths of `dead` LUNs fail, and `held` maps are open."""
+        """Set the LUNs that the host sees. All paths of `dead` LUNs fail, and `held` maps are open."""
         rows = []
         for wwid in wwids:
             number = int(wwid[-2:], 16)
@@ -76,18 +76,18 @@ class OldHost(SimulatedHost):
         return DesiredState(digest, rendering({}), model.enabled_wwids, may_remove, empty=model.empty, rendering=rendering)
 
     def files(self) -> dict[str, str]:
-        """Our files, by name."""
+        """Return the managed files by name."""
         return {path.name: path.read_text() for path in self.paths.conf_dir.iterdir() if "pathmesh" in path.name}
 
 
 @pytest.fixture
 def old_host(tmp_path: Path) -> OldHost:
-    """A host with user friendly names."""
+    """Return a host with user-friendly names."""
     return OldHost(tmp_path / "h")
 
 
 @pytest.fixture
 def another_host(tmp_path: Path) -> Callable[[], OldHost]:
-    """More of them."""
+    """Return a factory for additional hosts."""
     numbers = iter(range(1000))
     return lambda: OldHost(tmp_path / f"h{next(numbers)}")

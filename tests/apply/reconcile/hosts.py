@@ -1,4 +1,4 @@
-"""A host for the reconciler: a directory, and a simulated multipathd over its real socket."""
+"""A base class for reconciler test hosts: a directory and a simulated multipathd on a real socket."""
 
 import asyncio
 import json
@@ -13,15 +13,15 @@ from apply.simulated.server import serve_simulated_host
 
 
 class SimulatedHost:
-    """What every such host has. `used` says what uses a LUN, `asked` what multipathd was asked."""
+    """A simulated host. `used` maps a WWID to the reason that it is in use, and `asked` lists the commands sent to multipathd."""
 
     paths: HostPaths
 
     def __init__(self, root: Path) -> None:
         self.used: dict[str, str] = {}
-        self.stands_at(root)
+        self.set_root(root)
 
-    def stands_at(self, root: Path) -> None:
+    def set_root(self, root: Path) -> None:
         self.root = root
         self.etc = root / "multipath"
         self.luns = root / "luns.toml"
@@ -46,7 +46,7 @@ class SimulatedHost:
             await asyncio.gather(task, waiting, return_exceptions=True)
 
     async def reason(self, wwid: str, name: str = "") -> str:
-        """The guard: what uses a LUN."""
+        """Return the reason that a LUN is in use. This makes the host its own in-use check."""
         return self.used.get(wwid, "")
 
     async def ask(self, command: str) -> str:

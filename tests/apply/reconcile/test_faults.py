@@ -1,4 +1,4 @@
-"""The reconciler with a daemon that fails in the middle: what is undone, what waits, what is never written."""
+"""The reconciler with a daemon that fails during an apply: rollbacks, retries, and writes that must not happen."""
 
 import asyncio
 import os
@@ -45,7 +45,7 @@ LUNS = "".join(
 
 
 class Daemon:
-    """The simulated daemon behind a wire on which chosen commands fail."""
+    """A proxy for the simulated daemon that makes selected commands fail."""
 
     def __init__(self, client: MultipathdClient) -> None:
         self._client = client
@@ -62,7 +62,7 @@ class Daemon:
 
 
 class InUse:
-    """A guard that says what it is told to."""
+    """A fake in-use check that returns the given reasons."""
 
     def __init__(self) -> None:
         self.reasons: dict[str, str] = {}
@@ -71,8 +71,8 @@ class InUse:
         return self.reasons.get(wwid) or self.reasons.get(name, "")
 
 
-class Told:
-    """Remembers which devices udev was told of; `why` it fails."""
+class FakeUdev:
+    """A fake udev that records the triggered devices. Set `why` to make it fail."""
 
     def __init__(self) -> None:
         self.devices: list[list[str]] = []
@@ -100,7 +100,7 @@ class Node:
         self.records = MemoryRecords()
         self.daemon = Daemon(MultipathdClient(str(root / "sock"), root / "multipathd", 2.0))
         self.in_use = InUse()
-        self.udev = Told()
+        self.udev = FakeUdev()
         self.now = 1000.0
         self.settle = 2.0
 
@@ -150,11 +150,11 @@ TWO = desired(Lun(A, "z"), Lun(B), digest="d2")
 
 BAD_SELECTOR = RenderedFile(ONE.rendered.files[MAIN_DROP_IN].content.replace(b'alias "a"', b'alias "a"\n\t\tpath_selector "none 0"'), 0o644)
 BAD = DesiredState("bad", replace(ONE.rendered, files={MAIN_DROP_IN: BAD_SELECTOR}), ONE.allow_list, True)
-"""A file that no validation lets through: the kernel refuses the table, and multipathd drops the unused map."""
+"""A file that validation would refuse. The kernel rejects the table, and multipathd drops the unused map."""
 
 
 class Crash(BaseException):
-    """Stands for the death of the process."""
+    """A simulated crash of the process."""
 
 
 def crash_at(point: str) -> Callable[[str], None]:
@@ -179,7 +179,7 @@ def always(error: MultipathdError | str) -> Callable[[int], MultipathdError | st
         ("show maps json", '{"maps": [{'),
     ],
 )
-async def test_a_daemon_that_does_not_answer_before_is_told_nothing(node: Node, command: str, error: MultipathdError | str) -> None:
+async def test_an_unresponsive_daemon_is_not_reconfigured(node: Node, command: str, error: MultipathdError | str) -> None:
     node.daemon.fail[command] = always(error)
     outcome = await node.converge(ONE)
     assert outcome.state is ApplyState.FAILED
@@ -187,7 +187,7 @@ async def test_a_daemon_that_does_not_answer_before_is_told_nothing(node: Node, 
     assert (node.files(), read_allow_list(node.paths.wwids).content, "reconfigure" in node.daemon.asked) == ([], b"", False)
 
 
-async def test_a_daemon_that_somebody_stopped_is_waited_for(node: Node) -> None:
+async def test_the_apply_waits_for_a_stopped_daemon(node: Node) -> None:
     await node.converge(ONE)
     before = (node.paths.conf_dir / MAIN_DROP_IN).read_bytes()
     node.daemon.fail["show daemon"] = always(DaemonStopped("multipathd is stopped"))
@@ -213,7 +213,7 @@ async def test_a_refused_reconfigure_is_rolled_back(node: Node) -> None:
     assert (await node.converge(TWO)).state is ApplyState.IN_SYNC
 
 
-async def test_a_daemon_that_dies_meanwhile_is_rolled_back_and_both_are_said(node: Node) -> None:
+async def test_a_daemon_crash_causes_a_rollback_and_both_are_reported(node: Node) -> None:
     await node.converge(ONE)
     node.daemon.fail["reconfigure"] = always(DaemonDown("gone"))
     outcome = await node.converge(TWO)
@@ -222,7 +222,7 @@ async def test_a_daemon_that_dies_meanwhile_is_rolled_back_and_both_are_said(nod
     assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == ONE.rendered.files[MAIN_DROP_IN].content
 
 
-async def test_a_long_reconfigure_is_pending_and_not_told_twice(node: Node) -> None:
+async def test_a_long_reconfigure_is_pending_and_not_requested_twice(node: Node) -> None:
     node.daemon.fail["show daemon"] = lambda number: None if number == 0 else "pid 7 configure\n"
     outcome = await node.converge(ONE)
     assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.PENDING, ["reconfigure-pending"])
@@ -235,13 +235,13 @@ async def test_a_long_reconfigure_is_pending_and_not_told_twice(node: Node) -> N
 
 
 @pytest.mark.parametrize("word", ["pid 7 idle (reconfigure pending)\n", "pid 7 configure\n"])
-async def test_what_idle_means(node: Node, word: str) -> None:
+async def test_daemon_states_that_count_as_idle(node: Node, word: str) -> None:
     node.daemon.fail["show daemon"] = lambda number: word if 0 < number < 4 else None
     assert (await node.converge(ONE)).state is ApplyState.IN_SYNC
     assert node.daemon.asked.count("show daemon") > 4
 
 
-async def test_a_reconfigure_that_was_perhaps_not_heard_is_told_again(node: Node) -> None:
+async def test_a_reconfigure_that_may_have_been_lost_is_requested_again(node: Node) -> None:
     node.daemon.fail["reconfigure"] = always(DaemonTimeout("busy"))
     assert (await node.converge(ONE)).state is ApplyState.PENDING
     assert node.files() == [MAIN_DROP_IN], "nothing is undone for a daemon that is only busy"
@@ -263,14 +263,14 @@ async def test_a_guarded_line_stays_and_its_map_too(node: Node) -> None:
     assert (await node.converge(desired(Lun(A, "z"), digest="d3"))).removed == (B,)
 
 
-async def test_udev_is_told_of_the_paths_that_came_and_went(node: Node) -> None:
+async def test_udev_is_triggered_for_added_and_removed_paths(node: Node) -> None:
     await node.converge(ONE)
     await node.converge(desired())
     assert node.udev.devices == [["sdaa", "sdab"], ["sdaa", "sdab"]]
 
 
 @pytest.mark.parametrize("restarted", [False, True])
-async def test_udev_that_could_not_be_told_is_told_at_the_next_apply(node: Node, restarted: bool) -> None:
+async def test_a_failed_udev_trigger_is_retried_at_the_next_apply(node: Node, restarted: bool) -> None:
     agent = node.agent()
     node.udev.why = "udevadm: it does not feel like it"
     outcome = await agent.converge(ONE)
@@ -300,7 +300,7 @@ async def test_a_map_that_udev_is_probing_after_its_rename_is_still_removed(node
 
 
 async def test_a_line_is_guarded_by_the_name_that_its_map_last_had(node: Node) -> None:
-    """The configuration has no name for a LUN that is taken out of it, but fstab may."""
+    """A LUN that was removed from the configuration has no alias there, but fstab may still use the alias."""
     await node.converge(desired(Lun(A, "a"), Lun(B, "first")))
     await node.converge(desired(Lun(A, "a"), Lun(B, "second"), digest="d2"))
     node.in_use.reasons["second"] = "named in fstab for /srv"
@@ -311,14 +311,14 @@ async def test_a_line_is_guarded_by_the_name_that_its_map_last_had(node: Node) -
     assert (await node.converge(desired(Lun(A, "a"), digest="d3"))).removed == (B,)
 
 
-async def test_two_at_a_time_take_turns(node: Node) -> None:
+async def test_concurrent_applies_are_serialized(node: Node) -> None:
     agent = Reconciler(node.paths, node.daemon, node.records, lambda: 0.0, timing=DaemonTiming(settle=2.0, poll=0.005))
     first, second = await asyncio.gather(agent.converge(ONE), agent.converge(TWO))
     assert (first.state, second.state) == (ApplyState.IN_SYNC, ApplyState.IN_SYNC)
     assert (node.paths.conf_dir / MAIN_DROP_IN).read_bytes() == TWO.rendered.files[MAIN_DROP_IN].content
 
 
-# What a roll-back puts back
+# Rollback
 
 GOOD = ONE.rendered.files[MAIN_DROP_IN].content
 
@@ -388,7 +388,7 @@ async def test_the_file_that_was_just_verified_outlives_a_crash_before_its_copy(
     assert (node.paths.backup_dir / MAIN_DROP_IN).read_bytes() == good
 
 
-async def test_a_verified_file_whose_copy_cannot_be_kept_is_said_and_tried_again(node: Node) -> None:
+async def test_a_failed_backup_of_a_verified_file_is_reported_and_retried(node: Node) -> None:
     def fill(point: str) -> None:
         if point == "apply.verified":
             node.paths.state_dir.mkdir()
@@ -403,7 +403,7 @@ async def test_a_verified_file_whose_copy_cannot_be_kept_is_said_and_tried_again
     assert (node.paths.backup_dir / MAIN_DROP_IN).read_bytes() == GOOD
 
 
-async def test_a_copy_that_cannot_be_kept_stops_before_the_first_write(node: Node) -> None:
+async def test_a_failed_backup_stops_the_apply_before_the_first_write(node: Node) -> None:
     await node.converge(ONE)
     lose_copies(node)
     node.paths.backup_dir.write_text("not a directory")
@@ -419,7 +419,7 @@ async def names(node: Node) -> str:
 
 
 @pytest.mark.parametrize("error", [DaemonTimeout("stuck"), DaemonDown("gone"), CommandFailed("no")])
-async def test_taking_back_an_edit_heals_what_the_roll_back_could_not_tell(node: Node, error: MultipathdError) -> None:
+async def test_reverting_an_edit_completes_a_rollback_whose_reconfigure_failed(node: Node, error: MultipathdError) -> None:
     await node.converge(ONE)
     node.settle = 0.1
     node.daemon.fail["reconfigure"] = lambda number: error if number else None
@@ -439,7 +439,7 @@ async def test_taking_back_an_edit_heals_what_the_roll_back_could_not_tell(node:
 # Interrupted attempts
 
 
-async def test_a_file_stays_ours_however_many_attempts_follow(node: Node) -> None:
+async def test_a_file_stays_managed_however_many_attempts_follow(node: Node) -> None:
     await node.converge(ONE)
     with pytest.raises(Crash):
         await node.converge(TWO, crash_at("apply.installed"))
@@ -454,7 +454,7 @@ HAND = WWIDS_FILE_HEADER + b"/3600hand/\n"
 
 
 @pytest.mark.parametrize("part", [b"/", f"/{A}".encode(), f"/{A}/\n/{B[:3]}".encode()])
-async def test_half_a_line_of_ours_is_taken_back_and_written_whole(node: Node, part: bytes) -> None:
+async def test_a_partial_line_is_removed_and_written_completely(node: Node, part: bytes) -> None:
     node.paths.wwids.write_bytes(HAND)
     with pytest.raises(Crash):
         await node.converge(TWO, crash_at("apply.files.allow_list_file.owned"))
@@ -469,7 +469,7 @@ async def test_half_a_line_of_ours_is_taken_back_and_written_whole(node: Node, p
     assert read_allow_list(node.paths.wwids).active == {"3600hand"}
 
 
-async def test_a_whole_line_that_another_wrote_meanwhile_stays_theirs(node: Node) -> None:
+async def test_a_line_that_another_program_wrote_meanwhile_stays_foreign(node: Node) -> None:
     node.paths.wwids.write_bytes(HAND)
     with pytest.raises(Crash):
         await node.converge(TWO, crash_at("apply.files.allow_list_file.owned"))
@@ -478,7 +478,7 @@ async def test_a_whole_line_that_another_wrote_meanwhile_stays_theirs(node: Node
     assert (await JournalStore(node.records).load()).owned.keys() == {B}
 
 
-# Tools that are not known
+# Unknown tools
 
 
 async def test_for_unknown_tools_nothing_is_written(node: Node) -> None:
@@ -492,7 +492,7 @@ async def test_for_unknown_tools_nothing_is_written(node: Node) -> None:
     assert node.daemon.asked == []
 
 
-async def test_absent_tools_are_a_fault_only_where_they_are_needed(node: Node) -> None:
+async def test_absent_tools_are_an_error_only_where_they_are_needed(node: Node) -> None:
     fault = NotInstalled("no package")
     needed = await node.converge(DesiredState("d1", ONE.rendered, ONE.allow_list, error=fault))
     assert (needed.state, [e.code for e in needed.errors]) == (ApplyState.FAILED, ["not-installed"])
@@ -501,7 +501,7 @@ async def test_absent_tools_are_a_fault_only_where_they_are_needed(node: Node) -
     assert (node.files(), node.paths.wwids.exists()) == ([], False)
 
 
-async def test_taking_all_away_needs_no_version(node: Node) -> None:
+async def test_a_teardown_needs_no_tools_version(node: Node) -> None:
     await node.converge(ONE)
     nothing = desired()
     outcome = await node.converge(DesiredState("d0", nothing.rendered, nothing.allow_list, True, empty=True, error=DaemonTimeout("busy")))
@@ -527,7 +527,7 @@ async def test_pending_is_as_old_as_its_first_outcome(node: Node) -> None:
     assert (await node.converge(TWO)).since == 1100.0
 
 
-async def test_files_are_written_beside_the_loop(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_files_are_written_in_a_worker_thread(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     threads = []
     real = os.fsync
 

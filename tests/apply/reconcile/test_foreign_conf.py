@@ -1,4 +1,4 @@
-"""Files of others: what multipathd ignores in them or would break on is told, and good files are not spoken of."""
+"""Checks of foreign configuration files for settings that multipathd ignores or fails on."""
 
 import json
 from pathlib import Path
@@ -50,31 +50,31 @@ devices {
 """
 
 
-def said(text: str) -> list[str]:
+def messages(text: str) -> list[str]:
     return [f"{note.code}: {note.message}" for note in check_foreign_files({"/etc/multipath.conf": text})]
 
 
-def test_a_good_file_is_not_spoken_of() -> None:
-    assert said(GOOD) == said("") == said("# nothing\n") == []
+def test_a_valid_file_has_no_findings() -> None:
+    assert messages(GOOD) == messages("") == messages("# nothing\n") == []
 
 
-def test_what_multipathd_breaks_on_is_told_with_its_place() -> None:
+def test_a_setting_that_breaks_multipathd_is_reported_with_its_location() -> None:
     for line, keyword in (('path_selector "no-such 0"', "path_selector"), ('features "1 bogus"', "features"), ("prio nosuch", "prio")):
         text = f'multipaths {{\n\tmultipath {{\n\t\twwid "361"\n\t\t{line}\n\t}}\n}}\n'
-        (note,) = said(text)
+        (note,) = messages(text)
         assert note.startswith(f"{LOCAL_FILE_BROKEN}: /etc/multipath.conf, line 4, column ") and f": {keyword} " in note, note
-    (note,) = said("devices {\n\tdevice {\n\t\tvendor X\n\t\tproduct Y\n\t\tpath_checker nosuch\n\t}\n}\n")
+    (note,) = messages("devices {\n\tdevice {\n\t\tvendor X\n\t\tproduct Y\n\t\tpath_checker nosuch\n\t}\n}\n")
     assert "line 5" in note
-    (note,) = said("defaults {\n\tpolling_interval abc\n}\n")
+    (note,) = messages("defaults {\n\tpolling_interval abc\n}\n")
     assert "line 2" in note and "polling_interval" in note
 
 
-def test_faults_of_the_form_are_told() -> None:
-    assert any("never closed" in note for note in said("defaults {\n\tpolling_interval 5\n"))
-    assert any("closes nothing" in note for note in said("defaults {\n}\n}\n"))
+def test_syntax_errors_are_reported() -> None:
+    assert any("never closed" in note for note in messages("defaults {\n\tpolling_interval 5\n"))
+    assert any("closes nothing" in note for note in messages("defaults {\n}\n}\n"))
 
 
-def test_each_file_tells_a_few_and_counts_the_rest() -> None:
+def test_a_few_findings_per_file_are_listed_and_the_rest_counted() -> None:
     bad = "defaults {\n" + "\tpolling_interval abc\n" * 9 + "}\n"
     notes = [note.message for note in check_foreign_files({"/a.conf": bad, "/b.conf": GOOD, "/c.conf": bad})]
     assert len(notes) == 2 * (MAX_ERRORS_PER_FILE + 1)
@@ -82,11 +82,11 @@ def test_each_file_tells_a_few_and_counts_the_rest() -> None:
 
 
 def test_a_file_that_is_no_configuration_is_not_read() -> None:
-    assert said("}" * (MAX_OVERRIDES_BYTES + 1)) == []
+    assert messages("}" * (MAX_OVERRIDES_BYTES + 1)) == []
 
 
-def test_recorded_cases_of_values_that_break_are_told() -> None:
-    """Those of the real parser's objections that name a value or the form."""
+def test_recorded_cases_of_harmful_values_are_reported() -> None:
+    """Covers the warnings of the real parser that concern a value or the syntax."""
     for name in (
         "003_bad_int",
         "006_missing_close_brace_eof",
@@ -95,11 +95,11 @@ def test_recorded_cases_of_values_that_break_are_told() -> None:
         "036_brace_on_next_line",
     ):
         texts = [text for file, text in CASES[name]["files"].items() if file.startswith("conf.d/")]
-        assert any(said(text) for text in texts), name
+        assert any(messages(text) for text in texts), name
     for name in ("000_baseline", "030_defaults_three_files", "040_empty_file", "056_tab_and_space_mixes"):
-        assert not [note for text in CASES[name]["files"].values() for note in said(text)], name
+        assert not [note for text in CASES[name]["files"].values() for note in messages(text)], name
 
 
 @given(st.text(max_size=300) | st.lists(st.sampled_from(GOOD.splitlines()), max_size=20).map("\n".join))
 def test_any_text_is_read(text: str) -> None:
-    assert len(said(text)) <= MAX_ERRORS_PER_FILE + 1
+    assert len(messages(text)) <= MAX_ERRORS_PER_FILE + 1

@@ -1,4 +1,4 @@
-"""A disk that is full, from any moment on: the host has all of an apply, or nothing of it."""
+"""Atomicity of an apply when the disk fills up at any point."""
 
 import errno
 import os
@@ -22,7 +22,7 @@ FULL = OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
 
 class Disk:
-    """It has room for so many new files and transactions. A line still fits into the last block of the allow-list."""
+    """A disk with space for `room` new files and transactions. A line still fits into the last block of the allow-list."""
 
     def __init__(self, host: Any, patch: pytest.MonkeyPatch, room: int) -> None:
         self.room = room
@@ -79,12 +79,12 @@ async def test_all_or_nothing_whenever_the_disk_gets_full(another_host: Any, bef
             assert (await host.converge(*wanted)).state is ApplyState.IN_SYNC
             assert found in (nothing, (host.active, host.files())), room
             await host.converge(wanted[0])
-            assert host.active == [A], "the line was ours"
+            assert host.active == [A], "the line was managed"
         if disk.room >= 0:
             break
 
 
-async def test_going_back_needs_no_room(old_host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_rollback_needs_no_disk_space(old_host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     old_host.visible(A)
     async with old_host.running():
         await old_host.converge(*BEFORE)
@@ -102,7 +102,7 @@ async def test_going_back_needs_no_room(old_host: Any, monkeypatch: pytest.Monke
         assert old_host.files() == before
 
 
-async def test_lines_go_back_where_even_a_rename_needs_room(old_host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_lines_are_rolled_back_even_if_a_rename_needs_disk_space(old_host: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     rename = Path.rename
 
     def renaming(path: Path, to: Path) -> Path:

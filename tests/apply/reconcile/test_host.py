@@ -1,4 +1,4 @@
-"""The reconciler against the simulated multipathd, over its real socket: the usual course, failures, and a crash at every point."""
+"""The reconciler against the simulated multipathd on a real socket: normal operation, failures, and a crash at every point."""
 
 import copy
 import itertools
@@ -34,11 +34,11 @@ pytestmark = pytest.mark.anyio
 A, B, C, D, E, HAND = (f"3600000000000000{n}" for n in "abcdef")
 TIMING = DaemonTiming(reconfigure=10.0, settle=5.0, poll=0.005)
 IMPATIENT = DaemonTiming(reconfigure=10.0, settle=0.15, poll=0.005)
-"""For what stays wrong: the whole time to settle is waited out."""
+"""A short settle time for tests with a persistent error, which wait for all of it."""
 
 
 class Crash(BaseException):
-    """Stands for the death of the process."""
+    """A simulated crash of the process."""
 
 
 def lun_table(wwid: str, number: int, *, paths: int = 2, open_: bool = False) -> str:
@@ -53,7 +53,7 @@ def lun_table(wwid: str, number: int, *, paths: int = 2, open_: bool = False) ->
 
 
 class Host(SimulatedHost):
-    """One simulated host with what outlives the agent on it."""
+    """A simulated host with the files and records that survive a restart of the agent."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
@@ -64,8 +64,8 @@ class Host(SimulatedHost):
         self.attached: frozenset[str] = frozenset()
         self.visible()
 
-    def stands_at(self, root: Path) -> None:
-        super().stands_at(root)
+    def set_root(self, root: Path) -> None:
+        super().set_root(root)
         self.paths = HostPaths(self.etc, root / "state", root / "mapper", root / "sys")
 
     def visible(self, *wwids: str, opened: Iterable[str] = ()) -> None:
@@ -73,16 +73,16 @@ class Host(SimulatedHost):
         self.luns.write_text("".join(lun_table(w, n, open_=w in opened) for n, w in enumerate(chosen)))
 
     def copied(self, root: Path) -> "Host":
-        """Another host with the same files and records. The daemon of neither runs at that time."""
+        """Return a new host with copies of the files and records. The daemon must not be running."""
         shutil.copytree(self.root, root)
         other = copy.copy(self)
-        other.stands_at(root)
+        other.set_root(root)
         other.records = copy.deepcopy(self.records)
         other.used = dict(self.used)
         return other
 
     async def read_files(self) -> None:
-        """Somebody else has the daemon read its files."""
+        """Reconfigure the daemon from outside Pathmesh."""
         daemon = DaemonControl(self.client, TIMING)
         await daemon.reconfigure()
         await daemon.wait_idle()
@@ -112,7 +112,7 @@ class Host(SimulatedHost):
         return {path.name: path.read_bytes() for path in self.paths.conf_dir.iterdir()} if self.paths.conf_dir.is_dir() else {}
 
     async def state(self) -> Mapping[str, object]:
-        """Everything that must be the same however an apply came about."""
+        """Return the state that must be the same after an apply, whether or not it was interrupted."""
         remembered = await self.remembered()
         outcome = remembered.outcome
         return {
@@ -161,8 +161,8 @@ def dying_at(point: str) -> Callable[[str], None]:
     return reach
 
 
-def hand_made(host: Host) -> None:
-    """Two lines of somebody else, and one that was disabled."""
+def write_foreign_lines(host: Host) -> None:
+    """Write an allow-list with two foreign lines and one disabled line."""
     host.paths.wwids.write_bytes(WWIDS_FILE_HEADER + f"/{HAND}/\n#{A}/\n/{C}/\n".encode())
 
 
@@ -182,7 +182,7 @@ async def test_from_nothing_to_in_sync_and_idempotent(host: Host) -> None:
 
 
 async def test_hand_made_lines_are_never_adopted_nor_removed(host: Host) -> None:
-    hand_made(host)
+    write_foreign_lines(host)
     async with host.running():
         assert (await host.converge(FIRST)).added == (A, B, E)
         await host.converge(desired(Lun(A), digest="d3"))
@@ -202,7 +202,7 @@ async def test_a_hand_removed_line_comes_back_and_a_duplicate_stays(host: Host) 
         outcome = await host.converge(FIRST)
         assert (outcome.state, outcome.added) == (ApplyState.IN_SYNC, (A,))
         await host.converge(desired(Lun(A), digest="d3"))
-        assert host.active == [A, B], "the second line for B is somebody else's"
+        assert host.active == [A, B], "the second line for B is foreign"
         assert (await host.remembered()).owned.keys() == {A}
 
 
@@ -216,7 +216,7 @@ async def test_names_are_swapped_in_two_steps(host: Host) -> None:
 
 
 async def test_names_that_stuck_in_a_swap_are_freed_though_the_files_are_right(host: Host) -> None:
-    """The daemon was told while it had something else to do, refused the names, and never tries again by itself."""
+    """The daemon was reconfigured while busy and refused the names. It never retries on its own."""
     swapped = desired(Lun(A, "b"), Lun(B, "a"), Lun(E), Lun(HAND), digest="d2")
     async with host.running():
         await host.converge(FIRST)
@@ -237,31 +237,31 @@ def named(names: Mapping[str, str]) -> str:
 
 
 async def reread(host: Host, *texts: str) -> None:
-    """Somebody writes a file and has the daemon read it, once for each text; an empty one is no file."""
+    """Write each text to a foreign file and reconfigure the daemon. An empty text deletes the file."""
     local = host.paths.conf_dir / "99-local.conf"
     for text in texts:
         local.write_text(text) if text else local.unlink()
         await host.read_files()
 
 
-async def test_names_that_another_file_swaps_are_told_and_not_fought_for(host: Host) -> None:
+async def test_aliases_swapped_by_another_file_are_reported_and_left_alone(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.timing = IMPATIENT
         await reread(host, named({A: "neutral"}), named({A: "neutral", B: "a"}), named({A: "b", B: "a"}))
         assert (await host.names())[A] == "b" and (await host.names())[B] == "a"
-        told = []
+        reconfigures = []
         for _ in range(3):
             outcome = await host.converge(FIRST)
             assert {error.code for error in outcome.errors} == {"overridden-locally"}, outcome.errors
-            told.append(host.reconfigures)
-        assert told[1:] == [0, 0], "telling it again would change nothing"
+            reconfigures.append(host.reconfigures)
+        assert reconfigures[1:] == [0, 0], "another reconfigure would change nothing"
         await reread(host, "")
         assert (await host.converge(FIRST)).state is ApplyState.IN_SYNC
         assert await host.names() == {A: "a", B: "b", E: E, HAND: HAND}
 
 
-async def test_a_name_that_was_taken_while_the_files_were_read_is_given_once_it_is_free(host: Host) -> None:
+async def test_an_alias_in_use_during_the_reconfigure_is_assigned_once_it_is_free(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.timing = IMPATIENT
@@ -275,8 +275,8 @@ async def test_a_name_that_was_taken_while_the_files_were_read_is_given_once_it_
 
 @pytest.mark.parametrize("wanted", [FIRST, SECOND, EMPTY], ids=["first", "change", "teardown"])
 @pytest.mark.parametrize("before", [None, FIRST], ids=["nothing", "first"])
-async def test_a_preview_says_what_an_apply_then_does(host: Host, before: DesiredState | None, wanted: DesiredState) -> None:
-    hand_made(host)
+async def test_a_preview_matches_the_following_apply(host: Host, before: DesiredState | None, wanted: DesiredState) -> None:
+    write_foreign_lines(host)
     async with host.running():
         await host.ask("reconfigure")
         if before is not None:
@@ -293,7 +293,7 @@ async def test_a_preview_says_what_an_apply_then_does(host: Host, before: Desire
         assert set(shown.released) == names.keys() - after.keys()
 
 
-async def test_a_preview_says_why_nothing_would_be_written_and_what_is_not_known(host: Host) -> None:
+async def test_a_preview_reports_blockers_and_unknowns(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
         edited = host.files()[MAIN_DROP_IN] + b"# my note\n"
@@ -307,7 +307,7 @@ async def test_a_preview_says_why_nothing_would_be_written_and_what_is_not_known
     assert (blind.daemon, blind.append, blind.renamed) == (False, (D,), {})
 
 
-async def test_an_edit_that_means_nothing_to_multipathd_writes_no_file_and_tells_nobody(host: Host) -> None:
+async def test_an_edit_irrelevant_to_multipathd_causes_no_write_and_no_reconfigure(host: Host) -> None:
     def stamps() -> dict[str, tuple[int, int]]:
         return {str(path): (path.stat().st_ino, path.stat().st_mtime_ns) for path in (host.paths.conf_dir, *host.paths.conf_dir.iterdir())}
 
@@ -323,7 +323,7 @@ async def test_an_edit_that_means_nothing_to_multipathd_writes_no_file_and_tells
         assert (changed.state, changed.applied, changed.changed, host.reconfigures) == (ApplyState.IN_SYNC, "d11", True, 1)
         assert b"# digest d11" in host.files()[MAIN_DROP_IN]
         assert (await host.converge(desired(digest="d12"))).state is ApplyState.IN_SYNC
-        assert host.files() == {}, "it was still known as ours"
+        assert host.files() == {}, "the file was still recognized as managed"
 
 
 async def test_a_line_in_use_is_put_back_and_deferred(host: Host) -> None:
@@ -344,7 +344,7 @@ async def test_a_line_in_use_is_put_back_and_deferred(host: Host) -> None:
         assert (later.errors, later.removed, host.active) == ((), (B,), [A])
 
 
-async def test_force_tries_a_deferred_line_at_once_and_teardown_waits(host: Host) -> None:
+async def test_force_retries_a_deferred_line_immediately_and_teardown_waits(host: Host) -> None:
     host.visible(A, B, E, HAND, opened=[B])
     async with host.running():
         await host.converge(FIRST)
@@ -358,7 +358,7 @@ async def test_force_tries_a_deferred_line_at_once_and_teardown_waits(host: Host
         assert (host.reconfigures, await host.names()) == (1, {})
 
 
-async def test_a_conflict_or_ignorance_prunes_nothing(host: Host) -> None:
+async def test_nothing_is_pruned_during_a_conflict_or_without_permission_to_remove(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
         blocked = await host.converge(desired(Lun(A, "a"), digest="d3", blocked=[B]))
@@ -419,7 +419,7 @@ async def test_a_configuration_that_kills_maps_is_rolled_back(host: Host) -> Non
 
 
 def broken() -> DesiredState:
-    """A file that no validation lets through: the kernel refuses the table, and multipathd drops the unused map."""
+    """Return a state that validation would refuse. The kernel rejects the table, and multipathd drops the unused map."""
     content = FIRST.rendered.files[MAIN_DROP_IN].content.replace(b'alias "a"', b'alias "a"\n\t\tpath_selector "nonsense 0"')
     return DesiredState("bad", replace(FIRST.rendered, files={MAIN_DROP_IN: RenderedFile(content, 0o644)}), FIRST.allow_list, True)
 
@@ -429,7 +429,7 @@ DEVNODES, PROTOCOL = ('blacklist {\n\tdevnode "^sd"\n}\n', 'blacklist {\n\tproto
 
 @pytest.mark.parametrize("rule", [DEVNODES, PROTOCOL])
 async def test_a_blacklist_that_takes_working_maps_is_rolled_back(host: Host, rule: str) -> None:
-    """multipathd does not list what it hides: the kernel says that the disks are there. A LUN that came with it changes nothing."""
+    """multipathd does not list hidden disks, but the kernel shows that they exist. A LUN added by the same edit makes no difference."""
     host.attached = frozenset({A, B, D, E, HAND})
     async with host.running():
         await host.converge(FIRST)
@@ -455,8 +455,8 @@ async def test_a_map_in_use_that_is_configured_no_more_is_watched_too(host: Host
         assert OVERRIDES_DROP_IN not in host.files() and (await host.names()).keys() == {A, E}
 
 
-async def test_a_rule_that_hides_a_map_of_others_writes_nothing(host: Host) -> None:
-    hand_made(host)
+async def test_a_rule_that_hides_a_foreign_map_writes_nothing(host: Host) -> None:
+    write_foreign_lines(host)
     host.visible(A, B, C)
     wanted = desired(Lun(A), digest="d", overrides=f'blacklist {{\n\twwid "{C}"\n}}\n')
     async with host.running():
@@ -472,9 +472,9 @@ async def test_a_rule_that_hides_a_map_of_others_writes_nothing(host: Host) -> N
         assert (await host.names()).keys() == {A, C}
 
 
-async def test_a_map_of_others_that_went_is_rolled_back(host: Host) -> None:
-    """Whatever the check before the write made of it."""
-    hand_made(host)
+async def test_the_loss_of_a_foreign_map_causes_a_rollback(host: Host) -> None:
+    """The rollback does not depend on the result of the preflight check."""
+    write_foreign_lines(host)
     host.attached = frozenset({A, B, C, E, HAND})
     async with host.running():
         await host.ask("reconfigure")
@@ -528,7 +528,7 @@ async def test_a_map_in_use_keeps_its_exception_from_a_local_blacklist(host: Hos
         assert ((await host.converge(EMPTY)).state, host.files().keys(), host.active) == (ApplyState.IN_SYNC, {"10-local.conf"}, [])
 
 
-async def test_options_of_a_lun_in_use_go_only_with_knowledge(host: Host) -> None:
+async def test_options_of_a_lun_in_use_are_removed_only_with_permission_to_remove(host: Host) -> None:
     async with host.running():
         await host.converge(desired(Lun(A, "a", options={"no_path_retry": "18"}), Lun(B, "b")))
         host.used[A] = "swap"
@@ -540,7 +540,7 @@ async def test_options_of_a_lun_in_use_go_only_with_knowledge(host: Host) -> Non
 
 
 async def test_a_teardown_waits_for_the_names_in_use_of_hand_made_lines_too(host: Host) -> None:
-    hand_made(host)
+    write_foreign_lines(host)
     async with host.running():
         await host.ask("reconfigure")
         await host.converge(desired(Lun(A, "a"), Lun(HAND, "rootdisk"), digest="d1"))
@@ -559,7 +559,7 @@ async def test_a_teardown_waits_for_the_names_in_use_of_hand_made_lines_too(host
 
 @pytest.mark.parametrize("wanted", [desired(*REST, digest="d3"), EMPTY], ids=["removed", "teardown"])
 async def test_a_crash_while_a_name_is_in_use_is_survived(tmp_path: Path, wanted: DesiredState) -> None:
-    start, points, end = await reached(tmp_path, Case(FIRST, wanted, used={A: "mounted on /"}))
+    start, points, end = await run_uninterrupted(tmp_path, Case(FIRST, wanted, used={A: "mounted on /"}))
     assert points and end["names"][A] == "a"  # type: ignore[index]
     for number, point in enumerate(points):
         host = start.copied(tmp_path / str(number))
@@ -586,7 +586,7 @@ async def test_a_name_that_a_rollback_puts_back_stays(host: Host) -> None:
 
 
 async def test_a_new_lun_whose_map_is_in_use_under_another_name_writes_nothing(host: Host) -> None:
-    hand_made(host)
+    write_foreign_lines(host)
     (host.paths.conf_dir).mkdir()
     (host.paths.conf_dir / "10-local.conf").write_text(f'multipaths {{\n\tmultipath {{\n\t\twwid "{HAND}"\n\t\talias "root"\n\t}}\n}}\n')
     host.used[HAND] = "mounted on /"
@@ -596,7 +596,7 @@ async def test_a_new_lun_whose_map_is_in_use_under_another_name_writes_nothing(h
         assert (refused.state, [(e.code, e.wwid) for e in refused.errors]) == (ApplyState.FAILED, [("foreign-map-affected", HAND)])
         assert "'root'" in refused.errors[0].message and "--alias root," in refused.errors[0].hint
         assert (MAIN_DROP_IN in host.files(), await host.names()) == (False, {HAND: "root", C: C})
-        for lun in (Lun(HAND), Lun(HAND, "root")):  # the other file's name stays, or ours is the same
+        for lun in (Lun(HAND), Lun(HAND, "root")):  # the other file's name stays, or the configured alias is the same
             assert (await host.converge(desired(lun, digest=f"d-{lun.alias}"))).state is ApplyState.IN_SYNC
             assert (await host.names())[HAND] == "root"
             await host.converge(EMPTY)
@@ -604,7 +604,7 @@ async def test_a_new_lun_whose_map_is_in_use_under_another_name_writes_nothing(h
         assert (outcome.state, (await host.names())[HAND]) == (ApplyState.IN_SYNC, "rootdisk")
 
 
-async def test_a_file_that_beats_the_overrides_is_named(host: Host) -> None:
+async def test_a_file_that_takes_precedence_over_the_overrides_is_named(host: Host) -> None:
     local = host.paths.conf_dir / "99-local.conf"
     host.paths.conf_dir.mkdir()
     device = 'devices {{\n\tdevice {{\n\t\tvendor "LAB"\n\t\tproduct "SAN"\n\t\tno_path_retry {}\n\t}}\n}}\n'
@@ -627,7 +627,7 @@ async def test_a_file_that_beats_the_overrides_is_named(host: Host) -> None:
 
 
 async def test_a_first_apply_that_fails_leaves_no_file(host: Host) -> None:
-    hand_made(host)
+    write_foreign_lines(host)
     async with host.running():
         await host.ask("reconfigure")
         host.timing = IMPATIENT
@@ -635,7 +635,7 @@ async def test_a_first_apply_that_fails_leaves_no_file(host: Host) -> None:
         outcome = await host.converge(DesiredState("bad", replace(FIRST.rendered, files={MAIN_DROP_IN: main}), FIRST.allow_list, True))
         assert outcome.state is ApplyState.FAILED
         assert host.files() == {}
-        assert {A, B, E, C, HAND} == set(host.active), "lines that were added stay: they are ours"
+        assert {A, B, E, C, HAND} == set(host.active), "added lines remain and are managed"
         assert (await host.remembered()).owned.keys() == {A, B, E}
         assert (await host.converge(EMPTY)).state is ApplyState.IN_SYNC
         assert set(host.active) == {C, HAND}
@@ -670,7 +670,7 @@ async def test_without_multipath_tools(host: Host) -> None:
 
 
 async def test_teardown_without_multipath_tools(host: Host) -> None:
-    hand_made(host)
+    write_foreign_lines(host)
     async with host.running():
         await host.converge(FIRST)
     outcome = await host.converge(EMPTY)
@@ -682,7 +682,7 @@ async def test_teardown_without_multipath_tools(host: Host) -> None:
     assert (quiet.state, quiet.changed) == (ApplyState.NOT_APPLICABLE, False)
 
 
-async def test_an_alias_that_is_taken_writes_nothing(host: Host) -> None:
+async def test_an_alias_that_is_already_in_use_writes_nothing(host: Host) -> None:
     (host.root / "mapper").mkdir()
     (host.root / "mapper" / "a").touch()
     async with host.running():
@@ -709,11 +709,11 @@ async def test_lost_records_make_everything_foreign(host: Host) -> None:
         assert (same.state, same.added) == (ApplyState.IN_SYNC, ())
         assert (await host.remembered()).owned == {}
         changed = await host.converge(desired(Lun(A), digest="d3"))
-        assert changed.state is ApplyState.IN_SYNC, "a file of exactly the wanted bytes was verified and is ours again"
+        assert changed.state is ApplyState.IN_SYNC, "a file with exactly the desired content is verified and managed again"
         assert host.active == sorted([A, B, E, HAND])
 
 
-async def test_the_kept_copies_say_which_files_are_ours_when_the_records_are_lost(host: Host) -> None:
+async def test_backups_identify_managed_files_when_the_records_are_lost(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
         host.records = MemoryRecords()
@@ -721,12 +721,12 @@ async def test_the_kept_copies_say_which_files_are_ours_when_the_records_are_los
         outcome = await host.converge(SECOND)
         assert (outcome.state, [e.code for e in outcome.errors]) == (ApplyState.IN_SYNC, [])
         assert host.files() == {name: file.content for name, file in SECOND.rendered.files.items()}
-        assert (await host.remembered()).owned.keys() == {D}, "lines of the allow-list are ours only by what is noted of them"
+        assert (await host.remembered()).owned.keys() == {D}, "only recorded allow-list lines are managed"
 
 
 @pytest.mark.parametrize("point", [None, "apply.install.renamed"])
-async def test_records_that_were_put_back_do_not_disown_what_was_written_since(host: Host, point: str | None) -> None:
-    """Also when the copy was made in the middle of an attempt, so that it has an open journal."""
+async def test_restored_records_do_not_disown_files_written_since(host: Host, point: str | None) -> None:
+    """This includes a copy that was made during an attempt and therefore has an open journal."""
     third = desired(Lun(A, "three"), Lun(B), Lun(E), Lun(HAND), digest="d3")
     async with host.running():
         await host.converge(FIRST)
@@ -743,7 +743,7 @@ async def test_records_that_were_put_back_do_not_disown_what_was_written_since(h
         assert host.files() == {name: file.content for name, file in FIRST.rendered.files.items()}
 
 
-async def test_a_file_that_is_not_the_kept_copy_stays_foreign_when_the_records_are_lost(host: Host) -> None:
+async def test_a_file_that_differs_from_its_backup_stays_foreign_when_the_records_are_lost(host: Host) -> None:
     async with host.running():
         await host.converge(FIRST)
         path = host.paths.conf_dir / MAIN_DROP_IN
@@ -754,7 +754,7 @@ async def test_a_file_that_is_not_the_kept_copy_stays_foreign_when_the_records_a
         assert path.read_bytes().endswith(b"# by hand\n")
 
 
-async def test_what_cannot_be_written_is_named_and_nothing_is_half_done(host: Host) -> None:
+async def test_a_write_failure_is_reported_and_leaves_no_partial_state(host: Host) -> None:
     host.paths.conf_dir.write_text("not a directory")
     async with host.running():
         outcome = await host.converge(FIRST)
@@ -771,7 +771,7 @@ async def test_what_cannot_be_written_is_named_and_nothing_is_half_done(host: Ho
 
 @dataclass(frozen=True)
 class Case:
-    """An apply to be interrupted, on a host that has the configuration `before` already."""
+    """An apply to interrupt, on a host that already has the configuration `before`."""
 
     before: DesiredState | None
     wanted: DesiredState
@@ -779,9 +779,9 @@ class Case:
     used: Mapping[str, str] = field(default_factory=dict)
 
     async def start(self, root: Path) -> Host:
-        """The host on which it begins, to be copied for each crash."""
+        """Return the initial host, which is copied for each crash."""
         host = Host(root)
-        hand_made(host)
+        write_foreign_lines(host)
         async with host.running():
             if self.before is not None:
                 assert (await host.converge(self.before)).state is ApplyState.IN_SYNC
@@ -799,7 +799,7 @@ CASES = {
 
 
 def crash_at(number: int) -> Callable[[str], None]:
-    """Dies at the call with that number, counted from 0."""
+    """Return a failpoint hook that crashes at call `number`, counted from 0."""
     calls = itertools.count()
 
     def reach(name: str) -> None:
@@ -809,8 +809,8 @@ def crash_at(number: int) -> Callable[[str], None]:
     return reach
 
 
-async def reached(tmp_path: Path, case: Case) -> tuple[Host, list[str], Mapping[str, object]]:
-    """The host on which a case begins, the points that an undisturbed run reaches from there, and how it ends."""
+async def run_uninterrupted(tmp_path: Path, case: Case) -> tuple[Host, list[str], Mapping[str, object]]:
+    """Return the initial host of a case, the failpoints that an uninterrupted run reaches, and its final state."""
     start = await case.start(tmp_path / "start")
     host = start.copied(tmp_path / "undisturbed")
     async with host.running():
@@ -822,7 +822,7 @@ async def reached(tmp_path: Path, case: Case) -> tuple[Host, list[str], Mapping[
 @pytest.mark.parametrize("case", CASES)
 async def test_a_crash_at_any_point_is_survived(tmp_path: Path, case: str) -> None:
     wanted = CASES[case].wanted
-    start, points, end = await reached(tmp_path, CASES[case])
+    start, points, end = await run_uninterrupted(tmp_path, CASES[case])
     for number, point in enumerate(points):
         host = start.copied(tmp_path / str(number))
         async with host.running():
@@ -842,7 +842,7 @@ async def test_a_crash_at_any_point_is_survived(tmp_path: Path, case: str) -> No
 @pytest.mark.parametrize("case", CASES)
 async def test_after_a_crash_another_configuration_may_be_wanted(tmp_path: Path, case: str) -> None:
     wanted = CASES[case].wanted
-    start, points, _ = await reached(tmp_path, CASES[case])
+    start, points, _ = await run_uninterrupted(tmp_path, CASES[case])
     other = desired(Lun(A, "other"), Lun(C), digest="d7")
     for number, point in enumerate(points):
         host = start.copied(tmp_path / str(number))
@@ -861,16 +861,16 @@ async def test_after_a_crash_another_configuration_may_be_wanted(tmp_path: Path,
 
 
 class Steps:
-    """Counts what an attempt does to the world, each write twice: before it and after it, and in the middle where that is possible.
+    """A recorder of the side effects of an attempt, with a step before, after and, if possible, in the middle of each write.
 
-    Steps are transactions, what the daemon is told, and calls that change files. The reconciler makes these in threads of their own, the
-    simulated daemon in this one, which so is left out.
+    The side effects are transactions, reconfigure commands and calls that change files. The reconciler changes files in worker
+    threads. The simulated daemon runs in the main thread, so calls from that thread are ignored.
     """
 
     def __init__(self, host: Host, patch: pytest.MonkeyPatch, dies_at: int = -1) -> None:
         self.seen: list[str] = []
-        self.worlds: list[object] = []
-        """What a process that dies at each step leaves behind: files, records, and whether the daemon was told."""
+        self.crash_states: list[object] = []
+        """The state that a crash at each step leaves behind: files, records, and the number of reconfigure commands."""
         self._host = host
         self._dies_at = dies_at
         self._lock = threading.Lock()
@@ -885,7 +885,7 @@ class Steps:
             self.seen.append(name)
             if self._dies_at < 0:
                 files = {path: (path.stat().st_mode, path.read_bytes()) for path in self._host.root.rglob("*") if path.is_file()}
-                self.worlds.append((files, copy.deepcopy(vars(self._host.records)), self.seen.count("after reconfigure")))
+                self.crash_states.append((files, copy.deepcopy(vars(self._host.records)), self.seen.count("after reconfigure")))
             elif len(self.seen) - 1 == self._dies_at:
                 raise Crash(name)
 
@@ -916,9 +916,9 @@ class Steps:
         return call
 
     def _asked(self, real: Callable[[str], Any]) -> Callable[[str], Any]:
-        """Other questions change nothing, and how often they are asked depends on how long the daemon takes."""
-        told = self._awaited("reconfigure", real)
-        return lambda command: told(command) if command == "reconfigure" else real(command)
+        """Record only `reconfigure`. Other commands change nothing, and their number depends on the speed of the daemon."""
+        recorded = self._awaited("reconfigure", real)
+        return lambda command: recorded(command) if command == "reconfigure" else real(command)
 
     def _awaited(self, name: str, real: Callable[..., Any]) -> Callable[..., Any]:
         async def call(*args: Any, **kwargs: Any) -> Any:
@@ -930,15 +930,15 @@ class Steps:
         return call
 
 
-def telling(steps: Steps) -> Iterator[int]:
-    """The first and the last of all steps in a row at which the same is left behind, as nearly always between two writes."""
-    for _, row in itertools.groupby(range(len(steps.seen)), lambda number: steps.worlds[number]):
+def distinct_steps(steps: Steps) -> Iterator[int]:
+    """Yield the first and last step of each run of steps that leave the same state, which is usual between two writes."""
+    for _, row in itertools.groupby(range(len(steps.seen)), lambda number: steps.crash_states[number]):
         numbers = list(row)
         yield from sorted({numbers[0], numbers[-1]})
 
 
-def nothing_between(host: Host, case: Case) -> None:
-    """What a dead agent left is whole: each file is an old or a new one, and what others wrote is there."""
+def assert_old_or_new(host: Host, case: Case) -> None:
+    """Assert that after a crash each file is a complete old or new version, and that the foreign lines remain."""
     rendered = [side.rendered for side in (case.before, case.wanted) if side is not None]
     sides = [side.files for side in rendered]
     nameless = {
@@ -955,7 +955,7 @@ def nothing_between(host: Host, case: Case) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("every", [False, True], ids=["telling", "every"])
+@pytest.mark.parametrize("every", [False, True], ids=["distinct", "every"])
 @pytest.mark.parametrize("case", CASES)
 async def test_a_crash_at_every_step_leaves_the_old_or_the_new_state(tmp_path: Path, case: str, every: bool) -> None:
     wanted, back = CASES[case].wanted, CASES[case].before
@@ -968,7 +968,7 @@ async def test_a_crash_at_every_step_leaves_the_old_or_the_new_state(tmp_path: P
             await host.converge(wanted)
         end = await host.state()
     assert len(steps.seen) > 20
-    for turn, number in enumerate(range(len(steps.seen)) if every else telling(steps)):
+    for turn, number in enumerate(range(len(steps.seen)) if every else distinct_steps(steps)):
         host = start.copied(tmp_path / str(number))
         async with host.running():
             with pytest.MonkeyPatch.context() as patch:
@@ -976,14 +976,14 @@ async def test_a_crash_at_every_step_leaves_the_old_or_the_new_state(tmp_path: P
                 with pytest.raises(Crash):
                     await host.agent(lambda _: None).converge(wanted)
             where = f"{dying.seen[-1]} (step {number} of {len(steps.seen)}: {steps.seen[number]})"
-            nothing_between(host, CASES[case])
+            assert_old_or_new(host, CASES[case])
             after = host.agent()
             await after.recover()
-            nothing_between(host, CASES[case])
+            assert_old_or_new(host, CASES[case])
             if turn % 2 and back is not None:
                 host.timing = TIMING
                 outcome = await after.converge(back)
-                if outcome.errors:  # the daemon had not done yet what the dead agent told it; the next attempt comes by itself
+                if outcome.errors:  # The reconfigure from before the crash was still running. The agent retries automatically.
                     outcome = await after.converge(back)
                 assert (outcome.state, outcome.errors) == (ApplyState.IN_SYNC, ()), where
                 found = await host.state()
@@ -999,17 +999,17 @@ async def test_a_crash_at_every_step_leaves_the_old_or_the_new_state(tmp_path: P
 async def test_the_crash_cases_reach_every_point(tmp_path: Path) -> None:
     seen = set()
     for case in CASES:
-        _, points, _ = await reached(tmp_path / case, CASES[case])
+        _, points, _ = await run_uninterrupted(tmp_path / case, CASES[case])
         seen |= set(points)
     assert seen == {name for name in FAILPOINTS if name.startswith("apply.")}
 
 
-async def test_a_line_that_others_wrote_during_the_crash_stays_theirs(host: Host) -> None:
+async def test_a_line_that_another_program_wrote_during_the_crash_stays_foreign(host: Host) -> None:
     def crash(name: str) -> None:
         if name == "apply.files.allow_list_file.owned":
             raise Crash(name)
 
-    hand_made(host)
+    write_foreign_lines(host)
     async with host.running():
         with pytest.raises(Crash):
             await host.agent(crash).converge(FIRST)

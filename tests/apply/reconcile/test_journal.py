@@ -1,4 +1,4 @@
-"""Whose line is it after a crash: ours only if our append is all that changed."""
+"""Ownership of allow-list lines after a crash: a line is managed only if the journaled append is the only change."""
 
 import hashlib
 
@@ -32,7 +32,7 @@ def interrupted(before: bytes = BEFORE, wwids: tuple[str, ...] = ("361", "362"))
     return JournalState(journal=Journal("d", {}, appending), owned=owned), payload
 
 
-def test_an_append_that_happened_is_ours() -> None:
+def test_a_completed_append_is_managed() -> None:
     remembered, payload = interrupted()
     confirmed, forgotten = resolve_unconfirmed(remembered, BEFORE + payload)
     assert confirmed == {"361": OwnedLine(1.0, "d", True), "362": OwnedLine(1.0, "d", True)}
@@ -57,7 +57,7 @@ def test_a_part_of_the_append_proves_nothing() -> None:
         assert resolve_unconfirmed(remembered, BEFORE + payload[:end]) == ({}, frozenset({"361", "362"}))
 
 
-def test_an_append_that_broke_off_inside_a_line_is_told_from_lines_of_others() -> None:
+def test_a_torn_append_is_distinguished_from_foreign_lines() -> None:
     remembered, payload = interrupted()
     cuts = {end for end in range(len(payload) + 1) if size_before_torn_append(remembered, BEFORE + payload[:end]) == len(BEFORE)}
     assert {payload[:end] for end in cuts} == {b"/", b"/3", b"/36", b"/361", *(b"/361/\n" + b for b in (b"/", b"/3", b"/36", b"/362"))}
@@ -76,23 +76,23 @@ def test_only_an_open_append_can_be_torn() -> None:
     assert size_before_torn_append(JournalState(owned=remembered.owned), half) is None
 
 
-def test_lines_that_were_enabled_in_place_are_ours_if_nothing_else_changed() -> None:
+def test_lines_enabled_in_place_are_managed_if_nothing_else_changed() -> None:
     before = BEFORE + b"#361/\n#363/\n"
     addition = AllowList(before).addition({"361", "362", "363"})
     appending = AppendIntent(len(before), hashlib.sha256(before).hexdigest(), addition.payload, ("362",), addition.enable)
     remembered = JournalState(journal=Journal("d", {}, appending), owned=dict.fromkeys(("361", "362", "363"), ROW))
 
-    def ours(content: bytes) -> set[str]:
+    def managed(content: bytes) -> set[str]:
         confirmed, forgotten = resolve_unconfirmed(remembered, content)
         assert confirmed.keys() | forgotten == {"361", "362", "363"}
         return set(confirmed)
 
     enabled = BEFORE + b"/361/\n/363/\n"
-    assert ours(before) == set()
-    assert ours(BEFORE + b"/361/\n#363/\n") == {"361"}
-    assert ours(enabled) == ours(enabled + b"/other/\n") == {"361", "363"}
-    assert ours(enabled + addition.payload) == {"361", "362", "363"}
-    assert ours(enabled.replace(b"hand", b"HAND")) == set()
+    assert managed(before) == set()
+    assert managed(BEFORE + b"/361/\n#363/\n") == {"361"}
+    assert managed(enabled) == managed(enabled + b"/other/\n") == {"361", "363"}
+    assert managed(enabled + addition.payload) == {"361", "362", "363"}
+    assert managed(enabled.replace(b"hand", b"HAND")) == set()
     assert size_before_torn_append(remembered, enabled + addition.payload[:3]) == len(before)
 
 
@@ -104,7 +104,7 @@ def test_rows_without_a_journal_are_forgotten_and_confirmed_ones_stay() -> None:
 
 
 @given(st.binary(max_size=60), st.binary(max_size=60))
-def test_no_content_but_ours_ever_confirms(before: bytes, after: bytes) -> None:
+def test_only_the_journaled_content_confirms_ownership(before: bytes, after: bytes) -> None:
     remembered, payload = interrupted(before)
     confirmed, forgotten = resolve_unconfirmed(remembered, after)
     assert confirmed.keys() | forgotten == {"361", "362"}
@@ -130,14 +130,14 @@ async def test_records_survive() -> None:
 
 
 @pytest.mark.anyio
-async def test_unreadable_records_make_nothing_ours() -> None:
+async def test_unreadable_records_make_nothing_managed() -> None:
     records = MemoryRecords()
     await records.change(JOURNAL_KIND, {"journal": b"\xff", "committed": b"junk", "outcome": b"", "pruning": b"\x01"})
     await records.change(OWNERSHIP_KIND, {"361": b"\x00"})
     assert await JournalStore(records).load() == JournalState()
 
 
-def test_the_hashes_that_make_a_file_ours() -> None:
+def test_the_hashes_that_make_a_file_managed() -> None:
     committed = CommittedFiles({"a": "c"})
     assert JournalState(committed=committed).known_hashes("a") == ("c",)
     assert JournalState(journal=JOURNAL, committed=committed).known_hashes("a") == ("c", "g", "h")

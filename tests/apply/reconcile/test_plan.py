@@ -1,4 +1,4 @@
-"""What is to be done, and what may not be."""
+"""Planning of an apply: the required changes and the forbidden ones."""
 
 import re
 from collections.abc import Mapping
@@ -42,7 +42,7 @@ def files(model: Model, digest: str = "d") -> dict[str, bytes]:
     return {name: file.content for name, file in desired(model, digest).rendered.files.items()}
 
 
-def remembering(present: dict[str, bytes], *owned: str) -> JournalState:
+def journal_state(present: dict[str, bytes], *owned: str) -> JournalState:
     committed = CommittedFiles({name: sha256(content) for name, content in present.items()})
     return JournalState(committed=committed, owned={wwid: OwnedLine(0.0, "d", True) for wwid in owned})
 
@@ -52,14 +52,14 @@ def plan(
 ) -> ReconcilePlan:
     present = files(before)
     wanted = desired(after, may_remove=may_remove, kept=kept)
-    return make_plan(wanted, present, AllowList(allowed), remembering(present, *owned))
+    return make_plan(wanted, present, AllowList(allowed), journal_state(present, *owned))
 
 
 A, B = Lun("361", alias="a"), Lun("362", alias="b")
 NOTHING = a_model()
 
 
-def test_the_names_of_luns_that_go_are_those_of_the_verified_file() -> None:
+def test_the_aliases_of_removed_luns_come_from_the_verified_file() -> None:
     verified = desired(a_model(A, B, Lun("363"))).rendered.files
     assert leaving_names(desired(a_model(B)), verified, ()) == {"361": "a"}
     assert leaving_names(desired(NOTHING), verified, ()) == {"361": "a", "362": "b"}
@@ -68,14 +68,14 @@ def test_the_names_of_luns_that_go_are_those_of_the_verified_file() -> None:
     assert leaving_names(desired(NOTHING), {}, ()) == {}
 
 
-def test_a_name_that_stays_alone_is_a_loss_of_what_else_there_was() -> None:
+def test_retaining_only_the_alias_counts_as_removing_the_other_options() -> None:
     before = a_model(Lun("361", alias="a", options={"no_path_retry": "18"}), B)
     kept = render_drop_ins(a_model(B), digest="d", tools_version=(0, 9, 4), retained={"361": "a"})
     wanted = replace(desired(a_model(B), may_remove=False), rendered=kept)
-    assert make_plan(wanted, files(before), AllowList(b""), remembering(files(before))).hold is PlanHold.IGNORANT
+    assert make_plan(wanted, files(before), AllowList(b""), journal_state(files(before))).hold is PlanHold.IGNORANT
     bare = {name: file.content for name, file in kept.files.items()}
-    assert make_plan(wanted, bare, AllowList(b""), remembering(bare)).hold is PlanHold.NOTHING
-    assert make_plan(desired(a_model(B), may_remove=False), bare, AllowList(b""), remembering(bare)).hold is PlanHold.IGNORANT
+    assert make_plan(wanted, bare, AllowList(b""), journal_state(bare)).hold is PlanHold.NOTHING
+    assert make_plan(desired(a_model(B), may_remove=False), bare, AllowList(b""), journal_state(bare)).hold is PlanHold.IGNORANT
 
 
 def test_a_first_installation() -> None:
@@ -88,10 +88,10 @@ def test_nothing_to_do() -> None:
     assert not (found.has_changes or found.prune)
 
 
-def test_a_file_of_which_only_the_header_would_change_is_wanted_as_it_is() -> None:
+def test_a_file_is_not_rewritten_if_only_its_header_would_change() -> None:
     model, allowed = a_model(A, overrides="blacklist {\n}\n"), AllowList(b"/361/\n")
     present = files(model, "d1")
-    remembered = remembering(present, "361")
+    remembered = journal_state(present, "361")
     wanted = ignore_header_changes(desired(model, "d2"), present, remembered)
     assert {name: file.content for name, file in wanted.rendered.files.items()} == present
     assert not make_plan(wanted, present, allowed, remembered).has_changes
@@ -99,16 +99,16 @@ def test_a_file_of_which_only_the_header_would_change_is_wanted_as_it_is() -> No
     assert list(make_plan(other, present, allowed, remembered).install) == [OVERRIDES_DROP_IN]
 
 
-def test_a_header_that_somebody_edited_makes_the_file_theirs() -> None:
+def test_an_edited_header_makes_the_file_foreign() -> None:
     model = a_model(A)
     ours = files(model, "d1")
     edited = {MAIN_DROP_IN: ours[MAIN_DROP_IN].replace(b"# schema", b"# mine")}
     for digest in ("d1", "d2"):
-        wanted = ignore_header_changes(desired(model, digest), edited, remembering(ours, "361"))
-        assert make_plan(wanted, edited, AllowList(b"/361/\n"), remembering(ours, "361")).hold is PlanHold.FOREIGN
+        wanted = ignore_header_changes(desired(model, digest), edited, journal_state(ours, "361"))
+        assert make_plan(wanted, edited, AllowList(b"/361/\n"), journal_state(ours, "361")).hold is PlanHold.FOREIGN
 
 
-def test_lines_of_others_are_neither_added_nor_pruned() -> None:
+def test_foreign_lines_are_neither_added_nor_pruned() -> None:
     found = plan(a_model(A), a_model(B), allowed=b"/361/\n/362/\n")
     assert (found.append, found.prune) == ((), ())
 
@@ -121,17 +121,17 @@ def test_pruning_and_conflicts() -> None:
 def test_an_edited_file_is_left_alone() -> None:
     present = files(a_model(A))
     edited = {MAIN_DROP_IN: present[MAIN_DROP_IN] + b"# my note\n"}
-    found = make_plan(desired(a_model(A)), edited, AllowList(b""), remembering(present))
+    found = make_plan(desired(a_model(A)), edited, AllowList(b""), journal_state(present))
     assert (found.hold, found.foreign) == (PlanHold.FOREIGN, (MAIN_DROP_IN,))
     unknown = make_plan(desired(a_model(B)), present, AllowList(b""), JournalState())
     assert unknown.hold is PlanHold.FOREIGN
-    to_remove = make_plan(desired(NOTHING), edited, AllowList(b""), remembering(present))
+    to_remove = make_plan(desired(NOTHING), edited, AllowList(b""), journal_state(present))
     assert to_remove.foreign == (MAIN_DROP_IN,)
     same_bytes = make_plan(desired(a_model(A)), present, AllowList(b"/361/\n"), JournalState())
     assert same_bytes.hold is PlanHold.NOTHING
 
 
-def test_the_hashes_of_an_open_journal_make_a_file_ours() -> None:
+def test_the_hashes_of_an_open_journal_make_a_file_managed() -> None:
     present = files(a_model(A))
     journal = Journal("d", {MAIN_DROP_IN: (sha256(present[MAIN_DROP_IN]),)})
     assert make_plan(desired(a_model(B)), present, AllowList(b""), JournalState(journal=journal)).hold is PlanHold.NOTHING
@@ -152,12 +152,12 @@ def test_the_hashes_of_an_open_journal_make_a_file_ours() -> None:
         (a_model(A), NOTHING, True),
     ],
 )
-def test_an_ignorant_node_takes_nothing_away(before: Model, after: Model, takes_away: bool) -> None:
+def test_a_node_without_permission_to_remove_removes_no_settings(before: Model, after: Model, takes_away: bool) -> None:
     assert plan(before, after, may_remove=False).hold is (PlanHold.IGNORANT if takes_away else PlanHold.NOTHING)
     assert plan(before, after, may_remove=True).hold is PlanHold.NOTHING
 
 
-def test_an_ignorant_node_prunes_nothing() -> None:
+def test_a_node_without_permission_to_remove_prunes_nothing() -> None:
     found = plan(a_model(A), a_model(A), "361", "362", may_remove=False, allowed=b"/361/\n/362/\n")
     assert (found.prune, found.retained, found.hold) == ((), {}, PlanHold.NOTHING)
     assert plan(NOTHING, NOTHING, "362", may_remove=False).hold is PlanHold.IGNORANT
@@ -181,12 +181,12 @@ def test_names() -> None:
         ({"1": "2", "2": "x"}, {"1": "1", "2": "2"}, set()),
     ],
 )
-def test_names_that_are_taken_over_are_freed_first(wanted: dict[str, str], live: dict[str, str], freed: set[str]) -> None:
+def test_reassigned_aliases_are_freed_first(wanted: dict[str, str], live: dict[str, str], freed: set[str]) -> None:
     assert names_to_free(wanted, live) == freed
 
 
 @given(st.permutations(["a", "b", "c", "d"]), st.permutations(["a", "b", "c", "d"]))
-def test_after_freeing_no_name_is_taken_from_a_holder(before: list[str], after: list[str]) -> None:
+def test_after_freeing_no_alias_is_still_used_by_another_map(before: list[str], after: list[str]) -> None:
     live = {f"36{n}": name for n, name in enumerate(before)}
     wanted = {f"36{n}": name for n, name in enumerate(after)}
     freed = names_to_free(wanted, live)
@@ -235,14 +235,14 @@ FIRST_EVER = JournalState(journal=Journal("d", {}))
         (JournalState(), {}, {}, {}),
     ],
 )
-def test_what_a_roll_back_puts_back(
+def test_the_files_that_a_rollback_restores(
     remembered: JournalState, kept: dict[str, RenderedFile], present: dict[str, RenderedFile], back: dict[str, RenderedFile]
 ) -> None:
     assert rollback_files(remembered, kept, present) == back
 
 
-def test_a_file_that_the_records_do_not_know_outlives_going_back_to_before_the_journal() -> None:
-    """The records were copied with an open journal, from before the file was there; it was verified since."""
+def test_a_file_unknown_to_the_records_survives_a_rollback_of_their_journal() -> None:
+    """The records were copied with an open journal before the file existed. The file has been verified since."""
     verified = desired(a_model(A)).rendered.files
     old = JournalState(journal=Journal("d", {}, saved={}))
     known = with_unrecorded_files(old, verified, verified)
@@ -251,7 +251,7 @@ def test_a_file_that_the_records_do_not_know_outlives_going_back_to_before_the_j
     other = desired(a_model(Lun("361", alias="c")), may_remove=False)
     assert make_plan(other, files(a_model(A)), AllowList(b""), known).hold is PlanHold.IGNORANT, "the file is newer than what is known here"
     assert make_plan(replace(other, may_remove=True), files(a_model(A)), AllowList(b""), known).hold is PlanHold.NOTHING
-    assert with_unrecorded_files(old, {}, verified) == known, "its checksum says so too"
+    assert with_unrecorded_files(old, {}, verified) == known, "the checksum also identifies the file"
     bare = {name: replace(file, content=re.sub(rb"# sha256 .*\n", b"", file.content)) for name, file in verified.items()}
     assert with_unrecorded_files(old, {}, bare) is old, "as an older version wrote it"
     noted = replace(old, written={name: sha256(file.content) for name, file in bare.items()})

@@ -1,4 +1,4 @@
-"""Which names stay, and what is rendered for them."""
+"""Preflight checks: retained aliases and their rendering, and maps that the overrides would hide."""
 
 from collections.abc import Mapping
 
@@ -14,8 +14,8 @@ from apply.syntax.reader import EMPTY_CONF, read_conf
 pytestmark = pytest.mark.anyio
 
 
-class Used:
-    """The guard; remembers what it was asked."""
+class FakeInUse:
+    """A fake in-use check that records its queries."""
 
     def __init__(self, **uses: str) -> None:
         self.uses, self.asked = uses, dict[str, str]()
@@ -37,19 +37,19 @@ def desired(*luns: Lun) -> DesiredState:
 A, B, C = Lun("w1", "a"), Lun("w2", "b"), Lun("w3")
 
 
-async def test_only_what_is_in_use_stays() -> None:
-    guard = Used(w1="swap", w3="mounted on /srv")
+async def test_only_aliases_in_use_are_retained() -> None:
+    guard = FakeInUse(w1="swap", w3="mounted on /srv")
     verified = desired(A, B, C).rendered.files
     found, names = await with_names_in_use(desired(B), verified, {"w3"}, guard)
     assert (guard.asked, names) == ({"w1": "a", "w3": "w3"}, {"w1": ("a", "swap"), "w3": ("w3", "mounted on /srv")})
     assert found.rendered.main.luns == {"w1": {"wwid": "w1", "alias": "a"}, "w2": {"wwid": "w2", "alias": "b"}, "w3": {"wwid": "w3"}}
     again = await with_names_in_use(desired(B), found.rendered.files, {"w3"}, guard)
-    assert again[0].rendered == found.rendered, "what stays goes on staying"
+    assert again[0].rendered == found.rendered, "retained aliases remain retained"
 
 
-async def test_nothing_is_kept_that_nobody_uses_or_that_is_configured() -> None:
+async def test_unused_and_configured_luns_are_not_retained() -> None:
     verified = desired(A, B).rendered.files
-    for wanted, guard in ((desired(B), Used(w2="swap")), (desired(A, B), Used(w1="swap")), (desired(), Used())):
+    for wanted, guard in ((desired(B), FakeInUse(w2="swap")), (desired(A, B), FakeInUse(w1="swap")), (desired(), FakeInUse())):
         assert await with_names_in_use(wanted, verified, (), guard) == (wanted, {})
 
 
@@ -61,14 +61,14 @@ def hidden(rules: str, found: Map, listed: str = "") -> list[str]:
 ALL = 'device {\nvendor ".*"\nproduct ".*"\n}\nwwid ".*"\nproperty "DEVNAME"'
 
 
-def test_a_map_without_paths_has_nothing_that_a_rule_could_take() -> None:
+def test_no_rule_hides_a_map_without_paths() -> None:
     left = Map(uuid="361", name="left", vend="##", prod="##")
     assert hidden(ALL, left) == []
     (message,) = hidden(ALL, Map(uuid="361", name="used", path_groups=(PathGroup(paths=(DaemonPath(dev="sda", dev_t="8:0"),)),)))
     assert "361" in message
 
 
-def test_a_rule_about_a_whole_product_takes_maps_whose_release_tells_the_revision_too() -> None:
+def test_a_product_rule_matches_when_the_release_also_prints_the_revision() -> None:
     rule = 'device {\nvendor "^LAB$"\nproduct "^DISK$"\n}'
     used = Map(uuid="361", name="used", vend="LAB", prod="DISK", path_groups=(PathGroup(paths=(DaemonPath(dev="sda", dev_t="8:0"),)),))
     for device in ("LAB,DISK", "LAB,DISK,4.0"):

@@ -1,4 +1,4 @@
-"""What the real parser prints of every option, against what was rendered: it spells numbers and booleans in its own way."""
+"""Comparison of every rendered option with the output of the real parser, which spells numbers and booleans differently."""
 
 import pytest
 

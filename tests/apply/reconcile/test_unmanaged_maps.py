@@ -1,4 +1,4 @@
-"""A host that has maps with names of its own when Pathmesh first writes to it: they stay as they are, whatever is configured."""
+"""Maps that exist before Pathmesh first writes to a host, which keep their names with any configuration."""
 
 import itertools
 from dataclasses import replace
@@ -19,11 +19,11 @@ ROOT, NEW, OTHER, AWAY = (f"3600000000000000{n:02x}" for n in range(4))
 
 
 class Crash(BaseException):
-    """Stands for the death of the process."""
+    """A simulated crash of the process."""
 
 
 async def test_the_first_lun_gets_its_name_and_the_others_keep_theirs(old_host: Any) -> None:
-    """The host boots from a LUN: its map has the name that multipathd gave it, and is in use."""
+    """The host boots from a LUN whose map is in use and has the name that multipathd assigned."""
     old_host.visible(ROOT, NEW, OTHER, held=[ROOT])
     old_host.used[ROOT] = "mounted on /"
     async with old_host.running():
@@ -42,7 +42,7 @@ async def test_the_first_lun_gets_its_name_and_the_others_keep_theirs(old_host: 
         assert (again.state, again.changed, old_host.reconfigures) == (ApplyState.IN_SYNC, False, 0)
 
 
-async def test_maps_that_strict_would_drop_get_a_line_that_is_not_ours(old_host: Any) -> None:
+async def test_maps_that_strict_would_drop_get_an_unmanaged_line(old_host: Any) -> None:
     old_host.visible(ROOT, NEW)
     async with old_host.running():
         old_host.paths.wwids.write_text("")
@@ -51,7 +51,7 @@ async def test_maps_that_strict_would_drop_get_a_line_that_is_not_ours(old_host:
         assert (old_host.active, await old_host.names()) == ([ROOT, NEW], {ROOT: "mpatha", NEW: NEW})
         assert (await JournalStore(old_host.records).load()).owned.keys() == {NEW}
         assert (await old_host.converge()).state is ApplyState.IN_SYNC
-        assert (old_host.active, await old_host.names()) == ([ROOT, NEW], {ROOT: "mpatha", NEW: "mpathb"}), "as the host does by itself"
+        assert (old_host.active, await old_host.names()) == ([ROOT, NEW], {ROOT: "mpatha", NEW: "mpathb"}), "the host's own behaviour"
         assert (await JournalStore(old_host.records).load()).owned == {}
 
 
@@ -86,7 +86,7 @@ async def test_a_name_that_multipathd_would_not_give_again_stays_while_it_is_use
 
 
 async def test_a_map_in_use_that_never_had_a_counted_name_gets_none(old_host: Any) -> None:
-    """One was allowed by hand, another one is configured without an alias: both are named by their WWIDs, and mounted so."""
+    """One LUN was allowed manually and another is configured without an alias. Both are named and mounted by WWID."""
     old_host.visible(ROOT)
     async with old_host.running():
         await old_host.converge(Lun(NEW))
@@ -163,11 +163,11 @@ async def test_a_lun_that_is_away_at_the_first_write_has_its_name_when_it_return
         old_host.visible(ROOT, NEW)
         old_host.write("20-mine.conf", f'multipaths {{\n\tmultipath {{\n\t\twwid "{ROOT}"\n\t\talias "mpathc"\n\t}}\n}}\n')
         assert (await old_host.converge(Lun(NEW, "vmdata"))).state is ApplyState.IN_SYNC
-        assert await old_host.names() == {ROOT: "mpathc", NEW: "vmdata"}, "somebody gives the name to another LUN"
+        assert await old_host.names() == {ROOT: "mpathc", NEW: "vmdata"}, "an admin assigns the name to another LUN"
 
 
-async def test_a_map_whose_io_waits_for_a_path_goes_on_waiting(old_host: Any) -> None:
-    """Its name is in use all the same; so is that of a map that has no path any more."""
+async def test_a_map_with_queued_io_keeps_queueing(old_host: Any) -> None:
+    """The name is still in use, as is the name of a map that has no paths left."""
     old_host.write("20-queue.conf", "defaults {\n\tno_path_retry queue\n}\n")
     old_host.visible(ROOT, NEW, OTHER, held=[ROOT, OTHER])
     async with old_host.running():
@@ -195,7 +195,7 @@ async def test_nothing_is_written_while_multipathd_is_stopped(old_host: Any) -> 
         assert await old_host.names() == before[0]
 
 
-async def test_renames_are_accepted_but_for_what_the_host_boots_with(old_host: Any) -> None:
+async def test_renames_are_accepted_except_for_boot_devices(old_host: Any) -> None:
     old_host.visible(ROOT, NEW, OTHER)
     old_host.paths.fstab.write_text("# /dev/mapper/mpathc /old ext4\n/dev/mapper/mpatha-part2 /srv\\040data ext4 defaults 0 0\n")
     async with old_host.running():
@@ -215,8 +215,8 @@ async def test_renames_are_accepted_but_for_what_the_host_boots_with(old_host: A
         assert (await old_host.names(), old_host.files().keys()) == ({ROOT: ROOT, NEW: "vmdata", OTHER: OTHER}, {MAIN_DROP_IN})
 
 
-async def test_a_host_that_has_our_files_gets_no_other_ones_by_itself(old_host: Any) -> None:
-    """What an older version wrote: no names, and settings of the host that beat ours."""
+async def test_existing_managed_files_are_not_replaced_automatically(old_host: Any) -> None:
+    """The files come from an older version: they retain no names, and the host's settings take precedence."""
     old_host.visible(ROOT, NEW)
     async with old_host.running():
         await old_host.converge(Lun(NEW, "vmdata"), accept_renames=True)
@@ -251,7 +251,7 @@ async def test_a_crash_at_any_point_of_the_first_write_costs_no_name(another_hos
             host.paths.wwids.write_text(f"#{OTHER}/\n/{NEW}/\n")
             with pytest.raises(Crash, match=point):
                 await host.agent(dies).converge(host.desired(Lun(NEW, "vmdata")))
-            await host.client.ask("reconfigure")  # whoever tells it: what is on the disk now takes no name away
+            await host.client.ask("reconfigure")  # A reconfigure with the current files must not remove any name.
             while "idle" not in await host.client.ask("show daemon"):
                 pass
             assert {wwid: name for wwid, name in (await host.names()).items() if wwid != NEW} == {ROOT: "mpatha", OTHER: "mpathc"}, point
@@ -261,8 +261,8 @@ async def test_a_crash_at_any_point_of_the_first_write_costs_no_name(another_hos
             assert (await JournalStore(host.records).load()).owned == {}, point
 
 
-async def test_what_an_older_version_refused_waits_for_somebody(old_host: Any) -> None:
-    """An upgrade alone changes no host, also one whose maps would keep their names."""
+async def test_a_configuration_that_an_older_version_refused_waits_for_an_admin(old_host: Any) -> None:
+    """An upgrade alone changes no host, even if its maps would keep their names."""
     old_host.visible(ROOT, NEW, held=[ROOT])
     refusal = ApplyError(FOREIGN_MAP_AFFECTED, "maps that are not configured here would be renamed to their WWIDs: mpatha", "add them")
     await JournalStore(old_host.records).record(ApplyOutcome(ApplyState.FAILED, "d", errors=(refusal,)))
@@ -277,7 +277,7 @@ async def test_what_an_older_version_refused_waits_for_somebody(old_host: Any) -
         assert await old_host.names() == {ROOT: "mpatha", NEW: "vmdata"}
 
 
-async def test_another_configuration_is_applied_by_itself(old_host: Any) -> None:
+async def test_a_changed_configuration_is_applied_automatically(old_host: Any) -> None:
     old_host.visible(ROOT, NEW, held=[ROOT])
     refusal = ApplyError(FOREIGN_MAP_AFFECTED, "maps that are not configured here would be renamed to their WWIDs: mpatha")
     await JournalStore(old_host.records).record(ApplyOutcome(ApplyState.FAILED, "before", errors=(refusal,)))

@@ -1,4 +1,4 @@
-"""Reading back: what is broken, what somebody overrides, what is merely absent; and what must not be touched at all."""
+"""Verification after an apply: broken, overridden and absent maps, and maps that must not be touched."""
 
 from pathlib import Path
 from typing import Any
@@ -22,7 +22,7 @@ def a_map(wwid: str, name: str = "", paths: int = 2, checked: str = "ready") -> 
     return Map(uuid=wwid, name=name or wwid, path_groups=(PathGroup(paths=rows),))
 
 
-def live(*maps: Map, config: str = STRICT, orphans: tuple[str, ...] = ()) -> DaemonSnapshot:
+def snapshot(*maps: Map, config: str = STRICT, orphans: tuple[str, ...] = ()) -> DaemonSnapshot:
     seen = {
         wwid: LunPaths(wwid, {f"{wwid}0": "0:0:0:1"}, wwid not in orphans, "", "", None) for wwid in [m.uuid for m in maps] + list(orphans)
     }
@@ -34,52 +34,52 @@ def codes(errors: Any) -> list[str]:
 
 
 def test_all_is_right() -> None:
-    findings = verify_host(WantedState(MAIN, {"361": "a"}), live(a_map("361", "a")))
+    findings = verify_host(WantedState(MAIN, {"361": "a"}), snapshot(a_map("361", "a")))
     assert (findings.errors, findings.notes) == ((), ())
 
 
-def test_a_knob_that_is_not_effective_names_the_file_that_sets_it() -> None:
+def test_an_ineffective_setting_names_the_file_that_overrides_it() -> None:
     config = STRICT.replace("polling_interval 5", "polling_interval 9")
     wanted = WantedState(MAIN, {}, local_files={"/etc/multipath/conf.d/99-local.conf": "defaults {\n\tpolling_interval 9\n}\n"})
-    (error,) = verify_host(wanted, live(config=config)).overridden
+    (error,) = verify_host(wanted, snapshot(config=config)).overridden
     assert error.code == "overridden-locally"
     assert "polling_interval is '9' instead of '5', set by /etc/multipath/conf.d/99-local.conf" in error.message
     missing = verify_host(
-        WantedState(MAIN, {}), live(config='defaults {\n\tfind_multipaths "strict"\n\tuser_friendly_names "no"\n}\n')
+        WantedState(MAIN, {}), snapshot(config='defaults {\n\tfind_multipaths "strict"\n\tuser_friendly_names "no"\n}\n')
     ).overridden
     assert "not set" in missing[0].message
 
 
-def test_what_our_own_overrides_set_is_free() -> None:
+def test_settings_from_the_managed_overrides_are_exempt() -> None:
     overrides = read_conf("defaults {\n\tpolling_interval 9\n}\n")
-    assert not verify_host(WantedState(MAIN, {}, overrides=overrides), live(config=STRICT.replace("5", "9"))).errors
+    assert not verify_host(WantedState(MAIN, {}, overrides=overrides), snapshot(config=STRICT.replace("5", "9"))).errors
 
 
-def test_what_holds_for_all_ports_is_read_back() -> None:
+def test_settings_for_all_ports_are_read_back() -> None:
     main = MainFile(MAIN.defaults, overrides={"dev_loss_tmo": "60"})
-    assert not verify_host(WantedState(main, {}), live(config=STRICT + "overrides {\n\tdev_loss_tmo 60\n}\n")).errors
-    (error,) = verify_host(WantedState(main, {}), live(config=STRICT + "overrides {\n\tdev_loss_tmo 90\n}\n")).overridden
+    assert not verify_host(WantedState(main, {}), snapshot(config=STRICT + "overrides {\n\tdev_loss_tmo 60\n}\n")).errors
+    (error,) = verify_host(WantedState(main, {}), snapshot(config=STRICT + "overrides {\n\tdev_loss_tmo 90\n}\n")).overridden
     assert "dev_loss_tmo is '90' instead of '60'" in error.message
 
 
 def test_friendly_names_may_come_from_elsewhere() -> None:
     config = STRICT + 'overrides {\n\tuser_friendly_names "yes"\n}\n'
-    assert codes(verify_host(WantedState(MAIN, {}), live(config=config)).overridden) == ["overridden-locally"]
+    assert codes(verify_host(WantedState(MAIN, {}), snapshot(config=config)).overridden) == ["overridden-locally"]
     config = STRICT + 'devices {\n\tdevice {\n\t\tvendor "X"\n\t\tuser_friendly_names "yes"\n\t}\n}\n'
-    assert codes(verify_host(WantedState(MAIN, {}), live(config=config)).overridden) == ["overridden-locally"]
+    assert codes(verify_host(WantedState(MAIN, {}), snapshot(config=config)).overridden) == ["overridden-locally"]
 
 
-def test_knobs_of_a_lun_count_where_its_map_is() -> None:
+def test_lun_settings_are_checked_where_the_map_exists() -> None:
     main = MainFile(luns={"361": {"no_path_retry": "18", "wwid": "361"}})
-    assert not verify_host(WantedState(main, {"361": "361"}), live(orphans=())).overridden
+    assert not verify_host(WantedState(main, {"361": "361"}), snapshot(orphans=())).overridden
     config = 'defaults {\n}\nmultipaths {\n\tmultipath {\n\t\twwid "361"\n\t\tno_path_retry 3\n\t}\n}\n'
-    (error,) = verify_host(WantedState(main, {"361": "361"}), live(a_map("361"), config=config)).overridden
+    (error,) = verify_host(WantedState(main, {"361": "361"}), snapshot(a_map("361"), config=config)).overridden
     assert "no_path_retry of 361 is '3'" in error.message
 
 
 def test_wrong_names_missing_maps_and_absent_luns() -> None:
     names = {"361": "a", "362": "b", "363": "363", "364": "364"}
-    findings = verify_host(WantedState(MAIN, names, attached={"363"}), live(a_map("361", "x"), orphans=("362",)))
+    findings = verify_host(WantedState(MAIN, names, attached={"363"}), snapshot(a_map("361", "x"), orphans=("362",)))
     assert codes(findings.luns) == ["alias-conflict", "wwid-create-failed", "wwid-blacklisted"]
     assert "362" in findings.luns[1].message
     assert codes(findings.notes) == ["wwid-not-visible"]
@@ -88,8 +88,8 @@ def test_wrong_names_missing_maps_and_absent_luns() -> None:
 
 def test_maps_that_did_not_survive_are_broken() -> None:
     unplugged = "3600140541f67c5d5e05470fb14394815"
-    before = live(a_map("361"), a_map("362"), a_map("363"), a_map("364", paths=0), a_map(unplugged), a_map("366"), a_map("367"))
-    after = live(a_map("362", paths=0), a_map("366", checked="undef"), a_map("367", checked="faulty"), orphans=("361", "363", "364"))
+    before = snapshot(a_map("361"), a_map("362"), a_map("363"), a_map("364", paths=0), a_map(unplugged), a_map("366"), a_map("367"))
+    after = snapshot(a_map("362", paths=0), a_map("366", checked="undef"), a_map("367", checked="faulty"), orphans=("361", "363", "364"))
     findings = verify_host(WantedState(MAIN, {}, working={w: n for w, n in working_maps(before).items() if w != "363"}), after)
     assert [error.message.split(" when ")[0] for error in findings.broken] == [
         "map 361 (361) lost its device",
@@ -108,36 +108,36 @@ def test_maps_that_did_not_survive_are_broken() -> None:
         ("3600140541f67c5d5e05470fb14394815", False, False),  # unplugged
         ("234f34cba7854dc66", False, False),
         ("35000cca0bb7ca048", True, True),
-        ("0QEMU_QEMU_HARDDISK_drive-scsi0", False, True),  # the kernel does not tell such WWIDs
+        ("0QEMU_QEMU_HARDDISK_drive-scsi0", False, True),  # the kernel does not report such WWIDs
         ("eui.00253885910026cd", False, True),
     ],
 )
 def test_a_map_that_is_not_seen_any_more_is_broken_if_its_disks_are_there(wwid: str, attached: bool, broken: bool) -> None:
     wanted = WantedState(MAIN, {}, working={wwid: "a"}, attached={wwid} if attached else ())
-    assert codes(verify_host(wanted, live()).broken) == ["reconfigure-failed"] * broken
+    assert codes(verify_host(wanted, snapshot()).broken) == ["reconfigure-failed"] * broken
 
 
-def test_overrides_that_a_later_file_beats() -> None:
+def test_overrides_shadowed_by_a_later_file() -> None:
     config = STRICT + 'devices {\n\tdevice {\n\t\tvendor "V"\n\t\tproduct "P"\n\t\tpath_checker "tur"\n\t\tfailback 5\n\t}\n}\n'
-    ours = 'devices {\n\tdevice {\n\t\tvendor "V"\n\t\tproduct "P"\n\t\tchecker directio\n\t\tfailback 6\n\t}\n}\n'
-    theirs = 'devices {\n\tdevice {\n\t\tvendor "V"\n\t\tproduct "P"\n\t\tpath_checker "tur"\n\t}\n}\n'
+    managed = 'devices {\n\tdevice {\n\t\tvendor "V"\n\t\tproduct "P"\n\t\tchecker directio\n\t\tfailback 6\n\t}\n}\n'
+    foreign = 'devices {\n\tdevice {\n\t\tvendor "V"\n\t\tproduct "P"\n\t\tpath_checker "tur"\n\t}\n}\n'
 
-    def told(**files: str) -> list[str]:
+    def messages(**files: str) -> list[str]:
         paths = {f"/c/{name[1:]}.conf": text for name, text in files.items()}
         return [
             error.message
-            for error in verify_host(WantedState(MAIN, {}, read_conf(ours), local_files=paths), live(config=config)).overridden
+            for error in verify_host(WantedState(MAIN, {}, read_conf(managed), local_files=paths), snapshot(config=config)).overridden
         ]
 
-    assert told(_99=theirs) == ["path_checker of device V P of the overrides is 'tur' instead of 'directio', set by /c/99.conf"]
-    assert told(_91=theirs) == [], "ours is read after it"
-    assert told(_99=theirs.replace("P", "Q")) == [], "another device"
-    assert told() == [], "no file of others: the release may not know it, or leaves it out"
+    assert messages(_99=foreign) == ["path_checker of device V P of the overrides is 'tur' instead of 'directio', set by /c/99.conf"]
+    assert messages(_91=foreign) == [], "the managed file is read later"
+    assert messages(_99=foreign.replace("P", "Q")) == [], "another device"
+    assert messages() == [], "no foreign file: the release may not know or not print the keyword"
 
 
 def test_thousands_of_errors_are_summed_up() -> None:
     names = {f"36{n:04}": f"36{n:04}" for n in range(200)}
-    luns = verify_host(WantedState(MAIN, names), live(orphans=tuple(names))).luns
+    luns = verify_host(WantedState(MAIN, names), snapshot(orphans=tuple(names))).luns
     assert len(luns) == MAX_APPLY_ERRORS + 1
     assert luns[-1].message == "and 150 more of the kind"
 
@@ -159,13 +159,13 @@ GREEDY = 'defaults {\n\tfind_multipaths "greedy"\n\tuser_friendly_names "no"\n}\
         (FRIENDLY + 'multipaths {\n\tmultipath {\n\t\twwid "361"\n\t\t# alias "x"\n\t}\n}\n', set(), {"361"}, {"361": "mpatha"}, {}),
     ],
 )
-def test_maps_of_others_that_the_pins_would_affect(
+def test_foreign_maps_that_the_pinned_settings_would_affect(
     config: str, managed: set[str], allowed: set[str], renamed: dict[str, str], dropped: dict[str, str]
 ) -> None:
-    assert affected_maps(live(a_map("361", "mpatha"), a_map("362"), config=config), managed, allowed) == (renamed, dropped)
+    assert affected_maps(snapshot(a_map("361", "mpatha"), a_map("362"), config=config), managed, allowed) == (renamed, dropped)
 
 
-def test_names_that_are_taken(tmp_path: Path) -> None:
+def test_names_that_are_already_in_use(tmp_path: Path) -> None:
     mapper, sysfs = tmp_path / "mapper", tmp_path / "sys"
     for name, device, uuid in [("vg-lv", "dm-1", "LVM-abc"), ("mine", "dm-2", "mpath-361")]:
         (sysfs / "block" / device / "dm").mkdir(parents=True)
@@ -173,7 +173,7 @@ def test_names_that_are_taken(tmp_path: Path) -> None:
         mapper.mkdir(exist_ok=True)
         (tmp_path / device).touch()
         (mapper / name).symlink_to(tmp_path / device)
-    now = live(a_map("361", "x"), a_map("362", "y"), a_map("369", "foreign"))
+    now = snapshot(a_map("361", "x"), a_map("362", "y"), a_map("369", "foreign"))
 
     def messages(names: dict[str, str]) -> list[str]:
         return [error.message for error in check_name_conflicts(names, now, mapper, sysfs)]
@@ -186,22 +186,24 @@ def test_names_that_are_taken(tmp_path: Path) -> None:
     assert messages({"361": "vg-lv"}) == [f"alias 'vg-lv' of 361 is taken on this host by {mapper / 'vg-lv'} (LVM-abc)"]
 
 
-def test_another_allow_list_is_told() -> None:
+def test_another_allow_list_is_reported() -> None:
     config = STRICT.replace("}\n", '\twwids_file "/tmp/w"\n}\n')
     local = {"/etc/multipath/conf.d/99.conf": "defaults {\n\twwids_file /tmp/w\n}\n"}
-    (error,) = verify_host(WantedState(MAIN, {"361": "361"}, local_files=local), live(a_map("361"), config=config)).errors
+    (error,) = verify_host(WantedState(MAIN, {"361": "361"}, local_files=local), snapshot(a_map("361"), config=config)).errors
     assert error.code == "overridden-locally"
     assert "wwids_file is '/tmp/w' instead of '/etc/multipath/wwids', set by /etc/multipath/conf.d/99.conf" in error.message
     same = WantedState(MAIN, {"361": "361"}, allow_list="/tmp/w")
-    assert not verify_host(same, live(a_map("361"), config=config)).errors
-    assert not verify_host(WantedState(MAIN, {}), live(config=config)).errors, "nothing is allowed here"
+    assert not verify_host(same, snapshot(a_map("361"), config=config)).errors
+    assert not verify_host(WantedState(MAIN, {}), snapshot(config=config)).errors, "nothing is allowed here"
     ignored = WantedState(MAIN, {"361": "361"}, local_files=local)
-    assert not verify_host(ignored, live(a_map("361"), config=STRICT)).errors, "since 0.9.7 the keyword has no effect, and is not shown"
+    assert not verify_host(ignored, snapshot(a_map("361"), config=STRICT)).errors, "since 0.9.7 the keyword has no effect, and is not shown"
 
 
-def test_a_name_from_somebodys_own_file_is_no_refusal_of_multipathd() -> None:
+def test_a_name_from_a_foreign_file_is_not_a_refusal_by_multipathd() -> None:
     main = MainFile(luns={"361": {"alias": "a", "wwid": "361"}})
     config = STRICT + 'multipaths {\n\tmultipath {\n\t\twwid "361"\n\t\talias "other"\n\t}\n}\n'
-    assert codes(verify_host(WantedState(main, {"361": "a"}), live(a_map("361", "other"), config=config)).errors) == ["overridden-locally"]
+    assert codes(verify_host(WantedState(main, {"361": "a"}), snapshot(a_map("361", "other"), config=config)).errors) == [
+        "overridden-locally"
+    ]
     config = STRICT + 'multipaths {\n\tmultipath {\n\t\twwid "361"\n\t\talias "a"\n\t}\n}\n'
-    assert codes(verify_host(WantedState(main, {"361": "a"}), live(a_map("361", "other"), config=config)).errors) == ["alias-conflict"]
+    assert codes(verify_host(WantedState(main, {"361": "a"}), snapshot(a_map("361", "other"), config=config)).errors) == ["alias-conflict"]

@@ -1,4 +1,4 @@
-"""What a live map does beside what its LUN's block says, and what of it is no difference."""
+"""Drift between a running map and the configuration of its LUN, and differences that do not count as drift."""
 
 import pytest
 
@@ -10,8 +10,8 @@ from apply.syntax.reader import read_conf
 W = "361"
 
 
-def told(options: dict[str, str], *groups: int, failed: int = 0, effective: dict[str, str] | None = None, **fields: str) -> str:
-    """What is said of a map whose groups have so many paths, of which the first `failed` have failed."""
+def drift_message(options: dict[str, str], *groups: int, failed: int = 0, effective: dict[str, str] | None = None, **fields: str) -> str:
+    """Return the drift message for a map with the given number of paths per group. The first `failed` paths are faulty."""
     left, made = failed, []
     for number, count in enumerate(groups):
         paths = []
@@ -39,33 +39,35 @@ def told(options: dict[str, str], *groups: int, failed: int = 0, effective: dict
         ("fail", "off", "0", 2),
     ],
 )
-def test_what_multipathd_changes_by_itself_is_no_difference(wanted: str, queueing: str, features: str, failed: int) -> None:
-    assert told({"no_path_retry": wanted}, 2, queueing=queueing, features=features, failed=failed) == ""
+def test_automatic_changes_by_multipathd_are_not_drift(wanted: str, queueing: str, features: str, failed: int) -> None:
+    assert drift_message({"no_path_retry": wanted}, 2, queueing=queueing, features=features, failed=failed) == ""
 
 
 def test_queueing_that_is_not_as_configured() -> None:
-    assert "fails I/O that finds no path, though no_path_retry is '5'" in told({"no_path_retry": "5"}, 2, queueing="off")
+    assert "fails I/O that finds no path, though no_path_retry is '5'" in drift_message({"no_path_retry": "5"}, 2, queueing="off")
     queues = {"features": "1 queue_if_no_path"}
-    assert "queues I/O that finds no path, though no_path_retry is 'fail'" in told({"no_path_retry": "fail"}, 2, queueing="off", **queues)
-    assert "12 retries instead of 5" in told({"no_path_retry": "5"}, 2, queueing="12 chk", **queues)
-    assert "goes on queueing" in told({}, 2, **queues)
-    assert "`multipathd disablequeueing map a` ends that" in told({}, 2, failed=2, **queues)
+    assert "queues I/O that finds no path, though no_path_retry is 'fail'" in drift_message(
+        {"no_path_retry": "fail"}, 2, queueing="off", **queues
+    )
+    assert "12 retries instead of 5" in drift_message({"no_path_retry": "5"}, 2, queueing="12 chk", **queues)
+    assert "goes on queueing" in drift_message({}, 2, **queues)
+    assert "`multipathd disablequeueing map a` ends that" in drift_message({}, 2, failed=2, **queues)
 
 
 def test_tables_that_are_not_as_configured() -> None:
-    assert "path_selector is 'service-time 0' instead of 'round-robin 0'" in told({"path_selector": "round-robin 0"}, 2)
-    assert told({"path_selector": "service-time 0"}, 1, 1) == ""
-    assert "in 2 groups instead of one" in told({"path_grouping_policy": "multibus"}, 1, 1)
-    assert "2 paths are in 1 groups instead of one each" in told({"path_grouping_policy": "failover"}, 2)
-    assert told({"path_grouping_policy": "failover"}, 1, 1) == told({"path_grouping_policy": "multibus"}, 2) == ""
-    assert told({"path_grouping_policy": "group_by_prio"}, 1, 1) == ""
-    assert "features lack pg_init_retries 50" in told({"features": "2 pg_init_retries 50"}, 2)
-    assert told({"features": "3 queue_if_no_path pg_init_retries 50"}, 2, features="2 pg_init_retries 50") == ""
+    assert "path_selector is 'service-time 0' instead of 'round-robin 0'" in drift_message({"path_selector": "round-robin 0"}, 2)
+    assert drift_message({"path_selector": "service-time 0"}, 1, 1) == ""
+    assert "in 2 groups instead of one" in drift_message({"path_grouping_policy": "multibus"}, 1, 1)
+    assert "2 paths are in 1 groups instead of one each" in drift_message({"path_grouping_policy": "failover"}, 2)
+    assert drift_message({"path_grouping_policy": "failover"}, 1, 1) == drift_message({"path_grouping_policy": "multibus"}, 2) == ""
+    assert drift_message({"path_grouping_policy": "group_by_prio"}, 1, 1) == ""
+    assert "features lack pg_init_retries 50" in drift_message({"features": "2 pg_init_retries 50"}, 2)
+    assert drift_message({"features": "3 queue_if_no_path pg_init_retries 50"}, 2, features="2 pg_init_retries 50") == ""
 
 
-def test_only_what_the_daemon_has_taken_from_our_file_is_expected_of_a_map() -> None:
-    assert told({"path_selector": "round-robin 0"}, 2, effective={"path_selector": "service-time 0"}) == ""
-    assert told({"path_selector": "round-robin 0"}, 2, dm_st="suspend") == told({"path_selector": "round-robin 0"}) == ""
+def test_only_settings_that_the_daemon_loaded_from_the_managed_file_are_expected() -> None:
+    assert drift_message({"path_selector": "round-robin 0"}, 2, effective={"path_selector": "service-time 0"}) == ""
+    assert drift_message({"path_selector": "round-robin 0"}, 2, dm_st="suspend") == drift_message({"path_selector": "round-robin 0"}) == ""
 
 
 @pytest.mark.parametrize(
@@ -80,4 +82,4 @@ def test_only_what_the_daemon_has_taken_from_our_file_is_expected_of_a_map() -> 
     ],
 )
 def test_the_value_of_the_queueing_is_compared(wanted: str, queueing: str, failed: int, text: str) -> None:
-    assert text in told({"no_path_retry": wanted}, 2, queueing=queueing, features="1 queue_if_no_path", failed=failed)
+    assert text in drift_message({"no_path_retry": wanted}, 2, queueing=queueing, features="1 queue_if_no_path", failed=failed)

@@ -1,4 +1,4 @@
-"""Which maps would lose I/O that waits, and what keeps it waiting."""
+"""Detection of maps that would lose queued I/O, and the settings that preserve it."""
 
 import pytest
 
@@ -16,35 +16,35 @@ def waiting(queueing: str, checked: str = "faulty", features: str = "1 queue_if_
     return DaemonSnapshot(7, EMPTY_CONF, Topology((found,)), {})
 
 
-def ours(**options: str) -> MainFile:
+def main_file(**options: str) -> MainFile:
     return MainFile(luns={W: {"wwid": W, **options}})
 
 
 @pytest.mark.parametrize(
     ("queueing", "before", "value"),
     [
-        ("on", ours(no_path_retry="queue"), "queue"),
-        ("12 sec", ours(no_path_retry="5"), "5"),
+        ("on", main_file(no_path_retry="queue"), "queue"),
+        ("12 sec", main_file(no_path_retry="5"), "5"),
         ("on", MainFile({"no_path_retry": "5"}, {W: {"wwid": W}}), "queue"),
-        ("-", ours(), "queue"),
+        ("-", main_file(), "queue"),
     ],
 )
-def test_a_map_goes_on_with_what_it_does(queueing: str, before: MainFile, value: str) -> None:
-    assert queued_io_at_risk(before, ours(), waiting(queueing), writes=True) == {W: value}
-    assert with_retained_queueing(ours(alias="a"), {W: value, "362": "queue"}) == ours(alias="a", no_path_retry=value)
+def test_a_map_keeps_its_current_queueing(queueing: str, before: MainFile, value: str) -> None:
+    assert queued_io_at_risk(before, main_file(), waiting(queueing), writes=True) == {W: value}
+    assert with_retained_queueing(main_file(alias="a"), {W: value, "362": "queue"}) == main_file(alias="a", no_path_retry=value)
 
 
-def test_nothing_is_kept_where_nothing_goes() -> None:
-    queue = ours(no_path_retry="queue")
+def test_no_setting_is_retained_if_none_is_removed() -> None:
+    queue = main_file(no_path_retry="queue")
     assert queued_io_at_risk(queue, queue, waiting("on"), writes=True) == {}
-    assert queued_io_at_risk(ours(), ours(), waiting("on"), writes=True) == {}, "the array's own value"
-    assert queued_io_at_risk(ours(), ours(), waiting("-"), writes=False) == {}, "an outage alone writes nothing"
-    assert queued_io_at_risk(queue, ours(), waiting("on", "ready"), writes=True) == {}
-    assert queued_io_at_risk(queue, ours(), waiting("off", features="0"), writes=True) == {}
+    assert queued_io_at_risk(main_file(), main_file(), waiting("on"), writes=True) == {}, "the array's own value"
+    assert queued_io_at_risk(main_file(), main_file(), waiting("-"), writes=False) == {}, "an outage alone writes nothing"
+    assert queued_io_at_risk(queue, main_file(), waiting("on", "ready"), writes=True) == {}
+    assert queued_io_at_risk(queue, main_file(), waiting("off", features="0"), writes=True) == {}
 
 
-def test_overrides_may_have_been_what_made_it_wait() -> None:
+def test_queueing_may_have_come_from_the_overrides() -> None:
     text = 'overrides {\n\tno_path_retry "queue"\n}\n'
     assert overrides_drop_queueing(text, "")
     assert not any([overrides_drop_queueing(text, text), overrides_drop_queueing("", text), overrides_drop_queueing("", "")])
-    assert queued_io_at_risk(ours(), ours(), waiting("on"), writes=True, overrides_lose=True) == {W: "queue"}
+    assert queued_io_at_risk(main_file(), main_file(), waiting("on"), writes=True, overrides_lose=True) == {W: "queue"}

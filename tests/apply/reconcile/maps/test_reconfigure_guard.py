@@ -1,4 +1,4 @@
-"""An apply must not harm other maps: it waits, repairs or reports, on a simulated host of either release."""
+"""Protection of other maps during an apply, which waits, repairs or reports, on simulated hosts of both releases."""
 
 import json
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
@@ -29,11 +29,11 @@ QUEUES = "1 queue_if_no_path"
 
 
 class Crash(BaseException):
-    """The death of the agent."""
+    """A simulated crash of the agent."""
 
 
 class Host(SimulatedHost):
-    """A host with two configured LUNs and one map of another program. Maps queue indefinitely unless their LUN says otherwise."""
+    """A host with two configured LUNs and one foreign map. Maps queue indefinitely unless their LUN overrides that."""
 
     def __init__(self, root: Path, release: str) -> None:
         super().__init__(root)
@@ -216,7 +216,7 @@ async def test_a_changed_file_of_the_host_is_not_loaded_while_a_map_is_at_risk(h
 
 
 class Kernel:
-    """Exact sizes by device; `refused` are the disks that multipathd does not list."""
+    """A fake kernel with exact sizes by device. `refused` contains the disks that multipathd does not list."""
 
     def __init__(self, sizes: Mapping[str, int], refused: Mapping[str, str]) -> None:
         self.sizes, self.refused = sizes, refused
@@ -240,7 +240,7 @@ async def test_sizes_that_only_the_kernel_knows_make_an_edit_wait(host: Host, ke
     assert errors(await host.apply(data(), other("13"))) == [("map-at-risk", DATA)]
 
 
-async def test_a_path_with_a_stale_size_is_not_taken_for_a_smaller_lun(host: Host) -> None:
+async def test_a_path_with_a_stale_size_is_not_mistaken_for_a_smaller_lun(host: Host) -> None:
     host.change("sdab", size_bytes=SMALLER, state="faulty")
     (error,) = (await host.apply(data(), other("13"))).errors
     assert "its paths differ in size" in error.message
@@ -318,7 +318,7 @@ async def test_restoring_queueing_waits_for_io_that_it_would_lose(host: Host) ->
     assert await host.show("data", "%Q") == "5 chk"
 
 
-async def test_wrong_queueing_that_somebody_else_caused_is_repaired_only_on_request(host: Host) -> None:
+async def test_queueing_changed_outside_pathmesh_is_repaired_only_on_request(host: Host) -> None:
     host.use(DATA)
     host.change("sdaa", size_bytes=LARGER)
     daemon = DaemonControl(host.client, TIMING)

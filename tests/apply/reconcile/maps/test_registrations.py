@@ -1,4 +1,4 @@
-"""The key of a map that is registered with it stays, whatever the configuration becomes."""
+"""Protection of the reservation key of a registered map against configuration changes."""
 
 import pytest
 
@@ -17,14 +17,14 @@ def main(key: str | None = None, for_all: str | None = None) -> MainFile:
     return MainFile({} if for_all is None else {"reservation_key": for_all}, {A: {"wwid": A} | own, B: {"wwid": B}})
 
 
-def live(text: str) -> DaemonSnapshot:
+def snapshot(text: str) -> DaemonSnapshot:
     return DaemonSnapshot(1, read_conf(text), Topology((Map(uuid=A, name="a"), Map(uuid=B, name="b"))), {})
 
 
 PRINTED = f"defaults {{\n}}\nmultipaths {{\n\tmultipath {{\n\t\twwid {A}\n\t\treservation_key 0x1\n\t}}\n}}\n"
 
 
-async def held(
+async def blocked_wwids(
     before: MainFile, after: MainFile, text: str = PRINTED, status: str = "set", kept: str = "none", free: str | None = None
 ) -> list[str]:
     asked: list[str] = []
@@ -37,7 +37,7 @@ async def held(
         return f"{answer}\n"
 
     errors = await check_reservation_keys(
-        ReservationKeys(before), ReservationKeys(after, {} if free is None else {"reservation_key": free}), live(text), ask
+        ReservationKeys(before), ReservationKeys(after, {} if free is None else {"reservation_key": free}), snapshot(text), ask
     )
     assert asked or not errors
     return [error.wwid for error in errors if error.code == "key-registered"]
@@ -45,22 +45,25 @@ async def held(
 
 async def test_a_registered_map_keeps_its_key() -> None:
     for after in (main("0x2"), main(), MainFile(), main("file")):
-        assert await held(main("0x1"), after) == [A]
-    assert await held(main("0x1"), main("0x2"), status="unset") == await held(main("0x1"), main("0x2"), status="0") == []
-    assert await held(main("0x1"), main("0x2"), status="fail") == [A], "what nobody can show does not happen"
+        assert await blocked_wwids(main("0x1"), after) == [A]
+    assert await blocked_wwids(main("0x1"), main("0x2"), status="unset") == await blocked_wwids(main("0x1"), main("0x2"), status="0") == []
+    assert await blocked_wwids(main("0x1"), main("0x2"), status="fail") == [A], "an unknown registration status blocks the change"
 
 
-async def test_what_changes_nothing_asks_nothing() -> None:
-    assert await held(main("0x1"), main("0x1"), status="fail") == []
-    assert await held(main("0x1"), main(for_all="0x01")) == [], "the same key from elsewhere"
-    assert await held(main(), main("0x2"), text="defaults {\n}\n") == [], "there was none"
+async def test_the_daemon_is_not_queried_if_no_key_changes() -> None:
+    assert await blocked_wwids(main("0x1"), main("0x1"), status="fail") == []
+    assert await blocked_wwids(main("0x1"), main(for_all="0x01")) == [], "the same key from elsewhere"
+    assert await blocked_wwids(main(), main("0x2"), text="defaults {\n}\n") == [], "there was none"
 
 
-async def test_a_key_of_the_nodes_own_file_may_take_its_place_if_it_is_the_same() -> None:
-    assert await held(main("0x1"), main("file"), kept="0x1") == []
-    assert await held(main("0x1"), main("file"), kept="0x3") == [A]
+async def test_the_same_key_from_a_local_file_may_replace_the_configured_key() -> None:
+    assert await blocked_wwids(main("0x1"), main("file"), kept="0x1") == []
+    assert await blocked_wwids(main("0x1"), main("file"), kept="0x3") == [A]
 
 
 async def test_a_key_for_all_maps_counts_for_each() -> None:
-    assert await held(main(for_all="0x1"), main(for_all="0x2"), text="defaults {\n\treservation_key 0x1\n}\n") == [A, B]
-    assert await held(main(for_all="0x1"), main(for_all="0x1"), text="defaults {\n\treservation_key 0x1\n}\n", free="0x2") == [A, B]
+    assert await blocked_wwids(main(for_all="0x1"), main(for_all="0x2"), text="defaults {\n\treservation_key 0x1\n}\n") == [A, B]
+    assert await blocked_wwids(main(for_all="0x1"), main(for_all="0x1"), text="defaults {\n\treservation_key 0x1\n}\n", free="0x2") == [
+        A,
+        B,
+    ]

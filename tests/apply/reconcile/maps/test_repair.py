@@ -1,4 +1,4 @@
-"""What a reconfigure takes from single maps, and how they get it back, on a simulated host with the habits of a release."""
+"""Repair of the map properties that a reconfigure loses, on simulated hosts that behave like specific releases."""
 
 import asyncio
 import json
@@ -23,13 +23,13 @@ from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
 
-OURS, BOOT = "3600000000000000a", "3600000000000000b"
-DEVICES = {OURS: ("sdaa", "sdab"), BOOT: ("sdba", "sdbb")}
+MANAGED, BOOT = "3600000000000000a", "3600000000000000b"
+DEVICES = {MANAGED: ("sdaa", "sdab"), BOOT: ("sdba", "sdbb")}
 GROUPED = 'defaults {\n\tpath_grouping_policy "group_by_prio"\n}\n'
 
 
 class Host:
-    """A host with a LUN of ours and the disk that it boots from; each converge is another life of the agent."""
+    """A host with a managed LUN and a boot disk. Each `converge` call starts a new agent."""
 
     def __init__(self, root: Path, release: str) -> None:
         self.root, self.release = root, release
@@ -68,17 +68,17 @@ class Host:
         )
 
     async def reason(self, wwid: str, name: str = "") -> str:
-        """What uses a map."""
+        """Return the reason that a map is in use."""
         return "open" if self.used else ""
 
     async def reconfigure(self) -> None:
-        """Somebody else has the daemon read its files."""
+        """Reconfigure the daemon from outside Pathmesh."""
         await self.client.ask("reconfigure")
         while "idle" not in await self.client.ask("show daemon"):
             await asyncio.sleep(0.005)
 
     async def groups(self, wwid: str) -> list[list[str]]:
-        """The devices of each path group."""
+        """Return the devices of each path group."""
         found = next(m for m in json.loads(await self.client.ask("show maps json"))["maps"] if m["uuid"] == wwid)
         return sorted(sorted(path["dev"] for path in group["paths"]) for group in found["path_groups"])
 
@@ -89,8 +89,8 @@ class Host:
         return next(str(m["hwhandler"]) for m in json.loads(await self.client.ask("show maps json"))["maps"] if m["uuid"] == wwid)
 
     @property
-    def acts(self) -> list[str]:
-        """What the daemon was told to do."""
+    def commands(self) -> list[str]:
+        """Return the commands sent to the daemon, except queries."""
         return [command for command in self.asked if not command.startswith("show ")]
 
 
@@ -114,198 +114,198 @@ async def running(host: Host) -> AsyncIterator[Host]:
         await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_what_an_edit_made_worse_is_mended_after_recovery_whoever_owns_the_map(host: Host) -> None:
-    await host.converge(Lun(OURS))
-    assert await host.groups(OURS) == [["sdaa", "sdab"]]
+async def test_any_map_degraded_by_an_edit_is_repaired_after_recovery(host: Host) -> None:
+    await host.converge(Lun(MANAGED))
+    assert await host.groups(MANAGED) == [["sdaa", "sdab"]]
     host.sees(failed=["sdaa", "sdba"])
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert (await host.groups(OURS), await host.groups(BOOT)) == ([["sdaa"], ["sdab"]], [["sdba"], ["sdbb"]])
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert host.acts == [], "nothing while a path is away"
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert (await host.groups(MANAGED), await host.groups(BOOT)) == ([["sdaa"], ["sdab"]], [["sdba"], ["sdbb"]])
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert host.commands == [], "nothing while a path is away"
     host.sees(failed=["sdba"])
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert (host.acts, await host.groups(OURS)) == ([f'reload map "{OURS}"'], [["sdaa", "sdab"]])
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert (host.commands, await host.groups(MANAGED)) == ([f'reload map "{MANAGED}"'], [["sdaa", "sdab"]])
     host.sees()
-    outcome = await host.converge(Lun(OURS), polling_interval="7")
-    assert (host.acts, await host.groups(BOOT)) == ([f'reload map "{BOOT}"'], [["sdba", "sdbb"]])
+    outcome = await host.converge(Lun(MANAGED), polling_interval="7")
+    assert (host.commands, await host.groups(BOOT)) == ([f'reload map "{BOOT}"'], [["sdba", "sdbb"]])
     assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, frozenset())
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert host.acts == []
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert host.commands == []
     assert await host.records.load("apply.maps") == {}
 
 
 async def test_after_a_full_outage_the_array_s_handler_comes_back_too(host: Host) -> None:
-    await host.converge(Lun(OURS))
+    await host.converge(Lun(MANAGED))
     host.sees(failed=["sdba", "sdbb"])
-    await host.converge(Lun(OURS), polling_interval="7")
+    await host.converge(Lun(MANAGED), polling_interval="7")
     assert await host.handler(BOOT) == ("1 alua" if host.release == "0.9.4" else "0")
     host.sees(failed=["sdbb"])
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert host.acts == []
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert host.commands == []
     host.sees()
-    await host.converge(Lun(OURS), polling_interval="7")
+    await host.converge(Lun(MANAGED), polling_interval="7")
     assert (await host.handler(BOOT), await host.groups(BOOT)) == ("1 alua", [["sdba", "sdbb"]])
 
 
-async def test_a_second_edit_in_the_same_outage_does_not_take_the_worse_groups_for_the_good_ones(host: Host) -> None:
-    await host.converge(Lun(OURS))
+async def test_a_second_edit_during_the_outage_keeps_the_original_repair_target(host: Host) -> None:
+    await host.converge(Lun(MANAGED))
     host.sees(failed=["sdaa"])
-    await host.converge(Lun(OURS), polling_interval="7")
-    await host.converge(Lun(OURS), polling_interval="8")
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    await host.converge(Lun(MANAGED), polling_interval="8")
     host.sees()
-    await host.converge(Lun(OURS), polling_interval="8")
-    assert await host.groups(OURS) == [["sdaa", "sdab"]]
+    await host.converge(Lun(MANAGED), polling_interval="8")
+    assert await host.groups(MANAGED) == [["sdaa", "sdab"]]
 
 
-async def test_a_map_that_somebody_else_changed_is_left_alone(host: Host) -> None:
-    await host.converge(Lun(OURS))
+async def test_a_map_changed_outside_pathmesh_is_left_alone(host: Host) -> None:
+    await host.converge(Lun(MANAGED))
     host.sees(failed=["sdba"])
-    await host.converge(Lun(OURS), polling_interval="7")
+    await host.converge(Lun(MANAGED), polling_interval="7")
     host.sees()
     (host.paths.conf_dir / "10-local.conf").write_text(GROUPED.replace("group_by_prio", "multibus"))
     await host.reconfigure()
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert host.acts == []
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert host.commands == []
     (host.paths.conf_dir / "10-local.conf").write_text(GROUPED.replace("group_by_prio", "failover"))
     await host.reconfigure()
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert (host.acts, await host.groups(BOOT)) == ([], [["sdba"], ["sdbb"]])
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert (host.commands, await host.groups(BOOT)) == ([], [["sdba"], ["sdbb"]])
 
 
-async def test_queueing_that_a_person_switched_off_is_not_switched_on_by_mending(host: Host) -> None:
-    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+async def test_a_repair_does_not_enable_queueing_that_an_admin_disabled(host: Host) -> None:
+    await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}))
     host.sees(failed=["sdaa"])
-    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}), polling_interval="7")
+    await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}), polling_interval="7")
     host.sees()
-    await host.client.ask(f"disablequeueing map {OURS}")
-    outcome = await host.converge(Lun(OURS, options={"no_path_retry": "queue"}), polling_interval="7")
-    assert (host.acts, await host.features(OURS)) == ([], "0")
-    assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {OURS})
+    await host.client.ask(f"disablequeueing map {MANAGED}")
+    outcome = await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}), polling_interval="7")
+    assert (host.commands, await host.features(MANAGED)) == ([], "0")
+    assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {MANAGED})
     (note,) = outcome.notes
-    assert (note.code, note.wwid) == ("map-differs", OURS)
+    assert (note.code, note.wwid) == ("map-differs", MANAGED)
     assert "fails I/O that finds no path, though no_path_retry is 'queue'" in note.message
 
 
 async def test_queueing_ends_with_its_option_and_comes_back_with_it(host: Host) -> None:
-    queue = Lun(OURS, options={"no_path_retry": "queue"})
+    queue = Lun(MANAGED, options={"no_path_retry": "queue"})
     await host.converge(queue)
-    assert await host.features(OURS) == "1 queue_if_no_path"
-    outcome = await host.converge(Lun(OURS))
-    assert (await host.features(OURS), outcome.differing) == ("0", frozenset())
-    assert host.acts == ["reconfigure", f'disablequeueing map "{OURS}"', f'restorequeueing map "{OURS}"']
+    assert await host.features(MANAGED) == "1 queue_if_no_path"
+    outcome = await host.converge(Lun(MANAGED))
+    assert (await host.features(MANAGED), outcome.differing) == ("0", frozenset())
+    assert host.commands == ["reconfigure", f'disablequeueing map "{MANAGED}"', f'restorequeueing map "{MANAGED}"']
     await host.converge(queue)
-    assert await host.features(OURS) == "1 queue_if_no_path"
+    assert await host.features(MANAGED) == "1 queue_if_no_path"
 
 
-async def test_io_that_waits_for_a_path_is_never_given_up(host: Host) -> None:
-    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+async def test_io_queued_for_a_path_is_never_failed(host: Host) -> None:
+    await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}))
     host.sees(failed=["sdaa", "sdab"])
     for _ in range(2):
-        outcome = await host.converge(Lun(OURS))
-        assert (await host.features(OURS), outcome.differing) == ("1 queue_if_no_path", {OURS})
+        outcome = await host.converge(Lun(MANAGED))
+        assert (await host.features(MANAGED), outcome.differing) == ("1 queue_if_no_path", {MANAGED})
         assert "I/O waits for a path; `multipathd disablequeueing map" in outcome.notes[0].message
-        assert host.acts == []
-    outcome = await host.converge(Lun(OURS), polling_interval="7")
-    assert (await host.features(OURS), host.acts, outcome.state) == ("1 queue_if_no_path", ["reconfigure"], ApplyState.IN_SYNC)
+        assert host.commands == []
+    outcome = await host.converge(Lun(MANAGED), polling_interval="7")
+    assert (await host.features(MANAGED), host.commands, outcome.state) == ("1 queue_if_no_path", ["reconfigure"], ApplyState.IN_SYNC)
     host.sees(failed=["sdaa"])
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert await host.features(OURS) == "0"
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert await host.features(MANAGED) == "0"
 
 
-async def test_io_that_waits_for_the_array_to_fail_over_is_never_given_up(host: Host) -> None:
-    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+async def test_io_queued_for_an_array_failover_is_never_failed(host: Host) -> None:
+    await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}))
     host.sees(standby=["sdaa", "sdab"])
-    outcome = await host.converge(Lun(OURS))
-    assert (await host.features(OURS), host.acts, outcome.differing) == ("1 queue_if_no_path", [], {OURS})
+    outcome = await host.converge(Lun(MANAGED))
+    assert (await host.features(MANAGED), host.commands, outcome.differing) == ("1 queue_if_no_path", [], {MANAGED})
     assert "I/O waits for a path" in outcome.notes[0].message
     host.sees(standby=["sdaa"])
-    await host.converge(Lun(OURS))
-    assert await host.features(OURS) == "0"
+    await host.converge(Lun(MANAGED))
+    assert await host.features(MANAGED) == "0"
 
 
-async def test_maps_of_others_go_on_queueing(host: Host) -> None:
+async def test_foreign_maps_keep_queueing(host: Host) -> None:
     local = host.paths.conf_dir / "10-local.conf"
     local.write_text(GROUPED + f'multipaths {{\n\tmultipath {{\n\t\twwid "{BOOT}"\n\t\tno_path_retry "queue"\n\t}}\n}}\n')
     await host.reconfigure()
-    await host.converge(Lun(OURS))
+    await host.converge(Lun(MANAGED))
     local.write_text(GROUPED)
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert (await host.features(BOOT), host.acts) == ("1 queue_if_no_path", ["reconfigure"])
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert (await host.features(BOOT), host.commands) == ("1 queue_if_no_path", ["reconfigure"])
 
 
 async def test_an_upgrade_alone_ends_no_queueing(host: Host) -> None:
-    await host.converge(Lun(OURS))
+    await host.converge(Lun(MANAGED))
     local = host.paths.conf_dir / "10-local.conf"
     local.write_text(GROUPED.replace("}", '\tno_path_retry "queue"\n}'))
     await host.reconfigure()
     local.write_text(GROUPED)
     await host.reconfigure()
-    outcome = await host.converge(Lun(OURS))
-    assert (host.acts, outcome.differing) == ([], {OURS})
+    outcome = await host.converge(Lun(MANAGED))
+    assert (host.commands, outcome.differing) == ([], {MANAGED})
     assert "it goes on queueing I/O that finds no path, though no_path_retry is not set" in outcome.notes[0].message
-    await host.converge(Lun(OURS), force=True)
-    assert await host.features(OURS) == "0"
+    await host.converge(Lun(MANAGED), force=True)
+    assert await host.features(MANAGED) == "0"
 
 
 async def test_a_map_that_is_renamed_gets_its_other_options_too(host: Host) -> None:
-    await host.converge(Lun(OURS))
-    outcome = await host.converge(Lun(OURS, "data", options={"path_grouping_policy": "failover"}))
-    assert (await host.groups(OURS), outcome.differing) == ([["sdaa"], ["sdab"]], frozenset())
-    assert host.acts == (["reconfigure", 'reload map "data"'] if host.release == "0.9.4" else ["reconfigure"])
+    await host.converge(Lun(MANAGED))
+    outcome = await host.converge(Lun(MANAGED, "data", options={"path_grouping_policy": "failover"}))
+    assert (await host.groups(MANAGED), outcome.differing) == ([["sdaa"], ["sdab"]], frozenset())
+    assert host.commands == (["reconfigure", 'reload map "data"'] if host.release == "0.9.4" else ["reconfigure"])
 
 
-async def test_a_map_that_is_gone_is_owed_nothing(host: Host) -> None:
-    await host.converge(Lun(OURS))
+async def test_a_removed_map_needs_no_repair(host: Host) -> None:
+    await host.converge(Lun(MANAGED))
     host.sees(failed=["sdaa"])
-    await host.converge(Lun(OURS), polling_interval="7")
-    assert OURS in await host.records.load("apply.maps")
+    await host.converge(Lun(MANAGED), polling_interval="7")
+    assert MANAGED in await host.records.load("apply.maps")
     host.sees(absent=["sdaa", "sdab"])
-    assert (await host.converge(Lun(OURS), polling_interval="7")).state is ApplyState.IN_SYNC
-    assert OURS not in await host.records.load("apply.maps"), "the map is gone, and is made anew from all paths"
+    assert (await host.converge(Lun(MANAGED), polling_interval="7")).state is ApplyState.IN_SYNC
+    assert MANAGED not in await host.records.load("apply.maps"), "the map is gone and is recreated from all paths"
 
 
-async def test_an_agent_that_died_before_it_looked_again_mends_all_the_same(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    await host.converge(Lun(OURS))
+async def test_a_repair_survives_a_crash_before_the_next_check(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    await host.converge(Lun(MANAGED))
     host.sees(failed=["sdba"])
-    monkeypatch.setattr(MapRepairer, "repair", never)
+    monkeypatch.setattr(MapRepairer, "repair", kill)
     with pytest.raises(Killed):
-        await host.converge(Lun(OURS), polling_interval="7")
+        await host.converge(Lun(MANAGED), polling_interval="7")
     monkeypatch.undo()
-    await host.converge(Lun(OURS), polling_interval="7")
+    await host.converge(Lun(MANAGED), polling_interval="7")
     host.sees()
-    await host.converge(Lun(OURS), polling_interval="7")
+    await host.converge(Lun(MANAGED), polling_interval="7")
     assert await host.groups(BOOT) == [["sdba", "sdbb"]]
 
 
-async def test_a_map_that_multipathd_does_not_load_anew_is_told_of_and_left(host: Host) -> None:
-    await host.converge(Lun(OURS))
+async def test_a_map_that_multipathd_does_not_reload_is_reported_and_left_alone(host: Host) -> None:
+    await host.converge(Lun(MANAGED))
     host.sees(failed=["sdaa"])
-    await host.converge(Lun(OURS), polling_interval="7")
+    await host.converge(Lun(MANAGED), polling_interval="7")
     host.sees()
     host.refuses = "reload map"
-    acts = []
+    commands = []
     for _ in range(7):
-        outcome = await host.converge(Lun(OURS), polling_interval="7")
-        acts += host.acts
-    assert len(acts) == 5
-    assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {OURS})
+        outcome = await host.converge(Lun(MANAGED), polling_interval="7")
+        commands += host.commands
+    assert len(commands) == 5
+    assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {MANAGED})
     assert "multipathd refuses to load it anew" in outcome.notes[0].message
 
 
-async def test_what_fails_after_an_apply_fails_it_not(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    await host.converge(Lun(OURS))
+async def test_a_failure_after_an_apply_does_not_fail_the_apply(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    await host.converge(Lun(MANAGED))
     host.sees(failed=["sdaa"])
-    await host.converge(Lun(OURS), polling_interval="7")
+    await host.converge(Lun(MANAGED), polling_interval="7")
     host.sees()
-    host.refuses = f'show map "{OURS}"'
-    assert (await host.converge(Lun(OURS), polling_interval="7")).state is ApplyState.IN_SYNC
+    host.refuses = f'show map "{MANAGED}"'
+    assert (await host.converge(Lun(MANAGED), polling_interval="7")).state is ApplyState.IN_SYNC
     monkeypatch.setattr(host.records, "change", unwritable)
     host.refuses = ""
-    assert (await host.converge(Lun(OURS), polling_interval="7")).state is ApplyState.IN_SYNC
-    assert await host.groups(OURS) == [["sdaa", "sdab"]]
+    assert (await host.converge(Lun(MANAGED), polling_interval="7")).state is ApplyState.IN_SYNC
+    assert await host.groups(MANAGED) == [["sdaa", "sdab"]]
 
 
-async def test_io_that_waits_on_a_map_of_others_holds_up_the_apply(host: Host) -> None:
+async def test_queued_io_on_a_foreign_map_delays_the_apply(host: Host) -> None:
     local = host.paths.conf_dir / "10-local.conf"
     local.write_text(GROUPED.replace("}", '\tno_path_retry "queue"\n}'))
     await host.reconfigure()
@@ -313,40 +313,40 @@ async def test_io_that_waits_on_a_map_of_others_holds_up_the_apply(host: Host) -
     await host.reconfigure()
     host.sees(failed=["sdba", "sdbb"])
     host.used = True
-    outcome = await host.converge(Lun(OURS))
-    assert (outcome.state, [error.code for error in outcome.errors], host.acts) == (ApplyState.PENDING, ["waiting-io"], [])
+    outcome = await host.converge(Lun(MANAGED))
+    assert (outcome.state, [error.code for error in outcome.errors], host.commands) == (ApplyState.PENDING, ["waiting-io"], [])
     assert f"`multipathd disablequeueing map {BOOT}`" in outcome.errors[0].hint
     assert await host.features(BOOT) == "1 queue_if_no_path"
     await host.client.ask(f"disablequeueing map {BOOT}")
-    assert (await host.converge(Lun(OURS))).state is ApplyState.IN_SYNC
+    assert (await host.converge(Lun(MANAGED))).state is ApplyState.IN_SYNC
 
 
-async def test_a_hanging_lun_that_is_removed_goes_if_nobody_uses_it_and_else_waits(host: Host) -> None:
-    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+async def test_removal_of_a_hanging_lun_waits_only_while_it_is_in_use(host: Host) -> None:
+    await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}))
     host.sees(failed=["sdaa", "sdab"])
     host.used = True
     for _ in range(2):
         outcome = await host.converge(Lun(BOOT))
-        assert await host.features(OURS) == "1 queue_if_no_path", outcome
+        assert await host.features(MANAGED) == "1 queue_if_no_path", outcome
     host.used = False
     outcome = await host.converge(Lun(BOOT))
     assert outcome.state is ApplyState.IN_SYNC
-    assert OURS not in (host.paths.conf_dir / "90-pathmesh.conf").read_text()
+    assert MANAGED not in (host.paths.conf_dir / "90-pathmesh.conf").read_text()
 
 
 class Killed(BaseException):
-    """Stands for the death of the process."""
+    """A simulated crash of the process."""
 
 
-async def never(*_: object) -> None:
+async def kill(*_: object) -> None:
     raise Killed
 
 
 async def test_a_renamed_map_on_standby_paths_alone_keeps_the_io_that_waits(host: Host) -> None:
-    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+    await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}))
     host.sees(standby=["sdaa", "sdab"])
-    await host.converge(Lun(OURS, "data"))
-    assert (await host.features(OURS), host.acts) == ("1 queue_if_no_path", ["reconfigure"])
+    await host.converge(Lun(MANAGED, "data"))
+    assert (await host.features(MANAGED), host.commands) == ("1 queue_if_no_path", ["reconfigure"])
 
 
 async def unwritable(kind: str, *_: object) -> None:
@@ -355,26 +355,26 @@ async def unwritable(kind: str, *_: object) -> None:
 
 
 async def test_the_maps_are_read_once_more_only_if_one_is_not_in_order(host: Host) -> None:
-    await host.converge(Lun(OURS))
-    await host.converge(Lun(OURS, options={"no_path_retry": "5"}))
-    assert host.acts == ["reconfigure"] and host.asked.count("show maps json") == 2
-    await host.converge(Lun(OURS, alias="other", options={"no_path_retry": "5"}))
+    await host.converge(Lun(MANAGED))
+    await host.converge(Lun(MANAGED, options={"no_path_retry": "5"}))
+    assert host.commands == ["reconfigure"] and host.asked.count("show maps json") == 2
+    await host.converge(Lun(MANAGED, alias="other", options={"no_path_retry": "5"}))
     assert host.asked.count("show maps json") > 2
 
 
-async def test_a_reading_from_before_the_reconfigure_says_nothing_of_the_maps(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An option that goes is not missed by the read-back, and the daemon may be idle because it has not begun."""
-    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+async def test_a_snapshot_from_before_the_reconfigure_is_not_used_for_repairs(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The read-back does not notice a removed option, and the daemon may be idle only because it has not started yet."""
+    await host.converge(Lun(MANAGED, options={"no_path_retry": "queue"}))
     ask = host.ask
 
     async def late(command: str) -> str:
-        if command == "reconfigure" and not host.acts:
+        if command == "reconfigure" and not host.commands:
             host.asked.append("put off")
             return "ok"
-        if command == "show daemon" and host.asked.count("show maps json") == 2 and host.acts == ["put off"]:
+        if command == "show daemon" and host.asked.count("show maps json") == 2 and host.commands == ["put off"]:
             await host.reconfigure()
         return await ask(command)
 
     monkeypatch.setattr(host, "ask", late)
-    await host.converge(Lun(OURS))
-    assert host.asked.count("show maps json") > 2 and "queue_if_no_path" not in await host.features(OURS)
+    await host.converge(Lun(MANAGED))
+    assert host.asked.count("show maps json") > 2 and "queue_if_no_path" not in await host.features(MANAGED)

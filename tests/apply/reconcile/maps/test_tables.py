@@ -1,4 +1,4 @@
-"""What a map is owed once it was loaded anew, at moments that a simulated host does not come to."""
+"""Pending repairs of a reloaded map, at moments that a simulated host cannot reach."""
 
 from apply.health.classify import PathClass
 from apply.health.observation import MapView, PathView
@@ -7,7 +7,7 @@ from apply.reconcile.maps.tables import PendingRepair, RepairAction, after_load,
 
 
 def view(*groups: str, failed: str = "") -> MapView:
-    """A map whose paths are letters, a word a group."""
+    """Return a map with one group per argument and one path per letter."""
     paths = [
         PathView(path, PathClass.FAILED if path in failed else PathClass.ACTIVE, "", number, DaemonPath())
         for number, group in enumerate(groups, 1)
@@ -16,7 +16,7 @@ def view(*groups: str, failed: str = "") -> MapView:
     return MapView(Map(queueing="-"), tuple(paths), False)
 
 
-def test_a_path_that_fails_while_its_map_is_loaded_costs_no_try() -> None:
+def test_a_path_failure_during_a_reload_does_not_count_as_an_attempt() -> None:
     owed = PendingRepair(before=table_of(view("ab")), left=table_of(view("a", "b")), queueing="-")
     assert next_repair_action(owed, view("a", "b")) is RepairAction.LOAD
     again = after_load(owed, view("b", "a", failed="b"))

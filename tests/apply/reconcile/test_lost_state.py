@@ -1,4 +1,4 @@
-"""A node that lost what it knew, or got an older state back, still knows what is ours on its host."""
+"""Recovery of file and line ownership on a node whose state was lost or restored from an older copy."""
 
 import copy
 import shutil
@@ -20,15 +20,15 @@ A, B, HAND = (f"3600000000000000{n:02x}" for n in range(3))
 
 @pytest.fixture
 def host(old_host: Any) -> Any:
-    """A host without friendly names, with one line of its own."""
+    """Return a host without user-friendly names and with one foreign allow-list line."""
     old_host.write("10-local.conf", "")
     old_host.visible(A, B, HAND)
     old_host.paths.wwids.write_text(f"/{HAND}/\n")
     return old_host
 
 
-def joined_anew(host: Any) -> None:
-    """What the documents say: the state directory is moved away."""
+def discard_state(host: Any) -> None:
+    """Discard the state directory, as the manual instructs for rejoining."""
     host.records = MemoryRecords()
     shutil.rmtree(host.paths.state_dir)
 
@@ -37,10 +37,10 @@ async def owned(host: Any) -> set[str]:
     return set((await JournalStore(host.records).load()).owned)
 
 
-async def test_a_node_that_joined_anew_goes_on_where_it_was(host: Any) -> None:
+async def test_a_rejoined_node_resumes_managing_its_files(host: Any) -> None:
     async with host.running():
         await host.converge(Lun(A, "a"), Lun(B, "b"))
-        joined_anew(host)
+        discard_state(host)
         before = host.files()
         waiting = await host.converge(Lun(A, "new"), may_remove=False)
         assert (waiting.state, [note.code for note in waiting.notes]) == (ApplyState.PENDING, ["prune-deferred"])
@@ -55,7 +55,7 @@ async def test_a_node_that_joined_anew_goes_on_where_it_was(host: Any) -> None:
 
 
 @pytest.mark.parametrize("what", ["text", "header", "older version"])
-async def test_a_file_that_somebody_edited_is_never_written_over(host: Any, what: str) -> None:
+async def test_an_edited_file_is_never_overwritten(host: Any, what: str) -> None:
     path = host.paths.conf_dir / MAIN_DROP_IN
     async with host.running():
         await host.converge(Lun(A, "a"))
@@ -66,14 +66,14 @@ async def test_a_file_that_somebody_edited_is_never_written_over(host: Any, what
             "older version": "".join(line for line in text.splitlines(keepends=True) if not line.startswith("# sha256")) + "# mine\n",
         }[what]
         path.write_text(edited)
-        joined_anew(host)
+        discard_state(host)
         outcome = await host.converge(Lun(A, "b"))
         assert (outcome.state, [error.code for error in outcome.errors]) == (ApplyState.FAILED, ["foreign-or-edited-file"])
         assert path.read_text() == edited
 
 
-async def test_a_file_of_an_older_version_is_known_by_the_note(host: Any) -> None:
-    """It has no checksum, and an upgrade does not give it one."""
+async def test_a_file_of_an_older_version_is_known_by_the_ownership_file(host: Any) -> None:
+    """The file has no checksum, and an upgrade does not add one."""
     path = host.paths.conf_dir / MAIN_DROP_IN
     async with host.running():
         await host.converge(Lun(A, "a"))
@@ -90,12 +90,12 @@ async def test_a_file_of_an_older_version_is_known_by_the_note(host: Any) -> Non
         shutil.copyfile(path, host.paths.backup_dir / MAIN_DROP_IN)
         assert (await host.converge(Lun(A, "a"))).changed is False
         assert path.read_bytes() == old, "an upgrade alone changes no file"
-        joined_anew(host)
+        discard_state(host)
         assert (await host.converge(Lun(A, "b"))).state is ApplyState.IN_SYNC
         assert (await host.names())[A] == "b" and b"# sha256" in path.read_bytes()
 
 
-async def test_an_older_state_that_was_put_back_claims_no_line_of_others(host: Any) -> None:
+async def test_a_restored_older_state_claims_no_foreign_line(host: Any) -> None:
     async with host.running():
         await host.converge(Lun(A), Lun(B))
         old = copy.deepcopy(host.records)
@@ -107,24 +107,24 @@ async def test_an_older_state_that_was_put_back_claims_no_line_of_others(host: A
         assert (outcome.state, outcome.removed, host.active, await owned(host)) == (ApplyState.IN_SYNC, (), [A, B, HAND], {A})
 
 
-async def test_what_a_former_life_wrote_stays_while_nothing_is_configured(host: Any) -> None:
-    """A cluster that was lost is made anew: its configuration comes later than the node."""
+async def test_files_from_before_the_state_loss_stay_while_nothing_is_configured(host: Any) -> None:
+    """When a lost cluster is recreated, the node starts before the configuration is restored."""
     async with host.running():
         await host.converge(Lun(A, "a"), Lun(B, "b"))
         before = host.files(), host.active, await host.names()
-        joined_anew(host)
+        discard_state(host)
         for _ in range(2):
             outcome = await host.converge()
             assert (outcome.state, "--now" in outcome.notes[0].hint) == (ApplyState.PENDING, True)
         assert (host.files(), host.active, await host.names()) == before
         assert (await host.converge(Lun(A, "a"), Lun(B, "b"))).state is ApplyState.IN_SYNC
         assert (await host.names(), await owned(host)) == (before[2], {A, B})
-        joined_anew(host)
+        discard_state(host)
         assert (await host.converge(force=True)).state is ApplyState.IN_SYNC
         assert (host.files(), host.active, host.paths.ownership_file.exists()) == ({}, [HAND], False)
 
 
-async def test_a_note_that_a_crash_left_behind_is_brought_up_to_date(host: Any) -> None:
+async def test_an_ownership_file_that_a_crash_left_behind_is_brought_up_to_date(host: Any) -> None:
     async with host.running():
         await host.converge(Lun(A))
         old = host.paths.ownership_file.read_bytes()
@@ -142,7 +142,7 @@ async def test_a_note_that_a_crash_left_behind_is_brought_up_to_date(host: Any) 
 
 
 @pytest.mark.parametrize("how", ["another host", "cut", "changed", "later version", "absent", "a directory"])
-async def test_a_note_that_does_not_count_makes_nothing_ours(host: Any, how: str) -> None:
+async def test_an_invalid_ownership_file_makes_nothing_managed(host: Any, how: str) -> None:
     note = host.paths.ownership_file
     async with host.running():
         await host.converge(Lun(A), Lun(B))
@@ -160,14 +160,14 @@ async def test_a_note_that_does_not_count_makes_nothing_ours(host: Any, how: str
                 note.unlink()
         if how == "a directory":
             note.mkdir()
-        joined_anew(host)
+        discard_state(host)
         outcome = await host.converge(Lun(A))
         assert (outcome.state, outcome.removed, host.active) == (ApplyState.IN_SYNC, (), [A, B, HAND])
         assert await owned(host) == set()
         assert ([n.code for n in (await host.converge(Lun(A))).notes] == ["write-failed"]) == (how == "a directory")
 
 
-async def test_the_note_says_what_is_ours_now(host: Any) -> None:
+async def test_the_ownership_file_records_the_current_ownership(host: Any) -> None:
     record = OwnershipFile(host.paths.ownership_file, host.paths.machine_id)
     async with host.running():
         await host.converge(Lun(A, "a"), Lun(HAND))
@@ -182,15 +182,15 @@ async def test_the_note_says_what_is_ours_now(host: Any) -> None:
         assert found is not None and found.lines == {A: "z"}, "fstab may have the name when it is to go"
 
 
-async def test_names_of_others_outlive_the_records_too(old_host: Any) -> None:
+async def test_foreign_names_survive_the_loss_of_the_records_too(old_host: Any) -> None:
     old_host.visible(A, B, HAND, held=[HAND])
     async with old_host.running():
         before = await old_host.names()
         await old_host.converge(Lun(A, "a"))
-        joined_anew(old_host)
+        discard_state(old_host)
         for luns in ((Lun(A, "b"),), (Lun(A, "b"), Lun(B, "c"))):
             assert (await old_host.converge(*luns)).state is ApplyState.IN_SYNC
         assert await old_host.names() == {A: "b", B: "c", HAND: before[HAND]}
-        joined_anew(old_host)
+        discard_state(old_host)
         assert (await old_host.converge(force=True)).state is ApplyState.IN_SYNC
         assert await old_host.names() == before
