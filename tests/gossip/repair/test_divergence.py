@@ -42,7 +42,7 @@ class Side:
     replica: Replica
     counters: Counter[str] = field(default_factory=Counter)
     frozen: frozenset[str] | None = None
-    with_restored_deletions: int = 0
+    readmitted: int = 0
 
     def __post_init__(self) -> None:
         self.repair = DivergenceRepair(lambda: self.replica, self.counters)
