@@ -23,8 +23,7 @@ from agent.cli.errors import ApiError
 from agent.cli.output import printable_line, short_digest
 from store.errors import ConflictError, UsageError, abbreviate_list
 from store.limits import limit
-from store.text_bounds import check_length
-from store.text_decoding import FreeTextLocator, InvalidText, read_text, strip_punctuation
+from store.text_decoding import FreeTextLocator, InvalidText, check_length, read_text, strip_punctuation
 
 _Callback = TypeVar("_Callback", bound=Callable[..., Any])
 

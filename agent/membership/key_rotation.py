@@ -30,8 +30,8 @@ from gossip.sync.actor_choice import Continuity
 from gossip.wire import codec
 from gossip.wire.addresses import is_curve_key
 from gossip.wire.ed25519 import verify_signature
-from gossip.wire.key_announce import send_with_old_key
 from gossip.wire.keys import NodeKeys
+from gossip.wire.link import send_with_old_key
 from gossip.wire.messages import Delta, Hello
 from store.codes.cluster import JOINING
 from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED

@@ -8,8 +8,8 @@ from agent.settings.schema import Settings
 from agent.statedir.recovery import COPY_MARKER, OpenedState, open_state
 from gossip.engine import Engine
 from gossip.wire import codec
-from gossip.wire.key_announce import send_with_old_key
 from gossip.wire.keys import NodeKeys
+from gossip.wire.link import send_with_old_key
 from gossip.wire.messages import Hello
 from store import atomic_file
 from store.codes.cluster import CLONE

@@ -26,7 +26,8 @@ from gossip.wire.keys import NodeKeys
 from store import atomic_file
 from store.codes.files import ALREADY_RUNNING, DATABASE_CORRUPT, STATE_DIR
 from store.database.export import TableRow, import_rows
-from store.database.sqlite import DATABASE_FILE_NAME, lock_directory
+from store.database.files import lock_directory
+from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError, UnavailableError, UsageError, escape_unprintable
 from store.failpoints import failpoint
 

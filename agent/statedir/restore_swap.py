@@ -18,7 +18,8 @@ from agent.statedir.backup_format import BackupLabel, pack_backup, unpack_backup
 from agent.statedir.key_change import KEY_FILES
 from store import atomic_file
 from store.codes.files import STATE_DIR
-from store.database.sqlite import DATABASE_FILE_NAME, lock_directory
+from store.database.files import lock_directory
+from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError
 from store.failpoints import failpoint
 

@@ -13,8 +13,7 @@ from typing import Any
 from apply.simulated.releases import ReleaseQuirks
 from store.errors import UsageError
 from store.limits import limit
-from store.text_bounds import check_length, check_toml_nesting
-from store.text_decoding import InvalidText, read_text
+from store.text_decoding import InvalidText, check_length, check_toml_nesting, read_text
 
 UNDEFINED = "[undef]"
 SECTOR_BYTES = 512

@@ -18,9 +18,8 @@ from gossip.peers.overlay import PULL_ONLY_MAX_MEMBERS
 from gossip.peers.peer import Peer
 from gossip.state import EngineState
 from gossip.sync.holdback_queue import HoldbackQueue
-from gossip.sync.lazy_push import LazyPush
 from gossip.sync.pull_barrier import PullBarrier
-from gossip.sync.retry_limit import RetrySchedule
+from gossip.sync.retransmit import LazyPush, RetrySchedule
 from gossip.wire.codec import batch_by_size
 from gossip.wire.messages import Delta, Digest
 from store.limits import limit

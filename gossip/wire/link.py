@@ -12,16 +12,17 @@ returns after a long outage would have to wait for the longest delay.
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 
 import zmq
 
 from gossip.wire.addresses import TcpEndpoint, is_curve_key, parse_endpoint
 from gossip.wire.keys import NodeKeys
-from gossip.wire.sockets import CURVE_OVERHEAD_BYTES, Monitor, resolve_endpoint, set_dead_peer_options
-from gossip.wire.transport import Frames, PeerDown, PeerUp, Sink
+from gossip.wire.sockets import CURVE_OVERHEAD_BYTES, Monitor, make_context, resolve_endpoint, set_dead_peer_options
+from gossip.wire.transport import Frames, PeerDown, PeerUp, Sink, TransportEvent
 from store.errors import UsageError
 from store.limits import limit
+from store.replica.auth.members import Member
 
 logger = logging.getLogger(__name__)
 
@@ -226,3 +227,27 @@ class PeerLink:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
+
+
+async def send_with_old_key(old: NodeKeys, members: Iterable[Member], messages: Sequence[Frames], seconds: float) -> None:
+    """Connect to the members for `seconds`, and send the messages to each that accepts the connection. Nothing is received.
+
+    This announces a node's new keys, which is the only remaining use of its old key. A member that was down during the key rotation
+    accepts only the old key. It usually learns the new one from a third member. This function covers the case in which it cannot
+    reach any.
+    """
+
+    def on_event(event: TransportEvent) -> None:
+        for frames in messages if isinstance(event, PeerUp) else ():
+            links[event.key].send(frames)
+
+    context = make_context()
+    links = {member.curve_key: PeerLink(context, old, member.curve_key, member.endpoint, on_event) for member in members}
+    try:
+        for link in links.values():
+            link.open()
+        await asyncio.sleep(seconds)
+    finally:
+        for link in links.values():
+            link.close()
+        context.destroy(linger=0)

@@ -10,7 +10,6 @@ The database is in WAL mode. The `begin` hook issues `BEGIN IMMEDIATE`, because 
 immediately, regardless of `busy_timeout`.
 """
 
-import fcntl
 import logging
 import os
 import sqlite3
@@ -26,22 +25,19 @@ from sqlalchemy.dialects.sqlite import insert as upsert
 from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError, StatementError
 
 from store.codes.files import (
-    ALREADY_RUNNING,
     DATABASE_CORRUPT,
     DATABASE_FAILED,
     DATABASE_LOCKED,
     DATABASE_READ_ONLY,
     DATABASE_REFUSED,
     DISK_FULL,
-    STATE_DIR,
 )
 from store.database.event_retention import KIND_PREFIX_BYTES, EventRetention
+from store.database.files import lock_directory, preallocate, quarantine_database
 from store.database.history import history_query, move_to_history, next_position, replace_log, write_checkpoint
-from store.database.quarantine import quarantine_database
 from store.database.reader import ReadConnection
 from store.database.schema import base, edits, events, health, history, meta, records
 from store.database.upgrade import upgrade_schema
-from store.database.wal_preallocate import preallocate
 from store.errors import UnavailableError
 from store.failpoints import failpoint
 from store.replica.clocks import Dot
@@ -115,7 +111,7 @@ class Database:
         return await self._run(self._load)
 
     async def preallocate_wal(self) -> None:
-        """Preallocate the WAL to speed up later commits. See `store.database.wal_preallocate`."""
+        """Preallocate the WAL to speed up later commits. See `store.database.files`."""
         await self._run(self._preallocate_wal)
 
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
@@ -148,7 +144,7 @@ class Database:
 
     @staticmethod
     def quarantine(state_dir: Path, reason: str) -> Path:
-        """Quarantine a damaged, closed database and return its new path. See `store.database.quarantine`."""
+        """Quarantine a damaged, closed database and return its new path. See `store.database.files`."""
         return quarantine_database(state_dir / DATABASE_FILE_NAME, reason)
 
     async def save_streams(self, streams: Mapping[str, bytes], removed: Iterable[str], saved_at: float) -> None:
@@ -307,24 +303,6 @@ class DatabaseRecords:
 
     async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
         await self._database.change_records(kind, put, delete)
-
-
-def lock_directory(state_dir: Path) -> IO[bytes]:
-    """Lock the state directory until the returned file is closed. Raises UnavailableError if that fails."""
-    try:
-        state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-        lock = (state_dir / "lock").open("ab")
-    except OSError as error:
-        raise UnavailableError(f"{state_dir}: cannot be used as state directory: {error.strerror}", code=STATE_DIR) from None
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        lock.close()
-        raise UnavailableError(
-            f"{state_dir}: another pathmesh process uses this directory",
-            code=ALREADY_RUNNING,
-        ) from None
-    return lock
 
 
 def _open(cls: type[Database], state_dir: Path, worker: WorkerThread, busy_ms: int) -> Database:

@@ -9,9 +9,8 @@ from msgspec import UNSET
 from store.replica.auth.authorization import AuthorTable
 from store.replica.checkpoint import Checkpoint
 from store.replica.clocks import Dot, Vector, covers, join_clocks, meet_clocks
-from store.replica.log import EditLog, LogEntry
+from store.replica.log import EditLog, LogEntry, live_edits_at
 from store.replica.registers import RegisterMap
-from store.replica.replay import live_edits_at
 
 
 class Compaction(NamedTuple):

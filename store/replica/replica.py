@@ -20,9 +20,8 @@ from store.replica.clocks import Actor, Dot, Vector, covers, dominates
 from store.replica.compaction import Compaction, build_checkpoint, plan_compaction
 from store.replica.edits import Edit, SignedEdit, Verify, decode_edit
 from store.replica.feature_level import LEVEL_KEY, KindSupport
-from store.replica.log import EditLog
+from store.replica.log import EditLog, live_edits_at
 from store.replica.registers import RegisterMap, Sibling, make_sibling, replaces
-from store.replica.replay import live_edits_at
 
 
 class Admission(Enum):

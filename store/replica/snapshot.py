@@ -22,7 +22,7 @@ from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_check
 from store.replica.clocks import Actor, Dot, covers, dominates
 from store.replica.edits import Edit, SignedEdit, Verify, decode_edit
 from store.replica.feature_level import KindSupport
-from store.replica.replay import apply_to_live
+from store.replica.log import apply_to_live
 from store.replica.replica import Admission, Replica
 
 SNAPSHOT_VERSION = 1

@@ -111,7 +111,7 @@ class SimulatedConnections:
         return effects
 
     def announce_key(self, machine: Machine, old_key: str, key: str, messages: Sequence[WireMessage]) -> None:
-        """Send messages on a short connection under a former key, bypassing the machine's engine, like `gossip.wire.key_announce`."""
+        """Send messages on a short connection under a former key, bypassing the machine's engine, like `send_with_old_key`."""
         net = self._world.net
         for target in self._world.by_key.get(key, ()):
             for message in messages:

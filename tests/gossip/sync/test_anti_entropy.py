@@ -22,8 +22,7 @@ from gossip.sync.anti_entropy import (
     RECENT_HEARTBEAT_MS,
     UNKNOWN_CLOCK,
 )
-from gossip.sync.lazy_push import LAZY_PUSH_DELAYS_MS
-from gossip.sync.retry_limit import EDIT_RETRY_DELAYS_MS
+from gossip.sync.retransmit import EDIT_RETRY_DELAYS_MS, LAZY_PUSH_DELAYS_MS
 from gossip.wire.messages import Delta, Digest, Ping
 from store.health.cells import Cell
 from store.health.streams import OwnStream

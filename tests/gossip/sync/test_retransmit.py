@@ -1,6 +1,6 @@
-"""Which neighbours are told of an edit that they were not heard with."""
+"""The schedules of lazy push and of retries."""
 
-from gossip.sync.lazy_push import LAZY_PUSH_DELAYS_MS, LazyPush
+from gossip.sync.retransmit import EDIT_RETRY_DELAYS_MS, LAZY_PUSH_DELAYS_MS, LazyPush, RetrySchedule
 
 
 def told(echoes: LazyPush, until_ms: int) -> list[tuple[int, str]]:
@@ -26,3 +26,15 @@ def test_of_several_edits_the_newest_counts() -> None:
     echoes.record_sent(b"three", ["left"], 0)
     echoes.record_echo("left", (b"three",))
     assert not echoes
+
+
+def test_it_asks_ever_more_rarely_and_then_no_more_until_nothing_was_lacking() -> None:
+    missed = RetrySchedule()
+    for _ in range(2):
+        for pause in EDIT_RETRY_DELAYS_MS:
+            assert missed.has_retries
+            assert not missed.due(pause - 1)
+            assert missed.due(pause)
+        assert not missed.has_retries and not missed.due(10**9)
+        missed.reset()
+    assert list(EDIT_RETRY_DELAYS_MS) == sorted(EDIT_RETRY_DELAYS_MS)

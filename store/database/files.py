@@ -1,0 +1,87 @@
+"""Operations on the database's files that bypass SQLite: locking the directory, preallocating the WAL and quarantine."""
+
+import fcntl
+import os
+import re
+import shutil
+from contextlib import suppress
+from pathlib import Path
+from typing import IO
+
+from store.codes.files import ALREADY_RUNNING, STATE_DIR
+from store.errors import UnavailableError
+
+MAX_QUARANTINED = 3
+"""How many damaged databases are kept."""
+_FILE_SUFFIXES = ("", "-wal", "-shm")
+_QUARANTINE_SUFFIX = re.compile(r"\.damaged-(\d+)")
+
+
+def quarantine_database(database: Path, reason: str) -> Path:
+    """Move a closed database and its journal to `<name>.damaged-<n>` to keep it for inspection. Return that path.
+
+    `reason` is written to a `.why` file next to it. The oldest copies beyond `MAX_QUARANTINED` are deleted. Raises UnavailableError
+    (`state-dir`) if the directory cannot be changed.
+    """
+    existing = {
+        int(match[1]): path
+        for path in database.parent.glob(f"{database.name}.damaged-*")
+        if (match := _QUARANTINE_SUFFIX.fullmatch(path.suffix))
+    }
+    target = database.with_name(f"{database.name}.damaged-{max(existing, default=0) + 1}")
+    try:
+        for number in sorted(existing, reverse=True)[MAX_QUARANTINED - 1 :]:
+            for suffix in (*_FILE_SUFFIXES, ".why"):
+                existing[number].with_name(existing[number].name + suffix).unlink(missing_ok=True)
+        for suffix in _FILE_SUFFIXES:
+            with suppress(FileNotFoundError):
+                database.with_name(database.name + suffix).replace(target.with_name(target.name + suffix))
+        target.with_name(target.name + ".why").write_text(reason + "\n", encoding="utf-8")
+    except OSError as error:
+        raise UnavailableError(
+            f"{database}: the damaged file cannot be set aside: {error.strerror}",
+            code=STATE_DIR,
+        ) from None
+    return target
+
+
+ZERO_PAGE = bytes(4096)
+WAL_PAGES = 1024
+"""The preallocated size in pages, slightly more than SQLite writes between WAL checkpoints."""
+MIN_FREE_BYTES = 256 * 1024 * 1024
+"""Preallocation is skipped if the disk has less free space than this."""
+
+
+def preallocate(database: Path) -> None:
+    """Extend the WAL to its full size if the disk has space.
+
+    A commit that extends the file must also wait for the file system's journal. SQLite reuses the file from its beginning after
+    each WAL checkpoint, but deletes it on a clean shutdown. Zeros are not valid frames, so SQLite ignores the padding
+    (sqlite.org/fileformat.html, 4.1).
+
+    The caller holds the write lock. Closing the file here is safe, because SQLite holds no lock on the WAL file itself.
+    """
+    with suppress(OSError), Path(f"{database}-wal").open("r+b", buffering=0) as log:
+        if shutil.disk_usage(database).free >= MIN_FREE_BYTES:
+            for _ in range(log.seek(0, os.SEEK_END) // len(ZERO_PAGE), WAL_PAGES):
+                # Write page by page. The kernel would cache one large write in large chunks and process a whole chunk at every commit.
+                log.write(ZERO_PAGE)
+            os.fdatasync(log)
+
+
+def lock_directory(state_dir: Path) -> IO[bytes]:
+    """Lock the state directory until the returned file is closed. Raises UnavailableError if that fails."""
+    try:
+        state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+        lock = (state_dir / "lock").open("ab")
+    except OSError as error:
+        raise UnavailableError(f"{state_dir}: cannot be used as state directory: {error.strerror}", code=STATE_DIR) from None
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        lock.close()
+        raise UnavailableError(
+            f"{state_dir}: another pathmesh process uses this directory",
+            code=ALREADY_RUNNING,
+        ) from None
+    return lock
