@@ -3,9 +3,7 @@
 A message reaches its handler only if it decodes, and if its sender is a peer that has sent a hello in its current session.
 """
 
-from gossip.events import (
-    SendRefused,
-)
+from gossip.events import SendRefused
 from gossip.peers.connections import Mesh
 from gossip.peers.heartbeats import Heartbeats
 from gossip.peers.peer import MessageHandlers, Peer

@@ -17,23 +17,10 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
 
+from gossip import events
 from gossip.causal_stability import MemberClocks, Stability
 from gossip.dispatch import Dispatcher
-from gossip.events import (
-    CommitFailed,
-    Committed,
-    EngineEffect,
-    EngineEvent,
-    EpochSet,
-    LocalEdit,
-    LocalSnapshot,
-    Located,
-    RandomSource,
-    Rebased,
-    RebaseFailed,
-    SendRefused,
-    Tick,
-)
+from gossip.events import EngineEffect, EngineEvent, RandomSource
 from gossip.health_streams import HealthStreams
 from gossip.peers.address_changes import AddressChanges
 from gossip.peers.connections import Mesh
@@ -225,14 +212,14 @@ class Engine:
         member = self.replica.registry.by_name.get(name)
         return None if member is None else self._state.clocks.clock_of(member.actor)
 
-    def refusal(self, *edits: LocalEdit) -> tuple[str, str] | None:
+    def refusal(self, *edits: events.LocalEdit) -> tuple[str, str] | None:
         """Return the error code and message that would reject one of these consecutive edits, or None. Has no side effects.
 
         This shares the code path of a `LocalEdit` event up to the last step, so both give the same result.
         """
         return self._replication.commits.refusal(edits, self.continuity)
 
-    def available_bytes(self, edit: LocalEdit) -> int:
+    def available_bytes(self, edit: events.LocalEdit) -> int:
         """Return a slightly low estimate of how many bytes of changes can be added to this empty edit."""
         return self._replication.commits.available_bytes(edit, self.continuity)
 
@@ -281,13 +268,13 @@ class Engine:
         match event:
             case MessageReceived():
                 self._dispatcher.on_message(event, now_ms)
-            case Committed():
+            case events.Committed():
                 self._replication.on_committed(event, now_ms)
-            case Tick():
+            case events.Tick():
                 self._tick(now_ms)
-            case LocalEdit():
+            case events.LocalEdit():
                 self._replication.on_local_edit(event, now_ms)
-            case LocalSnapshot():
+            case events.LocalSnapshot():
                 self._replication.health_push.on_snapshot(event, now_ms)
             case PeerUp():
                 self._dispatcher.on_peer_up(event.key, now_ms)
@@ -295,17 +282,17 @@ class Engine:
                 self._dispatcher.on_peer_down(event.key, now_ms)
             case Knocked():
                 self._retirement.on_key_refused(event.key, now_ms)
-            case Located():
+            case events.Located():
                 self._address_changes.set_address(event.name, event.endpoint, now_ms)
-            case SendRefused():
+            case events.SendRefused():
                 self._dispatcher.on_send_refused(event)
-            case CommitFailed():
+            case events.CommitFailed():
                 self._replication.on_commit_failed(event)
-            case Rebased() if self._replication.checkpoints.busy:  # a replay from a running engine's image compacts at other times
+            case events.Rebased() if self._replication.checkpoints.busy:  # a replay from a later image compacts at different times
                 self._replication.on_checkpoint_installed(now_ms)
-            case RebaseFailed():
+            case events.RebaseFailed():
                 self._replication.on_checkpoint_failed(event)
-            case EpochSet():
+            case events.EpochSet():
                 self._state.identity = replace(self.identity, epoch=event.epoch)
                 self._replication.health_push.start_epoch(event.epoch, now_ms)
         self._replication.after_event(now_ms)

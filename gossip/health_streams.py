@@ -6,12 +6,14 @@ is newer. A delta that is too large for one message is split into parts, which t
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from typing import NamedTuple
 
 import msgspec
 
+from gossip.wire.codec import batch_by_size
 from gossip.wire.messages import Beat, Digest, StreamVersion
 from store.health.streams import CellEntry, Head, HealthDelta, HealthStream, MergeResult, OwnStream, StoredEntry, new_stream
 from store.limits import limit
@@ -98,17 +100,14 @@ class HealthStreams:
 
     def prune(self, registry: Registry) -> set[str]:
         """Remove the streams whose actor is no longer registered under that name, and return their names."""
-        own = self.own.stream.node
-        removed = {
-            name
-            for name, stream in self.streams.items()
-            if name != own and ((m := registry.by_name.get(name)) is None or m.actor != stream.head.actor)
-        }
+
+        def is_registered(name: str, head: Head) -> bool:
+            return (member := registry.by_name.get(name)) is not None and member.actor == head.actor
+
+        removed = {name for name, stream in self.streams.items() if not is_registered(name, stream.head)} - {self.own.stream.node}
         for name in removed:
             del self.streams[name]
-        for name, head in list(self._refused.items()):
-            if (m := registry.by_name.get(name)) is None or m.actor != head.actor:
-                del self._refused[name]
+        self._refused = {name: head for name, head in self._refused.items() if is_registered(name, head)}
         return removed
 
     def forget_peer(self, sender: str) -> None:
@@ -141,20 +140,12 @@ class HealthStreams:
         first, last = digest.span
         content, beats = [], {}
         for name, stream in self.streams.items():
-            if name < first or (last and name > last) or name == asker:
+            head, version = stream.head, digest.health.get(name)
+            if name < first or (last and name > last) or name == asker or digest.refused.get(name) == head.content:
                 continue
-            head = stream.head
-            if digest.refused.get(name) == head.content:
-                continue
-            peer_place = digest.health.get(name)
-            if (
-                peer_place is None
-                or name in wants_full
-                or peer_place.actor_tag != head.actor[:4]
-                or (peer_place.epoch, peer_place.seq) < head.content
-            ):
+            if version is None or name in wants_full or version.actor_tag != head.actor[:4] or (version.epoch, version.seq) < head.content:
                 content.append(name)
-            elif (peer_place.epoch, peer_place.seq) == head.content and peer_place.beat < head.beat:
+            elif (version.epoch, version.seq) == head.content and version.beat < head.beat:
                 beats[name] = self.heartbeat(name, now_ms)
         content.sort(key=lambda n: ((p.epoch, p.seq) if (p := digest.health.get(n)) else (0, 0), n))
         return content, beats
@@ -170,9 +161,9 @@ class HealthStreams:
         group: list[HealthDelta] = []
         used = 0
         for node in content:
-            peer_place = digest.health.get(node)
-            same_stream = peer_place is not None and node not in wants_full and peer_place.actor_tag == self.streams[node].head.actor[:4]
-            parts = self.deltas(node, (peer_place.epoch, peer_place.seq) if peer_place and same_stream else None, now_ms)
+            version = digest.health.get(node)
+            same_stream = version is not None and node not in wants_full and version.actor_tag == self.streams[node].head.actor[:4]
+            parts = self.deltas(node, (version.epoch, version.seq) if version and same_stream else None, now_ms)
             start = cursor.part % len(parts) if cursor is not None and cursor.node == node else 0
             for position in (*range(start, len(parts)), *range(start)):
                 size = self._wire_bytes(parts[position])
@@ -190,12 +181,12 @@ class HealthStreams:
     def newer_at_peer(self, places: Mapping[str, StreamVersion], registry: Registry) -> list[str]:
         """Return the nodes for which a peer with these stream versions has newer content than this node."""
         names = []
-        for name, peer_place in places.items():
+        for name, version in places.items():
             member = registry.by_name.get(name)
-            if name == self.own.stream.node or member is None or member.actor[:4] != peer_place.actor_tag:
+            if name == self.own.stream.node or member is None or member.actor[:4] != version.actor_tag:
                 continue
             stream = self.streams.get(name)
-            position = (peer_place.epoch, peer_place.seq)
+            position = (version.epoch, version.seq)
             newer = stream is None or stream.head.actor != member.actor or stream.head.content < position
             if newer and not self._was_refused(name, member.actor, position):
                 names.append(name)
@@ -205,21 +196,21 @@ class HealthStreams:
         """Return whether a peer with these stream versions has newer heartbeats for content that this node has."""
         own = self.own.stream.node
         return any(
-            name != own and (stream := self.streams.get(name)) is not None and stream.head.actor[:4] == peer_place.actor_tag
-            and stream.head.content == (peer_place.epoch, peer_place.seq) and stream.head.beat < peer_place.beat
-            for name, peer_place in places.items()
+            name != own and (stream := self.streams.get(name)) is not None and stream.head.actor[:4] == version.actor_tag
+            and stream.head.content == (version.epoch, version.seq) and stream.head.beat < version.beat
+            for name, version in places.items()
         )  # fmt: skip
 
     def conflicting_own_epoch(self, places: Mapping[str, StreamVersion]) -> int | None:
         """Return the epoch of a peer's copy of this node's stream if that copy is ahead or has different content, otherwise None."""
         head = self.own.stream.head
-        peer_place = places.get(self.own.stream.node)
-        if peer_place is None or peer_place.actor_tag != head.actor[:4]:
+        version = places.get(self.own.stream.node)
+        if version is None or version.actor_tag != head.actor[:4]:
             return None
-        position = (peer_place.epoch, peer_place.seq)
-        differs = position == head.content and peer_place.map_tag != self.own.stream.map_hash[:4]
-        ahead = differs or position > head.content or (peer_place.epoch, peer_place.beat) > head.heartbeat_position
-        return peer_place.epoch if ahead else None
+        position = (version.epoch, version.seq)
+        differs = position == head.content and version.map_tag != self.own.stream.map_hash[:4]
+        ahead = differs or position > head.content or (version.epoch, version.beat) > head.heartbeat_position
+        return version.epoch if ahead else None
 
     def deltas(self, node: str, since: StreamPosition | None, now_ms: int) -> list[HealthDelta]:
         """Return the node's changes since a position (all content if None), split into parts that each fit a message."""
@@ -231,11 +222,7 @@ class HealthStreams:
         member = registry.by_name.get(delta.node)
         if member is None or member.actor != delta.head.actor or delta.node == self.own.stream.node:
             return MergeResult.OLD
-
-        def verify(body: bytes, signature: bytes) -> bool:
-            return self._verify(member.signing_key, body, signature)
-
-        result = self._merge(delta, now_ms, sender, verify)
+        result = self._merge(delta, now_ms, sender, partial(self._verify, member.signing_key))
         if result is MergeResult.TAKEN:
             self._refused.pop(delta.node, None)
         elif result is MergeResult.OVERSIZED:
@@ -252,12 +239,8 @@ class HealthStreams:
         position = (beat.epoch, beat.seq)
         if stream is None or stream.head.actor != member.actor or position > stream.head.content:
             return MergeResult.OLD if self._was_refused(node, member.actor, position) else MergeResult.GAP
-
-        def verify(body: bytes, signature: bytes) -> bool:
-            return self._verify(member.signing_key, body, signature)
-
         head = Head(stream.head.actor, beat.epoch, beat.seq, beat.beat, beat.clock_tag)
-        return stream.merge_heartbeat(head, beat.signature, beat.age_ms, now_ms, verify)
+        return stream.merge_heartbeat(head, beat.signature, beat.age_ms, now_ms, partial(self._verify, member.signing_key))
 
     def _was_refused(self, node: str, actor: bytes, content: StreamPosition) -> bool:
         refused = self._refused.get(node)
@@ -310,21 +293,7 @@ class HealthStreams:
 
 def split_delta(delta: HealthDelta, entries: Mapping[tuple[str, str], StoredEntry]) -> list[HealthDelta]:
     """Split a delta into parts of about `PART_BYTES`. The sizes come from `entries`, the stream that the delta was made from."""
-    parts = list(_chunks(delta.cells, entries))
+    parts = list(batch_by_size(delta.cells, PART_BYTES, lambda entry: entries[entry.cell.key].size + FIELD_NAMES_BYTES, PART_CELLS))
     if len(parts) <= 1:
         return [delta]
     return [msgspec.structs.replace(delta, cells=cells, part=n, parts=len(parts)) for n, cells in enumerate(parts)]
-
-
-def _chunks(cells: Iterable[CellEntry], entries: Mapping[tuple[str, str], StoredEntry]) -> Iterator[tuple[CellEntry, ...]]:
-    chunk: list[CellEntry] = []
-    used = 0
-    for entry in cells:
-        size = entries[entry.cell.key].size + FIELD_NAMES_BYTES
-        if chunk and (used + size > PART_BYTES or len(chunk) >= PART_CELLS):
-            yield tuple(chunk)
-            chunk, used = [], 0
-        chunk.append(entry)
-        used += size
-    if chunk:
-        yield tuple(chunk)

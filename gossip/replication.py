@@ -9,13 +9,7 @@ commit. Forwarding does not advertise it.
 from collections.abc import Callable
 from functools import partial
 
-from gossip.events import (
-    Commit,
-    CommitFailed,
-    Committed,
-    LocalEdit,
-    RebaseFailed,
-)
+from gossip.events import Commit, CommitFailed, Committed, LocalEdit, RebaseFailed
 from gossip.peers.connections import Mesh
 from gossip.peers.heartbeats import Heartbeats
 from gossip.peers.peer import MessageHandlers, Peer, RandomRoundRobin

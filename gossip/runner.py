@@ -11,33 +11,11 @@ from typing import Any, Protocol
 
 import msgspec
 
+from gossip import events
 from gossip.engine import TICK_MS, Engine
-from gossip.events import (
-    Accepted,
-    Commit,
-    CommitFailed,
-    Committed,
-    Connect,
-    Disconnect,
-    EngineEffect,
-    EngineEvent,
-    EpochSet,
-    InstallCheckpoint,
-    LocalEdit,
-    LocalSnapshot,
-    Publish,
-    Rebased,
-    RebaseFailed,
-    Reconnect,
-    Rejected,
-    Send,
-    SendRefused,
-    SetEpoch,
-    Tick,
-)
+from gossip.events import EngineEffect, EngineEvent
 from gossip.recording.recorder import Recording
 from gossip.wire import codec
-from gossip.wire.messages import SESSION_BYTES
 from gossip.wire.transport import Transport, TransportEvent
 from store.codes.cluster import MESSAGE_TOO_LARGE, STORAGE_FAILED
 from store.codes.finding import Finding
@@ -108,7 +86,7 @@ class Runner:
         transport: ReconnectingTransport,
         log: DurableLog,
         *,
-        published: Callable[[Publish], None],
+        published: Callable[[events.Publish], None],
         alarmed: Callable[[Finding], None],
         recording: Recording | None = None,
         reserved: Callable[[], bool] = lambda: False,
@@ -121,7 +99,6 @@ class Runner:
         self.recording = recording
         self.writing_checkpoint = False
         """Whether a checkpoint is being written. The recorder cannot capture an image of the engine meanwhile."""
-        self._session = engine.identity.boot_nonce[:SESSION_BYTES]
         self.traces: deque[TracePoint] = deque(maxlen=limit("traces"))
         self._transport = transport
         self._log = log
@@ -132,7 +109,8 @@ class Runner:
         self._cursor = itertools.count(1)
         self._pending_writes: set[asyncio.Future[Any]] = set()
         self._closed = False
-        self._withdrawn = False
+        self.withdrawn = False
+        """Whether `withdraw` was called."""
         self._timer: asyncio.TimerHandle | None = None
         self._scheduled_ms = 0
         self._failure: asyncio.Future[None] | None = None
@@ -163,7 +141,7 @@ class Runner:
 
     def _tick(self) -> None:
         self._timer = None
-        self.dispatch(Tick())
+        self.dispatch(events.Tick())
         if not self._closed:
             self._schedule_tick()
 
@@ -176,11 +154,6 @@ class Runner:
             if not future.done():
                 future.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
 
-    @property
-    def withdrawn(self) -> bool:
-        """Whether `withdraw` was called."""
-        return self._withdrawn
-
     def require_writable(self) -> None:
         """Raise the error that `refusal` returns, if there is one."""
         if (error := self.refusal()) is not None:
@@ -188,13 +161,13 @@ class Runner:
 
     def withdraw(self) -> None:
         """Close all connections, and neither send nor receive for the rest of this process's lifetime."""
-        self._withdrawn = True
+        self.withdrawn = True
         for key in self.engine.peers:
             self._transport.remove_peer(key)
 
     def dispatch(self, event: EngineEvent) -> None:
         """Pass an event to the engine and perform the resulting effects."""
-        if self._closed or (self._withdrawn and isinstance(event, TransportEvent)):
+        if self._closed or (self.withdrawn and isinstance(event, TransportEvent)):
             return
         try:
             self._perform(self._handle(event))
@@ -225,10 +198,10 @@ class Runner:
         covers: Mapping[str, tuple[Dot, ...]] | None = None,
     ) -> Dot:
         """Create an edit and return its dot once it is durable and applied. Raises PathmeshError with the engine's code on failure."""
-        (dot,) = await self.submit_parts([LocalEdit(0, changes, time.time(), reason, kind, covers or {})])
+        (dot,) = await self.submit_parts([events.LocalEdit(0, changes, time.time(), reason, kind, covers or {})])
         return dot
 
-    async def submit_parts(self, edits: Sequence[LocalEdit], *, dry_run: bool = False) -> tuple[Dot, ...]:
+    async def submit_parts(self, edits: Sequence[events.LocalEdit], *, dry_run: bool = False) -> tuple[Dot, ...]:
         """Like `submit`, but create several edits from the current state and commit them in one transaction, all or nothing.
 
         A dry run raises the same errors as a real write, but creates nothing.
@@ -251,60 +224,57 @@ class Runner:
 
     def observe(self, cells: Iterable[Cell]) -> None:
         """Report this node's complete health."""
-        self.dispatch(LocalSnapshot(tuple(cells)))
+        self.dispatch(events.LocalSnapshot(tuple(cells)))
 
     def _perform(self, effects: list[EngineEffect]) -> None:
-        self.writing_checkpoint = self.writing_checkpoint or InstallCheckpoint in map(type, effects)
+        self.writing_checkpoint = self.writing_checkpoint or events.InstallCheckpoint in map(type, effects)
         pending = deque(effects)
         blocked: set[str] = set()
         while pending:
             effect = pending.popleft()
             match effect:
-                case Send() | Connect() | Reconnect() if self._withdrawn:
+                case events.Send() | events.Connect() | events.Reconnect() if self.withdrawn:
                     pass
-                case Send():
+                case events.Send():
                     pending.extend(self._send(effect, blocked))
-                case Commit():
+                case events.Commit():
                     self._commit(effect.batch)
-                case InstallCheckpoint():
-                    self._on_publish(Publish())  # lets readers process the latest edits before they leave the log
+                case events.InstallCheckpoint():
+                    self._on_publish(events.Publish())  # lets readers process the latest edits before they leave the log
                     self._start_write(self._install_checkpoint(effect))
-                case SetEpoch():
+                case events.SetEpoch():
                     self._start_write(self._set_epoch(effect.epoch))
-                case Publish():
+                case events.Publish():
                     for node in effect.health:
                         self._trace("health", f"{node}:{self._seq(node)}")
                     self._on_publish(effect)
-                case Connect():
+                case events.Connect():
                     self._transport.add_peer(effect.key, effect.endpoint)
-                case Disconnect():
+                case events.Disconnect():
                     self._transport.remove_peer(effect.key)
-                case Reconnect():
+                case events.Reconnect():
                     self._transport.reconnect(effect.key)
-                case Accepted():
+                case events.Accepted():
                     future = self._requests.pop(effect.request)
                     if not future.done():
                         future.set_result(effect.dot)
-                case Rejected():
+                case events.Rejected():
                     future = self._requests.pop(effect.request)
                     if not future.done():
                         future.set_exception(PathmeshError(effect.message, code=effect.code))
                 case Finding():
                     self._on_alarm(effect)
 
-    def _send(self, effect: Send, blocked: set[str]) -> list[EngineEffect]:
+    def _send(self, effect: events.Send, blocked: set[str]) -> list[EngineEffect]:
         """Send to each peer that is not in `blocked`, and add those that refuse. If all are blocked, the message is not even encoded."""
         if not blocked.issuperset(effect.keys):
             try:
-                frames = codec.encode_message(effect.message, self._session)
+                frames = codec.encode_message(effect.message, self.engine.identity.session)
             except codec.BadMessage as error:
                 # The engine stays within the limits, so this should not happen. Dropping a message is better than stopping the node.
                 return [Finding(MESSAGE_TOO_LARGE, f"not sent: {error}")]
             blocked.update(key for key in effect.keys if key not in blocked and not self._transport.send(key, frames))
-        effects: list[EngineEffect] = []
-        for key in blocked.intersection(effect.keys):
-            effects.extend(self._handle(SendRefused(key, effect.message)))
-        return effects
+        return [reaction for key in blocked.intersection(effect.keys) for reaction in self._handle(events.SendRefused(key, effect.message))]
 
     def _commit(self, batch: tuple[SignedEdit, ...]) -> None:
         """Start a commit. No task is created unless the log needs one, because this is on every edit's critical path on every node."""
@@ -319,21 +289,21 @@ class Runner:
             return
         try:
             if isinstance(failure := commit.exception(), PathmeshError):
-                self._perform(self._handle(CommitFailed(batch, failure.message)))
+                self._perform(self._handle(events.CommitFailed(batch, failure.message)))
                 return
             for signed in batch:
                 self._trace("edit", str(signed.dot), commit.result())
-            self._perform(self._handle(Committed(batch)))
-        except Exception as fault:
-            self._fail(fault)
+            self._perform(self._handle(events.Committed(batch)))
+        except Exception as error:
+            self._fail(error)
 
-    async def _install_checkpoint(self, effect: InstallCheckpoint) -> None:
+    async def _install_checkpoint(self, effect: events.InstallCheckpoint) -> None:
         try:
             await self._log.install_checkpoint(effect.base, effect.gone, effect.log)
         except PathmeshError as error:
-            done: EngineEvent = RebaseFailed(error.message)
+            done: EngineEvent = events.RebaseFailed(error.message)
         else:
-            done = Rebased()
+            done = events.Rebased()
         effects = self._handle(done)
         self.writing_checkpoint = False
         self._perform(effects)
@@ -350,7 +320,7 @@ class Runner:
                     alarm_raised = True
                 await asyncio.sleep(EPOCH_RETRY_SECONDS)
             else:
-                self._perform(self._handle(EpochSet(epoch)))
+                self._perform(self._handle(events.EpochSet(epoch)))
                 return
 
     def _start_write(self, writing: Coroutine[None, None, None]) -> None:

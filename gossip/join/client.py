@@ -12,7 +12,7 @@ from gossip.join.tokens import JoinToken
 from gossip.wire.addresses import TcpEndpoint, parse_endpoint
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from gossip.wire.keys import NodeKeys
-from gossip.wire.sockets import Monitor, make_context, resolve_endpoint, set_dead_peer_options
+from gossip.wire.sockets import CLIENT_EVENTS, Monitor, make_context, resolve_endpoint, set_curve_client, set_dead_peer_options
 from store.codes.files import JOIN_BUSY, JOIN_FAILED, JOIN_TIMEOUT, JOIN_UNREACHABLE
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.limits import limit
@@ -20,15 +20,6 @@ from store.replica.feature_level import MAX_LEVEL
 
 BAD_KEY = "join-bad-key"
 
-_ATTEMPT_EVENTS = (
-    zmq.EVENT_CONNECTED
-    | zmq.EVENT_CLOSED
-    | zmq.EVENT_DISCONNECTED
-    | zmq.EVENT_HANDSHAKE_SUCCEEDED
-    | zmq.EVENT_HANDSHAKE_FAILED_AUTH
-    | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
-    | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
-)
 _NEW_TOKEN = "make a new one on an admin node: `pathmesh token create`"
 _HINTS: dict[str, str] = {
     TokenCode.EXPIRED: _NEW_TOKEN,
@@ -55,7 +46,6 @@ class _NotSentError(Exception):
     def __init__(self, code: str, why: str) -> None:
         super().__init__(why)
         self.code = code
-        self.why = why
 
 
 class _Attempt:
@@ -75,14 +65,10 @@ class _Attempt:
         dealer.linger = 0
         dealer.set(zmq.MAXMSGSIZE, limit("frame_bytes"))
         set_dead_peer_options(dealer)
-        dealer.set(zmq.IMMEDIATE, 1)
         dealer.set(zmq.RECONNECT_IVL, -1)
         dealer.set(zmq.HANDSHAKE_IVL, int(JOIN_HANDSHAKE_SECONDS * 1000))
-        dealer.set(zmq.IPV6, 1 if target.is_ipv6 else 0)
-        dealer.curve_serverkey = join_key.encode()
-        dealer.curve_publickey, dealer.curve_secretkey = zmq.curve_keypair()
-        dealer.zap_domain = JOIN_ZAP_DOMAIN.encode()
-        self._monitor = Monitor(dealer, _ATTEMPT_EVENTS, self._on_event)
+        set_curve_client(dealer, target, join_key, zmq.curve_keypair(), JOIN_ZAP_DOMAIN)
+        self._monitor = Monitor(dealer, CLIENT_EVENTS | zmq.EVENT_CLOSED, self._on_event)
         self._descriptor: int = dealer.FD
         self._loop.add_reader(self._descriptor, self._on_readable)
         dealer.connect(str(target))
@@ -198,10 +184,7 @@ async def _try_endpoint(
     finally:
         attempt.close()
     if answer is None:
-        raise UnavailableError(
-            f"sponsor {endpoint}: {_Stage.SENT.value}",
-            code=JOIN_TIMEOUT,
-        )
+        raise UnavailableError(f"sponsor {endpoint}: {_Stage.SENT.value}", code=JOIN_TIMEOUT)
     return answer
 
 
@@ -223,7 +206,7 @@ def _printable(text: str) -> str:
 
 
 def _all_failed_error(failures: dict[str, _NotSentError]) -> PathmeshError:
-    details = "; ".join(f"{endpoint}: {failure.why}" for endpoint, failure in failures.items())
+    details = "; ".join(f"{endpoint}: {failure}" for endpoint, failure in failures.items())
     codes = {failure.code for failure in failures.values()}
     if BAD_KEY in codes:
         return UsageError(
@@ -233,7 +216,4 @@ def _all_failed_error(failures: dict[str, _NotSentError]) -> PathmeshError:
         )
     if JoinCode.BUSY in codes:
         return UnavailableError(f"no sponsor could be asked ({details})", code=JOIN_BUSY)
-    return UnavailableError(
-        f"no sponsor could be reached ({details})",
-        code=JOIN_UNREACHABLE,
-    )
+    return UnavailableError(f"no sponsor could be reached ({details})", code=JOIN_UNREACHABLE)

@@ -83,12 +83,7 @@ class JoinServer:
             self._router.set(zmq.ROUTER_MANDATORY, 1)
             self._router.sndhwm = 1
             self.endpoint = bind_curve_server(
-                self._router,
-                listen,
-                public=keys.join_public,
-                secret=keys.join_secret,
-                domain=JOIN_ZAP_DOMAIN,
-                setting="gossip.join_listen",
+                self._router, listen, public=keys.join_public, secret=keys.join_secret, domain=JOIN_ZAP_DOMAIN, setting="gossip.join_listen"
             )
         except BaseException:
             self._authenticator.close()

@@ -48,8 +48,7 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True):
     """
 
     endpoints: Annotated[
-        tuple[Annotated[str, msgspec.Meta(max_length=ENDPOINT_MAX_CHARS)], ...],
-        msgspec.Meta(min_length=1, max_length=ENDPOINTS_MAX),
+        tuple[Annotated[str, msgspec.Meta(max_length=ENDPOINT_MAX_CHARS)], ...], msgspec.Meta(min_length=1, max_length=ENDPOINTS_MAX)
     ]
     join_key: Annotated[str, msgspec.Meta(min_length=40, max_length=40)]
     id: TokenId
@@ -62,13 +61,7 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True):
 
     @classmethod
     def create(
-        cls,
-        endpoints: Sequence[str],
-        join_key: str,
-        cluster: str,
-        expires: int,
-        *,
-        random: Callable[[int], bytes] = secrets.token_bytes,
+        cls, endpoints: Sequence[str], join_key: str, cluster: str, expires: int, *, random: Callable[[int], bytes] = secrets.token_bytes
     ) -> "JoinToken":
         """Create a token with a random ID and secret. Raises UsageError for endpoints that cannot be connected to."""
         if not 1 <= len(endpoints) <= ENDPOINTS_MAX:
@@ -112,11 +105,7 @@ class TokenState(StrEnum):
     REVOKED = "revoked"
 
 
-_REFUSED_STATES = {
-    TokenState.USED: TokenCode.USED,
-    TokenState.EXPIRED: TokenCode.EXPIRED,
-    TokenState.REVOKED: TokenCode.REVOKED,
-}
+_REFUSED_STATES = {TokenState.USED: TokenCode.USED, TokenState.EXPIRED: TokenCode.EXPIRED, TokenState.REVOKED: TokenCode.REVOKED}
 
 
 class TokenRecord(msgspec.Struct, frozen=True):

@@ -67,9 +67,8 @@ class AddressChanges:
                 p.key for p in peers.values() if p.up and (moved or (p.hello is None and now_ms - p.up_ms >= ADDRESS_ANNOUNCE_INTERVAL_MS))
             ]
             if keys:
-                state.send(
-                    keys, Moved(self._own_endpoint, state.identity.sign(self._signed_bytes(state.identity.boot_nonce, self._own_endpoint)))
-                )
+                signature = state.identity.sign(self._signed_bytes(state.identity.boot_nonce, self._own_endpoint))
+                state.send(keys, Moved(self._own_endpoint, signature))
 
     def _on_moved(self, peer: Peer, moved: Moved, now_ms: int) -> None:
         state = self._state

@@ -222,12 +222,8 @@ class FailureDetector:
     def _has_timed_out(self, watch: _MemberRecord, now_ms: int) -> bool:
         """Return whether an escalated member has exhausted its time and pings while this node could receive from others."""
         is_receiving = self._direct_ms >= watch.first_ping_ms + ESCALATE_AFTER_MS
-        return (
-            is_receiving
-            and not self.early_verdicts_disabled
-            and watch.unanswered >= ESCALATED_PINGS
-            and now_ms - watch.alive_ms >= ESCALATED_OFFLINE_AFTER_MS
-        )
+        is_overdue = watch.unanswered >= ESCALATED_PINGS and now_ms - watch.alive_ms >= ESCALATED_OFFLINE_AFTER_MS
+        return is_receiving and is_overdue and not self.early_verdicts_disabled
 
     def _discount_pause(self, gap: int, now_ms: int) -> None:
         """Discount a pause of this process, so that it does not count as the members' silence."""

@@ -8,26 +8,15 @@ Recordings store the class and field names of the records, including the private
 
 from collections.abc import Mapping
 from sys import intern
-from typing import Any
+from typing import Any, get_args
 
 import msgspec
 
-from gossip.events import (
-    CommitFailed,
-    Committed,
-    EngineEvent,
-    EpochSet,
-    LocalEdit,
-    LocalSnapshot,
-    Located,
-    Rebased,
-    RebaseFailed,
-    SendRefused,
-    Tick,
-)
+from gossip import events
+from gossip.events import EngineEvent
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello, Ping
-from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
+from gossip.wire.transport import MessageReceived, TransportEvent
 from store.health.cells import Cell, changed_by_identity
 from store.health.streams import Truncation, truncate_cell
 from store.replica.clocks import Dot
@@ -70,7 +59,7 @@ class _Refused(msgspec.Struct, frozen=True):
     hello: tuple[bytes, bytes] | None
 
 
-_STORED_UNCHANGED = (MessageReceived, Tick, PeerUp, PeerDown, Knocked, Rebased, RebaseFailed, EpochSet, Located)
+_STORED_UNCHANGED = get_args(TransportEvent | events.Tick | events.Rebased | events.RebaseFailed | events.EpochSet | events.Located)
 _KINDS: Mapping[str, type[Any]] = {kind.__name__: kind for kind in (*_STORED_UNCHANGED, _Edit, _Batch, _Health, _Refused)}
 _cells_decoder = msgspec.msgpack.Decoder(tuple[Cell, ...])
 _encoder = msgspec.msgpack.Encoder()
@@ -84,28 +73,19 @@ def event_to_record(event: EngineEvent, health: RecordedHealth, max_health_bytes
     match event:
         case MessageReceived():
             return event, len(event.body)
-        case LocalSnapshot():
+        case events.LocalSnapshot():
             return _health_record(event, health, max_health_bytes)
-        case Committed():
+        case events.Committed():
             return _batch_record(tuple(signed.raw for signed in event.batch), None)
-        case CommitFailed():
+        case events.CommitFailed():
             return _batch_record(tuple(signed.raw for signed in event.batch), event.why)
-        case SendRefused():
+        case events.SendRefused():
             return _Refused(event.key, codec.encode_message(event.message) if isinstance(event.message, Hello | Ping) else None), 0
-        case LocalEdit():
+        case events.LocalEdit():
             changes = {key: dict(value) if value is not None else None for key, value in event.changes.items()}
             covers = {key: tuple(dots) for key, dots in event.covers.items()}
-            edit = _Edit(
-                event.request,
-                changes,
-                event.wall,
-                event.reason,
-                event.kind,
-                covers,
-                event.more,
-                event.person or msgspec.UNSET,
-                event.reserved or msgspec.UNSET,
-            )
+            person, reserved = event.person or msgspec.UNSET, event.reserved or msgspec.UNSET
+            edit = _Edit(event.request, changes, event.wall, event.reason, event.kind, covers, event.more, person, reserved)
             return edit, len(_encoder.encode(edit))
         case _:
             return event, 0
@@ -122,25 +102,16 @@ def record_to_event(kind: str, body: bytes | msgspec.Raw, health: RecordedHealth
             for key in record.gone:
                 health.pop(key, None)
             health.update({cell.key: cell for cell in _cells_decoder.decode(record.cells)})
-            return LocalSnapshot(tuple(health.values()))
+            return events.LocalSnapshot(tuple(health.values()))
         case _Batch():
             batch = tuple(decode_edit(raw) for raw in record.raws)
-            return Committed(batch) if record.why is None else CommitFailed(batch, record.why)
+            return events.Committed(batch) if record.why is None else events.CommitFailed(batch, record.why)
         case _Refused():
-            return SendRefused(record.key, codec.decode_message(*record.hello) if record.hello is not None else Delta())
+            return events.SendRefused(record.key, codec.decode_message(*record.hello) if record.hello is not None else Delta())
         case _Edit():
             # The kind is interned because the encoder omits a default value by identity, not by equality.
-            return LocalEdit(
-                record.request,
-                record.changes,
-                record.wall,
-                record.reason,
-                intern(record.kind),
-                record.covers,
-                record.more,
-                record.person or "",
-                record.reserved is True,
-            )
+            fields = {"kind": intern(record.kind), "person": record.person or "", "reserved": record.reserved is True}
+            return events.LocalEdit(**msgspec.structs.asdict(record) | fields)
     event: EngineEvent = record
     return event
 
@@ -149,7 +120,7 @@ def _batch_record(raws: tuple[bytes, ...], why: str | None) -> tuple[_Batch, int
     return _Batch(raws, why), sum(map(len, raws))
 
 
-def _health_record(event: LocalSnapshot, health: RecordedHealth, max_bytes: int) -> tuple[_Health, int]:
+def _health_record(event: events.LocalSnapshot, health: RecordedHealth, max_bytes: int) -> tuple[_Health, int]:
     fresh = changed_by_identity(tuple(health.values()), event.cells)
     current = {(cell.kind, cell.id): cell for cell in (event.cells if fresh is None else fresh)}
     changed = tuple(cell for key, cell in current.items() if not _is_unchanged(health.get(key), cell))

@@ -199,12 +199,7 @@ class DivergenceRepair:
         return self._request(run, want=want) if want else None
 
     def _request(
-        self,
-        run: _Comparison,
-        *,
-        ask: tuple[KeyRange, ...] = (),
-        absent: tuple[KeyDot, ...] = (),
-        want: tuple[Dot, ...] = (),
+        self, run: _Comparison, *, ask: tuple[KeyRange, ...] = (), absent: tuple[KeyDot, ...] = (), want: tuple[Dot, ...] = ()
     ) -> Ranges:
         self._number += 1
         run.number = self._number

@@ -98,9 +98,8 @@ class SnapshotServer:
         if self._too_large_until_ms is not None and now_ms < self._too_large_until_ms:
             return None
         if len(self._images) >= limit("snapshots_served"):
-            oldest = min(
-                (p for p, i in self._images.items() if i.is_evictable(now_ms)), key=lambda p: self._images[p].used_ms, default=None
-            )
+            evictable = (peer for peer, image in self._images.items() if image.is_evictable(now_ms))
+            oldest = min(evictable, key=lambda p: self._images[p].used_ms, default=None)
             if oldest is None:
                 return None
             del self._images[oldest]

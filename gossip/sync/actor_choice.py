@@ -47,11 +47,11 @@ class Continuity(StrEnum):
 class EditAuthor:
     """Creates and signs this node's edits."""
 
-    def __init__(self, state: EngineState, mesh: Mesh, intake: HoldbackQueue) -> None:
+    def __init__(self, state: EngineState, mesh: Mesh, holdback: HoldbackQueue) -> None:
         self.restored = state.identity.restored
         self._state = state
         self._mesh = mesh
-        self._holdback = intake
+        self._holdback = holdback
         self._needs_proof = False
         self._nonce = b""
         """The nonce that the session actor is derived from. Empty while this node writes as its identity actor."""
@@ -200,11 +200,11 @@ class EditAuthor:
         the current one. Raises EditError if the edit exceeds the limits.
         """
         nonce = self._nonce if nonce is None else nonce
-        fold, actor, waiting = replica.registers, self._actor(nonce), pending or {}
-        context = dict(fold.clock)
+        registers, actor, waiting = replica.registers, self._actor(nonce), pending or {}
+        context = dict(registers.clock)
         for pending_actor, count in waiting.items():
             context[pending_actor] = context.get(pending_actor, 0) + count
-        next_lamport = max(fold.lamport, self._holdback.own_lamport if waiting else 0) + 1
+        next_lamport = max(registers.lamport, self._holdback.own_lamport if waiting else 0) + 1
         edit = Edit(
             actor=actor,
             counter=context.get(actor, 0) + 1,

@@ -43,7 +43,7 @@ UNKNOWN_CLOCK: Vector = {b"": 1}
 class AntiEntropy:
     """Sends and answers digests, and pushes edits."""
 
-    def __init__(self, state: EngineState, mesh: Mesh, intake: HoldbackQueue) -> None:
+    def __init__(self, state: EngineState, mesh: Mesh, holdback: HoldbackQueue) -> None:
         self.has_met_peer = False
         """Whether a peer that has edits has been met since this node started."""
         self.peers_ahead: dict[str, Vector] = {}
@@ -57,7 +57,7 @@ class AntiEntropy:
         self.lazy_push = LazyPush()
         self._state = state
         self._mesh = mesh
-        self._holdback = intake
+        self._holdback = holdback
         self._slice_end = ""
         self._all_asked_ms = -(10**9)
         self._announcements: list[int] = []
@@ -108,12 +108,8 @@ class AntiEntropy:
         requested.
         """
         full = peer.key in self.peers_ahead
-        if (
-            self.barrier.health_changing
-            and not immediately
-            and not self.full_streams_wanted
-            and self._all_newer_than(RECENT_HEALTH_MS, now_ms)
-        ):
+        is_pushed = self.barrier.health_changing and not self.full_streams_wanted
+        if is_pushed and not immediately and self._all_newer_than(RECENT_HEALTH_MS, now_ms):
             peer.asked_ms = now_ms
             self._send_digest(peer, False, full, self._next_range(), NO_NODES, now_ms)
         else:
@@ -133,27 +129,25 @@ class AntiEntropy:
     def _send_digest(self, peer: Peer, answer: bool, full: bool, listed_range: NameRange, requested_range: NameRange, now_ms: int) -> None:
         state = self._state
         held_back = (*self._holdback.verified_dots, *(s.dot for s in self._holdback.in_flight)) if full else ()
-        state.send(
-            (peer.key,),
-            Digest(
-                clock_hash=state.clocks.hash,
-                state_hash=state.replica.registers.state_hash,
-                full=full,
-                clock=dict(state.clocks.own) if full else {},
-                floor=dict(state.replica.stable_clock) if full else {},
-                health=state.health.places(listed_range),
-                span=requested_range,
-                held=tuple((d.actor, d.counter) for d in held_back)[:1024],
-                answer=answer,
-                whole=tuple(sorted(self.full_streams_wanted)),
-                refused=state.health.refused,
-                hears=b""
-                if self._holdback.has_edit_by(peer.actor)
-                else peer.sessions.active_session(now_ms),  # a session here would vouch for the peer
-                behind=state.replica.unknown_kinds > 0 or bool(state.damaged),
-                yours=dict(peer.lost_clock) if full and peer.lost_clock is not None else {},
-            ),
+        # A session would vouch for the peer, which must wait until its edits are committed here.
+        session = b"" if self._holdback.has_edit_by(peer.actor) else peer.sessions.active_session(now_ms)
+        digest = Digest(
+            clock_hash=state.clocks.hash,
+            state_hash=state.replica.registers.state_hash,
+            full=full,
+            clock=dict(state.clocks.own) if full else {},
+            floor=dict(state.replica.stable_clock) if full else {},
+            health=state.health.places(listed_range),
+            span=requested_range,
+            held=tuple((d.actor, d.counter) for d in held_back)[:1024],
+            answer=answer,
+            whole=tuple(sorted(self.full_streams_wanted)),
+            refused=state.health.refused,
+            hears=session,
+            behind=state.replica.unknown_kinds > 0 or bool(state.damaged),
+            yours=dict(peer.lost_clock) if full and peer.lost_clock is not None else {},
         )
+        state.send((peer.key,), digest)
 
     def request_initial(self, peer: Peer, now_ms: int) -> None:
         """Send the first digest to a new peer. In a large cluster, only one of several new peers is asked for all health."""
@@ -323,13 +317,8 @@ class AntiEntropy:
         if not same_clock and not digest.full:
             self.request(peer, now_ms)
         elif not digest.answer and (digest.full or wanted or wants_heartbeats):
-            self.request(
-                peer,
-                now_ms,
-                answer=True,
-                full=not same_clock or peer.lost_clock is not None,
-                span=self._range_covering(wanted) if wanted or wants_heartbeats else NO_NODES,
-            )
+            span = self._range_covering(wanted) if wanted or wants_heartbeats else NO_NODES
+            self.request(peer, now_ms, answer=True, full=not same_clock or peer.lost_clock is not None, span=span)
         return same_clock
 
     def _wants_heartbeats(self, digest: Digest, now_ms: int) -> bool:

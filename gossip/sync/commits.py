@@ -28,13 +28,13 @@ EDIT_RESERVE_BYTES = 1024
 class CommitPipeline:
     """Tracks the pending write requests, and whether the disk is failing."""
 
-    def __init__(self, state: EngineState, mesh: Mesh, intake: HoldbackQueue, pull: AntiEntropy, authoring: EditAuthor) -> None:
+    def __init__(self, state: EngineState, mesh: Mesh, holdback: HoldbackQueue, anti_entropy: AntiEntropy, author: EditAuthor) -> None:
         self._state = state
         self._mesh = mesh
-        self._holdback = intake
-        self._anti_entropy = pull
-        self._author = authoring
-        self.early = EarlyEdits(state, mesh, intake, pull)
+        self._holdback = holdback
+        self._anti_entropy = anti_entropy
+        self._author = author
+        self.early = EarlyEdits(state, mesh, holdback, anti_entropy)
         self.outcome_unknown = False
         """Whether an edit was sent early and then failed to commit. The engine clears this once it has caught up."""
         self._requests: dict[bytes, int] = {}

@@ -36,7 +36,7 @@ class HealthPush:
     """Pushes and merges health content. Invariant: local health is never sent in an epoch that is not durable."""
 
     def __init__(
-        self, state: EngineState, mesh: Mesh, pull: AntiEntropy, vitals: Heartbeats, passive: Callable[[], bool], now_ms: int
+        self, state: EngineState, mesh: Mesh, anti_entropy: AntiEntropy, heartbeats: Heartbeats, passive: Callable[[], bool], now_ms: int
     ) -> None:
         """`passive()` returns whether this node is a clone, which must not send its own health."""
         self.observed_ms = now_ms
@@ -45,8 +45,8 @@ class HealthPush:
         """Whether a local change is waiting to be pushed."""
         self._state = state
         self._mesh = mesh
-        self._anti_entropy = pull
-        self._heartbeats = vitals
+        self._anti_entropy = anti_entropy
+        self._heartbeats = heartbeats
         self._passive = passive
         self._pushed_ms = -(10**9)
         self._pushed_seq = 0
@@ -105,13 +105,8 @@ class HealthPush:
         state = self._state
         epoch = state.health.conflicting_own_epoch(digest.health)
         own = max(state.identity.epoch, self._requested_epoch)
-        if (
-            epoch is None
-            or epoch < own
-            or epoch > own + MAX_EPOCH_JUMP
-            or self._passive()
-            or now_ms - self._epoch_jump_ms < EPOCH_JUMP_INTERVAL_MS
-        ):
+        too_soon = now_ms - self._epoch_jump_ms < EPOCH_JUMP_INTERVAL_MS
+        if epoch is None or not own <= epoch <= own + MAX_EPOCH_JUMP or self._passive() or too_soon:
             return False
         self._epoch_jump_ms = now_ms
         self._requested_epoch = epoch + 1

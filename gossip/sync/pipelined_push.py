@@ -34,14 +34,14 @@ def may_be_early(keys: Iterable[str]) -> bool:
 class EarlyEdits:
     """Sends and receives early edits."""
 
-    def __init__(self, state: EngineState, mesh: Mesh, intake: HoldbackQueue, pull: AntiEntropy) -> None:
+    def __init__(self, state: EngineState, mesh: Mesh, holdback: HoldbackQueue, anti_entropy: AntiEntropy) -> None:
         self.sent: SignedEdit | None = None
         """The last edit that was sent early."""
         self.handlers: MessageHandlers = {Declined: self._on_declined}
         self._state = state
         self._mesh = mesh
-        self._holdback = intake
-        self._anti_entropy = pull
+        self._holdback = holdback
+        self._anti_entropy = anti_entropy
         self._recipients: set[str] = set()
         """The peers that were sent that edit and have not declined it."""
         self._cooldown_until = 0
@@ -52,14 +52,8 @@ class EarlyEdits:
 
     def send(self, signed: SignedEdit, now_ms: int) -> None:
         """Send an edit early if it qualifies. The caller ensures that it is the whole batch in flight and that all members vouch."""
-        large = len(signed.raw) > limit("message_bytes") // 2
-        if (
-            now_ms < self._cooldown_until
-            or large
-            or self._anti_entropy.suspended
-            or not self._mesh.view.full_mesh
-            or not may_be_early(signed.edit.changes)
-        ):
+        qualifies = len(signed.raw) <= limit("message_bytes") // 2 and may_be_early(signed.edit.changes)
+        if not qualifies or now_ms < self._cooldown_until or self._anti_entropy.suspended or not self._mesh.view.full_mesh:
             return
         peers = {peer.key: peer.sessions.current for peer in self._mesh.open_peers if peer.hello and EARLY_EDITS in peer.hello.features}
         if peers:

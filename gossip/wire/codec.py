@@ -7,8 +7,8 @@ The body is msgpack. Its size is checked against the limit of its class before d
 """
 
 import struct
-from collections.abc import Iterable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -27,6 +27,7 @@ _MAGIC = b"PMSH"
 _HEADER = struct.Struct(f">4sBBBI{SESSION_BYTES}s")
 HEADER_BYTES = _HEADER.size
 
+_Item = TypeVar("_Item")
 _encoder = msgspec.msgpack.Encoder()
 _decoders: dict[int, msgspec.msgpack.Decoder[Any]] = {number: msgspec.msgpack.Decoder(kind) for number, kind in MESSAGE_TYPES.items()}
 
@@ -87,15 +88,18 @@ def size_limit(kind: type[WireMessage]) -> int:
     return limit("bulk_message_bytes") if kind.BULK else limit("message_bytes")
 
 
-def batch_by_size(raws: Iterable[bytes], max_bytes: int) -> Iterator[tuple[bytes, ...]]:
-    """Group edits, in order, into as few batches of at most `max_bytes` as possible. A larger edit gets its own batch."""
-    batch: list[bytes] = []
+def batch_by_size(
+    items: Iterable[_Item], max_bytes: int, size_of: Callable[[Any], int] = len, max_items: int | None = None
+) -> Iterator[tuple[_Item, ...]]:
+    """Group items, in order, into as few batches of at most `max_bytes` as possible. A larger item gets its own batch."""
+    batch: list[_Item] = []
     used = 0
-    for raw in raws:
-        if batch and used + len(raw) > max_bytes:
+    for item in items:
+        size = size_of(item)
+        if batch and (used + size > max_bytes or len(batch) == max_items):
             yield tuple(batch)
             batch, used = [], 0
-        batch.append(raw)
-        used += len(raw)
+        batch.append(item)
+        used += size
     if batch:
         yield tuple(batch)

@@ -55,14 +55,7 @@ class NodeKeys:
         mesh_public, mesh_secret = zmq.curve_keypair()
         join_public, join_secret = zmq.curve_keypair()
         signer = Signer.generate()
-        return cls(
-            mesh_public.decode(),
-            mesh_secret.decode(),
-            join_public.decode(),
-            join_secret.decode(),
-            signer.public,
-            signer.secret,
-        )
+        return cls(mesh_public.decode(), mesh_secret.decode(), join_public.decode(), join_secret.decode(), signer.public, signer.secret)
 
     @classmethod
     def generate_for_rotation(cls, name: str, former: bytes) -> tuple["NodeKeys", bytes]:
@@ -160,9 +153,7 @@ def _check_mode(path: Path, wanted: int) -> None:
         raise _unreadable(path, error) from None
     if mode & 0o077:
         raise UsageError(
-            f"{path}: mode {mode:04o} gives others access to secret keys",
-            code=KEY_MODE,
-            hint=f"chmod {wanted:o} {shlex.quote(str(path))}",
+            f"{path}: mode {mode:04o} gives others access to secret keys", code=KEY_MODE, hint=f"chmod {wanted:o} {shlex.quote(str(path))}"
         )
 
 
@@ -220,14 +211,8 @@ def _unreadable(path: Path, error: OSError) -> UsageError:
 
 
 def _malformed(path: Path, reason: str) -> UsageError:
-    return UsageError(
-        f"{path}: malformed key file: {reason}",
-        code=KEY_MALFORMED,
-    )
+    return UsageError(f"{path}: malformed key file: {reason}", code=KEY_MALFORMED)
 
 
 def _mismatch(path: Path) -> UsageError:
-    return UsageError(
-        f"{path}: the public key does not belong to the secret key",
-        code=KEY_MISMATCH,
-    )
+    return UsageError(f"{path}: the public key does not belong to the secret key", code=KEY_MISMATCH)

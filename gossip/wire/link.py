@@ -18,7 +18,15 @@ import zmq
 
 from gossip.wire.addresses import TcpEndpoint, is_curve_key, parse_endpoint
 from gossip.wire.keys import NodeKeys
-from gossip.wire.sockets import CURVE_OVERHEAD_BYTES, Monitor, make_context, resolve_endpoint, set_dead_peer_options
+from gossip.wire.sockets import (
+    CLIENT_EVENTS,
+    CURVE_OVERHEAD_BYTES,
+    Monitor,
+    make_context,
+    resolve_endpoint,
+    set_curve_client,
+    set_dead_peer_options,
+)
 from gossip.wire.transport import Frames, PeerDown, PeerUp, Sink, TransportEvent
 from store.errors import UsageError
 from store.limits import limit
@@ -40,14 +48,6 @@ REOPEN_MAX_SECONDS = 5.0
 MIN_ATTEMPT_SECONDS = 0.2
 """Minimum age of an attempt before `retry_now` may replace it. Doubles each time, up to `REOPEN_MAX_SECONDS`."""
 
-_LINK_EVENTS = (
-    zmq.EVENT_CONNECTED
-    | zmq.EVENT_DISCONNECTED
-    | zmq.EVENT_HANDSHAKE_SUCCEEDED
-    | zmq.EVENT_HANDSHAKE_FAILED_AUTH
-    | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
-    | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
-)
 _FRAME_BYTES = limit("frame_bytes")
 # Plain integers, because enum flags would be combined in Python on every send.
 _FIRST, _LAST = int(zmq.NOBLOCK | zmq.SNDMORE), int(zmq.NOBLOCK)
@@ -59,6 +59,15 @@ def set_mesh_options(socket: zmq.Socket[bytes]) -> None:
     socket.set(zmq.MAXMSGSIZE, _FRAME_BYTES + CURVE_OVERHEAD_BYTES)
     socket.set(zmq.HANDSHAKE_IVL, int(MESH_HANDSHAKE_SECONDS * 1000))
     set_dead_peer_options(socket)
+
+
+def _try_send(dealer: zmq.Socket[bytes], header: bytes, body: bytes) -> bool:
+    try:
+        dealer.send(header, _FIRST)
+        dealer.send(body, _LAST)
+    except zmq.Again:
+        return False
+    return True
 
 
 class PeerLink:
@@ -95,7 +104,7 @@ class PeerLink:
             logger.warning("peer cannot be connected to: %s", error.message)
             return
         if endpoint.is_numeric:
-            self._connect(endpoint, _LINK_EVENTS)
+            self._connect(endpoint, CLIENT_EVENTS)
         else:
             self._resolving = self._loop.create_task(self._resolve_and_connect(endpoint))
 
@@ -106,19 +115,10 @@ class PeerLink:
         dealer = self._dealer
         if dealer is None:
             return False
-        try:
-            dealer.send(header, _FIRST)
-            dealer.send(body, _LAST)
-        except zmq.Again:
-            # libzmq checks for free space or a new connection at most once a millisecond. Reading EVENTS forces a check.
-            if not int(dealer.getsockopt(zmq.EVENTS)) & zmq.POLLOUT:
-                return False
-            try:
-                dealer.send(header, _FIRST)
-                dealer.send(body, _LAST)
-            except zmq.Again:
-                return False
-        return True
+        if _try_send(dealer, header, body):
+            return True
+        # libzmq checks for free space or a new connection at most once a millisecond. Reading EVENTS forces a check.
+        return bool(int(dealer.getsockopt(zmq.EVENTS)) & zmq.POLLOUT) and _try_send(dealer, header, body)
 
     def reconnect(self) -> None:
         """Reconnect immediately. `PeerDown` is reported after the caller has returned, so the sink is never re-entered."""
@@ -151,17 +151,12 @@ class PeerLink:
             return
         self._attempts += 1
         # The name may resolve differently next time, so a failed connection resolves it again instead of retrying the old address.
-        self._connect(target, _LINK_EVENTS | zmq.EVENT_CLOSED)
+        self._connect(target, CLIENT_EVENTS | zmq.EVENT_CLOSED)
 
     def _connect(self, target: TcpEndpoint, events: int) -> None:
         dealer = self._context.socket(zmq.DEALER)
         set_mesh_options(dealer)
-        dealer.curve_serverkey = self._key.encode()
-        dealer.curve_publickey = self._keys.mesh_public.encode()
-        dealer.curve_secretkey = self._keys.mesh_secret.encode()
-        dealer.zap_domain = MESH_ZAP_DOMAIN.encode()
-        dealer.set(zmq.IMMEDIATE, 1)
-        dealer.set(zmq.IPV6, 1 if target.is_ipv6 else 0)
+        set_curve_client(dealer, target, self._key, (self._keys.mesh_public.encode(), self._keys.mesh_secret.encode()), MESH_ZAP_DOMAIN)
         dealer.set(zmq.CONNECT_TIMEOUT, CONNECT_TIMEOUT_MS)
         dealer.set(zmq.RECONNECT_IVL, RECONNECT_MS)
         dealer.set(zmq.RECONNECT_IVL_MAX, RECONNECT_MAX_MS)

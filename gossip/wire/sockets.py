@@ -36,6 +36,9 @@ KEEPALIVE_INTERVAL_SECONDS = 2
 KEEPALIVE_COUNT = 3
 
 GUARD_INTERVAL_SECONDS = 0.1
+HANDSHAKE_FAILURES = zmq.EVENT_HANDSHAKE_FAILED_AUTH | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
+CLIENT_EVENTS = zmq.EVENT_CONNECTED | zmq.EVENT_DISCONNECTED | zmq.EVENT_HANDSHAKE_SUCCEEDED | HANDSHAKE_FAILURES
+"""The monitor events that describe the progress of an outgoing connection."""
 CONNECTION_EVENTS = zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED | zmq.EVENT_CLOSED
 _TCP_INFO = struct.Struct("=128xQ64xQQ")  # linux/tcp.h: tcpi_bytes_received (since 4.1), tcpi_bytes_sent and _retrans (since 4.19)
 
@@ -90,6 +93,15 @@ async def resolve_endpoint(endpoint: TcpEndpoint, attempt: int = 0) -> TcpEndpoi
     loop = asyncio.get_running_loop()
     addresses = await loop.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
     return TcpEndpoint(str(addresses[attempt % len(addresses)][4][0]), endpoint.port)
+
+
+def set_curve_client(dealer: zmq.Socket[bytes], target: TcpEndpoint, server_key: str, keypair: tuple[bytes, bytes], domain: str) -> None:
+    """Prepare a socket to connect to a CURVE server. It queues no messages until the connection is established."""
+    dealer.curve_serverkey = server_key.encode()
+    dealer.curve_publickey, dealer.curve_secretkey = keypair
+    dealer.zap_domain = domain.encode()
+    dealer.set(zmq.IMMEDIATE, 1)
+    dealer.set(zmq.IPV6, 1 if target.is_ipv6 else 0)
 
 
 def bind_curve_server(router: zmq.Socket[bytes], listen: str, *, public: str, secret: str, domain: str, setting: str) -> str:

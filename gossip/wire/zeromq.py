@@ -73,12 +73,7 @@ class ZeroMQTransport:
         try:
             set_mesh_options(self._listener)
             self.endpoint = bind_curve_server(
-                self._listener,
-                listen,
-                public=keys.mesh_public,
-                secret=keys.mesh_secret,
-                domain=MESH_ZAP_DOMAIN,
-                setting="gossip.listen",
+                self._listener, listen, public=keys.mesh_public, secret=keys.mesh_secret, domain=MESH_ZAP_DOMAIN, setting="gossip.listen"
             )
         except BaseException:
             self._authenticator.close()

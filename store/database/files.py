@@ -38,10 +38,7 @@ def quarantine_database(database: Path, reason: str) -> Path:
                 database.with_name(database.name + suffix).replace(target.with_name(target.name + suffix))
         target.with_name(target.name + ".why").write_text(reason + "\n", encoding="utf-8")
     except OSError as error:
-        raise UnavailableError(
-            f"{database}: the damaged file cannot be set aside: {error.strerror}",
-            code=STATE_DIR,
-        ) from None
+        raise UnavailableError(f"{database}: the damaged file cannot be set aside: {error.strerror}", code=STATE_DIR) from None
     return target
 
 
@@ -80,8 +77,5 @@ def lock_directory(state_dir: Path) -> IO[bytes]:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         lock.close()
-        raise UnavailableError(
-            f"{state_dir}: another pathmesh process uses this directory",
-            code=ALREADY_RUNNING,
-        ) from None
+        raise UnavailableError(f"{state_dir}: another pathmesh process uses this directory", code=ALREADY_RUNNING) from None
     return lock

@@ -57,10 +57,7 @@ def replace_log(connection: Connection, log: Iterable[bytes]) -> int:
     if new_log:
         restored = [{"actor": dot.actor, "counter": dot.counter, "raw": raw} for dot, raw in new_log.items()]
         connection.execute(text("DELETE FROM history WHERE actor = :actor AND counter = :counter AND raw = :raw"), restored)
-        connection.execute(
-            insert(edits),
-            [{"position": position + n, "actor": d.actor, "counter": d.counter, "raw": raw} for n, (d, raw) in enumerate(new_log.items())],
-        )
+        connection.execute(insert(edits), [{"position": n, **row} for n, row in enumerate(restored, position)])
     return position + len(new_log)
 
 

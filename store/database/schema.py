@@ -13,29 +13,26 @@ metadata = MetaData()
 
 meta = Table("meta", metadata, Column("name", Text, primary_key=True), Column("value", LargeBinary, nullable=False))
 
-edits = Table(
-    "edits",
-    metadata,
-    Column("position", Integer, primary_key=True),
-    Column("actor", LargeBinary, nullable=False),
-    Column("counter", Integer, nullable=False),
-    Column("raw", LargeBinary, nullable=False),
-    UniqueConstraint("actor", "counter", name="one_edit_per_dot"),
-)
+
+def _edit_table(name: str, constraint: str) -> Table:
+    return Table(
+        name,
+        metadata,
+        Column("position", Integer, primary_key=True),
+        Column("actor", LargeBinary, nullable=False),
+        Column("counter", Integer, nullable=False),
+        Column("raw", LargeBinary, nullable=False),
+        UniqueConstraint("actor", "counter", name=constraint),
+    )
+
+
+edits = _edit_table("edits", "one_edit_per_dot")
 """The edit log in commit order, which is a causal order. Positions are never reused, even after an edit has moved to the history."""
 
 base = Table("base", metadata, Column("id", Integer, primary_key=True), Column("body", LargeBinary, nullable=False))
 """The checkpoint, in a single row. The table is empty until the first compaction."""
 
-history = Table(
-    "history",
-    metadata,
-    Column("position", Integer, primary_key=True),
-    Column("actor", LargeBinary, nullable=False),
-    Column("counter", Integer, nullable=False),
-    Column("raw", LargeBinary, nullable=False),
-    UniqueConstraint("actor", "counter", name="one_past_edit_per_dot"),
-)
+history = _edit_table("history", "one_past_edit_per_dot")
 """The most recent edits that were removed from the log. They are kept only for display."""
 
 events = Table(

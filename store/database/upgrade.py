@@ -40,10 +40,7 @@ def upgrade_schema(engine: Engine, path: Path) -> None:
             hint="move the state directory away and let the node join again; nothing was changed",
         )
     if current is not None and current not in revisions:
-        raise UnavailableError(
-            f"{path}: the database has schema {current}, this version knows up to {REVISION}",
-            code=DATABASE_NEWER,
-        )
+        raise UnavailableError(f"{path}: the database has schema {current}, this version knows up to {REVISION}", code=DATABASE_NEWER)
     if current is not None:
         backup_file(path, path.with_name(f"{path.name}.before-{REVISION}"))
     with engine.begin() as connection:

@@ -131,11 +131,7 @@ def roll_up(cells: Mapping[str, CellState], expectation: Expectation) -> RollUp:
         return RollUp.UNUSED
     if states & _DOWN:
         return RollUp.PARTIAL if states & _OK else RollUp.FAILED
-    for state, result in (
-        (CellState.DEGRADED, RollUp.DEGRADED),
-        (CellState.UNKNOWN, RollUp.UNKNOWN),
-        (CellState.PENDING, RollUp.PENDING),
-    ):
+    for state, result in ((CellState.DEGRADED, RollUp.DEGRADED), (CellState.UNKNOWN, RollUp.UNKNOWN), (CellState.PENDING, RollUp.PENDING)):
         if state in states:
             return result
     return RollUp.HEALTHY

@@ -29,16 +29,7 @@ import msgspec
 from msgspec import Meta
 
 from store.codes.maps import TRUNCATED
-from store.health.cells import (
-    Cell,
-    CellView,
-    canonical_body,
-    changed_by_identity,
-    compress_body,
-    content_hash,
-    is_repeated,
-    pack_with_body,
-)
+from store.health.cells import Cell, CellView, canonical_body, changed_by_identity, compress_body, content_hash, is_repeated, pack_with_body
 from store.limits import limit
 
 ABSENT_STATE = "absent"
@@ -144,11 +135,7 @@ def _are_plain_json(values: list[Any]) -> bool:
             elif not (isfinite(value) if isinstance(value, float) else isinstance(value, (str, int))):
                 return False
         values, depth = inner, depth - 1
-    try:
-        "".join(keys)  # the fastest way to check that all keys are strings
-    except TypeError:
-        return False
-    return True
+    return all(isinstance(key, str) for key in keys)
 
 
 def head_body(node: str, head: Head, map_hash: bytes, size: int) -> bytes:
@@ -352,11 +339,9 @@ def truncate_cell(cell: Cell, level: Truncation) -> Cell:
     """Return the cell truncated to the given level. A cell that loses detail gets the reason `truncated`."""
     if level is Truncation.NOTHING:
         return cell
-    detail = (
-        {}
-        if level is Truncation.DETAIL
-        else {k: v for k, v in cell.detail.items() if level is Truncation.MEASURES or not isinstance(v, list | tuple)}
-    )
+    detail = {} if level is Truncation.DETAIL else dict(cell.detail)
+    if level is Truncation.LISTS:
+        detail = {key: value for key, value in detail.items() if not isinstance(value, list | tuple)}
     reasons = cell.reasons if len(detail) == len(cell.detail) else (*cell.reasons[:16], TRUNCATED)
     return Cell(cell.kind, cell.id, cell.state, reasons, detail, observed_at=cell.observed_at)
 

@@ -5,6 +5,7 @@ applies it once it is durable. Likewise, `plan_compaction` selects edits to remo
 plan is durable.
 """
 
+import copy
 from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 
@@ -140,22 +141,12 @@ class Replica:
 
     def copy(self) -> "Replica":
         """Return an independent copy."""
-        copy = Replica(self.cluster_id, self.verify)
-        copy.checkpoint, copy.stable_clock, copy.registry, copy.unknown_kinds = (
-            self.checkpoint,
-            self.stable_clock,
-            self.registry,
-            self.unknown_kinds,
-        )
-        copy.registers, copy._log, copy._authors, copy._voids = (
-            self.registers.copy(),
-            self._log.copy(),
-            self._authors.copy(),
-            set(self._voids),
-        )
-        copy._names = {actor: set(names) for actor, names in self._names.items()}
-        copy._proven_removals, copy._revoked = dict(self._proven_removals), dict(self._revoked)
-        return copy
+        other = copy.copy(self)
+        other.registers, other._log, other._authors = self.registers.copy(), self._log.copy(), self._authors.copy()
+        other._voids, other._revoked, other._proven_removals = set(self._voids), dict(self._revoked), dict(self._proven_removals)
+        other._names = {actor: set(names) for actor, names in self._names.items()}
+        other._dirty_actors, other._cached_unconfirmed = set(), None
+        return other
 
     def rebuild(self, log: Iterable[SignedEdit], checkpoint: Checkpoint | None) -> "Replica":
         """Build a new replica from a log and a checkpoint, keeping only the proven removals. Raises ValueError if they do not match."""
@@ -181,17 +172,13 @@ class Replica:
         founding_author = self._founder(signed)
         author = self._authors.author_of(edit) or founding_author
         if author is not None:
-            trivially_authorized = self._authors.is_trivially_authorized(edit)
-            if not trivially_authorized and not self.registers.is_deliverable(edit):
+            trivial = self._authors.is_trivially_authorized(edit)
+            if not trivial and not self.registers.is_deliverable(edit):
                 return Admission.WAIT  # the edits that its validation depends on are not applied yet
-            authorized = (
-                (trivially_authorized or self._authors.is_authorized(edit))
-                if founding_author is None
-                else founding_author.role is Role.ADMIN
-            )
+            authorized = founding_author.role is Role.ADMIN if founding_author else trivial or self._authors.is_authorized(edit)
             tolerated = authorized or (author.role is not Role.OBSERVER and self._authors.count_unauthorized(edit) < limit("void_edits"))
             if tolerated and (signer == author.signing_key or self.verify(author.signing_key, signed.body, signed.signature)):
-                return Admission.READY if trivially_authorized or self.has_valid_proofs(signed) else Admission.REFUSED
+                return Admission.READY if trivial or self.has_valid_proofs(signed) else Admission.REFUSED
         # The edit's dependencies, including its author's admission, may still be on their way to disk.
         return Admission.REFUSED if self.registers.is_deliverable(edit) else Admission.WAIT
 
@@ -233,11 +220,8 @@ class Replica:
         Authorization uses the author's admission in the edit's causal past, so all nodes void the same edits.
         """
         edit = signed.edit
-        return (
-            self._authors.kind_support(edit) is not KindSupport.KNOWN
-            or not self._authors.is_authorized(edit)
-            or self._authors.revoked_by(edit) is not None
-        )
+        is_known = self._authors.kind_support(edit) is KindSupport.KNOWN
+        return not is_known or not self._authors.is_authorized(edit) or self._authors.revoked_by(edit) is not None
 
     def kind_support(self, signed: SignedEdit) -> KindSupport:
         """Classify the kind of an edit whose causal past is committed here."""
@@ -311,9 +295,8 @@ class Replica:
                 self._revoked[signed.dot] = revoked_by
             if (signed.dot in was_revoked) is not (signed.dot in self._revoked):
                 keys.update(signed.edit.changes)
-        for key, live in live_edits_at(
-            self.registers.clock, sorted(keys), self.checkpoint or Checkpoint(), self._log, self._revoked
-        ).items():
+        replayed = live_edits_at(self.registers.clock, sorted(keys), self.checkpoint or Checkpoint(), self._log, self._revoked)
+        for key, live in replayed.items():
             self.registers.put(key, tuple(make_sibling(edit, key, self.signed_by(edit)) for edit in live))
         self.registers.level = self._authors.level_at(self.registers.clock)
         return keys | {CONFIRMATION_KEY, *(self.registers.conflicts if LEVEL_KEY in keys else ())}
@@ -385,9 +368,8 @@ class Replica:
         evictions = (revocation.edit.dot for revocation in self._authors.revocations.effective() if revocation.revokes_concurrent)
         if self.unknown_kinds or self.unconfirmed or not all(covers(stable, dot) for dot in evictions):
             return None
-        return plan_compaction(
-            self.registers, self._log, self._authors, self._voids, self._revoked, self.checkpoint or Checkpoint(), stable
-        )
+        previous = self.checkpoint or Checkpoint()
+        return plan_compaction(self.registers, self._log, self._authors, self._voids, self._revoked, previous, stable)
 
     def apply_compaction(self, compaction: Compaction) -> None:
         """Apply a planned compaction once it is durable. Raises ValueError if an edit was committed after the planning."""
@@ -431,9 +413,8 @@ class Replica:
         """Build a checkpoint at the current clock. With `edits()`, it is the complete state. `unknown_kinds` must be zero."""
         checkpoint = self.checkpoint or Checkpoint()
         written = {key for entry in self._log.after(self.stable_clock) for key in entry.keys}
-        return build_checkpoint(
-            self.registers, self._authors, self._voids, self.stable_clock, {key: checkpoint.stable_dots(key) for key in written}
-        )
+        stable_dots = {key: checkpoint.stable_dots(key) for key in written}
+        return build_checkpoint(self.registers, self._authors, self._voids, self.stable_clock, stable_dots)
 
     def _load_checkpoint(self, checkpoint: Checkpoint, log: Iterable[SignedEdit]) -> None:
         """Initialise from a checkpoint and its log, then apply the edits that the checkpoint does not cover."""

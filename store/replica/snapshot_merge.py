@@ -143,17 +143,8 @@ def _late_change(old: Replica, new: Replica, edit: Edit, existed: Collection[str
     if not changes:
         return None
     reason = f"late: {old.signed_by(edit)}" + (f": {edit.reason}" if edit.reason else "")
-    return LateChange(
-        changes,
-        covered,
-        reason,
-        tuple(removed),
-        edit.wall,
-        edit.lamport,
-        edit.dot,
-        old.signed_by(edit),
-        audit_user_of(old.signed(edit.dot)),
-    )
+    user = audit_user_of(old.signed(edit.dot))
+    return LateChange(changes, covered, reason, tuple(removed), edit.wall, edit.lamport, edit.dot, old.signed_by(edit), user)
 
 
 def _is_live(replica: Replica, key: str, dot: Dot) -> bool:

@@ -172,9 +172,8 @@ class AuthorTable:
                 member.actor: RemovalRecord(member.state, revocation.edit.dot) for member, revocation in self.revoked_members()
             }
             for (actor, _), enrolment in self._enrolments.items():
-                if (revocation := self.revocations.removal_of(enrolment)) is not None and self.revocations.revoked_by(
-                    enrolment.edit
-                ) is None:
+                revocation = self.revocations.removal_of(enrolment)
+                if revocation is not None and self.revocations.revoked_by(enrolment.edit) is None:
                     self._cached_removed[actor] = RemovalRecord(revocation.state, revocation.edit.dot)
         return self._cached_removed
 

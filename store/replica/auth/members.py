@@ -164,9 +164,7 @@ def resolve_member(
     if not candidates:
         return None
     admitted_at, removals = admitted or {}, removed or {}
-    holder = min(candidates, key=lambda pair: (pair[1].actor in removals, admitted_at.get(pair[1].actor, pair[0].lamport), pair[1].actor))[
-        1
-    ].actor
+    _, _, holder = min((m.actor in removals, admitted_at.get(m.actor, sibling.lamport), m.actor) for sibling, m in candidates)
     own = [pair for pair in candidates if pair[1].actor == holder]
     member = max(own, key=lambda pair: (_FINALITY[pair[1].state], pair[0].rank))[1]
     return msgspec.structs.replace(member, state=removals[holder].state) if holder in removals else member

@@ -119,11 +119,8 @@ class Revocations:
             self._cached_verdicts = self._decide()
         if edit.dot in self._cached_verdicts:
             return self._cached_verdicts[edit.dot]
-        return min(
-            (threat for threat in self._threats(edit) if self._cached_verdicts[threat.edit.dot] is None),
-            key=_most_severe_first,
-            default=None,
-        )
+        effective = (threat for threat in self._threats(edit) if self._cached_verdicts[threat.edit.dot] is None)
+        return min(effective, key=_most_severe_first, default=None)
 
     def effective(self) -> list[Revocation]:
         """Return the revocations that are not themselves revoked."""
@@ -131,9 +128,8 @@ class Revocations:
 
     def removal_of(self, enrolment: Enrolment) -> Revocation | None:
         """Return the most severe effective revocation of the enrolled actor, or None."""
-        return min(
-            (removal for removal in self.against(enrolment) if self.revoked_by(removal.edit) is None), key=_most_severe_first, default=None
-        )
+        effective = (removal for removal in self.against(enrolment) if self.revoked_by(removal.edit) is None)
+        return min(effective, key=_most_severe_first, default=None)
 
     def against(self, enrolment: Enrolment) -> Iterator[Revocation]:
         """Yield all revocations of the enrolled actor, whether or not they are effective."""
@@ -170,11 +166,8 @@ class Revocations:
         while undecided := {dot: pending - decided.keys() for dot, pending in threats.items() if dot not in decided}:
             accepted = {dot for dot, pending in undecided.items() if not pending}
             if not accepted:
-                most_senior = next(
-                    dot
-                    for dot in sorted(undecided, key=lambda dot: _most_senior_first(removals[dot]))
-                    if _is_in_closed_cycle(dot, undecided)
-                )
+                by_seniority = sorted(undecided, key=lambda dot: _most_senior_first(removals[dot]))
+                most_senior = next(dot for dot in by_seniority if _is_in_closed_cycle(dot, undecided))
                 decided.update(dict.fromkeys(undecided[most_senior], removals[most_senior]))
                 accepted = {most_senior}
             for dot, pending in undecided.items():
