@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, TypeVar, cast
 
-from sqlalchemy import Connection, Engine, Executable, Table, bindparam, create_engine, delete, event, func, insert, select
+from sqlalchemy import URL, Connection, Engine, Executable, Table, bindparam, create_engine, delete, event, func, insert, select
 from sqlalchemy.dialects.sqlite import insert as upsert
 from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError, StatementError
 
@@ -352,7 +352,7 @@ def _check_integrity(engine: Engine, path: Path) -> None:
 
 
 def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
-    engine = create_engine(f"sqlite:///{path}", connect_args={"timeout": busy_ms / 1000, "check_same_thread": False})
+    engine = create_engine(URL.create("sqlite", database=str(path)), connect_args={"timeout": busy_ms / 1000, "check_same_thread": False})
 
     @event.listens_for(engine, "connect")
     def configure(raw: Any, _: Any) -> None:

@@ -110,6 +110,12 @@ async def test_a_dot_is_stored_once_and_a_batch_is_all_or_nothing(tmp_path: Path
         assert (await database.load()).log == (first.raw, second.raw)
 
 
+async def test_the_path_is_not_read_as_a_url(tmp_path: Path) -> None:
+    async with opened(tmp_path / "what?%20") as database:
+        await database.put_meta({"name": b"n1"})
+    assert [path.name for path in tmp_path.iterdir()] == ["what?%20"]
+
+
 async def test_a_second_opener_is_refused(tmp_path: Path) -> None:
     async with opened(tmp_path):
         assert (await refusal(tmp_path)).code == "already-running"
