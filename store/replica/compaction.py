@@ -1,7 +1,12 @@
-"""Log compaction: planning which edits can be removed, and building the checkpoint that replaces them."""
+"""Log compaction: planning which edits can be removed, and building the checkpoint that replaces them.
 
-from collections.abc import Collection as Items
-from collections.abc import Mapping
+The plan depends on the values that were live at the stable clock. `live_edits_at` finds them by replaying the log.
+"""
+
+from bisect import insort
+from collections.abc import Collection, Mapping
+from functools import lru_cache
+from operator import attrgetter
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -9,8 +14,9 @@ from msgspec import UNSET
 from store.replica.auth.authorization import AuthorTable
 from store.replica.checkpoint import Checkpoint
 from store.replica.clocks import Dot, Vector, covers, join_clocks, meet_clocks
-from store.replica.log import EditLog, LogEntry, live_edits_at
-from store.replica.registers import RegisterMap
+from store.replica.edits import Edit, decode_edit
+from store.replica.log import EditLog, LogEntry
+from store.replica.registers import RegisterMap, replaced_indexes
 
 
 class Compaction(NamedTuple):
@@ -22,7 +28,7 @@ class Compaction(NamedTuple):
 
 
 def build_checkpoint(
-    registers: RegisterMap, authors: AuthorTable, voids: Items[Dot], stable_clock: Vector, stable_dots: Mapping[str, set[Dot]]
+    registers: RegisterMap, authors: AuthorTable, voids: Collection[Dot], stable_clock: Vector, stable_dots: Mapping[str, set[Dot]]
 ) -> Checkpoint:
     """Build a checkpoint at the registers' current clock.
 
@@ -43,7 +49,13 @@ def build_checkpoint(
 
 
 def plan_compaction(
-    registers: RegisterMap, log: EditLog, authors: AuthorTable, voids: Items[Dot], revoked: Items[Dot], previous: Checkpoint, stable: Vector
+    registers: RegisterMap,
+    log: EditLog,
+    authors: AuthorTable,
+    voids: Collection[Dot],
+    revoked: Collection[Dot],
+    previous: Checkpoint,
+    stable: Vector,
 ) -> Compaction | None:
     """Plan a compaction, given that every member has the edits covered by `stable`. Return None if nothing can be removed.
 
@@ -89,3 +101,32 @@ def plan_compaction(
     for key in dropped_keys:
         del checkpoint.siblings[key]
     return Compaction(checkpoint, dots, sum(len(entry.raw) for entry in removed))
+
+
+def live_edits_at(
+    clock: Vector, keys: Collection[str], checkpoint: Checkpoint, log: EditLog, revoked: Collection[Dot]
+) -> dict[str, list[Edit]]:
+    """Return, for each key, the edits whose values are live at `clock`. The clock must dominate the checkpoint's stable clock.
+
+    This replays the log. It is needed for another stable clock, and after the set of revoked edits changes.
+    """
+    stable_dots = {key: checkpoint.stable_dots(key) for key in keys}
+    writers: dict[str, list[LogEntry]] = {key: [] for key in keys}
+    for entry in log:
+        if covers(clock, entry.dot) and entry.dot not in revoked:
+            for key in writers.keys() & entry.keys:
+                if entry.dot in stable_dots[key] or not covers(checkpoint.floor, entry.dot):
+                    writers[key].append(entry)
+    decode = lru_cache(maxsize=1024)(decode_edit)  # one edit may have written thousands of keys
+    live: dict[str, list[Edit]] = {key: [] for key in keys}
+    for key, entries in writers.items():
+        for entry in sorted(entries):
+            apply_to_live(live[key], decode(entry.raw).edit, key)
+    return live
+
+
+def apply_to_live(live: list[Edit], edit: Edit, key: str) -> None:
+    """Insert the edit into the key's live edits, which are sorted by dot, and remove those that it replaces."""
+    for index in reversed(replaced_indexes(edit, key, live)):
+        del live[index]
+    insort(live, edit, key=attrgetter("dot"))

@@ -18,10 +18,10 @@ from store.replica.auth.revocation import Revocation
 from store.replica.auth.unconfirmed_revocations import CONFIRMATION_KEY, find_unconfirmed
 from store.replica.checkpoint import Checkpoint
 from store.replica.clocks import Actor, Dot, Vector, covers, dominates
-from store.replica.compaction import Compaction, build_checkpoint, plan_compaction
+from store.replica.compaction import Compaction, build_checkpoint, live_edits_at, plan_compaction
 from store.replica.edits import Edit, SignedEdit, Verify, decode_edit
 from store.replica.feature_level import LEVEL_KEY, KindSupport
-from store.replica.log import EditLog, live_edits_at
+from store.replica.log import EditLog
 from store.replica.registers import RegisterMap, Sibling, make_sibling, replaces
 
 

@@ -20,9 +20,9 @@ from store.replica.auth.authorization import Author, AuthorTable, founder
 from store.replica.auth.members import Role
 from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_checkpoint
 from store.replica.clocks import Actor, Dot, covers, dominates
+from store.replica.compaction import apply_to_live
 from store.replica.edits import Edit, SignedEdit, Verify, decode_edit
 from store.replica.feature_level import KindSupport
-from store.replica.log import apply_to_live
 from store.replica.replica import Admission, Replica
 
 SNAPSHOT_VERSION = 1
