@@ -1,4 +1,4 @@
-"""Who may read and who may write: the kernel says who is there."""
+"""Read and write permissions of socket clients, based on the peer credentials that the kernel reports."""
 
 import grp
 import json
@@ -25,9 +25,9 @@ from scripts.cluster.ports import free_ports
 NOBODY = 65534
 ADMINS = grp.getgrgid(1).gr_name
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can be somebody else")
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch to another user")
 
-ASK = """
+CLIENT_SCRIPT = """
 import json, os, socket, sys
 uid, groups = json.loads(sys.argv[3])
 os.setgroups(groups)
@@ -53,7 +53,7 @@ print(json.dumps(answers))
 
 @pytest.fixture(scope="module")
 def open_node(live_node: Any, settings_in: Any) -> Iterator[Any]:
-    """A node whose socket everybody may connect to, in a directory that everybody may enter."""
+    """Run a node whose socket and directory are accessible to all users."""
     directory = Path(tempfile.mkdtemp(prefix="pathmesh-access-"))
     directory.chmod(0o755)
     api = {"mode": 0o666, "group": ADMINS, "admin_group": ADMINS}
@@ -66,18 +66,18 @@ def open_node(live_node: Any, settings_in: Any) -> Iterator[Any]:
         shutil.rmtree(directory)
 
 
-def ask_as(node: Any, uid: int, groups: list[int], *requests: tuple[str, str]) -> Any:
-    """The answers that a process with this uid and these groups gets."""
-    command = [sys.executable, "-I", "-c", ASK, str(node.settings.api.socket), json.dumps(requests), json.dumps([uid, groups])]
+def request_as(node: Any, uid: int, groups: list[int], *requests: tuple[str, str]) -> Any:
+    """Send the requests from a process with this UID and these groups, and return the responses."""
+    command = [sys.executable, "-I", "-c", CLIENT_SCRIPT, str(node.settings.api.socket), json.dumps(requests), json.dumps([uid, groups])]
     done = subprocess.run(command, capture_output=True, text=True, timeout=30, check=True)
     return json.loads(done.stdout)
 
 
-def test_others_read_and_do_not_write(open_node: Any) -> None:
+def test_other_users_can_read_but_not_write(open_node: Any) -> None:
     before = open_node.digest()
     writes = [(o.method, o.path) for o in OPERATIONS if o.access is Access.WRITE]
     reads = [("GET", "/v1/status"), ("GET", "/v1/config"), ("HEAD", "/readyz")]
-    answers = ask_as(open_node, NOBODY, [], *writes, *reads)
+    answers = request_as(open_node, NOBODY, [], *writes, *reads)
     for status, body in answers[: len(writes)]:
         assert status == 403 and body["code"] == "forbidden" and str(NOBODY) in body["detail"] and ADMINS in body["hint"]
     assert [status for status, _ in answers[len(writes) :]] == [200, 200, 200]
@@ -85,35 +85,35 @@ def test_others_read_and_do_not_write(open_node: Any) -> None:
 
 
 def test_members_of_the_admin_group_write(open_node: Any) -> None:
-    [[status, body]] = ask_as(open_node, NOBODY, [1], ("POST", "/v1/members/tokens"))
+    [[status, body]] = request_as(open_node, NOBODY, [1], ("POST", "/v1/members/tokens"))
     assert status == 200 and body["token"].startswith("pmj1.")
 
 
-def test_who_may_read_gets_a_link_into_the_page(open_node: Any) -> None:
-    [[status, body], *_] = ask_as(open_node, NOBODY, [], ("POST", "/v1/web/links"))
+def test_a_reader_gets_a_web_login_link(open_node: Any) -> None:
+    [[status, body], *_] = request_as(open_node, NOBODY, [], ("POST", "/v1/web/links"))
     assert status == 200 and body["url"].startswith(f"http://{open_node.settings.web.listen}/login#")
 
 
-def test_the_mode_of_the_socket_says_who_may_read(open_node: Any) -> None:
+def test_the_socket_mode_controls_read_access(open_node: Any) -> None:
     socket_path = open_node.settings.api.socket
     assert socket_path.stat().st_gid == 1
     socket_path.chmod(0o660)
     try:
-        assert ask_as(open_node, NOBODY, [], ("GET", "/v1/status")) == ["PermissionError"]
-        [[status, _]] = ask_as(open_node, NOBODY, [1], ("GET", "/v1/status"))
+        assert request_as(open_node, NOBODY, [], ("GET", "/v1/status")) == ["PermissionError"]
+        [[status, _]] = request_as(open_node, NOBODY, [1], ("GET", "/v1/status"))
         assert status == 200
     finally:
         socket_path.chmod(0o666)
 
 
-def test_the_kernel_tells_pid_uid_and_groups() -> None:
+def test_the_kernel_reports_pid_uid_and_groups() -> None:
     here, there = socket.socketpair()
     with here, there:
         assert peer_credentials(here) == Client(os.getpid(), os.getuid(), frozenset({os.getgid(), *os.getgroups()}))
 
 
 @pytest.mark.anyio
-async def test_a_name_service_that_hangs_stops_web_sessions_and_nobody_on_the_socket(
+async def test_a_hanging_name_service_blocks_web_sessions_but_not_socket_clients(
     hanging: Any, unavailable: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     now = 0.0
@@ -124,7 +124,7 @@ async def test_a_name_service_that_hangs_stops_web_sessions_and_nobody_on_the_so
     monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 0.05)
     for name in ("group_id", "groups_of"):
         monkeypatch.setattr(f"agent.access.name_service.{name}", hanging)
-    assert await may_write(member, ADMINS) and not await may_write(other, ADMINS), "by the id that was known last"
+    assert await may_write(member, ADMINS) and not await may_write(other, ADMINS), "the last known ID is used"
     assert await may_write(Client(1, 0, frozenset()), "other") and await may_write(Client(1, 0, frozenset(), "web"), "other")
     await unavailable(may_write(replace(member, session="web"), ADMINS))
     await unavailable(may_write(member, "other"))
@@ -135,8 +135,8 @@ def test_a_node_whose_name_service_hangs_answers(open_node: Any, hanging: Any, m
     monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 0.05)
     for name in ("user_name", "group_id", "groups_of"):
         monkeypatch.setattr(f"agent.access.name_service.{name}", hanging)
-    me, write = ask_as(open_node, NOBODY, [1], ("GET", "/v1/whoami"), ("POST", "/v1/members/tokens"))
+    me, write = request_as(open_node, NOBODY, [1], ("GET", "/v1/whoami"), ("POST", "/v1/members/tokens"))
     assert me[0] == 200 and me[1]["user"] == str(NOBODY) and me[1]["may_write"] is None
     assert write[0] == 503 and write[1]["code"] == "names-unavailable"
-    [[status, root]] = ask_as(open_node, 0, [0], ("GET", "/v1/whoami"))
+    [[status, root]] = request_as(open_node, 0, [0], ("GET", "/v1/whoami"))
     assert status == 200 and root["user"] == "0" and root["may_write"] is True

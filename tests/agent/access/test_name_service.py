@@ -1,4 +1,4 @@
-"""The name service: what it says, remembered and joined, and that nobody waits for it for long."""
+"""Name service lookups: caching, sharing of concurrent lookups, and timeouts."""
 
 import asyncio
 import grp
@@ -31,7 +31,7 @@ def test_the_groups_of_a_user_are_those_of_the_name_service() -> None:
     assert groups_of(4_000_000_000) == frozenset() and user_name(4_000_000_000) == "4000000000"
 
 
-TAKEN_AWAY = """
+GROUP_REMOVAL_SCRIPT = """
 import pathlib, sys
 sys.path.insert(0, sys.argv[1])
 from agent.access.name_service import groups_of
@@ -47,19 +47,21 @@ print("taken away")
 
 
 @pytest.mark.skipif(shutil.which("unshare") is None or user_name(NOBODY) != "nobody", reason="needs a file of groups of its own")
-def test_a_user_who_is_taken_out_of_a_group_is_not_in_it(tmp_path: Path) -> None:
-    """The host's own file of groups, in a mount namespace where it is a copy."""
+def test_removal_from_a_group_is_detected(tmp_path: Path) -> None:
+    """The test edits /etc/group in a mount namespace in which that file is a copy."""
     copy = tmp_path / "group"
     shutil.copy("/etc/group", copy)
     inner = f'mount --bind {copy} /etc/group && exec {sys.executable} -c "$0" {Path(__file__).parents[3]} {copy}'
-    done = subprocess.run(["unshare", "--mount", "sh", "-c", inner, TAKEN_AWAY], capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(
+        ["unshare", "--mount", "sh", "-c", inner, GROUP_REMOVAL_SCRIPT], capture_output=True, text=True, timeout=60, check=False
+    )
     if "unshare failed" in done.stderr or "mount:" in done.stderr:
         pytest.skip(done.stderr.strip())
     assert done.stdout == "taken away\n", done.stderr
 
 
 @pytest.mark.anyio
-async def test_the_name_service_is_asked_once_in_a_few_seconds() -> None:
+async def test_lookups_are_cached_for_a_few_seconds() -> None:
     now, asked = 100.0, []
 
     def lookup(uid: int) -> frozenset[int]:
@@ -76,7 +78,7 @@ async def test_the_name_service_is_asked_once_in_a_few_seconds() -> None:
 
 
 @pytest.mark.anyio
-async def test_those_who_ask_at_once_for_the_same_wait_for_one_answer(hanging: Any) -> None:
+async def test_concurrent_identical_lookups_share_one_result(hanging: Any) -> None:
     service = NameService()
     asking = [asyncio.create_task(service.query(hanging, 10)) for _ in range(5)]
     asking[0].cancel()
@@ -86,31 +88,31 @@ async def test_those_who_ask_at_once_for_the_same_wait_for_one_answer(hanging: A
 
 
 @pytest.mark.anyio
-async def test_a_name_service_that_hangs_holds_up_nobody_for_long(hanging: Any, unavailable: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_lookup_in_a_hanging_name_service_times_out(hanging: Any, unavailable: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 0.05)
     service, before = NameService(), threading.active_count()
     for _ in range(3):
         for key in range(20):
             assert str(key) in (await unavailable(service.query(hanging, key))).message
-    assert threading.active_count() <= before + 2 and len(hanging.asked) == 2, "the others are never begun"
+    assert threading.active_count() <= before + 2 and len(hanging.asked) == 2, "the other lookups never start"
     monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 30)
     hanging.go.set()
     assert await asyncio.gather(*(service.query(hanging, key) for key in range(20))) == [7] * 20
-    assert sorted(hanging.asked) == list(range(20)), "what was asked in vain is not asked anew"
+    assert sorted(hanging.asked) == list(range(20)), "a lookup that timed out is not repeated"
 
 
 @pytest.mark.anyio
-async def test_a_lookup_that_fails_is_an_answer_that_is_missing(unavailable: Any) -> None:
+async def test_a_failed_lookup_is_reported_as_unavailable(unavailable: Any) -> None:
     def failing(_: int) -> int:
         raise OSError("no")
 
     service = NameService()
     await unavailable(service.query(failing, 1))
-    assert await service.query(lambda uid: uid + 1, 1) == 2, "the thread goes on"
+    assert await service.query(lambda uid: uid + 1, 1) == 2, "the thread keeps running"
 
 
 @pytest.mark.anyio
-async def test_while_no_name_is_told_a_user_is_a_number(hanging: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_uid_is_used_until_the_name_is_resolved(hanging: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     service = NameService()
     assert await service.name(0) == "root" and await service.name(4_000_000_000) == "4000000000"
     monkeypatch.setattr("agent.access.name_service.LOOKUP_TIMEOUT_SECONDS", 0.05)

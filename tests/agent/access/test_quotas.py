@@ -1,4 +1,4 @@
-"""Places that local users share: what one takes, and what is left for the others."""
+"""Slot quotas that divide a limited resource among local users."""
 
 import os
 from itertools import count
@@ -12,38 +12,38 @@ from agent.access.quotas import SlotHolder, SlotQuota, UserTier, slot_holder_of
 from store.errors import UsageError
 
 
-def sixteen() -> SlotQuota:
+def sixteen_slots() -> SlotQuota:
     return SlotQuota(16, "chairs", code="no-chair", hint="stand")
 
 
-def take_all(shares: SlotQuota, holder: SlotHolder) -> int:
+def acquire_all(quota: SlotQuota, holder: SlotHolder) -> int:
     for taken in count():
         try:
-            shares.acquire(holder)
+            quota.acquire(holder)
         except UsageError:
             return taken
     raise AssertionError
 
 
-def test_each_gets_half_of_what_the_others_leave_and_hears_who_holds_it() -> None:
-    shares = sixteen()
-    assert take_all(shares, SlotHolder(UserTier.READER, 1)) == 8
+def test_a_user_gets_half_of_the_remaining_slots_and_the_refusal_names_the_holders() -> None:
+    quota = sixteen_slots()
+    assert acquire_all(quota, SlotHolder(UserTier.READER, 1)) == 8
     with pytest.raises(UsageError, match="uid 1 holds 8 chairs, which is its share"):
-        shares.acquire(SlotHolder(UserTier.READER, 1))
-    assert [take_all(shares, SlotHolder(UserTier.READER, uid)) for uid in range(2, 6)] == [4, 2, 1, 1]
+        quota.acquire(SlotHolder(UserTier.READER, 1))
+    assert [acquire_all(quota, SlotHolder(UserTier.READER, uid)) for uid in range(2, 6)] == [4, 2, 1, 1]
     with pytest.raises(UsageError, match="all 16 chairs for readers are taken, 8 by uid 1"):
-        shares.acquire(SlotHolder(UserTier.READER, 9))
-    shares.release(SlotHolder(UserTier.READER, 1))
-    assert [take_all(shares, SlotHolder(UserTier.READER, uid)) for uid in (1, 9)] == [0, 1]
+        quota.acquire(SlotHolder(UserTier.READER, 9))
+    quota.release(SlotHolder(UserTier.READER, 1))
+    assert [acquire_all(quota, SlotHolder(UserTier.READER, uid)) for uid in (1, 9)] == [0, 1]
 
 
 @given(st.lists(st.integers(1, 30)))
-def test_readers_take_nothing_from_writers_and_neither_from_root(uids: list[int]) -> None:
-    shares = sixteen()
-    assert sum(take_all(shares, SlotHolder(UserTier.READER, uid)) for uid in uids) <= 16
-    assert take_all(shares, SlotHolder(UserTier.WRITER, 99)) == 8
-    assert sum(take_all(shares, SlotHolder(UserTier.WRITER, uid)) for uid in uids) <= 8
-    assert take_all(shares, SlotHolder(UserTier.OWNER, 0)) == 16
+def test_readers_cannot_starve_writers_and_neither_can_starve_root(uids: list[int]) -> None:
+    quota = sixteen_slots()
+    assert sum(acquire_all(quota, SlotHolder(UserTier.READER, uid)) for uid in uids) <= 16
+    assert acquire_all(quota, SlotHolder(UserTier.WRITER, 99)) == 8
+    assert sum(acquire_all(quota, SlotHolder(UserTier.WRITER, uid)) for uid in uids) <= 8
+    assert acquire_all(quota, SlotHolder(UserTier.OWNER, 0)) == 16
 
 
 def test_the_rank_follows_from_user_and_groups() -> None:

@@ -1,4 +1,4 @@
-"""Edits name who asked for them, and never wait for the name."""
+"""The user name that is recorded in an edit, which a write never waits for."""
 
 import asyncio
 import os
@@ -13,7 +13,7 @@ from scripts.cluster.nodes import wait_for
 from store.replica.audit_user import audit_user_of
 
 
-def test_a_hanging_lookup_holds_up_no_write_and_no_other_name(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_hanging_lookup_blocks_neither_writes_nor_other_lookups(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     answers, people, me, asked = threading.Event(), UsernameCache(), os.geteuid(), []
 
     def user_name(uid: int) -> str:
@@ -29,7 +29,7 @@ def test_a_hanging_lookup_holds_up_no_write_and_no_other_name(lone: Any, monkeyp
         monkeypatch.setattr(f"agent.api.{module}.username_cache", people)
     try:
         assert written("one") == written("two") == ("n1", str(me))
-        wait_for("another's name", lambda: people.name(me + 1) == "bob")
+        wait_for("another user's name", lambda: people.name(me + 1) == "bob")
     finally:
         answers.set()
     wait_for("the name", lambda: people.name(me) == "alice")
@@ -39,7 +39,7 @@ def test_a_hanging_lookup_holds_up_no_write_and_no_other_name(lone: Any, monkeyp
     assert (event["person"], event["message"]) == ("alice", "alice@n1 began the maintenance of n1: three")
 
 
-def test_the_last_name_stays_until_another_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_cached_name_is_used_until_a_lookup_returns_another(monkeypatch: pytest.MonkeyPatch) -> None:
     now, said, names = 0.0, ["alice", "7", "b\udcffb"], []
     monkeypatch.setattr(name_service, "user_name", lambda _: said.pop(0))
     people = UsernameCache(lambda: now)
@@ -52,7 +52,7 @@ def test_the_last_name_stays_until_another_is_said(monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.anyio
-async def test_what_a_request_started_names_nobody(memory_cluster: Any) -> None:
+async def test_a_task_started_by_a_request_does_not_inherit_its_user(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     with acting_for("alice"):
         own = await node.writer.record({"ack/n1/a": {}})

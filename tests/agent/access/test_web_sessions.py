@@ -1,4 +1,4 @@
-"""One-time links and sessions: used once, in time, bounded, known by their hashes alone."""
+"""One-time login links and web sessions: single use, expiry, limits, and storage as hashes only."""
 
 import hashlib
 from collections.abc import Callable
@@ -11,13 +11,13 @@ from agent.access.web_sessions import CLOCK_STEP_SECONDS, SECRET_CHARS, OpenedSe
 from store.errors import UsageError
 from store.limits import limit
 
-WHO = SessionOwner(1000, (4, 27), 77)
+OWNER = SessionOwner(1000, (4, 27), 77)
 NOW = 1_700_000_000.0
 LINK, SESSION = limit("web_link_seconds"), limit("web_session_seconds")
 
 
-def source() -> Callable[[int], bytes]:
-    """Bytes that are never the same twice."""
+def unique_bytes() -> Callable[[int], bytes]:
+    """Return a deterministic byte generator that never repeats a value."""
     count = 0
 
     def give(size: int) -> bytes:
@@ -35,41 +35,41 @@ def refusal(sessions: WebSessions, secret: str, now: float) -> str:
     return caught.value.code
 
 
-def logged_in(sessions: WebSessions, now: float = NOW, who: SessionOwner = WHO) -> OpenedSession:
+def logged_in(sessions: WebSessions, now: float = NOW, who: SessionOwner = OWNER) -> OpenedSession:
     return sessions.redeem(sessions.issue_link(who, now), now)
 
 
 def test_a_link_opens_one_session() -> None:
-    sessions = WebSessions(source())
-    secret = sessions.issue_link(WHO, NOW)
+    sessions = WebSessions(unique_bytes())
+    secret = sessions.issue_link(OWNER, NOW)
     opened = sessions.redeem(secret, NOW + 1)
     assert len(secret) == len(opened.secret) == SECRET_CHARS and secret != opened.secret
-    assert opened.session == WebSession(hash_secret(opened.secret), WHO, NOW + 1, NOW + 1 + SESSION)
+    assert opened.session == WebSession(hash_secret(opened.secret), OWNER, NOW + 1, NOW + 1 + SESSION)
     assert sessions.find(opened.secret, NOW + 2) == opened.session
     assert refusal(sessions, secret, NOW + 2) == "link-used"
     assert len(sessions) == 1
 
 
-def test_a_link_is_for_minutes() -> None:
-    sessions = WebSessions(source())
-    secret, other = sessions.issue_link(WHO, NOW), sessions.issue_link(WHO, NOW)
+def test_a_link_expires_after_minutes() -> None:
+    sessions = WebSessions(unique_bytes())
+    secret, other = sessions.issue_link(OWNER, NOW), sessions.issue_link(OWNER, NOW)
     sessions.redeem(other, NOW + LINK - 1)
     assert refusal(sessions, secret, NOW + LINK) == "link-expired"
-    sessions.issue_link(WHO, NOW + LINK)
+    sessions.issue_link(OWNER, NOW + LINK)
     assert refusal(sessions, secret, NOW + LINK) == "link-unknown", "forgotten with the next one"
 
 
-def test_what_was_never_given_out() -> None:
-    sessions = WebSessions(source())
+def test_secrets_that_were_never_issued_are_refused() -> None:
+    sessions = WebSessions(unique_bytes())
     cookie = logged_in(sessions).secret
     for secret in ("", "x" * SECRET_CHARS, cookie, "\udcff"):
         assert refusal(sessions, secret, NOW) == "link-unknown"
-    link = sessions.issue_link(WHO, NOW)
+    link = sessions.issue_link(OWNER, NOW)
     assert sessions.find(link, NOW) is None, "a link is no session"
 
 
-def test_a_session_ends_at_its_time_or_when_it_is_ended() -> None:
-    sessions = WebSessions(source())
+def test_a_session_ends_on_expiry_or_on_request() -> None:
+    sessions = WebSessions(unique_bytes())
     first, second = logged_in(sessions), logged_in(sessions, NOW + 10)
     assert sessions.find(first.secret, NOW + SESSION - 1) and not sessions.find(first.secret, NOW + SESSION)
     assert sessions.end(second.session.id) and not sessions.end(second.session.id)
@@ -78,8 +78,8 @@ def test_a_session_ends_at_its_time_or_when_it_is_ended() -> None:
     assert sessions.expire(NOW + SESSION) == (first.session.id,) and len(sessions) == 0
 
 
-def test_a_clock_that_was_put_back_lets_no_session_live_longer() -> None:
-    sessions = WebSessions(source())
+def test_a_backward_clock_step_does_not_extend_a_session() -> None:
+    sessions = WebSessions(unique_bytes())
     opened = logged_in(sessions)
     early = NOW - CLOCK_STEP_SECONDS
     assert sessions.find(opened.secret, early) and sessions.active(early) == (opened.session,) and not sessions.expire(early)
@@ -88,45 +88,45 @@ def test_a_clock_that_was_put_back_lets_no_session_live_longer() -> None:
 
 
 def test_links_are_bounded() -> None:
-    sessions = WebSessions(source())
-    secrets = [sessions.issue_link(WHO, NOW) for _ in range(limit("web_links") + 1)]
+    sessions = WebSessions(unique_bytes())
+    secrets = [sessions.issue_link(OWNER, NOW) for _ in range(limit("web_links") + 1)]
     assert refusal(sessions, secrets[0], NOW) == "link-unknown"
     for secret in (secrets[1], secrets[-1]):
         assert sessions.find(sessions.redeem(secret, NOW).secret, NOW)
 
 
 def test_sessions_are_bounded() -> None:
-    sessions = WebSessions(source())
+    sessions = WebSessions(unique_bytes())
     opened = [logged_in(sessions, NOW + n) for n in range(limit("web_sessions"))]
     assert all(not each.ended for each in opened)
     beyond = logged_in(sessions, NOW + 100)
     assert beyond.ended == (opened[0].session.id,) and len(sessions) == limit("web_sessions")
     assert sessions.find(opened[0].secret, NOW + 100) is None and sessions.find(opened[1].secret, NOW + 100)
     late = logged_in(sessions, NOW + SESSION + 1)
-    assert late.ended == tuple(each.session.id for each in opened[1:2]), "those whose time is over make room first"
+    assert late.ended == tuple(each.session.id for each in opened[1:2]), "expired sessions are removed first"
 
 
 @pytest.mark.parametrize("more", [1, 100])
-def test_whoever_asks_for_many_takes_nothing_from_others(more: int) -> None:
-    sessions, greedy = WebSessions(source()), SessionOwner(2000, (), 5)
-    link, session = sessions.issue_link(WHO, NOW), logged_in(sessions)
+def test_a_user_who_requests_many_does_not_displace_other_users(more: int) -> None:
+    sessions, greedy = WebSessions(unique_bytes()), SessionOwner(2000, (), 5)
+    link, session = sessions.issue_link(OWNER, NOW), logged_in(sessions)
     for n in range(limit("web_sessions") + more):
         logged_in(sessions, NOW + 1 + n, greedy)
     assert sessions.find(session.secret, NOW + 100) and sessions.redeem(link, NOW + 100)
     assert len(sessions) == limit("web_sessions")
 
 
-def test_links_that_were_given_out_are_forgotten() -> None:
-    sessions = WebSessions(source())
-    link, session = sessions.issue_link(WHO, NOW), logged_in(sessions)
+def test_issued_links_can_be_discarded() -> None:
+    sessions = WebSessions(unique_bytes())
+    link, session = sessions.issue_link(OWNER, NOW), logged_in(sessions)
     sessions.forget_links()
     assert refusal(sessions, link, NOW) == "link-unknown" and sessions.find(session.secret, NOW)
-    assert sessions.redeem(sessions.issue_link(WHO, NOW), NOW)
+    assert sessions.redeem(sessions.issue_link(OWNER, NOW), NOW)
 
 
-def test_no_secret_is_kept() -> None:
-    sessions = WebSessions(source())
-    link = sessions.issue_link(WHO, NOW)
+def test_no_secret_is_stored() -> None:
+    sessions = WebSessions(unique_bytes())
+    link = sessions.issue_link(OWNER, NOW)
     opened = sessions.redeem(link, NOW)
     kept = repr(vars(sessions)) + repr(opened.session)
     assert link not in kept and opened.secret not in kept
@@ -138,14 +138,14 @@ def test_no_secret_is_kept() -> None:
         max_size=60,
     )
 )
-def test_whatever_happens_each_link_opens_one_session_at_most(steps: list[tuple[str, int, int]]) -> None:
-    sessions, now = WebSessions(source()), NOW
+def test_each_link_opens_at_most_one_session_in_any_sequence(steps: list[tuple[str, int, int]]) -> None:
+    sessions, now = WebSessions(unique_bytes()), NOW
     links: list[str] = []
     cookies: list[OpenedSession] = []
     redeemed: list[str] = []
     for what, index, seconds in steps:
         if what == "offer":
-            links.append(sessions.issue_link(WHO, now))
+            links.append(sessions.issue_link(OWNER, now))
         elif what == "redeem" and links:
             link = links[index % len(links)]
             try:
