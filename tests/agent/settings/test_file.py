@@ -1,4 +1,4 @@
-"""Settings: defaults, types, ranges, and what a wrong file is told."""
+"""The settings file: defaults, types, ranges and error messages."""
 
 import dataclasses
 from pathlib import Path
@@ -13,7 +13,7 @@ from store.errors import UnavailableError, UsageError
 from store.replica.auth.members import is_node_name
 
 
-def written(tmp_path: Path, text: str) -> Path:
+def write_settings(tmp_path: Path, text: str) -> Path:
     path = tmp_path / "pathmesh.toml"
     path.write_text(text, encoding="utf-8")
     return path
@@ -21,7 +21,7 @@ def written(tmp_path: Path, text: str) -> Path:
 
 def refusal(tmp_path: Path, text: str) -> UsageError:
     with pytest.raises(UsageError) as caught:
-        settings.load_settings(written(tmp_path, text))
+        settings.load_settings(write_settings(tmp_path, text))
     return caught.value
 
 
@@ -36,21 +36,21 @@ def test_without_the_default_file_every_value_is_its_default(monkeypatch: pytest
     assert loaded.multipath.socket == "@/org/kernel/linux/storage/multipathd"
 
 
-def test_a_file_that_was_asked_for_must_exist(tmp_path: Path) -> None:
+def test_an_explicitly_given_file_must_exist(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError) as caught:
         settings.load_settings(tmp_path / "absent.toml")
     assert caught.value.code == "settings-missing"
     assert "absent.toml" in caught.value.message
 
 
-def test_an_unreadable_file_is_no_traceback(tmp_path: Path) -> None:
+def test_an_unreadable_file_causes_no_traceback(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError, match="Is a directory"):
         settings.load_settings(tmp_path)
 
 
 def test_values_of_every_kind_arrive_typed(tmp_path: Path) -> None:
     loaded = settings.load_settings(
-        written(
+        write_settings(
             tmp_path,
             """
             [node]
@@ -134,7 +134,7 @@ def test_a_bad_value_is_refused_with_file_key_and_what_was_expected(tmp_path: Pa
 
 @pytest.mark.parametrize("address", ["127.0.0.1:7980", "127.1.2.254:1", "localhost:80", "LocalHost:80", "[::1]:65535"])
 def test_the_page_is_served_on_any_address_of_the_loopback(tmp_path: Path, address: str) -> None:
-    assert settings.load_settings(written(tmp_path, f'[web]\nlisten = "{address}"')).web.listen == address
+    assert settings.load_settings(write_settings(tmp_path, f'[web]\nlisten = "{address}"')).web.listen == address
 
 
 @pytest.mark.parametrize(
@@ -150,8 +150,8 @@ def test_an_unknown_name_is_refused_with_the_nearest(tmp_path: Path, line: str, 
     assert refusal(tmp_path, line).hint == hint
 
 
-def test_check_lists_every_fault(tmp_path: Path) -> None:
-    path = written(tmp_path, "[node]\nname = 1\nfoo = 2\n[nope]\n[log]\nlevel = 'x'\n")
+def test_check_lists_every_error(tmp_path: Path) -> None:
+    path = write_settings(tmp_path, "[node]\nname = 1\nfoo = 2\n[nope]\n[log]\nlevel = 'x'\n")
     loaded, faults = settings.check_settings(path)
     assert [fault.key for fault in faults] == ["node.name", "node.foo", "nope", "log.level"]
     assert loaded.log.level == "info"
@@ -181,7 +181,7 @@ def test_text_that_is_not_utf8_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
-def test_a_file_of_windows_says_the_same(tmp_path: Path, encoding: str) -> None:
+def test_a_file_in_a_windows_encoding_gives_the_same_settings(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "pathmesh.toml"
     path.write_bytes("# Köln\r\n[node]\r\nname = 'n7'\r\n".encode(encoding))
     assert settings.load_settings(path).node.name == "n7"
@@ -249,15 +249,15 @@ def test_settings_are_immutable() -> None:
 
 
 @pytest.mark.parametrize(("value", "path"), [("", None), ("/srv/pve/storage.cfg", Path("/srv/pve/storage.cfg"))])
-def test_a_file_that_may_be_none(tmp_path: Path, value: str, path: Path | None) -> None:
-    loaded = settings.load_settings(written(tmp_path, f'[proxmox]\nstorage_cfg = "{value}"'))
+def test_an_optional_file_setting_accepts_none(tmp_path: Path, value: str, path: Path | None) -> None:
+    loaded = settings.load_settings(write_settings(tmp_path, f'[proxmox]\nstorage_cfg = "{value}"'))
     assert loaded.proxmox.storage_cfg == path and schema.effective_settings(loaded)["proxmox"] == {"storage_cfg": value or None}
     assert 'or "" for none' in refusal(tmp_path, '[proxmox]\nstorage_cfg = "storage.cfg"').message
 
 
-def test_words_are_read_as_everywhere(tmp_path: Path) -> None:
+def test_keywords_are_parsed_as_elsewhere(tmp_path: Path) -> None:
     text = '[multipath]\naccept_renames = "No"\nudev = "Off"\n[log]\nlevel = "INFO"\n[api]\nmode = 432\n'
-    loaded = settings.load_settings(written(tmp_path, text))
+    loaded = settings.load_settings(write_settings(tmp_path, text))
     assert (loaded.multipath.accept_renames, loaded.multipath.udev, loaded.log.level, loaded.api.mode) == (False, "off", "info", 0o660)
 
 
@@ -271,12 +271,12 @@ def test_words_are_read_as_everywhere(tmp_path: Path) -> None:
     ],
 )
 def test_a_simulated_host_never_reads_the_real_storages(tmp_path: Path, text: str, path: str | None) -> None:
-    assert settings.load_settings(written(tmp_path, text)).storage_cfg == (Path(path) if path else None)
+    assert settings.load_settings(write_settings(tmp_path, text)).storage_cfg == (Path(path) if path else None)
 
 
 @pytest.mark.parametrize("mode", ["0o620", "0o670", "0o674", "0o764", '"0620"', '"670"', "0o660"])
-def test_a_mode_in_octal_is_taken_whatever_number_it_is(tmp_path: Path, mode: str) -> None:
-    loaded = settings.load_settings(written(tmp_path, f"[api]\nmode = {mode}  # of the group"))
+def test_any_octal_mode_is_accepted(tmp_path: Path, mode: str) -> None:
+    loaded = settings.load_settings(write_settings(tmp_path, f"[api]\nmode = {mode}  # of the group"))
     assert loaded.api.mode == int(mode.strip('"').removeprefix("0o"), 8)
 
 
