@@ -1,4 +1,7 @@
-"""The clock of what this host last had in effect: kept twice, the greater one counts, and only what is lost for good lowers it."""
+"""The vector clock of the configuration that this host last applied.
+
+The clock is stored twice, and the greater copy counts. Only permanently lost edits lower it.
+"""
 
 import asyncio
 from pathlib import Path
@@ -21,15 +24,15 @@ A, B = b"a" * 16, b"b" * 16
 
 
 class Bench:
-    """A node that is started again and again, its database put back now and then."""
+    """A node that can be restarted repeatedly, optionally with an older database."""
 
     def __init__(self, directory: Path) -> None:
         self.directory, self.records = directory, MemoryRecords()
         self.start()
 
     def start(self) -> None:
-        self.keeper = WatermarkFile(self.directory, read_watermark(self.directory) or Watermark(NodeIdentity("n1", A, "c1", "san")))
-        self.clock = AppliedClock(self.records, self.keeper)
+        self.watermark_file = WatermarkFile(self.directory, read_watermark(self.directory) or Watermark(NodeIdentity("n1", A, "c1", "san")))
+        self.clock = AppliedClock(self.records, self.watermark_file)
 
     async def reached(self, clock: Vector) -> None:
         await self.clock.advance(clock, lambda: clock)
@@ -38,7 +41,7 @@ class Bench:
         async with self.clock.replacing_log(clock):
             pass
 
-    async def give_up(self, clock: Vector) -> None:
+    async def accept_loss(self, clock: Vector) -> None:
         await self.clock.accept_loss(clock)
 
 
@@ -47,11 +50,11 @@ def bench(tmp_path: Path) -> Bench:
     return Bench(tmp_path)
 
 
-async def test_nothing_was_ever_in_effect(bench: Bench) -> None:
+async def test_the_clock_is_empty_before_the_first_apply(bench: Bench) -> None:
     assert await bench.clock.read() == {}
 
 
-async def test_it_outlives_a_database_that_is_put_back(bench: Bench) -> None:
+async def test_the_clock_survives_a_restored_database(bench: Bench) -> None:
     await bench.reached({A: 2})
     older = dict(await bench.records.load("applied"))
     await bench.reached({A: 3, B: 1})
@@ -59,18 +62,18 @@ async def test_it_outlives_a_database_that_is_put_back(bench: Bench) -> None:
     bench.start()
     assert await bench.clock.read() == {A: 3, B: 1}
     await bench.reached({A: 2})
-    assert await bench.clock.read() == {A: 3, B: 1}, "what is put in effect by one that knows less hides nothing"
+    assert await bench.clock.read() == {A: 3, B: 1}, "applying an older state does not lower the clock"
 
 
-async def test_it_outlives_a_guard_file_that_is_lost(bench: Bench) -> None:
+async def test_the_clock_survives_a_lost_watermark_file(bench: Bench) -> None:
     await bench.reached({A: 3})
     (bench.directory / "guard").unlink()
     bench.start()
     assert await bench.clock.read() == {A: 3}
 
 
-@pytest.mark.parametrize("how", ["replaced", "give_up"])
-async def test_it_is_lowered_in_both_places(bench: Bench, how: str) -> None:
+@pytest.mark.parametrize("how", ["replaced", "accept_loss"])
+async def test_the_clock_is_lowered_in_both_places(bench: Bench, how: str) -> None:
     await bench.reached({A: 3, B: 2})
     await getattr(bench, how)({A: 1})
     assert await bench.clock.read() == {A: 1}
@@ -78,8 +81,11 @@ async def test_it_is_lowered_in_both_places(bench: Bench, how: str) -> None:
     assert guard is not None and guard.applied == {A: 1}
 
 
-async def test_what_the_database_never_had_is_not_lost_with_its_log(bench: Bench) -> None:
-    """A database that was put back, or is new, takes a snapshot: what that lacks was in neither, and may come from somebody else."""
+async def test_replacing_the_log_does_not_drop_edits_that_the_database_never_had(bench: Bench) -> None:
+    """A restored or new database installs a snapshot.
+
+    Edits that the snapshot lacks were not in the database either, and may still arrive from another peer.
+    """
     await bench.reached({A: 2})
     older = dict(await bench.records.load("applied"))
     await bench.reached({A: 2, B: 4})
@@ -91,8 +97,8 @@ async def test_what_the_database_never_had_is_not_lost_with_its_log(bench: Bench
     assert await bench.clock.read() == {A: 1, B: 3}
 
 
-async def test_an_apply_during_which_the_log_was_replaced_notes_nothing_that_is_lost(bench: Bench) -> None:
-    """It waits for the replacement, for until then the log seems to have all of it."""
+async def test_an_apply_during_a_log_replacement_records_no_lost_edits(bench: Bench) -> None:
+    """The apply waits for the replacement, because until then the log appears to contain all of its edits."""
     await bench.reached({A: 2})
     known = {A: 3}
     async with bench.clock.replacing_log({A: 1, B: 5}):
@@ -105,7 +111,7 @@ async def test_an_apply_during_which_the_log_was_replaced_notes_nothing_that_is_
     assert await bench.clock.read() == {A: 1, B: 5}
 
 
-async def test_without_the_guard_nothing_is_noted(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_nothing_is_recorded_if_the_watermark_write_fails(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     await bench.reached({A: 1})
 
     def full(*_: Any) -> None:
@@ -123,7 +129,7 @@ clocks = st.dictionaries(st.sampled_from([A, B, b"c" * 16]), st.integers(1, 5))
 
 
 @given(st.lists(st.tuples(st.booleans(), clocks), max_size=6))
-async def test_it_has_all_that_was_reached_and_not_lowered(
+async def test_the_clock_covers_everything_applied_and_not_lowered(
     tmp_path_factory: pytest.TempPathFactory, steps: list[tuple[bool, dict[bytes, int]]]
 ) -> None:
     bench = Bench(tmp_path_factory.mktemp("node"))

@@ -1,4 +1,4 @@
-"""Opening a node whose disk has lost something: what is found, what is kept, and as whom it goes on."""
+"""Opening a state directory after data loss: detection, preserved files, and the identity that the node continues with."""
 
 import contextlib
 import shutil
@@ -24,7 +24,7 @@ Open = Callable[..., Any]
 
 @pytest.fixture
 async def settings(tmp_path: Path, settings_in: Any, plant_edits: Any) -> Any:
-    """A node that was started before, in a cluster of two."""
+    """Return the settings of a previously started node in a two-node cluster."""
     settings = settings_in(tmp_path)
     await run_sync(init_cluster, settings, "n1", "san")
     await run_sync(plant_edits, settings, {"n1": {"ack/x": {"n": "1"}}, "n2": {"ack/y": {"n": "2"}}})
@@ -35,7 +35,7 @@ async def settings(tmp_path: Path, settings_in: Any, plant_edits: Any) -> Any:
 
 @contextlib.asynccontextmanager
 async def opened(settings: Any, *, clean: bool = True) -> AsyncIterator[OpenedState]:
-    """The node's state, open; afterwards closed, or left as a killed process leaves it."""
+    """Open the node's state. On exit, close it cleanly or, without `clean`, leave it as a killed process would."""
     state = await open_state(settings)
     try:
         yield state
@@ -49,7 +49,7 @@ def path(settings: Any) -> Path:
     return settings.node.state_dir / DATABASE_FILE_NAME
 
 
-def guard_of(settings: Any) -> Watermark:
+def watermark_of(settings: Any) -> Watermark:
     found = read_watermark(settings.node.state_dir)
     assert found is not None
     return found
@@ -60,13 +60,13 @@ def codes(state: OpenedState) -> list[str]:
 
 
 def copy(settings: Any, target: Path) -> None:
-    """The database of a node that does not run, as a backup tool takes it."""
+    """Copy the database of a stopped node, as a backup tool would."""
     with contextlib.closing(sqlite3.connect(path(settings))) as database:
         database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     shutil.copy(path(settings), target)
 
 
-def put_back(settings: Any, source: Path) -> None:
+def restore_database(settings: Any, source: Path) -> None:
     for part in ("-wal", "-shm"):
         path(settings).with_name(DATABASE_FILE_NAME + part).unlink(missing_ok=True)
     shutil.copy(source, path(settings))
@@ -83,45 +83,48 @@ async def refused(settings: Any) -> PathmeshError:
     return caught.value
 
 
-async def test_an_ordinary_start_tells_nothing_and_moves_the_epoch_on(settings: Any) -> None:
+async def test_a_normal_start_reports_nothing_and_advances_the_epoch(settings: Any) -> None:
     for clean in (True, False, True):
-        before = guard_of(settings)
+        before = watermark_of(settings)
         async with opened(settings, clean=clean) as state:
             assert (state.restored, state.notices, state.epoch) == (False, (), before.epoch + 1)
-            assert guard_of(settings).epoch == state.epoch, "durable before anything is sent"
+            assert watermark_of(settings).epoch == state.epoch, "durable before anything is sent"
             assert state.identity.bootstrap == ()
-    assert [m.name for m in guard_of(settings).members] == ["n1", "n2"]
+    assert [m.name for m in watermark_of(settings).members] == ["n1", "n2"]
 
 
-async def test_a_database_from_a_backup_is_noticed_and_told_once(settings: Any, tmp_path: Path) -> None:
+async def test_a_database_from_a_backup_is_detected_and_reported_once(settings: Any, tmp_path: Path) -> None:
     copy(settings, tmp_path / "backup")
     async with opened(settings):
         pass
-    newest = guard_of(settings)
-    put_back(settings, tmp_path / "backup")
+    newest = watermark_of(settings)
+    restore_database(settings, tmp_path / "backup")
     async with opened(settings) as state:
         assert state.restored and codes(state) == ["database-restored"] and "actor" in state.notices[0].hint
-        assert state.epoch == newest.epoch + 1, "an epoch that it never had"
+        assert state.epoch == newest.epoch + 1, "the epoch was never used before"
         assert [m.name for m in state.identity.bootstrap] == ["n1", "n2"]
     async with opened(settings) as state:
-        assert state.restored and state.notices == (), "still so until it has caught up, but no news"
+        assert state.restored and state.notices == (), "still restored, but not reported again"
         state.watermark_file.mark_caught_up(state.replica.registers.clock, state.replica.was_admitted)
     async with opened(settings) as state:
         assert not state.restored and state.notices == ()
 
 
-async def test_a_database_that_lacks_own_edits_is_noticed(settings: Any, tmp_path: Path) -> None:
+async def test_a_database_missing_local_edits_is_detected(settings: Any, tmp_path: Path) -> None:
     copy(settings, tmp_path / "backup")
-    guard = guard_of(settings)
-    # The agent wrote three more edits in one life, and the copy was put back without a start in between.
+    guard = watermark_of(settings)
+    # The agent wrote three more edits in one incarnation, and the copy was restored without a start in between.
     write_watermark(settings.node.state_dir, Watermark(guard.birth, guard.epoch, guard.least + 3, guard.ceiling + 300, guard.members))
     async with opened(settings) as state:
         assert codes(state) == ["database-restored"] and f"{guard.least + 3} at least" in state.notices[0].message
-        assert state.watermark_file.watermark.ceiling == guard.ceiling + 300, "what was promised stays promised"
+        assert state.watermark_file.watermark.ceiling == guard.ceiling + 300, "reserved counters stay reserved"
 
 
-async def test_a_database_that_lacks_what_was_in_effect_is_noticed(settings: Any, tmp_path: Path) -> None:
-    """Within one boot and the room for own edits nothing else tells: it was copied while the node ran, and put back over it."""
+async def test_a_database_missing_applied_edits_is_detected(settings: Any, tmp_path: Path) -> None:
+    """The database was copied while the node ran and then restored.
+
+    Within one boot and within the reserved counter range, only the applied clock reveals this.
+    """
     async with opened(settings) as state:
         seen = dict(state.replica.registers.clock)
         other = next(actor for actor in seen if actor != state.identity.actor)
@@ -130,22 +133,22 @@ async def test_a_database_that_lacks_what_was_in_effect_is_noticed(settings: Any
         async with opened(settings) as state:
             assert state.restored and codes(state) == notices
             assert not notices or "in effect" in state.notices[0].message
-            assert guard_of(settings).applied == {**seen, other: seen[other] + 1}, "until nobody can have it any more"
+            assert watermark_of(settings).applied == {**seen, other: seen[other] + 1}, "until no peer can have the edit"
             if not notices:
                 state.watermark_file.mark_caught_up(seen, state.replica.was_admitted)
     async with opened(settings) as state:
-        assert not state.restored and guard_of(settings).applied == seen
+        assert not state.restored and watermark_of(settings).applied == seen
 
 
-async def test_a_guard_that_is_older_than_the_database_is_noticed(settings: Any) -> None:
-    guard = guard_of(settings)
+async def test_a_watermark_older_than_the_database_is_detected(settings: Any) -> None:
+    guard = watermark_of(settings)
     write_watermark(settings.node.state_dir, msgspec.structs.replace(guard, least=1, ceiling=guard.ceiling - 1))
     async with opened(settings) as state:
         assert state.restored and codes(state) == ["database-restored"] and "at most" in state.notices[0].message
 
 
 @pytest.mark.parametrize("content", [None, b"", b"nonsense", b"\xc1"], ids=["gone", "empty", "text", "bytes"])
-async def test_without_a_guard_nobody_can_tell(settings: Any, content: bytes | None) -> None:
+async def test_without_a_valid_watermark_the_database_cannot_be_verified(settings: Any, content: bytes | None) -> None:
     file = settings.node.state_dir / guard_module.WATERMARK_FILE
     file.unlink()
     if content is not None:
@@ -161,22 +164,22 @@ def wipe(settings: Any) -> None:
         file.unlink()
 
 
-def leave_journal(settings: Any) -> None:
+def leave_only_journal(settings: Any) -> None:
     wipe(settings)
     path(settings).with_name(DATABASE_FILE_NAME + "-wal").write_bytes(b"an old journal")
 
 
-def garbage(settings: Any) -> None:
+def overwrite_with_garbage(settings: Any) -> None:
     path(settings).write_bytes(b"this is no database at all" * 400)
 
 
-def torn_log(settings: Any) -> None:
+def corrupt_last_edit(settings: Any) -> None:
     with contextlib.closing(sqlite3.connect(path(settings))) as file:
         file.execute("UPDATE edits SET raw = x'00' WHERE position = (SELECT max(position) FROM edits)")
         file.commit()
 
 
-def gap(settings: Any) -> None:
+def delete_first_edit(settings: Any) -> None:
     with contextlib.closing(sqlite3.connect(path(settings))) as file:
         file.execute("DELETE FROM edits WHERE position = (SELECT min(position) FROM edits)")
         file.commit()
@@ -187,7 +190,7 @@ def empty(settings: Any) -> None:
     path(settings).touch()
 
 
-def bad_record(settings: Any) -> None:
+def corrupt_node_record(settings: Any) -> None:
     with contextlib.closing(sqlite3.connect(path(settings))) as file:
         file.execute("UPDATE meta SET value = x'c1' WHERE name = 'node'")
         file.commit()
@@ -197,16 +200,16 @@ def bad_record(settings: Any) -> None:
     ("harm", "code"),
     [
         (wipe, "database-lost"),
-        (leave_journal, "database-lost"),
-        (garbage, "database-damaged"),
-        (torn_log, "database-damaged"),
-        (gap, "database-damaged"),
+        (leave_only_journal, "database-lost"),
+        (overwrite_with_garbage, "database-damaged"),
+        (corrupt_last_edit, "database-damaged"),
+        (delete_first_edit, "database-damaged"),
         (empty, "database-damaged"),
-        (bad_record, "database-damaged"),
+        (corrupt_node_record, "database-damaged"),
     ],
 )
-async def test_a_database_that_is_lost_is_made_anew_for_the_peers_to_fill(settings: Any, harm: Callable[[Any], None], code: str) -> None:
-    before = guard_of(settings)
+async def test_a_lost_database_is_recreated_for_the_peers_to_fill(settings: Any, harm: Callable[[Any], None], code: str) -> None:
+    before = watermark_of(settings)
     harm(settings)
     content = path(settings).read_bytes() if path(settings).exists() else None
     async with opened(settings) as state:
@@ -223,12 +226,12 @@ async def test_a_database_that_is_lost_is_made_anew_for_the_peers_to_fill(settin
             assert content is not None and aside.stat().st_size >= len(content)
     async with opened(settings) as state:
         assert state.restored and state.notices == () and state.identity.bootstrap == before.members, "until it has been filled"
-        assert guard_of(settings).members == before.members
+        assert watermark_of(settings).members == before.members
 
 
-async def test_a_start_that_breaks_off_anywhere_is_made_good_by_the_next(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    before = guard_of(settings)
-    garbage(settings)
+async def test_a_start_interrupted_at_any_point_is_completed_by_the_next(settings: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    before = watermark_of(settings)
+    overwrite_with_garbage(settings)
     with monkeypatch.context() as broken:
 
         def full(*_: Any) -> None:
@@ -254,29 +257,29 @@ async def test_a_node_that_is_alone_does_not_start_without_its_database(tmp_path
     path(settings).write_bytes(kept)
 
 
-async def test_a_lone_node_with_an_older_database_is_told_and_goes_on(tmp_path: Path, settings_in: Any) -> None:
+async def test_a_lone_node_with_an_older_database_reports_it_and_continues(tmp_path: Path, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
     await run_sync(init_cluster, settings, "n1", "san")
     copy(settings, tmp_path / "backup")
     async with opened(settings):
         pass
-    put_back(settings, tmp_path / "backup")
+    restore_database(settings, tmp_path / "backup")
     async with opened(settings) as state:
         assert state.restored and codes(state) == ["database-restored"] and "lost" in state.notices[0].hint
     async with opened(settings) as state:
-        assert not state.restored, "there is nobody to catch up with"
+        assert not state.restored, "there is no peer to catch up with"
         seen = dict(state.replica.registers.clock)
         await state.watermark_file.advance_applied({state.identity.actor: seen[state.identity.actor] + 1})
     for _ in range(2):
         async with opened(settings) as state:
-            assert state.restored and "apply --now" in state.notices[0].hint, "until somebody says so"
+            assert state.restored and "apply --now" in state.notices[0].hint, "until an admin confirms"
     async with opened(settings) as state:
         await state.watermark_file.lower_applied(seen)
     async with opened(settings) as state:
         assert not state.restored
 
 
-async def test_the_guard_of_another_node_is_refused(settings: Any, tmp_path: Path, settings_in: Any) -> None:
+async def test_the_watermark_of_another_node_is_refused(settings: Any, tmp_path: Path, settings_in: Any) -> None:
     other = settings_in(tmp_path / "other")
     await run_sync(init_cluster, other, "n9", "elsewhere")
     shutil.copy(other.node.state_dir / "guard", settings.node.state_dir / "guard")
@@ -284,7 +287,7 @@ async def test_the_guard_of_another_node_is_refused(settings: Any, tmp_path: Pat
     assert fault.code == "guard-mismatch" and "n9" in fault.message and "n1" in fault.message and "copied" in fault.hint
 
 
-async def test_the_keys_of_another_node_fill_no_lost_database(settings: Any, tmp_path: Path, settings_in: Any) -> None:
+async def test_a_lost_database_is_not_recreated_with_the_keys_of_another_node(settings: Any, tmp_path: Path, settings_in: Any) -> None:
     other = settings_in(tmp_path / "other")
     await run_sync(init_cluster, other, "n9", "elsewhere")
     shutil.rmtree(settings.node.keys_dir)
@@ -293,7 +296,7 @@ async def test_the_keys_of_another_node_fill_no_lost_database(settings: Any, tmp
     assert (await refused(settings)).code == "guard-mismatch"
 
 
-async def test_without_keys_nothing_is_made_anew(settings: Any) -> None:
+async def test_nothing_is_recreated_without_keys(settings: Any) -> None:
     (settings.node.keys_dir / "signing.key").unlink()
     wipe(settings)
     fault = await refused(settings)
@@ -301,7 +304,7 @@ async def test_without_keys_nothing_is_made_anew(settings: Any) -> None:
     assert not path(settings).exists()
 
 
-async def test_neither_database_nor_guard_is_a_node_that_was_never_made(settings: Any) -> None:
+async def test_a_node_without_database_and_watermark_is_uninitialized(settings: Any) -> None:
     wipe(settings)
     (settings.node.state_dir / "guard").unlink()
     assert (await refused(settings)).code == "not-a-member"

@@ -1,4 +1,4 @@
-"""Backups and restores, on the files alone."""
+"""Backup and restore at the file level, without a running agent."""
 
 import asyncio
 import errno
@@ -54,7 +54,7 @@ def sql(directory: Path, statement: str, *values: Any) -> list[Any]:
         return connection.execute(statement, values).fetchall()
 
 
-def started(settings: Settings) -> OpenedState:
+def start_once(settings: Settings) -> OpenedState:
     async def start() -> OpenedState:
         state = await open_state(settings)
         await state.database.close()
@@ -91,7 +91,7 @@ def test_a_damaged_database_leaves_no_backup(node: Settings, tmp_path: Path) -> 
     assert not list(tmp_path.glob("*backup*"))
 
 
-def test_rows_are_of_one_moment_and_hold_up_no_writer(node: Settings) -> None:
+def test_rows_are_a_consistent_snapshot_and_block_no_writer(node: Settings) -> None:
     with open_snapshot(node.node.state_dir / "pathmesh.db") as found:
         sql(node.node.state_dir, "INSERT INTO history SELECT * FROM edits")
         assert {table for table, _ in found.rows()} == {"edits", "meta"}
@@ -99,7 +99,7 @@ def test_rows_are_of_one_moment_and_hold_up_no_writer(node: Settings) -> None:
 
 @pytest.mark.slow
 def test_memory_does_not_grow_with_the_database(node: Settings, file: Path, tmp_path: Path) -> None:
-    restore_node(node, file)  # what is loaded once does not count
+    restore_node(node, file)  # warm-up, so that one-time allocations are not measured
     file.unlink()
     numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 200)"
     sql(node.node.state_dir, f"{numbers} INSERT INTO events SELECT i, 0, zeroblob(100000) FROM n")
@@ -113,7 +113,7 @@ def test_memory_does_not_grow_with_the_database(node: Settings, file: Path, tmp_
     assert sql(node.node.state_dir, "SELECT sum(length(body)) FROM events") == [(20_000_000,)]
 
 
-def test_every_cut_and_every_changed_byte_is_refused(node: Settings, file: Path) -> None:
+def test_every_truncation_and_every_changed_byte_is_refused(node: Settings, file: Path) -> None:
     whole = file.read_bytes()
     for place in range(len(whole)):
         for data in (whole[:place], whole[:place] + bytes([whole[place] ^ 1]) + whole[place + 1 :]):
@@ -125,7 +125,7 @@ def test_every_cut_and_every_changed_byte_is_refused(node: Settings, file: Path)
     assert refusal(node, file.parent) == refusal(node, file.with_name("none")) == "file-unreadable"
 
 
-def test_a_right_checksum_is_not_enough(node: Settings, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_correct_checksum_is_not_enough(node: Settings, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with file.open("rb") as opened:
         label, keys, stream = unpack_backup(opened)
         rows = list(stream)
@@ -156,26 +156,26 @@ def test_another_node_is_not_replaced(node: Settings, lost: str) -> None:
     assert refusal(node, GOLDEN / "backups-1" / "0002.backup") == "other-node"
 
 
-def test_damaged_files_are_replaced_and_kept(node: Settings, file: Path) -> None:
+def test_damaged_files_are_replaced_and_set_aside(node: Settings, file: Path) -> None:
     state, keys = node.node.state_dir, read_key_files(node.node.keys_dir)
     for path in (state / "pathmesh.db", state / "pathmesh.db-wal", state / "guard", node.node.keys_dir / "mesh.key"):
         path.write_text("damaged")
     _, kept = restore_node(node, file)
     assert restore_node(node, file)[1] != kept
     assert {(kept / name).read_text() for name in ("pathmesh.db", "pathmesh.db-wal", "guard", "keys/mesh.key")} == {"damaged"}
-    assert started(node).keys.files() == keys
+    assert start_once(node).keys.files() == keys
 
 
-def test_neither_keys_nor_epoch_go_back(node: Settings, file: Path) -> None:
-    first = started(node)
+def test_neither_keys_nor_epoch_are_rolled_back(node: Settings, file: Path) -> None:
+    first = start_once(node)
     key_change.write_key_change(node.node.keys_dir, key_change.prepare_key_change(first.identity, first.keys, leaked=True))
-    before = started(node)
+    before = start_once(node)
     restore_node(node, file)
-    after = started(node)
+    after = start_once(node)
     assert after.keys == before.keys != first.keys and after.identity.actor == before.identity.actor and after.epoch > before.epoch
 
 
-def test_tokens_and_what_was_under_way_on_the_host_do_not_come_back(node: Settings, tmp_path: Path) -> None:
+def test_tokens_and_pending_host_operations_are_not_restored(node: Settings, tmp_path: Path) -> None:
     of_host = (
         journal_store.JOURNAL_KIND,
         journal_store.OWNERSHIP_KIND,
@@ -201,12 +201,12 @@ def test_a_crash_leaves_the_former_node_or_the_restored_one(node: Settings, file
     command = [sys.executable, "-m", "agent.cli", "--config", config, "restore", file]
     assert subprocess.run(command, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, check=False).returncode == -signal.SIGKILL
     crashed = shutil.copytree(state, tmp_path / "crashed")
-    opened = started(node)
+    opened = start_once(node)
     assert opened.restored == ("later" not in opened.meta) == (failpoint != "restore.prepared")
     shutil.rmtree(state)
     crashed.rename(state)
     restore_node(node, file)
-    assert "later" not in started(node).meta and not list(state.glob("restoring*"))
+    assert "later" not in start_once(node).meta and not list(state.glob("restoring*"))
     assert sql(state / "before-restore-1", "SELECT 1 FROM meta WHERE name = 'later'")
 
 
@@ -237,7 +237,7 @@ def test_a_killed_restore_leaves_keys_only_once_it_is_committed(
             init_cluster(spare, "other", "other")
     else:
         init_cluster(spare, "other", "other")
-    assert started(spare).identity.name == ("n1" if left else "other")
+    assert start_once(spare).identity.name == ("n1" if left else "other")
     assert files_with_keys(spare, node) == (INSTALLED if left else set()) and not list(spare.node.state_dir.glob("*restor*"))
 
 
@@ -285,19 +285,19 @@ def test_the_leftovers_of_an_earlier_version_are_finished_or_removed(
     spare = settings_in(tmp_path / "spare")
     write_key_files(shutil.copytree(node.node.state_dir, spare.node.state_dir / folder) / "keys", read_key_files(node.node.keys_dir))
     if folder == "restoring":
-        assert started(spare).identity.name == "n1"
+        assert start_once(spare).identity.name == "n1"
     else:
         with pytest.raises(PathmeshError, match="no cluster"):
-            started(spare)
+            start_once(spare)
     assert files_with_keys(spare, node) == (INSTALLED if folder == "restoring" else set())
 
 
 @pytest.mark.parametrize("golden", sorted(GOLDEN.glob("backups-*/*")), ids=lambda path: path.name)
 def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", lambda *_: False)  # its port is not this test's
+    monkeypatch.setattr("gossip.wire.clone_probe.holds_mesh_key", lambda *_: False)  # The backup's port does not belong to this test.
     settings = settings_in(tmp_path)
     label, kept = restore_node(settings, golden)
-    state = started(settings)
+    state = start_once(settings)
     assert (label.node, label.cluster, kept) == ("n1", "golden", None)
     assert state.replica.registers.value("wwid/3600a") == {"alias": "vmpool"}
     assert [notice.code for notice in state.notices] == ["database-restored"]
@@ -311,5 +311,5 @@ def test_the_released_files_of_a_restore_are_read(tmp_path: Path, settings_in: A
     committed = shutil.copytree(source.node.state_dir, spare.node.state_dir / "restoring")
     shutil.copy(GOLDEN / "restores-1/keys.backup", committed)
     shutil.copy(GOLDEN / "restores-1/restored-copy", spare.node.state_dir)
-    assert started(spare).is_copy and not started(source).is_copy
+    assert start_once(spare).is_copy and not start_once(source).is_copy
     assert read_key_files(spare.node.keys_dir) == read_key_files(source.node.keys_dir)
