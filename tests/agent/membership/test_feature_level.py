@@ -1,4 +1,4 @@
-"""The feature level: raised only when everybody speaks it, by an admin, and never taken back."""
+"""The feature level, which only an admin can raise, only if all members support it, and which is never lowered."""
 
 from typing import Any
 
@@ -17,12 +17,12 @@ def levels(node: Any) -> FeatureLevels:
     return FeatureLevels(node.engine, node.writer, node.view)
 
 
-def reports(node: Any, highest: object) -> None:
-    """The node tells what it speaks."""
+def report_level(node: Any, highest: object) -> None:
+    """Make the node report the highest feature level that it supports."""
     node.runner.observe([Cell(NODE_FACTS, "node", "healthy", (), {"level": highest})])
 
 
-async def test_a_level_is_raised_when_all_speak_it(memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_level_is_raised_when_all_members_support_it(memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     first = levels(cluster["n1"])
     assert first.describe()["level"] == 1
@@ -37,9 +37,9 @@ async def test_a_level_is_raised_when_all_speak_it(memory_cluster: Any, eventual
     with pytest.raises(UsageError) as unknown:
         await first.raise_to(2)
     assert unknown.value.code == "level-not-spoken" and "n2, n3" in unknown.value.message
-    reports(cluster["n2"], 2)
-    reports(cluster["n3"], 1)
-    await eventually("they tell", lambda: known(n1=3, n2=2, n3=1))
+    report_level(cluster["n2"], 2)
+    report_level(cluster["n3"], 1)
+    await eventually("the levels are reported", lambda: known(n1=3, n2=2, n3=1))
     assert first.describe() == {
         "level": 1,
         "highest": 1,
@@ -57,20 +57,20 @@ async def test_a_level_is_raised_when_all_speak_it(memory_cluster: Any, eventual
         assert caught.value.code == code
 
 
-async def test_what_is_no_level_counts_as_none(memory_cluster: Any, eventually: Any) -> None:
+async def test_an_invalid_reported_level_counts_as_unknown(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    reports(cluster["n2"], "many")
+    report_level(cluster["n2"], "many")
 
-    def heard() -> bool:
+    def report_arrived() -> bool:
         for node in cluster.nodes.values():
             node.tick()
         return bool(cluster["n1"].view.node_facts("n2"))
 
-    await eventually("it is heard", heard)
+    await eventually("the report has arrived", report_arrived)
     assert levels(cluster["n1"]).supported_levels() == {"n1": feature_level.MAX_LEVEL, "n2": None}
 
 
-async def test_only_admins_raise_it(memory_cluster: Any) -> None:
+async def test_only_admins_can_raise_the_level(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.EDITOR})
     with pytest.raises(PathmeshError) as caught:
         await levels(cluster["n2"]).raise_to(2)

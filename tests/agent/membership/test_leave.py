@@ -1,4 +1,4 @@
-"""Leaving: who has to know, what stays possible, and what it does to a node that nobody hears."""
+"""Leaving the cluster: waiting for peers, the operations that remain possible, and leaving while unreachable."""
 
 import asyncio
 from types import SimpleNamespace
@@ -15,13 +15,13 @@ pytestmark = pytest.mark.anyio
 
 
 class Leaver:
-    """One node of a cluster in memory, with what its departure needs."""
+    """One node of an in-memory cluster, with a `Departure` and fakes for its dependencies."""
 
     def __init__(self, node: Any, *, done: bool = False) -> None:
         self.node = node
         self.meta: dict[str, bytes] = {}
         self.purges: list[str] = []
-        host = SimpleNamespace(apply_loop=SimpleNamespace(purge=self._purge, cancel_purge=self._keep))
+        host = SimpleNamespace(apply_loop=SimpleNamespace(purge=self._purge, cancel_purge=self._cancel_purge))
         database = SimpleNamespace(put_meta=self._put_meta)
         self.departure = Departure(node.engine, node.runner, node.writer, host, database, done=done)  # type: ignore[arg-type]
         self.task = asyncio.create_task(self.departure.run())
@@ -30,14 +30,14 @@ class Leaver:
         self.purges.append("purge")
         return {"state": "in-sync"}
 
-    async def _keep(self) -> None:
+    async def _cancel_purge(self) -> None:
         self.purges.append("keep")
 
     async def _put_meta(self, values: dict[str, bytes]) -> None:
         self.meta |= values
 
     async def leave(self, **more: Any) -> dict[str, Any]:
-        """Ask to leave; the news of it come as the daemon passes them on."""
+        """Request to leave, and forward the published changes to the departure as the daemon does."""
         asked = asyncio.create_task(self.departure.leave(**{"purge": False, "wait_seconds": 5, "reason": ""} | more))
         seen = 0
         while not asked.done():
@@ -65,7 +65,7 @@ async def leaver(memory_cluster: Any) -> Any:
         await each.end()
 
 
-async def ticking(cluster: Any) -> None:
+async def tick_forever(cluster: Any) -> None:
     while True:
         for node in cluster.nodes.values():
             node.tick()
@@ -75,16 +75,18 @@ async def ticking(cluster: Any) -> None:
 @pytest.fixture
 async def three(memory_cluster: Any, eventually: Any) -> Any:
     cluster = memory_cluster("n1", "n2", "n3", roles={"n2": Role.EDITOR, "n3": Role.OBSERVER})
-    task = asyncio.create_task(ticking(cluster))
+    task = asyncio.create_task(tick_forever(cluster))
     nodes = cluster.nodes.values()
-    await eventually("all talk", lambda: all(p.open and p.stable_clock is not None for n in nodes for p in n.engine.peers.values()))
+    await eventually(
+        "all peers are connected", lambda: all(p.open and p.stable_clock is not None for n in nodes for p in n.engine.peers.values())
+    )
     yield cluster
     task.cancel()
     await asyncio.wait([task])
 
 
 @pytest.mark.parametrize("name", ["n1", "n2", "n3"])
-async def test_any_role_may_leave_and_waits_until_it_is_known(three: Any, leaver: Any, eventually: Any, name: str) -> None:
+async def test_any_role_may_leave_and_waits_for_peers_to_confirm(three: Any, leaver: Any, eventually: Any, name: str) -> None:
     leaving = leaver(three[name])
     answer = await leaving.leave(reason="sold")
     others = {"n1", "n2", "n3"} - {name}
@@ -98,7 +100,7 @@ async def test_any_role_may_leave_and_waits_until_it_is_known(three: Any, leaver
     assert caught.value.code == "left"
 
 
-async def test_leaving_keeps_what_a_later_version_registered(three: Any, leaver: Any, eventually: Any) -> None:
+async def test_leaving_preserves_fields_registered_by_a_later_version(three: Any, leaver: Any, eventually: Any) -> None:
     before = dict(three["n2"].engine.replica.registers.value(MEMBER_PREFIX + "n2"))
     await three["n1"].writer.record({MEMBER_PREFIX + "n2": before | {"rack": "b2"}})
     await eventually("n2 knows", lambda: three["n2"].engine.member.more == (("rack", "b2"),))
@@ -111,7 +113,7 @@ async def test_a_dry_run_writes_nothing(three: Any, leaver: Any) -> None:
     assert answer["dry_run"] and "only admin" in answer["warnings"][0] and not three["n1"].log.edits
 
 
-async def test_what_was_purged_comes_back_if_it_cannot_leave(three: Any, leaver: Any) -> None:
+async def test_a_purge_is_cancelled_if_the_node_cannot_leave(three: Any, leaver: Any) -> None:
     node = three["n2"]
     node.log.broken = "the disk is full"
     leaving = leaver(node)
@@ -122,24 +124,24 @@ async def test_what_was_purged_comes_back_if_it_cannot_leave(three: Any, leaver:
     assert (await leaving.leave(purge=True))["purged"] == {"state": "in-sync"}
 
 
-async def test_nobody_hears_of_it(three: Any, leaver: Any) -> None:
+async def test_leaving_while_no_peer_is_reachable(three: Any, leaver: Any) -> None:
     for other in ("n1", "n3"):
         three.network.cut(three["n2"].key, three[other].key)
     leaving = leaver(three["n2"])
     with pytest.raises(UnavailableError) as caught:
         await leaving.leave(wait_seconds=0.2)
     assert caught.value.code == "leave-unheard" and "member retire n2" in caught.value.hint
-    assert leaving.departure.left and leaving.meta == {}, "it has left, and tells them as soon as it can"
+    assert leaving.departure.left and leaving.meta == {}, "the node has left and informs its peers as soon as possible"
 
 
-async def test_one_that_others_know_has_left_is_passive_from_the_start(three: Any, leaver: Any, eventually: Any) -> None:
+async def test_a_node_whose_departure_is_confirmed_starts_passive(three: Any, leaver: Any, eventually: Any) -> None:
     await leaver(three["n3"]).leave()
     again = leaver(three["n3"], done=True)
-    assert (await again.leave())["left"] == "n3", "asked again it says so at once"
+    assert (await again.leave())["left"] == "n3", "a repeated request returns immediately"
 
 
 @pytest.mark.parametrize(("state", "code"), [(MemberState.RETIRED, "retired"), (None, "joining")])
-async def test_a_node_that_is_no_member_cannot_leave(
+async def test_a_non_member_cannot_leave(
     three: Any, leaver: Any, monkeypatch: pytest.MonkeyPatch, state: MemberState | None, code: str
 ) -> None:
     member = three["n2"].engine.member

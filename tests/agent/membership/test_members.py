@@ -1,4 +1,4 @@
-"""Members as users manage them, and joiners as their sponsor answers them."""
+"""Member management, and the sponsor's handling of join requests."""
 
 import secrets
 from typing import Any
@@ -49,7 +49,7 @@ async def refused(node: Any, asked: JoinRequest) -> PathmeshError:
     return caught.value
 
 
-async def test_a_joiner_that_speaks_less_than_the_clusters_level_is_refused(memory_cluster: Any) -> None:
+async def test_a_joiner_below_the_clusters_feature_level_is_refused(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     made = await token(node)
     await node.writer.record({LEVEL_KEY: level_value(MAX_LEVEL + 1)})
@@ -80,7 +80,7 @@ async def test_a_joiner_that_lost_the_answer_gets_it_again(memory_cluster: Any) 
     assert fault.code == TokenCode.USED
 
 
-async def test_a_name_that_is_taken_costs_no_use_of_the_token(memory_cluster: Any) -> None:
+async def test_a_duplicate_name_does_not_consume_the_token(memory_cluster: Any) -> None:
     node = memory_cluster("n1", "n2")["n1"]
     made = await token(node)
     for name in ("n1", "n2"):
@@ -110,10 +110,10 @@ async def test_a_name_in_another_case_is_the_same_name(memory_cluster: Any) -> N
     assert (await node.members.sponsor(request(made, "db2"))).ok
 
 
-async def test_the_advice_for_a_taken_name_goes_by_who_holds_it(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_hint_for_a_duplicate_name_depends_on_its_holder(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1", "n2")["n1"]
     made = await token(node)
-    assert "retire" not in (await refused(node, request(made, "n1"))).hint, "the sponsor itself was not installed anew"
+    assert "retire" not in (await refused(node, request(made, "n1"))).hint, "the sponsor itself was not reinstalled"
     for opinion in PeerStatus:
         monkeypatch.setattr(type(node.engine.failure_detector), "status", lambda *_, opinion=opinion: opinion)
         fault = await refused(node, request(made, "n2"))
@@ -121,13 +121,13 @@ async def test_the_advice_for_a_taken_name_goes_by_who_holds_it(memory_cluster: 
         assert ("another name" in fault.hint) == (opinion is PeerStatus.ONLINE)
 
 
-async def test_a_retired_node_that_asks_again_is_told_nothing_of_the_cluster(memory_cluster: Any) -> None:
+async def test_a_retired_node_that_asks_again_learns_nothing_about_the_cluster(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     asked = request(await token(node))
     await node.members.sponsor(asked)
     await node.endings.remove("n9", evict=False)
     assert (await refused(node, asked)).code == JoinCode.RETIRED
-    await node.members.sponsor(request(await token(node)))  # another one has its name now
+    await node.members.sponsor(request(await token(node)))  # another node now has its name
     assert (await refused(node, msgspec.structs.replace(asked, name="n8"))).code == JoinCode.RETIRED
     fresh = await token(node)
     for kept in ("actor", "curve_key", "signing_key"):
@@ -141,10 +141,10 @@ async def test_only_the_same_keys_get_the_answer_again(memory_cluster: Any) -> N
     other = await token(node, role="admin")
     assert (await refused(node, request(other, actor=asked.actor))).code == JoinCode.NAME_TAKEN
     again = await node.members.sponsor(msgspec.structs.replace(asked, token_id=other.id, secret=other.secret))
-    assert again.role is Role.OBSERVER, "what it is, not what the second token offers"
+    assert again.role is Role.OBSERVER, "the existing role, not that of the second token"
 
 
-async def test_requests_that_cannot_be_are_refused(memory_cluster: Any) -> None:
+async def test_invalid_requests_are_refused(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     made = await token(node)
     assert (await refused(node, request(made, version_min=VERSION_MAX + 1, version_max=VERSION_MAX + 1))).code == JoinCode.VERSION_MISMATCH
@@ -154,7 +154,7 @@ async def test_requests_that_cannot_be_are_refused(memory_cluster: Any) -> None:
     assert (await refused(node, request(made))).code == TokenCode.REVOKED
 
 
-async def test_an_expired_token_lets_nobody_in(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_expired_token_is_refused(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
     made = await token(node, ttl_seconds=60)
     later = made.expires + 1.0
@@ -171,7 +171,7 @@ async def test_only_admins_manage_members(memory_cluster: Any) -> None:
         assert caught.value.code == "forbidden" and "admin" in caught.value.hint
 
 
-async def test_retiring_is_final_and_refuses_nonsense(memory_cluster: Any) -> None:
+async def test_retiring_is_final_and_validates_its_input(memory_cluster: Any) -> None:
     node = memory_cluster("n1", "n2")["n1"]
     for name, code in (("n9", "not-found"), ("n1", "not-self")):
         with pytest.raises(UsageError) as caught:
@@ -185,7 +185,7 @@ async def test_retiring_is_final_and_refuses_nonsense(memory_cluster: Any) -> No
         await node.endings.remove("n2", evict=False)
 
 
-async def test_retiring_keeps_what_a_later_version_registered(memory_cluster: Any) -> None:
+async def test_retiring_preserves_fields_registered_by_a_later_version(memory_cluster: Any) -> None:
     node = memory_cluster("n1", "n2")["n1"]
     value = dict(node.engine.replica.registers.value(MEMBER_PREFIX + "n2")) | {"rack": "b2", "zone": "x"}
     await node.writer.record({MEMBER_PREFIX + "n2": value})
@@ -193,13 +193,13 @@ async def test_retiring_keeps_what_a_later_version_registered(memory_cluster: An
     assert node.engine.replica.registers.value(MEMBER_PREFIX + "n2") == value | {"state": "retired"}
 
 
-async def test_a_role_that_there_is_not(memory_cluster: Any) -> None:
+async def test_an_unknown_role_is_refused(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     with pytest.raises(UsageError, match="observer, editor, admin"):
         await node.members.create_token("king", 1, 60)
 
 
-async def test_the_description_tells_liveness_and_age(memory_cluster: Any, eventually: Any) -> None:
+async def test_the_description_includes_peer_status_and_age(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     node = cluster["n1"]
     assert node.members.status_of("n9", boottime_ms()) == "left"

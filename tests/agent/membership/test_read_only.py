@@ -78,7 +78,7 @@ def test_a_copy_stays_read_only_and_disconnected_until_it_takes_over(pair: Pair,
         wait_for("n1 has the copy's edit", lambda: pair.first.ask("GET", f"/v1/config/wwids/{LUN_A}").status == 200)
 
 
-def test_a_node_restored_with_replaced_keys_is_told_how_to_join_again(pair: Pair, live_node: Any) -> None:
+def test_a_node_restored_with_replaced_keys_gets_a_hint_on_how_to_rejoin(pair: Pair, live_node: Any) -> None:
     old = pair.first.get("/v1/members")["members"][1]["public_key"]
     with live_node(pair.second) as node:
         rotate(node)
@@ -87,12 +87,12 @@ def test_a_node_restored_with_replaced_keys_is_told_how_to_join_again(pair: Pair
         shutil.rmtree(directory)
     restore_node(pair.second, pair.backup)
     with live_node(pair.second) as node:
-        hint = wait_for("n2 is told", lambda: findings(node).get("key-replaced"), 60)["hint"]
+        hint = wait_for("n2 reports the problem", lambda: findings(node).get("key-replaced"), 60)["hint"]
         assert "`pathmesh member retire n2` on n1" in hint and "pathmesh join - --name n2" in hint
         assert write(node).json["code"] == "key-replaced" and "not-connected" not in findings(node)
 
 
-def test_unsigned_keys_are_not_reported_as_a_taken_name(pair: Pair, live_node: Any) -> None:
+def test_unsigned_keys_are_not_reported_as_a_duplicate_name(pair: Pair, live_node: Any) -> None:
     with live_node(pair.second) as node:
         assert node.ask("POST", "/v1/keys/rotate", {"leaked": True}).status == 200
     with live_node(pair.second) as node:
@@ -103,7 +103,7 @@ def test_unsigned_keys_are_not_reported_as_a_taken_name(pair: Pair, live_node: A
         wait_for("n2 accepts writes", lambda: write(node).status == 200)
 
 
-def test_a_database_that_is_older_than_the_keys_is_not_reported_as_a_taken_name(pair: Pair, live_node: Any) -> None:
+def test_a_database_older_than_the_keys_is_not_reported_as_a_duplicate_name(pair: Pair, live_node: Any) -> None:
     with live_node(pair.second) as node:
         rotate(node)
     key_change.install_decided_keys(pair.second.node.keys_dir)
