@@ -1,4 +1,4 @@
-"""What is worked out from the sections that changed is what the whole document gives."""
+"""Incremental processing of changed sections, which must match processing the whole document."""
 
 from dataclasses import replace
 from random import Random
@@ -54,26 +54,32 @@ def section(random: Random, key: str) -> dict[str, str]:
     return {name: random.choice(values) for name, values in OPTIONS.items() if random.random() < (0.3 if name == "alias" else 0.12)}
 
 
-def some(random: Random, count: int, keys: list[str] = KEYS) -> dict[str, Any]:
+def random_changes(random: Random, count: int, keys: list[str] = KEYS) -> dict[str, Any]:
     return {key: section(random, key) if random.random() < 0.7 else None for key in random.sample(keys, count)}
 
 
-def write_into(fold: RegisterMap, changes: Any, actor: bytes = b"a", *, seen: bool = True) -> None:
-    fold.apply(Edit(actor, fold.clock.get(actor, 0) + 1, dict(fold.clock) if seen else {}, fold.lamport + 1, "n1", 0.0, changes))
+def write_into(registers: RegisterMap, changes: Any, actor: bytes = b"a", *, seen: bool = True) -> None:
+    registers.apply(
+        Edit(actor, registers.clock.get(actor, 0) + 1, dict(registers.clock) if seen else {}, registers.lamport + 1, "n1", 0.0, changes)
+    )
 
 
 @settings(max_examples=2 * settings().max_examples)
 @given(seeds)
-def test_the_next_view_is_the_one_that_is_made_anew(random: Random) -> None:
-    fold, texts = RegisterMap(), ConfigTextCache()
-    models = ModelCache(lambda: fold.level)
-    write_into(fold, some(random, 15))
+def test_an_incrementally_updated_view_equals_a_rebuilt_one(random: Random) -> None:
+    registers, texts = RegisterMap(), ConfigTextCache()
+    models = ModelCache(lambda: registers.level)
+    write_into(registers, random_changes(random, 15))
     for step in range(12):
-        changes = some(random, random.choice([1, 1, 3]), [*KEYS, LUNS[-1], "ack/n1/x"])
-        write_into(fold, {LEVEL_KEY: level_value(3)} if step == 8 else changes, random.choice([b"a", b"b"]), seen=random.random() < 0.7)
-        fold = fold.copy() if step == 4 else fold
-        view = ConfigView(fold, ["n1"], {}, models, texts=texts)
-        anew = ConfigView(RegisterMap(fold.clock, {key: fold.siblings(key) for key in fold}, level=fold.level), ["n1"], {})
+        changes = random_changes(random, random.choice([1, 1, 3]), [*KEYS, LUNS[-1], "ack/n1/x"])
+        write_into(
+            registers, {LEVEL_KEY: level_value(3)} if step == 8 else changes, random.choice([b"a", b"b"]), seen=random.random() < 0.7
+        )
+        registers = registers.copy() if step == 4 else registers
+        view = ConfigView(registers, ["n1"], {}, models, texts=texts)
+        anew = ConfigView(
+            RegisterMap(registers.clock, {key: registers.siblings(key) for key in registers}, level=registers.level), ["n1"], {}
+        )
         assert (view.document, view.order, view.acks) == (anew.document, anew.order, anew.acks)
         assert view.model == anew.model and [*view.model.luns] == [*anew.model.luns]
         assert view.digest == config_digest(anew.document)
@@ -83,13 +89,13 @@ def test_luns_that_do_not_change_stay_the_same_objects() -> None:
     models, document = ModelCache(), {key: {"comment": "x"} for key in LUNS[:4]}
     first = models(document, {}).luns[WWIDS[0]]
     for key in (LUNS[1], LUNS[5], "defaults", "overrides", "storage/san"):
-        models({}, {})  # a draft that is not made
+        models({}, {})  # a draft that is never committed
         document = {**document, key: section(Random(1), key)}
         assert models(document, {}).luns[WWIDS[0]] is first and models(document, {}) == build_model(document, {})
 
 
-class Telling(NoHostFacts):
-    """Hosts that have something to say of every LUN."""
+class FullHostFacts(NoHostFacts):
+    """Host facts that contain data for every LUN."""
 
     def oldest_tools(self) -> Any:
         return (0, 7, 0), "n1"
@@ -107,27 +113,29 @@ class Telling(NoHostFacts):
         return ArrayModel("V", "P", {}, alua=True)
 
 
-def pieces(document: Any) -> list[DiffChunk]:
+def diff_chunks(document: Any) -> list[DiffChunk]:
     return [DiffChunk(key, to_display_text(write({key: document[key]})).splitlines()) for key in config_keys(document)]
 
 
 @pytest.mark.slow
 @settings(max_examples=2 * settings().max_examples)
 @given(seeds, st.booleans())
-def test_an_edit_of_a_few_sections_is_judged_as_by_the_whole(random: Random, stored: bool) -> None:
-    before = {key: value for key, value in some(random, len(KEYS)).items() if value is not None}
-    known = ValidationContext(Telling(), build_model, ConfigTextCache(), ["n1", "n2"])
+def test_validating_changed_sections_matches_validating_the_whole_document(random: Random, stored: bool) -> None:
+    before = {key: value for key, value in random_changes(random, len(KEYS)).items() if value is not None}
+    known = ValidationContext(FullHostFacts(), build_model, ConfigTextCache(), ["n1", "n2"])
     for _ in range(10):
-        changes = some(random, random.choice([1, 1, 2, 4]), [*LUNS, *KEYS[-3:]])
+        changes = random_changes(random, random.choice([1, 1, 2, 4]), [*LUNS, *KEYS[-3:]])
         small = make_small_draft(before, {}, changes, known, stored=stored)
         if small is not None:
             whole, told = make_draft(before, changes, known, 10**6, stored=stored), summarize_draft(before, small, known)
             assert replace(small, excerpt=None) == whole and told == summarize_draft(before, whole, known)
-            assert told.diff.splitlines() == [*unified_chunk_diff(pieces(before), pieces(whole.after), "config (now)", "config (after)")]
+            assert told.diff.splitlines() == [
+                *unified_chunk_diff(diff_chunks(before), diff_chunks(whole.after), "config (now)", "config (after)")
+            ]
 
 
 @pytest.mark.parametrize(("bound", "value"), [("MAX_WWIDS", 3), ("MAX_CONFIG_BYTES", 150)])
-def test_the_bounds_of_the_whole_are_not_judged_by_a_part(monkeypatch: pytest.MonkeyPatch, bound: str, value: int) -> None:
+def test_document_limits_are_not_validated_against_a_part(monkeypatch: pytest.MonkeyPatch, bound: str, value: int) -> None:
     edit = ({key: {} for key in LUNS[:3]}, {}, {LUNS[3]: {}}, ValidationContext(NoHostFacts(), build_model, ConfigTextCache(), []))
     assert make_small_draft(*edit) is not None
     monkeypatch.setattr(validate, bound, value)
@@ -135,7 +143,7 @@ def test_the_bounds_of_the_whole_are_not_judged_by_a_part(monkeypatch: pytest.Mo
 
 
 @pytest.mark.anyio
-async def test_one_lun_among_many_is_written_without_judging_all(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_one_lun_among_many_is_written_without_validating_all(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
     await node.writer.replace({f"wwid/36001405b{n:024x}": {} for n in range(300)}, ExpectedDigests())
     monkeypatch.delattr(writer, "make_draft")
@@ -144,7 +152,7 @@ async def test_one_lun_among_many_is_written_without_judging_all(memory_cluster:
         assert written.edit is not None and written.digest == config_digest(node.view.config.document)
 
 
-def test_a_storage_that_goes_makes_no_room_for_a_lun(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_removing_a_storage_makes_no_room_for_a_lun(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(validate, "MAX_WWIDS", 3)
     before = {**{key: {} for key in LUNS[:3]}, "storage/san": {"type": "multipath"}}
     changes, known = {LUNS[3]: {}, "storage/san": None}, ValidationContext(NoHostFacts(), build_model, ConfigTextCache(), [])

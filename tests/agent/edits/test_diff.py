@@ -1,4 +1,4 @@
-"""The difference that an edit makes: whoever has the old text and the difference has the new one, and large documents take no time."""
+"""The diff of an edit: applying it to the old text yields the new text, and large documents are fast."""
 
 import re
 import time
@@ -25,7 +25,7 @@ sections = st.dictionaries(
 
 
 def patched(text: str, diff: str) -> str:
-    """What patch(1) would make of a text; every line that the difference repeats must be there."""
+    """Apply a diff as patch(1) would, and assert that every context line and removed line matches."""
     old, new, at = text.splitlines(), [], 0
     for line in diff.splitlines()[2:]:
         if (hunk := _HUNK.fullmatch(line)) is not None:
@@ -42,13 +42,13 @@ def patched(text: str, diff: str) -> str:
 
 
 @given(sections, sections)
-def test_the_old_text_and_the_difference_give_the_new_one(before: Document, after: Document) -> None:
+def test_applying_the_diff_to_the_old_text_gives_the_new_text(before: Document, after: Document) -> None:
     diff = difference(before, after)
     assert patched(write(before), diff) == write(after)
     assert bool(diff) == (write(before) != write(after))
 
 
-def test_both_documents_are_shown_with_what_stands_around() -> None:
+def test_both_documents_are_shown_with_context_lines() -> None:
     before = {WWID_PREFIX + "3600a": {"alias": "a", "prio": "alua"}, OVERRIDES: {"text": "one\n"}}
     after = {WWID_PREFIX + "3600a": {"alias": "b", "prio": "alua"}, OVERRIDES: {"text": "two\n"}}
     assert difference(before, after).splitlines() == [
@@ -68,7 +68,7 @@ def test_both_documents_are_shown_with_what_stands_around() -> None:
     ]
 
 
-def test_a_change_of_every_lun_takes_no_longer_than_the_text_is_long() -> None:
+def test_a_change_of_every_lun_takes_linear_time() -> None:
     before = {f"{WWID_PREFIX}3600{number:028x}": {"alias": f"l{number}x", "prio": "alua", "no-path-retry": "12"} for number in range(4096)}
     after = {key: {**options, "no-path-retry": "13"} for key, options in before.items()}
     begun = time.process_time()

@@ -1,4 +1,4 @@
-"""What a draft would make of the files: one preview for each release of the tools, and none for what does not change."""
+"""Previews of the files that a draft would produce: one per multipath-tools release, and none for unchanged files."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -14,15 +14,15 @@ B = "360014050000000100004000800000000"
 NOW = {"defaults": {"polling-interval": "5"}, f"wwid/{A}": {"alias": "a"}}
 
 
-def picture(document: Any, **versions: object) -> Any:
-    """A picture of a configuration, and of members with these releases of the tools."""
+def fake_view(document: Any, **versions: object) -> Any:
+    """Return a fake cluster view with this configuration and with members that run these multipath-tools releases."""
     config = SimpleNamespace(members=frozenset(versions), order={}, model=build_model(document, {}))
     return SimpleNamespace(config=config, model_cache=build_model, node_facts=lambda name: NodeFacts(tools_version=versions[name]))
 
 
 def test_nodes_with_the_same_release_have_one_preview() -> None:
     after = NOW | {"defaults": {"polling-interval": "5", "max-retries": "3"}}
-    found = prepare_preview(picture(NOW, n3="0.9.4", n1="0.10.0", n2="0.9.4", n4=None), after)()
+    found = prepare_preview(fake_view(NOW, n3="0.9.4", n1="0.10.0", n2="0.9.4", n4=None), after)()
     assert [(group["nodes"], group["tools_version"]) for group in found["nodes"]] == [
         (["n1"], "0.10.0"),
         (["n2", "n3"], "0.9.4"),
@@ -33,8 +33,8 @@ def test_nodes_with_the_same_release_have_one_preview() -> None:
     assert old["diff"] == "" and [problem["option"] for problem in old["skipped"]] == ["max-retries"]
 
 
-def test_nothing_differs_where_nothing_is_changed() -> None:
-    found = prepare_preview(picture(NOW, n1="0.9.4"), NOW)()
+def test_an_unchanged_draft_has_no_diff() -> None:
+    found = prepare_preview(fake_view(NOW, n1="0.9.4"), NOW)()
     assert found["nodes"][0]["diff"] == "" and found["allow_list"] == {"append": [], "disable": []}
 
 
@@ -47,12 +47,12 @@ def test_nothing_differs_where_nothing_is_changed() -> None:
         ({}, [], [A]),
     ],
 )
-def test_the_lines_of_the_allow_list(after: Any, append: list[str], disable: list[str]) -> None:
-    assert prepare_preview(picture(NOW, n1="0.9.4"), after)()["allow_list"] == {"append": append, "disable": disable}
+def test_allow_list_changes_are_previewed(after: Any, append: list[str], disable: list[str]) -> None:
+    assert prepare_preview(fake_view(NOW, n1="0.9.4"), after)()["allow_list"] == {"append": append, "disable": disable}
 
 
-def test_files_come_and_go_whole() -> None:
-    gone = prepare_preview(picture(NOW, n1="0.9.4"), {})()["nodes"][0]["diff"]
+def test_added_and_removed_files_are_shown_in_full() -> None:
+    gone = prepare_preview(fake_view(NOW, n1="0.9.4"), {})()["nodes"][0]["diff"]
     assert gone.startswith("--- /etc/multipath/conf.d/90-pathmesh.conf\n+++ /dev/null\n")
-    come = prepare_preview(picture({}, n1="0.9.4"), NOW | {"overrides": {"text": "# x\n"}})()["nodes"][0]["diff"]
+    come = prepare_preview(fake_view({}, n1="0.9.4"), NOW | {"overrides": {"text": "# x\n"}})()["nodes"][0]["diff"]
     assert "+++ /etc/multipath/conf.d/90-pathmesh.conf\n" in come and "+++ /etc/multipath/conf.d/95-pathmesh-overrides.conf\n" in come

@@ -1,4 +1,4 @@
-"""What the nodes' cells tell of their tools and LUNs."""
+"""Facts about multipath-tools and LUNs that are derived from the cells of the nodes."""
 
 from collections.abc import Sequence
 from typing import Any
@@ -22,8 +22,8 @@ DEVS = {
 }
 
 
-class Told:
-    """A picture that holds these cells."""
+class FakeView:
+    """A fake cluster view that contains the given cells."""
 
     def __init__(self, *cells: tuple[str, Cell]) -> None:
         self._cells = {(node, cell.kind, cell.id): cell for node, cell in cells}
@@ -59,53 +59,53 @@ def facts(version: object, visible: object = ()) -> Cell:
         (["x", 7, "1.2.3.4", "-1.0.0", ""], None),
     ],
 )
-def test_the_oldest_tools(versions: list[object], oldest: object) -> None:
-    told: Any = Told(*((f"n{n}", facts(version)) for n, version in enumerate(versions)))
-    assert ReportedHostFacts(told).oldest_tools() == oldest
+def test_the_oldest_tools_version_is_found(versions: list[object], oldest: object) -> None:
+    view: Any = FakeView(*((f"n{n}", facts(version)) for n, version in enumerate(versions)))
+    assert ReportedHostFacts(view).oldest_tools() == oldest
 
 
-def test_sightings() -> None:
+def test_lun_reports_are_collected_from_the_nodes() -> None:
     seen = Cell(MULTIPATH_MAP, A, "healthy", (), {"vendor": "PURE", "product": "FlashArray"}, {"devs": DEVS})
     strange = Cell(MULTIPATH_MAP, A, "healthy", (), {"vendor": None, "product": 7}, {"devs": ["x"]})
-    told: Any = Told(("n1", seen), ("n2", strange), ("n3", facts("0.9.4")))
-    assert ReportedHostFacts(told).lun_reports(A) == [
+    view: Any = FakeView(("n1", seen), ("n2", strange), ("n3", facts("0.9.4")))
+    assert ReportedHostFacts(view).lun_reports(A) == [
         ReportedLun("n1", "PURE", "FlashArray", ("nvme0n1", "sda", "sdb", "sdc"), ("nvme:tcp", "scsi:fcp", "scsi:iscsi")),
         ReportedLun("n2"),
     ]
-    assert ReportedHostFacts(told).lun_reports("360") == []
+    assert ReportedHostFacts(view).lun_reports("360") == []
 
 
-def test_a_lun_without_a_map_is_seen_by_what_its_paths_say() -> None:
+def test_a_lun_without_a_map_is_reported_from_its_paths() -> None:
     rows = [{"wwid": "360", "vendor": "X"}, 7, {"wwid": A, "vendor": "PURE", "product": "FlashArray", "paths": 4}]
-    told: Any = Told(("n1", facts("0.9.4", rows)), ("n2", facts("0.9.4", "strange")), ("n3", facts("0.9.4", [{"vendor": "Y"}])))
-    assert ReportedHostFacts(told).lun_reports(A) == [ReportedLun("n1", "PURE", "FlashArray")]
+    view: Any = FakeView(("n1", facts("0.9.4", rows)), ("n2", facts("0.9.4", "strange")), ("n3", facts("0.9.4", [{"vendor": "Y"}])))
+    assert ReportedHostFacts(view).lun_reports(A) == [ReportedLun("n1", "PURE", "FlashArray")]
 
 
 def test_the_maps_of_other_luns_and_their_names() -> None:
     def cell(wwid: str, state: str, alias: object = None) -> Cell:
         return Cell(MULTIPATH_MAP, wwid, state, (), {"alias": alias, "vendor": "V", "path_list": []})
 
-    told: Any = Told(
+    view: Any = FakeView(
         ("n1", cell(A, "healthy", "a")),
         ("n1", cell("360", "unexpected", "boot")),
         ("n2", cell("360", "unexpected")),
         ("n2", cell("361", "missing", "x")),
     )
-    assert ReportedHostFacts(told).maps_except({A}) == {"360": [ReportedLun("n1", "V", name="boot"), ReportedLun("n2", "V", name="360")]}
-    assert [sighting.name for sighting in ReportedHostFacts(told).lun_reports(A)] == ["a"]
-    assert [sighting.name for sighting in ReportedHostFacts(told).lun_reports("361")] == [""], "there is no map"
+    assert ReportedHostFacts(view).maps_except({A}) == {"360": [ReportedLun("n1", "V", name="boot"), ReportedLun("n2", "V", name="360")]}
+    assert [sighting.name for sighting in ReportedHostFacts(view).lun_reports(A)] == ["a"]
+    assert [sighting.name for sighting in ReportedHostFacts(view).lun_reports("361")] == [""], "there is no map"
 
 
-def test_of_very_many_nodes_some_are_asked() -> None:
-    told: Any = Told(*((f"n{n:03}", Cell(MULTIPATH_MAP, A, "healthy", (), {})) for n in range(100)))
-    assert len(ReportedHostFacts(told).lun_reports(A)) == 32
+def test_a_large_cluster_is_sampled() -> None:
+    view: Any = FakeView(*((f"n{n:03}", Cell(MULTIPATH_MAP, A, "healthy", (), {})) for n in range(100)))
+    assert len(ReportedHostFacts(view).lun_reports(A)) == 32
 
 
-def test_a_lun_of_another_node_is_of_a_kind_that_this_one_knows() -> None:
-    told: Any = Told(("n2", Cell(MULTIPATH_MAP, A, "healthy", (), {"vendor": "PURE", "product": "FlashArray"})))
+def test_a_remote_lun_matches_an_array_model_known_locally() -> None:
+    view: Any = FakeView(("n2", Cell(MULTIPATH_MAP, A, "healthy", (), {"vendor": "PURE", "product": "FlashArray"})))
     config = read_conf('devices {\n\tdevice {\n\t\tvendor "PURE"\n\t\tproduct "Flash"\n\t\tprio "alua"\n\t}\n}\n')
-    told.multipathd = DaemonSnapshot(1, config, Topology((Map(uuid="360", vend="PURE", prod="FlashArray"),)), {})
-    hosts = ReportedHostFacts(told)
+    view.multipathd = DaemonSnapshot(1, config, Topology((Map(uuid="360", vend="PURE", prod="FlashArray"),)), {})
+    hosts = ReportedHostFacts(view)
     array = hosts.array_of(A)
     assert array is not None and array.settings == {"prio": "alua"} and hosts.in_effect(A) is None
     assert hosts.array_of("361") is None

@@ -1,4 +1,4 @@
-"""What the node's own multipathd goes by for a LUN: its own section, `overrides`, `devices`, then `defaults`."""
+"""The options that the local multipathd uses for a LUN, by precedence: its own section, `overrides`, `devices`, `defaults`."""
 
 from agent.edits.host_facts import LocalMultipathd
 from apply.multipathd.topology import DaemonSnapshot, LunPaths, Map, Topology
@@ -44,7 +44,7 @@ multipaths {{
 """
 
 
-def test_what_holds_for_a_lun_and_for_its_kind_of_array() -> None:
+def test_effective_options_of_a_lun_and_of_its_array_model() -> None:
     maps = (Map(uuid=A, vend="NETAPP", prod="LUN", hwhandler="1 alua"), Map(uuid=C, vend="##", prod="##"))
     seen = {B: LunPaths(B, {}, False, "PURE", "FlashArray", None), "local": LunPaths("local", {}, False, "", "", None)}
     daemon = LocalMultipathd(DaemonSnapshot(7, read_conf(CONFIG), Topology(maps), seen))
@@ -56,6 +56,6 @@ def test_what_holds_for_a_lun_and_for_its_kind_of_array() -> None:
     assert daemon.effective_settings(C) is None and daemon.effective_settings("local") is None
 
 
-def test_a_daemon_that_was_not_asked_yet_says_nothing() -> None:
+def test_there_are_no_facts_before_the_daemon_was_queried() -> None:
     daemon = LocalMultipathd(None)
     assert daemon.arrays == [] and daemon.effective_settings(A) is None and daemon.array_model_of(A) is None

@@ -1,4 +1,4 @@
-"""Writes that are too large for one edit, or for the event loop: made in parts on one state, and checked beside everything else."""
+"""Large writes, which are split into edits based on one state and validated in a worker thread."""
 
 import asyncio
 from collections.abc import Mapping
@@ -20,13 +20,13 @@ def luns(count: int, **options: str) -> dict[str, Options]:
 
 
 @pytest.fixture(autouse=True)
-def small(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Twenty LUNs take three edits, and are checked beside the event loop."""
+def low_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lower the limits so that twenty LUNs need three edits and are validated in a worker thread."""
     monkeypatch.setitem(LIMITS, "edit_bytes", Limit(2_800, "", "", ""))
     monkeypatch.setattr(writer, "MAX_INLINE_SECTIONS", 10)
 
 
-async def test_a_large_write_is_several_edits_that_all_are_named(memory_cluster: Any) -> None:
+async def test_a_large_write_reports_all_of_its_edits(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     node = cluster["n1"]
     dry = await node.writer.replace(luns(20, comment="x" * 100), ExpectedDigests(), dry_run=True)
@@ -56,12 +56,12 @@ async def test_all_parts_are_durable_together_or_none_is(memory_cluster: Any) ->
     assert not node.log.edits and not node.view.config.document
 
 
-async def test_who_got_some_parts_only_has_a_valid_configuration_and_the_same_write_completes_it(memory_cluster: Any) -> None:
+async def test_a_partial_write_is_valid_and_repeating_it_completes_it(memory_cluster: Any) -> None:
     wanted = luns(20, comment="x" * 100)
     author, other = memory_cluster("n1", "n2")["n1"], memory_cluster("n1", "n2")["n2"]
     await author.writer.replace(wanted, ExpectedDigests())
     first = author.log.edits[0]
-    other.engine.replica.commit(first)  # its author died before it sent the rest
+    other.engine.replica.commit(first)  # the author crashed before sending the rest
     other.view.on_change(author.published[-1])
     config = other.view.config
     assert 0 < len(config.document) < 20 and not config.problems and first.edit.reason.startswith("part 1 of ")
@@ -69,7 +69,7 @@ async def test_who_got_some_parts_only_has_a_valid_configuration_and_the_same_wr
     assert other.view.config.document == wanted
 
 
-async def test_what_another_node_wrote_meanwhile_is_a_conflict_in_every_part(memory_cluster: Any) -> None:
+async def test_a_concurrent_write_conflicts_in_every_part(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     one, two = cluster["n1"], cluster["n2"]
     await one.writer.replace(luns(20), ExpectedDigests())
@@ -84,8 +84,8 @@ async def test_what_another_node_wrote_meanwhile_is_a_conflict_in_every_part(mem
     assert list(one.view.config.conflicts) == list(two.view.config.conflicts) == changed
 
 
-async def test_an_edit_that_comes_during_the_check_is_seen(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The digest holds until the write is made, not only until its check begins."""
+async def test_an_edit_that_arrives_during_validation_is_detected(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The digest must match until the write is committed, not only until validation begins."""
     node = memory_cluster("n1")["n1"]
     await node.writer.replace(luns(20), ExpectedDigests())
     aside = writer.run_in_worker
@@ -96,7 +96,7 @@ async def test_an_edit_that_comes_during_the_check_is_seen(memory_cluster: Any, 
         await node.runner.submit({"defaults": {"comment": "meanwhile"}})
         return result
 
-    changes: Mapping[str, Options | None] = {"overrides": {"text": "devices {\n}\n"}}  # they bear on all LUNs
+    changes: Mapping[str, Options | None] = {"overrides": {"text": "devices {\n}\n"}}  # overrides affect all LUNs
     digest = node.view.config.digest
     monkeypatch.setattr(writer, "run_in_worker", interrupted)
     with pytest.raises(StaleDigest):
@@ -107,7 +107,7 @@ async def test_an_edit_that_comes_during_the_check_is_seen(memory_cluster: Any, 
 
 
 @pytest.mark.parametrize("dry_run", [True, False])
-async def test_what_only_goes_together_and_is_too_large_is_refused_with_the_way_out(memory_cluster: Any, dry_run: bool) -> None:
+async def test_an_oversized_indivisible_write_is_refused_with_a_hint(memory_cluster: Any, dry_run: bool) -> None:
     node = memory_cluster("n1")["n1"]
     await node.writer.replace(luns(40), ExpectedDigests())
     names = [options["alias"] for options in luns(40).values()]

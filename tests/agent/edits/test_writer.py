@@ -1,4 +1,4 @@
-"""How writes become edits: checked against the digest, the open conflicts and the model, then one edit or none."""
+"""The writer, which validates a write against the digest, open conflicts and the model, then commits one edit or none."""
 
 import asyncio
 import sys
@@ -24,8 +24,8 @@ KEY = WWID_PREFIX + A
 pytestmark = pytest.mark.anyio
 
 
-async def torn(memory_cluster: Any) -> Any:
-    """Two nodes that wrote one LUN concurrently, and know it."""
+async def conflicting_cluster(memory_cluster: Any) -> Any:
+    """Return a converged cluster whose two nodes have written the same LUN concurrently."""
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
@@ -47,7 +47,7 @@ async def test_a_write_is_one_durable_edit(memory_cluster: Any) -> None:
     assert written.overrides_digest == text_digest("")
 
 
-async def test_what_is_stored_is_canonical(memory_cluster: Any) -> None:
+async def test_stored_values_are_canonical(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     await node.writer.change({KEY: {"no_path_retry": "012", "alias": "a", "comment": "", "disable": "0"}}, ExpectedDigests())
     assert dict(node.view.config.document[KEY]) == {"alias": "a", "no-path-retry": "12"}
@@ -74,7 +74,7 @@ async def test_the_answer_waits_for_the_disk(memory_cluster: Any) -> None:
     assert KEY in node.view.config.document
 
 
-async def test_taking_back_an_edit_of_unknown_outcome_is_no_empty_success(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_undoing_an_edit_of_unknown_outcome_does_not_succeed_as_a_no_op(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
     assert (await node.writer.change({KEY: None}, ExpectedDigests())).edit is None
     monkeypatch.setattr("gossip.engine.Engine.outcome_unknown", True)
@@ -82,7 +82,7 @@ async def test_taking_back_an_edit_of_unknown_outcome_is_no_empty_success(memory
         await node.writer.change({KEY: None}, ExpectedDigests())
 
 
-async def test_a_disk_that_refuses_is_told_and_the_next_write_may_work(memory_cluster: Any) -> None:
+async def test_a_disk_error_is_reported_and_the_next_write_may_succeed(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.log.broken = "the disk is full"
     with pytest.raises(PathmeshError, match="the disk is full") as caught:
@@ -91,10 +91,10 @@ async def test_a_disk_that_refuses_is_told_and_the_next_write_may_work(memory_cl
     assert KEY not in node.view.config.document
     node.log.broken = ""
     await node.writer.change({KEY: {}}, ExpectedDigests())
-    assert [signed.edit.counter for signed in node.log.edits] == [1], "the number of the one that was lost"
+    assert [signed.edit.counter for signed in node.log.edits] == [1], "the counter of the failed edit is reused"
 
 
-async def test_writes_are_taken_one_at_a_time(memory_cluster: Any) -> None:
+async def test_writes_are_serialized(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     digest = node.view.config.digest
     writes = [node.writer.change({WWID_PREFIX + B[:-1] + str(n): {}}, ExpectedDigests(config=digest)) for n in range(5)]
@@ -115,7 +115,7 @@ async def test_each_document_has_its_own_digest(memory_cluster: Any) -> None:
     assert stale.value.current == node.view.config.overrides_digest == text_digest("devices {\n}\n")
 
 
-async def test_a_refusal_names_every_fault_and_writes_nothing(memory_cluster: Any) -> None:
+async def test_a_refusal_lists_every_error_and_writes_nothing(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     with pytest.raises(EditRejected) as caught:
         await node.writer.change({KEY: {"alias": "a b", "no-path-retry": "never"}, "defaults": {"nonsense": "1"}}, ExpectedDigests())
@@ -124,7 +124,7 @@ async def test_a_refusal_names_every_fault_and_writes_nothing(memory_cluster: An
 
 
 async def test_an_option_without_effect_is_refused_unless_it_was_stored_once(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Else a configuration that was saved with an older version could not be brought back."""
+    """Otherwise a configuration saved with an older version could not be restored."""
     node = memory_cluster("n1")["n1"]
     alua = ArrayModel("NETAPP", "LUN", {}, alua=True)
     monkeypatch.setattr(node.writer.hosts, "array_of", lambda wwid: alua)
@@ -139,7 +139,7 @@ async def test_an_option_without_effect_is_refused_unless_it_was_stored_once(mem
         await node.writer.change({KEY: None}, ExpectedDigests())
 
 
-async def test_an_edit_that_can_not_travel_is_refused(memory_cluster: Any) -> None:
+async def test_an_edit_that_cannot_be_replicated_is_refused(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     text = "".join(f"# {n:090}\n" for n in range(limit("edit_bytes") // 90))
     with pytest.raises(PathmeshError) as caught:
@@ -148,7 +148,7 @@ async def test_an_edit_that_can_not_travel_is_refused(memory_cluster: Any) -> No
     assert not node.log.edits
 
 
-async def test_replacing_removes_what_is_not_there(memory_cluster: Any) -> None:
+async def test_replacing_removes_omitted_sections(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     await node.writer.change(
         {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}, OVERRIDES: {"text": "# mine\n"}}, ExpectedDigests()
@@ -175,8 +175,8 @@ async def test_an_unchanged_section_is_left_out_of_the_edit(memory_cluster: Any)
     assert written.changed == ("defaults",)
 
 
-async def test_a_key_in_conflict_is_for_resolve_alone(memory_cluster: Any) -> None:
-    cluster = await torn(memory_cluster)
+async def test_a_key_in_conflict_can_only_be_written_by_resolve(memory_cluster: Any) -> None:
+    cluster = await conflicting_cluster(memory_cluster)
     node = cluster["n1"]
     assert node.view.config.conflicts == (KEY,)
     with pytest.raises(ConflictOpen) as caught:
@@ -189,7 +189,7 @@ async def test_a_key_in_conflict_is_for_resolve_alone(memory_cluster: Any) -> No
 
 
 async def test_both_sides_show_one_winner_and_a_resolution_clears_both(memory_cluster: Any) -> None:
-    cluster = await torn(memory_cluster)
+    cluster = await conflicting_cluster(memory_cluster)
     documents = {str(cluster[n].view.config.document) for n in ("n1", "n2")}
     assert len(documents) == 1
     dots = [str(s.dot) for s in cluster["n2"].engine.replica.registers.siblings(KEY)]
@@ -200,7 +200,7 @@ async def test_both_sides_show_one_winner_and_a_resolution_clears_both(memory_cl
         assert cluster[name].view.config.document[KEY] == {"alias": "both"}
 
 
-async def test_a_conflict_of_overrides_does_not_end_in_a_text_that_says_nothing(memory_cluster: Any) -> None:
+async def test_an_overrides_conflict_is_not_resolved_to_a_blank_text(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
@@ -238,7 +238,7 @@ async def test_concurrent_acceptances_can_be_resolved_too(memory_cluster: Any) -
     assert node.view.config.digest == before == written.digest
 
 
-async def test_a_resolution_of_an_older_picture_leaves_the_newcomer(memory_cluster: Any) -> None:
+async def test_resolving_an_outdated_view_leaves_the_newer_sibling(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     await cluster.converged()
     keys = {name: cluster[name].key for name in ("n1", "n2", "n3")}
@@ -257,8 +257,8 @@ async def test_a_resolution_of_an_older_picture_leaves_the_newcomer(memory_clust
         assert {s.author for s in left} == {"n1", "n3"} and cluster[name].view.config.conflicts == (KEY,)
 
 
-async def test_a_resolution_has_to_name_what_is_there(memory_cluster: Any) -> None:
-    node = (await torn(memory_cluster))["n1"]
+async def test_a_resolution_must_name_existing_siblings(memory_cluster: Any) -> None:
+    node = (await conflicting_cluster(memory_cluster))["n1"]
     dots = [str(s.dot) for s in node.engine.replica.registers.siblings(KEY)]
     for bad, kind, code in (
         ([], UsageError, "bad-dots"),
@@ -275,14 +275,14 @@ async def test_a_resolution_has_to_name_what_is_there(memory_cluster: Any) -> No
         await node.writer.resolve("defaults", dots, take=1, value=None, reason="")
 
 
-async def test_a_node_without_the_right_is_refused(memory_cluster: Any) -> None:
+async def test_a_node_without_write_permission_is_refused(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.OBSERVER})
     with pytest.raises(PathmeshError) as caught:
         await cluster["n2"].writer.change({KEY: {}}, ExpectedDigests())
     assert caught.value.code == "forbidden" and not cluster["n2"].log.edits
 
 
-async def test_after_the_stop_nothing_is_taken(memory_cluster: Any) -> None:
+async def test_no_write_is_accepted_after_the_stop(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.log.gate.clear()
     held = asyncio.ensure_future(node.writer.change({KEY: {}}, ExpectedDigests()))
@@ -317,7 +317,7 @@ async def test_a_conflict_of_acknowledgements_is_refused_and_resolved_like_any_o
     assert all(cluster[name].view.config.conflicts == () for name in ("n1", "n2"))
 
 
-async def test_a_change_is_made_from_the_document_as_it_is_then(memory_cluster: Any) -> None:
+async def test_a_change_is_based_on_the_document_at_write_time(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     first = asyncio.ensure_future(node.writer.change({KEY: {"alias": "a"}}, ExpectedDigests()))
     second = asyncio.ensure_future(node.writer.change(lambda document: {KEY: {**document[KEY], "comment": "b"}}, ExpectedDigests()))
@@ -325,7 +325,7 @@ async def test_a_change_is_made_from_the_document_as_it_is_then(memory_cluster: 
     assert node.view.config.document[KEY] == {"alias": "a", "comment": "b"}
 
 
-async def test_a_storage_on_a_node_that_nobody_knows_is_warned_of(memory_cluster: Any) -> None:
+async def test_a_storage_on_an_unknown_node_causes_a_warning(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     written = await node.writer.change({"storage/san": {"type": "multipath", "nodes": "n1,nX"}}, ExpectedDigests())
     assert ["nX" in warning.message for warning in written.warnings] == [True]
@@ -333,8 +333,8 @@ async def test_a_storage_on_a_node_that_nobody_knows_is_warned_of(memory_cluster
     assert unrelated.warnings == ()
 
 
-async def test_no_node_builds_a_lun_again_that_an_edit_leaves_alone(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Judged, answered, shown and applied from what was built before."""
+async def test_no_node_rebuilds_a_lun_that_an_edit_does_not_change(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Validation, the response, display and apply all reuse the LUNs that were already built."""
     other = "wwid/36001405a000000000000000000000077"
     built: list[Any] = []
 
@@ -350,7 +350,7 @@ async def test_no_node_builds_a_lun_again_that_an_edit_leaves_alone(memory_clust
     await cluster.converged()
 
     async def cost(*changes: Any, **more: Any) -> int:
-        """How often these writes have the other LUN built, all that is shown and applied after them included."""
+        """Count how often these writes build the other LUN, including the display and apply that follow."""
         built.clear()
         for change in changes:
             await n1.writer.change(change, ExpectedDigests(), **more)
@@ -366,10 +366,10 @@ async def test_no_node_builds_a_lun_again_that_an_edit_leaves_alone(memory_clust
     assert await cost({KEY: {"alias": "b"}}, dry_run=True) == 0
     assert await cost({KEY: None}, {KEY: {"alias": "c"}}) == 0
     await n1.writer.record({f"ack/n1/{A}": {"paths": ""}})
-    assert await cost() == 0 and not built, "what is in no document changes no model"
+    assert await cost() == 0 and not built, "keys outside the documents do not change the model"
 
 
-async def test_a_model_is_made_anew_if_another_edit_came_between(memory_cluster: Any) -> None:
+async def test_the_model_is_rebuilt_if_another_edit_intervenes(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     n1, n2 = cluster["n1"], cluster["n2"]
     await cluster.converged()
@@ -384,8 +384,8 @@ async def test_a_model_is_made_anew_if_another_edit_came_between(memory_cluster:
     assert n1.view.config.model == n2.view.config.model
 
 
-async def test_no_way_of_writing_takes_a_lun_from_under_a_storage(memory_cluster: Any) -> None:
-    cluster = await torn(memory_cluster)
+async def test_no_write_can_remove_a_lun_that_a_storage_depends_on(memory_cluster: Any) -> None:
+    cluster = await conflicting_cluster(memory_cluster)
     writer = cluster["n1"].writer
     above = {"storage/san": {"type": "multipath"}, "storage/vm": {"type": "lvm", "vgname": "vg", "base": f"san:{A}"}}
     await writer.change(above, ExpectedDigests())

@@ -1,4 +1,4 @@
-"""Accepting the paths of a LUN ends each warning whose hint recommends it."""
+"""Accepting the paths of a LUN, which must clear each warning whose hint recommends it."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -15,17 +15,17 @@ from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Expectation, Freshness, Row, RowInputs
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, poll, view
 
-TWO = [a_map(fc("sda"), fc("sdb"))]
+TWO_PATHS = [a_map(fc("sda"), fc("sdb"))]
 NON_OPTIMIZED: dict[str, Any] = {"pri": 10}
-FAR = (fc("sda", **NON_OPTIMIZED), fc("sdb", **NON_OPTIMIZED))
+NON_OPTIMIZED_PATHS = (fc("sda", **NON_OPTIMIZED), fc("sdb", **NON_OPTIMIZED))
 SITUATIONS: list[tuple[str, Any, dict[str, Any]]] = [
     ("path-lost", [a_map(fc("sda"))], {}),
-    ("fewer-than-peers", TWO, {"peer_sizes": {W: (4, 4)}}),
-    ("more-than-peers", TWO, {"peer_sizes": {W: (1, 1)}}),
-    ("unlike-peer", TWO, {"peer_sizes": {W: (4,)}}),
-    ("no-optimized", [a_map(*FAR, hwhandler="1 alua")], {}),
-    ("no-optimized", [a_map(*FAR, hwhandler="1 alua")], {"learning": False}),
-    ("no-optimized", [a_map(*FAR)], {"peer_priorities": {W: 50}}),
+    ("fewer-than-peers", TWO_PATHS, {"peer_sizes": {W: (4, 4)}}),
+    ("more-than-peers", TWO_PATHS, {"peer_sizes": {W: (1, 1)}}),
+    ("unlike-peer", TWO_PATHS, {"peer_sizes": {W: (4,)}}),
+    ("no-optimized", [a_map(*NON_OPTIMIZED_PATHS, hwhandler="1 alua")], {}),
+    ("no-optimized", [a_map(*NON_OPTIMIZED_PATHS, hwhandler="1 alua")], {"learning": False}),
+    ("no-optimized", [a_map(*NON_OPTIMIZED_PATHS)], {"peer_priorities": {W: 50}}),
 ]
 
 
@@ -42,14 +42,14 @@ async def accepted(row: Row, baseline: Baseline) -> Baseline:
     async def record(changes: Any, **_: Any) -> None:
         written.update(changes)
 
-    picture: Any = SimpleNamespace(
+    cluster_view: Any = SimpleNamespace(
         rows=lambda kind: {W: row} if kind == MULTIPATH_MAP else {},
         freshness=lambda: {"n1": Freshness.FRESH},
         cell=lambda *_: row.nodes["n1"].cell,
         config=SimpleNamespace(model=view([]).model, expected={}, acks={}),
     )
     writer: Any = SimpleNamespace(record=record)
-    await accept_paths(picture, writer, W, ["n1"], by="n1", reason="", expires_seconds=None, dry_run=False)
+    await accept_paths(cluster_view, writer, W, ["n1"], by="n1", reason="", expires_seconds=None, dry_run=False)
     return expected.apply_acceptance(baseline, parse_acceptance(written[f"ack/n1/{W}"], "a:1"), 0.0)
 
 

@@ -1,4 +1,7 @@
-"""The edits as people see them, and undoing one: by what it had seen, refused where that could overwrite or invent something."""
+"""The edit history, and reverting an edit to the values in its causal past.
+
+A revert is refused if it could overwrite a later change or would have to guess a value.
+"""
 
 import asyncio
 from typing import Any
@@ -23,8 +26,8 @@ B = "360014050000000100004000800000000"
 KEY = WWID_PREFIX + A
 
 
-class Shelf:
-    """An archive in memory; a row is `(place, raw)`."""
+class MemoryArchive:
+    """An in-memory archive. Each row is `(position, raw)`."""
 
     def __init__(self) -> None:
         self.rows: list[tuple[int, bytes]] = []
@@ -36,8 +39,8 @@ class Shelf:
         return [row for row in reversed(self.rows) if before is None or row[0] < before][:limit]
 
 
-def history_of(node: Any, shelf: Shelf | None = None) -> EditHistory:
-    return EditHistory(node.engine, node.view, node.writer, shelf or Shelf())
+def history_of(node: Any, archive: MemoryArchive | None = None) -> EditHistory:
+    return EditHistory(node.engine, node.view, node.writer, archive or MemoryArchive())
 
 
 async def write(node: Any, changes: Any, reason: str = "") -> str:
@@ -56,21 +59,21 @@ async def digest_of(history: EditHistory, edit: str) -> str:
     return digest
 
 
-def forget(node: Any, shelf: Shelf | None) -> tuple[Dot, ...]:
-    """Collect all that is stable with everybody having all; what goes is put on the shelf, if there is one."""
+def compact(node: Any, archive: MemoryArchive | None) -> tuple[Dot, ...]:
+    """Compact the log as if all members had every edit. Move the removed edits to the archive, if one is given."""
     replica = node.engine.replica
-    collection = replica.plan_compaction(dict(replica.registers.clock))
-    assert collection is not None
-    if shelf is not None:
-        shelf.keep(*(replica.signed(dot) for dot in collection.removed))
-    replica.apply_compaction(collection)
-    return tuple(collection.removed)
+    compaction = replica.plan_compaction(dict(replica.registers.clock))
+    assert compaction is not None
+    if archive is not None:
+        archive.keep(*(replica.signed(dot) for dot in compaction.removed))
+    replica.apply_compaction(compaction)
+    return tuple(compaction.removed)
 
 
 # -- listing ----------------------------------------------------------------------------------------------------------
 
 
-async def test_edits_are_told_newest_first_with_what_each_changed(memory_cluster: Any) -> None:
+async def test_edits_are_listed_newest_first_with_their_changes(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     first = await write(node, {KEY: {"alias": "a", "path-selector": "round-robin"}}, "new array")
@@ -93,7 +96,7 @@ async def test_edits_are_told_newest_first_with_what_each_changed(memory_cluster
     assert found[2]["reason"] == "new array"
 
 
-async def test_a_list_of_one_section_takes_its_key_its_wwid_and_its_alias(memory_cluster: Any) -> None:
+async def test_the_list_can_be_filtered_by_key_wwid_or_alias(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     edit = await write(node, {KEY: {"alias": "vmpool"}})
@@ -113,7 +116,7 @@ async def test_a_long_list_comes_in_pages_without_overlap(memory_cluster: Any, m
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     edits = [await write(node, {"defaults": {"polling-interval": str(n)}}) for n in range(1, 8)]
-    for budget in (limit("history_answer_bytes"), 1):  # with the smallest every answer holds one edit
+    for budget in (limit("history_answer_bytes"), 1):  # with the smallest budget, each page contains one edit
         monkeypatch.setattr(
             "agent.edits.history.log.limit", lambda name, budget=budget: budget if name == "history_answer_bytes" else limit(name)
         )
@@ -132,7 +135,7 @@ async def test_a_long_list_comes_in_pages_without_overlap(memory_cluster: Any, m
         assert caught.value.code == "malformed"
 
 
-async def test_an_edit_of_very_many_sections_is_cut_in_a_list_and_whole_by_itself(memory_cluster: Any) -> None:
+async def test_a_very_large_edit_is_truncated_in_the_list_and_complete_in_its_details(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     edit = await write(node, {f"{WWID_PREFIX}3{n:032x}": {"comment": str(n)} for n in range(40)})
@@ -162,7 +165,7 @@ async def test_concurrent_edits_name_each_other_and_their_conflict(memory_cluste
     assert {e["state"] for e in (await listed(history, KEY))[1:]} == {"superseded"}
 
 
-async def test_an_edit_that_its_authors_retirement_had_not_seen_is_late(memory_cluster: Any) -> None:
+async def test_an_edit_concurrent_with_its_authors_retirement_is_late(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     before = await write(cluster["n2"], {"defaults": {"polling-interval": "5"}})
@@ -173,7 +176,7 @@ async def test_an_edit_that_its_authors_retirement_had_not_seen_is_late(memory_c
     retired = msgspec.structs.replace(member, state=MemberState.RETIRED)
     await cluster["n1"].writer.record({MEMBER_PREFIX + "n2": member_value(retired)})
     late = cluster["n2"].engine.replica.signed(parse_dot(unseen))
-    cluster["n1"].engine.replica.commit(late)  # as a third member would bring it
+    cluster["n1"].engine.replica.commit(late)  # as if a third member had relayed it
     found = {e["edit"]: e["late"] for e in await listed(history_of(cluster["n1"]))}
     assert found[unseen] is True and found[before] is False and sum(found.values()) == 1
 
@@ -190,44 +193,44 @@ async def test_an_edit_beyond_its_authors_rights_is_void(memory_cluster: Any, sc
     assert caught.value.code == "not-revertible"
 
 
-# -- what was collected -----------------------------------------------------------------------------------------------
+# -- compacted edits ---------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.slow
-async def test_collected_edits_are_told_from_the_archive(memory_cluster: Any) -> None:
+async def test_compacted_edits_are_read_from_the_archive(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    shelf = Shelf()
-    history = history_of(node, shelf)
+    archive = MemoryArchive()
+    history = history_of(node, archive)
     edits = [await write(node, {"defaults": {"polling-interval": str(n)}}) for n in range(1, 600)]
     before = await listed(history, "defaults", 1_000)
-    gone = forget(node, shelf)
+    gone = compact(node, archive)
     assert len(gone) == 598 and len(node.engine.replica) == 2
-    shelf.rows.insert(300, (shelf.rows[299][0], b"damaged"))
+    archive.rows.insert(300, (archive.rows[299][0], b"damaged"))
     after = await listed(history, "defaults", 1_000)
     assert [e["edit"] for e in after] == edits[::-1]
-    assert after == before, "nothing is told otherwise because it was collected"
+    assert after == before, "compaction does not change the listing"
     bare = await listed(history_of(node), "defaults", 1_000)
     assert [e["edit"] for e in bare] == edits[-1:] and not bare[0]["changes"][0]["before_known"]
     assert bare[0]["changes"][0]["action"] == "set" and bare[0]["changes"][0]["options"][0]["before"] is None
 
 
-async def test_an_edit_that_is_collected_while_the_list_is_read_is_in_it_once(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_edit_compacted_during_listing_appears_once(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
-    shelf = Shelf()
-    history = history_of(node, shelf)
+    archive = MemoryArchive()
+    history = history_of(node, archive)
     edits = [await write(node, {"defaults": {"polling-interval": str(n)}}) for n in range(1, 12)]
     monkeypatch.setattr("agent.edits.history.log.HISTORY_BATCH_SIZE", 3)
     reading = asyncio.ensure_future(listed(history, "defaults"))
     for _ in range(4):
         await asyncio.sleep(0)
-    forget(node, shelf)
+    compact(node, archive)
     assert [e["edit"] for e in await reading] == edits[::-1]
 
 
-# -- names ------------------------------------------------------------------------------------------------------------
+# -- edit IDs ----------------------------------------------------------------------------------------------------------
 
 
-async def test_an_edit_is_named_by_a_beginning_that_only_it_has(memory_cluster: Any) -> None:
+async def test_an_edit_can_be_named_by_a_unique_prefix(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     await write(cluster["n1"], {KEY: {"alias": "a"}})
@@ -256,7 +259,7 @@ async def test_an_edit_is_named_by_a_beginning_that_only_it_has(memory_cluster: 
         assert caught.value.code == "not-found"
 
 
-# -- undoing ----------------------------------------------------------------------------------------------------------
+# -- revert ------------------------------------------------------------------------------------------------------------
 
 
 async def reverted(history: EditHistory, edit: str, **more: Any) -> Any:
@@ -270,7 +273,7 @@ async def refused(history: EditHistory, edit: str, kind: type[PathmeshError], co
     return caught.value
 
 
-async def test_a_revert_gives_every_section_what_it_had_before(memory_cluster: Any) -> None:
+async def test_a_revert_restores_every_sections_previous_value(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     await write(node, {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}, OVERRIDES: {"text": "# one\n"}})
@@ -317,7 +320,7 @@ async def test_a_section_that_was_changed_since_is_not_reverted(memory_cluster: 
     assert node.view.config.document == before
     await reverted(history, newer)
     fault = await refused(history, edit, ChangedSince, "changed-since")
-    assert fault.key == KEY, "the value is the same again, and still somebody else's"
+    assert fault.key == KEY, "an equal value from a later edit still counts"
 
 
 async def test_a_section_in_conflict_is_not_reverted(memory_cluster: Any) -> None:
@@ -332,7 +335,7 @@ async def test_a_section_in_conflict_is_not_reverted(memory_cluster: Any) -> Non
     assert fault.key == KEY and "defaults" in cluster["n1"].view.config.document
 
 
-async def test_an_equal_value_that_somebody_else_wrote_beside_it_is_not_taken_away(memory_cluster: Any) -> None:
+async def test_a_revert_does_not_remove_an_equal_concurrent_value(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
@@ -344,7 +347,7 @@ async def test_an_equal_value_that_somebody_else_wrote_beside_it_is_not_taken_aw
     assert fault.edit == edits[1]
 
 
-async def test_the_end_of_a_conflict_is_reverted_to_what_was_in_effect(memory_cluster: Any) -> None:
+async def test_reverting_a_resolution_restores_the_previous_winner(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
@@ -360,7 +363,7 @@ async def test_the_end_of_a_conflict_is_reverted_to_what_was_in_effect(memory_cl
     assert node.view.config.document[KEY] == winner and node.view.config.conflicts == ()
 
 
-async def test_a_value_before_that_is_no_longer_valid_is_refused_like_any_write(memory_cluster: Any) -> None:
+async def test_a_previous_value_that_is_no_longer_valid_is_refused(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     await write(node, {KEY: {"alias": "mine"}})
@@ -382,70 +385,70 @@ async def test_members_are_not_reverted_and_acknowledgements_are(memory_cluster:
     assert node.engine.replica.registers.value(key) is None and key not in node.view.config.acks
 
 
-async def test_what_was_before_a_collected_past_is_not_guessed(memory_cluster: Any) -> None:
+async def test_a_previous_value_lost_to_compaction_is_not_guessed(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    shelf = Shelf()
+    archive = MemoryArchive()
     await write(node, {KEY: {"alias": "a"}})
     edit = await write(node, {KEY: {"alias": "b"}})
-    forget(node, shelf)
+    compact(node, archive)
     fault = await refused(history_of(node), edit, UsageError, "history-gone")
     assert KEY in fault.message and fault.hint
-    await reverted(history_of(node, shelf), edit)
+    await reverted(history_of(node, archive), edit)
     assert node.view.config.document[KEY] == {"alias": "a"}
-    first = (await listed(history_of(node, shelf), KEY))[-1]["edit"]
+    first = (await listed(history_of(node, archive), KEY))[-1]["edit"]
     with pytest.raises(UsageError) as caught:
         await history_of(node).edit_details(first)
     assert caught.value.code == "history-gone"
 
 
-async def test_the_newest_edit_may_be_a_removal_that_was_collected(memory_cluster: Any) -> None:
+async def test_the_newest_edit_may_be_a_compacted_removal(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    shelf = Shelf()
+    archive = MemoryArchive()
     kept = await write(node, {WWID_PREFIX + B: {"alias": "b"}})
     await write(node, {KEY: {"alias": "a"}})
     removal = await write(node, {KEY: None})
-    forget(node, shelf)
-    assert str(await history_of(node, shelf).newest(is_config_key)) == removal
-    assert str(await history_of(node).newest(is_config_key)) == kept, "of what nobody knows any more nothing is told"
+    compact(node, archive)
+    assert str(await history_of(node, archive).newest(is_config_key)) == removal
+    assert str(await history_of(node).newest(is_config_key)) == kept, "unknown history is not reported"
     assert await history_of(node).newest(lambda key: key == OVERRIDES) is None
 
 
-async def test_a_removal_that_was_collected_is_undone_if_nothing_came_after(memory_cluster: Any) -> None:
+async def test_a_compacted_removal_is_reverted_if_nothing_followed_it(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    shelf = Shelf()
-    history = history_of(node, shelf)
+    archive = MemoryArchive()
+    history = history_of(node, archive)
     await write(node, {KEY: {"alias": "a"}})
     removal = await write(node, {KEY: None})
-    forget(node, shelf)
+    compact(node, archive)
     assert node.engine.replica.registers.siblings(KEY) == ()
     assert (await listed(history, KEY))[0]["state"] == "applied"
     await reverted(history, removal)
     assert node.view.config.document[KEY] == {"alias": "a"}
     with acting_for("alice"):
         again = await write(node, {KEY: None})
-    forget(node, shelf)
+    compact(node, archive)
     fault = await refused(history, removal, ChangedSince, "changed-since")
     assert fault.edit == again and "(alice@n1)" in fault.message
     assert [e["state"] for e in await listed(history, KEY)] == ["applied", "superseded", "superseded", "superseded"]
-    shelf.rows = [row for row in shelf.rows if row[1] != shelf.rows[-1][1]]
+    archive.rows = [row for row in archive.rows if row[1] != archive.rows[-1][1]]
     await refused(history, removal, ChangedSince, "changed-since")
 
 
-async def test_a_collected_removal_is_left_alone_where_something_after_it_may_be_unknown(memory_cluster: Any) -> None:
+async def test_a_compacted_removal_is_not_reverted_if_later_edits_may_be_unknown(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    shelf = Shelf()
+    archive = MemoryArchive()
     await write(node, {KEY: {"alias": "a"}})
     removal = await write(node, {KEY: None})
-    forget(node, shelf)
+    compact(node, archive)
     for value in ({"alias": "b"}, None):
         await write(node, {KEY: value})
     await write(node, {"defaults": {"polling-interval": "5"}})
-    forget(node, None)
+    compact(node, None)
     assert node.engine.replica.registers.siblings(KEY) == ()
-    await refused(history_of(node, shelf), removal, UsageError, "history-gone")
+    await refused(history_of(node, archive), removal, UsageError, "history-gone")
 
 
-async def test_a_write_that_comes_between_the_question_and_the_revert_is_seen(memory_cluster: Any) -> None:
+async def test_a_write_between_the_check_and_the_revert_is_detected(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     edit = str(await node.writer.record({f"ack/n1/{A}": {"paths": "a"}}))
@@ -453,7 +456,7 @@ async def test_a_write_that_comes_between_the_question_and_the_revert_is_seen(me
     node.log.gate.clear()
     between = asyncio.ensure_future(node.writer.record({f"ack/n1/{A}": {"paths": "b"}}))
     await asyncio.sleep(0)
-    undoing = asyncio.ensure_future(history.revert(edit, digest))  # no digest is of acknowledgements: the check of the values itself counts
+    undoing = asyncio.ensure_future(history.revert(edit, digest))  # no digest covers acks, so the value check must catch it
     await asyncio.sleep(0)
     node.log.gate.set()
     newer = await between
@@ -472,14 +475,14 @@ async def test_a_removed_lun_keeps_its_name_and_is_found_by_it(memory_cluster: A
 
 
 @pytest.mark.parametrize("collected", [False, True])
-async def test_few_large_edits_are_read_in_turns(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, collected: bool) -> None:
-    node, shelf = memory_cluster("n1")["n1"], Shelf()
+async def test_a_few_large_edits_are_read_in_batches(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, collected: bool) -> None:
+    node, archive = memory_cluster("n1")["n1"], MemoryArchive()
     monkeypatch.setattr("agent.edits.history.log.HISTORY_BATCH_SIZE", 8)
     for name in "abcde":
         await write(node, {f"{KEY[:-1]}{n}": {"alias": f"v{n}{name}"} for n in range(8)})
     if collected:
-        forget(node, shelf)
-    reading, turns = asyncio.create_task(history_of(node, shelf).aliases()), 0
+        compact(node, archive)
+    reading, turns = asyncio.create_task(history_of(node, archive).aliases()), 0
     while not reading.done():
         turns += 1
         await asyncio.sleep(0)

@@ -1,4 +1,4 @@
-"""What a key was before an edit: right or unknown, whatever of the past is missing."""
+"""The value of a key before an edit, which is either correct or unknown, whichever part of the history is missing."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -21,29 +21,29 @@ def dots_of(edits: Iterable[Edit]) -> DotRanges:
     return DotRanges(edit.dot for edit in edits)
 
 
-# -- runs -------------------------------------------------------------------------------------------------------------
+# -- dot ranges --------------------------------------------------------------------------------------------------------
 
 
 @given(st.sets(st.integers(1, 30)), st.integers(1, 35))
-def test_runs_find_the_greatest_that_is_missing(known: set[int], up_to: int) -> None:
+def test_dot_ranges_find_the_greatest_missing_counter(known: set[int], up_to: int) -> None:
     actor = b"a" * 16
     found = DotRanges(Dot(actor, n) for n in sorted(known, reverse=True)).highest_missing(actor, up_to)
     assert found == max((n for n in range(1, up_to + 1) if n not in known), default=0)
     assert DotRanges(()).highest_missing(actor, up_to) == up_to
 
 
-# -- small pasts, by hand ---------------------------------------------------------------------------------------------
+# -- small explicit histories ------------------------------------------------------------------------------------------
 
 
-def made(scribe: Any, author: str, value: str | None, context: Mapping[bytes, int], key: str = "wwid/a", **more: Any) -> Edit:
+def make_edit(scribe: Any, author: str, value: str | None, context: Mapping[bytes, int], key: str = "wwid/a", **more: Any) -> Edit:
     edit: Edit = scribe.edit(author, {key: None if value is None else {"alias": value}}, context, **more).edit
     return edit
 
 
-def test_the_value_before_is_that_of_the_causal_past_not_of_the_clock_on_the_wall(scribe: Any) -> None:
-    first = made(scribe, "n0", "one", {}, wall=900.0)
-    beside = made(scribe, "n1", "two", {}, wall=950.0)
-    second = made(scribe, "n0", "three", {scribe.actor("n0"): 1}, wall=1.0)
+def test_the_previous_value_follows_causality_and_not_the_wall_clock(scribe: Any) -> None:
+    first = make_edit(scribe, "n0", "one", {}, wall=900.0)
+    beside = make_edit(scribe, "n1", "two", {}, wall=950.0)
+    second = make_edit(scribe, "n0", "three", {scribe.actor("n0"): 1}, wall=1.0)
     past = KeyHistory((first, beside, second), dots_of((first, beside, second)))
     assert past.value_before(first, "wwid/a") == past.value_before(beside, "wwid/a") == PreviousValue(True, None)
     assert past.value_before(second, "wwid/a") == PreviousValue(True, {"alias": "one"})
@@ -51,7 +51,7 @@ def test_the_value_before_is_that_of_the_causal_past_not_of_the_clock_on_the_wal
     assert past.value_before(second, "wwid/b") == PreviousValue(True, None) and past.edits_of("wwid/b") == ()
 
 
-def test_what_was_in_effect_beside_a_removal_goes_by_the_level_of_that_time(scribe: Any) -> None:
+def test_the_winner_against_a_concurrent_removal_depends_on_the_feature_level_at_the_time(scribe: Any) -> None:
     lesser, greater = sorted(("n1", "n2"), key=scribe.actor)
     value = scribe.edit(lesser, {"wwid/a": {"alias": "one"}}, {}).edit
     removal = scribe.edit(greater, {"wwid/a": None}, {}).edit
@@ -62,22 +62,22 @@ def test_what_was_in_effect_beside_a_removal_goes_by_the_level_of_that_time(scri
         assert past.value_before(solved, "wwid/a") == PreviousValue(True, expected)
 
 
-def test_of_concurrent_values_the_winner_was_in_effect(scribe: Any) -> None:
+def test_the_previous_value_of_concurrent_siblings_is_the_winner(scribe: Any) -> None:
     a, b = scribe.actor("n0"), scribe.actor("n1")
-    left, right = made(scribe, "n0", "left", {}), made(scribe, "n1", "right", {})
-    solved = made(scribe, "n0", "both", {a: 1, b: 1}, kind=RESOLVE, covers={"wwid/a": [left.dot, right.dot]})
+    left, right = make_edit(scribe, "n0", "left", {}), make_edit(scribe, "n1", "right", {})
+    solved = make_edit(scribe, "n0", "both", {a: 1, b: 1}, kind=RESOLVE, covers={"wwid/a": [left.dot, right.dot]})
     past = KeyHistory((left, right, solved), dots_of((left, right, solved)))
     winner = max((left, right), key=lambda e: (e.lamport, e.actor))
     assert past.value_before(solved, "wwid/a") == PreviousValue(True, winner.changes["wwid/a"])
 
 
-def test_what_two_contexts_have_in_common_is_a_state_too(scribe: Any) -> None:
+def test_the_intersection_of_two_contexts_is_a_valid_state(scribe: Any) -> None:
     a, b = scribe.actor("n0"), scribe.actor("n1")
-    first = made(scribe, "n0", "one", {})
-    second = made(scribe, "n1", "two", {a: 1})
-    left = made(scribe, "n0", "left", {a: 1, b: 1})
-    right = made(scribe, "n1", "right", {a: 1, b: 1})
-    late = made(scribe, "n2", "late", {a: 1})
+    first = make_edit(scribe, "n0", "one", {})
+    second = make_edit(scribe, "n1", "two", {a: 1})
+    left = make_edit(scribe, "n0", "left", {a: 1, b: 1})
+    right = make_edit(scribe, "n1", "right", {a: 1, b: 1})
+    late = make_edit(scribe, "n2", "late", {a: 1})
     edits = (first, second, left, right, late)
     past = KeyHistory(edits, dots_of(edits))
     assert past.value_at(meet_clocks(left.context, right.context), "wwid/a") == PreviousValue(True, {"alias": "two"})
@@ -86,11 +86,11 @@ def test_what_two_contexts_have_in_common_is_a_state_too(scribe: Any) -> None:
     assert KeyHistory(edits[1:], dots_of(edits[1:])).value_at({a: 1}, "wwid/a") == PreviousValue(False)
 
 
-def test_a_missing_edit_that_was_replaced_does_not_matter_and_one_that_may_not_have_been_does(scribe: Any) -> None:
+def test_a_missing_edit_matters_only_if_it_may_not_have_been_overwritten(scribe: Any) -> None:
     actor = scribe.actor("n0")
-    lost = made(scribe, "n0", "lost", {})
-    kept = made(scribe, "n0", "kept", {actor: 1})
-    last = made(scribe, "n0", "last", {actor: 2})
+    lost = make_edit(scribe, "n0", "lost", {})
+    kept = make_edit(scribe, "n0", "kept", {actor: 1})
+    last = make_edit(scribe, "n0", "last", {actor: 2})
     known = (kept, last)
     past = KeyHistory(known, dots_of(known))
     assert past.value_before(last, "wwid/a") == PreviousValue(True, {"alias": "kept"})
@@ -100,16 +100,16 @@ def test_a_missing_edit_that_was_replaced_does_not_matter_and_one_that_may_not_h
     assert past.complete_since(kept, {actor: 3}) and not only.complete_since(lost, {actor: 3})
 
 
-def test_the_base_vouches_for_an_edit_above_it(scribe: Any) -> None:
+def test_the_checkpoint_vouches_for_a_later_edit(scribe: Any) -> None:
     actor = scribe.actor("n0")
-    other = made(scribe, "n0", "x", {}, key="defaults")
-    kept = made(scribe, "n0", "kept", {actor: 1}, key="wwid/b")
-    last = made(scribe, "n0", "last", {actor: 2})
+    other = make_edit(scribe, "n0", "x", {}, key="defaults")
+    kept = make_edit(scribe, "n0", "kept", {actor: 1}, key="wwid/b")
+    last = make_edit(scribe, "n0", "last", {actor: 2})
     base = CheckpointState({actor: 2}, {actor: 2}, {"wwid/b": (kept.dot,)})
     past = KeyHistory((kept, last), dots_of((kept, last)), base)
-    assert past.value_before(last, "wwid/a") == PreviousValue(True, None), "it did not live at the base"
+    assert past.value_before(last, "wwid/a") == PreviousValue(True, None), "it was not live at the checkpoint"
     assert KeyHistory((last,), dots_of((last,))).value_before(last, "wwid/a") == PreviousValue(False)
-    again = made(scribe, "n0", "again", {actor: 2}, key="wwid/b")
+    again = make_edit(scribe, "n0", "again", {actor: 2}, key="wwid/b")
     assert KeyHistory((kept, again), dots_of((kept, again)), base).value_before(again, "wwid/b") == PreviousValue(True, {"alias": "kept"})
     assert KeyHistory((again,), dots_of((again,)), base).value_before(again, "wwid/b") == PreviousValue(False), (
         "a live value that is not known"
@@ -117,11 +117,11 @@ def test_the_base_vouches_for_an_edit_above_it(scribe: Any) -> None:
     assert other.dot == Dot(actor, 1)
 
 
-# -- any past at all --------------------------------------------------------------------------------------------------
+# -- generated histories -----------------------------------------------------------------------------------------------
 
 
-class World:
-    """Members that write and hear of each other as they are told; the first of them collects and forgets."""
+class SimulatedCluster:
+    """Simulated members that write and synchronize on command. The first member also compacts its log."""
 
     def __init__(self, scribe: Any) -> None:
         self.scribe = scribe
@@ -135,37 +135,37 @@ class World:
             self.replica.commit(joined)
             clock = dict(self.replica.registers.clock)
         self.clocks: dict[str, dict[bytes, int]] = {name: dict(clock) for name in NAMES}
-        self.told = {name: dict(clock) for name in NAMES}
-        """What the first member knows that each of them has: it knows all of that itself."""
+        self.reported_clocks = {name: dict(clock) for name in NAMES}
+        """The clock that each member last reported to the first member, whose own clock covers all of them."""
         self.archive: list[SignedEdit] = []
 
     def in_order(self, clock: Mapping[bytes, int]) -> list[SignedEdit]:
         return sorted((s for dot, s in self.log.items() if covers(clock, dot)), key=lambda s: edit_sort_key(s.edit))
 
     def registers(self, clock: Mapping[bytes, int]) -> RegisterMap:
-        """All that the clock covers, folded from the first edit on: what this node has forgotten is not forgotten here."""
-        fold = RegisterMap()
+        """Apply all edits that the clock covers, including those that the first member has compacted."""
+        register_map = RegisterMap()
         for signed in self.in_order(clock):
-            fold.apply(signed.edit)
-        return fold
+            register_map.apply(signed.edit)
+        return register_map
 
     def write(self, name: str, keys: list[str], value: str | None, kind: str, some: int) -> None:
         clock = self.clocks[name]
-        fold = self.registers(clock)
+        register_map = self.registers(clock)
         named = {}
         if kind != CHANGE:
-            named = {key: [s.dot for s in fold.siblings(key)][: some + 1] for key in keys}
+            named = {key: [s.dot for s in register_map.siblings(key)][: some + 1] for key in keys}
         changes = {key: None if value is None else {"alias": value} for key in keys}
-        signed = self.scribe.edit(name, changes, clock, lamport=fold.lamport + 1, kind=kind, covers=named)
+        signed = self.scribe.edit(name, changes, clock, lamport=register_map.lamport + 1, kind=kind, covers=named)
         self.log[signed.dot] = signed
-        self.hear(name, {**clock, signed.dot.actor: signed.dot.counter})
+        self.receive(name, {**clock, signed.dot.actor: signed.dot.counter})
 
-    def meet(self, name: str, other: str) -> None:
-        self.hear(name, self.clocks[other])
+    def sync_from(self, name: str, other: str) -> None:
+        self.receive(name, self.clocks[other])
         if name == NAMES[0]:
-            self.told[other] = dict(self.clocks[other])
+            self.reported_clocks[other] = dict(self.clocks[other])
 
-    def hear(self, name: str, clock: Mapping[bytes, int]) -> None:
+    def receive(self, name: str, clock: Mapping[bytes, int]) -> None:
         before = self.clocks[name]
         self.clocks[name] = join_clocks(before, clock)
         if name == NAMES[0]:
@@ -173,15 +173,15 @@ class World:
                 if not covers(before, signed.dot):
                     self.replica.commit(signed)
 
-    def collect(self, remembers: bool) -> None:
+    def compact(self, remembers: bool) -> None:
         stable: Mapping[bytes, int] = self.clocks[NAMES[0]]
-        for clock in (self.told[name] for name in NAMES[1:]):
+        for clock in (self.reported_clocks[name] for name in NAMES[1:]):
             stable = meet_clocks(stable, clock)
-        collection = self.replica.plan_compaction(stable)
-        if collection is not None:
-            gone = [self.log[dot] for dot in collection.removed]
+        compaction = self.replica.plan_compaction(stable)
+        if compaction is not None:
+            gone = [self.log[dot] for dot in compaction.removed]
             self.archive = [*self.archive, *gone] if remembers else self.archive
-            self.replica.apply_compaction(collection)
+            self.replica.apply_compaction(compaction)
 
 
 STEPS = st.lists(
@@ -203,19 +203,19 @@ STEPS = st.lists(
 
 
 @given(STEPS)
-def test_what_is_told_of_the_past_is_true(scribe: Any, steps: list[tuple[Any, ...]]) -> None:
-    world = World(scribe)
+def test_reported_previous_values_are_correct(scribe: Any, steps: list[tuple[Any, ...]]) -> None:
+    world = SimulatedCluster(scribe)
     for what, *arguments in steps:
         if what == "write":
             world.write(*arguments)
         elif what == "hear":
-            world.meet(*arguments)
+            world.sync_from(*arguments)
         elif what == "all":
             for name in (*NAMES, *NAMES):
                 for other in NAMES:
-                    world.meet(name, other)
+                    world.sync_from(name, other)
         else:
-            world.collect(arguments[0])
+            world.compact(arguments[0])
     replica = world.replica
     known = [*replica.edits(), *world.archive]
     assert len({s.dot for s in known}) == len(known)
@@ -227,33 +227,33 @@ def test_what_is_told_of_the_past_is_true(scribe: Any, steps: list[tuple[Any, ..
         edit = signed.edit
         true = world.registers(edit.context)
         for key in edit.changes:
-            told = past.value_before(edit, key)
-            assert told.known or not everything, "nothing is missing"
-            if told.known:
-                assert told.value == true.value(key), (key, edit.dot)
+            reported_clocks = past.value_before(edit, key)
+            assert reported_clocks.known or not everything, "nothing is missing"
+            if reported_clocks.known:
+                assert reported_clocks.value == true.value(key), (key, edit.dot)
         if past.complete_since(edit, replica.registers.clock):
             unseen = [
                 dot for dot in world.log if covers(replica.registers.clock, dot) and not covers(edit.context, dot) and dot != edit.dot
             ]
             assert {s.dot for s in known} >= set(unseen)
-    for signed in known:  # who had seen all that was there at the last collection leaves nothing unknown
+    for signed in known:  # an edit that had seen everything at the last compaction has no unknown previous value
         if base is None or dominates(signed.edit.context, base.clock):
             assert all(past.value_before(signed.edit, key).known for key in signed.edit.changes)
 
 
 @pytest.mark.parametrize("remembers", [True, False])
-def test_after_a_collection_only_a_node_with_a_record_knows_what_was_before(scribe: Any, remembers: bool) -> None:
-    world = World(scribe)
+def test_after_compaction_only_a_node_with_an_archive_knows_previous_values(scribe: Any, remembers: bool) -> None:
+    world = SimulatedCluster(scribe)
     for value in ("one", "two"):
         world.write("n0", ["wwid/a"], value, CHANGE, 0)
     for name in NAMES[1:]:
-        world.meet(name, "n0")
-        world.meet("n0", name)
-    world.collect(remembers)
+        world.sync_from(name, "n0")
+        world.sync_from("n0", name)
+    world.compact(remembers)
     world.write("n0", ["wwid/a"], "three", CHANGE, 0)
     known = [*world.replica.edits(), *world.archive]
     base = world.replica.checkpoint
-    assert base is not None and world.replica.signed(Dot(scribe.actor("n0"), 4)) is None, "the first value is collected"
+    assert base is not None and world.replica.signed(Dot(scribe.actor("n0"), 4)) is None, "the first value is compacted"
     past = KeyHistory([s.edit for s in known], DotRanges(s.dot for s in known), CheckpointState(base.clock, base.floor, base.siblings))
     two, three = (world.log[Dot(scribe.actor("n0"), n)].edit for n in (5, 6))
     assert past.value_before(three, "wwid/a") == PreviousValue(True, {"alias": "two"})
