@@ -1,4 +1,4 @@
-"""The page's port: who gets in, what needs a session, and for whom it acts."""
+"""The web port: login, the routes that need a session, and the user that a session acts for."""
 
 import contextlib
 import grp
@@ -26,13 +26,13 @@ from store.limits import limit
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 ADMINS = 1
-"""A group that exists everywhere, and that the stranger is not in."""
+"""A group that exists on every host and that `STRANGER` is not a member of."""
 STRANGER = next(user.pw_uid for user in pwd.getpwall() if user.pw_uid not in (0, os.geteuid()) and user.pw_gid != ADMINS)
-"""A user of this host that is neither root nor the one that the agent runs as."""
+"""A local user who is neither root nor the user that runs the agent."""
 
 
 class Browser:
-    """What a browser sends, by hand."""
+    """A minimal HTTP client that sends the same headers as a browser."""
 
     def __init__(self, address: str) -> None:
         self.address = address
@@ -60,7 +60,7 @@ class Browser:
             return response.status, {k.lower(): v for k, v in response.getheaders()}, response.read()
 
     def code(self, method: str, path: str, body: Any = None, **headers: str | None) -> tuple[int, str]:
-        """The status, and the code of a refusal."""
+        """Return the status and, for a refusal, the error code."""
         status, answered, data = self.ask(method, path, body, **headers)
         return status, json.loads(data)["code"] if answered.get("content-type") == "application/problem+json" else ""
 
@@ -73,7 +73,7 @@ class Browser:
 
 @pytest.fixture(scope="module")
 def web_node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
-    """A node that serves its page."""
+    """Run a node that serves the web page."""
     settings = settings_in(
         tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}"}, api={"admin_group": grp.getgrgid(ADMINS).gr_name}
     )
@@ -97,8 +97,8 @@ def link(node: Any) -> str:
 
 
 @contextlib.contextmanager
-def following(browser: Browser) -> Iterator[socket.socket]:
-    """A connection that follows the events."""
+def event_stream(browser: Browser) -> Iterator[socket.socket]:
+    """Open a connection to the event stream."""
     host, _, port = browser.address.rpartition(":")
     with socket.create_connection((host, int(port)), 10) as stream:
         head = f"GET /v1/events HTTP/1.1\r\nHost: {browser.address}\r\nAccept: text/event-stream\r\nCookie: {browser.cookie}\r\n\r\n"
@@ -107,8 +107,8 @@ def following(browser: Browser) -> Iterator[socket.socket]:
         yield stream
 
 
-def drained(stream: socket.socket) -> None:
-    """Wait until the other end has closed it."""
+def wait_until_closed(stream: socket.socket) -> None:
+    """Read until the server closes the connection."""
     with contextlib.suppress(ConnectionResetError, BrokenPipeError):
         while stream.recv(65536):
             pass
@@ -134,7 +134,7 @@ def test_nothing_is_answered_without_a_session(stranger: Browser) -> None:
     assert status == 303 and headers["location"] == "/login"
 
 
-def test_the_login_page_and_the_files_are_for_everybody(stranger: Browser) -> None:
+def test_the_login_page_and_static_files_are_public(stranger: Browser) -> None:
     for path, media_type in (("/login", "text/html"), ("/static/main.js", "text/javascript"), ("/static/style.css", "text/css")):
         status, headers, body = stranger.ask("GET", path)
         assert status == 200 and headers["content-type"].startswith(media_type) and body
@@ -144,7 +144,7 @@ def test_the_login_page_and_the_files_are_for_everybody(stranger: Browser) -> No
     assert stranger.code("POST", "/static/main.js") == (401, "no-session")
 
 
-def test_a_session_reads_and_writes_as_who_asked_for_it(browser: Browser, web_node: Any) -> None:
+def test_a_session_acts_as_the_user_who_requested_the_link(browser: Browser, web_node: Any) -> None:
     status, headers, _ = browser.ask("GET", "/v1/config")
     assert status == 200
     status, _, written = browser.ask("POST", "/v1/config/wwids", {"wwid": A}, if_match=headers["etag"])
@@ -158,21 +158,21 @@ def test_a_session_reads_and_writes_as_who_asked_for_it(browser: Browser, web_no
 
 
 def acting_for(node: Any, uid: int, *groups: int) -> Browser:
-    """A browser with a session of this user, who was in these groups when the link was asked for."""
+    """Return a browser with a session of this user, who was in these groups when the link was requested."""
     browser = Browser(node.settings.web.listen)
     browser.log_in(node.call(lambda: node.node.logins.issue_link(Client(4242, uid, frozenset(groups)))))
     return browser
 
 
 def may_write(browser: Browser) -> bool:
-    """Whether a session may write, by what it is told and by what it may do."""
-    told = json.loads(browser.ask("GET", "/v1/whoami")[2])["may_write"]
+    """Return whether a session may write, and assert that `/v1/whoami` agrees with an actual attempt."""
+    reported = json.loads(browser.ask("GET", "/v1/whoami")[2])["may_write"]
     code = browser.code("POST", "/v1/members/tokens", {"uses": 0})
-    assert code == ((422, "bad-token-uses") if told else (403, "forbidden")), code
-    return bool(told)
+    assert code == ((422, "bad-token-uses") if reported else (403, "forbidden")), code
+    return bool(reported)
 
 
-def test_a_session_of_who_may_only_read_only_reads(web_node: Any) -> None:
+def test_a_session_of_a_reader_is_read_only(web_node: Any) -> None:
     reader = acting_for(web_node, STRANGER, STRANGER)
     assert reader.ask("GET", "/v1/status")[0] == 200 and not may_write(reader)
     for operation in OPERATIONS:
@@ -180,8 +180,8 @@ def test_a_session_of_who_may_only_read_only_reads(web_node: Any) -> None:
             assert reader.code(operation.method, operation.path.replace(":path}", "}")) == (403, "forbidden"), operation
 
 
-def test_a_session_loses_what_its_user_lost(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A group counts that was there when the link was asked for, and is there at the write."""
+def test_a_session_loses_the_rights_that_its_user_loses(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A group counts only if the user was a member both when the link was requested and at the time of the write."""
     monkeypatch.setattr("agent.access.name_service.LOOKUP_CACHE_SECONDS", 0)
     groups = {pwd.getpwuid(STRANGER).pw_name: [STRANGER, ADMINS]}
     monkeypatch.setattr(os, "getgrouplist", lambda name, primary: groups.get(name, [primary]))
@@ -192,7 +192,7 @@ def test_a_session_loses_what_its_user_lost(web_node: Any, monkeypatch: pytest.M
     assert member.ask("GET", "/v1/status")[0] == 200, "it may still read"
 
 
-def test_a_user_that_is_gone_may_not_write(web_node: Any) -> None:
+def test_a_deleted_user_may_not_write(web_node: Any) -> None:
     for uid in (STRANGER, 4_000_000_000):
         assert not may_write(acting_for(web_node, uid, ADMINS)), "neither is in that group"
     for uid in (0, os.geteuid()):
@@ -209,12 +209,12 @@ def test_a_link_works_once(stranger: Browser, web_node: Any) -> None:
 
 
 @pytest.mark.parametrize("body", [None, {}, {"link": 1}, {"link": ""}, {"link": "x" * 100}, {"link": "x", "more": 1}])
-def test_a_login_that_is_none(stranger: Browser, body: Any) -> None:
+def test_a_malformed_login_is_refused(stranger: Browser, body: Any) -> None:
     assert stranger.code("POST", "/login", body) == (400, "malformed")
     assert stranger.code("POST", "/login", {"link": "x" * 5000})[0] == 413
 
 
-def test_no_session_makes_links(browser: Browser) -> None:
+def test_a_session_cannot_create_links(browser: Browser) -> None:
     assert browser.code("POST", "/v1/web/links") == (403, "forbidden")
 
 
@@ -228,20 +228,20 @@ def test_other_origins_and_other_hosts_get_nothing(browser: Browser, web_node: A
     assert browser.ask("GET", "/v1/status")[0] == 200
 
 
-def test_logging_out_ends_the_session_and_what_it_follows(browser: Browser, web_node: Any) -> None:
-    with following(browser) as stream:
-        wait_for("it follows", lambda: web_node.node.events.streams == 1)
+def test_logging_out_ends_the_session_and_its_streams(browser: Browser, web_node: Any) -> None:
+    with event_stream(browser) as stream:
+        wait_for("the stream is open", lambda: web_node.node.events.streams == 1)
         other = Browser(browser.address)
         other.log_in(link(web_node))
         status, headers, _ = browser.ask("POST", "/logout")
         assert status == 204 and "Max-Age=0" in headers["set-cookie"]
-        drained(stream)
-    wait_for("it follows no more", lambda: web_node.node.events.streams == 0)
+        wait_until_closed(stream)
+    wait_for("the stream is closed", lambda: web_node.node.events.streams == 0)
     assert browser.code("GET", "/v1/status") == browser.code("POST", "/logout") == (401, "no-session")
     assert other.ask("GET", "/v1/status")[0] == 200
 
 
-def test_a_session_ends_in_the_middle_of_an_answer_at_its_time(browser: Browser, web_node: Any) -> None:
+def test_a_session_expires_in_the_middle_of_a_response(browser: Browser, web_node: Any) -> None:
     web = web_node.node.logins
     session = web.sessions()[-1]
 
@@ -249,13 +249,13 @@ def test_a_session_ends_in_the_middle_of_an_answer_at_its_time(browser: Browser,
         for timeout in web._request_timeouts[session.id]:
             timeout.reschedule(web_node._loop.time() + 0.05)
 
-    with following(browser) as stream:
+    with event_stream(browser) as stream:
         web_node.run(soon())
-        drained(stream)
-    wait_for("nobody follows", lambda: web_node.node.events.streams == 0)
+        wait_until_closed(stream)
+    wait_for("all streams are closed", lambda: web_node.node.events.streams == 0)
 
 
-def test_every_answer_says_what_a_browser_must_not_do(browser: Browser, stranger: Browser) -> None:
+def test_every_response_has_the_security_headers(browser: Browser, stranger: Browser) -> None:
     for who, path in ((browser, "/"), (browser, "/v1/status"), (stranger, "/login"), (stranger, "/v1/x"), (stranger, "/static/main.js")):
         _, headers, _ = who.ask("GET", path)
         assert all(headers[name.decode()] == value.decode() for name, value in SECURITY_HEADERS), path
@@ -263,7 +263,7 @@ def test_every_answer_says_what_a_browser_must_not_do(browser: Browser, stranger
     assert stranger.ask("GET", "/", host="evil.example")[1]["content-security-policy"]
 
 
-def test_two_cookies_of_one_name_are_none(browser: Browser) -> None:
+def test_duplicate_cookies_are_ignored(browser: Browser) -> None:
     browser.cookie += f"; {browser.cookie}x"
     assert browser.code("GET", "/v1/status") == (401, "no-session")
 
@@ -285,18 +285,18 @@ def test_sessions_are_listed_and_ended_on_the_node(web_node: Any) -> None:
     for method, path in (("GET", ""), ("DELETE", ""), ("DELETE", f"/{listed[0]['label']}"), ("DELETE", "/x")):
         assert browsers[0].code(method, f"/v1/web/sessions{path}") == (403, "forbidden")
 
-    with following(browsers[1]) as stream:
+    with event_stream(browsers[1]) as stream:
         answer = web_node.ask("DELETE", f"/v1/web/sessions/{listed[1]['label']}")
         assert answer.status == 200 and answer.json == {"ended": [listed[1]]}
-        drained(stream)
+        wait_until_closed(stream)
     assert browsers[1].code("GET", "/v1/status") == (401, "no-session")
     assert web_node.get("/v1/web/sessions")["sessions"] == [listed[0], listed[2]]
     for label in (listed[1]["label"], "no-such"):
         assert web_node.ask("DELETE", f"/v1/web/sessions/{label}").json["code"] == "not-found"
 
-    with following(browsers[0]) as stream:
+    with event_stream(browsers[0]) as stream:
         assert web_node.ask("DELETE", "/v1/web/sessions").json == {"ended": [listed[0], listed[2]]}
-        drained(stream)
+        wait_until_closed(stream)
     assert {browser.code("GET", "/v1/status") for browser in browsers} == {(401, "no-session")}
     assert browsers[0].code("POST", "/login", {"link": unused.partition("#")[2]}) == (403, "link-unknown")
     assert web_node.ask("DELETE", "/v1/web/sessions").json == {"ended": []} and web_node.get("/v1/web/sessions") == {"sessions": []}
@@ -307,7 +307,7 @@ def _seconds(text: str) -> float:
 
 
 def test_no_session_outlives_the_agent(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
-    """Whoever takes the port while the agent is down gathers the cookies of the pages that are open."""
+    """A process that binds the port while the agent is down can collect the cookies of open pages."""
     settings = settings_in(tmp_path, web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
     init_cluster(settings, "n1", "san")
     browser = Browser(settings.web.listen)

@@ -1,4 +1,4 @@
-"""The page's port, when somebody without a session takes as many connections as there are, or never ends a request."""
+"""Connection limits and timeouts on the web port, against clients that open many connections or never finish a request."""
 
 import contextlib
 import itertools
@@ -19,14 +19,14 @@ from store.limits import limit
 
 SOON = 0.3
 LATER = 2.0
-"""What a loaded machine can keep."""
+"""A deadline in seconds that even a loaded machine can meet."""
 TRICKLE = 0.02
 WAIT = 10
 
 
 @pytest.fixture(scope="module")
 def web_node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
-    """A node that serves its page."""
+    """Run a node that serves the web page."""
     settings = settings_in(tmp_path_factory.mktemp("web"), web={"listen": f"127.0.0.1:{free_ports(1)[0]}"})
     init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
@@ -45,25 +45,25 @@ def served(node: Any) -> bool:
 
 
 def head(node: Any, first: str, *more: str) -> bytes:
-    """A request's head."""
+    """Return an encoded request head."""
     address = node.settings.web.listen
     return "\r\n".join([f"{first} HTTP/1.1", f"Host: {address}", f"Origin: http://{address}", *more, "", ""]).encode()
 
 
 def status(connection: socket.socket) -> int:
-    """The status of the next answer, which is read to its end if it has one."""
+    """Return the status of the next response. Its body is consumed if it has a length."""
     data = b""
     while b"\r\n\r\n" not in data:
         data += connection.recv(65536) or pytest.fail("closed")
-    told, _, body = data.partition(b"\r\n\r\n")
-    length = re.search(rb"content-length: (\d+)", told)
+    response_head, _, body = data.partition(b"\r\n\r\n")
+    length = re.search(rb"content-length: (\d+)", response_head)
     while length is not None and len(body) < int(length[1]):
         body += connection.recv(65536) or pytest.fail("closed")
-    return int(told.split()[1])
+    return int(response_head.split()[1])
 
 
 def log_in(web_node: Any) -> str:
-    """The cookie of a new session, as a header."""
+    """Open a session and return its cookie header."""
     secret = web_node.ask("POST", "/v1/web/links").json["url"].partition("#")[2]
     body = f'{{"link": "{secret}"}}'
     with connected(web_node) as connection:
@@ -76,18 +76,18 @@ def log_in(web_node: Any) -> str:
 
 @pytest.fixture
 def cookie(web_node: Any) -> str:
-    """A session's cookie."""
+    """Return the cookie header of a new session."""
     return log_in(web_node)
 
 
 @pytest.fixture
 def other_cookie(web_node: Any) -> str:
-    """Another session's cookie."""
+    """Return the cookie header of a second session."""
     return log_in(web_node)
 
 
-def trickled(connection: socket.socket, data: bytes) -> float:
-    """For how many seconds the other end takes data byte by byte; it has closed the connection then."""
+def seconds_until_closed(connection: socket.socket, data: bytes) -> float:
+    """Send `data` slowly and repeatedly, and return the seconds until the server closes the connection."""
     began = time.monotonic()
     connection.settimeout(TRICKLE)
     with contextlib.suppress(ConnectionError):
@@ -97,35 +97,35 @@ def trickled(connection: socket.socket, data: bytes) -> float:
                 while connection.recv(65536):
                     pass
                 return time.monotonic() - began
-        pytest.fail("it is held for ever")
+        pytest.fail("the connection was never closed")
     return time.monotonic() - began
 
 
 @pytest.mark.parametrize(
     ("begun", "more"), [("", "\r\n"), ("GET /", "x"), ("GET / HTTP/1.1\r\nX: ", "x")], ids=["before", "address", "header"]
 )
-def test_a_head_must_be_whole_in_time_however_its_bytes_come(web_node: Any, monkeypatch: pytest.MonkeyPatch, begun: str, more: str) -> None:
+def test_a_request_head_times_out_however_slowly_it_arrives(web_node: Any, monkeypatch: pytest.MonkeyPatch, begun: str, more: str) -> None:
     monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", SOON)
     with connected(web_node) as connection:
         connection.sendall(begun.encode())
-        assert trickled(connection, more.encode()) >= SOON / 2
+        assert seconds_until_closed(connection, more.encode()) >= SOON / 2
 
 
-def test_so_must_the_next_one(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_next_request_head_times_out_too(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     with connected(web_node) as connection:
         connection.sendall(head(web_node, "GET /login"))
         assert status(connection) == 200
         monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", SOON)
         connection.sendall(b"GET /")
-        assert trickled(connection, b"x") >= SOON / 2
+        assert seconds_until_closed(connection, b"x") >= SOON / 2
 
 
-def test_a_body_that_nobody_waits_for_must_end_too(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unread_body_times_out_too(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", SOON)
     with connected(web_node) as connection:
         connection.sendall(head(web_node, "POST /v1/apply", "Content-Length: 100000"))
         assert status(connection) == 401
-        assert trickled(connection, b"x") >= SOON / 2
+        assert seconds_until_closed(connection, b"x") >= SOON / 2
 
 
 def test_a_login_must_be_sent_in_time(web_node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -133,12 +133,12 @@ def test_a_login_must_be_sent_in_time(web_node: Any, monkeypatch: pytest.MonkeyP
     monkeypatch.setattr("agent.web.app.limit", lambda name: SOON if name == "request_head_seconds" else limit(name))
     with connected(web_node) as connection:
         connection.sendall(head(web_node, "POST /login", "Content-Length: 4000"))
-        assert trickled(connection, b" ") >= SOON / 2
+        assert seconds_until_closed(connection, b" ") >= SOON / 2
 
 
 @pytest.mark.slow
-def test_a_body_in_time_is_taken_and_the_connection_goes_on(web_node: Any, cookie: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What is refused before its body came does not end the connection, and idling is no head that is owed."""
+def test_a_timely_body_is_accepted_and_the_connection_stays_open(web_node: Any, cookie: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A refusal sent before the body arrives does not close the connection, and idle time does not count toward the head timeout."""
     monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", LATER)
     with connected(web_node) as connection:
         connection.sendall(head(web_node, "POST /v1/apply", "Content-Length: 3"))
@@ -161,24 +161,24 @@ def test_a_body_in_time_is_taken_and_the_connection_goes_on(web_node: Any, cooki
     ],
     ids=["header", "address", "trailer"],
 )
-def test_a_head_without_end_is_not_gathered(web_node: Any, begun: Callable[[Any], bytes]) -> None:
+def test_an_endless_head_is_not_buffered(web_node: Any, begun: Callable[[Any], bytes]) -> None:
     sent = 0
     with connected(web_node) as connection, contextlib.suppress(ConnectionError):
         connection.sendall(begun(web_node))
         while sent < 1000 * limit("request_head_bytes"):
             connection.sendall(b"x" * 65536)
             sent += 65536
-    assert sent < 500 * limit("request_head_bytes"), "what the kernel holds besides is some megabytes"
+    assert sent < 500 * limit("request_head_bytes"), "the kernel buffers a few more megabytes"
 
 
-def test_what_is_read_of_bodies_is_no_long_head(web_node: Any) -> None:
+def test_body_bytes_do_not_count_toward_the_head_limit(web_node: Any) -> None:
     with connected(web_node) as connection:
         for _ in range(4):
             connection.sendall(head(web_node, "GET /login", "Content-Length: 60000") + b"x" * 60000)
             assert status(connection) == 200
 
 
-def test_those_without_a_session_lock_nobody_out(web_node: Any, cookie: str) -> None:
+def test_anonymous_connections_cannot_lock_out_other_clients(web_node: Any, cookie: str) -> None:
     open_now = web_node.page._server.server_state.connections
     with contextlib.ExitStack() as stack:
         known = stack.enter_context(connected(web_node))
@@ -194,18 +194,18 @@ def test_those_without_a_session_lock_nobody_out(web_node: Any, cookie: str) -> 
         assert status(newest) == 200
         known.setblocking(False)
         with contextlib.suppress(BlockingIOError):
-            assert known.recv(65536), "who has a session is not shown out"
+            assert known.recv(65536), "a connection with a session is not evicted"
 
 
-def test_a_connection_whose_session_has_ended_is_a_strangers(web_node: Any, cookie: str) -> None:
+def test_a_connection_becomes_anonymous_when_its_session_ends(web_node: Any, cookie: str) -> None:
     open_now = web_node.page._server.server_state.connections
 
     def strangers() -> int:
         return int(web_node.call(lambda: sum(each.session == "" for each in open_now)))
 
-    wait_for("nobody is left", lambda: not open_now)
+    wait_for("all connections are closed", lambda: not open_now)
     with connected(web_node) as connection:
-        wait_for("it is a stranger", lambda: strangers() == 1)
+        wait_for("the connection is anonymous", lambda: strangers() == 1)
         connection.sendall(head(web_node, "GET /v1/whoami", cookie))
         assert status(connection) == 200 and strangers() == 0
         web_node.ask("DELETE", "/v1/web/sessions")
@@ -214,7 +214,7 @@ def test_a_connection_whose_session_has_ended_is_a_strangers(web_node: Any, cook
 
 
 def begun(node: Any, stack: contextlib.ExitStack, cookie: str) -> socket.socket:
-    """A connection that has shown a session."""
+    """Return a connection that has made one request with a session."""
     connection = stack.enter_context(connected(node))
     connection.sendall(head(node, "GET /v1/whoami", cookie))
     assert status(connection) == 200
@@ -222,16 +222,16 @@ def begun(node: Any, stack: contextlib.ExitStack, cookie: str) -> socket.socket:
 
 
 def closed(connection: socket.socket) -> bool:
-    """Whether the other end closes it, or has."""
+    """Return whether the server has closed the connection or closes it next."""
     try:
         return connection.recv(65536) == b""
     except ConnectionError:
         return True
 
 
-def test_a_session_has_its_share_and_its_newest_connections_go_before_its_oldest(web_node: Any, cookie: str, other_cookie: str) -> None:
+def test_a_session_over_its_quota_loses_its_newest_connections_first(web_node: Any, cookie: str, other_cookie: str) -> None:
     open_now = web_node.page._server.server_state.connections
-    wait_for("nobody is left", lambda: not open_now)
+    wait_for("all connections are closed", lambda: not open_now)
     with contextlib.ExitStack() as stack:
         other = begun(web_node, stack, other_cookie)
         most = limit("web_session_connections")
@@ -243,10 +243,10 @@ def test_a_session_has_its_share_and_its_newest_connections_go_before_its_oldest
             assert status(each) == 200
 
 
-def test_as_many_as_all_sessions_may_hold_are_served(web_node: Any) -> None:
-    """No session loses anything by what others hold."""
+def test_all_sessions_can_use_their_full_quota_together(web_node: Any) -> None:
+    """No session loses a connection because of the connections of other sessions."""
     open_now = web_node.page._server.server_state.connections
-    wait_for("nobody is left", lambda: not open_now)
+    wait_for("all connections are closed", lambda: not open_now)
     cookies = [log_in(web_node) for _ in range(1 + limit("api_clients") // limit("web_session_connections"))]
     with contextlib.ExitStack() as stack:
         held = [(begun(web_node, stack, cookie), cookie) for cookie in cookies for _ in range(limit("web_session_connections"))]
@@ -256,9 +256,9 @@ def test_as_many_as_all_sessions_may_hold_are_served(web_node: Any) -> None:
             assert status(connection) == 200
 
 
-def test_those_whose_session_has_ended_are_as_few_as_strangers(web_node: Any) -> None:
+def test_connections_of_ended_sessions_count_toward_the_anonymous_limit(web_node: Any) -> None:
     open_now = web_node.page._server.server_state.connections
-    wait_for("nobody is left", lambda: not open_now)
+    wait_for("all connections are closed", lambda: not open_now)
     with contextlib.ExitStack() as stack:
         cookies = [log_in(web_node) for _ in range(1 + limit("web_strangers") // limit("web_session_connections"))]
         held = [begun(web_node, stack, cookie) for cookie in cookies for _ in range(limit("web_session_connections"))]
@@ -269,7 +269,7 @@ def test_those_whose_session_has_ended_are_as_few_as_strangers(web_node: Any) ->
 
 
 @pytest.mark.parametrize("session", ["", "x"])
-def test_a_connection_that_was_shown_out_shows_out_nobody(session: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_evicted_connection_evicts_no_other(session: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.web.connections.limit", lambda _: 2)
     loop = SimpleNamespace(time=itertools.count().__next__)
     open_now: set[Any] = set()

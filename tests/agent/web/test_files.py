@@ -1,4 +1,4 @@
-"""The page's files: all there, nothing from elsewhere, nothing inline, both languages the same."""
+"""The static files of the web page: completeness, no external or inline content, and matching translations."""
 
 import json
 import posixpath
@@ -25,7 +25,7 @@ def test_every_file_is_served() -> None:
     assert all(file.etag.startswith('"') and file.media_type in MEDIA_TYPES.values() for file in FILES.values())
 
 
-def test_the_first_paint_asks_at_once_for_what_it_needs_and_for_no_more() -> None:
+def test_the_first_paint_preloads_exactly_the_files_it_needs() -> None:
     needed, todo = set(), ["main.js"]
     while todo:
         name = todo.pop()
@@ -36,7 +36,7 @@ def test_the_first_paint_asks_at_once_for_what_it_needs_and_for_no_more() -> Non
     assert set(re.findall(r'"/static/([^"]+\.js)"', TEXT["index.html"])) == needed, "see the modulepreload links of index.html"
 
 
-def test_nothing_that_is_no_file_of_the_page_is_served(tmp_path: Path) -> None:
+def test_only_files_of_the_page_are_served(tmp_path: Path) -> None:
     (tmp_path / "a").mkdir()
     for name in ("a/b.js", "c.py", "d.js~", ".e"):
         (tmp_path / name).write_text("x")
@@ -44,7 +44,7 @@ def test_nothing_that_is_no_file_of_the_page_is_served(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", PAGES)
-def test_pages_have_nothing_inline_and_nothing_from_elsewhere(name: str) -> None:
+def test_pages_have_no_inline_or_external_content(name: str) -> None:
     text = TEXT[name]
     assert not re.search(r"<script(?![^>]*\bsrc=)|<style|\sstyle=|\son\w+=|javascript:", text)
     for address in re.findall(r'(?:src|href)="([^"]*)"', text):
@@ -52,7 +52,7 @@ def test_pages_have_nothing_inline_and_nothing_from_elsewhere(name: str) -> None
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
-def test_scripts_import_what_is_there_and_write_no_markup(name: str) -> None:
+def test_scripts_import_existing_files_and_write_no_markup(name: str) -> None:
     text = TEXT[name]
     code = re.sub(r"^\s*//.*$", "", text, flags=re.MULTILINE)
     for target in re.findall(r'(?:[}\w] from|^import|import\()\s*"([^"]+)"(?=[;)])', code, re.MULTILINE):
@@ -60,7 +60,7 @@ def test_scripts_import_what_is_there_and_write_no_markup(name: str) -> None:
         found = (STATIC / name).parent.joinpath(target).resolve()
         assert found.relative_to(STATIC).as_posix() in FILES, target
     assert not re.search(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\(|new Function|DOMParser|srcdoc", code)
-    assert text.startswith("//"), "a module opens with what it is"
+    assert text.startswith("//"), "a module starts with a description"
 
 
 @pytest.mark.parametrize("name", [name for name in FILES if name.endswith(".css")])
@@ -69,11 +69,11 @@ def test_styles_load_nothing(name: str) -> None:
 
 
 def catalogue(language: str) -> dict[str, str]:
-    """The keys of a catalogue with all that stands behind each."""
+    """Return the keys of a translation catalogue with the source text of their values."""
     return dict(re.findall(r'^  "([^"]+)": (.*),$', TEXT[f"strings/{language}.js"], re.MULTILINE))
 
 
-def test_both_languages_say_the_same_things() -> None:
+def test_both_languages_have_matching_entries() -> None:
     english, german = catalogue("en"), catalogue("de")
     assert list(english) == list(german), "the same keys in the same order"
     assert len(english) == TEXT["strings/en.js"].count('": '), "every line is a key with its text, and no key is there twice"
@@ -83,12 +83,12 @@ def test_both_languages_say_the_same_things() -> None:
         assert not text.startswith("{") or ("one:" in text and "other:" in text and "other:" in german[key]), key
 
 
-def test_the_page_has_the_words_and_the_severity_of_every_code() -> None:
+def test_the_page_has_a_text_and_a_severity_for_every_code() -> None:
     found = json.loads(TEXT[CODES].partition("export default ")[2].rstrip(";\n"))
     assert found == {code: {"severity": entry.severity, "en": entry.description, "de": entry.german} for code, entry in CONDITIONS.items()}
 
 
-def test_the_page_has_the_words_of_every_kind_of_event() -> None:
+def test_the_page_has_a_text_for_every_event_kind() -> None:
     found = json.loads(TEXT[EVENTS].partition("export default ")[2].rstrip(";\n"))
     assert list(found) == list(EVENT_KINDS)
     for name, kind in EVENT_KINDS.items():
@@ -98,7 +98,7 @@ def test_the_page_has_the_words_of_every_kind_of_event() -> None:
         assert all(bool(said.singular) is bool(kind.count_field) for said in kind.templates or ()), name
 
 
-def test_every_text_that_is_asked_for_is_there_and_every_one_is_used() -> None:
+def test_every_referenced_text_exists_and_every_text_is_used() -> None:
     english = catalogue("en")
     pages = "".join(TEXT[name] for name in PAGES)
     code = "".join(TEXT[name] for name in SCRIPTS if not name.startswith("strings/"))

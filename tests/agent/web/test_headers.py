@@ -1,4 +1,4 @@
-"""Where a request may come from, and what every answer says."""
+"""Origin checks on requests, security headers on responses, and cookies."""
 
 import pytest
 from hypothesis import given
@@ -14,14 +14,14 @@ def refusal(method: str, **headers: str | None) -> str:
     sent = {name.replace("_", "-"): value for name, value in {**OWN, **{k.replace("_", "-"): v for k, v in headers.items()}}.items()}
     try:
         check_origin(method, {name: value for name, value in sent.items() if value is not None})
-    except UsageError as fault:
-        assert "\n" not in fault.message and fault.hint
-        return fault.code
+    except UsageError as error:
+        assert "\n" not in error.message and error.hint
+        return error.code
     return ""
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1:7980", "localhost:7980", "LOCALHOST", "[::1]:7980", "127.0.0.1:1", "127.9.9.9:80"])
-def test_names_of_the_loopback_are_taken_with_any_port(host: str) -> None:
+def test_loopback_names_are_accepted_with_any_port(host: str) -> None:
     assert refusal("GET", host=host, origin=None) == ""
     assert refusal("POST", host=host, origin=f"http://{host}") == ""
 
@@ -38,7 +38,7 @@ def test_other_names_are_refused(host: str) -> None:
     assert refusal("POST", host=host, origin=f"http://{host}") == "wrong-host"
 
 
-def test_a_request_without_a_host() -> None:
+def test_a_request_without_a_host_is_refused() -> None:
     assert refusal("GET", host=None) == "wrong-host"
 
 
@@ -58,10 +58,10 @@ def test_a_request_without_a_host() -> None:
         {"sec_fetch_site": "none"},
     ],
 )
-def test_a_write_comes_from_this_very_origin(method: str, headers: dict[str, str | None]) -> None:
+def test_a_write_must_come_from_the_same_origin(method: str, headers: dict[str, str | None]) -> None:
     assert refusal(method, **headers) == "wrong-origin"
     assert refusal(method) == ""
-    assert refusal(method, sec_fetch_site=None) == "", "a browser that says nothing of it is known by its Origin"
+    assert refusal(method, sec_fetch_site=None) == "", "without Sec-Fetch-Site, the Origin header decides"
 
 
 def test_other_sites_read_nothing_but_may_link_here() -> None:
@@ -76,27 +76,27 @@ def test_other_sites_read_nothing_but_may_link_here() -> None:
 
 
 @pytest.mark.parametrize("origin", ["null", "http://evil.example", "http://127.0.0.1:3000", "https://127.0.0.1:7980"])
-def test_a_browser_that_says_nothing_of_the_site_says_the_origin_of_who_would_read(origin: str) -> None:
+def test_without_sec_fetch_site_a_read_is_checked_by_its_origin(origin: str) -> None:
     assert refusal("GET", sec_fetch_site=None, origin=origin) == "wrong-origin"
 
 
-def test_nothing_inline_and_nothing_from_elsewhere_is_allowed() -> None:
+def test_inline_and_external_content_is_forbidden() -> None:
     assert "unsafe" not in CSP and "*" not in CSP and "data:" not in CSP and "http" not in CSP
     assert CSP.startswith("default-src 'none'") and "frame-ancestors 'none'" in CSP and "base-uri 'none'" in CSP
     names = [name for name, _ in SECURITY_HEADERS]
     assert len(set(names)) == len(names) and all(name == name.lower() for name in names)
 
 
-def test_a_cookie_goes_to_this_page_alone() -> None:
+def test_the_cookie_is_restricted_to_this_page() -> None:
     text = set_cookie("pathmesh-x", "abc", 60)
     assert text == "pathmesh-x=abc; Path=/; Max-Age=60; HttpOnly; SameSite=Strict"
     assert cookie_of("a=1; pathmesh-x=abc;b=2", "pathmesh-x") == "abc"
     assert cookie_of("pathmesh-xx=1", "pathmesh-x") == cookie_of("", "pathmesh-x") == ""
-    assert cookie_of("pathmesh-x=a; pathmesh-x=b", "pathmesh-x") == "", "two of one name: one of them is somebody else's"
+    assert cookie_of("pathmesh-x=a; pathmesh-x=b", "pathmesh-x") == "", "one of two cookies with the same name is foreign"
 
 
 HOSTS = ("127.0.0.1:7980", "localhost", "evil.example")
-JUDGED = {
+CHECKED_HEADERS = {
     "host": st.sampled_from(HOSTS) | st.text(max_size=30),
     "origin": st.sampled_from([f"http://{host}" for host in HOSTS] + ["null"]) | st.text(max_size=30),
     "sec-fetch-site": st.sampled_from(["same-origin", "same-site", "cross-site", "none"]) | st.text(max_size=9),
@@ -105,12 +105,12 @@ JUDGED = {
 }
 
 
-@given(st.fixed_dictionaries({}, optional=JUDGED), st.sampled_from(["GET", "HEAD", "POST", "DELETE"]) | st.text(max_size=8))
-def test_any_headers_are_judged(headers: dict[str, str], method: str) -> None:
+@given(st.fixed_dictionaries({}, optional=CHECKED_HEADERS), st.sampled_from(["GET", "HEAD", "POST", "DELETE"]) | st.text(max_size=8))
+def test_arbitrary_headers_are_validated(headers: dict[str, str], method: str) -> None:
     try:
         check_origin(method, headers)
-    except UsageError as fault:
-        assert fault.code in ("wrong-host", "wrong-origin")
+    except UsageError as error:
+        assert error.code in ("wrong-host", "wrong-origin")
         return
     host, origin, site = headers["host"], headers.get("origin"), headers.get("sec-fetch-site")
     assert "evil" not in host and origin in (None, f"http://{host}")

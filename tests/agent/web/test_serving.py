@@ -1,4 +1,4 @@
-"""The page's port: taken by somebody else, and an IPv6 address."""
+"""Binding the web port when it is already in use, and on an IPv6 address."""
 
 import socket
 from pathlib import Path
@@ -11,33 +11,31 @@ from scripts.cluster.nodes import wait_for
 from scripts.cluster.ports import free_ports
 
 
-def test_a_port_that_is_taken_is_told_and_tried_again(
-    tmp_path: Path, live_node: Any, settings_in: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_port_in_use_is_reported_and_retried(tmp_path: Path, live_node: Any, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.web.serving.BIND_RETRY_SECONDS", 0.05)
     port = free_ports(1)[0]
     settings = settings_in(tmp_path, web={"listen": f"127.0.0.1:{port}"})
     init_cluster(settings, "n1", "san")
     with socket.create_server(("127.0.0.1", port)) as busy, live_node(settings) as node:
-        wait_for("it is told", lambda: node.node.logins.server_error)
+        wait_for("the error is reported", lambda: node.node.logins.server_error)
         problems = {p["code"]: p for p in node.get("/v1/status")["config"]["problems"]}
         assert str(port) in problems["web-failed"]["message"] and problems["web-failed"]["hint"]
         assert node.ask("POST", "/v1/web/links").json["code"] == "web-failed"
         busy.close()
-        wait_for("the port is taken", lambda: not node.node.logins.server_error)
+        wait_for("the port is bound", lambda: not node.node.logins.server_error)
         assert "web-failed" not in {p["code"] for p in node.get("/v1/status")["config"]["problems"]}
         assert node.ask("POST", "/v1/web/links").status == 200
 
 
-def test_an_agent_that_still_tries_stops_at_once(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
+def test_an_agent_that_is_still_retrying_stops_immediately(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     port = free_ports(1)[0]
     settings = settings_in(tmp_path, web={"listen": f"localhost:{port}"})
     init_cluster(settings, "n1", "san")
     with socket.create_server(("127.0.0.1", port)), live_node(settings) as node:
-        wait_for("it is told", lambda: node.node.logins.server_error)
+        wait_for("the error is reported", lambda: node.node.logins.server_error)
 
 
-def test_an_ipv6_address(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
+def test_the_page_is_served_on_an_ipv6_address(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     settings = settings_in(tmp_path, web={"listen": f"[::1]:{free_ports(1)[0]}"})
     init_cluster(settings, "n1", "san")
     try:
