@@ -1,4 +1,4 @@
-"""What the API's tests share: an empty node, and cells to show."""
+"""Shared fixtures for the API tests: a node with an empty configuration, and a factory for health cells."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -12,13 +12,13 @@ NOW = 1_700_000_000.0
 
 @pytest.fixture(autouse=True)
 def no_wait_for_peers(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Planted members never answer."""
+    """Skip the wait for peers at startup, because the planted members never respond."""
     monkeypatch.setattr("agent.api.startup_gate.MAX_CATCH_UP_SECONDS", 0)
 
 
 @pytest.fixture
 def api(lone: Any) -> Iterator[Any]:
-    """The module's node with an empty configuration, before and after."""
+    """Return the module's node, and clear its configuration before and after the test."""
     lone.clear()
     yield lone
     lone.observe()
@@ -27,7 +27,7 @@ def api(lone: Any) -> Iterator[Any]:
 
 @pytest.fixture(scope="session")
 def map_cell() -> Callable[..., Cell]:
-    """Makes the cell of one map with two paths."""
+    """Return a factory for the cell of a map with two paths."""
 
     def make(wwid: str, state: str = "healthy", *, usable: int = 2, vendor: str = "PURE", reasons: tuple[str, ...] = ()) -> Cell:
         paths = [f"fc:0x21000000000000{n:02x}>0x5001438024200{n:03x}" for n in range(2)]

@@ -1,4 +1,4 @@
-"""The OpenAPI document: it is one, and it lists what there is."""
+"""The OpenAPI document, which must be valid and list exactly the existing operations."""
 
 import re
 from typing import Any
@@ -15,11 +15,11 @@ def references(value: Any) -> set[str]:
     return set().union(*map(references, value), set()) if isinstance(value, list) else set()
 
 
-def test_the_table_names_no_operation_twice() -> None:
+def test_the_table_lists_no_operation_twice() -> None:
     assert len({(o.method, o.path) for o in OPERATIONS}) == len(OPERATIONS)
 
 
-def test_the_served_document_is_the_table(lone: Any) -> None:
+def test_the_served_document_matches_the_table(lone: Any) -> None:
     document = lone.get("/v1/openapi.json")
     assert document == openapi()
     listed = {(method.upper(), path) for path, item in document["paths"].items() for method in item}
@@ -50,15 +50,18 @@ def test_the_document_is_valid_openapi() -> None:
             assert len({(p["name"], p["in"]) for p in operation["parameters"]}) == len(operation["parameters"])
 
 
-def test_guarded_operations_ask_for_the_digest() -> None:
+def test_guarded_operations_require_the_digest() -> None:
     for o in OPERATIONS:
         parameters = openapi()["paths"][o.path.replace(":path}", "}")][o.method.lower()]["parameters"]
         assert any(p["name"] == "If-Match" for p in parameters) is o.digest
         assert {p["name"] for p in parameters if p["in"] == "query"} == {name for name, _ in o.query}
 
 
-def test_reading_needs_no_rights_and_changing_does() -> None:
-    """Checking a text changes nothing, and a link does no more than its user; a recording and sessions are of more than their reader."""
+def test_reads_need_no_write_permission_and_changes_do() -> None:
+    """There are exceptions in both directions.
+
+    Checking a text changes nothing, and a link grants only its user's rights. Recordings and sessions expose data of other users.
+    """
     reads, writes = {"/v1/overrides/check", "/v1/web/links"}, {"/v1/recording", "/v1/web/sessions"}
     reading = {o for o in OPERATIONS if (o.method == "GET" and o.path not in writes) or o.path in reads}
     assert {o for o in OPERATIONS if o.access is Access.READ} == reading

@@ -1,4 +1,4 @@
-"""The local socket under several users: nobody keeps another out, and who is refused hears why."""
+"""Connection quotas on the local socket: no user can lock out another, and a refusal gives the reason."""
 
 import asyncio
 import grp
@@ -24,24 +24,24 @@ STREAM = {"accept": "text/event-stream"}
 
 
 class Users:
-    """Connects as anybody, one at a time, and stays connected."""
+    """Opens connections as arbitrary users, one at a time, and keeps them open."""
 
     def __init__(self, node: Any) -> None:
         self.node = node
         self.gate = node.server.config.http.gate
         self.now = ROOT
-        self.held = ExitStack()
+        self.exit_stack = ExitStack()
 
     def connect(self, who: clients.Client) -> Client:
         self.now = who
-        return self.held.enter_context(closing(Client(self.node.settings.api.socket)))
+        return self.exit_stack.enter_context(closing(Client(self.node.settings.api.socket)))
 
     def get(self, who: clients.Client, path: str = "/healthz") -> HTTPResponse:
         client = self.connect(who)
         client.request("GET", path, headers=STREAM)
-        return self.held.enter_context(client.getresponse())
+        return self.exit_stack.enter_context(client.getresponse())
 
-    def take_all(self, who: clients.Client, path: str) -> tuple[int, Any]:
+    def exhaust_quota(self, who: clients.Client, path: str) -> tuple[int, Any]:
         for taken in range(limit("api_clients") + 1):
             if (answer := self.get(who, path)).status == 503:
                 return taken, json.load(answer)
@@ -60,16 +60,16 @@ def node(live_node: Any, settings_in: Any, tmp_path_factory: pytest.TempPathFact
 def users(node: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Users]:
     made = Users(node)
     monkeypatch.setattr(connections, "peer_credentials", lambda _: made.now)
-    with made.held:
+    with made.exit_stack:
         yield made
-    wait_for("all places are free", lambda: not node.call(lambda: made.gate.quota.in_use or made.gate.refused or node.node.events.streams))
+    wait_for("all slots are free", lambda: not node.call(lambda: made.gate.quota.in_use or made.gate.refused or node.node.events.streams))
 
 
 @pytest.mark.parametrize(
     ("path", "bound", "code"), [("/healthz", "api_clients", "too-many-clients"), ("/v1/events", "event_streams", "too-many-streams")]
 )
-def test_nobody_keeps_others_out(users: Users, path: str, bound: str, code: str) -> None:
-    found = [users.take_all(who, path) for who in (*READERS, WRITER)]
+def test_no_user_can_lock_out_others(users: Users, path: str, bound: str, code: str) -> None:
+    found = [users.exhaust_quota(who, path) for who in (*READERS, WRITER)]
     taken = [count for count, _ in found]
     assert taken[:2] == [limit(bound) // 2, limit(bound) // 4] and taken[-2:] == [0, limit(bound) // 2]
     assert all(refusal["code"] == code and "uid 700" in refusal["detail"] and refusal["hint"] for _, refusal in found)
@@ -77,27 +77,27 @@ def test_nobody_keeps_others_out(users: Users, path: str, bound: str, code: str)
     assert users.get(ROOT, path).status == 200
 
 
-def test_root_has_a_bound_too(users: Users) -> None:
-    taken, refusal = users.take_all(ROOT, "/healthz")
+def test_root_has_a_limit_too(users: Users) -> None:
+    taken, refusal = users.exhaust_quota(ROOT, "/healthz")
     assert taken == limit("api_clients") and "by uid 0" in refusal["detail"] and refusal["hint"]
 
 
-def test_refused_clients_that_stay_are_bounded(users: Users) -> None:
-    users.take_all(READERS[0], "/healthz")
+def test_lingering_refused_clients_are_limited(users: Users) -> None:
+    users.exhaust_quota(READERS[0], "/healthz")
     for _ in range(3 * limit("api_refused")):
         assert users.get(READERS[0]).status == 503
     most = limit("api_clients") // 2 + limit("api_refused")
     wait_for("the oldest are closed", lambda: len(users.node.server.server_state.connections) <= most, 5)
 
 
-def test_a_request_holds_its_place_when_its_client_has_gone(users: Users, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_request_keeps_its_slot_after_its_client_disconnects(users: Users, monkeypatch: pytest.MonkeyPatch) -> None:
     done, state = asyncio.Event(), users.node.server.server_state
     monkeypatch.setattr(users.node.node.host, "render", done.wait)
     client = users.connect(READERS[0])
     client.request("GET", "/v1/render")
-    wait_for("it is being answered", lambda: len(state.tasks))
+    wait_for("the request is running", lambda: len(state.tasks))
     client.close()
-    wait_for("it has gone", lambda: not state.connections)
+    wait_for("the client has disconnected", lambda: not state.connections)
     taken = users.node.call(lambda: users.gate.quota.in_use)
     users.node.call(done.set)
     assert taken == 1

@@ -1,4 +1,4 @@
-"""A dry run and the write give one answer: every operation that has one is driven both ways, over all that an edit can be refused for."""
+"""Agreement between a dry run and the real write, for every operation with a dry run and every reason to refuse an edit."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -18,13 +18,13 @@ WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 NEW = WWID[:-1] + "6"
 CONF = f"multipaths {{\n\tmultipath {{\n\t\twwid {WWID}\n\t\talias other\n\t}}\n}}\n"
 ON_THE_HOST = {"POST /v1/storages/{id}/activate", "POST /v1/storages/{id}/create-vg"}
-"""These make no edit: see the tests of `agent.loops.storage.actions`."""
+"""Operations that create no edit. The tests of `agent.loops.storage.actions` cover them."""
 WITH_PEERS = {"POST /v1/keys/rotate", "POST /v1/keys/accept", "POST /v1/cluster/admin", "POST /v1/cluster/fallen"}
-"""These need other nodes: see tests/cluster."""
+"""Operations that need other nodes. They are covered in tests/cluster."""
 WITH_PATHS = {"POST /v1/adapters/accept"}
-"""This needs a host whose paths change: see tests/agent/cli/test_replaced_adapter.py."""
-TIDY = {"DELETE /v1/members/{name}", "POST /v1/leave", "PUT /v1/cluster/level", "POST /v1/portals/allow"}
-"""What may be written though the log is full."""
+"""Operations that need a host whose paths change. See tests/agent/cli/test_replaced_adapter.py."""
+ALLOWED_WITH_FULL_LOG = {"DELETE /v1/members/{name}", "POST /v1/leave", "PUT /v1/cluster/level", "POST /v1/portals/allow"}
+"""Operations that are allowed even when the log is full."""
 
 
 def too_large(*_: Any) -> Any:
@@ -39,7 +39,7 @@ REFUSALS: dict[str, Callable[[pytest.MonkeyPatch], None]] = {
 
 
 class Case(NamedTuple):
-    """A write that changes something, in an order in which each still can."""
+    """A write that changes something. The cases are ordered so that each one still has an effect."""
 
     operation: str
     address: str
@@ -80,10 +80,10 @@ def ask(node: Any, case: Case, *, dry_run: bool) -> Any:
 
 
 def check(node: Any, case: Case, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Both say the same under every refusal, and without any the write does what the dry run said."""
+    """Assert that the dry run and the write agree under every refusal, and that otherwise only the write creates an edit."""
     clock = node.get("/v1/dump")["clock"]
     for code, refuse in REFUSALS.items():
-        if code == "log-full" and case.operation in TIDY:
+        if code == "log-full" and case.operation in ALLOWED_WITH_FULL_LOG:
             continue
         with monkeypatch.context() as patch:
             refuse(patch)
@@ -96,13 +96,13 @@ def check(node: Any, case: Case, monkeypatch: pytest.MonkeyPatch) -> None:
     assert node.get("/v1/dump")["clock"] != clock, f"{case}: nothing was written"
 
 
-def test_every_operation_with_a_dry_run_is_here() -> None:
+def test_every_operation_with_a_dry_run_is_covered() -> None:
     flagged = {f"{o.method} {o.path}" for o in OPERATIONS if QueryParam("dry_run", ParameterKind.FLAG) in o.query}
     assert flagged == {case.operation for case in CASES} | ON_THE_HOST | WITH_PEERS | WITH_PATHS | {"POST /v1/conflicts/{key:path}/resolve"}
 
 
 @pytest.mark.slow
-def test_a_dry_run_says_what_the_write_does(
+def test_a_dry_run_predicts_the_result_of_the_write(
     tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any, map_cell: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     settings = settings_in(tmp_path)

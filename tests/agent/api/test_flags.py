@@ -1,4 +1,4 @@
-"""The flags of every operation: what is true without a value, what is refused, and that nothing is written by mistake."""
+"""Boolean query flags of every operation: flags without a value, invalid values, and protection against accidental writes."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -33,9 +33,9 @@ BODIES: dict[str, Any] = {
     "RevertBody": {},
     "StorageBody": {"id": "new", "type": "multipath"},
 }
-"""A body for every operation with flags that takes one: it would change something."""
+"""For each operation with flags that takes a JSON body, a body that would change something."""
 TEXT = "overrides {\n\tno_path_retry 5\n}\n"
-"""The same for those that take text."""
+"""The equivalent body for operations that take text."""
 FLAGGED = [
     pytest.param(o, name, id=f"{o.method} {o.path} {name}") for o in OPERATIONS for name, kind in o.query if kind is ParameterKind.FLAG
 ]
@@ -47,7 +47,7 @@ VOLATILE = ("version", "reporters", "events", "next", "newest", "gap")
 def filled(
     tmp_path_factory: pytest.TempPathFactory, settings_in: Any, plant_edits: Any, live_node: Any, map_cell: Callable[..., Any]
 ) -> Iterator[Any]:
-    """A node with something to lose: another member, a LUN that lost a path, a storage, overrides."""
+    """Run a node with state to lose: another member, a LUN with a lost path, a storage and overrides."""
     settings = settings_in(tmp_path_factory.mktemp("filled"))
     init_cluster(settings, "n1", "san")
     plant_edits(settings, {"n2": {f"wwid/{WWID}": {"comment": "mine"}}})
@@ -59,7 +59,7 @@ def filled(
 
 
 def ask(node: Any, operation: Operation, query: str) -> Any:
-    """The answer to a request with this query, which must leave everything as it was."""
+    """Send a request with this query, assert that nothing has changed, and return the response."""
     before = stored(node)
     edit = before["edits"][0]["edit"]
     path = operation.path
@@ -73,7 +73,7 @@ def ask(node: Any, operation: Operation, query: str) -> Any:
 
 
 def stored(node: Any) -> dict[str, Any]:
-    """All edits: whatever a write stores is one."""
+    """Return the history, digests and clock. Every write is an edit, so any write changes them."""
     found: dict[str, Any] = node.get("/v1/history")
     return found | {"digests": (node.digest(), node.digest("/v1/overrides")), "clock": node.get("/v1/dump")["clock"]}
 
@@ -90,7 +90,7 @@ def test_a_flag_without_a_value_is_true(filled: Any, operation: Operation, name:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("operation", "name"), FLAGGED)
-def test_a_flag_is_true_or_false_and_said_once(filled: Any, operation: Operation, name: str) -> None:
+def test_a_flag_must_be_true_or_false_and_given_once(filled: Any, operation: Operation, name: str) -> None:
     for query in (f"{name}=maybe", f"{name}=%20", f"{name}=true&{name}=false", f"{name}=false&{name}"):
         answer = ask(filled, operation, query)
         assert answer.status == 400 and answer.json["code"] == "malformed", answer
@@ -115,7 +115,7 @@ def test_a_misspelt_dry_run_writes_nothing(filled: Any, operation: Operation) ->
     [("application/x-www-form-urlencoded", b"dry_run=true"), ("application/json", b'{"dry_run": true}')],
     ids=["form", "json"],
 )
-def test_a_flag_in_a_body_that_nobody_reads_writes_nothing(filled: Any, operation: Operation, kind: str, body: bytes) -> None:
+def test_a_flag_in_an_unread_body_writes_nothing(filled: Any, operation: Operation, kind: str, body: bytes) -> None:
     before = stored(filled)
     path = operation.path.replace("{wwid}", WWID).replace("{name}", "n2").replace("{id}", "san")
     of = "/v1/overrides" if "overrides" in path else "/v1/config"
@@ -126,7 +126,7 @@ def test_a_flag_in_a_body_that_nobody_reads_writes_nothing(filled: Any, operatio
     assert stored(filled) == before
 
 
-def test_a_reason_in_the_body_counts_where_the_address_takes_one(filled: Any) -> None:
+def test_a_reason_in_the_body_is_used_where_the_query_accepts_one(filled: Any) -> None:
     for name, body, query in (("one", {"reason": "sold"}, ""), ("two", {"reason": "bought"}, "?reason=sold")):
         assert filled.write("POST", "/v1/config/storages", {"id": name, "type": "multipath"}).status == 200
         answer = filled.write("DELETE", f"/v1/config/storages/{name}{query}", body)

@@ -1,4 +1,4 @@
-"""The matrix in brief, and what changed of it since a version; a LUN's paths; the word of the matrix in the stream of events."""
+"""The brief matrix and its changes since a version, the paths of a LUN, and matrix notifications in the event stream."""
 
 import json
 import socket
@@ -27,7 +27,7 @@ def allow(api: Any, wwid: str, **options: str) -> None:
     assert api.write("POST", "/v1/config/wwids", {"wwid": wwid, "options": options}).status == 200
 
 
-def test_brief_rows_say_what_the_lun_is(api: Any, map_cell: Any) -> None:
+def test_brief_rows_describe_the_lun(api: Any, map_cell: Any) -> None:
     allow(api, A, alias="vmpool")
     assert api.write("POST", "/v1/config/storages", {"id": "san", "type": "multipath"}).status == 200
     assert (
@@ -41,7 +41,7 @@ def test_brief_rows_say_what_the_lun_is(api: Any, map_cell: Any) -> None:
     assert api.get("/v1/matrix")["version"] == matrix(api)["version"]
 
 
-def test_only_what_changed_comes(api: Any, map_cell: Any) -> None:
+def test_only_changed_rows_are_returned(api: Any, map_cell: Any) -> None:
     allow(api, A)
     allow(api, B)
     api.observe(map_cell(A), map_cell(B))
@@ -55,7 +55,7 @@ def test_only_what_changed_comes(api: Any, map_cell: Any) -> None:
     assert set(luns(matrix(api, kind))) == {A} and {row["kind"] for row in matrix(api, kind)["resources"]} == {"multipath.map"}
 
 
-def test_what_the_configuration_says_is_a_change_too(api: Any, map_cell: Any) -> None:
+def test_a_configuration_change_counts_as_a_change(api: Any, map_cell: Any) -> None:
     allow(api, A)
     allow(api, B)
     api.observe(map_cell(A), map_cell(B))
@@ -66,7 +66,7 @@ def test_what_the_configuration_says_is_a_change_too(api: Any, map_cell: Any) ->
     assert B not in after or after[B] != luns(before)[B]
 
 
-def test_what_is_gone_is_told(api: Any, map_cell: Any) -> None:
+def test_removed_rows_are_reported(api: Any, map_cell: Any) -> None:
     allow(api, A)
     allow(api, B)
     api.observe(map_cell(A), map_cell(B))
@@ -81,7 +81,7 @@ def test_what_is_gone_is_told(api: Any, map_cell: Any) -> None:
     assert again["gone"] == [] and B in luns(again)
 
 
-def test_a_version_of_another_time_gives_the_whole(api: Any, map_cell: Any) -> None:
+def test_an_unrelated_version_returns_the_full_matrix(api: Any, map_cell: Any) -> None:
     allow(api, A)
     api.observe(map_cell(A))
     now = matrix(api)
@@ -92,12 +92,12 @@ def test_a_version_of_another_time_gives_the_whole(api: Any, map_cell: Any) -> N
 
 
 @pytest.mark.parametrize("version", ["", "x", "1", "1.", ".1", "-1.2", "1.2.3", "1.99999999999999999", "١.٢"])
-def test_what_is_no_version(api: Any, version: str) -> None:
+def test_a_malformed_version_is_refused(api: Any, version: str) -> None:
     assert api.ask("GET", f"/v1/matrix?changed_since={'%D9%A1.%D9%A2' if not version.isascii() else version}").json["code"] == "malformed"
 
 
 @pytest.mark.parametrize("query", ["state=failed", "node=n1", "resource=x", "limit=5", "cursor=eA=="])
-def test_what_goes_not_together(api: Any, query: str) -> None:
+def test_incompatible_parameters_are_refused(api: Any, query: str) -> None:
     answer = api.ask("GET", f"/v1/matrix?changed_since=1.1&{query}")
     assert answer.status == 400 and "changed_since" in answer.json["detail"]
 
@@ -115,7 +115,7 @@ def test_the_paths_of_a_lun(api: Any, map_cell: Any) -> None:
     assert api.ask("GET", "/v1/luns/nobody/paths").json["code"] == "not-found"
 
 
-def test_the_paths_of_a_subsystem_and_of_who_reported_nothing(api: Any, map_cell: Any) -> None:
+def test_the_paths_of_a_subsystem_and_of_a_node_without_a_report(api: Any, map_cell: Any) -> None:
     nqn = "nqn.2014-08.org.nvmexpress:uuid:x"
     detail = map_cell(A).detail
     api.observe(Cell(NVME_SUBSYSTEM, nqn, "healthy", (), detail, {}, 0.0))
@@ -127,13 +127,13 @@ def test_the_paths_of_a_subsystem_and_of_who_reported_nothing(api: Any, map_cell
 
 
 class Stream:
-    """A stream of events that is told of the matrix."""
+    """An event stream that includes matrix notifications."""
 
     def __init__(self, connection: socket.socket) -> None:
         self._file = connection.makefile()
 
     def matrix(self) -> str:
-        """The next word of the matrix."""
+        """Return the version in the next matrix notification."""
         for line in self._file:
             if line == "event: matrix\n":
                 return str(json.loads(next(self._file).removeprefix("data: "))["version"])
@@ -141,7 +141,7 @@ class Stream:
 
 
 @contextmanager
-def followed(api: Any, query: str = "?matrix=true") -> Iterator[Stream]:
+def open_stream(api: Any, query: str = "?matrix=true") -> Iterator[Stream]:
     with closing(socket.socket(socket.AF_UNIX)) as connection:
         connection.settimeout(10)
         connection.connect(str(api.settings.api.socket))
@@ -149,12 +149,12 @@ def followed(api: Any, query: str = "?matrix=true") -> Iterator[Stream]:
         stream = Stream(connection)
         yield stream
         stream._file.close()
-    wait_for("nobody follows", lambda: api.node.events.streams == 0)
+    wait_for("all streams are closed", lambda: api.node.events.streams == 0)
 
 
-def test_the_stream_tells_the_version_at_first_and_whenever_it_moves(api: Any, map_cell: Any) -> None:
+def test_the_stream_sends_the_version_initially_and_on_every_change(api: Any, map_cell: Any) -> None:
     allow(api, A)
-    with followed(api) as stream:
+    with open_stream(api) as stream:
         first = stream.matrix()
         assert first == matrix(api)["version"]
         api.observe(map_cell(A))
@@ -164,7 +164,7 @@ def test_the_stream_tells_the_version_at_first_and_whenever_it_moves(api: Any, m
         for usable in (1, 2, 1):
             api.observe(map_cell(A, "degraded" if usable == 1 else "healthy", usable=usable))
         last = stream.matrix()
-        wait_for("the last word is the present version", lambda: _catch_up(stream, last, api), 5)
+        wait_for("the last notification has the current version", lambda: _catch_up(stream, last, api), 5)
 
 
 def _catch_up(stream: Stream, last: str, api: Any) -> bool:
@@ -173,9 +173,9 @@ def _catch_up(stream: Stream, last: str, api: Any) -> bool:
     return True
 
 
-def test_who_does_not_ask_is_not_told(api: Any, map_cell: Any) -> None:
-    with followed(api, "") as stream:
-        wait_for("it follows", lambda: api.node.events.streams == 1)
+def test_matrix_notifications_are_sent_only_on_request(api: Any, map_cell: Any) -> None:
+    with open_stream(api, "") as stream:
+        wait_for("the stream is open", lambda: api.node.events.streams == 1)
         api.observe(map_cell(A))
         api.call(lambda: api.node.events.append("alarm", "end", code="test"))
         kinds = []
@@ -188,6 +188,6 @@ def test_who_does_not_ask_is_not_told(api: Any, map_cell: Any) -> None:
     assert api.ask("GET", "/v1/events?matrix=maybe").status == 400
 
 
-def test_who_am_i(api: Any) -> None:
+def test_whoami_describes_the_caller(api: Any) -> None:
     me = api.get("/v1/whoami")
     assert me["node"] == "n1" and me["cluster"] == "san" and me["may_write"] is True and me["session"] is None and me["version"]

@@ -1,4 +1,4 @@
-"""What every operation does with a request that is wrong: the status, the problem document, and nothing changed."""
+"""Invalid requests to every operation: the status, the problem document, and the absence of side effects."""
 
 import json
 import socket
@@ -16,7 +16,7 @@ WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 
 
 def problem(answer: Any, status: int, code: str) -> Any:
-    """The problem document of an answer, its form checked."""
+    """Check the format of a response's problem document and return it."""
     assert answer.status == status, answer
     assert answer.headers["content-type"] == "application/problem+json"
     body = answer.json
@@ -27,7 +27,7 @@ def problem(answer: Any, status: int, code: str) -> Any:
 
 
 def address(operation: Operation) -> str:
-    """An address of the operation, with something for every part of its path."""
+    """Return a URL of the operation with a sample value for every path parameter."""
     path = operation.path
     for part, value in (("{wwid}", WWID), ("{id}", "san"), ("{name}", "n1"), ("{key:path}", "defaults"), ("{edit}", "00" * 16 + ":1")):
         path = path.replace(part, value)
@@ -35,7 +35,7 @@ def address(operation: Operation) -> str:
 
 
 def raw(node: Any, data: bytes) -> bytes:
-    """Bytes as they are, and the first of what comes back."""
+    """Send raw bytes and return the raw response."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(10)
         connection.connect(str(node.settings.api.socket))
@@ -52,7 +52,7 @@ WITH_BODY = [o for o in OPERATIONS if o.body is not None]
 READS = [o for o in OPERATIONS if o.method == "GET"]
 
 
-def named(operation: Operation) -> str:
+def operation_id(operation: Operation) -> str:
     return f"{operation.method} {operation.path}"
 
 
@@ -64,8 +64,8 @@ def test_unknown_addresses_and_methods(lone: Any) -> None:
     assert set(answer.headers["allow"].split(", ")) == {"GET", "HEAD"}
 
 
-@pytest.mark.parametrize("operation", GUARDED, ids=named)
-def test_a_write_needs_the_digest_it_was_made_from(api: Any, operation: Operation) -> None:
+@pytest.mark.parametrize("operation", GUARDED, ids=operation_id)
+def test_a_write_requires_the_digest_it_is_based_on(api: Any, operation: Operation) -> None:
     before = api.digest()
     path = address(operation)
     problem(api.ask(operation.method, path, {}), 428, "digest-required")
@@ -74,7 +74,7 @@ def test_a_write_needs_the_digest_it_was_made_from(api: Any, operation: Operatio
     assert api.digest() == before
 
 
-@pytest.mark.parametrize("operation", WITH_BODY, ids=named)
+@pytest.mark.parametrize("operation", WITH_BODY, ids=operation_id)
 @pytest.mark.parametrize(
     ("body", "told"),
     [
@@ -100,7 +100,7 @@ def test_a_write_needs_the_digest_it_was_made_from(api: Any, operation: Operatio
         "binary",
     ],
 )
-def test_a_malformed_body_is_told_where(api: Any, operation: Operation, body: bytes, told: str) -> None:
+def test_a_malformed_body_is_reported_with_its_location(api: Any, operation: Operation, body: bytes, told: str) -> None:
     before = api.digest()
     api.client.request(operation.method, address(operation), body, {"content-type": "application/json", "if-match": before})
     response = api.client.getresponse()
@@ -129,7 +129,7 @@ def test_a_wrong_field_is_named(api: Any, method: str, path: str, body: Any, fie
     assert field in found["detail"], found
 
 
-@pytest.mark.parametrize("operation", OPERATIONS, ids=named)
+@pytest.mark.parametrize("operation", OPERATIONS, ids=operation_id)
 def test_an_unknown_query_parameter_is_refused(api: Any, operation: Operation) -> None:
     before = api.digest()
     found = problem(api.ask(operation.method, f"{address(operation)}?dryrun=true", None, {"if-match": before}), 400, "malformed")
@@ -137,7 +137,7 @@ def test_an_unknown_query_parameter_is_refused(api: Any, operation: Operation) -
     assert api.digest() == before
 
 
-@pytest.mark.parametrize("operation", [o for o in OPERATIONS if o.body is not None or (o.text and o.method != "GET")], ids=named)
+@pytest.mark.parametrize("operation", [o for o in OPERATIONS if o.body is not None or (o.text and o.method != "GET")], ids=operation_id)
 def test_other_content_types_are_refused(api: Any, operation: Operation) -> None:
     for kind in ("application/x-www-form-urlencoded", "text/html", "application/yaml"):
         headers = {"content-type": kind, "if-match": api.digest()}
@@ -146,7 +146,7 @@ def test_other_content_types_are_refused(api: Any, operation: Operation) -> None
         assert response.status == 415 and json.loads(response.read())["code"] == "unsupported-type"
 
 
-def test_json_is_no_overrides(api: Any) -> None:
+def test_json_is_not_accepted_as_overrides(api: Any) -> None:
     problem(api.write("PUT", "/v1/overrides", {"text": "x"}, of="/v1/overrides"), 415, "unsupported-type")
 
 
@@ -177,7 +177,7 @@ def test_a_document_that_is_too_large_is_refused(api: Any) -> None:
     assert api.get("/v1/config")["sections"] == []
 
 
-def test_what_is_no_http_is_answered_and_ends(lone: Any) -> None:
+def test_non_http_input_gets_a_response_and_is_disconnected(lone: Any) -> None:
     for data in (b"\x00\xff" * 100, b"GET\r\n\r\n", b"GET / HTTP/9.9\r\n\r\n", b"POST / HTTP/1.1\r\nContent-Length: -4\r\n\r\n"):
         assert raw(lone, data).startswith((b"HTTP/1.1 4", b"HTTP/1.1 505")), data
     assert lone.ask("GET", "/healthz").status == 200
@@ -199,7 +199,7 @@ def test_what_is_no_http_is_answered_and_ends(lone: Any) -> None:
             "/v1/storages/{id}/volumes",
         )
     ],
-    ids=named,
+    ids=operation_id,
 )
 def test_head_is_get_without_a_body(lone: Any, operation: Operation) -> None:
     path = address(operation)
@@ -213,7 +213,7 @@ def test_head_is_get_without_a_body(lone: Any, operation: Operation) -> None:
     [b"", b"GET /healthz HT", b"PUT /v1/overrides HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 100\r\n\r\nabc"],
     ids=["nothing", "half a head", "half a body"],
 )
-def test_a_client_that_never_finishes_its_request_is_shown_out(lone: Any, monkeypatch: pytest.MonkeyPatch, start: bytes) -> None:
+def test_a_client_that_never_finishes_its_request_is_disconnected(lone: Any, monkeypatch: pytest.MonkeyPatch, start: bytes) -> None:
     monkeypatch.setattr(lone.server.config, "timeout_keep_alive", 0.2)
     monkeypatch.setattr("agent.api.timeouts.HEAD_TIMEOUT_SECONDS", 0.2)
     head = start.replace(b"\r\n\r\n", f"\r\nIf-Match: {lone.digest('/v1/overrides')}\r\n\r\n".encode())
@@ -226,7 +226,7 @@ def test_a_client_that_never_finishes_its_request_is_shown_out(lone: Any, monkey
     assert lone.get("/v1/overrides")["text"] == ""
 
 
-def test_a_later_head_must_be_whole_in_time_too(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_later_request_head_times_out_too(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(10)
         connection.connect(str(lone.settings.api.socket))
@@ -242,18 +242,18 @@ def test_every_code_has_a_meaning() -> None:
 
 
 @pytest.mark.parametrize("reason", ["K%C3%B6ln%201%2B1", "K%F6ln+1%2B1"], ids=["UTF-8", "Windows-1252"])
-def test_a_reason_in_the_address_is_read_as_it_was_meant(api: Any, reason: str) -> None:
+def test_a_reason_in_the_url_is_decoded_correctly(api: Any, reason: str) -> None:
     answer = api.write("PUT", f"/v1/config?reason={reason}", "defaults: global\n\tcomment x\n")
     assert answer.status == 200, answer
     assert api.get(f"/v1/history/{answer.json['edit']}")["reason"] == "Köln 1+1"
 
 
-def test_what_is_not_utf8_in_an_address_is_refused_but_in_a_reason(api: Any) -> None:
+def test_invalid_utf8_in_a_url_is_refused_except_in_a_reason(api: Any) -> None:
     found = problem(api.ask("GET", "/v1/history?key=K%F6ln"), 400, "malformed")
     assert found["detail"] == "query parameter 'key': 'K\\xf6ln' is not UTF-8"
 
 
-def test_a_mark_before_json_means_nothing(api: Any) -> None:
+def test_a_byte_order_mark_before_json_is_ignored(api: Any) -> None:
     headers = {"content-type": "application/json", "if-match": api.digest()}
     api.client.request("PATCH", "/v1/config/defaults", b'\xef\xbb\xbf{"set": {"comment": "marked"}}', headers)
     response = api.client.getresponse()

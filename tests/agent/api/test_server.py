@@ -1,4 +1,4 @@
-"""The local socket: who gets it, with which mode, and what is in the way."""
+"""Binding the local socket: its ownership and mode, and existing files at its path."""
 
 import os
 import socket
@@ -21,7 +21,7 @@ def refusal(path: Path) -> UnavailableError:
 
 
 @pytest.mark.parametrize("mode", [0o600, 0o660, 0o666])
-def test_it_has_its_mode_from_the_first_moment(tmp_path: Path, mode: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_socket_is_created_with_its_final_mode(tmp_path: Path, mode: int, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "new" / "api.sock"
     seen = []
     chmod = Path.chmod
@@ -39,14 +39,14 @@ def test_a_dead_socket_is_replaced(tmp_path: Path) -> None:
         client.connect(str(path))
 
 
-def test_a_living_one_is_not(tmp_path: Path) -> None:
+def test_a_live_socket_is_not_replaced(tmp_path: Path) -> None:
     path = tmp_path / "api.sock"
     with bind_socket(ApiSettings(socket=path)), socket.socket(socket.AF_UNIX) as client:
         assert refusal(path).code == "socket-in-use"
         client.connect(str(path))
 
 
-def test_one_that_is_too_busy_to_accept_is_in_use_too(tmp_path: Path) -> None:
+def test_a_socket_that_is_too_busy_to_accept_counts_as_in_use(tmp_path: Path) -> None:
     path = tmp_path / "api.sock"
     with socket.socket(socket.AF_UNIX) as busy:
         busy.bind(str(path))
@@ -63,20 +63,20 @@ def test_one_that_is_too_busy_to_accept_is_in_use_too(tmp_path: Path) -> None:
     assert path.exists()
 
 
-def test_what_is_no_socket_is_left_alone(tmp_path: Path) -> None:
+def test_a_file_that_is_not_a_socket_is_not_replaced(tmp_path: Path) -> None:
     path = tmp_path / "api.sock"
     path.write_text("mine")
     assert refusal(path).code == "socket-failed"
     assert path.read_text() == "mine"
 
 
-def test_a_directory_that_cannot_be_is_told(tmp_path: Path) -> None:
+def test_a_directory_that_cannot_be_created_is_reported(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     fault = refusal(tmp_path / "file" / "api.sock")
     assert fault.code == "socket-failed" and f"{tmp_path / 'file'}: File exists" in fault.message
 
 
-def test_the_umask_is_as_before(tmp_path: Path) -> None:
+def test_the_umask_is_restored(tmp_path: Path) -> None:
     before = os.umask(0o022)
     try:
         with bind_socket(ApiSettings(socket=tmp_path / "api.sock")):

@@ -1,4 +1,4 @@
-"""The moment after a start: who waits for missed edits, and for how long."""
+"""The startup gate: which requests wait for missed edits after a start, and for how long."""
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
@@ -20,7 +20,7 @@ A = "3624a9370e92ace0b12e941bf000cb4d5"
 
 @pytest.mark.anyio
 @pytest.mark.parametrize("end", [{"caught_up": True}, {"now": 2.0}])
-async def test_it_ends_once_and_for_all(end: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_gate_opens_permanently(end: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(startup_gate, "MAX_CATCH_UP_SECONDS", 2)
     state: dict[str, Any] = {"caught_up": False, "now": 0.0}
     start = StartupGate(lambda: state["caught_up"], lambda: state["now"])

@@ -1,4 +1,4 @@
-"""Whatever the decoder refuses, the place and the cause are told."""
+"""Validation errors of request bodies, which must give the location and the cause."""
 
 import json
 
@@ -39,12 +39,12 @@ VALUES = st.recursive(
         (LevelBody, {"level": 0}, "level: 0, expected at least 1"),
     ],
 )
-def test_a_fault_names_its_place(kind, body, told):
+def test_an_error_names_its_location(kind, body, told):
     assert describe_body_error(json.dumps(body).encode(), kind).startswith(told)
 
 
 @given(kind=st.sampled_from(KINDS), data=VALUES.map(lambda value: json.dumps(value).encode()) | st.binary(max_size=20))
-def test_whatever_the_decoder_refuses_has_a_cause_on_one_line(kind, data):
+def test_every_decoder_error_has_a_one_line_cause(kind, data):
     try:
         msgspec.json.decode(data, type=kind)
     except (msgspec.MsgspecError, UnicodeDecodeError):

@@ -1,4 +1,4 @@
-"""A node with a host, for the operations that show it."""
+"""Fixtures for the operations that report on a host and its LUNs."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -28,7 +28,7 @@ target_wwpn = "0x50014380242b0201"
 
 @pytest.fixture(scope="module")
 def hosted(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
-    """A node with a simulated host that sees one LUN by two paths, allow-listed and applied."""
+    """Run a node whose simulated host sees one LUN through two paths. The LUN is allow-listed and applied."""
     settings = settings_in(tmp_path_factory.mktemp("hosted"))
     init_cluster(settings, "n1", "san")
     with live_node(settings, luns=LUNS) as node:
@@ -46,7 +46,7 @@ def hosted(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in
 
 @pytest.fixture
 def shown(api: Any, map_cell: Any) -> Any:
-    """Five LUNs in three states, one of them with an alias."""
+    """Return a node that reports five LUNs in three states, one of them with an alias."""
     wwids = [f"3624a9370e92ace0b12e941bf0000000{n}" for n in range(5)]
     api.write("POST", "/v1/config/wwids", {"wwid": wwids[0], "options": {"alias": "first"}})
     api.observe(

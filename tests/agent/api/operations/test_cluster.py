@@ -1,4 +1,4 @@
-"""What the API says of the cluster: status, nodes, storages, apply, traces."""
+"""Cluster operations of the API: status, nodes, storages, apply and traces."""
 
 import re
 import time
@@ -18,16 +18,19 @@ TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 DIGEST = re.compile(r"[0-9a-f]{64}")
 
 
-def fits(value: Any, form: Any, place: str = "$") -> None:
-    """Assert that a JSON value has a form: a type, a tuple of alternatives, a pattern, a set of words, [form], or exactly these keys."""
+def assert_matches(value: Any, form: Any, place: str = "$") -> None:
+    """Assert that a JSON value matches a schema.
+
+    A schema is a type, a tuple of alternatives, a pattern, a set of values, `[schema]`, or a dict with exactly the expected keys.
+    """
     if isinstance(form, tuple):
-        faults = []
+        errors = []
         for each in form:
             try:
-                return fits(value, each, place)
-            except AssertionError as fault:
-                faults.append(str(fault))
-        raise AssertionError("; ".join(faults))
+                return assert_matches(value, each, place)
+            except AssertionError as error:
+                errors.append(str(error))
+        raise AssertionError("; ".join(errors))
     if form is None or (isinstance(form, str | int) and not isinstance(form, bool)):
         assert value == form and type(value) is type(form), f"{place}: {value!r} is not {form!r}"
     elif isinstance(form, type):
@@ -39,20 +42,20 @@ def fits(value: Any, form: Any, place: str = "$") -> None:
     elif isinstance(form, list):
         assert isinstance(value, list), f"{place}: {value!r} is no list"
         for number, item in enumerate(value):
-            fits(item, form[0], f"{place}[{number}]")
-    elif isinstance(form, Each):
+            assert_matches(item, form[0], f"{place}[{number}]")
+    elif isinstance(form, DictOf):
         assert isinstance(value, dict), f"{place}: {value!r} is no object"
         for name, item in value.items():
-            fits(item, form.form, f"{place}.{name}")
+            assert_matches(item, form.form, f"{place}.{name}")
     else:
         assert isinstance(value, dict) and value.keys() == form.keys(), f"{place}: keys {sorted(value)}, not {sorted(form)}"
         for name, each in form.items():
-            fits(value[name], each, f"{place}.{name}")
+            assert_matches(value[name], each, f"{place}.{name}")
     return None
 
 
-class Each:
-    """An object whose values, under any name, all have one form."""
+class DictOf:
+    """A schema for an object with arbitrary keys whose values all match one schema."""
 
     def __init__(self, form: Any) -> None:
         self.form = form
@@ -119,7 +122,7 @@ STATUS = {
             "expected_nodes": [str],
             "expected_source": {"explicit", "storage-chain", "fallback", "inferred", "none"},
             "consumers": [{"storage": str, "type": str, "via": str}],
-            "nodes": Each((CELL, CELL | {"last": {"state": str, "reasons": [str]}})),
+            "nodes": DictOf((CELL, CELL | {"last": {"state": str, "reasons": [str]}})),
         }
     ],
     "nodes": [
@@ -140,7 +143,7 @@ STATUS = {
                 "errors": [ERROR],
                 "notes": [ERROR],
             },
-            "cells": Each(int),
+            "cells": DictOf(int),
             "notes": [str],
         }
     ],
@@ -152,7 +155,7 @@ STATUS = {
 
 def test_the_status_document_has_its_schema(hosted: Any) -> None:
     document = hosted.get("/v1/status")
-    fits(document, STATUS)
+    assert_matches(document, STATUS)
     assert (document["node"], document["cluster"], document["cluster_state"]) == ("n1", "san", "healthy")
     [lun] = document["luns"]
     assert (lun["wwid"], lun["alias"], lun["vendor"], lun["product"], lun["size_bytes"]) == (A, "vmpool-a", "PURE", "FlashArray", 2**30)
@@ -165,8 +168,8 @@ def test_the_status_document_has_its_schema(hosted: Any) -> None:
     assert node["apply"]["desired"] == node["apply"]["applied"]
 
 
-def test_the_schema_holds_for_an_empty_node_and_for_one_that_is_in_trouble(api: Any, map_cell: Any) -> None:
-    fits(api.get("/v1/status"), STATUS)
+def test_the_schema_fits_an_empty_node_and_a_node_with_problems(api: Any, map_cell: Any) -> None:
+    assert_matches(api.get("/v1/status"), STATUS)
     assert api.get("/v1/status")["cluster_state"] == "unused"
     error = {"code": "write-failed", "message": "m", "hint": "h", "since": "2026-07-03T12:46:00Z", "count": 3}
     apply = {"state": "failed", "desired": "a" * 64, "applied": "", "at": None, "errors": [error], "notes": []}
@@ -177,7 +180,7 @@ def test_the_schema_holds_for_an_empty_node_and_for_one_that_is_in_trouble(api: 
         Cell(NODE_FACTS, "node", "unknown", ("module-missing",), {"daemon": "down", "tools_version": None, "notes": ["module-missing"]}),
     )
     document = api.get("/v1/status")
-    fits(document, STATUS)
+    assert_matches(document, STATUS)
     assert [lun["nodes"]["n1"]["state"] for lun in document["luns"]] == ["unknown", "degraded"]
     assert document["nodes"][0]["apply"]["errors"] == [error | {"severity": "error"}] and document["nodes"][0]["notes"] == [
         "module-missing"
@@ -189,8 +192,8 @@ NONSENSE = [None, True, 7, -1.5, 1e300, "text", "", [], [1, None, {}], {}, {"x":
 
 
 @pytest.mark.parametrize("nonsense", NONSENSE, ids=repr)
-def test_a_cell_that_makes_no_sense_spoils_nothing(api: Any, nonsense: Any) -> None:
-    """Cells come from other nodes, and not all of these mean well."""
+def test_a_malformed_cell_breaks_nothing(api: Any, nonsense: Any) -> None:
+    """Cells come from other nodes, which may be malicious."""
     of_map = (
         "alias",
         "vendor",
@@ -219,9 +222,9 @@ def test_a_cell_that_makes_no_sense_spoils_nothing(api: Any, nonsense: Any) -> N
         "apply": STATUS["nodes"][0]["apply"] | dict.fromkeys(("state", "desired", "applied", "at"), (str, None)),
     }
     words["apply"] |= {name: [{**ERROR, "since": str}] for name in ("errors", "notes")}
-    fits(document["nodes"], [words])
+    assert_matches(document["nodes"], [words])
     lun = STATUS["luns"][0] | {"nodes": {"n1": CELL | {"redundancy": str, "queueing": str, "paths": PATHS | {"expected_source": str}}}}
-    fits(document["luns"], [lun])
+    assert_matches(document["luns"], [lun])
     for path in ("/v1/matrix", f"/v1/luns/{A}", "/v1/luns/scan", "/v1/nodes", "/v1/nodes/n1/maps", "/v1/apply", "/v1/storages", "/v1/dump"):
         assert api.ask("GET", path).status == 200, path
     answer = api.ask("POST", f"/v1/luns/{A}/accept?dry_run=true", {"nodes": ["n1"]})
@@ -231,7 +234,7 @@ def test_a_cell_that_makes_no_sense_spoils_nothing(api: Any, nonsense: Any) -> N
 def test_alarms_show_as_problems(api: Any) -> None:
     api.call(lambda: api.node.alarms.raise_alarm(Finding("diverged", "n1 and n2 differ")))
     problems = api.get("/v1/status")["config"]["problems"]
-    fits(problems, [PROBLEM])
+    assert_matches(problems, [PROBLEM])
     assert any(p["code"] == "diverged" and "n1 and n2 differ" in p["message"] for p in problems)
 
 
@@ -239,13 +242,13 @@ def test_the_matrix_has_a_row_for_every_resource(shown: Any) -> None:
     document = shown.get("/v1/matrix")
     assert document.keys() == {"version", "kinds", "next", "reporters", "resources"}
     assert document["next"] is None and "multipath.map" in document["kinds"]
-    fits(document["reporters"], {"n1": {"state": "fresh", "age_seconds": NUMBER}})
+    assert_matches(document["reporters"], {"n1": {"state": "fresh", "age_seconds": NUMBER}})
     rows = [row for row in document["resources"] if row["kind"] == "multipath.map"]
     assert [row["id"] for row in rows] == shown.wwids
     assert [row["state"] for row in rows] == ["healthy", "healthy", "healthy", "degraded", "failed"]
     for row in rows:
         assert row.keys() == {"kind", "id", "state", "nodes"}
-        fits(row["nodes"], {"n1": {name: form for name, form in CELL.items() if name != "age_seconds"}})
+        assert_matches(row["nodes"], {"n1": {name: form for name, form in CELL.items() if name != "age_seconds"}})
 
 
 # -- nodes ------------------------------------------------------------------------------------------------------------
@@ -253,7 +256,7 @@ def test_the_matrix_has_a_row_for_every_resource(shown: Any) -> None:
 
 def test_nodes_are_those_of_the_status(hosted: Any) -> None:
     [node] = hosted.get("/v1/nodes")["nodes"]
-    fits(node, STATUS["nodes"][0])
+    assert_matches(node, STATUS["nodes"][0])
     assert hosted.get("/v1/nodes/n1").keys() == node.keys()
     for path in ("/v1/nodes/n9", "/v1/nodes/n9/maps"):
         answer = hosted.ask("GET", path)
@@ -271,7 +274,7 @@ def test_a_nodes_maps_show_groups_and_paths(hosted: Any) -> None:
 
 
 @pytest.mark.parametrize("reporter", [Freshness.STALE, Freshness.SUSPECT, Freshness.OFFLINE])
-def test_the_maps_of_a_node_that_is_not_heard_are_unknown(api: Any, map_cell: Any, monkeypatch: Any, reporter: Freshness) -> None:
+def test_the_maps_of_an_unreachable_node_are_unknown(api: Any, map_cell: Any, monkeypatch: Any, reporter: Freshness) -> None:
     api.write("POST", "/v1/config/wwids", {"wwid": A})
     cell = map_cell(A, "degraded", usable=1, reasons=("path-lost",))
     api.observe(Cell(cell.kind, A, "degraded", ("path-lost",), {**cell.detail, "flags": ["single-failure-domain"]}))
@@ -284,13 +287,13 @@ def test_the_maps_of_a_node_that_is_not_heard_are_unknown(api: Any, map_cell: An
     assert document["reporter"] == reporter.value
     assert (found["state"], found["reasons"]) == ("unknown", [f"reporter-{reporter.value}"])
     assert found["last"] == {"state": "degraded", "reasons": ["path-lost"]}
-    assert found["paths"] == known["paths"] and found["path_groups"] == known["path_groups"], "what was known last is told with it"
+    assert found["paths"] == known["paths"] and found["path_groups"] == known["path_groups"], "the last known state is included"
 
 
 # -- storages, render, apply ------------------------------------------------------------------------------------------
 
 
-def test_storages_show_what_they_stand_on(hosted: Any) -> None:
+def test_storages_show_their_dependencies(hosted: Any) -> None:
     document = hosted.get("/v1/storages")
     assert document["digest"] == hosted.digest().strip('"')
     lvm = {s["id"]: s for s in document["storages"]}["san-lvm"]
@@ -309,7 +312,7 @@ def test_storages_show_what_they_stand_on(hosted: Any) -> None:
     }
 
 
-def test_render_shows_what_is_written(hosted: Any) -> None:
+def test_render_shows_the_written_files(hosted: Any) -> None:
     shown = hosted.get("/v1/render")
     main = (hosted.settings.multipath.etc_dir / "conf.d" / "90-pathmesh.conf").read_text()
     assert shown["files"] == {"90-pathmesh.conf": main} and shown["diff"] == "" and shown["skipped"] == []
@@ -326,21 +329,21 @@ def test_render_shows_no_header_that_an_apply_would_not_write(hosted: Any) -> No
     assert shown["files"] == before and shown["diff"] == ""
 
 
-def test_applying_again_answers_when_it_is_done(hosted: Any) -> None:
+def test_a_manual_apply_responds_when_it_is_done(hosted: Any) -> None:
     conf = hosted.settings.multipath.etc_dir / "conf.d" / "90-pathmesh.conf"
     conf.unlink()
     answer = hosted.ask("POST", "/v1/apply")
     assert answer.status == 200 and conf.exists(), answer
     assert answer.json["apply"].keys() == STATUS["nodes"][0]["apply"].keys()
-    wait_for("it says so", lambda: hosted.get("/v1/apply")["apply"]["state"] == "in-sync")
+    wait_for("the state is reported", lambda: hosted.get("/v1/apply")["apply"]["state"] == "in-sync")
 
 
-# -- the rest ---------------------------------------------------------------------------------------------------------
+# -- other operations --------------------------------------------------------------------------------------------------
 
 
 def test_the_dump_has_everything(hosted: Any) -> None:
     document = hosted.get("/v1/dump")
-    fits(document["status"], STATUS)
+    assert_matches(document["status"], STATUS)
     assert document["config"] == hosted.ask("GET", "/v1/config", headers={"accept": "text/plain"}).body.decode()
     assert {"overrides", "acks", "members", "conflicts", "clock", "state_hash", "counters"} <= document.keys()
     assert sum(document["clock"].values()) == document["status"]["config"]["edits"]
@@ -367,7 +370,7 @@ def test_health_and_readiness(lone: Any) -> None:
     assert answer.status == 200 and answer.json["ready"] is True and answer.json["node"] == "n1" and answer.digest == lone.digest()
 
 
-def test_a_node_that_knows_no_membership_of_its_own_is_not_ready(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_without_its_own_membership_record_is_not_ready(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     engine = lone.node.runner.engine
     monkeypatch.delitem(engine.replica.registry.by_name, "n1")
     answer = lone.ask("GET", "/readyz")
@@ -378,7 +381,7 @@ def test_a_node_that_knows_no_membership_of_its_own_is_not_ready(lone: Any, monk
     assert lone.ask("GET", "/readyz").json["code"] == "name-taken"
 
 
-def test_a_write_that_the_disk_refuses_is_told_and_not_kept(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_disk_error_is_reported_and_the_write_is_discarded(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     async def refuse(_: Any) -> None:
         raise UnavailableError("/var/lib/pathmesh/pathmesh.db: the disk is full", code="disk-full")
 
@@ -391,7 +394,7 @@ def test_a_write_that_the_disk_refuses_is_told_and_not_kept(api: Any, monkeypatc
     assert api.write("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 5}}).status == 200
 
 
-def test_a_fault_of_the_program_is_answered_without_its_traceback(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_internal_error_is_answered_without_its_traceback(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lone.node.members, "describe", lambda: 1 / 0)
     answer = lone.ask("GET", "/v1/members")
     assert answer.status == 500 and answer.json["code"] == "internal"

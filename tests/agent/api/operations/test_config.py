@@ -1,4 +1,4 @@
-"""The configuration through the API: sections, whole documents, edits of several sections, overrides."""
+"""Configuration operations of the API: sections, whole documents, multi-section edits and overrides."""
 
 from typing import Any
 
@@ -76,7 +76,7 @@ def test_a_storage_is_added_changed_and_removed(api: Any) -> None:
 # -- digests and dry runs ---------------------------------------------------------------------------------------------
 
 
-def test_a_stale_digest_is_refused_with_the_present_one(api: Any) -> None:
+def test_a_stale_digest_is_refused_with_the_current_one(api: Any) -> None:
     old = api.digest()
     written(api.write("POST", "/v1/config/wwids", {"wwid": WWID}))
     now = api.digest()
@@ -141,7 +141,7 @@ def test_a_dry_run_shows_and_changes_nothing(api: Any, method: str, path: str, b
 # -- validity ---------------------------------------------------------------------------------------------------------
 
 
-def test_a_refused_edit_lists_all_that_is_wrong(api: Any) -> None:
+def test_a_refused_edit_lists_all_problems(api: Any) -> None:
     before = api.digest()
     options = {"alias": "bad alias", "no-path-retry": "sometimes", "no-such-option": "1", "min-paths": "-3"}
     found = refused(
@@ -162,7 +162,7 @@ def test_an_unknown_option_comes_with_the_nearest_name(api: Any) -> None:
     assert "polling-interval" in found["problems"][0]["hint"]
 
 
-def test_what_no_wwid_can_be_comes_with_the_reason(api: Any) -> None:
+def test_an_invalid_wwid_is_refused_with_the_reason(api: Any) -> None:
     found = refused(api.write("POST", "/v1/config/wwids", {"wwid": WWID[1:-1]}), 422, "bad-wwid")
     assert "32 digits; this has 31" in found["detail"]
 
@@ -173,7 +173,7 @@ def test_two_luns_with_one_alias_are_refused(api: Any) -> None:
     assert OTHER in found["detail"]
 
 
-def test_nothing_to_change_makes_no_edit(api: Any) -> None:
+def test_a_write_without_changes_creates_no_edit(api: Any) -> None:
     written(api.write("POST", "/v1/config/wwids", {"wwid": WWID, "options": {"alias": "a"}}))
     body = written(api.write("PATCH", f"/v1/config/wwids/{WWID}", {"set": {"alias": "a"}}))
     assert body["edit"] is None and body["changed"] == [] and body["diff"] == "" and not body["dry_run"]
@@ -213,7 +213,7 @@ def test_several_sections_change_in_one_edit(api: Any) -> None:
         ({"key": "storage/floppy", "set": {"type": "floppy"}}, 422, "unknown-storage-type"),
     ],
 )
-def test_all_sections_or_none(api: Any, bad: dict[str, Any], status: int, code: str | None) -> None:
+def test_a_multi_section_edit_is_atomic(api: Any, bad: dict[str, Any], status: int, code: str | None) -> None:
     good = {"key": f"wwid/{WWID}", "set": {"alias": "a"}}
     answer = api.write("POST", "/v1/config/edits", {"changes": [good, bad]})
     refused(answer, status, code or answer.json["code"])
@@ -236,7 +236,7 @@ def filled(api: Any) -> Any:
     return api
 
 
-def test_what_is_read_can_be_written_back_and_changes_nothing(filled: Any) -> None:
+def test_writing_back_the_document_changes_nothing(filled: Any) -> None:
     before = filled.digest()
     text = filled.ask("GET", "/v1/config", headers=TEXT)
     assert text.headers["content-type"].startswith("text/plain") and text.digest == before
@@ -275,7 +275,7 @@ def test_replacing_the_document_is_one_edit(filled: Any) -> None:
         (f"wwid: {WWID}\n\nwwid: {WWID}\n", "line 3"),
     ],
 )
-def test_malformed_text_is_told_by_its_line(filled: Any, text: str, line: str) -> None:
+def test_malformed_text_is_reported_with_its_line(filled: Any, text: str, line: str) -> None:
     before = filled.digest()
     answer = filled.write("PUT", "/v1/config", text)
     assert answer.status in (400, 422) and line in answer.json["detail"], answer
@@ -310,7 +310,7 @@ def test_a_section_twice_in_json_is_refused(api: Any) -> None:
 # -- overrides --------------------------------------------------------------------------------------------------------
 
 
-def test_overrides_are_kept_byte_for_byte(api: Any) -> None:
+def test_overrides_are_stored_byte_for_byte(api: Any) -> None:
     text = '# ours\ndevices {\n\tdevice {\n\t\tvendor "ACME"\n\t\tproduct ".*"\n\t\tno_path_retry 5\n\t}\n}\n'
     body = written(api.write("PUT", "/v1/overrides?reason=array", text, of="/v1/overrides"))
     assert body["changed"] == ["overrides"] and body["overrides_digest"] == text_digest(text)
@@ -329,13 +329,13 @@ def test_overrides_are_checked_without_being_written(api: Any) -> None:
     assert api.get("/v1/overrides")["text"] == ""
 
 
-def test_overrides_that_cannot_be_are_refused(api: Any) -> None:
+def test_invalid_overrides_are_refused(api: Any) -> None:
     answer = api.write("PUT", "/v1/overrides", "devices {\n", of="/v1/overrides")
     assert answer.status == 422 and answer.json["problems"][0]["key"] == "overrides", answer
     assert api.get("/v1/overrides")["text"] == ""
 
 
-# -- problems and the node's own disk ---------------------------------------------------------------------------------
+# -- problem reports ---------------------------------------------------------------------------------------------------
 
 
 def test_reads_show_the_problems_of_the_document(api: Any) -> None:
@@ -348,13 +348,13 @@ def test_reads_show_the_problems_of_the_document(api: Any) -> None:
     assert api.get("/v1/status")["config"]["problems"] == document["problems"]
 
 
-def test_all_that_is_wrong_with_a_text_is_told_with_its_lines(api: Any) -> None:
+def test_all_errors_in_a_text_are_reported_with_their_lines(api: Any) -> None:
     answer = api.write("PUT", "/v1/config", "\tcomment x\nwwid 3600\n\talias data1\n")
     assert answer.status == 422 and answer.json["code"] == "invalid-text" and answer.json["detail"].endswith("(and 2 more)")
     assert [(problem["line"], problem["severity"]) for problem in answer.json["problems"]] == [(1, "error"), (2, "error"), (3, "error")]
 
 
-def test_a_text_of_another_kind_names_the_command_that_takes_it(api: Any) -> None:
+def test_a_text_in_another_format_names_the_command_that_accepts_it(api: Any) -> None:
     conf, ours = "defaults {\n\tpolling_interval 7\n}\n", f"wwid: {WWID}\n\talias a\n"
     proxmox = "dir: local\n\tpath /var/lib/vz\n\nlvm: san-vg\n\tvgname vg_a\n\tsaferemove 1\n"
     for path, text, kind in (
@@ -366,7 +366,7 @@ def test_a_text_of_another_kind_names_the_command_that_takes_it(api: Any) -> Non
         assert answer.status in (400, 422) and answer.json["hint"] == f"this is {kind}: take it over with `pathmesh config import FILE`"
 
 
-def test_bad_values_are_told_with_faults_of_the_form(api: Any) -> None:
+def test_invalid_values_are_reported_together_with_syntax_errors(api: Any) -> None:
     text = "defaults: global\n\tpolling_interval often\n\tprio ALUA\n\twhat\n\nwwid 3600\n"
     for method, path in (("PUT", "/v1/config"), ("POST", "/v1/config/import")):
         problems = api.write(method, path, text).json["problems"]

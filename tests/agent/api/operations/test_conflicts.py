@@ -1,4 +1,4 @@
-"""Concurrent values through the API: shown, in the way of other writes, and resolved by the edits that were shown."""
+"""Conflicts in the API: listing them, blocking writes to their keys, and resolving the siblings that were shown."""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -14,8 +14,8 @@ KEY = f"wwid/{A}"
 
 
 @pytest.fixture
-def torn(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> Iterator[Callable[..., Any]]:
-    """Starts a node in whose database three nodes have written concurrently."""
+def conflicted(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> Iterator[Callable[..., Any]]:
+    """Run a node whose database contains concurrent edits of three nodes."""
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     plant_edits(
@@ -36,8 +36,8 @@ def resolve(node: Any, body: Any, key: str = KEY) -> Any:
     return node.ask("POST", f"/v1/conflicts/{key.replace('/', '%2F')}/resolve", body)
 
 
-def test_conflicts_show_every_value_with_its_author(torn: Any) -> None:
-    found = torn.get("/v1/conflicts")["conflicts"]
+def test_conflicts_show_every_value_with_its_author(conflicted: Any) -> None:
+    found = conflicted.get("/v1/conflicts")["conflicts"]
     assert [c["key"] for c in found] == ["overrides", KEY]
     siblings = found[1]["siblings"]
     assert {(s["author"], (s["value"] or {}).get("alias")) for s in siblings} == {("n1", "one"), ("n2", "two"), ("n3", None)}
@@ -45,23 +45,26 @@ def test_conflicts_show_every_value_with_its_author(torn: Any) -> None:
     for s in siblings:
         assert s.keys() == {"dot", "lamport", "author", "person", "wall", "reason", "value", "winner"}
         assert s["wall"] == "2023-11-14T22:13:20Z" and s["reason"] == f"by {s['author']}"
-    status = torn.get("/v1/status")["config"]
+    status = conflicted.get("/v1/status")["config"]
     assert status["conflicts"] == 2
-    assert torn.get("/v1/config")["conflicts"] == ["overrides", KEY] or torn.get("/v1/config")["conflicts"] == [KEY, "overrides"]
+    assert conflicted.get("/v1/config")["conflicts"] == ["overrides", KEY] or conflicted.get("/v1/config")["conflicts"] == [
+        KEY,
+        "overrides",
+    ]
 
 
-def test_the_common_ancestor_is_what_all_writers_had_seen(torn: Any) -> None:
-    assert conflict(torn)["ancestor"] == {"known": True, "value": {"alias": "start"}}
-    assert conflict(torn, "overrides")["ancestor"] == {"known": True, "value": None}
-    siblings = {s["author"]: s["dot"] for s in conflict(torn)["siblings"]}
-    assert resolve(torn, {"dots": [siblings["n1"], siblings["n2"]], "value": {"alias": "merged"}}).status == 200
-    left = conflict(torn)
+def test_the_common_ancestor_is_the_value_that_all_writers_had_seen(conflicted: Any) -> None:
+    assert conflict(conflicted)["ancestor"] == {"known": True, "value": {"alias": "start"}}
+    assert conflict(conflicted, "overrides")["ancestor"] == {"known": True, "value": None}
+    siblings = {s["author"]: s["dot"] for s in conflict(conflicted)["siblings"]}
+    assert resolve(conflicted, {"dots": [siblings["n1"], siblings["n2"]], "value": {"alias": "merged"}}).status == 200
+    left = conflict(conflicted)
     assert len(left["siblings"]) == 2 and left["ancestor"] == {"known": True, "value": {"alias": "start"}}
 
 
-def test_a_write_of_a_key_in_conflict_is_refused(torn: Any) -> None:
-    before = torn.digest()
-    winner = next(s for s in conflict(torn)["siblings"] if s["winner"])
+def test_a_write_of_a_key_in_conflict_is_refused(conflicted: Any) -> None:
+    before = conflicted.digest()
+    winner = next(s for s in conflict(conflicted)["siblings"] if s["winner"])
     writes = [
         (
             "POST",
@@ -74,43 +77,43 @@ def test_a_write_of_a_key_in_conflict_is_refused(torn: Any) -> None:
     else:
         writes += [("POST", "/v1/config/wwids", {"wwid": A})]
     for method, path, body in writes:
-        answer = torn.write(method, path, body)
+        answer = conflicted.write(method, path, body)
         assert answer.status == 409 and answer.json["code"] == "conflict-open" and answer.json["key"] == KEY, answer
-    answer = torn.write("PUT", "/v1/overrides", "# three\n", of="/v1/overrides")
+    answer = conflicted.write("PUT", "/v1/overrides", "# three\n", of="/v1/overrides")
     assert answer.status == 409 and answer.json["key"] == "overrides"
-    assert torn.digest() == before
-    assert torn.write("PATCH", f"/v1/config/wwids/{B}", {"set": {"comment": "others go on"}}).status == 200
+    assert conflicted.digest() == before
+    assert conflicted.write("PATCH", f"/v1/config/wwids/{B}", {"set": {"comment": "other keys can still be written"}}).status == 200
 
 
-def test_taking_one_of_all_ends_the_conflict(torn: Any) -> None:
-    siblings = conflict(torn)["siblings"]
+def test_choosing_one_sibling_resolves_the_conflict(conflicted: Any) -> None:
+    siblings = conflict(conflicted)["siblings"]
     dots = [s["dot"] for s in siblings]
     number = next(n for n, s in enumerate(siblings, 1) if s["author"] == "n2")
-    dry = torn.ask("POST", f"/v1/conflicts/{KEY.replace('/', '%2F')}/resolve?dry_run=true", {"dots": dots, "take": number})
-    assert dry.status == 200 and dry.json["dry_run"] and conflict(torn) is not None
-    answer = resolve(torn, {"dots": dots, "take": number, "reason": "n2 is right"})
+    dry = conflicted.ask("POST", f"/v1/conflicts/{KEY.replace('/', '%2F')}/resolve?dry_run=true", {"dots": dots, "take": number})
+    assert dry.status == 200 and dry.json["dry_run"] and conflict(conflicted) is not None
+    answer = resolve(conflicted, {"dots": dots, "take": number, "reason": "n2 is right"})
     assert answer.status == 200 and answer.json["changed"] == [KEY], answer
-    assert conflict(torn) is None
-    assert torn.get(f"/v1/config/wwids/{A}")["options"] == {"alias": "two"}
-    again = resolve(torn, {"dots": dots, "take": number})
+    assert conflict(conflicted) is None
+    assert conflicted.get(f"/v1/config/wwids/{A}")["options"] == {"alias": "two"}
+    again = resolve(conflicted, {"dots": dots, "take": number})
     assert again.status == 422 and again.json["code"] == "no-conflict"
 
 
-def test_a_sibling_that_was_not_named_stays(torn: Any) -> None:
-    siblings = {s["author"]: s["dot"] for s in conflict(torn)["siblings"]}
-    answer = resolve(torn, {"dots": [siblings["n1"], siblings["n2"]], "value": {"alias": "merged"}})
+def test_a_sibling_that_was_not_named_stays(conflicted: Any) -> None:
+    siblings = {s["author"]: s["dot"] for s in conflict(conflicted)["siblings"]}
+    answer = resolve(conflicted, {"dots": [siblings["n1"], siblings["n2"]], "value": {"alias": "merged"}})
     assert answer.status == 200, answer
-    left = conflict(torn)["siblings"]
+    left = conflict(conflicted)["siblings"]
     assert {(s["author"], (s["value"] or {}).get("alias")) for s in left} == {("n1", "merged"), ("n3", None)}
-    answer = resolve(torn, {"dots": [s["dot"] for s in left], "value": None})
-    assert answer.status == 200 and conflict(torn) is None
-    assert torn.ask("GET", f"/v1/config/wwids/{A}").status == 404
+    answer = resolve(conflicted, {"dots": [s["dot"] for s in left], "value": None})
+    assert answer.status == 200 and conflict(conflicted) is None
+    assert conflicted.ask("GET", f"/v1/config/wwids/{A}").status == 404
 
 
-def test_overrides_are_resolved_by_text(torn: Any) -> None:
-    dots = [s["dot"] for s in conflict(torn, "overrides")["siblings"]]
-    assert resolve(torn, {"dots": dots, "value": {"text": "# both\n"}}, "overrides").status == 200
-    assert torn.get("/v1/overrides")["text"] == "# both\n" and conflict(torn, "overrides") is None
+def test_overrides_are_resolved_by_text(conflicted: Any) -> None:
+    dots = [s["dot"] for s in conflict(conflicted, "overrides")["siblings"]]
+    assert resolve(conflicted, {"dots": dots, "value": {"text": "# both\n"}}, "overrides").status == 200
+    assert conflicted.get("/v1/overrides")["text"] == "# both\n" and conflict(conflicted, "overrides") is None
 
 
 @pytest.mark.parametrize(
@@ -127,20 +130,20 @@ def test_overrides_are_resolved_by_text(torn: Any) -> None:
         ({"value": {"alias": "other"}}, 422, "duplicate-alias"),
     ],
 )
-def test_a_resolution_that_cannot_be_changes_nothing(torn: Any, change: dict[str, Any], status: int, code: str) -> None:
-    before = conflict(torn)
+def test_an_invalid_resolution_changes_nothing(conflicted: Any, change: dict[str, Any], status: int, code: str) -> None:
+    before = conflict(conflicted)
     body = {"dots": [s["dot"] for s in before["siblings"]]} | change
-    answer = resolve(torn, body)
+    answer = resolve(conflicted, body)
     assert answer.status == status and answer.json["code"] == code, answer
-    assert conflict(torn) == before
+    assert conflict(conflicted) == before
 
 
-def test_a_dot_named_twice_is_refused(torn: Any) -> None:
-    dot = conflict(torn)["siblings"][0]["dot"]
-    answer = resolve(torn, {"dots": [dot, dot], "take": 1})
+def test_a_dot_named_twice_is_refused(conflicted: Any) -> None:
+    dot = conflict(conflicted)["siblings"][0]["dot"]
+    answer = resolve(conflicted, {"dots": [dot, dot], "take": 1})
     assert answer.status == 422 and answer.json["code"] == "bad-dots"
 
 
-def test_a_key_without_conflict_cannot_be_resolved(torn: Any) -> None:
-    answer = resolve(torn, {"dots": ["00" * 16 + ":1"], "take": 1}, f"wwid/{B}")
+def test_a_key_without_conflict_cannot_be_resolved(conflicted: Any) -> None:
+    answer = resolve(conflicted, {"dots": ["00" * 16 + ":1"], "take": 1}, f"wwid/{B}")
     assert answer.status == 422 and answer.json["code"] == "no-conflict"

@@ -1,4 +1,4 @@
-"""Reservation keys in the texts of a dump."""
+"""Redaction of reservation keys in the texts of a dump."""
 
 import msgspec
 import pytest
@@ -18,6 +18,6 @@ from agent.api.operations.dump import redact_reservation_keys
         "reservation-key is the same on 3 nodes \\",
     ],
 )
-def test_the_key_goes_and_nothing_else(text: str, key: str) -> None:
+def test_only_the_key_is_redacted(text: str, key: str) -> None:
     document = msgspec.json.encode([text.replace("KEY", key), "0x7"])
     assert msgspec.json.decode(redact_reservation_keys(document)) == [text.replace("KEY", "(hidden)"), "0x7"]

@@ -1,4 +1,4 @@
-"""History, undoing and rollout through the API, the last with a host that really applies."""
+"""History, revert and rollout in the API. The rollout tests apply edits to a simulated host."""
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -28,8 +28,8 @@ target_wwpn = "0x50014380242b0101"
 
 
 @pytest.fixture
-def torn(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
-    """A node in whose database three nodes have written, the last two concurrently."""
+def conflicted(tmp_path: Path, settings_in: Any, plant_edits: Any, live_node: Any) -> Iterator[Any]:
+    """Run a node whose database contains three edits, the last two of them concurrent."""
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     plant_edits(settings, {"n1": {KEY: {"alias": "start"}}}, {"n1": {KEY: {"alias": "one"}}, "n2": {KEY: {"alias": "two"}}})
@@ -42,25 +42,25 @@ def revert(node: Any, edit: str, digest: str | None = None, body: Any = None, qu
     return node.ask("POST", f"/v1/history/{quote(edit)}/revert{query}", body or {}, headers)
 
 
-def test_history_tells_the_edits_newest_first(torn: Any) -> None:
-    body = torn.get("/v1/history")
+def test_history_lists_the_edits_newest_first(conflicted: Any) -> None:
+    body = conflicted.get("/v1/history")
     assert body.keys() == {"key", "edits", "next"} and body["key"] is None and body["next"] is None
     for entry in body["edits"]:
         assert entry.keys() == {
             "edit", "kind", "author", "person", "wall", "reason", "state", "late", "keys", "more_keys", "changes", "concurrent_with",
         }  # fmt: skip
-    mine = torn.get(f"/v1/history?key={A}")["edits"]
+    mine = conflicted.get(f"/v1/history?key={A}")["edits"]
     assert [e["state"] for e in mine] == ["conflict", "conflict", "superseded"]
     assert mine[0]["concurrent_with"] == [mine[1]["edit"]] and mine[1]["concurrent_with"] == [mine[0]["edit"]]
     assert [e["reason"] for e in mine[2:]] == ["by n1"]
-    assert torn.get(f"/v1/history?key={quote(KEY, safe='')}")["edits"] == mine
+    assert conflicted.get(f"/v1/history?key={quote(KEY, safe='')}")["edits"] == mine
 
 
-def test_pages_follow_each_other(torn: Any) -> None:
-    whole = [e["edit"] for e in torn.get("/v1/history")["edits"]]
+def test_pages_follow_each_other(conflicted: Any) -> None:
+    whole = [e["edit"] for e in conflicted.get("/v1/history")["edits"]]
     found, cursor = [], ""
     while True:
-        body = torn.get(f"/v1/history?limit=2{cursor}")
+        body = conflicted.get(f"/v1/history?limit=2{cursor}")
         found += [e["edit"] for e in body["edits"]]
         if body["next"] is None:
             break
@@ -82,51 +82,51 @@ def test_pages_follow_each_other(torn: Any) -> None:
         ("/v1/rollout/nonsense", 404, "not-found"),
     ],
 )
-def test_questions_that_make_no_sense(torn: Any, path: str, status: int, code: str) -> None:
-    answer = torn.ask("GET", path)
+def test_invalid_queries_are_refused(conflicted: Any, path: str, status: int, code: str) -> None:
+    answer = conflicted.ask("GET", path)
     assert (answer.status, answer.json["code"]) == (status, code), answer
 
 
-def test_one_edit_carries_the_digest_that_its_revert_needs(torn: Any) -> None:
-    assert torn.write("POST", "/v1/config/wwids", {"wwid": B, "options": {"alias": "b"}}).status == 200
-    edit = torn.write("PATCH", f"/v1/config/wwids/{B}", {"set": {"alias": "c"}, "reason": "typo"}).json["edit"]
-    answer = torn.ask("GET", f"/v1/history/{edit[:8]}:{edit.partition(':')[2]}")
-    assert answer.json["edit"] == edit and answer.digest == f'"{answer.json["digest"]}"' == torn.digest()
-    missing = torn.ask("POST", f"/v1/history/{edit}/revert", {})
+def test_one_edit_carries_the_digest_that_its_revert_needs(conflicted: Any) -> None:
+    assert conflicted.write("POST", "/v1/config/wwids", {"wwid": B, "options": {"alias": "b"}}).status == 200
+    edit = conflicted.write("PATCH", f"/v1/config/wwids/{B}", {"set": {"alias": "c"}, "reason": "typo"}).json["edit"]
+    answer = conflicted.ask("GET", f"/v1/history/{edit[:8]}:{edit.partition(':')[2]}")
+    assert answer.json["edit"] == edit and answer.digest == f'"{answer.json["digest"]}"' == conflicted.digest()
+    missing = conflicted.ask("POST", f"/v1/history/{edit}/revert", {})
     assert missing.status == 428
-    dry = revert(torn, edit, query="?dry_run=true")
+    dry = revert(conflicted, edit, query="?dry_run=true")
     assert dry.status == 200 and dry.json["dry_run"] and "+\talias b\n" in dry.json["diff"]
-    done = revert(torn, edit, body={"reason": "was right"})
+    done = revert(conflicted, edit, body={"reason": "was right"})
     assert done.status == 200 and done.json["changed"] == [f"wwid/{B}"], done
-    assert done.digest == torn.digest() and torn.get(f"/v1/config/wwids/{B}")["options"] == {"alias": "b"}
-    assert torn.get("/v1/history?limit=1")["edits"][0]["reason"] == "was right"
-    stale = revert(torn, done.json["edit"], digest=answer.digest)
-    assert stale.status == 412 and stale.json["code"] == "stale-digest" and f'"{stale.json["digest"]}"' == torn.digest()
-    again = revert(torn, edit)
+    assert done.digest == conflicted.digest() and conflicted.get(f"/v1/config/wwids/{B}")["options"] == {"alias": "b"}
+    assert conflicted.get("/v1/history?limit=1")["edits"][0]["reason"] == "was right"
+    stale = revert(conflicted, done.json["edit"], digest=answer.digest)
+    assert stale.status == 412 and stale.json["code"] == "stale-digest" and f'"{stale.json["digest"]}"' == conflicted.digest()
+    again = revert(conflicted, edit)
     assert again.status == 409 and again.json["code"] == "changed-since"
     assert again.json["edit"] == done.json["edit"] and again.json["key"] == f"wwid/{B}"
 
 
-def test_a_revert_of_overrides_goes_by_their_digest(torn: Any) -> None:
-    edit = torn.write("PUT", "/v1/overrides", "# one\n", of="/v1/overrides").json["edit"]
-    done = revert(torn, edit)
-    assert done.status == 200 and torn.get("/v1/overrides")["text"] == "" and done.digest == torn.digest("/v1/overrides")
+def test_a_revert_of_overrides_uses_their_digest(conflicted: Any) -> None:
+    edit = conflicted.write("PUT", "/v1/overrides", "# one\n", of="/v1/overrides").json["edit"]
+    done = revert(conflicted, edit)
+    assert done.status == 200 and conflicted.get("/v1/overrides")["text"] == "" and done.digest == conflicted.digest("/v1/overrides")
 
 
-def test_a_revert_that_cannot_be(torn: Any) -> None:
-    edits = torn.get(f"/v1/history?key={A}")["edits"]
-    before = torn.digest()
-    answer = revert(torn, edits[0]["edit"])
+def test_an_impossible_revert_is_refused(conflicted: Any) -> None:
+    edits = conflicted.get(f"/v1/history?key={A}")["edits"]
+    before = conflicted.digest()
+    answer = revert(conflicted, edits[0]["edit"])
     assert answer.status == 409 and answer.json["code"] == "conflict-open" and answer.json["key"] == KEY
-    founding = torn.get("/v1/history")["edits"][-1]["edit"]
-    answer = revert(torn, founding)
+    founding = conflicted.get("/v1/history")["edits"][-1]["edit"]
+    answer = revert(conflicted, founding)
     assert answer.status == 422 and answer.json["code"] == "not-revertible"
-    answer = revert(torn, founding, body={"nonsense": 1})
+    answer = revert(conflicted, founding, body={"nonsense": 1})
     assert answer.status == 400
     actor = edits[0]["edit"].partition(":")[0]
-    answer = torn.ask("GET", f"/v1/history/{edits[2]['edit'].partition(':')[0]}")
+    answer = conflicted.ask("GET", f"/v1/history/{edits[2]['edit'].partition(':')[0]}")
     assert answer.status == 422 and answer.json["code"] == "ambiguous-edit", (answer, actor)
-    assert torn.digest() == before
+    assert conflicted.digest() == before
 
 
 # -- rollout ----------------------------------------------------------------------------------------------------------
@@ -134,7 +134,7 @@ def test_a_revert_that_cannot_be(torn: Any) -> None:
 
 @pytest.fixture
 def hosted(tmp_path: Path, live_node: Any, settings_in: Any) -> Iterator[Callable[[], Any]]:
-    """A node with a simulated host."""
+    """Run a node with a simulated host."""
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     with live_node(settings, luns=LUNS) as node:
@@ -158,7 +158,7 @@ def test_an_edit_is_followed_until_the_host_has_applied_it(hosted: Any) -> None:
     assert hosted.get(f"/v1/rollout/{edit}")["done"], "the first stays applied"
 
 
-def test_edits_that_concern_no_host_move_no_clock(hosted: Any) -> None:
+def test_edits_that_affect_no_host_do_not_advance_the_applied_clock(hosted: Any) -> None:
     edit = hosted.write("POST", "/v1/config/wwids", {"wwid": A}).json["edit"]
     wait_for("it is applied", lambda: hosted.get(f"/v1/rollout/{edit}")["done"])
 
@@ -168,7 +168,7 @@ def test_edits_that_concern_no_host_move_no_clock(hosted: Any) -> None:
     before = clock()
     hosted.run(hosted.node.writer.record({f"ack/n1/{B}": {"paths": "x"}}))
     assert hosted.ask("POST", "/v1/apply").json["apply"]["state"] == "in-sync"
-    assert clock() == before, "a cell that says nothing new costs everybody a message"
+    assert clock() == before, "a redundant cell update would cost every peer a message"
 
 
 def test_the_clock_of_the_last_apply_survives_a_restart(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
@@ -178,4 +178,4 @@ def test_the_clock_of_the_last_apply_survives_a_restart(tmp_path: Path, live_nod
         edit = node.write("POST", "/v1/config/wwids", {"wwid": A}).json["edit"]
         wait_for("it is applied", lambda: node.get(f"/v1/rollout/{edit}")["done"])
     with live_node(settings, luns=LUNS) as node:
-        wait_for("it is still", lambda: node.get(f"/v1/rollout/{edit}")["done"])
+        wait_for("the edit is still applied", lambda: node.get(f"/v1/rollout/{edit}")["done"])

@@ -1,4 +1,4 @@
-"""Taking over files from elsewhere through the API."""
+"""Importing foreign configuration files through the API."""
 
 import json
 from typing import Any
@@ -29,7 +29,7 @@ def imported(api: Any, text: str, query: str = "") -> Any:
     return answer.json
 
 
-def test_a_multipath_conf_is_brought_into_the_configuration(api: Any) -> None:
+def test_a_multipath_conf_is_imported(api: Any) -> None:
     assert api.write("POST", "/v1/config/storages", {"id": "san", "type": "multipath"}).status == 200
     dry = imported(api, CONF, "?dry_run=true")
     assert dry["edit"] is None and dry["dry_run"] and "polling-interval" in dry["diff"] and '+\tdevnode "^ram"' in dry["diff"]
@@ -43,7 +43,7 @@ def test_a_multipath_conf_is_brought_into_the_configuration(api: Any) -> None:
     assert again["edit"] is None and again["changed"] == []
 
 
-def test_overrides_that_are_there_stay(api: Any) -> None:
+def test_existing_overrides_are_preserved(api: Any) -> None:
     assert api.write("PUT", "/v1/overrides", "devices {\n}\n", of="/v1/overrides").status == 200
     done = imported(api, CONF)
     assert done["changed"] == ["defaults", "overrides", f"wwid/{WWID}"]
@@ -93,7 +93,7 @@ def test_an_import_is_guarded_like_every_write(api: Any) -> None:
     assert api.write("POST", "/v1/config/import", {"a": 1}).status == 415
 
 
-def test_the_place_of_a_problem_is_told(api: Any) -> None:
+def test_the_location_of_a_problem_is_reported(api: Any) -> None:
     (problem,) = api.ask("POST", "/v1/overrides/check", "overrides {\n\tno_path_rety 5\n}\n").json["problems"]
     assert (problem["line"], problem["column"], problem["severity"], problem["hint"]) == (2, 2, "warning", "did you mean no_path_retry?")
     answer = api.write("PUT", "/v1/overrides", "overrides {\n\tprio nosuch\n}\n", of="/v1/overrides")
@@ -102,7 +102,7 @@ def test_the_place_of_a_problem_is_told(api: Any) -> None:
     assert [(w["code"], w["line"]) for w in written["warnings"]] == [("overrides-queueing", 2)]
 
 
-def test_a_check_looks_at_the_configuration_too(api: Any) -> None:
+def test_a_check_considers_the_configuration_too(api: Any) -> None:
     assert api.write("PATCH", "/v1/config/defaults", {"set": {"no-path-retry": "5"}}).status == 200
     (problem,) = api.ask("POST", "/v1/overrides/check", "overrides {\n\tno_path_retry 12\n}\n").json["problems"]
     assert problem["code"] == "overrides-winner" and "'12' goes before '5'" in problem["message"]
@@ -111,7 +111,7 @@ def test_a_check_looks_at_the_configuration_too(api: Any) -> None:
     assert problem["code"] == "overrides-blacklist" and WWID in problem["message"]
 
 
-def test_a_file_from_elsewhere_leaves_what_it_does_not_speak_of(api: Any) -> None:
+def test_an_import_preserves_sections_that_it_does_not_mention(api: Any) -> None:
     imported(api, CONF)
     other = "3600a098038314353763f505349676e35"
     done = imported(api, f"wwid: {other}\n\talias data2\n")
@@ -124,7 +124,7 @@ def test_a_file_from_elsewhere_leaves_what_it_does_not_speak_of(api: Any) -> Non
     ]
 
 
-def test_an_export_in_json_is_taken(api: Any) -> None:
+def test_a_json_export_is_accepted(api: Any) -> None:
     imported(api, CONF)
     exported = json.dumps(api.get("/v1/config"))
     assert api.write("PUT", "/v1/config", {"sections": []}).status == 200
@@ -132,7 +132,7 @@ def test_an_export_in_json_is_taken(api: Any) -> None:
     assert done["format"] == "json" and done["changed"] == ["defaults", f"wwid/{WWID}"]
 
 
-def test_what_is_refused_says_where_and_what_it_was_read_as(api: Any) -> None:
+def test_a_refusal_gives_the_location_and_the_detected_format(api: Any) -> None:
     answer = api.write("POST", "/v1/config/import", f"wwid: {WWID}\n\tprio nosuch\n\tfailback never\n")
     assert answer.status == 422 and answer.json["hint"].endswith("the file was read as a SectionConfig file")
     assert [problem["line"] for problem in answer.json["problems"]] == [2, 3]
@@ -141,7 +141,7 @@ def test_what_is_refused_says_where_and_what_it_was_read_as(api: Any) -> None:
     assert api.write("POST", "/v1/config/import", '{"sections": []}').json["code"] == "no-section"
 
 
-def test_each_kind_of_file_has_its_comments_and_nothing_else_in_windows_1252(api: Any) -> None:
+def test_windows_1252_is_accepted_only_in_the_comments_of_each_format(api: Any) -> None:
     imported(api, CONF.replace("alias pool", "alias pool # K\xf6ln").encode("cp1252"))
     foreign = f"wwid: {WWID}\n\tcomment K\xf6ln\n\nwwid: {WWID[:-1]}6\n\tcomment ".encode() + b"S\xfcd \x96 Keller\n"
     imported(api, foreign)
@@ -162,7 +162,7 @@ def test_a_file_names_luns_in_any_notation(api: Any) -> None:
     assert answer.json["problems"][0]["line"] == 2
 
 
-def test_names_that_nobody_can_take_are_refused_with_their_lines(api: Any) -> None:
+def test_unusable_aliases_are_refused_with_their_lines(api: Any) -> None:
     answer = api.write("POST", "/v1/config/import", f"mpatha {WWID}\nmpathb 3600a098038314353763f505349676e35\n")
     assert answer.status == 422 and [problem["line"] for problem in answer.json["problems"]] == [1, 2]
 

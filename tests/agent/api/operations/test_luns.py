@@ -1,4 +1,4 @@
-"""One LUN, LUNs that nobody has allowed, and which paths are expected."""
+"""LUN operations of the API: looking up a LUN, scanning for unlisted LUNs, and accepting paths."""
 
 import os
 import time
@@ -22,7 +22,7 @@ def test_a_lun_is_found_by_wwid_and_by_alias(hosted: Any) -> None:
     assert answer.status == 404 and B in answer.json["detail"]
 
 
-def test_what_is_seen_and_not_allowed_is_scanned(api: Any) -> None:
+def test_the_scan_lists_visible_luns_that_are_not_allowed(api: Any) -> None:
     visible = [
         {"wwid": A, "vendor": "PURE", "product": "FlashArray", "size_bytes": 2**30, "paths": 2},
         {"wwid": B, "vendor": None, "paths": 1},
@@ -45,7 +45,7 @@ def test_local_disks_that_share_a_name_are_marked_and_nothing_is_left_out(api: A
     assert found == {qemu: True, A: False, "361": False, "362": True}
 
 
-def test_accepting_makes_the_present_paths_the_expected_ones(hosted: Any) -> None:
+def test_accepting_makes_the_current_paths_the_expected_ones(hosted: Any) -> None:
     hosted.ask_host("del path sdb")
     wait_for("the loss is seen", lambda: hosted.get(f"/v1/luns/{A}")["nodes"]["n1"]["reasons"])
     cell = hosted.get(f"/v1/luns/{A}")["nodes"]["n1"]
@@ -103,7 +103,7 @@ def test_an_nvme_subsystem_is_accepted_by_its_nqn(api: Any) -> None:
 
 
 @pytest.mark.parametrize(("path", "nodes", "code"), [(B, None, "not-found"), (A, ["n9"], "not-found")])
-def test_what_is_not_there_cannot_be_accepted(hosted: Any, path: str, nodes: Any, code: str) -> None:
+def test_a_missing_lun_or_node_cannot_be_accepted(hosted: Any, path: str, nodes: Any, code: str) -> None:
     answer = hosted.ask("POST", f"/v1/luns/{path}/accept", {"nodes": nodes})
     assert answer.status == 404 and answer.json["code"] == code
 
@@ -116,7 +116,7 @@ def test_an_unknown_cell_cannot_be_accepted(api: Any, map_cell: Any) -> None:
         assert answer.status == 422 and answer.json["code"] == "cell-unknown", answer
 
 
-def test_what_is_accepted_is_what_was_shown(api: Any, map_cell: Any) -> None:
+def test_only_the_paths_that_were_shown_are_accepted(api: Any, map_cell: Any) -> None:
     api.write("POST", "/v1/config/wwids", {"wwid": A})
     api.observe(map_cell(A, "degraded", usable=1, reasons=("path-lost",)))
     [dry] = api.ask("POST", f"/v1/luns/{A}/accept?dry_run=true", {}).json["accepted"]
@@ -135,13 +135,13 @@ def test_what_is_accepted_is_what_was_shown(api: Any, map_cell: Any) -> None:
     assert set(api.get("/v1/dump")["acks"][f"ack/n1/{A}"]["paths"].split()) == set(both["n1"])
 
 
-def test_paths_of_which_none_is_usable_are_not_accepted(api: Any, map_cell: Any) -> None:
+def test_paths_are_not_accepted_if_none_is_usable(api: Any, map_cell: Any) -> None:
     api.write("POST", "/v1/config/wwids", {"wwid": A})
     good = map_cell(A)
     failed = [{**path, "class": "failed"} for path in good.detail["path_list"]]
     bad = {**good.detail, "paths": {**good.detail["paths"], "usable": 0, "active": 0, "failed": 2}, "path_list": failed}
     before = api.get("/v1/dump")["acks"]
-    unmade = {**bad, "path_list": [], "missing_paths": good.detail["baseline"]}  # disks are seen, and no map was made of them
+    unmade = {**bad, "path_list": [], "missing_paths": good.detail["baseline"]}  # the disks are visible, but have no map
     for detail in (bad, unmade):
         api.observe(Cell(good.kind, A, "failed", ("all-paths-failed",), detail))
         for query in ("", "?dry_run=true"):
@@ -152,7 +152,7 @@ def test_paths_of_which_none_is_usable_are_not_accepted(api: Any, map_cell: Any)
     assert api.get("/v1/dump")["acks"] == before
 
 
-def test_that_a_lun_is_gone_is_accepted_only_of_a_node_that_is_named(api: Any, map_cell: Any) -> None:
+def test_a_missing_lun_is_accepted_only_for_an_explicitly_named_node(api: Any, map_cell: Any) -> None:
     api.write("POST", "/v1/config/wwids", {"wwid": A})
     api.observe(map_cell(A, "missing", usable=0, reasons=("not-visible",)))
     answer = api.ask("POST", f"/v1/luns/{A}/accept", {})
@@ -180,7 +180,7 @@ def segment(text: str) -> str:
 @pytest.mark.parametrize(
     "name", [f"0X{A[1:]}", f"NAA.{A[1:].upper()}", COLONS, f"/dev/disk/by-id/dm-uuid-mpath-{A}", "/dev/mapper/vm-a", "vm-a", "vm-a\n"]
 )
-def test_every_route_takes_a_lun_by_any_name(api: Any, map_cell: Any, name: str) -> None:
+def test_every_route_accepts_a_lun_by_any_name(api: Any, map_cell: Any, name: str) -> None:
     added = name if "vm-a" not in name else A
     assert api.write("POST", "/v1/config/wwids", {"wwid": added, "options": {"alias": "vm-a"}}).json["changed"] == [f"wwid/{A}"]
     api.observe(map_cell(A))
@@ -214,8 +214,8 @@ def test_a_document_has_each_lun_once_and_under_its_wwid(api: Any) -> None:
     assert answer.status == 422 and "are the same LUN" in answer.json["detail"]
 
 
-def test_what_was_stored_as_it_was_typed_is_shown_and_removed(api: Any) -> None:
-    """As released versions did."""
+def test_a_wwid_stored_as_typed_can_be_shown_and_removed(api: Any) -> None:
+    """Released versions stored a WWID as it was typed."""
     api.run(api.node.writer.record({f"wwid/{COLONS}": {"alias": "old"}, f"wwid/{A[:-1]}": {}}))
     assert api.write("POST", "/v1/config/wwids", {"wwid": A}).status == 200
     assert api.get(f"/v1/luns/{segment(COLONS)}")["wwid"] == api.get(f"/v1/config/wwids/{segment(COLONS)}")["wwid"] == COLONS
@@ -227,7 +227,7 @@ def test_what_was_stored_as_it_was_typed_is_shown_and_removed(api: Any) -> None:
     assert [lun["wwid"] for lun in api.get("/v1/config/wwids")["wwids"]] == [A]
 
 
-def test_a_lun_that_is_not_there_comes_with_what_was_meant(api: Any) -> None:
+def test_an_unknown_lun_comes_with_a_suggestion(api: Any) -> None:
     api.write("POST", "/v1/config/wwids", {"wwid": A, "options": {"alias": "data1"}})
     wrong = {"DATA1": f"did you mean data1 ({A})?", A[:-2]: f"did you mean {A}?", "/dev/mapper/nobody": "see `pathmesh lun ls`"}
     for name, hint in wrong.items():
@@ -238,8 +238,8 @@ def test_a_lun_that_is_not_there_comes_with_what_was_meant(api: Any) -> None:
         assert hint in api.write("PATCH", f"/v1/config/wwids/{segment(name)}", {"set": {"comment": "x"}}).json["hint"]
 
 
-def test_a_new_lun_that_no_node_sees_is_taken_with_a_warning(api: Any) -> None:
-    assert api.write("POST", "/v1/config/wwids", {"wwid": B}).json["warnings"] == []  # no node tells what it sees
+def test_a_new_lun_that_no_node_sees_is_accepted_with_a_warning(api: Any) -> None:
+    assert api.write("POST", "/v1/config/wwids", {"wwid": B}).json["warnings"] == []  # no node reports its visible LUNs
     visible = [{"wwid": A, "vendor": "PURE", "product": "FlashArray", "paths": 2, "devs": "sda sdb"}]
     api.observe(Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "visible": visible}))
     typed = A[:12] + "7" + A[13:]
@@ -248,14 +248,14 @@ def test_a_new_lun_that_no_node_sees_is_taken_with_a_warning(api: Any) -> None:
     assert api.write("POST", "/v1/config/wwids", {"wwid": A}).json["warnings"] == []
 
 
-def test_a_host_s_own_name_is_looked_up_on_the_asked_node(hosted: Any) -> None:
+def test_a_local_device_name_is_resolved_on_the_queried_node(hosted: Any) -> None:
     device = next(name for name, wwid in hosted.node.view.device_names().items() if wwid == A and name.startswith("sd"))
     for name in (device, f"/dev/{device}"):
         assert hosted.get(f"/v1/luns/{segment(name)}")["wwid"] == hosted.get(f"/v1/config/wwids/{segment(name)}")["wwid"] == A
 
 
 @pytest.mark.parametrize("source", ["configured", "defaults", "peers"])
-def test_what_is_left_of_a_number_of_paths_is_told_and_that_a_set_one_stays(api: Any, source: str) -> None:
+def test_accepting_warns_about_an_expected_path_count_that_stays(api: Any, source: str) -> None:
     api.write("POST", "/v1/config/wwids", {"wwid": A})
 
     def warning(expected: int) -> Any:

@@ -41,7 +41,7 @@ def test_the_matrix_can_be_filtered(shown: Any) -> None:
         "cursor=AAAA",
     ],
 )
-def test_a_query_that_makes_no_sense_is_refused(shown: Any, query: str) -> None:
+def test_an_invalid_query_is_refused(shown: Any, query: str) -> None:
     answer = shown.ask("GET", f"/v1/matrix?{query}")
     assert answer.status == 400 and answer.json["code"] == "malformed", answer
 
@@ -50,7 +50,7 @@ def test_pages_come_in_order_and_survive_changes_in_between(shown: Any, map_cell
     wwids = shown.wwids
     first = shown.get("/v1/matrix?kind=multipath.map&limit=2")
     assert [r["id"] for r in first["resources"]] == wwids[:2] and first["next"]
-    shown.observe(*[map_cell(w) for w in wwids[2:]])  # the first two are gone, the cursor's own row among them
+    shown.observe(*[map_cell(w) for w in wwids[2:]])  # the first two rows are removed, including the cursor's row
     second = shown.get(f"/v1/matrix?kind=multipath.map&limit=2&cursor={first['next']}")
     assert [r["id"] for r in second["resources"]] == wwids[2:4]
     third = shown.get(f"/v1/matrix?kind=multipath.map&limit=2&cursor={second['next']}")
@@ -63,7 +63,7 @@ def test_pages_come_in_order_and_survive_changes_in_between(shown: Any, map_cell
     assert everything == [(r["kind"], r["id"]) for r in shown.get("/v1/matrix")["resources"]]
 
 
-def test_an_unchanged_matrix_costs_no_body(shown: Any, map_cell: Any) -> None:
+def test_an_unchanged_matrix_returns_no_body(shown: Any, map_cell: Any) -> None:
     tag = shown.ask("GET", "/v1/matrix").headers["etag"]
     same = shown.ask("GET", "/v1/matrix", headers={"if-none-match": tag})
     assert same.status == 304 and same.body == b"" and same.headers["etag"] == tag

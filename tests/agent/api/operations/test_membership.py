@@ -1,4 +1,4 @@
-"""What the API says of the membership, and how it is changed: members, tokens, maintenance, reach, leaving, the level, the doctor."""
+"""Membership operations of the API: members, tokens, maintenance, reachability, leaving, the feature level and the doctor."""
 
 import re
 from typing import Any
@@ -32,7 +32,7 @@ def test_a_token_is_shown_once_and_can_be_revoked(lone: Any) -> None:
     assert {t["id"]: t["state"] for t in lone.get("/v1/members/tokens")["tokens"]}[answer.json["id"]] == "revoked"
 
 
-def test_a_token_in_an_address_is_in_no_log_and_no_answer(lone: Any, capfd: pytest.CaptureFixture[str]) -> None:
+def test_a_token_in_a_url_appears_in_no_log_and_no_response(lone: Any, capfd: pytest.CaptureFixture[str]) -> None:
     token = lone.ask("POST", "/v1/members/tokens", {"role": "observer", "uses": 1, "ttl_seconds": 60}).json["token"]
     answer = lone.ask("DELETE", f"/v1/members/tokens/{token}")
     assert answer.status == 404 and "'pmj1....'" in answer.json["detail"]
@@ -41,7 +41,7 @@ def test_a_token_in_an_address_is_in_no_log_and_no_answer(lone: Any, capfd: pyte
 
 
 @pytest.mark.parametrize("body", [{"role": "king"}, {"uses": 0}, {"uses": 10**9}, {"ttl_seconds": 0}, {"ttl_seconds": 10**9}])
-def test_a_token_that_cannot_be_is_refused(lone: Any, body: Any) -> None:
+def test_an_invalid_token_request_is_refused(lone: Any, body: Any) -> None:
     before = lone.get("/v1/members/tokens")
     assert lone.ask("POST", "/v1/members/tokens", body).status == 422
     assert lone.get("/v1/members/tokens") == before
@@ -52,7 +52,7 @@ def test_an_unknown_token_cannot_be_revoked(lone: Any) -> None:
     assert answer.status == 404 and answer.json["code"] == "token-unknown", answer
 
 
-def test_who_is_no_member_or_oneself_cannot_be_retired(lone: Any) -> None:
+def test_a_non_member_and_the_node_itself_cannot_be_retired(lone: Any) -> None:
     assert lone.ask("DELETE", "/v1/members/n9").json["code"] == "not-found"
     assert lone.ask("DELETE", "/v1/members/tokens").json["code"] == "not-found"
     assert lone.ask("DELETE", "/v1/members/n1").json["code"] == "not-self"
@@ -77,19 +77,19 @@ def test_maintenance_begins_changes_and_ends(lone: Any) -> None:
 
 
 @pytest.mark.parametrize("body", [{}, {"on": "yes"}, {"on": True, "expires_seconds": 0}, {"on": True, "until": 5}])
-def test_maintenance_that_makes_no_sense_is_refused(lone: Any, body: Any) -> None:
+def test_an_invalid_maintenance_request_is_refused(lone: Any, body: Any) -> None:
     answer = lone.ask("PUT", "/v1/members/n1/maintenance", body)
     assert answer.status == 400 and answer.json["code"] == "malformed"
 
 
-def test_who_sees_whom_on_a_lone_node(lone: Any) -> None:
+def test_reachability_on_a_lone_node(lone: Any) -> None:
     document = lone.get("/v1/members/reach")
     [row] = document["nodes"]
     assert row == {"node": "n1", "state": "online", "age_seconds": 0.0, "unheard": [], "unreached": [], "sees": {"n1": "self"}}
     assert (document["one_way"], document["cut"], document["problems"]) == ([], [], [])
 
 
-def test_leaving_is_tried_without_being_done(lone: Any) -> None:
+def test_a_dry_run_of_leaving_changes_nothing(lone: Any) -> None:
     answer = lone.ask("POST", "/v1/leave?dry_run=true", {"purge": True})
     assert answer.json == {
         "left": "n1",
@@ -103,14 +103,14 @@ def test_leaving_is_tried_without_being_done(lone: Any) -> None:
         assert lone.ask("POST", "/v1/leave", body).status == 400
 
 
-def test_the_doctor_finds_nothing_wrong_and_then_something(lone: Any) -> None:
+def test_the_doctor_reports_a_problem_once_it_appears(lone: Any) -> None:
     assert lone.get("/v1/doctor") == {"node": "n1", "findings": []}
     lone.call(lambda: lone.node.alarms.raise_alarm(Finding("edits-void", "void", "versions")))
     told = {"code": "edits-void", "severity": "warning", "message": "void", "hint": "versions"}
     assert lone.get("/v1/doctor")["findings"] == [{**told, "about": "node", "ids": [], "nodes": ["n1"]}]
 
 
-def test_the_level_is_shown_and_raised_by_what_members_speak(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_level_is_shown_and_raised_as_far_as_members_support(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     speaks = feature_level.level.LEVEL
     found = lone.get("/v1/cluster/level")
     present, later = found["level"], speaks + 1
@@ -127,11 +127,11 @@ def test_the_level_is_shown_and_raised_by_what_members_speak(lone: Any, monkeypa
     codes = [finding["code"] for finding in lone.get("/v1/doctor")["findings"]]
     monkeypatch.undo()
     assert "level-above" not in codes
-    assert "level-above" in [finding["code"] for finding in lone.get("/v1/doctor")["findings"]], "the version was taken back"
+    assert "level-above" in [finding["code"] for finding in lone.get("/v1/doctor")["findings"]], "the version was downgraded"
 
 
-def test_a_lone_node_that_leaves_is_told_so_everywhere(lone: Any) -> None:
-    """The last test of this node."""
+def test_a_lone_node_that_leaves_is_reported_as_left_everywhere(lone: Any) -> None:
+    """This test must run last, because the shared node leaves its cluster."""
     answer = lone.ask("POST", "/v1/leave", {"reason": "the end"})
     assert answer.status == 200 and answer.json["left"] == "n1" and answer.json["warnings"]
     assert lone.node.runner.engine.member.state is MemberState.LEFT

@@ -1,4 +1,4 @@
-"""The option model through the API: all that forms need, and nothing that the tables do not say."""
+"""The option model in the API, which provides everything that forms need and only data from the option tables."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ from apply.options.lookup import STORAGE_TYPES
 from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS
 
 
-def test_every_option_of_every_kind_of_section_is_told(api: Any) -> None:
+def test_every_option_of_every_section_kind_is_listed(api: Any) -> None:
     told = api.get("/v1/options")
     assert told["storage_types"] == list(STORAGE_TYPES)
     assert told["options"].keys() == {scope.value for scope in OPTION_TABLES}
@@ -28,7 +28,7 @@ def test_every_option_of_every_kind_of_section_is_told(api: Any) -> None:
     assert {option["name"] for option in told["options"]["iscsi"] if option["required"]} == {"portals", "target"}
 
 
-def test_what_is_not_taken_is_told_with_the_reason(api: Any) -> None:
+def test_unsupported_options_are_listed_with_the_reason(api: Any) -> None:
     refused = api.get("/v1/options")["refused"]
     assert refused["defaults"].keys() == REFUSED_OPTIONS.keys() and all(refused["defaults"].values())
     assert "set it in defaults" in refused["wwid"]["polling-interval"]

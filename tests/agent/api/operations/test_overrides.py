@@ -1,4 +1,4 @@
-"""What a dry run says of the files of all nodes."""
+"""The preview of every node's files that a dry run can return."""
 
 from typing import Any
 
@@ -6,7 +6,7 @@ WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 EDIT = {"changes": [{"key": f"wwid/{WWID}", "set": {"alias": "a"}}, {"key": "defaults", "set": {"polling-interval": 7}}]}
 
 
-def test_a_preview_tells_files_and_allow_list_and_writes_nothing(api: Any) -> None:
+def test_a_preview_shows_files_and_allow_list_and_writes_nothing(api: Any) -> None:
     answer = api.write("POST", "/v1/config/edits?dry_run=true&preview=true", EDIT)
     assert answer.status == 200, answer
     found = answer.json["preview"]
@@ -28,7 +28,7 @@ def test_a_preview_of_overrides(api: Any) -> None:
     assert api.get("/v1/overrides")["text"] == ""
 
 
-def test_nothing_is_previewed_unless_it_is_asked_for(api: Any) -> None:
+def test_a_preview_is_included_only_on_request(api: Any) -> None:
     assert "preview" not in api.write("POST", "/v1/config/edits?dry_run=true", EDIT).json
 
 

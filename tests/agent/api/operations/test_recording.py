@@ -1,4 +1,4 @@
-"""The recording of a running agent: for writers alone, and its run can be repeated."""
+"""The recording of a running agent, which requires write permission and can be replayed."""
 
 from random import Random
 from typing import Any
@@ -12,13 +12,13 @@ from gossip.wire.keys import NodeKeys
 from store.health.cells import Cell
 
 
-def test_it_is_for_writers() -> None:
+def test_the_recording_requires_write_permission() -> None:
     (operation,) = [o for o in OPERATIONS if o.path == "/v1/recording"]
     assert operation.method == "GET"
     assert operation.access is Access.WRITE
 
 
-def test_the_run_can_be_repeated(api: Any) -> None:
+def test_the_recording_can_be_replayed(api: Any) -> None:
     changes = {"changes": [{"key": "defaults", "set": {"polling-interval": "7"}}]}
     assert api.write("POST", "/v1/config/edits", changes).status == 200
     api.observe(Cell("node.facts", "node", "healthy"))
@@ -37,7 +37,7 @@ def test_the_run_can_be_repeated(api: Any) -> None:
     assert engine.health.own.stream.signature in image.signatures.values()
 
 
-def test_a_recording_holds_no_key(api: Any) -> None:
+def test_a_recording_contains_no_key(api: Any) -> None:
     body = api.ask("GET", "/v1/recording").body
     keys = NodeKeys.load(api.settings.node.keys_dir)
     assert keys.signing_public.hex().encode() in body

@@ -1,4 +1,4 @@
-"""LUNs are found by whatever people have in hand."""
+"""Searching for LUNs by any identifier that an admin may have."""
 
 import asyncio
 import threading
@@ -17,11 +17,11 @@ NETAPP = "3600a098038314353763f505349676e35"
 EUI = "eui.0025385b71b07e2f"
 
 
-def found(api: Any, text: str) -> list[tuple[str, str]]:
+def search_hits(api: Any, text: str) -> list[tuple[str, str]]:
     return [(hit["wwid"], hit["by"]) for hit in api.get(f"/v1/search?q={quote(text)}")["luns"]]
 
 
-def test_by_what_hosts_and_arrays_call_it(api: Any) -> None:
+def test_search_by_host_and_array_identifiers(api: Any) -> None:
     api.write("POST", "/v1/config/wwids", {"wwid": A, "options": {"alias": "vmpool"}})
     path, lost = "fc:0x2100000e1e000101>0x50014380242b0101", "iscsi:10.0.0.21>iqn.2010-06.com.acme:x,10.0.0.15:3260"
     detail = {"alias": "mpathq", "path_list": [{"id": path}], "missing_paths": [lost], "serials": ["PX77-0815"]}
@@ -43,21 +43,21 @@ def test_by_what_hosts_and_arrays_call_it(api: Any) -> None:
         ("nqn.x", "serial"): ("S4EWNX0",),
     }.items():
         for text in texts:
-            assert found(api, text) == [hit], text
+            assert search_hits(api, text) == [hit], text
     for text in ("", " ", "sdb", "10.0.0.1", "(.*[", "n1 n1", "\x00", "0x", "wwn-"):
-        assert found(api, text) == [], text
+        assert search_hits(api, text) == [], text
     assert api.ask("GET", f"/v1/search?q={'x' * 513}").json["code"] == "malformed"
 
 
-def test_by_a_name_that_was_removed_and_given_again(api: Any) -> None:
-    assert found(api, "vm-03") == []
+def test_search_by_an_alias_that_was_removed_and_reused(api: Any) -> None:
+    assert search_hits(api, "vm-03") == []
     api.write("POST", "/v1/config/wwids", {"wwid": A, "options": {"alias": "vm-03"}})
     api.write("DELETE", f"/v1/config/wwids/{A}")
     api.write("POST", "/v1/config/wwids", {"wwid": NETAPP, "options": {"alias": "vm-03"}})
-    assert found(api, "vm-03") == [(NETAPP, "name"), (A, "former")]
+    assert search_hits(api, "vm-03") == [(NETAPP, "name"), (A, "former")]
 
 
-def test_two_searches_never_run_at_once(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_two_searches_never_run_concurrently(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     meeting = threading.Barrier(2, timeout=0.2)
 
     def search(*_: object) -> list[object]:

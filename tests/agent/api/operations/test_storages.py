@@ -1,4 +1,4 @@
-"""What the API says of storages and their volumes, and what it lets this node be asked to do."""
+"""Storage operations of the API: status, volumes, and actions on the local node."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -10,9 +10,18 @@ from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35"
 PATHS = {"usable": 2, "active": 2, "standby": 0, "marginal": 0, "failed": 0, "visible": 2, "expected": 2, "expected_source": "learned"}
-GROUP = {"type": "lvm", "vg": "vg", "size_bytes": 100, "free_bytes": 50, "active": True, "missing_pvs": 0, "on": [A], "names": ["vm-7"]}
-FAULT = {"code": "portal-unreachable", "message": "m", "hint": "h"}
-SESSIONS = {"type": "iscsi", "sessions": 1, "expected": 2, "missing": ["10.0.1.1:3260"], "errors": [FAULT]}
+VOLUME_GROUP = {
+    "type": "lvm",
+    "vg": "vg",
+    "size_bytes": 100,
+    "free_bytes": 50,
+    "active": True,
+    "missing_pvs": 0,
+    "on": [A],
+    "names": ["vm-7"],
+}
+ERROR = {"code": "portal-unreachable", "message": "m", "hint": "h"}
+SESSIONS = {"type": "iscsi", "sessions": 1, "expected": 2, "missing": ["10.0.1.1:3260"], "errors": [ERROR]}
 TGT = {"type": "iscsi", "target": "iqn.2001-05.com.example:a", "portals": "10.0.0.1,10.0.1.1"}
 
 
@@ -23,7 +32,7 @@ def a_map(wwid: str, state: str = "healthy", **detail: Any) -> Cell:
 REPORTED = (
     a_map(A, used_by=["pv:vg"]),
     a_map(B, "degraded"),
-    Cell(STORAGE, "vm", "degraded", ("pv-missing",), GROUP, {"volumes": 7, "active_volumes": 3}),
+    Cell(STORAGE, "vm", "degraded", ("pv-missing",), VOLUME_GROUP, {"volumes": 7, "active_volumes": 3}),
     Cell(STORAGE, "tgt", "degraded", ("session-missing",), SESSIONS),
     Cell(STORAGE_GROUPS, "groups", "healthy", (), {"groups": {B: ["vg2"]}}),
 )
@@ -31,7 +40,7 @@ REPORTED = (
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[Any]:
-    """A node with storages of several types, and what it reported of itself."""
+    """Run a node that has storages of several types and has reported cells for them."""
     settings = settings_in(tmp_path_factory.mktemp("storages"))
     init_cluster(settings, "n1", "san")
     with live_node(settings) as found:
@@ -57,7 +66,7 @@ def storages(node: Any) -> dict[str, Any]:
     return {storage["id"]: storage for storage in document["storages"]}
 
 
-def test_each_storage_says_how_it_fares_on_each_of_its_nodes(node: Any) -> None:
+def test_each_storage_reports_its_state_on_each_of_its_nodes(node: Any) -> None:
     found = storages(node)
     status = {
         name: storage["status"] and (storage["status"]["n1"]["state"], storage["status"]["n1"]["reasons"])
@@ -78,17 +87,17 @@ def test_each_storage_says_how_it_fares_on_each_of_its_nodes(node: Any) -> None:
     assert [(lun["wwid"], lun["state"]) for lun in found["san"]["luns"]] == [(B, "degraded"), (A, "healthy")]
 
 
-def test_a_volume_group_and_sessions_are_told(node: Any) -> None:
+def test_the_volume_group_and_sessions_are_reported(node: Any) -> None:
     found = storages(node)
     assert found["vm"]["status"]["n1"]["vg"] == {
         "name": "vg", "size_bytes": 100, "free_bytes": 50, "active": True, "missing_pvs": 0, "on": [A], "volumes": 7, "active_volumes": 3,
         "active_names": ["vm-7"],
     }  # fmt: skip
-    assert found["tgt"]["status"]["n1"]["sessions"] == {"there": 1, "expected": 2, "missing": ["10.0.1.1:3260"], "errors": [FAULT]}
+    assert found["tgt"]["status"]["n1"]["sessions"] == {"there": 1, "expected": 2, "missing": ["10.0.1.1:3260"], "errors": [ERROR]}
 
 
-def test_who_needs_a_lun_is_inferred_from_the_group_on_it(node: Any) -> None:
-    """Also while `san` offers every LUN; without the group that is the answer."""
+def test_the_nodes_that_need_a_lun_are_inferred_from_its_volume_group(node: Any) -> None:
+    """The inference applies although `san` offers every LUN. Without the volume group, the fallback applies."""
     lun = node.get(f"/v1/luns/{B}")
     assert (lun["expected_source"], lun["expected_nodes"]) == ("inferred", ["n1"])
     assert lun["consumers"] == [{"storage": "bare", "type": "lvm", "via": ""}]
@@ -118,7 +127,7 @@ def test_volumes(node: Any) -> None:
     assert node.get("/v1/storages/other/volumes")["volumes"] == node.get("/v1/storages/off/volumes")["volumes"] == []
 
 
-def test_what_is_no_map_here_is_no_volume(node: Any) -> None:
+def test_a_lun_without_a_local_map_is_not_a_volume(node: Any) -> None:
     node.observe(a_map(A, "missing"), a_map(B, "unknown"))
     assert [(v["wwid"], v["state"]) for v in node.get("/v1/storages/san/volumes")["volumes"]] == [(B, "unknown")]
     node.observe(a_map(A, "pending"), a_map(B, "pending", path_list=[{"id": "a"}]))
@@ -151,7 +160,7 @@ def test_what_is_no_map_here_is_no_volume(node: Any) -> None:
         ("POST", "/v1/storages/san/create-vg?dry_run=true", None, 422, "no-volume-group"),
     ],
 )
-def test_what_is_refused(node: Any, method: str, path: str, body: Any, status: int, code: str) -> None:
+def test_invalid_storage_requests_are_refused(node: Any, method: str, path: str, body: Any, status: int, code: str) -> None:
     answer = node.ask(method, path, body)
     assert (answer.status, answer.json["code"]) == (status, code), answer
     assert answer.json["hint"] or code == "malformed"
@@ -160,7 +169,7 @@ def test_what_is_refused(node: Any, method: str, path: str, body: Any, status: i
 @pytest.mark.parametrize(
     "garbage", [None, 5, "x", [], {"type": "lvm", "vg": 5, "on": "x", "size_bytes": "many"}, {"type": "iscsi", "errors": [5, {}]}]
 )
-def test_a_cell_in_another_form_is_read_as_far_as_it_goes(node: Any, garbage: Any) -> None:
+def test_a_malformed_cell_is_read_as_far_as_possible(node: Any, garbage: Any) -> None:
     detail = garbage if isinstance(garbage, dict) else {"type": garbage}
     node.observe(a_map(A, used_by=garbage), Cell(STORAGE, "vm", "odd", (), detail))
     assert storages(node)["vm"]["status"]["n1"]["state"] == "unknown"

@@ -1,4 +1,4 @@
-"""A text that says nothing takes nothing away, whichever way it comes; what is named goes."""
+"""Protection against emptying the configuration with blank or unrelated input, on every route. Explicit removals still work."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 OTHER = "360014050000000100004000800000000"
 RULES = 'blacklist {\n\tdevnode "^ram"\n}\n'
 
-SAYS_NOTHING = {
+BLANK_TEXTS = {
     "empty": "",
     "blank": " \n\t\n",
     "line ends": "\n\n\r\n",
@@ -43,7 +43,7 @@ def filled(api: Any) -> Any:
 
 
 def refused(api: Any, method: str, path: str, text: Any, *, of: str = "/v1/config") -> Any:
-    """The problem document of a write that must change nothing."""
+    """Return the problem document of a refused write, and assert that nothing has changed."""
     before = api.digest("/v1/config"), api.digest("/v1/overrides")
     answer = api.write(method, path, text, of=of)
     assert answer.status in (400, 422), answer
@@ -51,14 +51,14 @@ def refused(api: Any, method: str, path: str, text: Any, *, of: str = "/v1/confi
     return answer.json
 
 
-@pytest.mark.parametrize("text", [*SAYS_NOTHING.values(), *NO_CONFIGURATION.values()], ids=[*SAYS_NOTHING, *NO_CONFIGURATION])
+@pytest.mark.parametrize("text", [*BLANK_TEXTS.values(), *NO_CONFIGURATION.values()], ids=[*BLANK_TEXTS, *NO_CONFIGURATION])
 @pytest.mark.parametrize(("method", "path"), [("POST", "/v1/config/import"), ("PUT", "/v1/config"), ("PUT", "/v1/config?dry_run=true")])
 def test_a_text_without_a_section_replaces_nothing(filled: Any, method: str, path: str, text: str) -> None:
     refused(filled, method, path, text)
 
 
-@pytest.mark.parametrize("text", SAYS_NOTHING.values(), ids=SAYS_NOTHING)
-def test_overrides_are_not_emptied_by_a_text_that_says_nothing(filled: Any, text: str) -> None:
+@pytest.mark.parametrize("text", BLANK_TEXTS.values(), ids=BLANK_TEXTS)
+def test_overrides_are_not_emptied_by_a_blank_text(filled: Any, text: str) -> None:
     refused(filled, "PUT", "/v1/overrides", text, of="/v1/overrides")
 
 
@@ -73,20 +73,20 @@ def test_a_put_without_a_body_empties_nothing(filled: Any, headers: dict[str, st
     refused(filled, "PUT", "/v1/config", {})
 
 
-def test_the_refusal_says_how_to_say_it(filled: Any) -> None:
+def test_the_refusal_explains_how_to_empty_deliberately(filled: Any) -> None:
     assert "config apply /dev/null" in refused(filled, "PUT", "/v1/config", "")["hint"]
     assert "overrides clear" in refused(filled, "PUT", "/v1/overrides", "", of="/v1/overrides")["hint"]
     assert "only comments" in refused(filled, "POST", "/v1/config/import", "# x\n")["detail"]
 
 
-def test_a_bindings_file_gets_the_way_to_name_luns(filled: Any) -> None:
+def test_a_bindings_file_gets_a_hint_on_how_to_set_aliases(filled: Any) -> None:
     found = refused(filled, "POST", "/v1/config/import", NO_CONFIGURATION["bindings"])
-    assert f"pathmesh lun set {WWID} alias=NAME" in found["hint"]  # mpatha is a name that multipathd gives
+    assert f"pathmesh lun set {WWID} alias=NAME" in found["hint"]  # mpatha is a name that multipathd generates
     stranger = "3600140500000000c0000000000000003"
     assert f"pathmesh lun add {stranger} --alias x" in refused(filled, "POST", "/v1/config/import", f"x {stranger}\n")["hint"]
 
 
-def test_what_is_named_goes_and_is_listed(filled: Any) -> None:
+def test_explicit_removals_are_applied_and_listed(filled: Any) -> None:
     gone = [{"wwid": OTHER, "alias": None, "becomes": "removed"}, {"wwid": WWID, "alias": "pool", "becomes": "removed"}]
     assert filled.write("PUT", "/v1/config?dry_run=true", {"sections": []}).json["luns"] == gone
     assert filled.write("PUT", "/v1/config", {"sections": []}).json["luns"] == gone
@@ -94,7 +94,7 @@ def test_what_is_named_goes_and_is_listed(filled: Any) -> None:
     assert filled.get("/v1/config")["sections"] == [] and filled.get("/v1/overrides")["text"] == ""
 
 
-def test_what_is_empty_already_takes_an_empty_text(api: Any) -> None:
+def test_an_empty_document_accepts_an_empty_text(api: Any) -> None:
     assert api.write("PUT", "/v1/config", "").json["edit"] is None
     assert api.write("PUT", "/v1/overrides", "", of="/v1/overrides").json["edit"] is None
     assert api.write("PUT", "/v1/overrides", "# later\n", of="/v1/overrides").status == 200
