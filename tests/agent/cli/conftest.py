@@ -1,4 +1,4 @@
-"""A small agent API in a thread, on a unix socket, with real digests, and two ways to run the command line against it."""
+"""A fake agent API with real digests, served on a Unix socket, and fixtures that run the command line against it."""
 
 import difflib
 import json
@@ -144,7 +144,7 @@ STATUS: dict[str, Any] = {
 
 
 class Refused(Exception):
-    """A problem document to answer with."""
+    """An error that the fake agent returns as a problem document."""
 
     def __init__(self, status: int, code: str, detail: str, **more: Any) -> None:
         super().__init__(detail)
@@ -154,7 +154,7 @@ class Refused(Exception):
 
 @dataclass
 class FakeAgent:
-    """The state behind the socket: a document with digests, and everything that was asked."""
+    """The state of the fake agent: a configuration document with digests, and a log of all requests."""
 
     socket: str
     document: dict[str, dict[str, str]] = field(default_factory=dict)
@@ -170,8 +170,7 @@ class FakeAgent:
     status: dict[str, Any] = field(default_factory=lambda: deepcopy(STATUS))
     last_reason: str | None = None
     answers: dict[str, Any] = field(default_factory=dict)
-    """What a path answers in place of its handler."""
-    """Rows of the matrix beside those of LUNs."""
+    """Canned responses by request path, which take precedence over the handlers."""
 
     @property
     def text(self) -> str:
@@ -388,7 +387,7 @@ class Handler(BaseHTTPRequestHandler):
         return self._commit(after, query, body.get("reason"))
 
     def _imported(self, query: dict[str, str], text: str) -> Any:
-        """One format is read for real; of the other the lines alone are told."""
+        """Parse the section format for real. For multipath.conf, return only a note with a line number."""
         if "{" in text:
             message = f"line 2, column 9: {text.splitlines()[1].strip()} is pinned"
             notes = [{"line": 2, "column": 9, "severity": "warning", "message": message}]
@@ -437,7 +436,7 @@ class Handler(BaseHTTPRequestHandler):
             return {"problems": [{"code": "unknown", "key": "overrides", "message": message, "severity": "warning", **place}]}
         return {"problems": []}
 
-    # the rest -----------------------------------------------------------------------------------------------
+    # other routes---------------------------------------------------------------------------------------------
 
     def _get_status(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
         config = {"digest": self.fake.digest, "overrides_digest": self.fake.overrides_digest}
@@ -449,7 +448,7 @@ class Handler(BaseHTTPRequestHandler):
             for lun in self.fake.status["luns"]
             if query.get("state") in (None, lun["state"]) and query.get("resource") in (None, lun["wwid"], lun["alias"])
         ]
-        at = int(query.get("cursor", "0"))  # one resource a page
+        at = int(query.get("cursor", "0"))  # one resource per page
         following = str(at + 1) if at + 1 < len(resources) else None
         return {"version": 1, "kinds": ["multipath.map"], "resources": resources[at : at + 1], "next": following}
 
@@ -541,13 +540,13 @@ class Handler(BaseHTTPRequestHandler):
         lvm = {"id": "san-lvm", "type": "lvm", "enabled": True, "nodes": ["n1"], "base": f"san:{LUN_A}", "state": "degraded"}
         there = {"state": "degraded", "reasons": ["pv-on-path"], "age_seconds": 0.4, "vg": {"active_names": ["a", "c"]}}
         lvm["status"] = {"n1": here, "n2": there}
-        fault = {"code": "portal-unreachable", "message": "the portal does not answer", "hint": "look at the network"}
-        lost = {"there": 1, "expected": 2, "missing": ["10.0.2.10:3260"], "errors": [fault]}
+        error = {"code": "portal-unreachable", "message": "the portal does not answer", "hint": "look at the network"}
+        lost = {"there": 1, "expected": 2, "missing": ["10.0.2.10:3260"], "errors": [error]}
         iscsi = {"state": "degraded", "reasons": ["session-missing"], "age_seconds": 0.0, "sessions": lost}
         tgt = {"id": "tgt", "type": "iscsi", "enabled": True, "nodes": None, "base": None, "state": "degraded", "status": {"n1": iscsi}}
         luns = [{"wwid": LUN_B, "state": "healthy"}, {"wwid": LUN_A, "state": "degraded"}]
         problem = {"code": "base-not-on-node", "key": "storage/san-lvm", "message": "n2 is not in san", "severity": "warning"}
-        others = [{**tgt, "luns": [], "problems": [], "findings": [{**fault, "severity": "error", "nodes": ["n1"]}]}]
+        others = [{**tgt, "luns": [], "problems": [], "findings": [{**error, "severity": "error", "nodes": ["n1"]}]}]
         return {"digest": self.fake.digest, "node": "n1", "storages": [{**lvm, "luns": luns, "problems": [problem]}, *others]}
 
     @staticmethod
@@ -560,14 +559,14 @@ class Handler(BaseHTTPRequestHandler):
     def _post_storages(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
         storage, verb = rest
         path = f"/dev/disk/by-id/dm-uuid-mpath-{LUN_A}"
-        told = {"storage": storage, "node": "n1"}
+        common = {"storage": storage, "node": "n1"}
         if verb == "create-vg":
-            return {**told, "vg": "vm", "wwid": LUN_A, "path": path, "dry_run": query.get("dry_run") == "true", "asked": body}
+            return {**common, "vg": "vm", "wwid": LUN_A, "path": path, "dry_run": query.get("dry_run") == "true", "asked": body}
         if verb == "deactivate" or storage == "san-lvm":
-            return {**told, "vg": "vm", "volumes": body["volumes"], "active": verb == "activate"}
+            return {**common, "vg": "vm", "volumes": body["volumes"], "active": verb == "activate"}
         if "gone" in body["volumes"]:
             raise Refused(422, "no-such-volume", "the storage san has no volume 'gone'")
-        return {**told, "volumes": [{"volid": f"{storage}:{LUN_A}", "wwid": LUN_A, "path": path}]}
+        return {**common, "volumes": [{"volid": f"{storage}:{LUN_A}", "wwid": LUN_A, "path": path}]}
 
     def _get_render(self, rest: list[str], query: dict[str, str], body: Any) -> Any:
         skipped = [{"code": "old", "key": "defaults", "option": "max-retries", "message": "needs 0.9.7"}]
@@ -601,7 +600,7 @@ def fake_agent(tmp_path: Path) -> Iterator[FakeAgent]:
 
 
 def runner() -> CliRunner:
-    """click's runner, with standard error apart from standard output: before 8.2 that had to be asked for."""
+    """Return a click runner that captures stderr separately, which must be requested before click 8.2."""
     apart = {"mix_stderr": False} if "mix_stderr" in signature(CliRunner).parameters else {}
     return CliRunner(**apart)
 
@@ -622,7 +621,7 @@ def run(fake_agent: FakeAgent) -> Callable[..., Result]:
 
 @pytest.fixture
 def spawn(fake_agent: FakeAgent) -> Callable[..., "subprocess.CompletedProcess[str]"]:
-    """Run the command line as a process of its own against the fake agent."""
+    """Run the command line in a subprocess against the fake agent."""
 
     def start(*args: str, input: str | None = None) -> "subprocess.CompletedProcess[str]":
         environment = {k: v for k, v in os.environ.items() if not re.match(r"PATHMESH_|NO_COLOR", k)}

@@ -1,4 +1,4 @@
-"""Global options, exit statuses, errors, lazy loading, and what a run imports."""
+"""Global options, exit statuses, errors, lazy loading, and the modules that a run imports."""
 
 import json
 import os
@@ -24,7 +24,7 @@ Spawn = Callable[..., "subprocess.CompletedProcess[str]"]
 
 
 def all_commands() -> list[tuple[str, click.Command]]:
-    """Every command with its path, groups included."""
+    """Return every command and group with its path."""
     found: list[tuple[str, click.Command]] = []
 
     def walk(context: click.Context, command: click.Command) -> None:
@@ -48,10 +48,10 @@ storage ls/storage add/storage set/storage rm/storage status
 storage volumes/storage activate/storage deactivate/storage create-vg
 config show/config edit/config apply/config diff/config export/config import
 config history/config revert/config rollout/events/web-login/web-sessions"""
-"""The commands of the first release: scripts call them, so each later version has them too."""
+"""The commands of the first release. Scripts call them, so every later version must have them."""
 
 
-def test_no_released_command_is_gone() -> None:
+def test_no_released_command_was_removed() -> None:
     there = {path.removeprefix("pathmesh ") for path, command in all_commands() if not isinstance(command, CommandGroup)}
     assert set(RELEASED.replace("\n", "/").split("/")) <= there
 
@@ -87,13 +87,13 @@ def test_help_names_the_exit_statuses_and_the_sections() -> None:
         ("-o", "tsv", "status", "--output", "json"),
     ],
 )
-def test_global_options_stand_before_or_after_the_command(run: Run, args: tuple[str, ...]) -> None:
+def test_global_options_work_before_or_after_the_command(run: Run, args: tuple[str, ...]) -> None:
     result = run(*args)
     assert result.exit_code == 0
     assert result.stdout.startswith('{"schema": 1')
 
 
-def test_global_options_stand_inside_a_group_too(run: Run) -> None:
+def test_global_options_work_inside_a_group_too(run: Run) -> None:
     assert run("lun", "--json", "ls").stdout.startswith('{"digest": ')
 
 
@@ -101,7 +101,7 @@ def test_option_names_may_be_written_with_underscores(run: Run) -> None:
     assert run("defaults", "set", "a=1", "--dry_run").stderr.startswith("dry run:")
 
 
-def test_a_socket_on_the_command_line_beats_the_environment(run: Run, fake_agent: Any, tmp_path: Path) -> None:
+def test_a_socket_on_the_command_line_overrides_the_environment(run: Run, fake_agent: Any, tmp_path: Path) -> None:
     absent = {"PATHMESH_SOCKET": str(tmp_path / "absent")}
     assert run("status", env=absent).exit_code == 3
     assert run("--socket", fake_agent.socket, "status", env=absent).exit_code == 0
@@ -122,12 +122,12 @@ def test_the_socket_of_the_settings_file_is_used(run: Run, fake_agent: Any, tmp_
     )
 
 
-def test_the_shortcuts_repeat_the_settings_defaults() -> None:
+def test_the_shortcuts_match_the_settings_defaults() -> None:
     assert str(settings.DEFAULT_PATH) == console.DEFAULT_CONFIG
     assert str(schema.ApiSettings().socket) == console.DEFAULT_SOCKET
 
 
-def test_an_agent_that_is_not_there_is_status_3_with_a_hint(run: Run, tmp_path: Path) -> None:
+def test_a_missing_agent_is_status_3_with_a_hint(run: Run, tmp_path: Path) -> None:
     result = run("status", "--socket", str(tmp_path / "absent"))
     assert result.exit_code == 3
     assert result.stdout == ""
@@ -179,7 +179,7 @@ def test_quiet_leaves_messages_out(run: Run) -> None:
     assert run("-q", "defaults", "set", "a=2").stderr == ""
 
 
-def test_nobody_reading_is_no_traceback(spawn: Spawn, fake_agent: Any) -> None:
+def test_a_closed_pipe_causes_no_traceback(spawn: Spawn, fake_agent: Any) -> None:
     command = f"{sys.executable} -m agent.cli --socket {fake_agent.socket} matrix -o tsv | true; echo ${{PIPESTATUS[0]}}"
     result = subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=30, check=False)
     assert result.stderr == ""
@@ -188,7 +188,7 @@ def test_nobody_reading_is_no_traceback(spawn: Spawn, fake_agent: Any) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("closed", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
-def test_a_closed_stream_is_as_one_that_leads_nowhere(fake_agent: Any, tmp_path: Path, closed: str) -> None:
+def test_a_closed_stream_behaves_like_dev_null(fake_agent: Any, tmp_path: Path, closed: str) -> None:
     fake_agent.document = {f"wwid/{name}": {"alias": name} for name in ("a", "b")}
     less = tmp_path / "less.cfg"
     less.write_text("wwid: a\n\talias a\n", encoding="utf-8")
@@ -220,7 +220,7 @@ def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
 
 @pytest.mark.slow
 def test_the_agent_does_not_load_rich_where_it_is_installed(tmp_path: Path) -> None:
-    """structlog would, and each agent would hold 3 MB more."""
+    """structlog would import it, which costs each agent 3 MB."""
     (tmp_path / "rich").mkdir()
     (tmp_path / "rich" / "__init__.py").touch()
     config = tmp_path / "pathmesh.toml"
@@ -235,22 +235,22 @@ def test_the_agent_does_not_load_rich_where_it_is_installed(tmp_path: Path) -> N
     assert result.stdout == "True None\n"
 
 
-STRAY = "K\udcf6ln"
-"""The argument `K\\xf6ln` as Python has it."""
+NON_UTF8_ARGUMENT = "K\udcf6ln"
+"""The argument `K\\xf6ln` as Python decodes it."""
 
 
 @pytest.mark.parametrize(
     "words",
     [
-        ("lun", "show", STRAY),
-        ("lun", "rm", "a", STRAY),
-        ("config", "history", STRAY),
-        ("config", "revert", STRAY),
-        ("matrix", "--resource", STRAY),
-        ("member", "maintenance", STRAY, "on"),
-        ("token", "revoke", STRAY),
-        ("lun", "set", "a", f"alias={STRAY}"),
-        ("join", STRAY),
+        ("lun", "show", NON_UTF8_ARGUMENT),
+        ("lun", "rm", "a", NON_UTF8_ARGUMENT),
+        ("config", "history", NON_UTF8_ARGUMENT),
+        ("config", "revert", NON_UTF8_ARGUMENT),
+        ("matrix", "--resource", NON_UTF8_ARGUMENT),
+        ("member", "maintenance", NON_UTF8_ARGUMENT, "on"),
+        ("token", "revoke", NON_UTF8_ARGUMENT),
+        ("lun", "set", "a", f"alias={NON_UTF8_ARGUMENT}"),
+        ("join", NON_UTF8_ARGUMENT),
     ],
     ids=" ".join,
 )
@@ -263,31 +263,31 @@ def test_an_argument_that_is_not_utf8_is_a_usage_error(run: Run, fake_agent: Any
 
 def test_comments_and_reasons_are_read_in_windows_1252(run: Run, fake_agent: Any) -> None:
     fake_agent.document = {"wwid/a": {}}
-    assert run("lun", "set", "a", f"comment={STRAY} \udc96 x", "--reason", STRAY).exit_code == 0
+    assert run("lun", "set", "a", f"comment={NON_UTF8_ARGUMENT} \udc96 x", "--reason", NON_UTF8_ARGUMENT).exit_code == 0
     assert fake_agent.document["wwid/a"] == {"comment": "Köln – x"} and fake_agent.last_reason == "Köln"
 
 
-def test_words_out_of_a_file_of_windows_are_taken(run: Run, fake_agent: Any) -> None:
+def test_arguments_from_a_windows_file_are_accepted(run: Run, fake_agent: Any) -> None:
     fake_agent.document = {"wwid/a": {}, "wwid/b": {}}
     assert run("lun", "rm", "\ufeffa\r", "b\r").exit_code == 0
     assert fake_agent.document == {}
 
 
 def test_a_file_name_may_be_any_bytes(run: Run, fake_agent: Any, tmp_path: Path) -> None:
-    file = tmp_path / f"{STRAY}.cfg"
+    file = tmp_path / f"{NON_UTF8_ARGUMENT}.cfg"
     file.write_text("wwid: a\n")
     assert run("config", "apply", str(file)).exit_code == 0
     assert "K\\xf6ln.txt: No such file" in run("config", "apply", str(file.with_suffix(".txt"))).stderr
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "latin-1", "utf-8"])
-def test_output_is_complete_whatever_the_terminal_speaks(fake_agent: Any, encoding: str) -> None:
+def test_output_is_complete_in_any_terminal_encoding(fake_agent: Any, encoding: str) -> None:
     fake_agent.document = {"wwid/a": {"comment": "Köln – Süd"}}
     environment = {**os.environ, "PYTHONIOENCODING": encoding, "PATHMESH_SOCKET": fake_agent.socket}
 
-    def said(*words: str) -> bytes:
+    def output(*words: str) -> bytes:
         return subprocess.run([sys.executable, "-m", "agent.cli", *words], capture_output=True, env=environment, check=True).stdout
 
-    assert said("config", "export") == "wwid: a\n\tcomment Köln – Süd\n\n".encode(), "a document is UTF-8"
-    assert json.loads(said("lun", "ls", "--json"))["wwids"][0]["options"]["comment"] == "Köln – Süd"
-    assert said("lun", "ls").splitlines()[1].endswith(b"K\xf6ln \\u2013 S\xfcd" if encoding == "latin-1" else "Köln – Süd".encode())
+    assert output("config", "export") == "wwid: a\n\tcomment Köln – Süd\n\n".encode(), "a document is UTF-8"
+    assert json.loads(output("lun", "ls", "--json"))["wwids"][0]["options"]["comment"] == "Köln – Süd"
+    assert output("lun", "ls").splitlines()[1].endswith(b"K\xf6ln \\u2013 S\xfcd" if encoding == "latin-1" else "Köln – Süd".encode())

@@ -1,4 +1,4 @@
-"""The HTTP client: framing, timeouts, and everything that is no answer of an agent."""
+"""The HTTP client: framing, timeouts, connection errors and invalid responses."""
 
 import socket
 import threading
@@ -15,8 +15,8 @@ from agent.cli.errors import AgentUnreachable, ApiError, default_hint, exit_stat
 
 
 @contextmanager
-def answering(path: Path, answer: Callable[[socket.socket], None]) -> Iterator[list[bytes]]:
-    """A server for one connection: reads the request's head, then does as `answer` says."""
+def one_shot_server(path: Path, answer: Callable[[socket.socket], None]) -> Iterator[list[bytes]]:
+    """Serve one connection: read the request head, then call `answer` with the connection."""
     seen: list[bytes] = []
     listener = socket.socket(socket.AF_UNIX)
     listener.bind(str(path))
@@ -46,7 +46,7 @@ def exchange(tmp_path: Path, *pieces: bytes, timeout: float = 10) -> Response:
         for piece in pieces:
             connection.sendall(piece)
 
-    with answering(tmp_path / "s", answer):
+    with one_shot_server(tmp_path / "s", answer):
         return AgentClient(str(tmp_path / "s"), timeout).request("GET", "/v1/status")
 
 
@@ -65,7 +65,7 @@ def test_a_body_that_ends_with_the_connection(tmp_path: Path) -> None:
     assert exchange(tmp_path, b"HTTP/1.1 200 OK\r\n\r\nall of it").body == b"all of it"
 
 
-def test_interim_responses_are_passed_over(tmp_path: Path) -> None:
+def test_interim_responses_are_skipped(tmp_path: Path) -> None:
     response = exchange(tmp_path, b"HTTP/1.1 100 Continue\r\n\r\n", b"HTTP/1.1 204 No Content\r\n\r\n")
     assert (response.status, response.body) == (204, b"")
 
@@ -86,20 +86,20 @@ def test_interim_responses_are_passed_over(tmp_path: Path) -> None:
         b"HTTP/1.1 200 OK\r\n" + b"x" * 70000,
     ],
 )
-def test_no_complete_answer_is_an_unreachable_agent(tmp_path: Path, message: bytes) -> None:
+def test_an_incomplete_response_means_an_unreachable_agent(tmp_path: Path, message: bytes) -> None:
     with pytest.raises(AgentUnreachable):
         exchange(tmp_path, message)
 
 
 @given(st.binary(max_size=200))
-def test_garbage_never_ends_in_anything_but_its_own_errors(tmp_path_factory: pytest.TempPathFactory, data: bytes) -> None:
+def test_garbage_raises_only_the_clients_own_errors(tmp_path_factory: pytest.TempPathFactory, data: bytes) -> None:
     try:
         exchange(tmp_path_factory.mktemp("s"), b"HTTP/1.1 " + data)
     except (AgentUnreachable, ApiError):
         return
 
 
-def test_a_late_answer_is_given_up_after_the_timeout(tmp_path: Path) -> None:
+def test_a_late_response_times_out(tmp_path: Path) -> None:
     done = threading.Event()
 
     def drip(connection: socket.socket) -> None:
@@ -110,7 +110,7 @@ def test_a_late_answer_is_given_up_after_the_timeout(tmp_path: Path) -> None:
             except OSError:
                 return
 
-    with answering(tmp_path / "s", drip):
+    with one_shot_server(tmp_path / "s", drip):
         with pytest.raises(AgentUnreachable, match=r"within 0\.2 s") as caught:
             AgentClient(str(tmp_path / "s"), 0.2).request("GET", "/")
         done.set()
@@ -121,7 +121,7 @@ def test_an_early_refusal_of_a_large_body_is_read(tmp_path: Path) -> None:
     problem = b'{"status":413,"code":"too-large","detail":"too large"}'
     head = b"HTTP/1.1 413 X\r\nContent-Type: application/problem+json\r\nContent-Length: %d\r\n\r\n" % len(problem)
     with (
-        answering(tmp_path / "s", lambda connection: connection.sendall(head + problem)),
+        one_shot_server(tmp_path / "s", lambda connection: connection.sendall(head + problem)),
         pytest.raises(ApiError, match="too large"),
     ):
         AgentClient(str(tmp_path / "s"), 10).request("PUT", "/v1/config", body="x" * 5_000_000)
@@ -129,7 +129,7 @@ def test_an_early_refusal_of_a_large_body_is_read(tmp_path: Path) -> None:
 
 def test_the_request_is_well_formed(tmp_path: Path) -> None:
     ok = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
-    with answering(tmp_path / "s", lambda connection: connection.sendall(ok)) as seen:
+    with one_shot_server(tmp_path / "s", lambda connection: connection.sendall(ok)) as seen:
         query = {"reason": "a b&c=ä", "dry_run": None}
         AgentClient(str(tmp_path / "s"), 10).request("DELETE", "/v1/overrides", query=query, if_match="d" * 64)
     lines = seen[0].decode().split("\r\n")
@@ -139,20 +139,20 @@ def test_the_request_is_well_formed(tmp_path: Path) -> None:
     assert "Connection: close" in lines
 
 
-def test_a_missing_socket_says_so(tmp_path: Path) -> None:
+def test_a_missing_socket_is_reported(tmp_path: Path) -> None:
     with pytest.raises(AgentUnreachable, match="does not exist") as caught:
         AgentClient(str(tmp_path / "absent"), 1).request("GET", "/")
     assert exit_status(caught.value) == 3
 
 
-def test_a_dead_socket_says_so(tmp_path: Path) -> None:
+def test_a_dead_socket_is_reported(tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(tmp_path / "s"))
     with pytest.raises(AgentUnreachable, match="no agent listens"):
         AgentClient(str(tmp_path / "s"), 1).request("GET", "/")
 
 
-def test_a_path_too_long_for_a_socket_says_so() -> None:
+def test_a_socket_path_that_is_too_long_is_reported() -> None:
     with pytest.raises(AgentUnreachable, match="cannot reach"):
         AgentClient("/" + "x" * 200, 1).request("GET", "/")
 
@@ -162,22 +162,22 @@ def test_permission_denied_names_the_groups() -> None:
     assert "pathmesh-admin too" in error.hint, "that group alone does not open the socket"
 
 
-def test_a_missing_socket_may_be_an_agent_that_has_ended() -> None:
+def test_a_missing_socket_may_mean_that_the_agent_has_stopped() -> None:
     hint = AgentUnreachable.from_connect("/s", FileNotFoundError()).hint
     assert "has ended" in hint and "systemctl status" in hint
 
 
-def test_an_agent_without_a_free_connection_is_named_as_that() -> None:
+def test_an_agent_without_a_free_connection_is_reported_as_such() -> None:
     error = ApiError.from_response(503, "text/plain", b"Service Unavailable")
     assert "connections" in error.message and error.hint
 
 
-def test_root_is_not_told_to_become_root() -> None:
+def test_root_is_not_advised_to_become_root() -> None:
     error = ApiError.from_response(403, "application/json", b'{"code": "forbidden", "detail": "the role does not allow it"}')
     assert "root" not in default_hint(error) and "role" in default_hint(error)
 
 
-def test_json_without_a_bottom_is_no_answer() -> None:
+def test_deeply_nested_json_is_an_invalid_response() -> None:
     body = b"[" * 100_000
     assert ApiError.from_response(400, "application/json", body).code == "failed"
     with pytest.raises(AgentUnreachable):
@@ -209,7 +209,7 @@ def test_any_error_body_becomes_one_line(body: bytes) -> None:
     assert "\n" not in error.message
 
 
-def test_a_fault_of_the_agent_points_to_its_log() -> None:
+def test_an_internal_agent_error_points_to_its_log() -> None:
     error = ApiError.from_response(500, "text/plain", b"Internal Server Error")
     assert error.message == "HTTP 500: Internal Server Error"
     assert "journalctl" in default_hint(error)
@@ -220,7 +220,7 @@ def test_a_stale_digest_without_a_problem_document_is_a_conflict() -> None:
 
 
 @given(st.text(max_size=30))
-def test_quoting_is_what_the_standard_library_undoes(text: str) -> None:
+def test_the_standard_library_can_reverse_the_quoting(text: str) -> None:
     from urllib.parse import unquote
 
     try:

@@ -1,4 +1,4 @@
-"""What a Tab offers."""
+"""Shell completion."""
 
 import subprocess
 from pathlib import Path
@@ -10,7 +10,7 @@ LUN_A = "3624a9370e92ace0b12e941bf000cb4d5"
 LUN_B = "360014050000000100004000800000000"
 
 
-def offered(run: Any, line: str) -> list[str]:
+def completions(run: Any, line: str) -> list[str]:
     words = ["pathmesh", *line.split(" ")]
     result = run(env={"_PATHMESH_COMPLETE": "bash_complete", "COMP_WORDS": "\n".join(words), "COMP_CWORD": str(len(words) - 1)})
     assert (result.exit_code, result.stderr) == (0, "")
@@ -43,15 +43,15 @@ def offered(run: Any, line: str) -> list[str]:
         ("config apply sa", "file,sa"),
     ],
 )
-def test_what_is_offered(run: Any, fake_agent: Any, line: str, words: str) -> None:
+def test_completions_are_offered(run: Any, fake_agent: Any, line: str, words: str) -> None:
     fake_agent.document = {f"wwid/{LUN_A}": {"alias": "pool"}, "wwid/odd;name": {}}
-    assert offered(run, line) == words.split()
+    assert completions(run, line) == words.split()
     assert fake_agent.writes() == []
 
 
-def test_without_an_agent_it_is_silent_and_knows_the_options(run: Any, tmp_path: Path) -> None:
-    assert offered(run, f"--socket {tmp_path}/none status --node ") == []
-    assert offered(run, f"--socket {tmp_path}/none lun set x ali") == ["alias="]
+def test_without_an_agent_options_are_completed_silently(run: Any, tmp_path: Path) -> None:
+    assert completions(run, f"--socket {tmp_path}/none status --node ") == []
+    assert completions(run, f"--socket {tmp_path}/none lun set x ali") == ["alias="]
 
 
 @pytest.mark.parametrize(("shell", "part"), [("bash", "nospace"), ("zsh", '-S ""'), ("fish", "fish_complete")])
@@ -63,6 +63,6 @@ def test_a_script_is_printed_with_status_0(run: Any, shell: str, part: str) -> N
 
 
 @pytest.mark.parametrize("instruction", ["csh_source", "bash_complete"])
-def test_what_no_script_asks_is_refused(run: Any, instruction: str) -> None:
+def test_an_invalid_completion_instruction_is_refused(run: Any, instruction: str) -> None:
     result = run(env={"_PATHMESH_COMPLETE": instruction})
     assert result.exit_code == 1 and "bash_source" in result.stderr

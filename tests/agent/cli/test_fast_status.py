@@ -1,4 +1,4 @@
-"""The short way to `status` reads a command line as click does, or not at all."""
+"""The fast path for `status`, which either parses a command line exactly as click does or declines it."""
 
 from itertools import product
 
@@ -15,7 +15,7 @@ WORDS = ("status", "--json", "--socket", "--config", "/a_b", "", "--", "--help",
 @pytest.mark.parametrize(
     "environment", [{}, {"PATHMESH_SOCKET": "/s", "PATHMESH_CONFIG": "/c"}, {"PATHMESH_SOCKET": "", "PATHMESH_CONFIG": ""}]
 )
-def test_what_it_takes_means_the_same_to_click(environment: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_accepted_arguments_mean_the_same_to_click(environment: dict[str, str], monkeypatch: pytest.MonkeyPatch) -> None:
     shown: list[Console] = []
     monkeypatch.setattr("agent.cli.commands.status.show_status", shown.append)
     unset = dict.fromkeys(("PATHMESH_SOCKET", "PATHMESH_CONFIG"))
@@ -26,5 +26,5 @@ def test_what_it_takes_means_the_same_to_click(environment: dict[str, str], monk
     assert len(shown) == 2 * (1 + 2 * len(WORDS))
 
 
-def test_it_knows_every_variable_that_click_reads() -> None:
+def test_the_fast_path_knows_every_variable_that_click_reads() -> None:
     assert {param.envvar for param in root.params} == {None, "PATHMESH_SOCKET", "PATHMESH_CONFIG"}

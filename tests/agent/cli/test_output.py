@@ -1,4 +1,4 @@
-"""How results look."""
+"""Output formatting: tables, TSV, colours, sizes and ages."""
 
 import pytest
 from hypothesis import example, given
@@ -35,7 +35,7 @@ def test_tables_align_and_never_carry_control_characters(rows: list[list[str | C
     assert [line.rstrip() for line in bare] == plain
 
 
-def test_columns_are_two_blanks_apart() -> None:
+def test_columns_are_two_spaces_apart() -> None:
     assert format_table(("N", "STATE"), [("long-name", "x"), ("n", "y")], color=False) == [
         "N          STATE",
         "long-name  x",
@@ -101,12 +101,12 @@ def test_json_values_as_cells() -> None:
     assert [format_value(v) for v in (None, "", True, [], ["a", 1], 3)] == ["-", "-", "yes", "-", "a,1", "3"]
 
 
-def test_a_line_is_cut_by_what_is_seen_of_it() -> None:
+def test_a_line_is_truncated_by_its_visible_width() -> None:
     line = paint("failed", "failed") + " 0/2"
     assert (clip_line(line, 10), clip_line(line, 4), clip_line("failed", 4)) == (line, paint("fai", "failed") + ">", "fai>")
 
 
-def test_counts_say_what_partial_means() -> None:
+def test_counts_explain_the_partial_state() -> None:
     assert format_counts({"healthy": 2, "partial": 1}, ("partial", "healthy")) == "1 down on some nodes, 2 healthy"
 
 

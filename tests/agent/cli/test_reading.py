@@ -1,4 +1,4 @@
-"""The commands that show something: tables, TSV and JSON."""
+"""The read-only commands, with table, TSV and JSON output."""
 
 import json
 import os
@@ -27,7 +27,7 @@ LUN_A = "3624a9370e92ace0b12e941bf000cb4d5"
 LUN_B = "360014050000000100004000800000000"
 
 
-def test_the_status_screen_names_what_is_wrong(run: Run, fake_agent: Any) -> None:
+def test_the_status_screen_names_the_problems(run: Run, fake_agent: Any) -> None:
     result = run("status")
     assert result.exit_code == 0
     assert result.stdout.splitlines() == [
@@ -55,7 +55,7 @@ def test_the_status_screen_names_what_is_wrong(run: Run, fake_agent: Any) -> Non
     ]
 
 
-def test_what_somebody_should_act_on_is_told_once(run: Run, fake_agent: Any) -> None:
+def test_each_actionable_problem_is_shown_once(run: Run, fake_agent: Any) -> None:
     fault = {"severity": "error", "about": "node", "ids": [], "nodes": ["n2"]}
     fake_agent.status["findings"] = [
         {"code": "merged-luns", "message": "pool on n2: two disks", "hint": "stop using it", **fault},
@@ -81,18 +81,18 @@ def test_very_many_findings_still_fit_the_screen(run: Run, fake_agent: Any) -> N
     assert "pool59 on n2" in whole and "more: pathmesh status -v" not in whole
 
 
-def test_what_a_node_said_before_it_was_lost_reads_as_old(run: Run, fake_agent: Any) -> None:
+def test_the_last_report_of_a_lost_node_is_marked_as_old(run: Run, fake_agent: Any) -> None:
     fake_agent.status["nodes"][1] |= {"apply": {"state": "unknown", "errors": [], "notes": []}, "last": {"apply": "in-sync"}}
     assert "  unknown (was in-sync)  " in next(line for line in run("status").stdout.splitlines() if line.startswith("n2 "))
 
 
-def test_a_note_that_is_a_code_is_told_in_words(run: Run, fake_agent: Any) -> None:
+def test_a_note_code_is_shown_as_text(run: Run, fake_agent: Any) -> None:
     fake_agent.status["nodes"][0]["notes"] = [MODULE_MISSING]
     lines = run("status").stdout.splitlines()
     assert f"  note: n1: module-missing: {CODE_TABLE[MODULE_MISSING].description}" in lines and "    hint: `modprobe dm_multipath`" in lines
 
 
-def test_failed_paths_are_named_as_lost_ones_are(run: Run, fake_agent: Any) -> None:
+def test_failed_paths_are_named_like_lost_ones(run: Run, fake_agent: Any) -> None:
     name = "iscsi:10.0.3.5>10.0.3.10:3260,1,iqn.2001-05.com.example:a"
     (lun,) = (lun for lun in fake_agent.status["luns"] if lun["alias"])
     lun["nodes"]["n2"] = {**lun["nodes"]["n2"], "missing_paths": [], "failed_paths": [name]}
@@ -109,7 +109,7 @@ def test_failed_paths_are_named_as_lost_ones_are(run: Run, fake_agent: Any) -> N
         ({"expires": None, "reason": "", "by": ""}, "accepted by ?"),
     ],
 )
-def test_who_accepted_the_paths_is_said(run: Run, fake_agent: Any, changes: dict[str, Any], words: str) -> None:
+def test_the_author_of_an_acceptance_is_shown(run: Run, fake_agent: Any, changes: dict[str, Any], words: str) -> None:
     acked = {"id": "9f3a/7", "by": "n3", "reason": "new switch,\nport 2", "expires": "2026-07-10T00:00:00Z"}
     (lun,) = (lun for lun in fake_agent.status["luns"] if lun["alias"])
     lun["nodes"]["n2"] = {**lun["nodes"]["n2"], "acked": acked | changes}
@@ -159,12 +159,15 @@ def test_status_as_tsv(run: Run) -> None:
     assert "apply-error\tn2\tnot-installed\tmultipathd is not installed" in lines
 
 
-def test_colours_only_where_they_are_wanted(run: Run) -> None:
+def test_colours_are_used_only_when_wanted(run: Run) -> None:
     assert "\x1b[" not in run("status").stdout
 
 
 def on_a_terminal(fake_agent: Any, *args: str, until: str, **environment: str) -> str:
-    """What a command writes on a terminal, with `until` in it; one that watches is ended with Ctrl-C then."""
+    """Run a command on a pseudo-terminal and return its output, which must contain `until`.
+
+    A `--watch` command is stopped with SIGINT as soon as `until` appears.
+    """
     master, slave = pty.openpty()
     environ = {**os.environ, "TERM": "xterm", "PATHMESH_SOCKET": fake_agent.socket, **environment}
     environ = {name: value for name, value in environ.items() if value}
@@ -198,7 +201,7 @@ def test_a_terminal_gets_colours_and_indented_json(fake_agent: Any) -> None:
     assert '\r\n  "schema": 1' in on_a_terminal(fake_agent, "status", "--json", until='"notes"', NO_COLOR="")
 
 
-def test_an_escape_of_an_array_never_reaches_the_terminal(fake_agent: Any) -> None:
+def test_an_escape_sequence_from_an_array_never_reaches_the_terminal(fake_agent: Any) -> None:
     seen = on_a_terminal(fake_agent, "status", until="clock-skew", NO_COLOR="1")
     assert "\\x1b[2J" in seen
     assert "\x1b[2J" not in seen
@@ -224,21 +227,21 @@ def test_the_matrix_passes_its_filters_on(run: Run, fake_agent: Any) -> None:
     assert ("GET", f"/v1/matrix?kind=multipath.map&node=n%201&resource={LUN_A}") in fake_agent.requests
 
 
-def test_a_lun_that_is_not_there_is_no_empty_matrix(run: Run) -> None:
+def test_an_unknown_lun_does_not_give_an_empty_matrix(run: Run) -> None:
     result = run("matrix", "--resource", "nobody")
     assert result.exit_code == 1 and "nobody sees it" in result.stderr and result.stdout == ""
     assert json.loads(run("matrix", "--resource", "nobody", "--json").stdout)["resources"] == []
     assert run("matrix", "--resource", LUN_A, "--state", "failed").exit_code == 0
 
 
-def flagged(fake_agent: Any, *flags: str) -> None:
+def add_flags(fake_agent: Any, *flags: str) -> None:
     for lun in fake_agent.status["luns"]:
         lun["nodes"]["n2"] = {**lun["nodes"]["n2"], "flags": [*flags, *(["single-failure-domain"] if lun["wwid"] == LUN_A else [])]}
 
 
-def test_flags_are_marked_in_the_matrix_and_told_below_it(run: Run, fake_agent: Any) -> None:
+def test_flags_are_marked_in_the_matrix_and_explained_below_it(run: Run, fake_agent: Any) -> None:
     fake_agent.document = {f"wwid/{LUN_A}": {"alias": "vmpool-a"}}
-    flagged(fake_agent, "merged-luns", "of-a-newer-version\x1b[2J")
+    add_flags(fake_agent, "merged-luns", "of-a-newer-version\x1b[2J")
     lines = run("matrix", "-v", "--node", "n2", env={"COLUMNS": "1000"}).stdout.splitlines()
     assert [line.split("  ")[-1].strip() for line in lines[1:3]] == ["degraded 1/2 single !", "healthy 2/2 !"]
     assert [line.partition(":")[0] for line in lines[3:]] == [
@@ -259,16 +262,16 @@ def test_flags_are_marked_in_the_matrix_and_told_below_it(run: Run, fake_agent: 
     assert row[9] == "merged-luns,of-a-newer-version\\x1b[2J"
 
 
-def test_the_flags_of_a_lun_are_told_in_words(run: Run, fake_agent: Any) -> None:
+def test_the_flags_of_a_lun_are_shown_as_text(run: Run, fake_agent: Any) -> None:
     assert "!" not in run("lun", "show", LUN_A).stdout
-    flagged(fake_agent, "more-than-peers")
+    add_flags(fake_agent, "more-than-peers")
     lines = run("lun", "show", LUN_A).stdout.splitlines()
     assert [line.split(": ")[:2] for line in lines[-2:]] == [["! on n2", "more-than-peers"], ["! on n2", "single-failure-domain"]]
     assert "node\tn2\tflag\tmore-than-peers" in run("lun", "show", LUN_A, "-o", "tsv").stdout.splitlines()
 
 
-def test_what_to_do_about_a_lun_is_told_once(run: Run, fake_agent: Any) -> None:
-    flagged(fake_agent, "io-hangs")
+def test_the_hint_for_a_lun_is_shown_once(run: Run, fake_agent: Any) -> None:
+    add_flags(fake_agent, "io-hangs")
     found = {"code": "io-hangs", "severity": "error", "message": "n2: I/O hangs", "hint": "bring a path back"}
     fake_agent.status["luns"][1]["findings"] = [found]
     lines = run("lun", "show", LUN_A).stdout.splitlines()
@@ -278,7 +281,7 @@ def test_what_to_do_about_a_lun_is_told_once(run: Run, fake_agent: Any) -> None:
     ]
 
 
-def test_the_matrix_says_why_a_cell_is_not_well_although_its_paths_are(run: Run, fake_agent: Any) -> None:
+def test_the_matrix_explains_an_unhealthy_cell_with_healthy_paths(run: Run, fake_agent: Any) -> None:
     cell = fake_agent.status["luns"][0]["nodes"]["n2"]
     fake_agent.status["luns"][0]["nodes"]["n2"] = {**cell, "state": "failed", "reasons": ["merged-luns"]}
     screen = run("matrix").stdout
@@ -323,7 +326,7 @@ def test_lun_ls_joins_options_and_health(run: Run, fake_agent: Any) -> None:
     assert json.loads(run("lun", "ls", "--json").stdout)["digest"] == fake_agent.digest
 
 
-def test_an_empty_list_says_what_to_do_and_tsv_keeps_its_header(run: Run) -> None:
+def test_an_empty_list_gives_a_hint_and_tsv_keeps_its_header(run: Run) -> None:
     result = run("lun", "ls")
     assert result.stdout == ""
     assert "pathmesh lun add" in result.stderr
@@ -363,7 +366,7 @@ def test_lun_show_as_tsv_carries_options_and_health(run: Run, fake_agent: Any) -
     assert all(line.count("\t") == 3 for line in lines)
 
 
-def test_lun_show_as_tsv_of_a_lun_that_nobody_sees(run: Run, fake_agent: Any) -> None:
+def test_lun_show_as_tsv_of_a_lun_that_no_node_sees(run: Run, fake_agent: Any) -> None:
     fake_agent.document = {"wwid/3600": {"alias": "x"}}
     assert run("lun", "show", "3600", "-o", "tsv").stdout.splitlines()[1:] == ["option\t\talias\tx"]
 
@@ -401,16 +404,16 @@ def test_a_dash_that_is_a_value_stays_in_tsv(run: Run, fake_agent: Any) -> None:
         ("", "", "no place", ": no place"),
     ],
 )
-def test_a_problem_names_its_place_once(key: str, option: str, message: str, printed: str) -> None:
+def test_a_problem_names_its_location_once(key: str, option: str, message: str, printed: str) -> None:
     assert problem_text({"key": key, "option": option, "message": message}) == (printed, "")
 
 
-def test_a_number_of_paths_that_is_being_learned_is_no_plain_number() -> None:
+def test_a_path_count_that_is_being_learned_is_marked() -> None:
     cell = {"state": "healthy", "paths": {"usable": 2, "visible": 2, "expected": None}}
     assert (format_paths(cell), format_paths(cell | {"reasons": ["paths-not-learned"]})) == ("2", "2/?")
 
 
-def test_a_state_that_is_not_known_shows_what_it_was_and_claims_no_paths(run: Run, fake_agent: Any) -> None:
+def test_an_unknown_state_shows_the_last_state_and_no_paths(run: Run, fake_agent: Any) -> None:
     cell = fake_agent.status["luns"][1]["nodes"]["n2"]
     gone = {**cell, "state": "unknown", "reasons": ["offline"], "missing_paths": [], "last": {"state": "degraded"}}
     fake_agent.status["luns"][1]["nodes"] = {"n1": fake_agent.status["luns"][0]["nodes"]["n1"], "n2": gone}
@@ -453,7 +456,7 @@ def test_other_tables(run: Run, command: str, line: str) -> None:
     assert line in result.stdout.splitlines()
 
 
-def test_what_render_skipped_is_a_message(run: Run) -> None:
+def test_options_skipped_by_render_are_reported(run: Run) -> None:
     assert run("render").stderr == "warning: defaults max-retries: needs 0.9.7\n"
 
 

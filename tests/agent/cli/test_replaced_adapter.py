@@ -1,4 +1,4 @@
-"""An adapter is replaced under a whole agent, with the restart that this takes."""
+"""Replacing a host adapter with a real agent, including the restart that this requires."""
 
 from pathlib import Path
 from typing import Any
@@ -13,7 +13,7 @@ A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 
 
 def luns(*ports: str) -> str:
-    """A and B, each through the ports of these letters."""
+    """Return the LUN file for A and B. Each argument lists one LUN's ports, one letter per port."""
     return "".join(
         f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "DISK"\nrev = "1"\nsize_bytes = 1048576\n'
         + "".join(f'[[lun.path]]\ndev = "sd{disk}{port}"\nhost_wwpn = "0x{port}"\ntarget_wwpn = "0x5{port}"\n' for port in letters)
@@ -29,7 +29,7 @@ def wait_paths(node: Any, *wanted: tuple[int, int]) -> None:
     wait_for(f"usable and expected paths are {wanted}", lambda: counts() == wanted, 20)
 
 
-def test_from_the_loss_to_the_acceptance(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> None:
+def test_adapter_replacement_from_path_loss_to_acceptance(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> None:
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
 
@@ -80,6 +80,6 @@ def test_a_lun_that_never_had_a_second_path_does_not_turn_healthy(tmp_path: Path
 
 
 @pytest.mark.parametrize(("words", "where"), [("--node n2", "on n2"), ("one two --node n2", "on n2"), ("", "on its node")])
-def test_who_accepts_all_luns_or_several_is_led_to_the_command(run: Any, words: str, where: str) -> None:
+def test_accepting_all_or_several_luns_suggests_the_adapter_command(run: Any, words: str, where: str) -> None:
     done = run("lun", "accept", *words.split())
     assert done.exit_code == 2 and f"`pathmesh lun accept-adapter` {where}" in done.stderr

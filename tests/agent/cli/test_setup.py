@@ -1,4 +1,4 @@
-"""`init` and `join` as an admin meets them: the address, the word on the maps, the offer to start."""
+"""The interactive parts of `init` and `join`: choosing the address, the notice about maps, and the offer to start the agent."""
 
 import contextlib
 import os
@@ -19,12 +19,12 @@ from agent.statedir.bootstrap import advertised_endpoint
 from agent.statedir.watermark import read_watermark
 from store.errors import UnavailableError
 
-ONE = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001:db8::1": "vmbr0", "10.0.0.1": "vmbr0"}
+ONE_USABLE_ADDRESS = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001:db8::1": "vmbr0", "10.0.0.1": "vmbr0"}
 
 
 @pytest.fixture(autouse=True)
 def addresses(monkeypatch):
-    has = dict(ONE)
+    has = dict(ONE_USABLE_ADDRESS)
     for module in ("agent.cli.setup.address", "agent.settings.own_addresses"):
         monkeypatch.setattr(f"{module}.interface_addresses", lambda: [InterfaceAddress(ip_address(ip), name) for ip, name in has.items()])
     monkeypatch.setattr("agent.statedir.bootstrap._routed_address", lambda: None)
@@ -41,7 +41,10 @@ def file(tmp_path, monkeypatch):
 
 @pytest.fixture
 def systemctl(tmp_path, monkeypatch):
-    """The only program on the path; gives what it was called with. It fails for the verb in $FAILS."""
+    """Install a fake `systemctl` as the only program on PATH, and return a reader for its call log.
+
+    The program fails for the verb in $FAILS.
+    """
     program = tmp_path / "systemctl"
     program.write_text('#!/bin/sh\necho "$*" >>"$0.log"\n[ "$1" != "$FAILS" ] || { echo no way >&2; exit 1; }\n')
     program.chmod(0o755)
@@ -54,7 +57,7 @@ def systemctl(tmp_path, monkeypatch):
 
 @pytest.fixture
 def person(monkeypatch, systemctl):
-    """Puts somebody at a terminal, who types one of these answers to each question."""
+    """Return a function that simulates a user at a terminal, who answers each question with the next given answer."""
     keyboard, line = os.openpty()
 
     def seat(*answers, ahead=b""):
@@ -74,7 +77,7 @@ def person(monkeypatch, systemctl):
 
 
 def registered(file):
-    """Where the node is registered, which must be what its agent will find too."""
+    """Return the node's registered endpoint, and assert that its agent will advertise the same one."""
     settings = load_settings(file)
     endpoint = read_watermark(settings.node.state_dir).members[0].endpoint
     assert endpoint == advertised_endpoint(settings.gossip.listen, settings.gossip.advertise)
@@ -87,7 +90,7 @@ def test_with_one_address_a_script_is_asked_nothing_and_nothing_is_started(run, 
     assert (registered(file), file.read_text(), systemctl()) == ("tcp://10.0.0.1:7946", before, "")
 
 
-def test_with_several_a_script_must_name_one(run, file, addresses):
+def test_with_several_addresses_a_script_must_name_one(run, file, addresses):
     addresses["10.0.1.1"] = "san0"
     result = run("init")
     assert result.exit_code == 2 and "addresses: 10.0.0.1 (vmbr0), 10.0.1.1 (san0);" in result.stderr and "--address" in result.stderr
@@ -99,7 +102,7 @@ def test_with_several_a_script_must_name_one(run, file, addresses):
 
 
 @pytest.mark.parametrize("setting", ["advertise", "listen"])
-def test_settings_that_name_one_hold(run, file, addresses, setting):
+def test_an_address_in_the_settings_is_used(run, file, addresses, setting):
     addresses["10.0.1.1"] = "san0"
     file.write_text(f'{file.read_text()}[gossip]\n{setting} = "tcp://10.0.1.1:1"\n')
     assert f"setting gossip.{setting}" in run("init", "--address", "10.0.0.1").stderr
@@ -112,7 +115,7 @@ def test_a_wrong_address_is_refused(run, file, given, why):
     assert result.exit_code == 2 and why in result.stderr and not file.with_name("keys").exists()
 
 
-def test_a_person_chooses_and_is_told_of_the_maps_before_the_offer(run, file, addresses, person, systemctl):
+def test_a_user_chooses_an_address_and_sees_the_maps_before_the_offer_to_start(run, file, addresses, person, systemctl):
     addresses["10.0.1.1"] = "san0"
     person(b"\x04", b"\n", b"3\n", b"2\n", b"y\n")
     assert run("init").exit_code == 2
@@ -130,7 +133,7 @@ def test_nothing_is_started_without_a_yes(run, person, systemctl, words, answers
 
 
 @pytest.mark.parametrize(("fails", "status"), [("", 0), ("cat", 2), ("enable", 1), ("is-active", 1)])
-def test_a_start_that_fails_is_told(run, file, systemctl, fails, status):
+def test_a_failed_start_is_reported(run, file, systemctl, fails, status):
     result = run("init", "--start", env={"FAILS": fails})
     assert (result.exit_code, "no way" in result.stderr, file.with_name("keys").exists()) == (status, bool(fails), status != 2)
 
@@ -140,7 +143,7 @@ def test_the_unit_is_not_started_for_other_settings(run, file, systemctl):
     assert result.exit_code == 2 and "the unit reads" in result.stderr and systemctl() == ""
 
 
-def test_maps_are_named_with_what_happens_to_them(file, monkeypatch):
+def test_maps_are_listed_with_their_planned_changes(file, monkeypatch):
     async def ask(self, command):
         return "".join(f"36{letter}|mpath{letter}\n" for letter in letters) or "ok\n"
 
@@ -166,7 +169,7 @@ def test_a_file_keeps_its_text_its_mode_and_its_link(file, marked):
     assert (file.read_bytes(), file.stat().st_mode & 0o777) == (head + new + tail, 0o640)
 
 
-def test_a_file_is_made_if_there_is_none_and_only_on_success(tmp_path):
+def test_a_missing_file_is_created_only_on_success(tmp_path):
     file = tmp_path / "etc/new.toml"
     with pytest.raises(KeyError), adding_settings(file, "t", {"a": "1"}):
         raise KeyError
@@ -177,7 +180,7 @@ def test_a_file_is_made_if_there_is_none_and_only_on_success(tmp_path):
 
 
 @pytest.mark.parametrize("text", ["t = { b = 1 }\n", 'x = """\n[t]\n"""\n'])
-def test_a_file_that_would_be_spoilt_is_refused_first(file, text):
+def test_a_file_that_would_be_corrupted_is_refused_first(file, text):
     file.write_text(text)
     with pytest.raises(UnavailableError, match="another form"), adding_settings(file, "t", {"a": "1"}):
         pytest.fail("it went on")
@@ -205,7 +208,7 @@ def test_the_kernels_addresses_are_read():
         ('set -m; "$@" & wait', True, "None"),
     ],
 )
-def test_the_terminal_is_asked_only_where_somebody_can_answer(shell, taken, heard):
+def test_the_terminal_is_prompted_only_if_a_user_can_answer(shell, taken, heard):
     program = f"from agent.cli.setup.terminal import open_terminal\nwith open_terminal(stdin_used={taken}) as it: print(it and it.ask('?'))"
     keyboard, line = os.openpty()
     try:

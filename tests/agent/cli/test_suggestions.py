@@ -1,4 +1,4 @@
-"""Words of other programs lead to ours."""
+"""Suggestions of the matching Pathmesh command for commands known from other programs."""
 
 from typing import Any
 
@@ -31,5 +31,5 @@ def test_the_command_is_named_and_not_run(run: Any, fake_agent: Any, guess: str,
     assert f"; did you mean {meant}" in result.stderr
 
 
-def test_nobody_is_led_to_remove_something_else(run: Any) -> None:
+def test_no_suggestion_would_remove_something_else(run: Any) -> None:
     assert "did you mean" not in run("key", "remove").stderr

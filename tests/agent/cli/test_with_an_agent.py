@@ -1,4 +1,4 @@
-"""Commands that only a whole agent can answer: repeated writes, and the files of another node."""
+"""Commands that need a real agent: repeated writes, and rendering the files of another node."""
 
 import json
 from collections.abc import Iterator
@@ -55,7 +55,7 @@ def test_the_same_write_again_changes_nothing(pathmesh: Any, node: Any, line: st
     edits = node.get("/v1/status")["config"]["edits"]
     again = pathmesh(line)
     assert again.exit_code == 0 and "nothing to change" in again.stderr, again.stderr
-    printed = pathmesh(f"{line} --json").stdout.splitlines()  # the agent of this process logs there too
+    printed = pathmesh(f"{line} --json").stdout.splitlines()  # the in-process agent also logs to stdout
     (answer,) = (json.loads(each) for each in printed if each.startswith("{"))
     assert (answer["edit"], answer["dry_run"]) == (None, False)
     assert node.get("/v1/status")["config"]["edits"] == edits
@@ -65,12 +65,12 @@ def test_the_same_write_again_changes_nothing(pathmesh: Any, node: Any, line: st
     "line",
     [f"lun add {A}", f"lun add {A} --alias x", f"lun add {A} nonsense=1", "storage add fc san", "lun unset pool alais", "lun rm polo"],
 )
-def test_another_value_or_a_slip_is_refused(pathmesh: Any, line: str) -> None:
+def test_a_different_value_or_a_typo_is_refused(pathmesh: Any, line: str) -> None:
     result = pathmesh(line)
     assert result.exit_code == 1 and "fault of the agent" not in result.stderr
 
 
-def test_the_files_of_another_node_are_for_its_tools(pathmesh: Any, node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_files_of_another_node_are_rendered_for_its_tools_version(pathmesh: Any, node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     assert pathmesh("defaults set recheck-wwid=yes").exit_code == 0
     newest = pathmesh("render --node n2")
     assert "recheck_wwid" in newest.stdout and "the newest multipath-tools" in newest.stderr

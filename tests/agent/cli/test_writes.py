@@ -1,4 +1,4 @@
-"""Writes: the way of the digest, refusals, dry runs, and what is told of the outcome."""
+"""Commands that write: digest handling, refusals, dry runs and the reported outcome."""
 
 import json
 import re
@@ -91,7 +91,7 @@ def test_set_and_unset_change_only_what_is_named(run: Run, two_luns: Any) -> Non
     assert "defaults" not in two_luns.document
 
 
-def test_a_value_may_hold_blanks_and_equals_signs(run: Run, two_luns: Any) -> None:
+def test_a_value_may_contain_spaces_and_equals_signs(run: Run, two_luns: Any) -> None:
     assert run("lun", "set", LUN_A, "comment=a b=c").exit_code == 0
     assert two_luns.document[f"wwid/{LUN_A}"]["comment"] == "a b=c"
 
@@ -117,7 +117,7 @@ def test_a_dry_run_shows_the_difference_and_writes_nothing(run: Run, two_luns: A
     assert nothing.stderr == "dry run: nothing would change\n"
 
 
-def test_no_change_is_said(run: Run, two_luns: Any) -> None:
+def test_a_write_without_changes_is_reported(run: Run, two_luns: Any) -> None:
     result = run("lun", "set", LUN_A, "alias=vmpool-a")
     assert (result.exit_code, result.stderr) == (0, "nothing to change\n")
 
@@ -147,7 +147,7 @@ def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.Cap
     assert len(capsys.readouterr().err.splitlines()) == 4000
 
 
-def test_luns_by_the_thousand_leave_their_count_on_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
+def test_thousands_of_luns_leave_their_count_on_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
     luns = [{"wwid": f"36001405{number:025x}", "becomes": "removed"} for number in range(4000)]
     print_affected_luns(Console(), {"luns": luns})
     told = capsys.readouterr().err
@@ -165,7 +165,7 @@ def test_a_refused_edit_lists_its_problems_with_hints(run: Run, two_luns: Any) -
 
 
 @pytest.mark.parametrize("written", ["{}", "`{}`", "{},", '"{}"'])
-def test_a_digest_is_taken_as_the_status_shows_it(run: Run, two_luns: Any, written: str) -> None:
+def test_a_digest_is_accepted_as_the_status_shows_it(run: Run, two_luns: Any, written: str) -> None:
     shown = re.search(r"config ([0-9a-f]+)", run("status").stdout)
     assert shown is not None
     digest = written.format(shown[1])
@@ -185,14 +185,14 @@ def test_an_open_conflict_is_status_4(run: Run, two_luns: Any) -> None:
     assert run("lun", "set", LUN_B, "alias=x").exit_code == 0
 
 
-def test_something_that_exists_is_a_failure_and_no_conflict(run: Run, two_luns: Any) -> None:
+def test_an_existing_section_is_a_failure_and_not_a_conflict(run: Run, two_luns: Any) -> None:
     result = run("lun", "add", LUN_A)
     assert (result.exit_code, result.stderr) == (1, f"pathmesh: wwid/{LUN_A} exists already\n  hint: change it with `pathmesh lun set`\n")
     storage = run("storage", "add", "lvm", "san")
     assert (storage.exit_code, storage.stderr.splitlines()[-1]) == (1, "  hint: change it with `pathmesh storage set`")
 
 
-def test_an_alias_stands_for_its_wwid(run: Run, two_luns: Any) -> None:
+def test_an_alias_resolves_to_its_wwid(run: Run, two_luns: Any) -> None:
     assert run("lun", "set", "vmpool-a", "no-path-retry=3").exit_code == 0
     assert two_luns.document[f"wwid/{LUN_A}"] == {"alias": "vmpool-a", "no-path-retry": "3"}
     assert run("lun", "unset", "vmpool-a", "no-path-retry", "--digest", two_luns.digest).exit_code == 0
@@ -201,12 +201,12 @@ def test_an_alias_stands_for_its_wwid(run: Run, two_luns: Any) -> None:
     assert [key for key in two_luns.document if key.startswith("wwid/")] == []
 
 
-def test_a_word_that_is_no_lun_is_refused_by_its_own_name(run: Run, two_luns: Any) -> None:
+def test_an_unknown_lun_is_refused_under_the_given_name(run: Run, two_luns: Any) -> None:
     result = run("lun", "set", "vmpool-z", "no-path-retry=3")
     assert (result.exit_code, result.stderr) == (1, "pathmesh: there is no wwid/vmpool-z\n")
 
 
-def test_a_wwid_goes_before_an_alias_of_the_same_name(run: Run, two_luns: Any) -> None:
+def test_a_wwid_takes_precedence_over_an_identical_alias(run: Run, two_luns: Any) -> None:
     two_luns.document[f"wwid/{LUN_B}"] = {"alias": LUN_A}
     assert run("lun", "rm", LUN_A).exit_code == 0
     assert f"wwid/{LUN_B}" in two_luns.document
@@ -310,7 +310,7 @@ def test_accepting_paths(run: Run, fake_agent: Any) -> None:
     assert fake_agent.writes() == [("POST", f"/v1/luns/{LUN_A}/accept")]
     result = run("lun", "accept", LUN_A)
     assert fake_agent.bodies[-1] == {"nodes": None, "expires_seconds": None}
-    assert result.stderr == "n3: left out (cell-unknown)\n", "nobody takes two nodes for all"
+    assert result.stderr == "n3: left out (cell-unknown)\n", "two nodes must not be mistaken for all nodes"
 
 
 def test_accepting_as_a_dry_run_writes_nothing(run: Run, fake_agent: Any) -> None:
@@ -321,7 +321,7 @@ def test_accepting_as_a_dry_run_writes_nothing(run: Run, fake_agent: Any) -> Non
 
 
 @pytest.mark.parametrize("dry", [(), ("--dry-run",)])
-def test_what_would_hide_a_failure_is_not_accepted(run: Run, fake_agent: Any, dry: tuple[str, ...]) -> None:
+def test_an_acceptance_that_would_hide_a_failure_is_refused(run: Run, fake_agent: Any, dry: tuple[str, ...]) -> None:
     result = run("lun", "accept", "nothing-usable", *dry)
     assert result.exit_code == 1 and "n2: no path of it is usable" in result.stderr
 
@@ -339,7 +339,7 @@ def test_removing_a_member_as_a_dry_run_sends_no_write(run: Run, fake_agent: Any
 
 
 @pytest.mark.parametrize("args", [("member", "retire", "n2"), ("lun", "accept", LUN_A), ("resolve", "defaults", "--take", "1")])
-def test_a_stale_digest_is_refused_where_the_api_is_guarded_otherwise(run: Run, fake_agent: Any, args: tuple[str, ...]) -> None:
+def test_a_stale_digest_is_refused_where_the_api_uses_another_guard(run: Run, fake_agent: Any, args: tuple[str, ...]) -> None:
     assert run(*args, "--digest", STALE).exit_code == 4
     assert fake_agent.writes() == []
 
@@ -392,12 +392,12 @@ def test_assignments_are_canonical_or_refused(words: list[str]) -> None:
     assert all(name and value and "_" not in name for name, value in options.items())
 
 
-def test_blanks_around_the_equals_sign_belong_to_neither_side() -> None:
+def test_spaces_around_the_equals_sign_are_stripped() -> None:
     assert parse_assignments(("comment = x", "alias=b")) == {"comment": "x", "alias": "b"}
     assert parse_assignments(("comment= x",)) == {"comment": " x"}
 
 
-def test_two_of_a_kind_are_one_line_that_names_both(capsys: pytest.CaptureFixture[str]) -> None:
+def test_two_similar_warnings_share_one_line_that_names_both(capsys: pytest.CaptureFixture[str]) -> None:
     alike = [{"code": "in-use", "key": f"wwid/{name}", "message": f"LUN {name} is used"} for name in "ab"]
     Console().print_warnings([*alike, {"message": "one thing"}, {"message": "another"}])
     assert capsys.readouterr().err.splitlines() == [

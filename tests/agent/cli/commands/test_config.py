@@ -1,4 +1,4 @@
-"""The whole document: show, apply, diff, import, edit."""
+"""The `config` commands for the whole document: show, apply, diff, import and edit."""
 
 import os
 import re
@@ -29,7 +29,10 @@ def configured(fake_agent: Any) -> Any:
 
 @pytest.fixture
 def editor(tmp_path: Path) -> Callable[[str], dict[str, str]]:
-    """Make an editor of one Python statement on `text`; the environment that names it."""
+    """Return a factory for an editor that runs one Python statement on `text`.
+
+    The factory returns the environment that selects this editor.
+    """
 
     def make(statement: str) -> dict[str, str]:
         script = tmp_path / "editor"
@@ -42,7 +45,7 @@ def editor(tmp_path: Path) -> Callable[[str], dict[str, str]]:
     return make
 
 
-def kept_files(directory: Path) -> list[Path]:
+def saved_drafts(directory: Path) -> list[Path]:
     return list(directory.glob("pathmesh-*.cfg"))
 
 
@@ -98,7 +101,7 @@ def test_apply_reads_standard_input(run: Run, configured: Any) -> None:
     assert configured.document == {f"wwid/{LUN_B}": {}}
 
 
-def test_nothing_is_said_by_its_name_alone(run: Run, configured: Any, tmp_path: Path) -> None:
+def test_only_an_explicit_dev_null_empties_the_configuration(run: Run, configured: Any, tmp_path: Path) -> None:
     empty, masked = tmp_path / "empty.cfg", tmp_path / "masked.cfg"
     empty.touch()
     masked.symlink_to("/dev/null")
@@ -111,7 +114,7 @@ def test_nothing_is_said_by_its_name_alone(run: Run, configured: Any, tmp_path: 
     assert result.exit_code == 0 and configured.document == {} and configured.last_reason == "sold"
 
 
-def test_luns_that_go_or_change_are_named_before_the_write(run: Run, configured: Any) -> None:
+def test_removed_or_changed_luns_are_named_before_the_write(run: Run, configured: Any) -> None:
     configured.document[f"wwid/{LUN_B}"] = {}
     new = f"wwid: {LUN_B}\n\talias b\n\n"
     dry = run("config", "apply", "-", "--dry-run", input=new)
@@ -123,17 +126,17 @@ def test_luns_that_go_or_change_are_named_before_the_write(run: Run, configured:
 
 
 @pytest.mark.parametrize(("answer", "status"), [("n\n", 130), ("y\n", 0)])
-def test_a_person_is_asked_before_luns_go(
+def test_a_user_is_prompted_before_luns_are_removed(
     run: Run, configured: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, answer: str, status: int
 ) -> None:
     monkeypatch.setattr("agent.cli.writes.is_interactive", lambda: True)
     result = run("-q", "config", "apply", "/dev/null", input=answer)
     assert result.exit_code == status
-    assert result.stderr.startswith(f"removes 1 LUN: {LUN_A} (a)\nWrite this?"), "a question says what it is about, with --quiet too"
+    assert result.stderr.startswith(f"removes 1 LUN: {LUN_A} (a)\nWrite this?"), "the prompt names its subject, even with --quiet"
     assert (configured.document == {}) is (status == 0)
 
 
-def test_nobody_is_asked_where_no_lun_goes(run: Run, configured: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_there_is_no_prompt_if_no_lun_is_removed(run: Run, configured: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("agent.cli.writes.is_interactive", lambda: True)
     file = tmp_path / "c.cfg"
     file.write_text(TEXT.replace("alias a", "alias b"), encoding="utf-8")
@@ -141,7 +144,7 @@ def test_nobody_is_asked_where_no_lun_goes(run: Run, configured: Any, monkeypatc
     assert configured.document[f"wwid/{LUN_A}"] == {"alias": "b"}
 
 
-def test_a_file_of_windows_says_the_same(run: Run, configured: Any, tmp_path: Path) -> None:
+def test_a_file_in_a_windows_encoding_is_equivalent(run: Run, configured: Any, tmp_path: Path) -> None:
     file = tmp_path / "c.cfg"
     for encoding in ("utf-8-sig", "utf-16", "cp1252"):
         file.write_bytes(f"wwid: {LUN_A}\r\n\tcomment Süd – Keller\r\n\talias {encoding}\r\n".encode(encoding))
@@ -150,7 +153,7 @@ def test_a_file_of_windows_says_the_same(run: Run, configured: Any, tmp_path: Pa
         assert run("config", "import", str(file)).exit_code == 0
 
 
-def test_comments_are_shown_as_people_wrote_them(run: Run, configured: Any, editor: Any) -> None:
+def test_comments_are_shown_as_written(run: Run, configured: Any, editor: Any) -> None:
     comment = "Köln: 50% voll, %41"
     configured.document[f"wwid/{LUN_A}"]["comment"] = comment
     for command in ("show", "export"):
@@ -169,7 +172,7 @@ def test_apply_of_a_broken_text_names_the_line(run: Run, configured: Any) -> Non
 
 
 @pytest.mark.parametrize("output", [(), ("--json",)])
-def test_all_faults_of_a_text_are_told_at_once(run: Run, configured: Any, output: tuple[str, ...]) -> None:
+def test_all_errors_in_a_text_are_reported_together(run: Run, configured: Any, output: tuple[str, ...]) -> None:
     result = run("config", "diff", "-", *output, input="\tcomment x\nwwid 3\n\ndefaults: global\nwwid: x\n")
     assert result.exit_code == 1 and configured.text == TEXT
     said = [line for line in result.stderr.splitlines() if "standard input" in line]
@@ -186,12 +189,12 @@ def test_apply_refuses_a_file_that_is_not_utf8(run: Run, configured: Any, tmp_pa
     assert configured.writes() == []
 
 
-def test_a_file_without_end_is_not_read_to_its_end(run: Run, configured: Any) -> None:
+def test_an_endless_file_is_not_read_to_its_end(run: Run, configured: Any) -> None:
     result = run("config", "apply", "/dev/zero")
     assert result.exit_code == 1 and "/dev/zero: more than 8,388,610 bytes were read up to line 1" in result.stderr
 
 
-def test_an_empty_name_is_no_file(run: Run, configured: Any) -> None:
+def test_an_empty_file_name_is_refused(run: Run, configured: Any) -> None:
     result = run("config", "apply", "")
     assert result.exit_code == 2
     assert result.stderr.startswith("pathmesh: the name of the file is empty")
@@ -204,7 +207,7 @@ def test_diff_writes_nothing(run: Run, configured: Any) -> None:
     assert configured.text == TEXT
 
 
-def test_import_reads_leniently_and_says_what_it_made_of_it(run: Run, configured: Any) -> None:
+def test_import_parses_leniently_and_reports_its_interpretation(run: Run, configured: Any) -> None:
     foreign = f"defaults: anything\n  polling-interval 7\n  polling-interval 8\n\n\nwwid: {LUN_B}\n    alias b\n"
     result = run("config", "import", "-", input=foreign)
     assert result.exit_code == 0
@@ -216,7 +219,7 @@ def test_import_reads_leniently_and_says_what_it_made_of_it(run: Run, configured
     assert configured.writes() == [("POST", "/v1/config/import?dry_run=true"), ("POST", "/v1/config/import")]
 
 
-def test_import_tells_the_place_of_what_is_left_behind(run: Run, configured: Any, tmp_path: Path) -> None:
+def test_import_reports_the_location_of_skipped_lines(run: Run, configured: Any, tmp_path: Path) -> None:
     file = tmp_path / "multipath.conf"
     file.write_bytes(b"defaults {\n\tuser_friendly_names yes # gr\xf6\xdfer\n}\n")
     result = run("config", "import", str(file), "--dry-run")
@@ -231,14 +234,14 @@ def test_editing(run: Run, configured: Any, editor: Any, tmp_path: Path) -> None
     assert result.exit_code == 0, result.stderr
     assert "-\talias a\n+\talias b\n" in result.stdout
     assert configured.document[f"wwid/{LUN_A}"] == {"alias": "b"}
-    assert kept_files(tmp_path) == []
+    assert saved_drafts(tmp_path) == []
 
 
 def test_editing_without_a_change_writes_nothing(run: Run, configured: Any, editor: Any, tmp_path: Path) -> None:
     result = run("config", "edit", env=editor("pass"))
     assert (result.exit_code, result.stderr) == (0, "nothing to change\n")
     assert configured.writes() == []
-    assert kept_files(tmp_path) == []
+    assert saved_drafts(tmp_path) == []
 
 
 def test_editing_as_a_dry_run(run: Run, configured: Any, editor: Any) -> None:
@@ -252,35 +255,35 @@ def test_editing_as_a_dry_run(run: Run, configured: Any, editor: Any) -> None:
     ("statement", "status"),
     [("text = 'rubbish'", 1), ("text = ''", 1), ("text = text.replace('alias a', 'no-path-retry banana')", 1), ("sys.exit(7)", 1)],
 )
-def test_a_refused_text_is_kept(run: Run, configured: Any, editor: Any, tmp_path: Path, statement: str, status: int) -> None:
+def test_a_refused_text_is_saved(run: Run, configured: Any, editor: Any, tmp_path: Path, statement: str, status: int) -> None:
     result = run("config", "edit", env=editor(statement))
     assert result.exit_code == status
     assert configured.text == TEXT
-    (kept,) = kept_files(tmp_path)
+    (kept,) = saved_drafts(tmp_path)
     assert f"your text is kept in {kept}" in result.stderr
 
 
-def test_a_text_that_an_editor_saved_otherwise_is_refused_and_kept(run: Run, configured: Any, editor: Any, tmp_path: Path) -> None:
+def test_a_text_saved_in_another_encoding_is_refused_and_preserved(run: Run, configured: Any, editor: Any, tmp_path: Path) -> None:
     result = run("config", "edit", env=editor("p.write_bytes(text.encode() + b'\\talias gr\\xf6\\xdfer'); sys.exit()"))
     assert result.exit_code == 1
-    (kept,) = kept_files(tmp_path)
+    (kept,) = saved_drafts(tmp_path)
     assert result.stderr.splitlines()[:2] == [f"your text is kept in {kept}", "pathmesh: line 7, column 10: byte 0xf6 is not UTF-8"]
     assert configured.text == TEXT
 
 
-def test_a_person_may_mend_what_the_editor_saved_otherwise(
+def test_a_user_may_edit_a_text_with_invalid_utf8_again(
     run: Run, configured: Any, editor: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr("agent.cli.commands.config.is_interactive", lambda: True)
     spoilt = editor("p.write_text(text.replace('alias a', 'alias \\udcf6'), errors='surrogateescape'); sys.exit()")
     result = run("-q", "config", "edit", env=spoilt, input="y\nn\n")
-    (kept,) = kept_files(tmp_path)
+    (kept,) = saved_drafts(tmp_path)
     assert result.stderr.count("line 5, column 8: byte 0xf6 is not UTF-8") == 3, "at each try, and at the end"
     assert result.stderr.count("Edit again?") == 2 and f"your text is kept in {kept}\n" in result.stderr
     assert b"\talias \xf6\n" in kept.read_bytes() and configured.writes() == []
 
 
-def test_line_ends_of_any_editor_are_taken(run: Run, configured: Any, editor: Any) -> None:
+def test_any_line_endings_are_accepted(run: Run, configured: Any, editor: Any) -> None:
     result = run(
         "config", "edit", env=editor("p.write_bytes(text.replace('alias a', 'alias b').replace('\\n', '\\r\\n').encode()); sys.exit()")
     )
@@ -292,20 +295,22 @@ def test_a_file_that_the_editor_removed_is_no_edit(run: Run, configured: Any, ed
     result = run("config", "edit", env=editor("p.unlink(); sys.exit()"))
     assert result.exit_code == 1
     assert re.fullmatch(r"pathmesh: \S+\.cfg: No such file or directory\n", result.stderr)
-    assert (configured.text, kept_files(tmp_path)) == (TEXT, [])
+    assert (configured.text, saved_drafts(tmp_path)) == (TEXT, [])
 
 
-def test_an_edit_that_somebody_overtakes_is_status_4_and_kept(run: Run, configured: Any, editor: Any, tmp_path: Path) -> None:
+def test_a_concurrent_change_during_editing_is_status_4_and_the_text_is_saved(
+    run: Run, configured: Any, editor: Any, tmp_path: Path
+) -> None:
     environment = editor("text = text.replace('alias a', 'alias b')")
     configured.before_write = lambda fake: fake.document["defaults"].update({"polling-interval": "6"})
     result = run("config", "edit", env=environment)
     assert result.exit_code == 4
     assert configured.document[f"wwid/{LUN_A}"] == {"alias": "a"}
-    (kept,) = kept_files(tmp_path)
+    (kept,) = saved_drafts(tmp_path)
     assert "alias b" in kept.read_text(encoding="utf-8")
 
 
-def test_an_editor_that_does_not_exist_says_so(run: Run, configured: Any, tmp_path: Path) -> None:
+def test_a_missing_editor_is_reported(run: Run, configured: Any, tmp_path: Path) -> None:
     environment = {"EDITOR": "/does/not/exist", "VISUAL": "", "TMPDIR": str(tmp_path)}
     result = run("config", "edit", env=environment)
     assert result.exit_code == 1

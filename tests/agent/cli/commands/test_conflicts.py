@@ -1,4 +1,4 @@
-"""Conflicts: how they are shown, and how one is settled."""
+"""The `conflicts` and `resolve` commands."""
 
 import json
 from collections.abc import Callable
@@ -41,12 +41,12 @@ def conflicting(fake_agent: Any) -> Any:
     return fake_agent
 
 
-def test_none_is_status_0(run: Run) -> None:
+def test_no_conflict_is_status_0(run: Run) -> None:
     result = run("conflicts")
     assert (result.exit_code, result.stdout, result.stderr) == (0, "", "no conflicts\n")
 
 
-def test_any_is_status_4_with_numbers_authors_and_values(run: Run, conflicting: Any) -> None:
+def test_conflicts_are_status_4_with_numbers_authors_and_values(run: Run, conflicting: Any) -> None:
     result = run("conflicts")
     assert result.exit_code == 4
     assert result.stdout.splitlines()[:6] == [
@@ -60,12 +60,12 @@ def test_any_is_status_4_with_numbers_authors_and_values(run: Run, conflicting: 
     assert "       (removed)" in result.stdout.splitlines()
 
 
-def test_it_says_why_one_is_applied(run: Run, conflicting: Any) -> None:
+def test_the_output_explains_which_version_is_applied(run: Run, conflicting: Any) -> None:
     conflicting.conflicts[0]["why_applied"] = "it is the last\nin the order"
     assert "  2 is applied meanwhile: it is the last in the order" in run("conflicts").stdout.splitlines()
 
 
-def test_as_json_and_tsv_it_is_status_4_too(run: Run, conflicting: Any) -> None:
+def test_conflicts_are_status_4_as_json_and_tsv_too(run: Run, conflicting: Any) -> None:
     result = run("conflicts", "--json")
     assert result.exit_code == 4
     assert json.loads(result.stdout) == {"conflicts": conflicting.conflicts}
@@ -75,7 +75,7 @@ def test_as_json_and_tsv_it_is_status_4_too(run: Run, conflicting: Any) -> None:
 
 
 @pytest.mark.parametrize("take", ["1", "9f3a:17", "9f3a21c0", "'9f3a21c0:17',", ONE])
-def test_taking_a_version_by_number_or_edit(run: Run, conflicting: Any, take: str) -> None:
+def test_a_version_is_chosen_by_number_or_edit(run: Run, conflicting: Any, take: str) -> None:
     result = run("resolve", KEY, "--take", take, "--reason", "n1 is right")
     assert result.exit_code == 0
     assert conflicting.bodies == [{"dots": [ONE, TWO], "take": 1, "reason": "n1 is right"}] * 2
@@ -86,14 +86,14 @@ def test_taking_a_version_by_number_or_edit(run: Run, conflicting: Any, take: st
 
 
 @pytest.mark.parametrize("take", ["0", "3", "x", "9f3a:18", ":17", "²"])
-def test_a_version_that_is_not_there_is_a_usage_error(run: Run, conflicting: Any, take: str) -> None:
+def test_an_unknown_version_is_a_usage_error(run: Run, conflicting: Any, take: str) -> None:
     result = run("resolve", KEY, "--take", take)
     assert result.exit_code == 2
     assert "there are 1 to 2, which are 9f3a21c0:17, 0badcafe:17" in result.stderr
     assert conflicting.writes() == []
 
 
-def test_a_version_that_several_fit_names_them(run: Run, conflicting: Any) -> None:
+def test_an_ambiguous_version_lists_the_matches(run: Run, conflicting: Any) -> None:
     conflicting.conflicts[0]["siblings"][1]["dot"] = f"9f3a{TWO[4:]}"
     result = run("resolve", KEY, "--take", "9f3a:17")
     assert result.exit_code == 2
@@ -106,7 +106,7 @@ def test_the_lun_may_be_named_without_its_key(run: Run, conflicting: Any) -> Non
         assert run("resolve", name, "--take", "1", "--dry-run").exit_code == 0
 
 
-def test_a_key_without_a_conflict_is_said(run: Run, conflicting: Any) -> None:
+def test_a_key_without_a_conflict_is_reported(run: Run, conflicting: Any) -> None:
     result = run("resolve", "defaults", "--take", "1")
     assert result.exit_code == 1
     assert result.stderr.startswith("pathmesh: defaults has no conflict\n")
@@ -131,13 +131,13 @@ def test_giving_a_value(run: Run, conflicting: Any, key: str, text: str, value: 
 
 
 @pytest.mark.parametrize("text", ["", "\n \n", "# alias c\n"])
-def test_a_value_that_says_nothing_is_none(run: Run, conflicting: Any, text: str) -> None:
+def test_a_blank_value_is_refused(run: Run, conflicting: Any, text: str) -> None:
     result = run("resolve", KEY, "--value", "-", input=text)
     assert result.exit_code == 1 and "standard input: there is no value in it" in result.stderr
     assert conflicting.writes() == []
 
 
-def test_nothing_said_by_name_is_a_value(run: Run, conflicting: Any) -> None:
+def test_dev_null_is_an_explicit_empty_value(run: Run, conflicting: Any) -> None:
     assert run("resolve", KEY, "--value", "/dev/null").exit_code == 0
     assert conflicting.bodies[-1]["value"] == {}
     assert run("resolve", "overrides", "--value", "/dev/null").exit_code == 0
@@ -148,7 +148,7 @@ def test_nothing_said_by_name_is_a_value(run: Run, conflicting: Any) -> None:
     ("value", "said"),
     [("null", "removes"), ('{"alias": "b", "disable": "1"}', "disables"), ("alias c", "changes")],
 )
-def test_what_a_resolution_does_to_its_lun_is_said_first(run: Run, conflicting: Any, value: str, said: str) -> None:
+def test_the_effect_of_a_resolution_on_its_lun_is_shown_first(run: Run, conflicting: Any, value: str, said: str) -> None:
     result = run("resolve", KEY, "--value", "-", input=value)
     assert result.exit_code == 0
     assert result.stderr.startswith(f"{said} 1 LUN: {LUN_A} (b)\n")
@@ -164,7 +164,7 @@ def test_what_a_resolution_does_to_its_lun_is_said_first(run: Run, conflicting: 
         (KEY, '{"alias"', 2, "not valid JSON"),
     ],
 )
-def test_a_value_that_is_none_is_refused(run: Run, conflicting: Any, key: str, text: str, status: int, message: str) -> None:
+def test_an_invalid_value_is_refused(run: Run, conflicting: Any, key: str, text: str, status: int, message: str) -> None:
     result = run("resolve", key, "--value", "-", input=text)
     assert result.exit_code == status
     assert message in result.stderr
@@ -177,7 +177,7 @@ def test_a_dry_run_is_passed_on(run: Run, conflicting: Any) -> None:
     assert conflicting.document[KEY] == {"alias": "b"}
 
 
-def test_all_faults_of_a_value_are_told_with_their_lines(run: Run, conflicting: Any) -> None:
+def test_all_errors_in_a_value_are_reported_with_their_lines(run: Run, conflicting: Any) -> None:
     result = run("resolve", KEY, "--value", "-", input="# merged\n\nalias c\nprio\ncomment x\ndisable maybe\n")
     assert result.exit_code == 1
     assert result.stderr.splitlines() == [
@@ -193,7 +193,7 @@ def test_a_value_in_json_is_read_as_the_api_reads_it(run: Run, conflicting: Any)
 
 def test_a_value_may_begin_with_an_option_and_a_colon(run: Run, conflicting: Any) -> None:
     assert run("resolve", KEY, "--value", "-", input="alias: c\nprio alua\n").exit_code == 0
-    assert conflicting.bodies[-1]["value"] == {"alias:": "c", "prio": "alua"}  # the agent reads the names
+    assert conflicting.bodies[-1]["value"] == {"alias:": "c", "prio": "alua"}  # the agent parses the option names
 
 
 _comments = st.text(st.characters(exclude_categories=("Cs",)), min_size=1)

@@ -1,4 +1,4 @@
-"""`pathmesh doctor`, with an agent and without."""
+"""`pathmesh doctor`, with and without a running agent."""
 
 import json
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""`pathmesh record`: a new file, for its owner alone, or nothing."""
+"""`pathmesh record`, which either creates a new file readable only by its owner or leaves no file."""
 
 import errno
 import json
@@ -33,7 +33,7 @@ def test_as_json(run: Run, recorded: None, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["file", "link", "dangling link"])
-def test_what_exists_is_left_alone(run: Run, fake_agent: Any, tmp_path: Path, kind: str) -> None:
+def test_an_existing_path_is_not_overwritten(run: Run, fake_agent: Any, tmp_path: Path, kind: str) -> None:
     file, other = tmp_path / "file", tmp_path / "other"
     if kind != "dangling link":
         other.write_text("mine")
@@ -41,7 +41,7 @@ def test_what_exists_is_left_alone(run: Run, fake_agent: Any, tmp_path: Path, ki
         other.rename(file)
     else:
         file.symlink_to(other)
-    result = run("record", str(file))  # the agent is not even asked
+    result = run("record", str(file))  # no request is sent to the agent
     assert result.exit_code == 1
     assert f"{file}: exists; nothing was written" in result.stderr
     assert "hint: name another file" in result.stderr
@@ -49,7 +49,7 @@ def test_what_exists_is_left_alone(run: Run, fake_agent: Any, tmp_path: Path, ki
     assert other.exists() == (kind == "link")
 
 
-def test_a_file_that_cannot_be_made(run: Run, recorded: None, tmp_path: Path) -> None:
+def test_a_file_that_cannot_be_created_is_reported(run: Run, recorded: None, tmp_path: Path) -> None:
     result = run("record", str(tmp_path / "no-such" / "file"))
     assert result.exit_code == 1
     assert "cannot be written: No such file or directory" in result.stderr

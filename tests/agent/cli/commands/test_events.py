@@ -1,4 +1,4 @@
-"""`events` on the command line: once, and following a real agent over its restart."""
+"""The `events` command: listing events, and following a real agent across a restart."""
 
 import json
 import os
@@ -35,7 +35,7 @@ def page(*events: dict[str, Any], gap: bool = False) -> dict[str, Any]:
     return {"events": list(events), "next": newest, "gap": gap, "newest": newest}
 
 
-# -- once -------------------------------------------------------------------------------------------------------------
+# -- listing -----------------------------------------------------------------------------------------------------------
 
 
 def test_the_newest_events_are_shown_line_by_line(run: Run, fake_agent: Any) -> None:
@@ -48,7 +48,7 @@ def test_the_newest_events_are_shown_line_by_line(run: Run, fake_agent: Any) -> 
     ]
 
 
-def test_a_gap_is_told_beside_the_events(run: Run, fake_agent: Any) -> None:
+def test_a_gap_is_reported_alongside_the_events(run: Run, fake_agent: Any) -> None:
     fake_agent.answers["/v1/events?since=7&limit=5"] = body = page(event(30, node="n2"), gap=True)
     for output in ("table", "json", "tsv"):
         result = run("events", "--since", "7", "--limit", "5", "-o", output)
@@ -61,7 +61,7 @@ def test_a_gap_is_told_beside_the_events(run: Run, fake_agent: Any) -> None:
     ]
 
 
-def test_a_cursor_beyond_the_newest_is_another_logs(run: Run, fake_agent: Any) -> None:
+def test_a_cursor_beyond_the_newest_belongs_to_another_log(run: Run, fake_agent: Any) -> None:
     fake_agent.answers["/v1/events?since=31&limit=100"] = page(event(29), event(30), gap=True)
     result = run("events", "--since", "31")
     assert result.exit_code == 0 and result.stderr == "warning: this log has no such cursor: shown from its beginning\n"
@@ -69,7 +69,7 @@ def test_a_cursor_beyond_the_newest_is_another_logs(run: Run, fake_agent: Any) -
 
 
 @pytest.mark.parametrize("text", ["abc", "-1", "1.5", "", "\u0663", "9" * 16])
-def test_what_is_no_cursor_is_refused(run: Run, fake_agent: Any, text: str) -> None:
+def test_an_invalid_cursor_is_refused(run: Run, fake_agent: Any, text: str) -> None:
     result = run("events", f"--since={text}")
     assert result.exit_code == 2 and "is no cursor" in result.stderr and not fake_agent.requests
 
@@ -79,7 +79,7 @@ def test_no_events(run: Run, fake_agent: Any) -> None:
     assert run("events").stderr == "no events\n"
 
 
-# -- the stream's form ------------------------------------------------------------------------------------------------
+# -- stream format -----------------------------------------------------------------------------------------------------
 
 TEXT = st.text(st.characters(codec="utf-8", exclude_characters="\r\n\0"), min_size=1)
 
@@ -106,7 +106,7 @@ def test_no_stream_breaks_the_reader(lines: list[bytes]) -> None:
 
 
 class Follower:
-    """A `pathmesh events --follow` that runs."""
+    """A running `pathmesh events --follow` process."""
 
     def __init__(self, socket: Path, *arguments: str) -> None:
         environment = {k: v for k, v in os.environ.items() if not re.match(r"PATHMESH_|NO_COLOR", k)} | {"PATHMESH_SOCKET": str(socket)}
@@ -122,7 +122,7 @@ class Follower:
     def next(self) -> str:
         return self.lines.get(timeout=20)
 
-    def said(self) -> str:
+    def next_message(self) -> str:
         return self.messages.get(timeout=20)
 
     def end(self) -> int:
@@ -149,33 +149,33 @@ def following(socket: Path, *arguments: str) -> Iterator[Follower]:
             follower.end()
 
 
-def note(node: Any, message: str) -> None:
+def append_event(node: Any, message: str) -> None:
     node.call(lambda: node.node.events.append("alarm", message, code="test"))
 
 
-def followed(node: Any, count: int = 1) -> None:
+def wait_for_streams(node: Any, count: int = 1) -> None:
     end = time.monotonic() + 20
     while node.node.events.streams < count:
         assert time.monotonic() < end
         time.sleep(0.01)
 
 
-def test_following_goes_on_over_a_restart_of_the_agent_without_a_gap(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
+def test_following_continues_across_an_agent_restart_without_a_gap(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     with live_node(settings) as node:
-        note(node, "before")
+        append_event(node, "before")
         follower = Follower(settings.api.socket, "-o", "tsv")
         assert follower.next() == "cursor\tat\tkind\tnode\tmessage"
-        followed(node)
-        note(node, "one")
-        assert follower.next().endswith("alarm\t\tone"), "what was before is not shown"
+        wait_for_streams(node)
+        append_event(node, "one")
+        assert follower.next().endswith("alarm\t\tone"), "earlier events are not shown"
     try:
-        assert "trying again" in follower.said()
+        assert "trying again" in follower.next_message()
         with live_node(settings) as node:
             assert follower.next().endswith("the agent of n1 stopped")
             assert follower.next().endswith("the agent of n1 started")
-            note(node, "two")
+            append_event(node, "two")
             assert follower.next().endswith("alarm\t\ttwo")
             assert follower.end() == 0
         assert follower.lines.empty()
@@ -185,28 +185,28 @@ def test_following_goes_on_over_a_restart_of_the_agent_without_a_gap(tmp_path: P
 
 
 @pytest.mark.parametrize("arguments", [(), ("--json",)])
-def test_following_from_a_cursor_shows_what_was(lone: Any, arguments: tuple[str, ...]) -> None:
+def test_following_from_a_cursor_shows_past_events(lone: Any, arguments: tuple[str, ...]) -> None:
     newest = lone.get("/v1/events")["newest"]
-    note(lone, "first")
+    append_event(lone, "first")
     with following(lone.settings.api.socket, "--since", str(newest), *arguments) as follower:
         line = follower.next()
         assert json.loads(line)["message"] == "first" if arguments else line.endswith("alarm              first")
-        note(lone, "second")
+        append_event(lone, "second")
         assert "second" in follower.next()
         assert follower.end() == 0
 
 
-def test_a_cursor_of_another_log_is_told(lone: Any) -> None:
+def test_a_cursor_of_another_log_is_reported(lone: Any) -> None:
     with following(lone.settings.api.socket, "--since", "99999999") as follower:
-        assert "no such cursor" in follower.said() and follower.next().endswith("the agent of n1 started")
+        assert "no such cursor" in follower.next_message() and follower.next().endswith("the agent of n1 started")
 
 
-def test_without_an_agent_it_ends_at_once(tmp_path: Path) -> None:
+def test_following_exits_immediately_without_an_agent(tmp_path: Path) -> None:
     with following(tmp_path / "none.sock") as follower:
-        assert follower.process.wait(20) == 3 and "does not exist" in follower.said()
+        assert follower.process.wait(20) == 3 and "does not exist" in follower.next_message()
 
 
-def test_a_refusal_at_the_first_try_ends_it(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_following_exits_if_the_first_request_is_refused(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lone.node.events, "_followers", SlotQuota(1, "streams of events", code="too-many-streams", hint=""))
     with lone.node.events.follower_slot(SlotHolder(UserTier.OWNER, 0)), following(lone.settings.api.socket) as follower:
-        assert follower.process.wait(20) == 1 and "streams of events" in follower.said()
+        assert follower.process.wait(20) == 1 and "streams of events" in follower.next_message()

@@ -78,7 +78,7 @@ def test_texts_are_shown_by_the_lines_that_differ(run: Run, fake_agent: Any) -> 
     ]
 
 
-def test_many_changes_are_cut_unless_all_are_asked_for(run: Run, fake_agent: Any) -> None:
+def test_many_changes_are_truncated_unless_all_are_requested(run: Run, fake_agent: Any) -> None:
     changes = [change(f"wwid/3{n:032x}", "added", ("alias", None, f"a{n}")) for n in range(20)]
     answers(fake_agent, entry(17, *changes))
     lines = run("config", "history").stdout.splitlines()
@@ -86,7 +86,7 @@ def test_many_changes_are_cut_unless_all_are_asked_for(run: Run, fake_agent: Any
     assert len(run("config", "history", "-v").stdout.splitlines()) == 21
 
 
-def test_of_a_member_its_keys_are_shown_only_if_all_is_asked_for(run: Run, fake_agent: Any) -> None:
+def test_a_members_keys_are_shown_only_if_all_is_requested(run: Run, fake_agent: Any) -> None:
     options = ("actor", "curve-key", "endpoint", "role", "signing-key", "state")
     body = answers(fake_agent, entry(17, change("member/n3", "added", *((name, None, f"its-{name}") for name in options))))
     assert run("config", "history").stdout.splitlines()[1:] == [
@@ -109,7 +109,7 @@ def test_as_json_and_tsv(run: Run, fake_agent: Any) -> None:
     assert len(lines) == 3
 
 
-def test_pages_are_put_together_up_to_the_limit(run: Run, fake_agent: Any) -> None:
+def test_pages_are_joined_up_to_the_limit(run: Run, fake_agent: Any) -> None:
     answers(fake_agent, entry(17), entry(16), query="?key=vmpool&limit=3", following="5.aa.1")
     answers(fake_agent, entry(15), query="?key=vmpool&limit=1&cursor=5.aa.1", following="4.aa.1")
     result = run("config", "history", "vmpool", "--limit", "3")
@@ -161,7 +161,7 @@ def test_a_revert_with_a_digest_reads_nothing_and_a_dry_run_shows_the_difference
 # -- rollout ----------------------------------------------------------------------------------------------------------
 
 
-def standing(node: str, state: str, code: str | None = None, message: str | None = None) -> dict[str, Any]:
+def node_progress(node: str, state: str, code: str | None = None, message: str | None = None) -> dict[str, Any]:
     return {"node": node, "state": state, "code": code, "message": message, "reporter": "fresh", "age_seconds": 0.4}
 
 
@@ -181,7 +181,7 @@ def rollout(*nodes: dict[str, Any]) -> dict[str, Any]:
 
 
 def test_a_rollout_that_is_done_is_status_0(run: Run, fake_agent: Any) -> None:
-    fake_agent.answers["/v1/rollout"] = rollout(standing("n1", "applied"), standing("n2", "not-applicable"))
+    fake_agent.answers["/v1/rollout"] = rollout(node_progress("n1", "applied"), node_progress("n2", "not-applicable"))
     result = run("config", "rollout")
     assert result.exit_code == 0 and result.stderr == ""
     assert result.stdout.splitlines() == [
@@ -192,9 +192,11 @@ def test_a_rollout_that_is_done_is_status_0(run: Run, fake_agent: Any) -> None:
     ]
 
 
-def test_a_rollout_that_is_not_done_is_status_1_and_names_the_fault(run: Run, fake_agent: Any) -> None:
+def test_an_unfinished_rollout_is_status_1_and_names_the_error(run: Run, fake_agent: Any) -> None:
     fake_agent.answers[f"/v1/rollout/{QUOTED}"] = rollout(
-        standing("n1", "applied"), standing("n2", "failed", "not-installed", "multipathd is not there"), standing("n3", "waiting")
+        node_progress("n1", "applied"),
+        node_progress("n2", "failed", "not-installed", "multipathd is not there"),
+        node_progress("n3", "waiting"),
     )
     result = run("config", "rollout", EDIT, "-o", "tsv")
     assert result.exit_code == 1 and result.stderr == "2 of 3 nodes have not applied it\n"
@@ -203,8 +205,8 @@ def test_a_rollout_that_is_not_done_is_status_1_and_names_the_fault(run: Run, fa
     assert json.loads(run("config", "rollout", EDIT, "--json").stdout)["counts"]["failed"] == 1
 
 
-class Steps(dict[str, Any]):
-    """Answers a path with one body after another; the last one stays."""
+class ResponseSequence(dict[str, Any]):
+    """Canned responses that return the given bodies for one path in order, and then repeat the last one."""
 
     def __init__(self, path: str, *bodies: Any) -> None:
         super().__init__({path: bodies[0]})
@@ -216,12 +218,14 @@ class Steps(dict[str, Any]):
         return self.bodies[-1] if path == self.path else super().__getitem__(path)
 
 
-def test_waiting_ends_when_it_is_done_and_shows_the_steps_if_asked(run: Run, fake_agent: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_waiting_ends_when_the_rollout_is_done_and_shows_progress_on_request(
+    run: Run, fake_agent: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("agent.cli.commands.history.ROLLOUT_POLL_SECONDS", 0.01)
     path = f"/v1/rollout/{QUOTED}"
-    bodies = [rollout(standing("n1", state)) for state in ("waiting", "committed", "committed", "applied")]
+    bodies = [rollout(node_progress("n1", state)) for state in ("waiting", "committed", "committed", "applied")]
     for arguments, tables in ((("--wait", "5"), 1), (("--wait",), 1), (("--watch",), 3)):
-        fake_agent.answers = Steps(path, *bodies)
+        fake_agent.answers = ResponseSequence(path, *bodies)
         result = run("config", "rollout", EDIT, *arguments)
         assert result.exit_code == 0 and result.stdout.count("NODE") == tables, result.stdout
         assert result.stdout.splitlines()[-1].startswith("n1    applied")
@@ -229,10 +233,12 @@ def test_waiting_ends_when_it_is_done_and_shows_the_steps_if_asked(run: Run, fak
 
 def test_waiting_ends_when_the_time_is_up_and_when_an_apply_fails(run: Run, fake_agent: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.cli.commands.history.ROLLOUT_POLL_SECONDS", 0.01)
-    fake_agent.answers[f"/v1/rollout/{QUOTED}"] = rollout(standing("n1", "waiting"))
+    fake_agent.answers[f"/v1/rollout/{QUOTED}"] = rollout(node_progress("n1", "waiting"))
     result = run("config", "rollout", EDIT, "--wait", "0.2")
     assert result.exit_code == 1 and len(fake_agent.requests) > 2
-    fake_agent.answers = Steps(f"/v1/rollout/{QUOTED}", rollout(standing("n1", "committed")), rollout(standing("n1", "failed")))
+    fake_agent.answers = ResponseSequence(
+        f"/v1/rollout/{QUOTED}", rollout(node_progress("n1", "committed")), rollout(node_progress("n1", "failed"))
+    )
     fake_agent.requests.clear()
     assert run("config", "rollout", EDIT, "--wait", "3600").exit_code == 1
     assert len(fake_agent.requests) <= 3

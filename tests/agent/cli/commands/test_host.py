@@ -1,10 +1,10 @@
-"""What `render --diff` says beyond the files, and what `apply` prints."""
+"""The actions that `render --diff` lists in addition to the files, and the output of `apply`."""
 
 from agent.cli.commands.host import _apply_lines, _other_changes
 from agent.cli.console import Console
 
 
-def test_everything_that_an_apply_would_do_is_a_line() -> None:
+def test_every_planned_apply_action_has_a_line() -> None:
     body = {
         "allow_list": {"append": ["361"], "disable": ["362"], "deferred": [{"code": "prune-deferred", "message": "363 stays: in use"}]},
         "maps": {"known": False, "renamed": {"364": {"from": "a", "to": "b"}}, "made": ["361"], "released": ["362"]},
@@ -22,7 +22,7 @@ def test_everything_that_an_apply_would_do_is_a_line() -> None:
     ]
 
 
-def test_an_older_agent_says_nothing_of_it() -> None:
+def test_an_older_agent_reports_no_planned_actions() -> None:
     assert list(_other_changes({"files": {}, "diff": ""})) == []
 
 

@@ -1,4 +1,4 @@
-"""The acceptances that end an error or a warning, from the command line to the health of a running agent."""
+"""Acceptances that clear an error or a warning, tested from the command line against a running agent."""
 
 import contextlib
 from collections.abc import Callable, Iterator
@@ -48,7 +48,7 @@ class Agent:
 
 @pytest.fixture
 def started(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> Callable[[str], contextlib.AbstractContextManager[Agent]]:
-    """Start the same node again and again, each time on a host with the given LUN file."""
+    """Return a function that starts the same node, each time on a host with the given LUN file."""
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
 
@@ -100,7 +100,7 @@ def test_accepting_non_optimized_paths_ends_the_warning(started: Any) -> None:
         agent.wait_for_problems()
         agent.run("lun accept pool")
     with started(luns(priority=10)) as agent:
-        agent.wait_for_problems("no-optimized")  # the earlier acceptance was of optimized paths
+        agent.wait_for_problems("no-optimized")  # the earlier acceptance covered optimized paths
         agent.run("lun accept pool")
         agent.wait_for_problems()
         agent.run("lun accept pool --reason again")

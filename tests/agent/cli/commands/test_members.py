@@ -1,4 +1,4 @@
-"""Commands around the membership: maintenance, who sees whom, leaving, the feature level."""
+"""Membership commands: maintenance, reachability, leaving and the feature level."""
 
 import json
 from collections.abc import Callable
@@ -11,7 +11,7 @@ Run = Callable[..., Result]
 
 
 def answers(fake_agent: Any, path: str, body: Any) -> None:
-    """What the agent says to this, and to the same as a dry run."""
+    """Set the agent's response for this path, with and without a dry run."""
     fake_agent.answers |= {path: body, f"{path}?dry_run=true": body}
 
 
@@ -42,7 +42,7 @@ def test_maintenance_begins_and_ends(run: Run, fake_agent: Any) -> None:
     assert fake_agent.requests[-1] == ("PUT", "/v1/members/n2/maintenance?dry_run=true")
 
 
-def test_an_end_has_no_expiry(run: Run, fake_agent: Any) -> None:
+def test_ending_maintenance_has_no_expiry(run: Run, fake_agent: Any) -> None:
     result = run("member", "maintenance", "n2", "off", "--expires", "2h")
     assert result.exit_code == 2 and fake_agent.requests == []
 
@@ -54,7 +54,7 @@ def test_members_in_maintenance_are_marked(run: Run, fake_agent: Any) -> None:
     assert "\tjoined\t" in run("member", "ls", "-o", "tsv").stdout
 
 
-def test_who_sees_whom_is_a_matrix(run: Run, fake_agent: Any) -> None:
+def test_reachability_is_shown_as_a_matrix(run: Run, fake_agent: Any) -> None:
     fake_agent.answers["/v1/members/reach"] = REACH
     result = run("member", "reach")
     assert result.stdout.splitlines() == ["NODE  n1       n2", "n1    -        ok", "n2    unheard  -"]
@@ -63,7 +63,7 @@ def test_who_sees_whom_is_a_matrix(run: Run, fake_agent: Any) -> None:
     assert json.loads(run("member", "reach", "--json").stdout) == REACH
 
 
-def test_a_large_cluster_shows_the_exceptions_alone(run: Run, fake_agent: Any) -> None:
+def test_a_large_cluster_shows_only_the_exceptions(run: Run, fake_agent: Any) -> None:
     names = [f"n{n:02}" for n in range(40)]
     nodes = [row(a, **{b: "self" if a == b else "cut" if (a, b) == ("n03", "n07") else "ok" for b in names}) for a in names]
     fake_agent.answers["/v1/members/reach"] = {"nodes": nodes, "problems": []}
@@ -103,7 +103,7 @@ def test_the_level(run: Run, fake_agent: Any) -> None:
     assert json.loads(run("cluster", "level", "--json").stdout) == LEVEL
 
 
-def test_what_a_level_changes_is_said_before_it_is_raised(run: Run, fake_agent: Any) -> None:
+def test_the_effects_of_a_level_are_shown_before_it_is_raised(run: Run, fake_agent: Any) -> None:
     settings = [{"option": "no-path-retry", "now": "queue", "then": "5"}, {"option": "failback", "now": None, "then": "10"}]
     warning = {"severity": "info", "message": "for all ports", "key": "defaults", "option": "", "hint": ""}
     luns = [{"wwid": "360", "alias": "pool-a", "settings": settings}]

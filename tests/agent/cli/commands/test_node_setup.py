@@ -22,19 +22,19 @@ from store.errors import UnavailableError, UsageError
 Run = Callable[..., Result]
 
 
-class Calls(ModuleType):
-    """Stands for the modules behind the commands; keeps what they were called with, and raises what it is told to."""
+class FakeModule(ModuleType):
+    """A fake for the modules behind the commands. It records the arguments of each call and raises `error` if that is set."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
-        self.seen: list[tuple[Any, ...]] = []
-        self.fault: Exception | None = None
+        self.calls: list[tuple[Any, ...]] = []
+        self.error: Exception | None = None
         self.status = 0
 
     def _call(self, *args: Any) -> int:
-        self.seen.append(args)
-        if self.fault is not None:
-            raise self.fault
+        self.calls.append(args)
+        if self.error is not None:
+            raise self.error
         return self.status
 
     init_cluster = run_daemon = _call
@@ -45,15 +45,15 @@ class Calls(ModuleType):
 
 
 @pytest.fixture
-def bootstrap(monkeypatch: pytest.MonkeyPatch) -> Calls:
-    module = Calls("agent.statedir.bootstrap")
+def bootstrap(monkeypatch: pytest.MonkeyPatch) -> FakeModule:
+    module = FakeModule("agent.statedir.bootstrap")
     monkeypatch.setitem(sys.modules, "agent.statedir.bootstrap", module)
     return module
 
 
 @pytest.fixture
-def daemon(monkeypatch: pytest.MonkeyPatch) -> Calls:
-    module = Calls("agent.main")
+def daemon(monkeypatch: pytest.MonkeyPatch) -> FakeModule:
+    module = FakeModule("agent.main")
     monkeypatch.setitem(sys.modules, "agent.main", module)
     return module
 
@@ -66,26 +66,26 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def test_init_hands_settings_name_and_cluster_on(run: Run, bootstrap: Calls, file: Path) -> None:
+def test_init_passes_on_settings_name_and_cluster(run: Run, bootstrap: FakeModule, file: Path) -> None:
     result = run("--config", str(file), "init", "--cluster", "san")
     assert result.exit_code == 0
-    settings, name, cluster = bootstrap.seen[0]
+    settings, name, cluster = bootstrap.calls[0]
     assert isinstance(settings, Settings)
     assert settings.source == file
     assert (name, cluster) == ("n7", "san")
     assert result.stderr.startswith("n7 is the first node of cluster san")
 
 
-def test_a_name_on_the_command_line_wins(run: Run, bootstrap: Calls, file: Path) -> None:
+def test_a_name_on_the_command_line_wins(run: Run, bootstrap: FakeModule, file: Path) -> None:
     assert run("join", "pm1.secret", "--name", "n8", "--config", str(file)).exit_code == 0
-    assert bootstrap.seen[0][1:] == ("pm1.secret", "n8")
+    assert bootstrap.calls[0][1:] == ("pm1.secret", "n8")
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16"])
-def test_a_token_is_read_from_standard_input_as_it_was_saved(run: Run, bootstrap: Calls, file: Path, encoding: str) -> None:
+def test_a_token_is_read_from_standard_input_as_it_was_saved(run: Run, bootstrap: FakeModule, file: Path, encoding: str) -> None:
     result = run("join", "-", "--config", str(file), input=f"{encode_token_text(b'secret')}\r\n".encode(encoding))
     assert result.exit_code == 0 and "\x1b" not in result.stderr
-    assert decode_token_text(bootstrap.seen[0][1]) == b"secret"
+    assert decode_token_text(bootstrap.calls[0][1]) == b"secret"
 
 
 @pytest.mark.parametrize(
@@ -97,12 +97,12 @@ def test_a_token_is_read_from_standard_input_as_it_was_saved(run: Run, bootstrap
         "hello\n",
     ],
 )
-def test_a_terminal_is_read_until_the_token_is_whole_or_hopeless(
-    run: Run, bootstrap: Calls, file: Path, monkeypatch: pytest.MonkeyPatch, pasted: str
+def test_a_terminal_is_read_until_the_token_is_complete_or_invalid(
+    run: Run, bootstrap: FakeModule, file: Path, monkeypatch: pytest.MonkeyPatch, pasted: str
 ) -> None:
     monkeypatch.setattr("agent.cli.writes.is_interactive", lambda: True)
     result = run("join", "-", "--config", str(file), input=f"{pasted}systemctl start pathmesh\n")
-    assert result.stderr.startswith("token: ") and bootstrap.seen[0][1].split() == pasted.split()
+    assert result.stderr.startswith("token: ") and bootstrap.calls[0][1].split() == pasted.split()
 
 
 @pytest.mark.parametrize(
@@ -112,20 +112,20 @@ def test_a_terminal_is_read_until_the_token_is_whole_or_hopeless(
         UnavailableError("sponsor unreachable", code="join-unreachable"),
     ],
 )
-def test_a_node_that_cannot_be_made_is_status_1(run: Run, bootstrap: Calls, file: Path, fault: Exception) -> None:
-    bootstrap.fault = fault
+def test_a_node_that_cannot_be_created_is_status_1(run: Run, bootstrap: FakeModule, file: Path, fault: Exception) -> None:
+    bootstrap.error = fault
     result = run("init", "--config", str(file))
     assert result.exit_code == 1
     assert result.stderr.startswith(f"pathmesh: {fault}\n")
 
 
-def test_the_agents_status_is_the_exit_status(run: Run, daemon: Calls, file: Path) -> None:
+def test_the_agents_status_is_the_exit_status(run: Run, daemon: FakeModule, file: Path) -> None:
     daemon.status = 7
     assert run("agent", "--config", str(file)).exit_code == 7
-    assert daemon.seen[0][0].node.name == "n7"
+    assert daemon.calls[0][0].node.name == "n7"
 
 
-def test_bad_settings_stop_the_agent_with_one_line(run: Run, daemon: Calls, file: Path) -> None:
+def test_bad_settings_stop_the_agent_with_one_line(run: Run, daemon: FakeModule, file: Path) -> None:
     file.write_text("[log]\nlevle = 'info'\n", encoding="utf-8")
     result = run("agent", "--config", str(file))
     assert result.exit_code == 1
@@ -133,7 +133,7 @@ def test_bad_settings_stop_the_agent_with_one_line(run: Run, daemon: Calls, file
         f"pathmesh: {file}: log.levle: unknown setting; [log] has level, format",
         "  hint: did you mean 'level'?",
     ]
-    assert daemon.seen == []
+    assert daemon.calls == []
 
 
 def test_checking_good_settings(run: Run, file: Path) -> None:
@@ -145,7 +145,7 @@ def test_checking_good_settings(run: Run, file: Path) -> None:
     assert body["settings"]["node"]["name"] == "n7"
 
 
-def test_checking_bad_settings_lists_all_faults(run: Run, file: Path) -> None:
+def test_checking_bad_settings_lists_all_errors(run: Run, file: Path) -> None:
     file.write_text("[log]\nlevle = 'info'\nformat = 3\n", encoding="utf-8")
     result = run("settings", "check", "--config", str(file))
     assert result.exit_code == 1
@@ -175,7 +175,7 @@ def test_the_credentials_are_checked_too_and_never_shown(run: Run, file: Path, t
     assert result.exit_code == 0 and f"{credentials}: not checked" in result.stderr
 
 
-def test_checking_a_file_that_is_not_there(run: Run, tmp_path: Path) -> None:
+def test_checking_a_missing_file(run: Run, tmp_path: Path) -> None:
     result = run("settings", "check", "--config", str(tmp_path / "absent"))
     assert result.exit_code == 1
     assert result.stderr == f"pathmesh: {tmp_path / 'absent'}: no such settings file\n  hint: name another one with `--config`, or none\n"
@@ -194,7 +194,7 @@ dev = "sda"
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_the_simulated_host_says_when_it_is_ready_and_stops_cleanly(tmp_path: Path, number: signal.Signals) -> None:
+def test_the_simulated_host_reports_readiness_and_stops_cleanly(tmp_path: Path, number: signal.Signals) -> None:
     address, program = tmp_path / "mp.sock", tmp_path / "multipathd"
     (tmp_path / "etc").mkdir()
     (tmp_path / "luns.toml").write_text(LUNS, encoding="utf-8")

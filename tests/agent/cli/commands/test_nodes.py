@@ -1,9 +1,9 @@
-"""`pathmesh node maps`: the paths of a map, and what they say where they differ."""
+"""`pathmesh node maps`: the paths of a map, and their disk attributes where the paths disagree."""
 
 from agent.cli.commands.nodes import _describe_disk
 
 
-def test_what_a_path_says_of_its_disk_is_shown_where_others_say_otherwise() -> None:
+def test_disk_attributes_are_shown_where_paths_disagree() -> None:
     assert _describe_disk({"id": "fc:a>b"}) == ""
     assert _describe_disk({"lun_number": 0}) == "LUN 0"
     told = {"lun_number": 9, "serial": "SN2\x1b", "product": "FlashArray", "size_bytes": 64 << 30}

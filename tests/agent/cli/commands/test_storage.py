@@ -1,4 +1,4 @@
-"""`pathmesh storage`: what is shown of storages and volumes, and what this node is asked to do with them."""
+"""`pathmesh storage`: the display of storages and volumes, and actions on the local node."""
 
 import json
 from typing import Any
@@ -10,7 +10,7 @@ Run = Any
 
 @pytest.fixture
 def lun(fake_agent: Any) -> str:
-    """The WWID of the LUN that the stand-in's volumes are on."""
+    """Return the WWID of the LUN that contains the fake agent's volumes."""
     return str(fake_agent.status["luns"][1]["wwid"])
 
 
@@ -31,14 +31,14 @@ def test_status_names_the_portals_without_a_session_and_why(run: Run) -> None:
     assert done.stderr == "error: n1: the portal does not answer\n  hint: look at the network\n"
 
 
-def test_status_as_json_and_of_a_storage_that_is_not_there(run: Run) -> None:
+def test_status_as_json_and_of_an_unknown_storage(run: Run) -> None:
     assert json.loads(run("storage", "status", "tgt", "--json").stdout)["id"] == "tgt"
     assert [s["id"] for s in json.loads(run("storage", "status", "--json").stdout)["storages"]] == ["san-lvm", "tgt"]
     done = run("storage", "status", "nope")
     assert done.exit_code == 1 and done.stderr.startswith("pathmesh: there is no storage 'nope'\n  hint: pathmesh storage ls")
 
 
-def test_volumes_say_who_uses_them_here_and_elsewhere(run: Run, lun: str) -> None:
+def test_volumes_show_their_local_and_remote_users(run: Run, lun: str) -> None:
     header, line = run("storage", "volumes", "san").stdout.splitlines()
     assert header.split() == ["VOLUME", "ALIAS", "SIZE", "STATE", "USED", "BY", "ELSEWHERE"]
     assert line.split() == [f"san:{lun}", "vmpool-a", "1", "TiB", "healthy", "pv:vm", "n2", "mount:/srv"]
@@ -76,14 +76,14 @@ def test_a_dry_run_of_an_activation(run: Run, fake_agent: Any) -> None:
     assert run("storage", "activate", "san-lvm", "a", "--dry-run").stderr.endswith("\nvm/a is ready to be activated on n1\n")
 
 
-def test_a_volume_group_is_made_or_only_could_be(run: Run, lun: str) -> None:
+def test_a_volume_group_is_created_or_only_checked_in_a_dry_run(run: Run, lun: str) -> None:
     path = f"/dev/disk/by-id/dm-uuid-mpath-{lun}"
     assert run("storage", "create-vg", "san-lvm").stderr == f"the volume group vm is made on {path}\n"
     assert run("storage", "create-vg", "san-lvm", "--dry-run").stderr == f"the volume group vm could be made on {path}\n"
     assert json.loads(run("storage", "create-vg", "san-lvm", "--dry-run", "--json").stdout)["dry_run"] is True
 
 
-def test_nodes_that_are_to_be_ignored_are_named_with_the_reason(run: Run) -> None:
+def test_ignored_nodes_are_named_with_the_reason(run: Run) -> None:
     done = run("storage", "create-vg", "san-lvm", "--ignore-node", "n2", "--ignore-node", "n3", "--reason", "off", "--json")
     answer = json.loads(done.stdout)
     assert answer["asked"] == {"ignore_nodes": ["n2", "n3"], "reason": "off"}

@@ -1,4 +1,4 @@
-"""`web-login`: a link, and how to use it; `web-sessions`: who has the page open, and the end of that."""
+"""`web-login`, which prints a link with instructions, and `web-sessions`, which lists and ends sessions."""
 
 import json
 from collections.abc import Callable
@@ -17,7 +17,7 @@ def linked(fake_agent: Any) -> Any:
     return fake_agent
 
 
-def test_the_link_is_all_that_is_on_standard_output(run: Run, linked: Any) -> None:
+def test_standard_output_contains_only_the_link(run: Run, linked: Any) -> None:
     result = run("web-login")
     assert result.exit_code == 0 and result.stdout == f"{URL}\n"
     assert "once" in result.stderr and "5 minutes" in result.stderr and "ssh -L 7981:127.0.0.1:7981 n1" in result.stderr
@@ -25,12 +25,12 @@ def test_the_link_is_all_that_is_on_standard_output(run: Run, linked: Any) -> No
     assert linked.writes() == [("POST", "/v1/web/links")] * 2
 
 
-def test_for_programs(run: Run, linked: Any) -> None:
+def test_machine_readable_output(run: Run, linked: Any) -> None:
     assert json.loads(run("web-login", "--json").stdout) == {"url": URL, "expires_seconds": 300}
     assert run("web-login", "-o", "tsv").stdout == f"url\texpires_seconds\n{URL}\t300\n"
 
 
-def test_a_port_that_only_root_may_take_has_another_one_at_the_tunnels_beginning(run: Run, linked: Any) -> None:
+def test_a_privileged_port_is_tunnelled_from_another_local_port(run: Run, linked: Any) -> None:
     linked.answers["/v1/web/links"] = {"url": "http://127.0.0.1:480/login#abc", "expires_seconds": 300}
     told = run("web-login").stderr
     assert "ssh -L 7980:127.0.0.1:480 n1" in told and "port 7980 instead of 480" in told
@@ -61,7 +61,7 @@ def test_open_sessions_are_listed(run: Run, opened: Any) -> None:
     assert opened.writes() == []
 
 
-def test_one_is_ended_or_all(run: Run, opened: Any) -> None:
+def test_one_session_or_all_sessions_can_be_ended(run: Run, opened: Any) -> None:
     opened.answers |= {"/v1/web/sessions/3f9a02c1": {"ended": [ENTRY]}, "/v1/web/sessions": {"ended": [ENTRY, OTHER]}}
     one = run("web-sessions", "--end", "3f9a02c1")
     assert one.exit_code == 0 and one.stdout == "" and one.stderr == "session 3f9a02c1 of alice has ended\n"

@@ -1,4 +1,4 @@
-"""`--state` and `--node` of `status`, `lun ls` and `node ls`."""
+"""The `--state` and `--node` filters of `status`, `lun ls` and `node ls`."""
 
 import json
 from typing import Any
@@ -21,7 +21,7 @@ from store.health.matrix import CellState, RollUp
         ("--node n2 --state degraded", ["degraded"], ["n2"]),
     ],
 )
-def test_all_three_select_alike(run: Any, fake_agent: Any, words: str, luns: list[str], nodes: list[str]) -> None:
+def test_all_three_commands_filter_alike(run: Any, fake_agent: Any, words: str, luns: list[str], nodes: list[str]) -> None:
     fake_agent.document = {f"wwid/{lun['wwid']}": {} for lun in fake_agent.status["luns"]}
     listed = [line.split("\t") for line in run("lun", "ls", "-o", "tsv", *words.split()).stdout.splitlines()[1:]]
     status = json.loads(run("status", "--json", *words.split()).stdout)
@@ -31,7 +31,7 @@ def test_all_three_select_alike(run: Any, fake_agent: Any, words: str, luns: lis
     assert run("status", *words.split()).stdout.startswith("cluster san  degraded\n2 of 2 nodes online")
 
 
-def test_the_status_of_a_node_has_its_problems_and_those_of_all(run: Any, fake_agent: Any) -> None:
+def test_the_status_of_a_node_shows_its_own_and_cluster_wide_problems(run: Any, fake_agent: Any) -> None:
     fake_agent.status["findings"] = [{"code": code, "nodes": nodes} for code, nodes in (("mine", ["n1"]), ("its", ["n2"]), ("ours", []))]
     text = run("status", "--node", "n1").stdout
     assert "n1: healthy 2/2" in text and ": mine:" in text and ": ours:" in text
@@ -39,12 +39,12 @@ def test_the_status_of_a_node_has_its_problems_and_those_of_all(run: Any, fake_a
 
 
 @pytest.mark.parametrize("command", ["status", "lun ls", "node ls"])
-def test_a_slip_is_no_empty_list(run: Any, command: str) -> None:
+def test_a_typo_does_not_give_an_empty_list(run: Any, command: str) -> None:
     node, state = run(*command.split(), "--node", "n9"), run(*command.split(), "--state", "degarded")
     assert (node.exit_code, node.stdout, state.exit_code) == (1, "", 2)
     assert "no node named 'n9'" in node.stderr and "'degraded'" in state.stderr
 
 
-def test_every_state_can_be_asked_for() -> None:
+def test_every_state_is_a_valid_filter() -> None:
     assert {state.value for state in (*CellState, *RollUp)} == set(LUN_STATES)
     assert {state.value for state in ApplyState} <= set(NODE_STATES)

@@ -9,7 +9,7 @@ from agent.cli.screens.matrix import matrix_screen
 
 
 @pytest.fixture(autouse=True)
-def small(monkeypatch: pytest.MonkeyPatch) -> None:
+def narrow_screen(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
 
 
@@ -29,7 +29,7 @@ def test_the_worst_come_first_and_the_others_are_counted() -> None:
     ]
 
 
-def test_trouble_that_has_no_room_is_counted_also_when_rows_are_cut() -> None:
+def test_problems_that_do_not_fit_are_counted_even_when_rows_are_truncated() -> None:
     rows = [row(f"pool{number}", "failed", **{f"n{n}": "failed" for n in range(1, 11)}) for number in range(40)]
     lines = matrix_screen(Console(), rows, {}, 22)
     assert len(lines) == 22
@@ -37,7 +37,7 @@ def test_trouble_that_has_no_room_is_counted_also_when_rows_are_cut() -> None:
 
 
 @pytest.mark.parametrize("width", [40, 80, 132])
-def test_no_name_makes_it_wider_than_the_screen(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
+def test_no_name_makes_the_matrix_wider_than_the_screen(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
     monkeypatch.setenv("COLUMNS", str(width))
     for length in range(1, 62, 3):
         rows = [row("w" * n, "degraded", "n" * length, n7="degraded") for n in (3, 33, 223)]

@@ -1,4 +1,4 @@
-"""Native NVMe in `status`, `lun ls`, `lun show` and `lun accept`, with a whole agent that reads a sysfs tree of the test."""
+"""Native NVMe in `status`, `lun ls`, `lun show` and `lun accept`, with a real agent that reads a fake sysfs tree."""
 
 import json
 import re
@@ -105,7 +105,7 @@ def shown_paths(shelf: Shelf) -> dict[str, list[str]]:
     return {"n1": [each["id"] for each in shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["controllers"]]}
 
 
-def test_an_outage_says_that_io_waits_and_a_subsystem_that_is_gone_can_be_accepted(shelf: Shelf) -> None:
+def test_an_outage_reports_queued_io_and_a_missing_subsystem_can_be_accepted(shelf: Shelf) -> None:
     shelf.write({"nvme0/state": "connecting", "nvme1/state": "connecting"})
     shelf.wait_for_namespaces("failed", "failed")
     assert "I/O waits because no controller is live" in shelf.pathmesh("status")

@@ -1,4 +1,4 @@
-"""The fewest usable paths come first on every screen, and a last path is always told."""
+"""The sort order on every screen: LUNs with the fewest usable paths come first, and a last path is always shown."""
 
 from typing import Any
 
@@ -28,18 +28,18 @@ def status(luns: list[dict[str, Any]]) -> list[str]:
     return list(status_screen.status_screen(Console(), NO_FILTER, {"luns": luns}))
 
 
-def test_the_status() -> None:
+def test_status_order() -> None:
     lines = status(LUNS)
     assert [line.split()[2] for line in lines if line.endswith(" -")] == list("fedcba")
     assert "      n2: healthy, one path left, 1/1 paths" in lines and any(line.endswith("; 2 with one path left") for line in lines)
 
 
-def test_many_accepted_last_paths_hide_no_trouble() -> None:
+def test_many_accepted_last_paths_hide_no_problem() -> None:
     lines = status([*(lun(f"x{n}", "healthy", 1, 1) for n in range(40)), lun("c", "degraded", 3)])
     assert "n2: degraded 3/4 paths" in lines[-2] and "28 more with one path left" in lines[-1]
 
 
-def test_the_matrix() -> None:
+def test_matrix_order() -> None:
     assert matrix.matrix_screen(Console(), LUNS, {}) == [
         "RESOURCE  STATE     n2        n1",
         "f         failed    FAIL 0/4  2/2",
@@ -52,7 +52,7 @@ def test_the_matrix() -> None:
     ]
 
 
-def test_the_problems_of_the_configuration_stand_by_kind() -> None:
+def test_configuration_problems_are_grouped_by_kind() -> None:
     problems = [{"severity": "warning", "code": "x", "key": f"wwid/{n}", "message": "odd"} for n in range(30)]
     document, console = {"luns": [], "config": {"problems": problems}}, Console()
     assert sum("odd" in line for line in status_screen.status_screen(console, NO_FILTER, document)) == 1

@@ -1,4 +1,4 @@
-"""`--watch`, with steps in place of its pauses."""
+"""`--watch`, with scripted steps in place of its pauses."""
 
 import sys
 import time
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.parametrize("command", ["status", "matrix", "lun ls", "
 
 @pytest.fixture(autouse=True)
 def steps(fake_agent: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Time passes, the agent goes, and comes back with news."""
+    """Replace the pauses with three steps: time passes, the agent disappears, and it returns with a changed status."""
     status, socket = fake_agent.status, Path(fake_agent.socket)
     fake_agent.document = {f"wwid/{lun['wwid']}": {} for lun in status["luns"]}
     status["nodes"] += [{**status["nodes"][0], "node": f"n{n}"} for n in range(3, 17)]
@@ -30,17 +30,17 @@ def steps(fake_agent: Any, monkeypatch: pytest.MonkeyPatch) -> None:
         yield
         raise KeyboardInterrupt
 
-    told = story()
-    monkeypatch.setattr(watch, "time", SimpleNamespace(sleep=lambda _: next(told), strftime=time.strftime))
+    script = story()
+    monkeypatch.setattr(watch, "time", SimpleNamespace(sleep=lambda _: next(script), strftime=time.strftime))
 
 
-def test_a_pipe_gets_each_change_and_no_mere_ages(run: Any, command: str) -> None:
+def test_a_pipe_gets_each_change_but_no_age_only_updates(run: Any, command: str) -> None:
     result = run(*command.split(), "--watch", "--json")
     assert (result.exit_code, len(result.stdout.splitlines())) == (0, 2)
     assert result.stderr.endswith("; trying again\nthe agent answers again\n")
 
 
-def test_a_terminal_is_told_when_what_it_shows_is_old(run: Any, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_terminal_shows_when_its_content_is_stale(run: Any, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "sys", SimpleNamespace(stdout=SimpleNamespace(isatty=lambda: True, flush=sys.stdout.flush)))
     frames = run(*command.split(), "--watch", env={"LINES": "24", "COLUMNS": "80"}).stdout.split(watch.HOME)[1:]
     assert ["OLD, as of" in frame for frame in frames] == [False, False, True, False]

@@ -1,4 +1,4 @@
-"""What the command line says of a fault: the cause first, and what a user wrote as they wrote it."""
+"""The wording of command-line errors: the cause comes first, and the user's input is quoted unchanged."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -28,7 +28,7 @@ Run = Callable[..., Result]
     ],
     ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",
 )
-def test_a_message_keeps_the_users_words(run: Run, args: tuple[str, ...], message: str) -> None:
+def test_a_message_quotes_the_users_input_unchanged(run: Run, args: tuple[str, ...], message: str) -> None:
     result = run(*args)
     assert result.exit_code != 0
     assert result.stderr.splitlines()[0] == f"pathmesh: {message}"
@@ -39,7 +39,7 @@ def test_the_help_names_every_storage_type(run: Run) -> None:
     assert all(kind in first for kind in STORAGE_TYPES)
 
 
-def test_commands_say_it_in_words_that_stay_as_they_are() -> None:
-    """click's own class is for click's own sentences: their first letter is changed."""
+def test_commands_raise_errors_whose_text_is_not_altered() -> None:
+    """click's exception class is reserved for click's own messages, because their first letter is changed."""
     modules = Path(agent.cli.__file__).parent.rglob("*.py")
     assert [module.name for module in modules if "raise click.UsageError" in module.read_text(encoding="utf-8")] == []
