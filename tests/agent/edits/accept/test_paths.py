@@ -43,8 +43,8 @@ async def accepted(row: Row, baseline: Baseline) -> Baseline:
         written.update(changes)
 
     cluster_view: Any = SimpleNamespace(
-        rows=lambda kind: {W: row} if kind == MULTIPATH_MAP else {},
-        freshness=lambda: {"n1": Freshness.FRESH},
+        matrix=SimpleNamespace(rows=lambda kind: {W: row} if kind == MULTIPATH_MAP else {}),
+        freshness_by_node=lambda: {"n1": Freshness.FRESH},
         cell=lambda *_: row.nodes["n1"].cell,
         config=SimpleNamespace(model=view([]).model, expected={}, acks={}),
     )
