@@ -76,6 +76,6 @@ class ChangeDispatcher:
         """
         if any(not key.startswith(WWID_PREFIX) or self._in_conflict(key) for key in change.keys):
             return 0.0
-        if change.standing or self._local_name in change.health or bool(change.keys) is bool(change.health):
+        if change.freshness or self._local_name in change.health or bool(change.keys) is bool(change.health):
             return 0.0
         return EDIT_BATCH_SECONDS if change.keys or change.settled else self._health_due - self._loop.time()

@@ -101,7 +101,7 @@ class MemberClocks:
         for member in self._clock_by_member.keys() - wanted:
             del self._clock_by_member[member]
 
-    def stability(self, active: Mapping[str, Actor], departed: Mapping[Actor, Dot], floor: Vector) -> Stability:
+    def stability(self, active: Mapping[str, Actor], departed: Mapping[Actor, Dot], stable_clock: Vector) -> Stability:
         """Compute the stable clock, which is never less than the current one.
 
         `active` maps the other members' names to their actors. `departed` maps each removed member to the edit that removed it.
@@ -112,7 +112,7 @@ class MemberClocks:
         for member, dot in departed.items():
             if stable is not None and not covers(stable, dot):
                 stable = self._minimum((stable, self._clock_by_member.get(member)))
-        return Stability(floor if stable is None or not dominates(stable, floor) else stable, blocked)
+        return Stability(stable_clock if stable is None or not dominates(stable, stable_clock) else stable, blocked)
 
     def _minimum(self, clocks: Iterable[Vector | None]) -> Vector | None:
         """Return the pointwise minimum of these clocks and this node's, or None if any is unknown or not covered by this node's."""

@@ -233,7 +233,7 @@ class Engine:
         return self._heartbeats.freshness(name, now_ms)
 
     def published_freshness(self, name: str) -> Freshness | None:
-        """Return the freshness that was last published in `Publish.standing`, or None if there is none."""
+        """Return the freshness that was last published in `Publish.freshness`, or None if there is none."""
         return self._heartbeats.published_freshness(name)
 
     def allowed(self, key: str) -> bool:

@@ -170,13 +170,13 @@ class SetEpoch:
 class Publish(msgspec.Struct, frozen=True):
     """Notify readers of a change.
 
-    `keys` lists changed configuration keys, `health` the nodes whose health content changed, and `standing` the nodes whose
+    `keys` lists changed configuration keys, `health` the nodes whose health content changed, and `freshness` the nodes whose
     freshness changed. `settled` is set when this node has just caught up with its peers.
     """
 
     keys: frozenset[str] = frozenset()
     health: frozenset[str] = frozenset()
-    standing: frozenset[str] = frozenset()
+    freshness: frozenset[str] = frozenset()
     settled: bool = False
 
 

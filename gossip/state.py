@@ -75,14 +75,14 @@ class EngineState:
         """Queue an alarm for the operator."""
         self.effects.append(Finding(code, message, hint))
 
-    def publish(self, *, keys: Iterable[str] = (), health: Iterable[str] = (), standing: Iterable[str] = ()) -> None:
+    def publish(self, *, keys: Iterable[str] = (), health: Iterable[str] = (), freshness: Iterable[str] = ()) -> None:
         """Queue a `Publish` effect."""
-        self.effects.append(Publish(frozenset(keys), frozenset(health), frozenset(standing)))
+        self.effects.append(Publish(frozenset(keys), frozenset(health), frozenset(freshness)))
 
     def publish_caught_up(self) -> None:
         """Notify readers that this node has caught up. If the last effect is a `Publish`, the flag is added to it."""
         last = self.effects[-1] if self.effects else None
         if isinstance(last, Publish):
-            self.effects[-1] = Publish(last.keys, last.health, last.standing, settled=True)
+            self.effects[-1] = Publish(last.keys, last.health, last.freshness, settled=True)
         else:
             self.effects.append(Publish(settled=True))

@@ -124,7 +124,7 @@ def parse(text: str, *, lenient: bool = False) -> ParsedConfig:
 def _is_canonical(parsed: ParsedConfig, lines: Sequence[str]) -> bool:
     """Return whether the text is in canonical form. In that case, a leading `=` is part of a comment's value."""
     try:
-        return not parsed.issues and write(to_document(parsed)) == "".join(f"{line}\n" for line in lines)
+        return not parsed.issues and format_document(to_document(parsed)) == "".join(f"{line}\n" for line in lines)
     except UsageError:
         return False
 
@@ -298,7 +298,7 @@ class _Parser:
         options[key] = value
 
 
-def write(document: Document) -> str:
+def format_document(document: Document) -> str:
     """Return the canonical, byte-stable text of the `config` document: defaults, LUNs, then storages, each sorted.
 
     The order within a section is `comment`, a bare `disable`, the options that the type requires, and then the rest, sorted. Empty
@@ -345,7 +345,7 @@ def config_digest(document: Document) -> str:
     as canonical JSON instead, so that equal documents still have equal digests.
     """
     try:
-        text = write(document)
+        text = format_document(document)
     except UsageError:
         text = json.dumps({key: dict(document[key]) for key in config_keys(document)}, sort_keys=True)
     return text_digest(text)

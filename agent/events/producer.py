@@ -92,9 +92,9 @@ class EventProducer:
             self._log_conflicts(change.keys)
             if any(key.startswith(MEMBER_PREFIX) for key in change.keys):
                 self._log_members()
-        if change.standing:
-            self._log_peer_status(change.standing)
-        if change.keys or change.standing:
+        if change.freshness:
+            self._log_peer_status(change.freshness)
+        if change.keys or change.freshness:
             self._debouncer.trigger()
         for name in change.health:
             self._check_health(name)

@@ -299,7 +299,7 @@ class ApplyLoop:
             digest = apply_digest(config_digest({}), text_digest(""))
             render = partial(render_drop_ins, build_model({}, {}), digest=digest, tools_version=None)
             return DesiredState(
-                digest, render(), frozenset(), may_remove=True, empty=True, needed=False, rendering=lambda kept: render(retained=kept)
+                digest, render(), frozenset(), may_remove=True, empty=True, needed=False, rendering=lambda names: render(retained=names)
             )
         model = config.model
         version, version_error = None, None
@@ -321,7 +321,7 @@ class ApplyLoop:
             empty=model.empty,
             needed=any(self._state.name in expected.nodes for expected in config.expected.values()),
             error=version_error,
-            rendering=lambda kept: render_for_host(retained=kept),
+            rendering=lambda names: render_for_host(retained=names),
         )
 
 

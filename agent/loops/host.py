@@ -27,7 +27,7 @@ from agent.statedir.applied_clock import AppliedClock
 from agent.view.clock_skew import ClockSkew
 from agent.view.cluster_view import ClusterView
 from agent.view.connectivity import Connectivity
-from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.config.model import Model
 from apply.files.dropins import DropIns
@@ -154,7 +154,7 @@ class Host:
             return
         self.portals.on_change(change)
         acceptances = (f"ack/{self._state.name}/", DISK_PREFIX, SIZE_PREFIX)
-        if any(key.startswith((*acceptances, MAINTENANCE + self._state.name, "storage/", "member/")) for key in change.keys):
+        if any(key.startswith((*acceptances, MAINTENANCE_PREFIX + self._state.name, "storage/", "member/")) for key in change.keys):
             self._poll_soon.trigger()
         if change.settled or any(key.startswith(("storage/", "wwid/", "member/", PORTAL_PREFIX)) for key in change.keys):
             self._storages_soon.trigger()
@@ -190,7 +190,7 @@ class Host:
         )
         rendered = keeping_overrides(rendered, preview.overrides)
         current = DropIns(self._paths.conf_dir, self._paths.backup_dir).installed()
-        unchanged = {name: current[name] for name in preview.standing & current.keys() & rendered.files.keys()}
+        unchanged = {name: current[name] for name in preview.unchanged_files & current.keys() & rendered.files.keys()}
         friendly = {NAMES_DROP_IN: preview.friendly_names} if preview.friendly_names else {}
         rendered = replace(rendered, files={**rendered.files, **friendly, **unchanged})
         return {

@@ -8,7 +8,7 @@ from agent.edits.writer import EditWriter
 from agent.membership.admins import require_admin
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.cluster_view import ClusterView
-from agent.view.expiry.maintenance import PREFIX, Maintenance, maintenance_reason, maintenance_value
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_reason, maintenance_value
 from agent.view.time_format import format_timestamp
 from gossip.engine import Engine
 from gossip.join.messages import JoinCode, JoinMember, JoinReply, JoinRequest
@@ -212,7 +212,7 @@ class MemberAdmin:
     def maintenance_json(self, name: str, maintenance: Maintenance) -> dict[str, Any]:
         """Return a member's maintenance entry as JSON, including its author."""
         replica = self._engine.replica
-        winner = replica.registers.winner(PREFIX + name)
+        winner = replica.registers.winner(MAINTENANCE_PREFIX + name)
         return maintenance.json() | {"author": winner and winner.author, "person": winner and audit_user_of(replica.signed(winner.dot))}
 
     async def set_maintenance(
@@ -232,4 +232,6 @@ class MemberAdmin:
         now = time.time()
         expires = None if expires_seconds is None else now + expires_seconds
         value = maintenance_value(reason, now, expires) if on else None
-        return await self._writer.record({PREFIX + name: value}, reason=reason or maintenance_reason(name, on=on), dry_run=dry_run)
+        return await self._writer.record(
+            {MAINTENANCE_PREFIX + name: value}, reason=reason or maintenance_reason(name, on=on), dry_run=dry_run
+        )

@@ -6,7 +6,7 @@ from typing import Any
 from gossip.engine import Engine
 from store.document import OVERRIDES, is_config_key
 from store.replica.clocks import covers, dominates, meet_clocks
-from store.section_config import to_display_text, write
+from store.section_config import format_document, to_display_text
 
 
 def changes_since_split(engine: Engine) -> dict[str, Any]:
@@ -20,7 +20,7 @@ def changes_since_split(engine: Engine) -> dict[str, Any]:
     }
     return {
         "sides": sorted(sides),
-        "text": to_display_text(write({key: value for key, value in newer.items() if value is not None})),
+        "text": to_display_text(format_document({key: value for key, value in newer.items() if value is not None})),
         "removed": [key for key, value in newer.items() if value is None and is_config_key(key)],
         "removals_complete": dominates(common_clock, engine.replica.stable_clock),
         "overrides": (newer[OVERRIDES] or {}).get("text", "") if OVERRIDES in newer else None,

@@ -41,12 +41,12 @@ def _default_name() -> str:
     return short or "node"
 
 
-def _setting(default: object, kind: SettingType, *doc: str, shown: str = "", example: str = "", secret: bool = False) -> Any:
+def _setting(default: object, kind: SettingType, *doc: str, default_text: str = "", example: str = "", secret: bool = False) -> Any:
     """Define the dataclass field of a setting. `default` is a value, or a function that returns one.
 
-    If the default is not a literal, the reference prints `shown` instead, with `example` as a value. A `secret` is never displayed.
+    If the default is not a literal, the reference prints `default_text` instead, with `example` as a value. A `secret` is never displayed.
     """
-    metadata = {"kind": kind, "doc": " ".join(doc), "shown": shown, "example": example}
+    metadata = {"kind": kind, "doc": " ".join(doc), "default_text": default_text, "example": example}
     if callable(default):
         return field(default_factory=default, repr=not secret, metadata=metadata)
     return field(default=default, repr=not secret, metadata=metadata)
@@ -60,7 +60,7 @@ class NodeSettings:
         _default_name,
         PatternType(_NODE_NAME, "letters, digits and '-', at most 63, with a letter or digit at both ends"),
         "The node's name in the cluster, proposed by `init` and `join`. It is fixed once the node is a member.",
-        shown="the short host name",
+        default_text="the short host name",
         example="n1",
     )
     keys_dir: Path = _setting(
@@ -85,14 +85,14 @@ class GossipSettings:
         None,
         EndpointType("tcp://", wildcard=False),
         "The address that peers connect to. Set it when the node has several networks or stands behind a relay.",
-        shown="`gossip.listen`, with the node's own address in place of a wildcard",
+        default_text="`gossip.listen`, with the node's own address in place of a wildcard",
         example="tcp://192.0.2.11:7946",
     )
     join_advertise: str | None = _setting(
         None,
         EndpointType("tcp://", wildcard=False),
         "The join address that is written into tokens.",
-        shown="`gossip.join_listen`, with the node's own address in place of a wildcard",
+        default_text="`gossip.join_listen`, with the node's own address in place of a wildcard",
         example="tcp://192.0.2.11:7947",
     )
     pull_interval_ms: int = _setting(
@@ -126,7 +126,7 @@ class WebSettings:
         LoopbackEndpoint(),
         "Where the web page and the API are served; `pathmesh web-login` prints a link into it.",
         "Only root can take a port below 1024. From elsewhere it is reached through a tunnel: `ssh -L 7980:127.0.0.1:480 NODE`.",
-        shown="off",
+        default_text="off",
         example="127.0.0.1:480",
     )
 
@@ -139,7 +139,7 @@ class MetricsSettings:
         None,
         ListenAddress(),
         "Where `GET /metrics` is served, and nothing else. It has no login and no TLS: whoever reaches it reads the names of LUNs.",
-        shown="off",
+        default_text="off",
         example="192.0.2.11:7948",
     )
 
@@ -238,7 +238,7 @@ class AlertsSettings:
         None,
         PatternType(MAIL_ADDRESS, "a plain mail address"),
         "The sender of the mails.",
-        shown="`pathmesh@` and the host's full name",
+        default_text="`pathmesh@` and the host's full name",
         example="pathmesh@example.org",
     )
     smtp: str = _setting("localhost:25", ServerEndpoint(), "The server that takes the mails.")
@@ -251,21 +251,21 @@ class AlertsSettings:
         None,
         PatternType(re.compile("[!-~]+"), "a name in ASCII without blanks"),
         "Who logs in there.",
-        shown="no login",
+        default_text="no login",
         example="pathmesh",
     )
     smtp_password_file: Path | None = _setting(
         None,
         AbsolutePath(),
         "The file whose first line is that user's password (mode 0600). It is read at each try.",
-        shown="none",
+        default_text="none",
         example="/etc/pathmesh/smtp-password",
     )
     webhook: str | None = _setting(
         None,
         UrlOrFile(),
         "Where alerts are posted as JSON. A URL with a token in it belongs into a file of its own (mode 0600).",
-        shown="none",
+        default_text="none",
         example="/etc/pathmesh/webhook",
         secret=True,
     )
@@ -273,7 +273,7 @@ class AlertsSettings:
         None,
         AbsolutePath(),
         "A program that gets each alert as JSON on its standard input.",
-        shown="none",
+        default_text="none",
         example="/usr/local/sbin/page-admin",
     )
     gather_seconds: int = _setting(

@@ -12,8 +12,7 @@ from msgspec import UNSET
 
 from agent.view.config_text_cache import ConfigTextCache
 from agent.view.config_view import ConfigView
-from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
-from agent.view.expiry.maintenance import Maintenance
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance
 from agent.view.expiry.timers import ExpiryTimers
 from agent.view.matrix.json_cache import RowJsonCache
 from agent.view.matrix.rows import VIEW_BATCH_SIZE, Matrix
@@ -111,7 +110,7 @@ class ClusterView(ReportedCells):
         """Return the nodes that are currently in maintenance. They are still shown, but do not count in any roll-up."""
         now, config, active = time.time(), self.config, {}
         for name, written in config.maintenance.items():
-            period = self.expiry_timers.local_period(MAINTENANCE + name, config.acks[MAINTENANCE + name][1])
+            period = self.expiry_timers.local_period(MAINTENANCE_PREFIX + name, config.acks[MAINTENANCE_PREFIX + name][1])
             maintenance = written if period is None else Maintenance(written.reason, *period)
             if maintenance.is_active(now):
                 active[name] = maintenance

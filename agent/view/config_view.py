@@ -17,7 +17,7 @@ from store.document import OVERRIDES, Document, Options
 from store.errors import UsageError
 from store.replica.feature_level import rendering_level
 from store.replica.registers import RegisterMap
-from store.section_config import apply_digest, config_digest, text_digest, write
+from store.section_config import apply_digest, config_digest, format_document, text_digest
 
 
 class ConfigView:
@@ -30,7 +30,7 @@ class ConfigView:
         inferred: Mapping[str, frozenset[str]],
         models: ModelBuilder = build_model,
         proxmox: ProxmoxUsers = NO_PROXMOX_USERS,
-        texts: Callable[[Document], str] = write,
+        texts: Callable[[Document], str] = format_document,
     ) -> None:
         self._models = models
         self._texts = texts

@@ -17,7 +17,7 @@ from apply.config.option_conflicts import check_option_conflicts
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options
 from store.errors import UsageError
 from store.limits import limit
-from store.section_config import write
+from store.section_config import format_document
 
 _FIRST_REMOVAL_RANK = 4
 """The lowest rank of a removal, which is above the ranks of all other changes."""
@@ -313,6 +313,6 @@ def _text_bytes(key: str, options: Options | None) -> int:
     if options is None or key == OVERRIDES:
         return 0
     try:
-        return len(write({key: options}))
+        return len(format_document({key: options}))
     except UsageError:
         return 0

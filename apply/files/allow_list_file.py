@@ -30,7 +30,7 @@ An OFD lock excludes the tools' lock like any other. Unlike a plain fcntl lock, 
 the same file.
 """
 
-Result = TypeVar("Result")
+_Result = TypeVar("_Result")
 
 
 class WwidsError(UnavailableError):
@@ -133,7 +133,7 @@ def _write(fd: int, data: bytes, offset: int) -> None:
         data, offset = data[written:], offset + written
 
 
-async def _run_locked(path: Path, wait: float, work: Callable[[int], Result]) -> Result:
+async def _run_locked(path: Path, wait: float, work: Callable[[int], _Result]) -> _Result:
     """Run `work` on the open file in a thread, under the write lock. The wait for the lock is on the event loop and is cancellable."""
     try:
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)

@@ -75,7 +75,7 @@ class Sysfs:
     def find_map(self, wwid: str) -> Path | None:
         """Return the sysfs directory of this WWID's map, whatever its number."""
         for device in _children(self._block, "dm-*"):
-            if read_text(device / "dm" / "uuid") == f"mpath-{wwid}":
+            if read_or_empty(device / "dm" / "uuid") == f"mpath-{wwid}":
                 return device
         return None
 
@@ -171,7 +171,7 @@ class Sysfs:
             self._nvme(directory),
             _ancestry(tree_path) if tree_path is not None else self._id_path(dev),
             target_port(_read_bytes(directory / "vpd_pg83")),
-            _to_multipath_wwid(read_text(directory / "wwid")),
+            _to_multipath_wwid(read_or_empty(directory / "wwid")),
         )
 
     def _portal(self, tree_path: Path | None) -> IscsiPortal | None:
@@ -181,20 +181,20 @@ class Sysfs:
         if session is None:
             return None
         for connection in _children(self.root / "class" / "iscsi_connection", f"connection{session.removeprefix('session')}:*"):
-            address, port = read_text(connection / "persistent_address"), read_text(connection / "persistent_port")
-            tpgt = read_text(self.root / "class" / "iscsi_session" / session / "tpgt")
+            address, port = read_or_empty(connection / "persistent_address"), read_or_empty(connection / "persistent_port")
+            tpgt = read_or_empty(self.root / "class" / "iscsi_session" / session / "tpgt")
             if address and port.isdigit():
                 return IscsiPortal(address, int(port), int(tpgt) if tpgt.isdigit() else 0)
         return None
 
     def _nvme(self, controller: Path) -> NvmeAddress | None:
-        transport = read_text(controller / "transport")
-        return nvme_address(transport, read_text(controller / "address")) if transport else None
+        transport = read_or_empty(controller / "transport")
+        return nvme_address(transport, read_or_empty(controller / "address")) if transport else None
 
     def _id_path(self, dev: str) -> str | None:
         """Return udev's ID_PATH, for a device whose position sysfs does not provide."""
-        number = read_text(self._block / dev / "dev")
-        match = re.search(r"^E:ID_PATH=(.+)$", read_text(self._udev / f"b{number}"), re.MULTILINE) if number else None
+        number = read_or_empty(self._block / dev / "dev")
+        match = re.search(r"^E:ID_PATH=(.+)$", read_or_empty(self._udev / f"b{number}"), re.MULTILINE) if number else None
         return match[1] if match is not None else None
 
     def _tree_path(self, dev: str) -> Path | None:
@@ -225,7 +225,7 @@ def _children(directory: Path, pattern: str) -> Iterable[Path]:
 
 
 def _read_fast(path: str) -> str:
-    """Like `read_text`, but in a third of the time. Used for attributes that are read for every map in every poll."""
+    """Like `read_or_empty`, but in a third of the time. Used for attributes that are read for every map in every poll."""
     try:
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except (OSError, ValueError):
@@ -238,7 +238,7 @@ def _read_fast(path: str) -> str:
         os.close(file)
 
 
-def read_text(path: Path) -> str:
+def read_or_empty(path: Path) -> str:
     """Return the stripped content of a small kernel file, or an empty string if it is unreadable."""
     return _read_bytes(path).decode("utf-8", "replace").strip()
 

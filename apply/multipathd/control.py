@@ -11,8 +11,7 @@ from apply.multipathd.client import CommandFailed, DaemonTimeout, MalformedReply
 from apply.multipathd.facts import CommandClient, DaemonVersion, read_version
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.snapshot import MAP_STATES_COMMAND, PATH_STATES_COMMAND, MapStates, parse_map_states
-from apply.multipathd.topology import PATHS_COMMAND, DaemonSnapshot
-from apply.multipathd.topology import parse_topology as parse_maps
+from apply.multipathd.topology import PATHS_COMMAND, DaemonSnapshot, parse_topology
 from apply.syntax.incremental_reader import read_incrementally
 from apply.syntax.reader import Statement, read_conf
 from store.codes.host import RECONFIGURE_FAILED, RECONFIGURE_PENDING
@@ -157,7 +156,7 @@ class DaemonControl:
     async def _serves_io(self, name: str) -> bool:
         """Return whether a path of the map serves I/O now. The daemon's own path count is unsuitable: it includes standby paths."""
         try:
-            topology = parse_maps(await self._client.ask(f'show map "{name}" json'))
+            topology = parse_topology(await self._client.ask(f'show map "{name}" json'))
         except CommandFailed:
             return False
         return any(path.chk_st == "ready" for mpath in topology.maps for _, path in mpath.paths())

@@ -9,7 +9,7 @@ from typing import Protocol
 from msgspec import UNSET
 
 from apply.cells.node_facts import DaemonMeasures, NodeFacts, VisibleLun
-from apply.host.sysfs import read_text
+from apply.host.sysfs import read_or_empty
 from apply.multipathd.client import DaemonTimeout, MalformedReply, MultipathdError, NotInstalled
 from store.codes.entry import Code
 from store.codes.host import DAEMON_DOWN, DISABLED_CMDLINE, MODULE_MISSING
@@ -86,7 +86,7 @@ async def read_version(client: CommandClient) -> DaemonVersion | None:
 def host_notes(root: Path = Path("/")) -> tuple[str, ...]:
     """Return the codes of host conditions that may prevent multipathd from running at all."""
     notes = []
-    words = read_text(root / "proc" / "cmdline").split()
+    words = read_or_empty(root / "proc" / "cmdline").split()
     if "nompath" in words or "multipath=off" in words:
         notes.append(DISABLED_CMDLINE)
     if (root / "sys" / "module").is_dir() and not (root / "sys" / "module" / "dm_multipath").is_dir():

@@ -8,7 +8,7 @@ the host's processes, for example in a container on the host's network, cannot d
 from collections.abc import Iterator
 from pathlib import Path
 
-from apply.host.sysfs import read_text
+from apply.host.sysfs import read_or_empty
 
 ADDRESSES = frozenset({"@/org/kernel/linux/storage/multipathd", "/run/multipathd.socket"})
 """The addresses of the real multipathd. Any other address belongs to a program that systemd does not start."""
@@ -39,7 +39,7 @@ class ActivationProbe:
 
     def _candidates(self) -> Iterator[str]:
         """Yield the pids that may belong to the daemon, starting with the one in its pid file."""
-        yield read_text(self._pid_file)
+        yield read_or_empty(self._pid_file)
         try:
             yield from (path.name for path in self._proc.iterdir() if path.name.isdecimal())
         except OSError:
@@ -49,7 +49,7 @@ class ActivationProbe:
         """Return (pid, start time) if the process is a live multipathd, or else None."""
         if not pid.isdecimal():
             return None
-        before, _, after = read_text(self._proc / pid / "stat").rpartition(")")
+        before, _, after = read_or_empty(self._proc / pid / "stat").rpartition(")")
         fields = after.split()
         if before.partition("(")[2] != _NAME or len(fields) < 20 or fields[0] in ("Z", "X"):
             return None
@@ -63,5 +63,5 @@ class ActivationProbe:
             return False
 
     def _is_listening(self) -> bool:
-        lines = (line.split() for line in read_text(self._proc / "net" / "unix").splitlines())
+        lines = (line.split() for line in read_or_empty(self._proc / "net" / "unix").splitlines())
         return any(len(fields) == 8 and fields[3] == _LISTENING_FLAGS and fields[7] == self._address for fields in lines)

@@ -237,7 +237,7 @@ class ApplyPreview:
     - `daemon`: False if multipathd was unreachable, so that nothing is known about maps.
     - `kept_names`: the names in use that stay although their LUNs are no longer configured, by WWID.
     - `friendly_names`: the file with the names of maps that were never configured.
-    - `standing`: the managed files that stay unchanged, even if their headers are outdated.
+    - `unchanged_files`: the managed files that stay unchanged, even if their headers are outdated.
     - `overrides`: the last verified overrides file.
     """
 
@@ -251,7 +251,7 @@ class ApplyPreview:
     daemon: bool = True
     kept_names: Mapping[str, str] = field(default_factory=dict)
     friendly_names: RenderedFile | None = None
-    standing: frozenset[str] = frozenset()
+    unchanged_files: frozenset[str] = frozenset()
     overrides: RenderedFile | None = None
 
 
@@ -270,6 +270,6 @@ def build_preview(attempt: Attempt, refused: Sequence[Finding]) -> ApplyPreview:
         daemon=live is not None,
         kept_names={wwid: name for wwid, (name, _) in attempt.retained_names.items() if wwid in rendered.main.luns},
         friendly_names=rendered.files.get(NAMES_DROP_IN),
-        standing=frozenset(rendered.files.keys() - attempt.plan.install.keys()),
+        unchanged_files=frozenset(rendered.files.keys() - attempt.plan.install.keys()),
         overrides=attempt.saved.get(OVERRIDES_DROP_IN),
     )

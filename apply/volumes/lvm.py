@@ -15,12 +15,12 @@ from apply.volumes.usage import classify_device
 from apply.volumes.vg_report import AUTOACTIVATION, PVS_FIELDS, LvmReport, parse_report
 from store.codes.storages import LVM_FAILED, LVM_GARBAGE, PROBE_FAILED
 from store.errors import UnavailableError
+from store.limits import MIB
 from store.threads import run_in_thread
 
 REPORT_SECONDS = 30.0
 CHANGE_SECONDS = 120.0
 SIGNATURE_PROBE_SECONDS = 15.0
-MIB = 2**20
 PROBED_MIB = 4
 """How much of each end of a device must be readable before the device is believed to be empty."""
 PLAIN_REPORT = (

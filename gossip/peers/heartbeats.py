@@ -126,7 +126,7 @@ class Heartbeats:
                 else:
                     self._published[name] = freshness
         if changed:
-            self._state.publish(standing=changed)
+            self._state.publish(freshness=changed)
 
     def on_stream_advanced(self, name: str, age_ms: int, now_ms: int) -> None:
         """Update a node's freshness after its stream advanced `age_ms` ago. A recent update of a fresh node changes nothing."""

@@ -42,13 +42,13 @@ class KeyIndex:
 
     def __init__(self, replica: Replica, old: "KeyIndex | None" = None) -> None:
         """Build the index, reusing the hashes in `old` for keys whose siblings are unchanged."""
-        fold = replica.registers
-        self.clock = dict(fold.clock)
-        self.clock_hash = clock_hash(fold.clock)
-        self.state_hash = fold.state_hash
+        registers = replica.registers
+        self.clock = dict(registers.clock)
+        self.clock_hash = clock_hash(registers.clock)
+        self.state_hash = registers.state_hash
         self._entries: dict[str, _Entry] = {}
-        for key in sorted(fold):
-            siblings = fold.siblings(key)
+        for key in sorted(registers):
+            siblings = registers.siblings(key)
             if len(siblings) > 1 or siblings[0].value is not None:
                 cached = old._entries.get(key) if old is not None else None
                 self._entries[key] = cached if cached is not None and cached.siblings is siblings else _entry(key, siblings)

@@ -102,7 +102,7 @@ def _settings() -> Iterator[str]:
         yield from (f".SS [{name}]", escape_roff(" ".join((table.__doc__ or "").split())))
         for row in fields(table):
             kind = value_type_of(row)
-            default = row.metadata["shown"] or kind.show(row.default)
+            default = row.metadata["default_text"] or kind.show(row.default)
             yield from (
                 ".TP",
                 escape_roff(f"`{row.name}`"),

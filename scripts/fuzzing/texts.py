@@ -47,10 +47,10 @@ def fuzz_sections(data: bytes) -> bool:
         assert all(issue.message.isprintable() for issue in (*parsed.issues, *parsed.notes))
         if not parsed.issues:
             document = section_config.to_document(parsed)
-            written = section_config.write(document)
+            written = section_config.format_document(document)
             for spelling in (written, section_config.to_display_text(written)):
                 reparsed = section_config.parse(read_text(spelling.encode(), section_config.free_text_start))
-                assert section_config.write(section_config.to_document(reparsed)) == written
+                assert section_config.format_document(section_config.to_document(reparsed)) == written
     return not strict.issues
 
 

@@ -15,7 +15,7 @@ from agent.loops.last_applied import LastAppliedSections
 from agent.statedir.key_change import KEY_CHANGE_FILE, prepare_key_change, write_key_change
 from agent.statedir.node_identity import NodeIdentity
 from agent.view.config_view import ConfigView
-from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX
 from agent.view.expiry.timers import ClockReading, PersistentTime, ValidityPeriod
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import NodeKeys
@@ -67,6 +67,6 @@ def revocation_files() -> Iterator[tuple[str, bytes]]:
     yield "in-effect.records", packed(asyncio.run(records.load("in-effect")))
     terms = {
         "time": packed(PersistentTime(40.0, ClockReading("boot", 100.0, 5000.0))),
-        MAINTENANCE + "n1": packed([(ValidityPeriod(1000.0, 1100.0), 10.0)]),
+        MAINTENANCE_PREFIX + "n1": packed([(ValidityPeriod(1000.0, 1100.0), 10.0)]),
     }
     yield "terms.records", packed(terms)

@@ -6,7 +6,7 @@ from itertools import groupby
 from apply.options.lookup import STORAGE_TYPES, describe_options
 from apply.options.tables import STORAGE_TYPE_INFO
 from scripts.reference.markdown import escape_cell
-from store.section_config import write
+from store.section_config import format_document
 
 _HEAD = """\
 # Options
@@ -54,7 +54,7 @@ def reference() -> str:
 
 def _tables() -> Iterator[str]:
     rows = describe_options()
-    yield f"{_HEAD}{write(_EXAMPLE).rstrip()}\n```\n"
+    yield f"{_HEAD}{format_document(_EXAMPLE).rstrip()}\n```\n"
     for scope, about in _SCOPES.items():
         title = f"{scope} storage" if scope in STORAGE_TYPES else scope
         yield f"## {title}\n\n{about}\n"

@@ -26,7 +26,7 @@ def reference() -> str:
         parts.append(f"\n## [{name}]\n\n{table.__doc__}\n\n| setting | default | accepts | meaning |\n|--|--|--|--|\n")
         for row in fields(table):
             kind = value_type_of(row)
-            shown = row.metadata["shown"] or f"`{kind.show(row.default)}`"
+            shown = row.metadata["default_text"] or f"`{kind.show(row.default)}`"
             parts.append(f"| `{name}.{row.name}` | {shown} | {kind.expected} | {row.metadata['doc']} |\n")
     return "".join(parts)
 
@@ -52,6 +52,6 @@ def _tables() -> Iterator[str]:
 def _entry(row: "Field[Any]") -> str:
     """Format one setting as a description followed by a commented-out assignment."""
     metadata, kind = row.metadata, value_type_of(row)
-    shown = f" Default: {metadata['shown']}. For example:" if metadata["example"] else ""
+    shown = f" Default: {metadata['default_text']}. For example:" if metadata["example"] else ""
     description = textwrap.fill(metadata["doc"] + shown, 120, initial_indent="# ", subsequent_indent="# ")
     return f"{description}\n#{row.name} = {kind.show(metadata['example'] or row.default)}\n"

@@ -89,7 +89,7 @@ def _summarize_effects(effects: Iterable[EngineEffect]) -> str:
             case SetEpoch():
                 words.append(f"n{effect.epoch}")
             case Publish():
-                words.append(f"p{len(effect.keys)}/{len(effect.health)}/{len(effect.standing)}{' settled' if effect.settled else ''}")
+                words.append(f"p{len(effect.keys)}/{len(effect.health)}/{len(effect.freshness)}{' settled' if effect.settled else ''}")
             case Connect():
                 words.append(f"c {effect.key[:6]}")
             case Disconnect() | Reconnect():

@@ -8,7 +8,7 @@ import pytest
 from agent.loops.last_applied import LastAppliedSections
 from agent.statedir.key_change import read_key_change
 from agent.view.config_view import ConfigView
-from agent.view.expiry.maintenance import PREFIX, maintenance_value
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
 from agent.view.expiry.timers import ClockReading, ExpiryTimers
 from gossip.wire.ed25519 import verify_signature
 from scripts.memory_records import MemoryRecords
@@ -42,7 +42,7 @@ async def test_new_keys_an_eviction_and_what_a_host_keeps():
 
 async def test_a_term_goes_on(memory_cluster):
     node, value = memory_cluster("n1")["n1"], maintenance_value("", 1000, 1100)
-    await node.writer.record({PREFIX + "n1": value})
+    await node.writer.record({MAINTENANCE_PREFIX + "n1": value})
     terms = ExpiryTimers(node.engine, lambda: ClockReading("boot", 100.0, 5000.0))
     async with terms.persisted(await records("terms")):
-        assert terms.local_period(PREFIX + "n1", value).expires == 5070
+        assert terms.local_period(MAINTENANCE_PREFIX + "n1", value).expires == 5070

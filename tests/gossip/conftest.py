@@ -378,7 +378,7 @@ class World:
                     node.alarms.append(effect)
                 case Publish():
                     node.published.append(effect)
-                    node.standings += [(self.now, name, node.engine.freshness(name, self.now)) for name in sorted(effect.standing)]
+                    node.standings += [(self.now, name, node.engine.freshness(name, self.now)) for name in sorted(effect.freshness)]
 
     def _commit_done(self, commit: tuple[Node, int, tuple[SignedEdit, ...]]) -> None:
         if commit not in self._commits:

@@ -1290,7 +1290,7 @@ def lone(scribe: Any, *log: Any, name: str = "n1") -> Engine:
 
 def test_a_lone_engine_needs_nobody(scribe: Any) -> None:
     engine = lone(scribe, scribe.founding("n1"))
-    assert engine.start(0) == [Publish(standing=frozenset({"n1"}))]
+    assert engine.start(0) == [Publish(freshness=frozenset({"n1"}))]
     (commit,) = engine.handle(LocalEdit(1, {"defaults": {"x": "1"}}, 0.0), 0)
     assert isinstance(commit, Commit)
     effects = engine.handle(Committed(commit.batch), 5)

@@ -18,12 +18,12 @@ from store.section_config import (
     ParsedConfig,
     apply_digest,
     config_digest,
+    format_document,
     free_text_start,
     parse,
     text_digest,
     to_display_text,
     to_document,
-    write,
 )
 from store.text_decoding import read_text
 
@@ -78,12 +78,12 @@ def config_of(document: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, 
 
 
 def test_the_canonical_text_of_a_document():
-    text = write(DOCUMENT).replace("multipath: san\n\tcontent images\n\n", "")
+    text = format_document(DOCUMENT).replace("multipath: san\n\tcontent images\n\n", "")
     assert text + "multipath: san\n\tcontent images\n\n" == CANONICAL
 
 
 def test_storages_are_sorted_by_id_whatever_their_type():
-    headers = [line for line in write(DOCUMENT).splitlines() if line and line[0] != "\t"]
+    headers = [line for line in format_document(DOCUMENT).splitlines() if line and line[0] != "\t"]
     assert headers[-2:] == ["multipath: san", "lvm: san-lvm"]
 
 
@@ -168,7 +168,7 @@ def test_disable_is_a_flag(line, options):
     ],
 )
 def test_a_comment_carries_any_text(comment, line):
-    text = write({"wwid/a": {"comment": comment}})
+    text = format_document({"wwid/a": {"comment": comment}})
     assert text == f"wwid: a\n\tcomment {line}\n\n"
     assert to_document(parse(text)) == {"wwid/a": {"comment": comment}}
 
@@ -207,7 +207,7 @@ def test_a_line_of_blanks_before_a_section_is_an_empty_one():
 
 def test_what_is_written_here_is_read_to_the_letter():
     document = {"wwid/a": {"comment": "= x"}, "wwid/b": {"comment": "=x"}}
-    assert to_document(parse(write(document))) == document
+    assert to_document(parse(format_document(document))) == document
 
 
 def test_all_that_is_wrong_is_told_at_once():
@@ -218,7 +218,7 @@ def test_all_that_is_wrong_is_told_at_once():
 
 def test_what_nobody_knows_is_kept():
     text = "quantum: q1\n\tentangled 1\n\tspin up down\n\n"
-    assert write(to_document(parse(text))) == text
+    assert format_document(to_document(parse(text))) == text
 
 
 @pytest.mark.parametrize(
@@ -240,14 +240,14 @@ def test_what_nobody_knows_is_kept():
 )
 def test_what_the_format_cannot_carry_is_refused_but_has_a_digest(document):
     with pytest.raises(UsageError) as caught:
-        write(document)
+        format_document(document)
     assert caught.value.code == "not-writable"
     assert config_digest(document) != config_digest({})
     assert config_digest(document) == config_digest(dict(document))
 
 
 def test_empty_values_and_false_flags_are_left_out():
-    assert write({"wwid/a": {"alias": "", "disable": "0"}}) == "wwid: a\n\n"
+    assert format_document({"wwid/a": {"alias": "", "disable": "0"}}) == "wwid: a\n\n"
 
 
 class TestLenient:
@@ -332,7 +332,7 @@ def test_a_strict_reading_gives_up_and_notes_are_bounded():
 def test_digests():
     empty = hashlib.sha256(b"").hexdigest()
     assert config_digest({}) == config_digest({"overrides": {"text": "x"}}) == text_digest("") == empty
-    assert config_digest(DOCUMENT) == hashlib.sha256(write(DOCUMENT).encode()).hexdigest()
+    assert config_digest(DOCUMENT) == hashlib.sha256(format_document(DOCUMENT).encode()).hexdigest()
     assert apply_digest("a", "b") == apply_digest("a", "b", 1) == hashlib.sha256(b"a\nb").hexdigest()
     assert apply_digest("a", "b", 2) == hashlib.sha256(b"a\nb\n2").hexdigest()
 
@@ -381,7 +381,7 @@ def documents(draw):
 )
 def test_a_comment_is_written_for_people_as_they_wrote_it(comment, written):
     document = {"wwid/a": {"comment": comment, "alias": "comment %2541"}}
-    text = to_display_text(write(document))
+    text = to_display_text(format_document(document))
     assert text == f"wwid: a\n\tcomment {written}\n\talias comment %2541\n\n"
     assert to_document(parse(text)) == document
 
@@ -394,20 +394,20 @@ misread = st.lists(st.sampled_from(["%", "=", "4", "1", "C3", "%B6", "ö", " ", 
 @given(st.text(st.characters(exclude_categories=("Cs",)), min_size=1) | misread.filter(bool))
 def test_both_spellings_of_a_comment_are_read_as_the_same(comment):
     document = {"wwid/a": {"comment": comment}}
-    people = to_display_text(write(document))
+    people = to_display_text(format_document(document))
     for encoding in ("utf-8", "utf-8-sig", "utf-16"):
         assert read_text(people.replace("\n", "\r\n").encode(encoding), free_text_start) == people, "however it is saved"
     assert to_document(parse(people)) == to_document(parse(people, lenient=True)) == document
-    assert to_display_text(write(to_document(parse(people)))) == people
+    assert to_display_text(format_document(to_document(parse(people)))) == people
 
 
 @given(documents())
 def test_a_document_survives_its_text(document):
-    text = write(document)
+    text = format_document(document)
     parsed = parse(text)
     assert parsed.issues == ()
     assert to_document(parsed) == document
-    assert write(to_document(parsed)) == text
+    assert format_document(to_document(parsed)) == text
     assert to_document(parse(text, lenient=True)) == document
 
 
@@ -416,7 +416,7 @@ def test_no_text_makes_reading_fail(text, lenient):
     parsed = parse(text, lenient=lenient)
     if not parsed.issues:
         document = to_document(parsed)
-        assert to_document(parse(write(document))) == document
+        assert to_document(parse(format_document(document))) == document
 
 
 headers = ["defaults: global", "wwid: a", "wwid: b", "lvm: a", "a:b: c", "junk", "\ufeff", "0"]
@@ -429,7 +429,7 @@ def test_what_reads_without_an_issue_can_be_written_and_read_again(text, lenient
     parsed = parse(text, lenient=lenient)
     if not parsed.issues:
         document = to_document(parsed)
-        again = parse(write(document))
+        again = parse(format_document(document))
         assert again.issues == () and to_document(again) == document
 
 
@@ -445,7 +445,7 @@ class Edits(RuleBasedStateMachine):
         document = to_document(parse(self.text))
         change(document)
         change(self.model)
-        self.text = write(document)
+        self.text = format_document(document)
 
     @rule(key=words.map("wwid/".__add__), value=options())
     def put_lun(self, key, value):
@@ -476,7 +476,7 @@ class Edits(RuleBasedStateMachine):
         parsed = parse(self.text)
         assert parsed.issues == ()
         assert to_document(parsed) == self.model
-        assert write(self.model) == self.text
+        assert format_document(self.model) == self.text
 
 
 TestEdits = Edits.TestCase

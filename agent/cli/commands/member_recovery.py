@@ -24,8 +24,7 @@ from agent.cli.writes import (
     write_options,
 )
 from store.errors import PathmeshError, abbreviate_list
-from store.section_config import free_text_start, parse, to_display_text, to_document
-from store.section_config import write as write_text
+from store.section_config import format_document, free_text_start, parse, to_display_text, to_document
 
 REVOKED_EDITS_ROUTE = "/v1/cluster/fallen"
 FIND_TIMEOUT_SECONDS = 30
@@ -222,7 +221,7 @@ def split(console: Console, source: str | None) -> None:
         if not other_side and not is_dev_null(source):
             raise PathmeshError("the other side's export has no entry", code="no-section", hint="if it is empty, name /dev/null")
         merged = other_side | to_document(parse(body["text"]))
-        body["text"] = to_display_text(write_text({key: value for key, value in merged.items() if key not in body["removed"]}))
+        body["text"] = to_display_text(format_document({key: value for key, value in merged.items() if key not in body["removed"]}))
     if console.output == "json":
         console.json(body)
         return

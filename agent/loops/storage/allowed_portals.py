@@ -115,8 +115,8 @@ class AllowedPortals:
             self._stored = noted
 
     def _allowed(self) -> PortalPolicy:
-        fold = self._engine.replica.registers
-        values = {key.removeprefix(PORTAL_PREFIX): fold.value(key) for key in self._decision_keys}
+        registers = self._engine.replica.registers
+        values = {key.removeprefix(PORTAL_PREFIX): registers.value(key) for key in self._decision_keys}
         decided = {portal: value.get("login") == "yes" for portal, value in values.items() if value is not None}
         return PortalPolicy(self._networks, decided, frozenset(self._recorded))
 

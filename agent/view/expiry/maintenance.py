@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from agent.view.time_format import format_timestamp
 from store.document import Options
 
-PREFIX = "ack/maintenance/"
+MAINTENANCE_PREFIX = "ack/maintenance/"
 
 
 class Maintenance(NamedTuple):
@@ -44,10 +44,10 @@ def read_maintenance(acks: Iterable[tuple[str, Options]]) -> Mapping[str, Mainte
     """Return the windows in the `ack/` keys by node, including expired ones. Malformed entries are ignored."""
     windows = {}
     for key, options in acks:
-        if key.startswith(PREFIX):
+        if key.startswith(MAINTENANCE_PREFIX):
             since, expires = parse_timestamp(options.get("since", "")), parse_timestamp(options.get("expires", ""))
             if since is not None and (expires is not None or not options.get("expires")):
-                windows[key.removeprefix(PREFIX)] = Maintenance(options.get("reason", ""), since, expires)
+                windows[key.removeprefix(MAINTENANCE_PREFIX)] = Maintenance(options.get("reason", ""), since, expires)
     return windows
 
 

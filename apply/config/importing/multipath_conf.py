@@ -24,8 +24,7 @@ from apply.options.tables import OPTION_TABLES, PINNED
 from apply.options.wwid import check_wwid, parse_wwid
 from apply.syntax.keywords import FILE_GRAMMAR, SectionGrammar, ValueEffect, closest_keyword
 from apply.syntax.lexer import is_brace, split_conf_lines, tokenise
-from apply.syntax.overrides import check_overrides_text as check_text
-from apply.syntax.overrides import limit_problems
+from apply.syntax.overrides import check_overrides_text, limit_problems
 from apply.syntax.reader import ConfSyntaxError, Statement, parse_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
@@ -264,7 +263,7 @@ def _drop_invalid_overrides(imported: ImportedFile) -> None:
     imported.override_sections = [_keep_last(imported, section) for section in imported.override_sections]
     for _ in range(_MAX_ROUNDS):
         origin = [statement for _, statement in render_statements(imported.override_sections, "") if statement]
-        bad = [problem for problem in check_text(imported.overrides) if problem.line and problem.code not in _TOLERATED_CODES]
+        bad = [problem for problem in check_overrides_text(imported.overrides) if problem.line and problem.code not in _TOLERATED_CODES]
         to_drop = {id(origin[problem.line - 1]): problem for problem in bad}
         if not to_drop:
             break

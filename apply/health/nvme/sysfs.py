@@ -13,7 +13,7 @@ from pathlib import Path
 from apply.health.nvme.cells import Controller, Namespace, Subsystem
 from apply.host.path_facts import nvme_address
 from apply.host.path_identity import nvme_identity
-from apply.host.sysfs import read_text
+from apply.host.sysfs import read_or_empty
 from store.limits import limit
 
 MAX_SUBSYSTEMS = limit("nvme_subsystems")
@@ -32,14 +32,14 @@ class NvmeSysfs:
         """Return the subsystems that hosts may share or that have several controllers, or none if native multipath is disabled."""
         if not os.access(f"{self.root}/class/nvme-subsystem", os.F_OK):  # fast path for most hosts, on every poll
             return ()
-        if read_text(self.root / "module/nvme_core/parameters/multipath") == "N":
+        if read_or_empty(self.root / "module/nvme_core/parameters/multipath") == "N":
             return ()
         subsystems = (self._subsystem(path) for path in _children(self.root / "class" / "nvme-subsystem", re.compile(r"nvme-subsys[0-9]+")))
         return tuple(sorted(filter(None, subsystems), key=lambda subsystem: subsystem.nqn))[:MAX_SUBSYSTEMS]
 
     def _subsystem(self, path: Path) -> Subsystem | None:
-        nqn = read_text(path / "subsysnqn")
-        if not nqn or read_text(path / "subsystype") == "discovery":
+        nqn = read_or_empty(path / "subsysnqn")
+        if not nqn or read_or_empty(path / "subsystype") == "discovery":
             return None
         controllers = {entry.name: self._controller(entry) for entry in _children(path, _CONTROLLER)}
         if not controllers or (len(controllers) == 1 and {entry.transport for entry in controllers.values()} == {"pcie"}):
@@ -49,18 +49,18 @@ class NvmeSysfs:
         heads += [_read_namespace(device, {name: ""}) for name in controllers for device in _children(path / name, _HEAD)]
         return Subsystem(
             nqn,
-            read_text(path / "model"),
-            read_text(path / "serial"),
-            read_text(path / "firmware_rev"),
-            read_text(path / "iopolicy"),
+            read_or_empty(path / "model"),
+            read_or_empty(path / "serial"),
+            read_or_empty(path / "firmware_rev"),
+            read_or_empty(path / "iopolicy"),
             tuple(controllers.values()),
             tuple(sorted(heads, key=lambda head: head.nsid)),
         )
 
     def _controller(self, path: Path) -> Controller:
-        transport = read_text(path / "transport")
-        identity = nvme_identity(nvme_address(transport, read_text(path / "address")))
-        return Controller(path.name, identity.text(), transport, read_text(path / "state"))
+        transport = read_or_empty(path / "transport")
+        identity = nvme_identity(nvme_address(transport, read_or_empty(path / "address")))
+        return Controller(path.name, identity.text(), transport, read_or_empty(path / "state"))
 
     def _namespace(self, path: Path, head: Path, controllers: dict[str, Controller]) -> Namespace:
         """Read a namespace head and its paths. `nvme0c1n2` is head `nvme0n2` via controller `nvme1`. `ana_state` requires ANA."""
@@ -70,14 +70,14 @@ class NvmeSysfs:
             for device in _children(path / controller, _PATH):
                 match = _PATH.fullmatch(device.name)
                 if match is not None and match[2] == instance:
-                    states[controller] = read_text(device / "ana_state")
+                    states[controller] = read_or_empty(device / "ana_state")
         return _read_namespace(head, states)
 
 
 def _read_namespace(device: Path, states: dict[str, str]) -> Namespace:
-    size, nsid = read_text(device / "size"), read_text(device / "nsid")
+    size, nsid = read_or_empty(device / "size"), read_or_empty(device / "nsid")
     number = int(nsid if nsid.isdigit() else device.name.rpartition("n")[2])
-    return Namespace(number, read_text(device / "wwid"), int(size) * 512 if size.isdigit() else None, states)
+    return Namespace(number, read_or_empty(device / "wwid"), int(size) * 512 if size.isdigit() else None, states)
 
 
 def _children(directory: Path, pattern: re.Pattern[str]) -> Iterator[Path]:

@@ -130,8 +130,8 @@ class HealthChecks:
             if self.exhaustive or self._sampled % SAMPLE_EVERY == 0:
                 for name in sorted(effect.health):
                     self._check_cells(machine, name)
-        if effect.standing:
-            for name in sorted(effect.standing):
+        if effect.freshness:
+            for name in sorted(effect.freshness):
                 self._check_peer_status(machine, name)
 
     def _check_cells(self, machine: Machine, name: str) -> None:

@@ -174,7 +174,7 @@ class FakeAgent:
 
     @property
     def text(self) -> str:
-        return section_config.write(self.document)
+        return section_config.format_document(self.document)
 
     @property
     def digest(self) -> str:
@@ -279,7 +279,7 @@ class Handler(BaseHTTPRequestHandler):
         for key in changed:
             if key in open_keys:
                 raise Refused(409, "conflict-open", f"{key} has an open conflict")
-        old, new = (section_config.write(d).splitlines(keepends=True) for d in (fake.document, after))
+        old, new = (section_config.format_document(d).splitlines(keepends=True) for d in (fake.document, after))
         diff = "".join(difflib.unified_diff(old, new, "before", "after"))
         dry = query.get("dry_run") == "true"
         before = fake.document

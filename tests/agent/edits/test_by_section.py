@@ -22,7 +22,7 @@ from store.document import config_keys
 from store.replica.edits import Edit
 from store.replica.feature_level import LEVEL_KEY, level_value
 from store.replica.registers import RegisterMap
-from store.section_config import config_digest, to_display_text, write
+from store.section_config import config_digest, format_document, to_display_text
 
 WWIDS = [*(f"36001405a{n:024x}" for n in range(12)), f"36001405A{0:024x}", "disk", "b\tad"]
 LUNS = [f"wwid/{wwid}" for wwid in WWIDS]
@@ -114,7 +114,7 @@ class FullHostFacts(NoHostFacts):
 
 
 def diff_chunks(document: Any) -> list[DiffChunk]:
-    return [DiffChunk(key, to_display_text(write({key: document[key]})).splitlines()) for key in config_keys(document)]
+    return [DiffChunk(key, to_display_text(format_document({key: document[key]})).splitlines()) for key in config_keys(document)]
 
 
 @pytest.mark.slow

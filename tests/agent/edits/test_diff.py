@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from agent.edits import diff as module
 from agent.view.config_text_cache import ConfigText
 from store.document import OVERRIDES, WWID_PREFIX, Document, changed_keys
-from store.section_config import write
+from store.section_config import format_document
 
 
 def difference(before: Document, after: Document) -> str:
@@ -44,8 +44,8 @@ def patched(text: str, diff: str) -> str:
 @given(sections, sections)
 def test_applying_the_diff_to_the_old_text_gives_the_new_text(before: Document, after: Document) -> None:
     diff = difference(before, after)
-    assert patched(write(before), diff) == write(after)
-    assert bool(diff) == (write(before) != write(after))
+    assert patched(format_document(before), diff) == format_document(after)
+    assert bool(diff) == (format_document(before) != format_document(after))
 
 
 def test_both_documents_are_shown_with_context_lines() -> None:

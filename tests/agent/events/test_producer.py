@@ -108,7 +108,7 @@ async def test_a_start_and_a_stop_are_told_and_what_is_there_is_no_news(memory_c
     events = EventLog(Journal())
     sources = EventProducer(node.engine, node.view, events, node.members.status_of)
     sources.on_start()
-    sources.on_change(Publish(keys=frozenset({KEY}), health=frozenset({"n1"}), standing=frozenset({"n1", "n2"})))
+    sources.on_change(Publish(keys=frozenset({KEY}), health=frozenset({"n1"}), freshness=frozenset({"n1", "n2"})))
     sources.on_stop()
     told = [msgspec.json.decode(event.json()) for event in (await events.read(None, 100)).events]
     assert [event["kind"] for event in told] == ["agent-started", AGENT_STOPPED]
@@ -205,7 +205,7 @@ async def test_a_member_that_left_neither_comes_nor_goes(memory_cluster: Any, mo
     watched = Watched(node)
     flapping = {"n2"}
     monkeypatch.setattr(FailureDetector, "flapping", lambda _, name, now: name in flapping)
-    news = Publish(standing=frozenset({"n2"}))
+    news = Publish(freshness=frozenset({"n2"}))
     watched.sources.on_change(news)
     assert [event["flapping"] for event in watched.of("node-flapping")] == [True]
     left = msgspec.structs.replace(node.engine.replica.registry.by_name["n2"], state=MemberState.LEFT)
@@ -399,7 +399,7 @@ async def test_flapping_is_told_when_it_begins_and_when_it_ends(memory_cluster: 
     flaps = {"n2"}
     monkeypatch.setattr(cluster["n1"].engine.failure_detector, "flapping", lambda name, now: name in flaps, raising=True)
     for _ in range(2):
-        watched.sources.on_change(Publish(standing=frozenset({"n2"})))
+        watched.sources.on_change(Publish(freshness=frozenset({"n2"})))
     [begins] = watched.of("node-flapping")
     assert begins["node"] == "n2" and begins["flapping"] is True
     flaps.clear()
@@ -417,11 +417,11 @@ async def test_how_a_node_stands_that_comes_and_goes_is_told_when_it_is_worse_an
     monkeypatch.setattr(watched.sources, "_member_status", lambda name, now: stands[0])
     told = []
     for stands[0] in ("online", "suspect", "offline", *("online", "suspect", "offline") * 20, "online"):
-        watched.sources.on_change(Publish(standing=frozenset({"n2"})))
+        watched.sources.on_change(Publish(freshness=frozenset({"n2"})))
         told += [event["after"] for event in watched.of("node")]
     assert told == ["online", "suspect", "offline"]
     flaps.clear()
-    watched.sources.on_change(Publish(standing=frozenset({"n2"})))
+    watched.sources.on_change(Publish(freshness=frozenset({"n2"})))
     assert [(e["kind"], e.get("after")) for e in watched.of("node", "node-flapping")] == [("node-flapping", None), ("node", "online")]
 
 

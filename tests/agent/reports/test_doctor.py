@@ -15,7 +15,7 @@ from agent.reports.diagnose import current_diagnosis
 from agent.reports.doctor import doctor_findings
 from agent.reports.node_findings import persistent_findings
 from agent.view.connectivity import Connectivity, connectivity_cell
-from agent.view.expiry.maintenance import PREFIX, maintenance_value
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
 from apply.multipathd.topology import DaemonSnapshot, Topology
 from apply.syntax.reader import EMPTY_CONF
 from gossip.causal_stability import Stability
@@ -90,7 +90,7 @@ async def test_the_daemons_table_is_worked_out_once_for_all_who_ask(first: Any, 
 
 async def test_whoever_repairs_a_node_is_told_what_is_left_to_do(first: Any, cluster: Any) -> None:
     first.runner.observe([Cell(MULTIPATH_MAP, "361", "failed", ("no-paths",), {"health": "failed"})])
-    await cluster["n1"].writer.record({PREFIX + "n1": maintenance_value("new HBA", 0.0, None)})
+    await cluster["n1"].writer.record({MAINTENANCE_PREFIX + "n1": maintenance_value("new HBA", 0.0, None)})
     assert codes(doctor_findings(first)) == ["no-paths"] and current_diagnosis(first).findings == (), "it counts for nobody else"
 
 
@@ -178,7 +178,7 @@ async def test_a_member_that_is_lost_is_named_with_since_when(first: Any, cluste
     assert finding.code == "not-connected" and finding.severity == "warning" and "n2 (offline)" in finding.message
     assert "for " in finding.message and "tcp://n2:7946" in finding.hint
     assert problems(first) == []
-    await cluster["n1"].writer.record({PREFIX + "n2": maintenance_value("", 0.0, None)})
+    await cluster["n1"].writer.record({MAINTENANCE_PREFIX + "n2": maintenance_value("", 0.0, None)})
     [finding] = doctor_findings(first)
     assert finding.severity == "info", "it is meant to be away"
 

@@ -171,7 +171,7 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
             node.runner.observe(some_cells(chance, node.view.config.apply_digest))
         else:
             word["n2"] = chance.choice([Freshness.FRESH, Freshness.OFFLINE])
-            node.view.on_change(Publish(standing=frozenset({"n2"})))
+            node.view.on_change(Publish(freshness=frozenset({"n2"})))
         if chance.random() < 0.3:
             continue
         body, anew = await status_body(node.shown()), ClusterView(node.engine)

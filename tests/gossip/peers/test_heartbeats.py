@@ -68,7 +68,7 @@ def large(parts: Make, more: int = 0) -> Any:
 
 
 def standings(parts: Any) -> set[str]:
-    return {name for effect in parts.effects() if isinstance(effect, Publish) for name in effect.standing}
+    return {name for effect in parts.effects() if isinstance(effect, Publish) for name in effect.freshness}
 
 
 def pass_time(parts: Any, ms: int, *, step: int = 500) -> None:

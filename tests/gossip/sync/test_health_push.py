@@ -183,7 +183,7 @@ def test_news_is_shown_and_counts_as_life(scribe: Any, parts: Make) -> None:
     take(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
     assert shown(p, "n3") == {"a": "failed"} and p.vitals.freshness("n3", p.now) is Freshness.FRESH
     published = [effect for effect in p.effects() if isinstance(effect, Publish)]
-    assert any("n3" in effect.health for effect in published) and any("n3" in effect.standing for effect in published)
+    assert any("n3" in effect.health for effect in published) and any("n3" in effect.freshness for effect in published)
 
 
 def test_what_waited_for_this_process_is_that_much_older(scribe: Any, parts: Make) -> None:

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from agent.cli.base import CliUsageError
 from agent.cli.commands.conflicts import _read_value
-from store.section_config import to_display_text, write
+from store.section_config import format_document, to_display_text
 
 Run = Callable[..., Result]
 
@@ -201,7 +201,7 @@ _comments = st.text(st.characters(exclude_categories=("Cs",)), min_size=1)
 
 @given(st.fixed_dictionaries({}, optional={"comment": _comments, "disable": st.just("1"), "alias": st.just("a")}), st.booleans())
 def test_a_section_as_it_is_shown_is_read_back(options: dict[str, str], header: bool) -> None:
-    text = to_display_text(write({KEY: options}))
+    text = to_display_text(format_document({KEY: options}))
     with TemporaryDirectory() as folder:
         file = Path(folder, "value")
         file.write_text(text if header or not options else text.partition("\n")[2], encoding="utf-8", newline="")

@@ -15,7 +15,7 @@ from agent.loops.health import poll as poll_loop
 from agent.loops.health.poll import BOOT_GRACE_SECONDS, PollLoop
 from agent.loops.shared_state import HostState
 from agent.settings.schema import MultipathSettings
-from agent.view.expiry.maintenance import PREFIX, maintenance_value
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
 from apply.cells.apply_outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.cells.node_facts import NodeFacts
 from apply.health.collect import BASELINES
@@ -122,7 +122,7 @@ async def test_when_it_learns(
     cluster = memory_cluster("n1")
     await configure(cluster, **{"learn-window": window})
     if maintained:
-        await cluster["n1"].writer.record({PREFIX + "n1": maintenance_value("disks", 0.0, None)})
+        await cluster["n1"].writer.record({MAINTENANCE_PREFIX + "n1": maintenance_value("disks", 0.0, None)})
     watched = Watched(cluster["n1"], tmp_path, uptime=lambda: uptime)
     now = [1e9]
     monkeypatch.setattr(watched.loop.collector, "_wall", lambda: now[0])
@@ -151,10 +151,10 @@ async def test_what_was_seen_before_maintenance_does_not_count_after_it(
     node, watched, now = cluster["n1"], Watched(cluster["n1"], tmp_path, uptime=lambda: 1e6), [1e9]
     monkeypatch.setattr(watched.loop.collector, "_wall", lambda: now[0])
     await watched.poll()
-    await node.writer.record({PREFIX + "n1": maintenance_value("disks", 0.0, None)})
+    await node.writer.record({MAINTENANCE_PREFIX + "n1": maintenance_value("disks", 0.0, None)})
     now[0] += 50
     await watched.poll()
-    await node.writer.record({PREFIX + "n1": None})
+    await node.writer.record({MAINTENANCE_PREFIX + "n1": None})
     now[0] += 60
     assert (await watched.poll()).detail["baseline"] == []
     now[0] += 100
@@ -276,7 +276,7 @@ async def test_a_node_on_which_a_lun_is_not_expected_is_no_measure(peers: Peers)
 
 
 async def test_a_node_in_maintenance_is_no_measure(peers: Peers) -> None:
-    await peers.cluster["n1"].writer.record({PREFIX + "n3": maintenance_value("disks", 0.0, None)})
+    await peers.cluster["n1"].writer.record({MAINTENANCE_PREFIX + "n3": maintenance_value("disks", 0.0, None)})
     assert peers.counted() == [2, 4]
 
 

@@ -12,7 +12,7 @@ from agent.membership import members
 from agent.reports.status import node_json
 from agent.view import cluster_view
 from agent.view.expiry import timers
-from agent.view.expiry.maintenance import PREFIX, Maintenance, maintenance_value, read_maintenance
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, Maintenance, maintenance_value, read_maintenance
 from store.errors import PathmeshError, UsageError
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica.auth.members import MemberState, Role, member_value
@@ -23,14 +23,14 @@ times = st.floats(0, 4e9)
 
 @given(st.text(max_size=40), times, st.none() | times)
 def test_what_is_written_is_read(reason: str, since: float, expires: float | None) -> None:
-    found = read_maintenance([(PREFIX + "n2", maintenance_value(reason, since, expires))])["n2"]
+    found = read_maintenance([(MAINTENANCE_PREFIX + "n2", maintenance_value(reason, since, expires))])["n2"]
     assert found.reason == reason and abs(found.since - since) <= 0.5
     assert (found.expires is None) is (expires is None) and abs((found.expires or 0) - (expires or 0)) <= 0.5
 
 
 @given(st.dictionaries(st.sampled_from(["since", "expires", "reason", "x"]), st.text(max_size=20)))
 def test_nonsense_is_no_maintenance_and_breaks_nothing(options: dict[str, str]) -> None:
-    for found in read_maintenance([(PREFIX + "n2", options), ("ack/n2/x", options)]).values():
+    for found in read_maintenance([(MAINTENANCE_PREFIX + "n2", options), ("ack/n2/x", options)]).values():
         assert found.since >= 0 and found.json()["since"]
 
 
@@ -96,7 +96,7 @@ async def test_it_is_ended_changed_and_refused(memory_cluster: Any) -> None:
     with pytest.raises(PathmeshError) as forbidden:
         await cluster["n2"].members.set_maintenance("n1", True)
     assert forbidden.value.code == "forbidden"
-    assert members.PREFIX == PREFIX
+    assert members.MAINTENANCE_PREFIX == MAINTENANCE_PREFIX
 
 
 @pytest.mark.anyio
@@ -114,6 +114,6 @@ async def test_it_is_for_members_alone(memory_cluster: Any, state: MemberState, 
 @pytest.mark.parametrize("ahead", [-86_400, 86_400])
 async def test_its_authors_clock_does_not_say_when_it_ends(memory_cluster: Any, ahead: int) -> None:
     cluster, now = memory_cluster("n1", "n2"), cluster_view.time.time()
-    await cluster["n2"].writer.record({PREFIX + "n2": maintenance_value("", now + ahead, now + ahead + 600)})
+    await cluster["n2"].writer.record({MAINTENANCE_PREFIX + "n2": maintenance_value("", now + ahead, now + ahead + 600)})
     await cluster.converged()
     assert now + 599 <= cluster["n1"].view.maintenance()["n2"].expires <= cluster_view.time.time() + 601

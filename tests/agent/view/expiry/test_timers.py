@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from agent.view.expiry import timers
-from agent.view.expiry.maintenance import PREFIX, maintenance_value
+from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
 from agent.view.expiry.timers import TIMER_RECORD_KIND, ClockReading, ExpiryTimers
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -15,7 +15,7 @@ from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio
-KEY = PREFIX + "n1"
+KEY = MAINTENANCE_PREFIX + "n1"
 DAY = 86_400
 
 

@@ -8,7 +8,7 @@ from apply.options.option import Scope
 from apply.options.tables import OPTION_TABLES
 from store.codes.entry import Severity
 from store.errors import UsageError
-from store.section_config import MAX_WWIDS, parse, to_document, write
+from store.section_config import MAX_WWIDS, format_document, parse, to_document
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
@@ -229,7 +229,7 @@ def test_a_document_with_every_default_passes_and_survives_its_text():
         f"wwid/{A}": {"comment": "x: 1\n2", "nodes": "n1,n2"},
     }
     assert not has_errors(check_edit({}, document))
-    assert to_document(parse(write(document))) == canonical_document(document)
+    assert to_document(parse(format_document(document))) == canonical_document(document)
 
 
 def test_queueing_in_features_is_harmless_with_a_numeric_no_path_retry():

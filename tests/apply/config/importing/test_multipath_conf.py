@@ -12,7 +12,7 @@ from apply.config.host_facts import NO_HOST_FACTS
 from apply.config.importing.multipath_conf import ImportedFile, is_multipath_conf, plan_import, read_multipath_conf
 from apply.config.model import build_model
 from store.codes.entry import Severity
-from store.section_config import write
+from store.section_config import format_document
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
@@ -340,7 +340,7 @@ def test_any_import_result_can_be_written(text: str, beside: bool) -> None:
     problems = check_edit(document, after)
     assert not has_errors(problems), problems
     assert not [p for p in build_model(after, {}).problems if p.severity is Severity.ERROR]
-    write(after)
+    format_document(after)
     assert all("\n" not in note.message for note in told)
 
 

@@ -17,7 +17,7 @@ from store.codes.finding import Finding
 from store.document import Document, Options, config_keys
 from store.errors import UsageError
 from store.limits import limit
-from store.section_config import write
+from store.section_config import format_document
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "3600a098038314353763f505349676e35"
@@ -213,7 +213,7 @@ _others = st.sampled_from([{}, {"defaults": {"no-path-retry": "5"}}, {"storage/v
 @given(_luns, _others)
 def test_every_exported_format_can_be_read_back(luns: Document, others: Document) -> None:
     document = {**luns, **others}
-    assert import_text(write(document))[0] == import_text(as_json(document))[0] == document
+    assert import_text(format_document(document))[0] == import_text(as_json(document))[0] == document
 
 
 @given(st.text(st.sampled_from('ab:/# \n\t{}"=[],.13') | st.characters(), max_size=60))
