@@ -106,7 +106,7 @@ class Digest(WireMessage, frozen=True, omit_defaults=True):
 
     CLASS = 2
     BULK = True
-    ANSWER = "DELTAs; a DIGEST with `answer`, if the receiver lacks something too; a full DIGEST, if the hashes differ and it was not full"
+    ANSWER = "DELTAs; a DIGEST with `answer`, if the receiver is missing data too; a full DIGEST, if a short one has a different hash"
 
     clock_hash: _Hash
     state_hash: _Hash
@@ -146,7 +146,7 @@ class Ping(WireMessage, frozen=True, array_like=True):
     """Requests a pong with the same nonce, or any message if the nonce is 0."""
 
     CLASS = 4
-    ANSWER = "PONG; not 0 within 50 ms after an own PING to the sender"
+    ANSWER = "PONG, unless the nonce is 0 and the receiver pinged the sender in the last 50 ms"
 
     nonce: _Count
 
@@ -261,7 +261,7 @@ class Ranges(WireMessage, frozen=True, omit_defaults=True):
 
     CLASS = 10
     BULK = True
-    ANSWER = "RANGES, if it is a question"
+    ANSWER = "RANGES, if it is a request"
 
     number: _Count
     clock: _Hash
@@ -291,7 +291,7 @@ class Early(WireMessage, frozen=True, array_like=True):
     """An `edit` that the sender is still committing, addressed to the receivers with these `sessions`."""
 
     CLASS = 12
-    ANSWER = "DECLINED, if it is not committed at once"
+    ANSWER = "DECLINED, if the edit cannot be committed immediately"
 
     edit: bytes
     sessions: Annotated[tuple[Annotated[bytes, Meta(max_length=SESSION_BYTES)], ...], Meta(max_length=256)]

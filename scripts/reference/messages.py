@@ -9,7 +9,7 @@ from gossip.wire.messages import MESSAGE_TYPES, WireMessage, class_name
 
 def message_table() -> str:
     """Return the message table as Markdown."""
-    lines = ["| class | | meaning | fields | answered by | maximum KiB |", "|--|--|--|--|--|--|"]
+    lines = ["| class | name | meaning | fields | answered by | maximum KiB |", "|--|--|--|--|--|--|"]
     return "\n".join([*lines, *map(_message, MESSAGE_TYPES.values())]) + "\n"
 
 
