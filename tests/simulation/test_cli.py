@@ -1,4 +1,4 @@
-"""The simulator's command line: what it refuses, in one line each, and how it tells what came of a run."""
+"""The simulator's command line: usage errors and result reports."""
 
 from pathlib import Path
 
@@ -15,14 +15,14 @@ Capture = pytest.CaptureFixture[str]
 
 
 def run(capsys: Capture, *words: str) -> tuple[int, list[str], list[str]]:
-    """Exit status, and the lines on both outputs."""
+    """Run the command and return its exit status and the lines of stdout and stderr."""
     try:
         status = main(words)
-    except SystemExit as left:
-        assert isinstance(left.code, int)
-        status = left.code
-    told = capsys.readouterr()
-    return status, told.out.splitlines(), told.err.splitlines()
+    except SystemExit as exited:
+        assert isinstance(exited.code, int)
+        status = exited.code
+    captured = capsys.readouterr()
+    return status, captured.out.splitlines(), captured.err.splitlines()
 
 
 @pytest.mark.parametrize(
@@ -45,20 +45,20 @@ def run(capsys: Capture, *words: str) -> tuple[int, list[str], list[str]]:
         (("more",), "more"),
     ],
 )
-def test_what_cannot_be_run_is_one_line_and_status_2(words: tuple[str, ...], named: str, capsys: Capture) -> None:
+def test_a_usage_error_is_one_line_and_status_2(words: tuple[str, ...], named: str, capsys: Capture) -> None:
     status, out, err = run(capsys, *words)
     assert (status, out) == (2, [])
     assert len(err) == 1 and err[0].startswith("scripts/simulate: ") and named in err[0]
 
 
-def test_an_unknown_action_is_answered_with_those_that_there_are(capsys: Capture) -> None:
+def test_an_unknown_action_lists_the_valid_ones(capsys: Capture) -> None:
     _, _, err = run(capsys, "--without", "rain")
     assert set(ACTIONS) == {*USER_ACTIONS, *FAULTS, *MEMBERSHIP_ACTIONS}
     assert all(name in err[0] for name in ACTIONS)
 
 
 @pytest.mark.parametrize("content", [None, b"", b"something else", b"\x93\x01\x02\x03"])
-def test_a_recording_that_is_none_is_one_line_and_status_2(content: bytes | None, tmp_path: Path, capsys: Capture) -> None:
+def test_an_invalid_recording_is_one_line_and_status_2(content: bytes | None, tmp_path: Path, capsys: Capture) -> None:
     file = tmp_path / "recording"
     if content is not None:
         file.write_bytes(content)
@@ -83,11 +83,11 @@ def test_many_seeds_end_with_one_verdict_and_one_trace(capsys: Capture) -> None:
     assert sum(line.startswith("seed ") for line in run(capsys, *words, "-v")[1]) == 2
 
 
-def test_nothing_may_be_left_to_do(capsys: Capture) -> None:
+def test_an_empty_run_succeeds(capsys: Capture) -> None:
     assert run(capsys, "--without", ",".join(ACTIONS), "--steps", "4")[1][-2] == "1 seed: all invariants held"
 
 
-def test_a_broken_seed_is_named_with_how_to_run_it_again(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_seed_is_reported_with_the_command_to_rerun_it(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
     def simulate(plan: RunPlan) -> RunResult:
         return RunResult(plan.seed, "ab" * 32, "" if plan.seed % 2 else f"invariant 4 broken at {plan.seed} ms: a test")
 
@@ -101,7 +101,7 @@ def test_a_broken_seed_is_named_with_how_to_run_it_again(capsys: Capture, monkey
     assert status == 1 and out[-2:] == ["1 seed: an invariant was broken", f"trace {'ab' * 32}"]
 
 
-def test_what_never_happened_fails_a_nightly_run_only(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreached_paths_fail_only_a_nightly_run(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cli, "simulate", lambda plan: RunResult(plan.seed, "ab" * 32))
     assert run(capsys)[0] == 0
     status, out, _ = run(capsys, "--profile", "nightly")

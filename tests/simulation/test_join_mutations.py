@@ -1,6 +1,6 @@
-"""Bugs that are planted in the way into the cluster must be found.
+"""Mutation tests for the expiry of join tokens.
 
-The simulator lets nodes in without tokens. So a seed draws the clocks here, and the real `join` asks a real book of tokens.
+The simulator admits nodes without tokens. Here, a seed selects the clocks, and the real `join_cluster` uses a real token store.
 """
 
 import asyncio
@@ -25,15 +25,15 @@ from store.replica.auth.members import Role
 
 Patch = pytest.MonkeyPatch
 SEEDS = 8
-MADE = 1_800_000_000
+CREATED = 1_800_000_000
 HOUR = 3600
 
 
-# -- the bugs ---------------------------------------------------------------------------------------------------------
+# -- mutants -----------------------------------------------------------------------------------------------------------
 
 
-def judged_by_the_joiners_clock(patch: Patch) -> None:
-    """The joiner does not ask with a token that has expired by its own clock."""
+def expiry_checked_by_joiner(patch: Patch) -> None:
+    """The joiner rejects a token that has expired by its own clock."""
     join = bootstrap.join_cluster
 
     def mutant(settings: Settings, text: str, name: str) -> JoinReply:
@@ -44,29 +44,29 @@ def judged_by_the_joiners_clock(patch: Patch) -> None:
     patch.setattr(bootstrap, "join_cluster", mutant)
 
 
-def judged_by_no_clock(patch: Patch) -> None:
-    """The sponsor leaves it to the joiner."""
+def expiry_not_checked(patch: Patch) -> None:
+    """The sponsor does not check the expiry."""
     state = TokenRecord.state
     patch.setattr(TokenRecord, "state", lambda record, _now: state(record, 0))
 
 
-# -- what finds them --------------------------------------------------------------------------------------------------
+# -- detection ---------------------------------------------------------------------------------------------------------
 
 
-def joined(age: int, ahead: int) -> str:
-    """What comes of a token for an hour, `age` seconds later, if the joiner's clock is `ahead` of the sponsor's."""
-    book, key = TokenStore(MemoryRecords()), NodeKeys.generate().join_public
-    token = asyncio.run(book.create(["tcp://127.0.0.1:7947"], key, "c" * 32, role=Role.EDITOR, uses=1, ttl_seconds=HOUR, now=MADE))
+def join_result(age: int, ahead: int) -> str:
+    """Return the result code for a one-hour token used after `age` seconds, with the joiner's clock `ahead` of the sponsor's."""
+    tokens, key = TokenStore(MemoryRecords()), NodeKeys.generate().join_public
+    token = asyncio.run(tokens.create(["tcp://127.0.0.1:7947"], key, "c" * 32, role=Role.EDITOR, uses=1, ttl_seconds=HOUR, now=CREATED))
 
     async def sponsor(_token: JoinToken, request: JoinRequest, _timeout: float) -> JoinReply:
-        await book.redeem(request.token_id, request.secret, request.actor, MADE + age)
+        await tokens.redeem(request.token_id, request.secret, request.actor, CREATED + age)
         return JoinReply(ok=True, code=JoinCode.OK, cluster=token.cluster, cluster_name="san")
 
     with TemporaryDirectory() as home, Patch.context() as patch:
         file = Path(home, "pathmesh.toml")
         file.write_text(f'[node]\nkeys_dir = "{home}/keys"\nstate_dir = "{home}/state"\n[gossip]\nlisten = "tcp://127.0.0.1:7946"\n')
         patch.setattr(bootstrap, "request_join", sponsor)
-        patch.setattr(time, "time", lambda: float(MADE + age + ahead))
+        patch.setattr(time, "time", lambda: float(CREATED + age + ahead))
         try:
             bootstrap.join_cluster(load_settings(file), token.text(), "n2")
         except UsageError as refusal:
@@ -75,18 +75,18 @@ def joined(age: int, ahead: int) -> str:
 
 
 def wrong_clocks(seed: int) -> str:
-    """What went wrong with this seed; empty if nothing did."""
+    """Return the violation for this seed, or an empty string."""
     random = Random(seed)
     age, ahead = random.randrange(2 * HOUR), random.choice((-1, 1)) * random.choice((2 * HOUR, 400 * 24 * HOUR))
-    came, right = joined(age, ahead), JoinCode.OK if age < HOUR else TokenCode.EXPIRED
-    return "" if came == right else f"{came}: a token that is {age} s old, a joiner that is {ahead} s ahead"
+    actual, expected = join_result(age, ahead), JoinCode.OK if age < HOUR else TokenCode.EXPIRED
+    return "" if actual == expected else f"{actual}: a token that is {age} s old, a joiner that is {ahead} s ahead"
 
 
 MUTANTS: dict[str, tuple[Callable[[Patch], None], str]] = {
-    "token judged by the joiner's clock": (judged_by_the_joiners_clock, TokenCode.EXPIRED),
-    "token judged by no clock": (judged_by_no_clock, JoinCode.OK),
+    "expiry checked by the joiner": (expiry_checked_by_joiner, TokenCode.EXPIRED),
+    "expiry not checked": (expiry_not_checked, JoinCode.OK),
 }
-"""Each with the wrong outcome that gives it away."""
+"""Each mutant with the wrong result that reveals it."""
 
 
 def test_a_token_expires_by_the_clock_of_the_node_that_made_it() -> None:
@@ -94,7 +94,7 @@ def test_a_token_expires_by_the_clock_of_the_node_that_made_it() -> None:
 
 
 @pytest.mark.parametrize("name", MUTANTS)
-def test_wrong_clocks_kill(name: str, monkeypatch: Patch) -> None:
+def test_skewed_clocks_kill_the_mutant(name: str, monkeypatch: Patch) -> None:
     plant, outcome = MUTANTS[name]
     with monkeypatch.context() as patch:
         plant(patch)

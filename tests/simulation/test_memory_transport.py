@@ -1,4 +1,4 @@
-"""The in-process transport keeps the port's promises, and its network can be cut, healed and reordered repeatably."""
+"""The in-process transport: the transport contract, and reproducible partitions and reordering."""
 
 import asyncio
 from collections import Counter
@@ -13,8 +13,8 @@ from store.errors import UnavailableError
 from store.limits import limit
 
 
-class End:
-    """One end and everything it was told."""
+class Endpoint:
+    """One transport and the events that it received."""
 
     def __init__(self, network: MemoryNetwork, name: str, allowed: set[str]) -> None:
         self.events: list[TransportEvent] = []
@@ -28,9 +28,9 @@ class End:
         return [event for event in self.events if not isinstance(event, MessageReceived)]
 
 
-def mesh(network: MemoryNetwork, names: str = "ab") -> list[End]:
-    """Ends that all know each other, connected."""
-    ends = [End(network, name, set(names)) for name in names]
+def mesh(network: MemoryNetwork, names: str = "ab") -> list[Endpoint]:
+    """Return fully connected endpoints."""
+    ends = [Endpoint(network, name, set(names)) for name in names]
     for end in ends:
         for other in ends:
             if other is not end:
@@ -39,7 +39,7 @@ def mesh(network: MemoryNetwork, names: str = "ab") -> list[End]:
     return ends
 
 
-def test_it_is_a_transport_and_carries_bytes_with_the_senders_key() -> None:
+def test_the_transport_delivers_bytes_with_the_senders_key() -> None:
     network = MemoryNetwork()
     a, b = mesh(network)
     port: Transport = a.transport
@@ -50,13 +50,13 @@ def test_it_is_a_transport_and_carries_bytes_with_the_senders_key() -> None:
     assert b.events == [PeerUp("a"), MessageReceived("a", b"header", b"body")]
 
 
-def test_sending_is_false_while_down_and_nothing_is_kept() -> None:
+def test_send_returns_false_while_down_and_queues_nothing() -> None:
     network = MemoryNetwork()
-    a = End(network, "a", {"b"})
+    a = Endpoint(network, "a", {"b"})
     assert not a.transport.send("b", (b"", b""))
     a.transport.add_peer("b", "mem://b")
     assert not a.transport.send("b", (b"", b""))
-    b = End(network, "b", {"a"})
+    b = Endpoint(network, "b", {"a"})
     network.run()
     assert a.events == [PeerUp("b")]
     assert a.transport.send("b", (b"", b"x"))
@@ -73,14 +73,14 @@ def test_the_buffer_is_bounded_and_frees_up() -> None:
     assert a.transport.send("b", (b"", b"x"))
 
 
-def test_an_oversized_frame_is_a_fault_of_the_sender() -> None:
+def test_an_oversized_frame_is_an_error_of_the_sender() -> None:
     network = MemoryNetwork()
     a, _b = mesh(network)
     with pytest.raises(ValueError, match="frame"):
         a.transport.send("b", (b"", bytes(limit("frame_bytes") + 1)))
 
 
-def test_a_cut_takes_both_links_down_and_loses_what_is_under_way() -> None:
+def test_a_cut_takes_both_links_down_and_loses_messages_in_flight() -> None:
     network = MemoryNetwork()
     a, b = mesh(network)
     assert a.transport.send("b", (b"", b"lost"))
@@ -112,7 +112,7 @@ def test_a_one_way_cut_leaves_the_other_way() -> None:
 def test_an_unknown_key_is_refused_until_it_is_allowed() -> None:
     network = MemoryNetwork()
     allowed: set[str] = set()
-    a, b = End(network, "a", {"b"}), End(network, "b", allowed)
+    a, b = Endpoint(network, "a", {"b"}), Endpoint(network, "b", allowed)
     a.transport.add_peer("b", b.transport.endpoint)
     network.run()
     assert a.events == []
@@ -122,7 +122,7 @@ def test_an_unknown_key_is_refused_until_it_is_allowed() -> None:
     assert a.events == [PeerUp("b")]
 
 
-def test_membership_is_asked_for_each_message_and_removed_peers_are_not_heard() -> None:
+def test_membership_is_checked_for_each_message_and_removed_peers_are_ignored() -> None:
     network = MemoryNetwork()
     a, b = mesh(network)
     assert a.transport.send("b", (b"", b"late"))
@@ -135,14 +135,14 @@ def test_membership_is_asked_for_each_message_and_removed_peers_are_not_heard() 
     assert b.bodies == [b"again"]
 
 
-def test_a_closed_end_is_lost_and_its_successor_found() -> None:
+def test_a_closed_endpoint_disconnects_and_its_successor_connects() -> None:
     network = MemoryNetwork()
     a, b = mesh(network)
     b.transport.close()
     b.transport.close()
     network.run()
     assert a.events[-1] == PeerDown("b")
-    End(network, "b", {"a"})
+    Endpoint(network, "b", {"a"})
     network.run()
     assert a.events[-1] == PeerUp("b")
 
@@ -174,7 +174,7 @@ def test_a_remade_or_moved_link_goes_down_and_up() -> None:
 
 
 @given(seed=st.none() | st.integers(0, 2**32), sends=st.lists(st.tuples(st.sampled_from("abc"), st.sampled_from("abc")), max_size=60))
-def test_order_holds_within_a_pair_and_every_message_comes_once(seed: int | None, sends: list[tuple[str, str]]) -> None:
+def test_messages_between_a_pair_arrive_once_and_in_order(seed: int | None, sends: list[tuple[str, str]]) -> None:
     def play() -> list[list[TransportEvent]]:
         network = MemoryNetwork(seed)
         ends = {end.transport.key: end for end in mesh(network, "abc")}
@@ -206,11 +206,11 @@ def test_a_seed_reorders_across_pairs() -> None:
     assert len({tuple(arrivals(seed)) for seed in range(5)}) > 1
 
 
-def test_chatter_without_end_is_noticed() -> None:
+def test_an_endless_message_loop_is_detected() -> None:
     network = MemoryNetwork()
     a, b = mesh(network)
 
-    def answer(end: End, peer: str) -> None:
+    def answer(end: Endpoint, peer: str) -> None:
         def sink(_event: TransportEvent) -> None:
             end.transport.send(peer, (b"", b""))
 
@@ -224,11 +224,11 @@ def test_chatter_without_end_is_noticed() -> None:
 
 
 @pytest.mark.anyio
-async def test_with_an_event_loop_it_runs_by_itself() -> None:
+async def test_delivery_is_automatic_with_an_event_loop() -> None:
     network = MemoryNetwork(later=asyncio.get_running_loop().call_later)
     allowed: set[str] = set()
     arrived = asyncio.Event()
-    a = End(network, "a", {"b"})
+    a = Endpoint(network, "a", {"b"})
     b = MemoryTransport(network, "b", "mem://b", lambda key: key in allowed, lambda event: arrived.set())
     a.transport.add_peer("b", b.endpoint)
     allowed.add("a")

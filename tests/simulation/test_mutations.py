@@ -1,4 +1,4 @@
-"""Known protocol bugs, put back by a patch: the simulator must find each by what it breaks, within a bounded number of seeds."""
+"""Mutation tests: the simulator must detect each injected protocol bug, by the expected invariant, within a bounded number of seeds."""
 
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -35,11 +35,11 @@ Patch = pytest.MonkeyPatch
 SEEDS = 60
 
 
-# -- the bugs ---------------------------------------------------------------------------------------------------------
+# -- mutants -----------------------------------------------------------------------------------------------------------
 
 
 def seen_before_commit(patch: Patch) -> None:
-    """What was handed to the disk counts as here."""
+    """An edit counts as present as soon as its commit starts."""
     begin = CommitPipeline.start_batch
 
     def mutant(commits: CommitPipeline) -> bool:
@@ -54,7 +54,7 @@ def seen_before_commit(patch: Patch) -> None:
 
 
 def acknowledged_before_commit(patch: Patch) -> None:
-    """A user is told that the edit is made when it is handed to the disk."""
+    """An edit is acknowledged to the user as soon as its commit starts."""
     begin = CommitPipeline.start_batch
 
     def mutant(commits: CommitPipeline) -> bool:
@@ -71,7 +71,7 @@ def acknowledged_before_commit(patch: Patch) -> None:
 
 
 def truncated_delta_advances_a_mark(patch: Patch) -> None:
-    """Who was sent a part is taken to have all."""
+    """A peer that was sent a truncated delta is assumed to have all edits."""
     send_edits = AntiEntropy._send_edits
 
     def mutant(pull: AntiEntropy, peer: Any, digest: Digest) -> None:
@@ -85,14 +85,14 @@ def truncated_delta_advances_a_mark(patch: Patch) -> None:
     patch.setattr(AntiEntropy, "_send_edits", mutant)
 
 
-def tombstone_collected_by_age(patch: Patch) -> None:
-    """What is some seconds old is taken to be everywhere."""
-    look = Compactor.maybe_compact
+def tombstone_compacted_by_age(patch: Patch) -> None:
+    """Edits that are a few seconds old are assumed to be stable."""
+    maybe_compact = Compactor.maybe_compact
 
     def mutant(compactor: Compactor, now_ms: int) -> None:
         ages = compactor.__dict__.setdefault("ages", [])
         ages.append((now_ms, dict(compactor._state.replica.registers.clock)))
-        look(compactor, now_ms)
+        maybe_compact(compactor, now_ms)
 
     def stability(compactor: Compactor) -> Stability:
         ages = compactor.__dict__["ages"]
@@ -104,34 +104,34 @@ def tombstone_collected_by_age(patch: Patch) -> None:
 
 
 def dot_used_again(patch: Patch) -> None:
-    """A node goes on with its own counter wherever its database says it is."""
+    """A node always continues from the counter in its database."""
     patch.setattr(EditAuthor, "_needs_new_actor", lambda *_: False)
 
 
 def winner_by_wall_clock(patch: Patch) -> None:
-    """The last writer wins, by what its clock says."""
+    """The last writer wins, by wall-clock time."""
     patch.setattr(store.replica.registers.Sibling, "rank", property(lambda sibling: (sibling.wall, sibling.dot.actor)))
 
 
-def removal_taken(patch: Patch) -> None:
-    """The greatest sibling wins at every level, a removal as well."""
+def deletion_wins(patch: Patch) -> None:
+    """The greatest sibling wins at every feature level, even if it is a deletion."""
     patch.setattr(store.replica.registers, "pick_winner", lambda key, siblings, level: max(siblings, key=lambda s: s.rank, default=None))
 
 
-def value_kept_too_soon(patch: Patch) -> None:
-    """A value stays in force beside a removal while nodes of the first version take part."""
+def value_wins_too_soon(patch: Patch) -> None:
+    """A value wins over a concurrent deletion while nodes of the first version still participate."""
     in_force = store.replica.registers.pick_winner
     patch.setattr(store.replica.registers, "pick_winner", lambda key, siblings, level: in_force(key, siblings, 2))
 
 
 def concurrent_value_lost(patch: Patch) -> None:
-    """A change replaces all siblings, seen or not."""
+    """A change replaces all siblings, including concurrent ones."""
     replaces = store.replica.registers.replaces
     patch.setattr(store.replica.registers, "replaces", lambda edit, key, dot: edit.kind == "change" or replaces(edit, key, dot))
 
 
 def zombie_by_time_out(patch: Patch) -> None:
-    """A retired member is forgotten some time after, and with it that it was retired."""
+    """A retirement is forgotten after a timeout."""
     tick = Engine._tick
 
     def mutant(engine: Engine, now_ms: int) -> None:
@@ -140,33 +140,33 @@ def zombie_by_time_out(patch: Patch) -> None:
         replica = engine.replica
         for name, member in replica.registry.by_name.items():
             if not member.active and now_ms - since.setdefault(member.actor, now_ms) > 3_000:
-                fold, key = replica.registers, MEMBER_PREFIX + name
+                registers, key = replica.registers, MEMBER_PREFIX + name
                 admissions = [s for s in replica.edits() if (s.edit.changes.get(key) or {}).get("state") == "joined"]
                 if admissions and not engine._replication.checkpoints.busy:
                     replica._authors.removals.pop(member.actor, None)
-                    fold._siblings[key] = (store.replica.registers.make_sibling(admissions[-1].edit, key),)
+                    registers._siblings[key] = (store.replica.registers.make_sibling(admissions[-1].edit, key),)
                     replica._refresh_registry({name})
 
     patch.setattr(Engine, "_tick", mutant)
 
 
-def caught_up_at_once(patch: Patch) -> None:
-    """A node takes what it has for all there is."""
+def always_caught_up(patch: Patch) -> None:
+    """A node always considers itself caught up."""
     patch.setattr(Replication, "caught_up", property(lambda replication: True))
 
 
 def age_is_not_carried(patch: Patch) -> None:
-    """A relayed beat is as young as its last hop."""
+    """The age of a relayed heartbeat includes only its last hop."""
     patch.setattr(HealthStream, "age_ms", lambda stream, now_ms: max(0, now_ms - stream._received_ms))
 
 
 def late_edits_forgotten(patch: Patch) -> None:
-    """Who takes a snapshot loses what only it had written."""
+    """A node that installs a snapshot loses its unreplicated edits."""
     patch.setattr(SnapshotInstaller, "_rewrite_late", lambda installer, replica, changes: [])
 
 
 def digest_outgrows_a_message(patch: Patch) -> None:
-    """A digest names every edit."""
+    """A digest lists every edit."""
     ask = AntiEntropy.request
 
     def mutant(pull: AntiEntropy, *args: Any, **options: Any) -> None:
@@ -181,31 +181,31 @@ def digest_outgrows_a_message(patch: Patch) -> None:
 
 
 def stopped_observer_accuses(patch: Patch) -> None:
-    """Who was stopped takes its own silence for that of all others."""
-    patch.setattr(FailureDetector, "_discount_pause", lambda liveness, gap, now_ms: None)
+    """A node that was paused blames its peers for the silence."""
+    patch.setattr(FailureDetector, "_discount_pause", lambda detector, gap, now_ms: None)
 
 
 def retired_authors_believed(patch: Patch) -> None:
-    """What a member signs counts for ever."""
-    patch.setattr(Revocation, "revokes", lambda end, deed: False)
+    """The edits of a removed member are never revoked."""
+    patch.setattr(Revocation, "revokes", lambda end, edit_ref: False)
 
 
 def keys_not_checked(patch: Patch) -> None:
-    """A node starts with whatever keys it finds."""
+    """A node starts without checking its keys."""
     patch.setattr(agent.statedir.recovery, "check_keys", lambda *args: None)
 
 
 def damaged_edit_believed(patch: Patch) -> None:
-    """What is on the own disk is right."""
+    """Edits on the local disk are not verified."""
     patch.setattr(Replica, "find_damaged_edits", lambda replica: set())
 
 
-def fall_applied_at_once(patch: Patch) -> None:
-    """What falls is taken from the hosts, and no admin is asked."""
+def revocation_not_confirmed(patch: Patch) -> None:
+    """Revocations are applied to the hosts without an admin's confirmation."""
     patch.setattr(Replica, "unconfirmed", property(lambda replica: {}))
 
 
-# -- how each is found ------------------------------------------------------------------------------------------------
+# -- scenarios that detect them ----------------------------------------------------------------------------------------
 
 
 def random_run(seed: int) -> str:
@@ -213,12 +213,12 @@ def random_run(seed: int) -> str:
 
 
 def only(fault: str) -> Callable[[int], str]:
-    """Random runs with no other fault than this one."""
+    """Return a scenario of random runs with only this fault."""
     return lambda seed: simulate(RunPlan(seed, without=tuple(name for name in FAULTS if name != fault))).violation
 
 
 def many_edits(seed: int) -> str:
-    """A thousand small edits, a limit that a digest of them would break, and a network that loses some."""
+    """Write many small edits on a lossy network, with a message limit that a digest of all edits would exceed."""
     with product_hooks.override_limits({"bulk_message_bytes": 16_000}):
         story = SimulatedCluster(3, seed=seed, collect_edits=10_000)
         world = story.world
@@ -233,7 +233,7 @@ def many_edits(seed: int) -> str:
 
 
 def stopped(seed: int) -> str:
-    """One node is stopped for ten seconds, again and again."""
+    """Pause three nodes in turn, for ten seconds each."""
     story = SimulatedCluster(6, seed=seed)
     story.check.health.strict_liveness = True
     try:
@@ -247,8 +247,8 @@ def stopped(seed: int) -> str:
     return ""
 
 
-def behind_the_floor(seed: int) -> str:
-    """A node is put back to a backup, writes alone, and finds that the others have collected what it lacks."""
+def behind_the_stable_clock(seed: int) -> str:
+    """Restore a node from a backup and let it write in isolation, after the others have compacted the edits that it is missing."""
     with product_hooks.override_limits({}, compaction_check_ms=500):
         story = SimulatedCluster(4, seed=seed)
         try:
@@ -270,8 +270,8 @@ def behind_the_floor(seed: int) -> str:
     return ""
 
 
-def joined_anew(seed: int) -> str:
-    """A node joins under a new name, and its host still has what the cluster has configured; what it fetches comes little by little."""
+def rejoined(seed: int) -> str:
+    """Join a node under a new name while its host still has the cluster's configuration, and let it catch up slowly."""
     with product_hooks.override_limits({"delta_bytes": 1_500}):
         story = SimulatedCluster(4, seed=seed)
         try:
@@ -292,7 +292,7 @@ def joined_anew(seed: int) -> str:
 
 
 def restored(seed: int) -> str:
-    """A whole machine is put back to an image from before its last edits, and its users go on."""
+    """Restore a whole machine to an image from before its last edits, and continue writing on it."""
     story = SimulatedCluster(4, seed=seed)
     try:
         story.backup("n2")
@@ -309,14 +309,14 @@ def restored(seed: int) -> str:
 
 
 class Mutant(NamedTuple):
-    """How a bug is put back, what is tried with each seed, and the numbers of the invariants that it breaks (docs/protocol.md)."""
+    """The patch that injects a bug, the scenario to run for each seed, and the invariants that it breaks (docs/protocol.md)."""
 
     plant: Callable[[Patch], None]
     attempt: Callable[[int], str]
     breaks: tuple[int, ...]
 
     def kills(self, why: str) -> bool:
-        """Whether this is what the bug must be found by. An engine that fails may fail in the patch itself: that finds nothing."""
+        """Return whether this is an expected violation. An engine crash does not count, because the patch itself may cause it."""
         return why.startswith(tuple(f"invariant {number} broken" for number in self.breaks)) and "the engine fails" not in why
 
 
@@ -324,22 +324,22 @@ MUTANTS = {
     "seen before commit": Mutant(seen_before_commit, random_run, (1,)),
     "acknowledged before commit": Mutant(acknowledged_before_commit, random_run, (1,)),
     "truncated delta advances a mark": Mutant(truncated_delta_advances_a_mark, random_run, (2,)),
-    "tombstone collected by age": Mutant(tombstone_collected_by_age, random_run, (5,)),
+    "tombstone compacted by age": Mutant(tombstone_compacted_by_age, random_run, (5,)),
     "dot used again": Mutant(dot_used_again, restored, (4,)),
     "winner by wall clock": Mutant(winner_by_wall_clock, random_run, (2,)),
-    "removal taken": Mutant(removal_taken, random_run, (2,)),
-    "value kept too soon": Mutant(value_kept_too_soon, random_run, (2,)),
+    "deletion wins": Mutant(deletion_wins, random_run, (2,)),
+    "value wins too soon": Mutant(value_wins_too_soon, random_run, (2,)),
     "concurrent value lost": Mutant(concurrent_value_lost, random_run, (1, 3)),
     "zombie by time-out": Mutant(zombie_by_time_out, random_run, (5,)),
-    "caught up at once": Mutant(caught_up_at_once, joined_anew, (9,)),
+    "always caught up": Mutant(always_caught_up, rejoined, (9,)),
     "age is not carried": Mutant(age_is_not_carried, random_run, (6,)),
-    "late edits forgotten": Mutant(late_edits_forgotten, behind_the_floor, (1,)),
+    "late edits forgotten": Mutant(late_edits_forgotten, behind_the_stable_clock, (1,)),
     "digest outgrows a message": Mutant(digest_outgrows_a_message, many_edits, (7,)),
     "stopped observer accuses": Mutant(stopped_observer_accuses, stopped, (6,)),
     "retired authors believed": Mutant(retired_authors_believed, only("traitor"), (5,)),
     "keys not checked": Mutant(keys_not_checked, only("foreign-key"), (1,)),
     "damaged edit believed": Mutant(damaged_edit_believed, only("damaged-edit"), (8,)),
-    "fall applied at once": Mutant(fall_applied_at_once, only("duel"), (8,)),
+    "revocation not confirmed": Mutant(revocation_not_confirmed, only("duel"), (8,)),
 }
 
 
@@ -357,7 +357,7 @@ def test_the_simulator_kills(name: str, monkeypatch: Patch, capsys: pytest.Captu
     assert not mutant.attempt(seed), "the same seed holds without the bug"
 
 
-def test_what_breaks_otherwise_is_no_kill() -> None:
+def test_an_unrelated_violation_does_not_kill_a_mutant() -> None:
     mutant = MUTANTS["digest outgrows a message"]
     assert mutant.kills("invariant 7 broken on n2 at 6528 ms: a message that no peer takes: a DIGEST of 16,938 bytes")
     assert not mutant.kills("invariant 7 broken on n2 at 6528 ms: the engine fails at Tick: KeyError: 1")

@@ -1,4 +1,4 @@
-"""Stories about what members write of themselves: new keys, and more than they may."""
+"""Scenarios in which members change their own registration: key rotation and oversized registrations."""
 
 from collections.abc import Iterator
 
@@ -23,7 +23,7 @@ PADDING = {"padding": "x" * 2048}
 
 @pytest.fixture(params=[1, 2])
 def story(request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
-    """Two admins, an editor and an observer that have one LUN, and collect what they can."""
+    """Yield a cluster of two admins, an editor and an observer, with one LUN and frequent compaction."""
     with product_hooks.override_limits({}, compaction_check_ms=500):
         story = SimulatedCluster(4, seed=request.param, roles={"n3": Role.EDITOR, "n4": Role.OBSERVER})
         story.write("n1", LEVEL_KEY, level_value(TRUST_LEVEL))
@@ -33,7 +33,10 @@ def story(request: pytest.FixtureRequest) -> Iterator[SimulatedCluster]:
 
 
 def agree(story: SimulatedCluster, names: list[str]) -> None:
-    """Exactly these go on, and know each other by their present keys. `Scenario.agree` alone would drop who cannot be reached."""
+    """Assert that exactly these nodes converge and know each other's current keys.
+
+    Convergence alone is not enough, because it ignores unreachable nodes.
+    """
     actors = [story[name].member.actor for name in names]
     story.until(
         lambda: all([m.actor for m in story[name].running.replica.registry.active] == actors for name in names), 60, "all know all keys"
@@ -52,7 +55,7 @@ def test_every_role_changes_its_keys_under_loss(story: SimulatedCluster) -> None
     assert story["n2"].host == {A: GOOD, B: {"alias": "n3"}} and not story.world.coverage["edit fell"]
 
 
-def test_who_was_away_while_all_others_changed_their_keys_is_shown_the_way(story: SimulatedCluster) -> None:
+def test_a_node_that_missed_the_rotation_of_all_other_keys_reconnects(story: SimulatedCluster) -> None:
     story.kill("n4")
     rotations = [story.rotate(name) for name in ALL[:3]]
     story.write("n3", B, GOOD)
@@ -64,7 +67,7 @@ def test_who_was_away_while_all_others_changed_their_keys_is_shown_the_way(story
 
 
 @pytest.mark.parametrize("seconds", [0, 0.02])
-def test_a_crash_amid_the_change_leaves_a_member(story: SimulatedCluster, seconds: float) -> None:
+def test_a_node_stays_a_member_after_a_crash_during_rotation(story: SimulatedCluster, seconds: float) -> None:
     SimulatedRotation(story.world, story["n3"])
     story.wait(seconds)
     story.kill("n3")
@@ -76,7 +79,7 @@ def test_a_crash_amid_the_change_leaves_a_member(story: SimulatedCluster, second
 
 
 @pytest.mark.parametrize("evicted", [True, False])
-def test_new_keys_escape_no_ending_beside_them(story: SimulatedCluster, evicted: bool) -> None:
+def test_rotation_does_not_escape_a_concurrent_removal(story: SimulatedCluster, evicted: bool) -> None:
     story.split({"n1"}, loud=True)
     story.world.edit(story["n1"], removal_changes(story["n3"].member, evicted=evicted))
     story.rotate("n3")
@@ -87,7 +90,7 @@ def test_new_keys_escape_no_ending_beside_them(story: SimulatedCluster, evicted:
     assert story.value("n2", A) == (GOOD if evicted else BAD)
 
 
-def test_the_older_admin_stays_the_older_with_new_keys(story: SimulatedCluster) -> None:
+def test_an_admin_keeps_its_seniority_after_rotation(story: SimulatedCluster) -> None:
     story.rotate("n1")
     agree(story, ALL)
     story.split({"n1", "n3"}, loud=True)
@@ -98,7 +101,7 @@ def test_the_older_admin_stays_the_older_with_new_keys(story: SimulatedCluster) 
     agree(story, ["n1", "n3", "n4"])
 
 
-def dated_back(story: SimulatedCluster) -> None:
+def relay_backdated_edit(story: SimulatedCluster) -> None:
     before = story["n4"].disk.copy()
     old = story.rotate("n3").old
     story.wait(5)
@@ -106,13 +109,13 @@ def dated_back(story: SimulatedCluster) -> None:
     agree(story, ALL)
 
 
-def test_what_the_old_key_dates_back_falls_on_all_nodes(story: SimulatedCluster) -> None:
-    dated_back(story)
+def test_a_backdated_edit_of_the_old_key_is_revoked_on_all_nodes(story: SimulatedCluster) -> None:
+    relay_backdated_edit(story)
     for name in ALL:
         assert story.value(name, A) == story[name].host[A] == GOOD and story[name].running.replica.unconfirmed_keys == {A}
 
 
-def test_who_had_the_old_keys_edit_first_keeps_its_host_until_an_admin_confirms(story: SimulatedCluster) -> None:
+def test_a_node_that_applied_a_revoked_edit_leaves_its_host_unchanged_until_confirmation(story: SimulatedCluster) -> None:
     story.split({"n4"}, loud=True)
     story.relay("n4", story.rotate("n3").old, {A: BAD})
     story.wait(1)
@@ -124,7 +127,7 @@ def test_who_had_the_old_keys_edit_first_keeps_its_host_until_an_admin_confirms(
     assert story["n4"].host == {A: GOOD}
 
 
-def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story: SimulatedCluster) -> None:
+def test_two_rotations_of_one_key_conflict_and_one_eviction_removes_both(story: SimulatedCluster) -> None:
     before, others = story["n4"].disk.copy(), ["n1", "n2", "n4"]
     story.write("n3", A + "0", GOOD)
     rotation = story.rotate("n3")
@@ -138,7 +141,7 @@ def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story:
     assert story.value("n4", A) == story.value("n4", A + "0") == GOOD
 
 
-def test_a_write_between_old_keys_and_new_ones_is_told_to_try_again(story: SimulatedCluster) -> None:
+def test_a_write_during_rotation_is_refused_with_a_retry_hint(story: SimulatedCluster) -> None:
     ((key, value),) = fake_keys.fake_rotation(story["n3"].member, b"new")[1].items()
     story.write("n3", key, value)
     assert story.refused("n3", A, BAD) == "stopping"
@@ -168,10 +171,10 @@ def test_an_oversized_registration_from_before_the_level_counts_as_before() -> N
     assert story.value("n1", "member/n4") == value
 
 
-def test_the_invariants_find_an_old_key_that_is_believed(story: SimulatedCluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_invariants_detect_a_trusted_old_key(story: SimulatedCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Revocation, "revokes_concurrent", property(lambda end: end.evicts))
     with pytest.raises(Violation, match=r"invariant 5 .* fell with its author"):
-        dated_back(story)
+        relay_backdated_edit(story)
 
 
 def test_the_invariants_find_a_registration_without_a_bound(story: SimulatedCluster, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,4 +1,4 @@
-"""A recording of an engine, run again: the same inputs, the same effects."""
+"""Replay of an engine recording: the same inputs must produce the same effects."""
 
 from pathlib import Path
 from random import Random
@@ -17,7 +17,7 @@ from store.replica.replica import Replica
 
 
 def recorded(path: Path) -> bytes:
-    """A node alone that makes an edit, recorded to the file; its state hash at the end."""
+    """Record a single node that makes one edit, and return its final state hash."""
     member = fake_keys.fake_member("n1")
     recording = Recording(1_000_000, lambda now_ms: None)
     replica = Replica(fake_keys.SIMULATED_CLUSTER_ID, fake_keys.fake_verify, fake_keys.founding_log([member]))
@@ -50,7 +50,7 @@ def recorded(path: Path) -> bytes:
     return engine.replica.registers.state_hash
 
 
-def test_a_recording_says_what_happened_and_ends_in_the_same_state(tmp_path: Path) -> None:
+def test_a_replay_lists_the_events_and_ends_in_the_same_state(tmp_path: Path) -> None:
     path = tmp_path / "recording"
     state = recorded(path)
     lines: list[str] = []
@@ -64,7 +64,7 @@ def test_a_recording_says_what_happened_and_ends_in_the_same_state(tmp_path: Pat
     assert again[-1] == lines[-1] and lines[-1].startswith("trace ")
 
 
-def test_a_file_that_is_no_recording_is_one_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_invalid_recording_is_a_one_line_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "other"
     path.write_bytes(b"something else")
     assert main(["--replay", str(path)]) == 2

@@ -1,4 +1,4 @@
-"""Stories about partitions, restored and cloned nodes, long absences, lossy networks and stopped processes."""
+"""Scenarios with partitions, restored and cloned nodes, long absences, lossy networks and paused processes."""
 
 from random import Random
 
@@ -38,7 +38,7 @@ def test_a_partition_with_edits_on_both_sides_heals() -> None:
 
 
 def test_a_section_is_removed_on_one_side_and_changed_on_the_other_and_the_level_is_raised() -> None:
-    """Also a node that was away, and one that comes from behind the floor, arrive at the same value."""
+    """A node that was offline and a node that is behind the stable clock also converge on the same value."""
     with product_hooks.override_limits({}, compaction_check_ms=500):
         story = SimulatedCluster(4, collect_edits=1)
         for key in (A, B):
@@ -79,7 +79,7 @@ def test_one_node_is_killed_in_a_partition_and_comes_back() -> None:
 
 
 @pytest.mark.parametrize("shape", [PartitionShape.PORT, PartitionShape.ONE_WAY])
-def test_who_can_be_reached_one_way_only_loses_nothing(shape: PartitionShape) -> None:
+def test_a_one_way_partition_loses_no_edits(shape: PartitionShape) -> None:
     story = SimulatedCluster(4)
     story.one_way({"n1"}, {"n2", "n3", "n4"}, shape)
     story.wait(10)
@@ -90,7 +90,7 @@ def test_who_can_be_reached_one_way_only_loses_nothing(shape: PartitionShape) ->
     assert story.value("n2", A) == {"alias": "one"} and story.value("n1", B) == {"alias": "three"}
 
 
-def test_a_node_that_is_down_keeps_everything_and_returns_to_it() -> None:
+def test_a_node_that_is_down_blocks_compaction_and_catches_up() -> None:
     with product_hooks.override_limits({}, compaction_check_ms=500):
         story = SimulatedCluster(3)
         story.write("n1", A, {"alias": "old"})
@@ -109,7 +109,7 @@ def test_a_node_that_is_down_keeps_everything_and_returns_to_it() -> None:
 
 
 @pytest.mark.parametrize("whole", [False, True])
-def test_a_restored_node_takes_a_snapshot_and_its_own_edits_come_late(whole: bool) -> None:
+def test_a_restored_node_installs_a_snapshot_and_rewrites_its_edits_as_late(whole: bool) -> None:
     with product_hooks.override_limits({}, compaction_check_ms=500):
         story = SimulatedCluster(4)
         story.write("n1", A, {"alias": "first"})
@@ -129,12 +129,12 @@ def test_a_restored_node_takes_a_snapshot_and_its_own_edits_come_late(whole: boo
         story.write("n4", A, {"alias": "unseen"})
         story.wait(3)
         story.converge(60)
-        assert A in story.conflicts("n1"), "the late edit stands beside the deletion"
+        assert A in story.conflicts("n1"), "the late edit conflicts with the deletion"
         assert story.value("n4", B) == {"alias": "made on n4"} and story.value("n4", C) == {"alias": "c9"}
 
 
-def test_an_older_database_takes_nothing_off_its_host_on_the_word_of_one_that_is_as_old() -> None:
-    """Both have missed the same edit. Only what is kept beside the database tells that this host knew more."""
+def test_a_restored_node_removes_nothing_from_its_host_after_syncing_with_an_equally_old_peer() -> None:
+    """Both nodes have missed the same edit. Only the watermark file shows that this host once had a newer state."""
     story = SimulatedCluster(4)
     story.write("n1", A, {"alias": "one"})
     story.until(lambda: story["n3"].watermark.applied, 10, "n3 has applied something")
@@ -153,7 +153,7 @@ def test_an_older_database_takes_nothing_off_its_host_on_the_word_of_one_that_is
     assert story["n3"].host[B] == {"alias": "two"} and not story["n3"].watermark.restored
 
 
-def test_a_wiped_node_gets_everything_back_and_takes_nothing_from_its_host() -> None:
+def test_a_wiped_node_recovers_everything_and_removes_nothing_from_its_host() -> None:
     story = SimulatedCluster(3)
     for key in (A, B, C):
         story.write("n2", key, {"alias": key[-1]})
@@ -168,15 +168,15 @@ def test_a_wiped_node_gets_everything_back_and_takes_nothing_from_its_host() -> 
     assert story.value("n1", A) == {"alias": "again"}
 
 
-def test_a_clone_is_found_out_and_writes_nothing() -> None:
+def test_a_clone_is_detected_and_writes_nothing() -> None:
     story = SimulatedCluster(4)
     story.write("n2", A, {"alias": "before"})
     twin = story.clone("n2")
-    story.until(lambda: any("clone" in story.alarms(name) for name in ("n1", "n3", "n4")), 10, "peers hear of the clone")
-    story.split({"n2"}, loud=True)  # their connections are made anew, to whichever of the two answers
+    story.until(lambda: any("clone" in story.alarms(name) for name in ("n1", "n3", "n4")), 10, "peers detect the clone")
+    story.split({"n2"}, loud=True)  # peers reconnect to whichever of the two answers
     story.wait(0.5)
     story.heal()
-    story.until(lambda: {"cloned"} & (story.alarms("n2") | story.alarms(twin)), 15, "one of the two is told")
+    story.until(lambda: {"cloned"} & (story.alarms("n2") | story.alarms(twin)), 15, "one of the two is notified")
     writes = {name: story.world.edit(story[name], {B: {"alias": name}}) for name in ("n2", twin)}
     story.wait(3)
     answered = [name for name, request in writes.items() if request in story[name].accepted]
@@ -187,7 +187,7 @@ def test_a_clone_is_found_out_and_writes_nothing() -> None:
     story.converge()
 
 
-def test_who_was_started_anew_is_taken_for_no_clone_even_if_its_hellos_are_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_restarted_node_is_not_mistaken_for_a_clone_even_if_its_hellos_are_lost(monkeypatch: pytest.MonkeyPatch) -> None:
     story = SimulatedCluster(4)
     wires = story.world.connections
     launch, lost = wires._transmit, list[int]()
@@ -203,12 +203,12 @@ def test_who_was_started_anew_is_taken_for_no_clone_even_if_its_hellos_are_lost(
         story.kill("n1")
         story.start("n1")
         story.wait(12)
-    assert len(lost) > 5, "it says hello again and again"
+    assert len(lost) > 5, "it repeats its hello"
     assert all("cloned" not in story.alarms(name) and "clone" not in story.alarms(name) for name in ("n1", "n2", "n3", "n4"))
     story.converge()
 
 
-def test_of_two_late_edits_that_say_the_same_one_suffices() -> None:
+def test_two_equal_late_edits_need_only_one_rewrite() -> None:
     with product_hooks.override_limits({}, compaction_check_ms=500):
         story = SimulatedCluster(4)
         story.write("n1", A, {"alias": "first"})
@@ -241,7 +241,7 @@ def test_edits_arrive_through_a_network_that_loses_a_fifth() -> None:
 
 
 @pytest.mark.slow
-def test_nobody_calls_a_running_node_offline_while_a_fifth_is_lost() -> None:
+def test_no_running_node_is_reported_offline_while_a_fifth_of_messages_is_lost() -> None:
     story = SimulatedCluster(8)
     story.check.health.strict_liveness = True
     story.set_loss(0.2)
@@ -250,7 +250,7 @@ def test_nobody_calls_a_running_node_offline_while_a_fifth_is_lost() -> None:
 
 
 @pytest.mark.slow
-def test_nobody_calls_a_running_node_offline_while_others_are_stopped() -> None:
+def test_no_running_node_is_reported_offline_while_others_are_stopped() -> None:
     story = SimulatedCluster(8)
     story.check.health.strict_liveness = True
     random = Random(3)
@@ -285,8 +285,8 @@ def test_a_suspended_machine_finds_its_connections_dead_and_comes_back() -> None
     assert story.value("n4", A) == {"alias": "meanwhile"}
 
 
-def test_of_those_that_cannot_reach_each_other_any_more_the_ones_that_know_most_go_on() -> None:
-    """A node that has lost its database and its guard knows nobody: nothing can bring the two together."""
+def test_after_a_permanent_split_the_most_up_to_date_nodes_continue() -> None:
+    """A node that has lost its database and its watermark knows no peers, so the two sides cannot reconnect."""
     story = SimulatedCluster(2)
     story.write("n1", A, {"alias": "a"})
     story.wait(1)
@@ -304,8 +304,8 @@ def test_a_killed_node_is_offline_everywhere_soon() -> None:
     assert story.until(lambda: all(story.sees(f"n{n}", "n3") is Freshness.OFFLINE for n in (1, 2, 4, 5, 6, 7, 8)), 10, "it is offline") <= 3
 
 
-def test_a_question_for_edits_is_not_lost_between_two_for_health(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Of the digests that come within one gap only one is answered, and two peers can fall into such a step for good."""
+def test_an_edit_request_is_not_lost_between_two_health_requests(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Only one digest per interval is answered, and two peers can stay in such a rhythm permanently."""
     story = SimulatedCluster(2)
     story.kill("n2")
     story.write("n1", A, {"alias": "missed"})

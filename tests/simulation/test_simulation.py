@@ -1,4 +1,4 @@
-"""The simulator itself: every invariant over many seeds, and the same trace for the same seed in any process."""
+"""The simulator: all invariants over many seeds, and identical traces for one seed in any process."""
 
 import os
 import subprocess
@@ -25,22 +25,22 @@ ALWAYS = (
     "version mismatch", "whole machine restored", "write refused", "commit failed after the push", "crash after the push",
     "early edit declined",
 )  # fmt: skip
-"""Each happens in one seed of twenty or more. Who makes one of them rare has weakened the simulation."""
+"""Each of these occurs in at least one seed of twenty. A change that makes one of them rare weakens the simulation."""
 
 
 @pytest.fixture(scope="module")
 def five_nodes() -> list[RunResult]:
-    """Two hundred seeds under every fault."""
+    """Run two hundred seeds with all faults enabled."""
     return list(run_all([RunPlan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 201)]))
 
 
 @pytest.fixture(scope="module")
 def two_hundred_nodes() -> list[RunResult]:
-    """Three seeds of a cluster that is no full mesh."""
+    """Run three seeds of a cluster that is too large for a full mesh."""
     return list(run_all([RunPlan(seed, nodes=200, steps=15, seconds=8, churn=seed == 2) for seed in (1, 2, 3)]))
 
 
-def held(outcomes: list[RunResult]) -> list[RunResult]:
+def assert_no_violations(outcomes: list[RunResult]) -> list[RunResult]:
     broken = [f"seed {outcome.seed}: {outcome.violation}" for outcome in outcomes if outcome.violation]
     assert not broken, "\n".join(broken)
     return outcomes
@@ -48,19 +48,19 @@ def held(outcomes: list[RunResult]) -> list[RunResult]:
 
 @pytest.mark.slow
 def test_a_few_seeds_under_every_fault() -> None:
-    held(list(run_all([RunPlan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 11)], 1)))
+    assert_no_violations(list(run_all([RunPlan(seed, churn=seed % 5 == 0, thorough=seed % 4 == 0) for seed in range(1, 11)], 1)))
 
 
 @pytest.mark.slow
 def test_five_nodes_under_every_fault(five_nodes: list[RunResult]) -> None:
-    held(five_nodes)
+    assert_no_violations(five_nodes)
     assert len({outcome.trace for outcome in five_nodes}) == len(five_nodes) == 200
     assert sum(outcome.edits for outcome in five_nodes) > 4_000
 
 
 @pytest.mark.slow
 def test_two_hundred_nodes(two_hundred_nodes: list[RunResult]) -> None:
-    held(two_hundred_nodes)
+    assert_no_violations(two_hundred_nodes)
 
 
 @pytest.mark.slow
@@ -80,7 +80,7 @@ def simulated(hash_seed: str, *words: str) -> list[str]:
 
 
 @pytest.mark.slow
-def test_a_seed_is_one_trace_in_every_process() -> None:
+def test_a_seed_gives_the_same_trace_in_every_process() -> None:
     lines = [simulated(hash_seed, "--seed", "4", "--steps", "50", "--churn") for hash_seed in ("1", "2")]
     assert lines[0][-1] == lines[1][-1]
     word, trace = lines[0][-1].split()
@@ -90,14 +90,14 @@ def test_a_seed_is_one_trace_in_every_process() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("churn", [False, True])
-def test_nothing_follows_the_order_of_a_set(churn: bool) -> None:
-    """Edits must not come in the order in which one process happens to hash."""
+def test_the_trace_does_not_depend_on_set_order(churn: bool) -> None:
+    """The order of edits must not depend on the hash seed of the process."""
     words = ("--seed", "190", "--seeds", "11", "--jobs", "1", *(("--churn",) if churn else ()))
     assert len({simulated(hash_seed, *words)[-1] for hash_seed in ("1", "4")}) == 1
 
 
 @pytest.mark.slow
-def test_many_seeds_are_one_trace_whoever_runs_them() -> None:
+def test_many_seeds_give_the_same_trace_with_any_number_of_workers() -> None:
     words = ("--seed", "1", "--seeds", "4", "--steps", "20")
     assert simulated("3", *words, "--jobs", "1")[-1] == simulated("4", *words, "--jobs", "2")[-1]
 
@@ -107,7 +107,7 @@ def test_many_seeds_are_one_trace_whoever_runs_them() -> None:
 def test_ten_thousand_seeds(churn: bool) -> None:
     happened: dict[str, int] = {}
     for outcome in run_all([RunPlan(seed, churn=churn, thorough=True) for seed in range(1, 5_001)]):
-        held([outcome])
+        assert_no_violations([outcome])
         for name, count in outcome.coverage.items():
             happened[name] = happened.get(name, 0) + count
     if churn:
@@ -116,4 +116,4 @@ def test_ten_thousand_seeds(churn: bool) -> None:
 
 @pytest.mark.nightly
 def test_a_thousand_nodes() -> None:
-    held(list(run_all([RunPlan(7, nodes=1_000, churn=True)])))
+    assert_no_violations(list(run_all([RunPlan(7, nodes=1_000, churn=True)])))

@@ -1,4 +1,4 @@
-"""Files that are whole or not there, whatever fails on the way."""
+"""Atomic file writes: a file is either complete or absent, whichever step fails."""
 
 import os
 from collections.abc import Callable
@@ -25,7 +25,7 @@ def test_a_file_has_its_content_and_its_mode_whatever_the_umask(tmp_path: Path, 
     assert (tmp_path / "file").stat().st_mode & 0o777 == mode
 
 
-def test_all_is_synced_before_the_name_and_the_name_before_the_return(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_content_is_synced_before_the_rename_and_the_directory_before_returning(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     seen = []
     fsync, rename = os.fsync, os.rename
 
@@ -63,7 +63,7 @@ def test_a_full_disk_leaves_everything_as_it_was(
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == before
 
 
-def test_a_created_file_whose_directory_cannot_be_synced_is_taken_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_created_file_is_removed_if_its_directory_cannot_be_synced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def full(_: Path) -> None:
         raise FULL
 
@@ -74,7 +74,7 @@ def test_a_created_file_whose_directory_cannot_be_synced_is_taken_back(tmp_path:
 
 
 @pytest.mark.parametrize("there", ["file", "directory", "dangling link"])
-def test_a_file_that_is_created_replaces_nothing(tmp_path: Path, there: str) -> None:
+def test_create_does_not_replace_an_existing_path(tmp_path: Path, there: str) -> None:
     path = tmp_path / "name"
     match there:
         case "file":
@@ -102,13 +102,13 @@ def test_a_link_is_replaced_and_not_followed(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("put", WRITERS)
-def test_what_a_crash_left_is_no_obstacle(tmp_path: Path, put: Callable[..., None]) -> None:
+def test_a_temporary_file_left_by_a_crash_does_not_block_a_write(tmp_path: Path, put: Callable[..., None]) -> None:
     (tmp_path / "file.tmp").write_bytes(b"half of something longer")
     put(tmp_path / "file", b"new")
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"file": b"new"}
 
 
-def test_a_directory_is_made_once_with_those_above_it(tmp_path: Path) -> None:
+def test_a_directory_is_created_once_with_its_parents(tmp_path: Path) -> None:
     directory = tmp_path / "a" / "b"
     atomic_file.make_directory(directory, 0o700)
     assert directory.stat().st_mode & 0o777 == 0o700

@@ -1,6 +1,6 @@
-"""Databases that earlier versions and this one have written: every later version reads them, and they say what they always said.
+"""Golden databases: every later version must read the files that released versions wrote, with the same result.
 
-The files in tests/data/golden are never made anew; `python -m scripts.golden` made them.
+`python -m scripts.golden` created the files in tests/data/golden. They are never regenerated.
 """
 
 import dataclasses
@@ -40,8 +40,8 @@ def state(tmp_path: Path) -> Path:
 
 
 def replica_of(loaded: StoredState) -> Replica:
-    base = decode_checkpoint(loaded.checkpoint) if loaded.checkpoint is not None else None
-    return Replica("golden", verify_signature, map(decode_edit, loaded.log), base)
+    checkpoint = decode_checkpoint(loaded.checkpoint) if loaded.checkpoint is not None else None
+    return Replica("golden", verify_signature, map(decode_edit, loaded.log), checkpoint)
 
 
 def dot(name: str, counter: int) -> Dot:
@@ -49,17 +49,20 @@ def dot(name: str, counter: int) -> Dot:
 
 
 def check_common(replica: Replica, loaded: StoredState) -> None:
-    """What does not depend on what was collected."""
-    fold = replica.registers
-    assert fold.value("cluster/identity") == {"id": "golden", "name": "golden"}
-    assert fold.value("defaults") == {"path_grouping_policy": "group_by_prio", "polling_interval": "5"}
-    assert fold.value("overrides") == {"text": "devices {\n}\n"}
-    assert fold.value("wwid/3600c") is None
-    assert fold.value("storage/san") == {"type": "lvm"}
-    assert {s.value["alias"]: s.dot for s in fold.siblings("wwid/3600a") if s.value} == {"vmpool": dot("n1", 9), "backup": dot("n2", 4)}
+    """Check the state that does not depend on compaction."""
+    registers = replica.registers
+    assert registers.value("cluster/identity") == {"id": "golden", "name": "golden"}
+    assert registers.value("defaults") == {"path_grouping_policy": "group_by_prio", "polling_interval": "5"}
+    assert registers.value("overrides") == {"text": "devices {\n}\n"}
+    assert registers.value("wwid/3600c") is None
+    assert registers.value("storage/san") == {"type": "lvm"}
+    assert {s.value["alias"]: s.dot for s in registers.siblings("wwid/3600a") if s.value} == {
+        "vmpool": dot("n1", 9),
+        "backup": dot("n2", 4),
+    }
     winner = max((dot("n1", 9), "vmpool"), (dot("n2", 4), "backup"))[1]
-    assert fold.value("wwid/3600a") == {"alias": winner}
-    assert "wwid/3600a" in fold.conflicts
+    assert registers.value("wwid/3600a") == {"alias": winner}
+    assert "wwid/3600a" in registers.conflicts
     assert {name: m.role for name, m in replica.registry.by_name.items()} == {
         "n1": Role.ADMIN, "n2": Role.EDITOR, "n3": Role.OBSERVER, "n4": Role.ADMIN,
     }  # fmt: skip
@@ -67,14 +70,14 @@ def check_common(replica: Replica, loaded: StoredState) -> None:
     assert all(replica.authors[sample_members.sample_actor(name)][0].name == name for name in ("n1", "n2", "n3", "n4"))
     *_, coloured, unknown = replica.edits()
     assert b"colour" in coloured.raw and unknown.edit.kind == "merge-9"
-    assert replica.kind_support(unknown) is KindSupport.IMPOSSIBLE, "nobody had raised the level"
+    assert replica.kind_support(unknown) is KindSupport.IMPOSSIBLE, "the level was never raised"
     assert replica.unknown_kinds == 0
-    assert replica.plan_compaction(fold.clock) is not None
+    assert replica.plan_compaction(registers.clock) is not None
     assert replica._authors.unauthorized == {sample_members.sample_actor("n2"): (dot("n2", 5),)}
     assert all(replica.signer(signed) for signed in replica.edits())
     assert loaded.meta["epoch"] == (7).to_bytes(8, "big")
-    birth = decode_node_identity(loaded.meta["node"], Settings())
-    assert birth == NodeIdentity("n1", sample_members.sample_actor("n1"), "golden", "golden")
+    identity = decode_node_identity(loaded.meta["node"], Settings())
+    assert identity == NodeIdentity("n1", sample_members.sample_actor("n1"), "golden", "golden")
     stream = decode_stream(loaded.streams["n2"], 0)
     [entry] = stream.entries.values()
     assert (entry.cell.state, entry.cell.reasons, entry.cell.detail) == ("degraded", ("path-lost",), {"paths": 2})
@@ -85,10 +88,10 @@ def check_common(replica: Replica, loaded: StoredState) -> None:
         verify_signature,
         {sample_members.sample_actor("n1"): sample_members.sample_member("n1", Role.ADMIN).signing_key},
     )
-    assert Replica("golden", verify_signature, snapshot.log, snapshot.checkpoint).registers.state_hash == fold.state_hash
+    assert Replica("golden", verify_signature, snapshot.log, snapshot.checkpoint).registers.state_hash == registers.state_hash
 
 
-async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
+async def test_the_database_of_the_first_release_loads_unchanged(state: Path) -> None:
     database = await Database.open(state)
     loaded = await database.load()
     past = [decode_edit(raw) for _, raw in await database.history(None, 100)]
@@ -97,17 +100,21 @@ async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
     assert await database.newest_events(2) == await database.load_events(1, 10)
     replica = replica_of(loaded)
     check_common(replica, loaded)
-    fold, base = replica.registers, replica.checkpoint
-    assert fold.state_hash.hex() == STATE_HASH
-    assert isinstance(base, Checkpoint)
-    assert base.floor == {sample_members.sample_actor("n1"): 9, sample_members.sample_actor("n2"): 5, sample_members.sample_actor("n4"): 1}
+    registers, checkpoint = replica.registers, replica.checkpoint
+    assert registers.state_hash.hex() == STATE_HASH
+    assert isinstance(checkpoint, Checkpoint)
+    assert checkpoint.floor == {
+        sample_members.sample_actor("n1"): 9,
+        sample_members.sample_actor("n2"): 5,
+        sample_members.sample_actor("n4"): 1,
+    }
     assert [signed.dot for signed in past] == [dot("n2", 5), dot("n2", 3), dot("n1", 8), dot("n2", 2), dot("n1", 6), dot("n1", 5)]
     assert not any(replica.raw(signed.dot) for signed in past)
     assert all(replica.admit(signed) is Admission.DUPLICATE for signed in past)
-    assert "wwid/3600c" not in fold, "its deletion was collected"
-    assert fold.siblings("wwid/3600d")[0].value is None, "this deletion was not"
-    assert fold.conflicts == ["wwid/3600a", "wwid/3600b"]
-    session = fold.siblings("wwid/3600d")[0].dot
+    assert "wwid/3600c" not in registers, "its deletion was collected"
+    assert registers.siblings("wwid/3600d")[0].value is None, "this deletion was not"
+    assert registers.conflicts == ["wwid/3600a", "wwid/3600b"]
+    session = registers.siblings("wwid/3600d")[0].dot
     assert session.counter == 3 and session.actor != sample_members.sample_actor("n2")
     late = replica.signed(Dot(session.actor, 1))
     assert late is not None
@@ -116,15 +123,15 @@ async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
         "n3": MemberState.LEFT, "n4": MemberState.RETIRED,
     }  # fmt: skip
     assert decode_stream(loaded.streams["n2"], 0).head.clock_tag == b"golden!!"
-    assert replica.needs_snapshot({}) and not replica.needs_snapshot(base.floor)
-    raws, more = replica.edits_since(base.floor, 10**9)
+    assert replica.needs_snapshot({}) and not replica.needs_snapshot(checkpoint.floor)
+    raws, more = replica.edits_since(checkpoint.floor, 10**9)
     assert not more and len(raws) == 7
     await database.close()
     assert not list(state.glob("*.before-*")), "nothing was upgraded"
 
 
 async def test_a_new_database_has_exactly_the_schema_of_the_golden_one(state: Path, tmp_path: Path) -> None:
-    """Statement by statement. A further migration comes with a golden file of its own; this one is then upgraded first."""
+    """Compares each statement. A new migration comes with its own golden file, and this one must then be upgraded first."""
     await (await Database.open(tmp_path / "new")).close()
     schemas = []
     for directory in (state, tmp_path / "new"):
@@ -136,31 +143,31 @@ async def test_a_new_database_has_exactly_the_schema_of_the_golden_one(state: Pa
     assert schemas[1][1] == [(REVISION,)]
 
 
-async def test_the_script_makes_the_same_again(state: Path, tmp_path: Path) -> None:
-    """As long as nothing of the format has changed: then a further golden file is due."""
+async def test_the_script_reproduces_the_golden_database(state: Path, tmp_path: Path) -> None:
+    """Fails when the format changes, in which case a new golden file is needed."""
     await databases.make_database(tmp_path / "made")
     contents = []
     for directory in (tmp_path / "made", state):
         database = await Database.open(directory)
         loaded = await database.load()
-        base = encode_checkpoint(
+        checkpoint = encode_checkpoint(
             msgspec.structs.replace(decode_checkpoint(loaded.checkpoint), displaced=msgspec.UNSET)
         )  # that field is in `trust-1`
         contents.append(
-            (dataclasses.replace(loaded, checkpoint=base), await database.history(None, 100), await database.load_events(0, 100))
+            (dataclasses.replace(loaded, checkpoint=checkpoint), await database.history(None, 100), await database.load_events(0, 100))
         )
         await database.close()
     assert contents[0] == contents[1]
 
 
-def test_a_golden_file_is_never_made_anew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_golden_file_is_never_overwritten(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / f"database-{REVISION}").mkdir()
     main(["database", str(tmp_path)])
     assert not list(tmp_path.glob("*/*"))
     assert capsys.readouterr().out.count("left as it is") == 1
 
 
-def test_the_two_rows_of_a_node_s_health() -> None:
+def test_a_health_stream_is_stored_in_two_rows() -> None:
     whole, since = ((DIRECTORY / "health-1" / name).read_bytes() for name in ("whole.row", "since.row"))
     assert [cell.state for cell in decode_stream(whole, 0).cells()] == ["healthy", "healthy"]
     assert [(cell.state, cell.detail) for cell in decode_stream(whole, 0, since).cells()] == [("healthy", {}), ("failed", {"alias": "b"})]

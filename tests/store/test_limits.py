@@ -1,4 +1,4 @@
-"""The bounds."""
+"""The table of resource limits and their counters."""
 
 import re
 from pathlib import Path
@@ -11,7 +11,7 @@ ROOT = Path(__file__).parents[2]
 
 
 @pytest.mark.parametrize("name", LIMITS)
-def test_every_limit_says_why_and_what_happens(name: str) -> None:
+def test_every_limit_documents_its_reason_and_effect(name: str) -> None:
     entry = LIMITS[name]
     assert limit(name) == entry.value > 0
     assert entry.unit
@@ -21,7 +21,7 @@ def test_every_limit_says_why_and_what_happens(name: str) -> None:
     assert "|" not in entry.reason + entry.effect
 
 
-def test_an_unknown_limit_is_a_fault_of_the_program() -> None:
+def test_an_unknown_limit_is_a_programming_error() -> None:
     with pytest.raises(KeyError):
         limit("no-such")
 

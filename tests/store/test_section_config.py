@@ -1,4 +1,4 @@
-"""SectionConfig: the grammar strict and lenient, canonical text, digests."""
+"""The SectionConfig format: strict and lenient parsing, canonical text and digests."""
 
 import hashlib
 from collections.abc import Mapping
@@ -93,7 +93,7 @@ def test_reading_the_canonical_text_gives_the_document():
     assert to_document(parsed) == config_of(DOCUMENT)
 
 
-def test_the_line_of_each_section_is_kept():
+def test_the_line_of_each_section_is_recorded():
     assert [section.line for section in parse(CANONICAL).sections] == [1, 6, 9, 14, 19]
 
 
@@ -173,7 +173,7 @@ def test_a_comment_carries_any_text(comment, line):
     assert to_document(parse(text)) == {"wwid/a": {"comment": comment}}
 
 
-def test_a_comment_may_stand_at_once_behind_an_equals_sign():
+def test_a_comment_may_directly_follow_an_equals_sign():
     for line in ("comment=Köln Süd", "comment = Köln Süd", "comment Köln Süd"):
         assert parse(f"wwid: a\n\t{line}\n").sections[0].options == {"comment": "Köln Süd"}
         assert read_text(f"\t{line}\n".encode("cp1252"), free_text_start) == f"\t{line}\n"
@@ -190,7 +190,7 @@ def test_an_equals_sign_between_option_and_value_is_no_part_of_either(line, leni
 
 
 @pytest.mark.parametrize("lenient", [False, True])
-def test_words_in_capitals_and_blanks_of_web_pages_are_read_as_any_others(lenient):
+def test_upper_case_and_unicode_spaces_are_accepted(lenient):
     text = "wwid: a\n\tDISABLE\n\tComment K%C3%B6ln\xa0Süd\n\nwwid: b\n\xa0 \xa0alias\xa0x\n\nlvm: c\n\tShared\xa0 1\n"
     assert to_document(parse(text, lenient=lenient)) == {
         "wwid/a": {"disable": "1", "comment": "Köln\xa0Süd"},
@@ -205,18 +205,18 @@ def test_a_line_of_blanks_before_a_section_is_an_empty_one():
     assert parse(text).issues == parse(text, lenient=True).notes == () and len(parse(text).sections) == 3
 
 
-def test_what_is_written_here_is_read_to_the_letter():
+def test_written_text_is_read_back_exactly():
     document = {"wwid/a": {"comment": "= x"}, "wwid/b": {"comment": "=x"}}
     assert to_document(parse(format_document(document))) == document
 
 
-def test_all_that_is_wrong_is_told_at_once():
+def test_all_issues_are_reported_together():
     with pytest.raises(InvalidText, match=r"^line 1: .* \(and 3 more\)$") as caught:
         to_document(parse("\tcomment x\nwwid 3\n\talias a\n\nwwid: b\n\talias c\nlvm: v\n\tvgname v\n"))
     assert [issue.line for issue in caught.value.issues] == [1, 2, 3, 7]
 
 
-def test_what_nobody_knows_is_kept():
+def test_unknown_sections_and_options_are_preserved():
     text = "quantum: q1\n\tentangled 1\n\tspin up down\n\n"
     assert format_document(to_document(parse(text))) == text
 
@@ -238,7 +238,7 @@ def test_what_nobody_knows_is_kept():
         {"wwid/a": {"alias": "x" * (MAX_VALUE_BYTES + 1)}},
     ],
 )
-def test_what_the_format_cannot_carry_is_refused_but_has_a_digest(document):
+def test_an_unrepresentable_document_is_refused_but_has_a_digest(document):
     with pytest.raises(UsageError) as caught:
         format_document(document)
     assert caught.value.code == "not-writable"
@@ -256,7 +256,7 @@ class TestLenient:
         return to_document(parsed), [note.line for note in parsed.notes]
 
     @pytest.mark.parametrize("header", ["wwid: b", "  wwid: b", "wwid:b"])
-    def test_no_option_goes_to_the_section_before_its_own(self, header):
+    def test_an_option_is_never_assigned_to_the_preceding_section(self, header):
         document, notes = self.read(f"wwid: a\n\tcomment x\n{header}\n\talias y\n")
         assert document == {"wwid/a": {"comment": "x"}, "wwid/b": {"alias": "y"}} and set(notes) == {3}
 
@@ -265,7 +265,7 @@ class TestLenient:
         with pytest.raises(UsageError, match=r"^line 3: .* is neither a section header"):
             self.read(f"wwid: a\n\tcomment x\n{header}\n\talias y\n")
 
-    def test_what_follows_a_line_that_means_nothing_belongs_to_nothing(self):
+    def test_options_after_an_invalid_line_belong_to_no_section(self):
         document, notes = self.read("wwid: a\n\tcomment x\n[b]\n\talias y\n")
         assert document == {"wwid/a": {"comment": "x"}} and notes == [3]
 
@@ -284,7 +284,7 @@ class TestLenient:
         with pytest.raises(UsageError, match=r"(?i)disable"):
             self.read(f"wwid: a\n\talias x\n{line}\n")
 
-    def test_a_merge_that_nobody_finished_is_refused(self):
+    def test_an_unfinished_merge_is_refused(self):
         with pytest.raises(UsageError, match=r"^line 2: '<<<<<<< HEAD': two versions .* \(and 2 more\)$"):
             self.read("wwid: a\n<<<<<<< HEAD\n\talias x\n=======\n\talias y\n>>>>>>> other\n")
 
@@ -324,7 +324,7 @@ def test_too_many_wwids():
     assert parse(text[: text.rindex("wwid")]).issues == ()
 
 
-def test_a_strict_reading_gives_up_and_notes_are_bounded():
+def test_strict_parsing_stops_early_and_notes_are_bounded():
     assert len(parse("x\n" * 1000).issues) == MAX_ISSUES
     assert len(parse("x\n" * 1000, lenient=True).notes) == MAX_ISSUES
 
@@ -379,7 +379,7 @@ def documents(draw):
         ("= x", "%3D x"),
     ],
 )
-def test_a_comment_is_written_for_people_as_they_wrote_it(comment, written):
+def test_a_comment_is_written_in_readable_form(comment, written):
     document = {"wwid/a": {"comment": comment, "alias": "comment %2541"}}
     text = to_display_text(format_document(document))
     assert text == f"wwid: a\n\tcomment {written}\n\talias comment %2541\n\n"
@@ -412,7 +412,7 @@ def test_a_document_survives_its_text(document):
 
 
 @given(st.text(st.characters(), max_size=100), st.booleans())
-def test_no_text_makes_reading_fail(text, lenient):
+def test_parsing_never_raises(text, lenient):
     parsed = parse(text, lenient=lenient)
     if not parsed.issues:
         document = to_document(parsed)
@@ -425,7 +425,7 @@ fragments = st.sampled_from([*headers, *properties, "\tx\r", "\t%", "\tk \x85", 
 
 
 @given(st.lists(fragments, max_size=14).map("\n".join), st.booleans())
-def test_what_reads_without_an_issue_can_be_written_and_read_again(text, lenient):
+def test_text_without_issues_round_trips(text, lenient):
     parsed = parse(text, lenient=lenient)
     if not parsed.issues:
         document = to_document(parsed)
@@ -434,7 +434,7 @@ def test_what_reads_without_an_issue_can_be_written_and_read_again(text, lenient
 
 
 class Edits(RuleBasedStateMachine):
-    """A text that is edited section by section through its document stays the text of that document."""
+    """Edits a text section by section through its document, and checks that it matches a model."""
 
     def __init__(self):
         super().__init__()
@@ -472,7 +472,7 @@ class Edits(RuleBasedStateMachine):
             self.edit(lambda document: document.pop(key))
 
     @invariant()
-    def the_text_says_what_the_model_says(self):
+    def text_matches_the_model(self):
         parsed = parse(self.text)
         assert parsed.issues == ()
         assert to_document(parsed) == self.model

@@ -1,4 +1,4 @@
-"""One text has one reading, however it was saved; what is no text is refused with its places."""
+"""Text decoding: the result does not depend on the encoding, and binary data is refused with its positions."""
 
 import json
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
@@ -37,7 +37,7 @@ LINE_ENDS = ["\n", "\r\n", "\r", "\r\r\n"]
 
 
 @pytest.mark.parametrize("end", LINE_ENDS)
-def test_a_text_says_the_same_however_it_was_saved(end):
+def test_encoding_and_line_ends_do_not_change_the_result(end):
     saved = TEXT.replace("\n", end)
     for way in WAYS.values():
         assert read_text(way(saved)) == TEXT
@@ -73,7 +73,7 @@ def test_any_bytes_are_a_text_or_refused_with_their_lines(data):
 
 
 @pytest.mark.parametrize(
-    ("data", "told"),
+    ("data", "reported"),
     [
         (b"a\n\tb \xf6\n# \xf6\nc\xff", "line 2, column 4: byte 0xf6 is not UTF-8; line 4, column 2: byte 0xff is not UTF-8"),
         (b"a\r\nb\0c\r\n", "line 2, column 2: a NUL byte"),
@@ -85,14 +85,14 @@ def test_any_bytes_are_a_text_or_refused_with_their_lines(data):
         ),
     ],
 )
-def test_what_is_no_text_is_refused_with_its_places(data, told):
+def test_binary_data_is_refused_with_its_positions(data, reported):
     with pytest.raises(InvalidText) as refused:
         read_text(data)
-    assert "; ".join(map(str, refused.value.issues)) == told
-    assert refused.value.message.startswith(told.partition(";")[0])
+    assert "; ".join(map(str, refused.value.issues)) == reported
+    assert refused.value.message.startswith(reported.partition(";")[0])
 
 
-def test_of_what_is_no_text_at_all_only_the_beginning_is_told():
+def test_only_the_first_errors_of_a_binary_file_are_reported():
     with pytest.raises(InvalidText, match="and 99 more"):
         read_text(b"\xff\n" * 1_000)
 
@@ -103,11 +103,11 @@ def test_zeros_alone_make_no_utf16(data):
         read_text(data)
 
 
-def test_the_gaps_of_windows_1252_stay_in_a_remark():
+def test_undefined_windows_1252_bytes_are_allowed_in_a_comment():
     assert read_text(b"# \x81\x80\n") == "# \x81€\n"
 
 
-def test_a_remark_may_hold_what_nobody_reads():
+def test_a_comment_may_contain_unreadable_characters():
     assert read_text(b" # \x07\nx\x0c\n") == " # \x07\nx\x0c\n"
     assert hash_comment_start("a # b") == len("a # b")
 
@@ -123,7 +123,7 @@ def test_a_remark_may_hold_what_nobody_reads():
         ("K\udcf6ln", "K\udcf6ln"),
     ],
 )
-def test_an_argument_is_free_of_what_a_file_left_in_it(given_, read):
+def test_an_argument_is_stripped_of_file_artifacts(given_, read):
     assert clean_argument(given_) == read
 
 
@@ -140,12 +140,12 @@ def test_an_unknown_kind_is_decided_later():
         finish_decoding(text, len)
 
 
-def test_what_is_visible():
+def test_visible_characters():
     assert [is_visible_char(char) for char in "ö\u3000\u200b\u202e\n"] == [True, True, False, False, False]
 
 
 @pytest.mark.parametrize("written", ["9f3a21c0:17", " 9f3a21c0:17\n", "`9f3a21c0:17`,", '"9f3a21c0:17".', "(9f3a21c0:17)"])
-def test_what_was_copied_along_is_left_out(written: str) -> None:
+def test_surrounding_punctuation_is_stripped(written: str) -> None:
     assert strip_punctuation(written) == "9f3a21c0:17"
 
 

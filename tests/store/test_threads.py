@@ -20,14 +20,14 @@ def fail() -> None:
     raise LookupError("lost")
 
 
-async def test_results_and_errors_come_back() -> None:
+async def test_results_and_errors_reach_the_caller() -> None:
     assert await run_uninterrupted(add, 1, two=2) == 3
     with pytest.raises(LookupError, match="lost"):
         await run_uninterrupted(fail)
 
 
 @pytest.mark.parametrize("fails", [False, True])
-async def test_a_cancelled_caller_waits_for_the_end(fails: bool) -> None:
+async def test_a_cancelled_caller_waits_for_the_call_to_finish(fails: bool) -> None:
     begun, may_end, ended = threading.Event(), threading.Event(), threading.Event()
 
     def work() -> None:

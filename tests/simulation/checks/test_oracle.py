@@ -1,4 +1,4 @@
-"""The oracle: siblings from who had seen what, worked out step by step and from the definition."""
+"""The oracle, which computes siblings from the causal order both incrementally and from the definition."""
 
 from random import Random
 
@@ -16,9 +16,9 @@ A, B, C = (fake_keys.fake_actor(name) for name in "abc")
 
 
 def signed(actor: bytes, counter: int, changes: dict[str, Options | None], lamport: int = 1, kind: str = CHANGE) -> SignedEdit:
-    """An edit of which the oracle takes all but what it says that it had seen."""
+    """Return a signed edit. The oracle ignores its context."""
     context = {actor: counter - 1} if counter > 1 else {}
-    filler = {bytes([n]) * 16: 1 for n in range(1, lamport)}  # the bound on the number
+    filler = {bytes([n]) * 16: 1 for n in range(1, lamport)}  # the context bounds the Lamport number
     values = {key: None if value is None else dict(value) for key, value in changes.items()}
     edit = Edit(
         actor=actor, counter=counter, context={**filler, **context}, lamport=lamport, author="x", wall=0.0, changes=values, kind=kind
@@ -27,7 +27,7 @@ def signed(actor: bytes, counter: int, changes: dict[str, Options | None], lampo
     return seal(edit, body, fake_keys.fake_sign(actor, body))
 
 
-def test_what_was_seen_is_replaced_and_what_was_not_stays() -> None:
+def test_seen_values_are_replaced_and_concurrent_values_stay() -> None:
     oracle = Oracle()
     first = oracle.register(signed(A, 1, {"k": {"v": "1"}}), 0, "a")
     left = oracle.register(signed(A, 2, {"k": {"v": "2"}}, 2), first.bit, "a")
@@ -41,7 +41,7 @@ def test_what_was_seen_is_replaced_and_what_was_not_stays() -> None:
     assert oracle.covered_by({A: 2}) == first.bit | left.bit
 
 
-def test_a_resolution_replaces_what_it_names_and_a_late_edit_no_more_than_that() -> None:
+def test_resolutions_and_late_edits_replace_only_the_listed_dots() -> None:
     oracle = Oracle()
     one = oracle.register(signed(A, 1, {"k": {"v": "1"}}), 0, "a")
     two = oracle.register(signed(B, 1, {"k": {"v": "2"}}), 0, "b")
@@ -52,7 +52,7 @@ def test_a_resolution_replaces_what_it_names_and_a_late_edit_no_more_than_that()
     assert oracle.state(seen | resolve.bit | late.bit).siblings == {"k": (resolve.number, late.number)}
 
 
-def test_a_value_stays_in_force_beside_a_removal_once_the_level_says_so() -> None:
+def test_a_value_wins_over_a_deletion_once_the_level_is_raised() -> None:
     oracle = Oracle()
     keys = ("defaults", "storage/s", "wwid/1", "overrides", "member/n9")
     values = oracle.register(signed(A, 1, {key: {"v": "1"} for key in keys}), 0, "a")
@@ -64,7 +64,7 @@ def test_a_value_stays_in_force_beside_a_removal_once_the_level_says_so() -> Non
     assert oracle.winner("wwid/1", numbers[1:], both | raised.bit) is removals
 
 
-def test_an_edit_that_never_was_gives_its_dot_back() -> None:
+def test_a_discarded_edit_frees_its_dot() -> None:
     oracle = Oracle()
     lost = oracle.register(signed(A, 1, {"k": {"v": "1"}}), 0, "a")
     oracle.withdraw(lost)
@@ -75,7 +75,7 @@ def test_an_edit_that_never_was_gives_its_dot_back() -> None:
 
 @st.composite
 def histories(draw: st.DrawFn) -> list[tuple[int, list[int], str, int]]:
-    """For each edit its author, how much of each author's edits it had seen, its kind, and which of three keys it changes."""
+    """Draw each edit's author, how many edits of each author it has seen, its kind, and which of three keys it changes."""
     count = draw(st.integers(1, 12))
     return [
         (draw(st.integers(0, 2)), draw(st.lists(st.integers(0, 12), min_size=3, max_size=3)), draw(st.sampled_from([CHANGE, RESOLVE])), n)
@@ -84,7 +84,9 @@ def histories(draw: st.DrawFn) -> list[tuple[int, list[int], str, int]]:
 
 
 @given(histories(), st.randoms(use_true_random=False))
-def test_step_by_step_is_the_definition_in_every_causal_order(history: list[tuple[int, list[int], str, int]], random: Random) -> None:
+def test_the_incremental_result_matches_the_definition_in_every_causal_order(
+    history: list[tuple[int, list[int], str, int]], random: Random
+) -> None:
     oracle = Oracle()
     lanes: list[list[EditSet]] = [[], [], []]  # per author, the closure of each of its edits
     for number, (author, seen, kind, key) in enumerate(history):

@@ -1,11 +1,11 @@
-"""The table of rare paths."""
+"""The table of rare code paths that simulation runs must reach."""
 
 from scripts.simulation.checks.sometimes import COVERAGE_EVENTS, COVERED_ELSEWHERE, collect_coverage, coverage_table, uncovered_events
 from scripts.simulation.scenario import SimulatedCluster
 from scripts.simulation.world import product_hooks
 
 
-def test_what_never_happened_is_said() -> None:
+def test_paths_that_were_never_reached_are_reported() -> None:
     happened = dict.fromkeys(COVERAGE_EVENTS, 3) | {"late edit": 0}
     assert uncovered_events(happened) == ["late edit"]
     lines = coverage_table(happened).splitlines()
@@ -14,12 +14,12 @@ def test_what_never_happened_is_said() -> None:
     assert next(line for line in lines if line.startswith("send refused")).split()[-1] == "3"
 
 
-def test_what_no_random_run_comes_to_is_not_missed() -> None:
+def test_paths_that_random_runs_cannot_reach_are_not_reported() -> None:
     assert set(COVERED_ELSEWHERE) < set(COVERAGE_EVENTS)
     assert uncovered_events({}) == [name for name in COVERAGE_EVENTS if name not in COVERED_ELSEWHERE]
 
 
-def test_what_shows_only_while_it_lasts_is_seen() -> None:
+def test_transient_conditions_are_counted() -> None:
     story = SimulatedCluster(5)
     story.split({"n1"})
     story.wait(30)

@@ -1,4 +1,4 @@
-"""The simulated disk: what its guard notices, and what a copy of it keeps."""
+"""The simulated disk: rollback detection, copies and checkpoints."""
 
 from scripts.simulation.world import fake_keys
 from scripts.simulation.world.disk import UNSYNCED_HEALTH_BATCHES, SimulatedDisk, SimulatedWatermark
@@ -9,11 +9,11 @@ from store.replica.clocks import Dot
 DOTS = [Dot(fake_keys.fake_actor("a"), n) for n in (1, 2, 3)]
 
 
-def test_the_guard_notices_an_older_database() -> None:
+def test_the_watermark_detects_an_older_database() -> None:
     guard, clock = SimulatedWatermark(epoch=3, least=5, ceiling=8, applied={b"a": 2}), {b"a": 2, b"b": 1}
     assert guard.fits(3, 5, clock) and guard.fits(4, 8, clock)
     assert not guard.fits(2, 5, clock) and not guard.fits(3, 4, clock) and not guard.fits(3, 9, clock)
-    assert not guard.fits(3, 5, {b"a": 1, b"b": 1}), "it lacks what was in effect"
+    assert not guard.fits(3, 5, {b"a": 1, b"b": 1}), "edits that were in effect are missing"
     guard.lower({b"a": 1, b"b": 1})
     assert guard.fits(3, 5, {b"a": 1}) and guard.copy() == guard
     guard.applied = {b"a": 1, b"b": 4}
@@ -34,7 +34,7 @@ def test_a_copy_does_not_follow_the_original() -> None:
     assert (copy.rows, copy.edit_set) == ([b"1"], 0b1) and (disk.rows, disk.edit_set) == ([b"1", b"2"], 0b11)
 
 
-def test_a_rebase_takes_rows_out_or_replaces_them_all() -> None:
+def test_a_checkpoint_removes_rows_or_replaces_them_all() -> None:
     disk = SimulatedDisk()
     disk.append({dot: bytes([n]) for n, dot in enumerate(DOTS)})
     disk.install_checkpoint(b"base", (DOTS[1],), None)
@@ -43,7 +43,7 @@ def test_a_rebase_takes_rows_out_or_replaces_them_all() -> None:
     assert disk.rows == [b"x"] and list(disk.dots) == [DOTS[2]]
 
 
-def test_an_edit_is_held_in_the_log_or_in_what_that_stands_on() -> None:
+def test_an_edit_is_stored_in_the_log_or_covered_by_the_checkpoint() -> None:
     with override_limits({}, compaction_check_ms=500):
         world = World(1, 3)
         world.compact_edits = 0

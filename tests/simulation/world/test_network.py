@@ -9,13 +9,13 @@ from scripts.simulation.world.network import Partition, PartitionShape, Simulate
 SIDE, OTHER = frozenset({"a"}), frozenset({"b"})
 
 
-def test_what_each_shape_drops_and_severs() -> None:
+def test_each_partition_shape_drops_messages_and_severs_connections() -> None:
     both, one_way, port = (Partition(shape, SIDE, OTHER) for shape in (PartitionShape.BOTH, PartitionShape.ONE_WAY, PartitionShape.PORT))
     assert both.drops("a", "b") and both.drops("b", "a") and both.severs("b", "a")
     assert one_way.drops("a", "b") and not one_way.drops("b", "a")
-    assert one_way.severs("a", "b") and one_way.severs("b", "a"), "no connection stands without its answers"
+    assert one_way.severs("a", "b") and one_way.severs("b", "a"), "a connection needs both directions"
     assert not port.drops("a", "b") and port.severs("a", "b") and not port.severs("b", "a")
-    assert not both.drops("a", "c") and Partition(PartitionShape.BOTH, SIDE).drops("c", "a"), "without another side, everybody else is it"
+    assert not both.drops("a", "c") and Partition(PartitionShape.BOTH, SIDE).drops("c", "a"), "the other side defaults to all other nodes"
 
 
 def test_messages_arrive_in_order_unless_they_are_to_be_shuffled() -> None:
@@ -37,11 +37,11 @@ def test_loss_repetition_and_full_queues() -> None:
     assert net.accepts(link) and link.generation == 1
 
 
-def test_calm_ends_what_happens_to_messages() -> None:
+def test_calm_clears_all_message_faults() -> None:
     net = SimulatedNetwork(Random(1), loss=1.0, duplicate=1.0, refuse=1.0, garbage=1.0, reorder_ms=9, capacity=1)
     net.clear_faults()
     assert net.accepts(SimulatedLink("key")) and len(net.arrivals(0, SimulatedLink("key"))) == 1 and not net.garbage
 
 
-def test_dead_connections_end_here_when_they_do_in_the_product() -> None:
+def test_the_dead_connection_timeout_matches_the_product() -> None:
     assert network.TCP_TIMEOUT_MS == sockets.TCP_USER_TIMEOUT_MS

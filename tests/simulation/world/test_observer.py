@@ -1,4 +1,4 @@
-"""Who watches a world changes nothing in it."""
+"""Observers of a simulated world, which must not affect the run."""
 
 from random import Random
 
@@ -11,7 +11,7 @@ from scripts.simulation.world.world import World
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_a_run_is_the_same_whoever_watches(seed: int) -> None:
+def test_an_observer_does_not_change_a_run(seed: int) -> None:
     traces = []
     for watched in (True, False):
         world, random = World(seed, 4), Random(seed)

@@ -15,7 +15,7 @@ CODE_SHAPE = re.compile(r"[a-z][a-z0-9]*(-[a-z0-9]+)*")
 NOT_CODES = {"ok"}
 """The code of a join reply that reports success."""
 NOT_PROBLEMS = {"FileFormat", "__init__"}
-"""Callables whose `code` is something else, or whose name says nothing about the callee."""
+"""Callables whose `code` is something else, or whose name does not identify the callee."""
 UNNAMED_CALLABLES = {"Code": 0, "warn": 0}
 """The position of the code for callables without a `def` or `class`."""
 

@@ -1,4 +1,4 @@
-"""Findings: one form for all who tell them."""
+"""Findings: the common type for all reported problems."""
 
 from store.codes.cluster import DIVERGED
 from store.codes.entry import Severity
@@ -6,14 +6,14 @@ from store.codes.finding import Finding, Subject, decode_note, encode_note, find
 from store.codes.table import CODE_TABLE
 
 
-def test_a_finding_says_the_same_in_both_forms() -> None:
+def test_both_forms_of_a_finding_have_the_same_content() -> None:
     found = Finding("frozen", "two keys differ", "write them anew", Severity.ERROR, nodes=("n1",))
     told = {"code": "frozen", "severity": "error", "message": "two keys differ", "hint": "write them anew"}
     assert found.json() == {**told, "about": "node", "ids": [], "nodes": ["n1"]}
     assert found.problem_json() == {**told, "key": "", "option": ""}, "it is about no section of the configuration"
 
 
-def test_a_finding_says_what_the_table_has_unless_the_case_is_known_better() -> None:
+def test_a_finding_defaults_to_the_table_entry_unless_overridden() -> None:
     entry = CODE_TABLE[DIVERGED]
     assert finding(DIVERGED) == Finding(DIVERGED, entry.description, entry.hint, entry.severity, Subject.NODE, (), (), ())
     specific = finding(DIVERGED, "n1 and n2", "look", Severity.INFO, ids="a", nodes="b")

@@ -1,4 +1,4 @@
-"""The table of codes: whole, and in words for everybody."""
+"""The code table: completeness, translations and hints."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from store.codes.table import CHAPTERS, CODE_TABLE, CONDITIONS, describe_code, h
 
 
 @pytest.mark.parametrize(("code", "entry"), CONDITIONS.items(), ids=[*CONDITIONS])
-def test_a_code_has_words_in_both_languages_and_advice_unless_nothing_has_to_be_done(code: str, entry: CodeEntry) -> None:
+def test_a_code_has_both_translations_and_a_hint_if_it_needs_action(code: str, entry: CodeEntry) -> None:
     assert entry.description and entry.german and entry.description != entry.german
     assert entry.hint or entry.severity is Severity.INFO
     for text in (entry.description, entry.german, entry.hint):
@@ -24,22 +24,22 @@ def test_a_code_is_in_one_chapter() -> None:
     assert len(CODE_TABLE) == sum(len(each.entries) for each in CHAPTERS)
 
 
-def test_what_another_version_says_stands_for_itself() -> None:
+def test_an_unknown_code_is_shown_as_it_is() -> None:
     assert lookup_condition("zz") is None and describe_code("zz") == "zz" and hint_for("zz") == ""
     assert describe_code(MERGED_LUNS) == f"merged-luns: {CODE_TABLE[MERGED_LUNS].description}"
 
 
-def test_what_is_only_worth_knowing_needs_nobody() -> None:
+def test_an_informational_code_needs_no_action() -> None:
     assert needs_action(MERGED_LUNS) and needs_action(VG_MISSING) and not needs_action(RECOVERING)
     assert needs_action("zz"), "another version may mean a fault"
 
 
-def test_facts_take_the_place_of_capitals() -> None:
+def test_facts_replace_placeholders() -> None:
     assert "create-vg ID`" in hint_for(VG_MISSING) and "create-vg guests`" in hint_for(VG_MISSING, ID="guests")
     assert "lun show LUN`" in hint_for(VG_LUN_LOST, ID="guests"), "what is no fact stays"
 
 
-def test_worst_first() -> None:
+def test_codes_are_sorted_worst_first() -> None:
     assert sorted(["zz", MORE_THAN_PEERS, "aa", IO_HANGS, MERGED_LUNS], key=worst_first) == [
         MERGED_LUNS,
         IO_HANGS,

@@ -1,4 +1,4 @@
-"""Which events are kept apart: those that the kinds of the event log call so."""
+"""The classification of event kinds as frequent or rare, which are retained separately."""
 
 from agent.events.kinds import EVENT_KINDS
 from store.database.event_retention import FREQUENT_KINDS, KIND_PREFIX_BYTES, is_rare

@@ -17,7 +17,7 @@ def content(directory: Path) -> dict[str, str]:
     return {path.name: path.read_text() for path in directory.iterdir()}
 
 
-def test_the_file_goes_with_its_journal_and_the_reason_beside_it(tmp_path: Path) -> None:
+def test_the_file_is_moved_with_its_journal_and_a_reason_file(tmp_path: Path) -> None:
     database = tmp_path / "node.db"
     for part in ("", "-wal", "-shm"):
         database.with_name(f"node.db{part}").write_text(f"data{part}")
@@ -32,7 +32,7 @@ def test_the_file_goes_with_its_journal_and_the_reason_beside_it(tmp_path: Path)
     }
 
 
-def test_a_journal_that_is_not_there_is_not_missed(tmp_path: Path) -> None:
+def test_a_missing_journal_is_no_error(tmp_path: Path) -> None:
     database = tmp_path / "node.db"
     database.write_text("data")
     quarantine_database(database, "why")
@@ -40,25 +40,25 @@ def test_a_journal_that_is_not_there_is_not_missed(tmp_path: Path) -> None:
 
 
 @given(st.sets(st.integers(1, 40), max_size=8))
-def test_the_newest_are_kept_and_a_number_is_never_used_again(tmp_path_factory: pytest.TempPathFactory, present: set[int]) -> None:
+def test_the_newest_files_are_retained_and_numbers_are_never_reused(tmp_path_factory: pytest.TempPathFactory, present: set[int]) -> None:
     directory = tmp_path_factory.mktemp("state")
     database = directory / "node.db"
     for number in present:
         for part in ("", "-wal", ".why"):
             (directory / f"node.db.damaged-{number}{part}").write_text(str(number))
-    (directory / "node.db.damaged-x").write_text("not ours")
+    (directory / "node.db.damaged-x").write_text("unrelated file")
     database.write_text("new")
     newest = max(present, default=0) + 1
     assert quarantine_database(database, "why").name == f"node.db.damaged-{newest}"
     numbers = {*sorted(present)[-(MAX_QUARANTINED - 1) :], newest}
     found = content(directory)
     assert {name for name in found if name.removeprefix("node.db.damaged-").isdigit()} == {f"node.db.damaged-{n}" for n in numbers}
-    assert found[f"node.db.damaged-{newest}"] == "new" and found["node.db.damaged-x"] == "not ours"
+    assert found[f"node.db.damaged-{newest}"] == "new" and found["node.db.damaged-x"] == "unrelated file"
     assert {name for name in found if name.endswith(".why")} == {f"node.db.damaged-{n}.why" for n in numbers}
     assert {name for name in found if name.endswith("-wal")} == {f"node.db.damaged-{n}-wal" for n in numbers - {newest}}
 
 
-def test_a_directory_that_is_not_there_is_said(tmp_path: Path) -> None:
+def test_a_missing_directory_is_reported(tmp_path: Path) -> None:
     with pytest.raises(UnavailableError, match="cannot be set aside") as caught:
         quarantine_database(tmp_path / "missing" / "node.db", "why")
     assert caught.value.code == "state-dir" and caught.value.hint
@@ -87,7 +87,7 @@ async def test_commits_do_not_lengthen_the_log_and_survive_a_crash(tmp_path, mon
     await crashed.close()
 
 
-def test_a_disk_that_is_nearly_full_keeps_its_room(tmp_path, monkeypatch):
+def test_nothing_is_preallocated_on_a_nearly_full_disk(tmp_path, monkeypatch):
     monkeypatch.setattr(database_files, "MIN_FREE_BYTES", 2**62)
     for name in ("db", "db-wal"):
         (tmp_path / name).touch()

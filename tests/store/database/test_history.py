@@ -1,4 +1,7 @@
-"""The SQL of one rebase against a model of it: what leaves the log is in the history, in the order of commits, as far as that reaches."""
+"""The SQL that installs a checkpoint, checked against a model.
+
+Edits that leave the log move to the history in commit order, up to its size limit.
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,8 +21,8 @@ from store.replica.edits import SignedEdit
 
 
 @contextmanager
-def empty() -> Iterator[Connection]:
-    """The tables of a new node."""
+def empty_database() -> Iterator[Connection]:
+    """Yield a connection to the empty tables of a new node."""
     engine = create_engine("sqlite://")
     with engine.begin() as connection:
         metadata.create_all(connection)
@@ -28,7 +31,7 @@ def empty() -> Iterator[Connection]:
 
 
 def append(connection: Connection, *batch: SignedEdit) -> None:
-    """As a commit does."""
+    """Append edits to the log as a commit does."""
     position = next_position(connection)
     connection.execute(
         insert(edits),
@@ -48,21 +51,21 @@ def chain(scribe: Any, count: int, *, author: str = "n1", text: str = "") -> lis
     return [scribe.edit(author, {"wwid/1": {"alias": f"{text}{n}"}}, {scribe.actor(author): n} if n else {}) for n in range(count)]
 
 
-def test_nothing_is_at_the_first_position() -> None:
-    with empty() as connection:
+def test_an_empty_log_starts_at_the_first_position() -> None:
+    with empty_database() as connection:
         assert next_position(connection) == 1 and connection.execute(history_query(None, 10)).all() == []
 
 
-def test_a_base_takes_the_place_of_the_one_before(scribe: Any) -> None:
-    with empty() as connection:
+def test_a_checkpoint_replaces_the_previous_one(scribe: Any) -> None:
+    with empty_database() as connection:
         for body in (b"one", b"two"):
             write_checkpoint(connection, body)
             assert [row.body for row in connection.execute(select(base.c.body))] == [body]
 
 
-def test_what_is_retired_is_in_the_history_and_what_is_not_there_is_passed_over(scribe: Any) -> None:
+def test_compacted_edits_move_to_the_history_and_unknown_dots_are_ignored(scribe: Any) -> None:
     made = chain(scribe, 4)
-    with empty() as connection:
+    with empty_database() as connection:
         append(connection, *made)
         move_to_history(connection, [made[2].dot, Dot(b"?" * 16, 1), made[0].dot, made[0].dot])
         move_to_history(connection, [])
@@ -74,18 +77,18 @@ def test_what_is_retired_is_in_the_history_and_what_is_not_there_is_passed_over(
         assert next_position(connection) == 5
 
 
-def test_a_place_is_not_used_again_even_if_the_newest_edit_left(scribe: Any) -> None:
+def test_a_position_is_not_reused_after_the_newest_edit_is_removed(scribe: Any) -> None:
     made = chain(scribe, 3)
-    with empty() as connection:
+    with empty_database() as connection:
         append(connection, *made[:2])
         move_to_history(connection, [made[1].dot])
         append(connection, made[2])
         assert sorted(positions(connection)) == [1, 2, 3]
 
 
-def test_an_edit_that_comes_back_leaves_the_history_and_another_of_its_number_does_not(scribe: Any) -> None:
+def test_a_restored_edit_leaves_the_history_but_another_with_its_dot_stays(scribe: Any) -> None:
     made, other = chain(scribe, 2), chain(scribe, 2, text="other ")
-    with empty() as connection:
+    with empty_database() as connection:
         append(connection, *made)
         move_to_history(connection, [made[0].dot])
         assert replace_log(connection, [made[0].raw, other[1].raw]) == next_position(connection)
@@ -95,7 +98,7 @@ def test_an_edit_that_comes_back_leaves_the_history_and_another_of_its_number_do
 
 @pytest.mark.slow
 @given(seed=st.integers(0, 100_000), most=st.integers(1, 12))
-def test_whatever_is_rebased_nothing_is_lost_doubled_or_out_of_order(scribe: Any, seed: int, most: int) -> None:
+def test_installing_checkpoints_never_loses_duplicates_or_reorders_edits(scribe: Any, seed: int, most: int) -> None:
     random = Random(seed)
     made = [*chain(scribe, 15), *chain(scribe, 15, author="n2")]
     random.shuffle(made)
@@ -106,7 +109,7 @@ def test_whatever_is_rebased_nothing_is_lost_doubled_or_out_of_order(scribe: Any
     def newest(raws: list[bytes]) -> list[bytes]:
         return sorted(raws, key=lambda raw: order[raw])[-most:]
 
-    with pytest.MonkeyPatch.context() as patch, empty() as connection:
+    with pytest.MonkeyPatch.context() as patch, empty_database() as connection:
         patch.setitem(limits.LIMITS, "history_edits", limits.Limit(most, "edits", "", ""))
         dots = {signed.raw: signed.dot for signed in made}
         while made:

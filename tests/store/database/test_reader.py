@@ -1,4 +1,4 @@
-"""History and events are read beside the writer."""
+"""The read-only connection that queries history and events concurrently with the writer."""
 
 import asyncio
 import sqlite3
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.anyio
 FIRST, SECOND = (1, 1.0, b"{}"), (2, 2.0, b"{}")
 
 
-async def test_questions_are_answered_while_the_writer_waits(tmp_path: Path) -> None:
+async def test_queries_are_answered_while_the_writer_is_blocked(tmp_path: Path) -> None:
     database = await Database.open(tmp_path, busy_ms=30_000)
     try:
         await database.append_events([FIRST])
@@ -35,7 +35,7 @@ async def test_questions_are_answered_while_the_writer_waits(tmp_path: Path) -> 
         await database.close()
 
 
-async def test_a_start_needs_no_reader_and_cancelled_questions_leave_nothing_open(tmp_path: Path) -> None:
+async def test_startup_needs_no_reader_and_cancelled_queries_leave_nothing_open(tmp_path: Path) -> None:
     database = await Database.open(tmp_path)
     try:
         threads = set(threading.enumerate())

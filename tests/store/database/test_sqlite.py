@@ -1,4 +1,4 @@
-"""The SQLite file: real files, real crashes."""
+"""The SQLite database, tested with real files and real crashes."""
 
 import os
 import shutil
@@ -49,7 +49,7 @@ def connected(path: Path) -> Iterator[sqlite3.Connection]:
         connection.close()
 
 
-async def refusal(directory: Path, **options: Any) -> UnavailableError:
+async def open_error(directory: Path, **options: Any) -> UnavailableError:
     with pytest.raises(UnavailableError) as caught:
         async with opened(directory, **options):
             pass
@@ -85,7 +85,7 @@ async def test_everything_is_there_after_reopening(tmp_path: Path, scribe: Any) 
         assert await DatabaseRecords(database).load("none") == {}
 
 
-async def test_commit_order_is_kept(tmp_path: Path, scribe: Any) -> None:
+async def test_commit_order_is_preserved(tmp_path: Path, scribe: Any) -> None:
     batch: list[SignedEdit] = []
     context: dict[bytes, int] = {}
     for n in range(30):
@@ -118,24 +118,24 @@ async def test_the_path_is_not_read_as_a_url(tmp_path: Path) -> None:
 
 async def test_a_second_opener_is_refused(tmp_path: Path) -> None:
     async with opened(tmp_path):
-        assert (await refusal(tmp_path)).code == "already-running"
+        assert (await open_error(tmp_path)).code == "already-running"
     async with opened(tmp_path):
         pass
 
 
 async def test_a_failed_opening_leaves_no_lock_behind(tmp_path: Path) -> None:
     (tmp_path / DATABASE_FILE_NAME).write_bytes(b"x" * 4096)
-    assert (await refusal(tmp_path)).code == "database-corrupt"
+    assert (await open_error(tmp_path)).code == "database-corrupt"
     (tmp_path / DATABASE_FILE_NAME).unlink()
     async with opened(tmp_path):
         pass
 
 
 @pytest.mark.parametrize("garbage", [b"garbage" * 1000, b"SQLite format 3\x00" + b"\xff" * 4080, b"SQLite format 3\x00"])
-async def test_a_garbage_file_is_corrupt_and_is_kept(tmp_path: Path, garbage: bytes) -> None:
+async def test_a_garbage_file_is_reported_as_corrupt_and_not_changed(tmp_path: Path, garbage: bytes) -> None:
     path = tmp_path / DATABASE_FILE_NAME
     path.write_bytes(garbage)
-    assert (await refusal(tmp_path)).code == "database-corrupt"
+    assert (await open_error(tmp_path)).code == "database-corrupt"
     assert path.read_bytes() == garbage
 
 
@@ -146,7 +146,7 @@ async def test_a_file_that_is_damaged_inside_is_corrupt(tmp_path: Path, scribe: 
     content = bytearray(path.read_bytes())
     content[4096 * 3 :] = os.urandom(len(content) - 4096 * 3)
     path.write_bytes(content)
-    assert (await refusal(tmp_path)).code == "database-corrupt"
+    assert (await open_error(tmp_path)).code == "database-corrupt"
     assert path.read_bytes() == bytes(content)
 
 
@@ -156,7 +156,7 @@ async def test_a_table_in_the_wrong_place_is_found_when_the_file_is_opened(tmp_p
     with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("PRAGMA writable_schema = ON")
         raw.execute("UPDATE sqlite_master SET rootpage = (SELECT rootpage FROM sqlite_master WHERE name = 'meta') WHERE name = 'edits'")
-    assert (await refusal(tmp_path)).code == "database-corrupt"
+    assert (await open_error(tmp_path)).code == "database-corrupt"
 
 
 async def test_a_newer_schema_is_refused_and_nothing_is_changed(tmp_path: Path, scribe: Any) -> None:
@@ -165,7 +165,7 @@ async def test_a_newer_schema_is_refused_and_nothing_is_changed(tmp_path: Path, 
     with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("UPDATE alembic_version SET version_num = '9999'")
     before = (tmp_path / DATABASE_FILE_NAME).read_bytes()
-    fault = await refusal(tmp_path)
+    fault = await open_error(tmp_path)
     assert fault.code == "database-newer"
     assert "9999" in fault.message
     assert REVISION in fault.message
@@ -179,15 +179,13 @@ async def test_a_schema_from_before_the_first_release_is_refused_and_nothing_is_
     with connected(tmp_path / DATABASE_FILE_NAME) as raw:
         raw.execute("UPDATE alembic_version SET version_num = '0001'")
     before = (tmp_path / DATABASE_FILE_NAME).read_bytes()
-    fault = await refusal(tmp_path)
+    fault = await open_error(tmp_path)
     assert fault.code == "database-older"
     assert "0001" in fault.message and "join again" in fault.hint
     assert (tmp_path / DATABASE_FILE_NAME).read_bytes() == before
 
 
-async def test_a_further_migration_keeps_everything_and_a_copy_of_the_file(
-    tmp_path: Path, scribe: Any, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_migration_preserves_all_data_and_backs_up_the_file(tmp_path: Path, scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     async with opened(tmp_path / "state") as database:
         await database.commit_edits([scribe.founding("n1")])
         before = await database.load()
@@ -258,8 +256,8 @@ async def test_only_health_and_events_do_not_wait_for_the_disk(tmp_path: Path, s
         assert levels == {("edits", 2), ("records", 2), ("health", 1), ("events", 1)}
 
 
-async def test_a_transaction_owns_the_file_from_its_beginning(tmp_path: Path) -> None:
-    """A deferred one would fail at once, whatever the busy time, when it turns from reading to writing."""
+async def test_a_transaction_takes_the_write_lock_when_it_begins(tmp_path: Path) -> None:
+    """A deferred transaction would ignore the busy timeout and fail immediately when it upgrades from reading to writing."""
 
     def compete() -> str:
         other = sqlite3.connect(tmp_path / DATABASE_FILE_NAME, timeout=0)
@@ -306,13 +304,13 @@ async def test_a_database_that_is_locked_at_start_is_a_clear_error(tmp_path: Pat
         other.execute("CREATE TABLE t (x)")
         other.commit()
         other.execute("BEGIN EXCLUSIVE")
-        assert (await refusal(tmp_path, busy_ms=50)).code == "database-locked"
+        assert (await open_error(tmp_path, busy_ms=50)).code == "database-locked"
         other.execute("ROLLBACK")
 
 
 @contextmanager
-def as_nobody() -> Iterator[None]:
-    """Permissions bind root only when it is not root."""
+def unprivileged() -> Iterator[None]:
+    """Drop root privileges, because file permissions do not apply to root."""
     if os.geteuid() != 0:
         yield
         return
@@ -327,7 +325,7 @@ def as_nobody() -> Iterator[None]:
 
 @pytest.fixture
 def reachable(tmp_path: Path) -> Path:
-    """A directory below paths that everybody may enter."""
+    """Return a directory whose parents any user can enter."""
     for parent in tmp_path.parents:
         if parent.stat().st_uid == os.geteuid() and not parent.stat().st_mode & stat.S_IXOTH:
             parent.chmod(parent.stat().st_mode | stat.S_IXOTH)
@@ -339,9 +337,9 @@ async def test_a_directory_that_cannot_be_written_is_refused(reachable: Path) ->
     directory = reachable / "state"
     directory.mkdir()
     directory.chmod(0o555)
-    with as_nobody():
-        assert (await refusal(directory)).code == "state-dir"
-        assert (await refusal(directory / "deeper")).code == "state-dir"
+    with unprivileged():
+        assert (await open_error(directory)).code == "state-dir"
+        assert (await open_error(directory / "deeper")).code == "state-dir"
 
 
 async def test_a_file_that_cannot_be_written_is_read_only(reachable: Path) -> None:
@@ -351,16 +349,16 @@ async def test_a_file_that_cannot_be_written_is_read_only(reachable: Path) -> No
     directory.chmod(0o555)
     (directory / "lock").chmod(0o666)
     (directory / DATABASE_FILE_NAME).chmod(0o444)
-    with as_nobody():
-        assert (await refusal(directory)).code == "database-read-only"
+    with unprivileged():
+        assert (await open_error(directory)).code == "database-read-only"
 
 
 async def test_a_state_directory_that_is_a_file_is_refused(tmp_path: Path) -> None:
     (tmp_path / "state").write_text("")
-    assert (await refusal(tmp_path / "state")).code == "state-dir"
+    assert (await open_error(tmp_path / "state")).code == "state-dir"
 
 
-async def test_a_full_disk_is_a_clear_error_and_reading_goes_on(tmp_path: Path, scribe: Any) -> None:
+async def test_a_full_disk_is_a_clear_error_and_reads_still_work(tmp_path: Path, scribe: Any) -> None:
     first, large = scribe.founding("n1"), scribe.edit("n2", {"overrides": {"text": "x" * 500_000}})
     async with opened(tmp_path) as database:
         await database.commit_edits([first])
@@ -426,7 +424,7 @@ async def test_a_kill_leaves_the_batch_whole_or_absent(tmp_path: Path, scribe: A
 
 
 def chain(scribe: Any, count: int, size: int = 0) -> list[SignedEdit]:
-    """Edits of two authors in turn."""
+    """Return a chain of edits by two alternating authors."""
     made: list[SignedEdit] = []
     clock: dict[bytes, int] = {}
     for n in range(count):
@@ -440,7 +438,7 @@ def raws(edits: list[SignedEdit]) -> tuple[bytes, ...]:
     return tuple(edit.raw for edit in edits)
 
 
-async def test_a_rebase_moves_what_goes_to_the_history(tmp_path: Path, scribe: Any) -> None:
+async def test_installing_a_checkpoint_moves_removed_edits_to_the_history(tmp_path: Path, scribe: Any) -> None:
     edits = chain(scribe, 9)
     async with opened(tmp_path) as database:
         assert (await database.load()).checkpoint is None
@@ -467,7 +465,7 @@ async def test_a_rebase_moves_what_goes_to_the_history(tmp_path: Path, scribe: A
             await database.commit_edits([edits[3]])
 
 
-async def test_a_rebase_with_a_log_leaves_exactly_that(tmp_path: Path, scribe: Any) -> None:
+async def test_installing_a_checkpoint_with_a_log_replaces_the_log(tmp_path: Path, scribe: Any) -> None:
     edits = chain(scribe, 8)
     other = scribe.edit("n0", {"defaults": {"x": "another with the same number"}})
     async with opened(tmp_path) as database:
@@ -504,7 +502,7 @@ async def test_the_history_is_bounded(tmp_path: Path, scribe: Any, monkeypatch: 
         assert [raw for _, raw in await database.history(None, 100)] == list(raws(edits[9 : 9 - fits : -1]))
 
 
-async def test_a_rebase_that_fails_leaves_all_as_it_was(tmp_path: Path, scribe: Any) -> None:
+async def test_a_failed_checkpoint_changes_nothing(tmp_path: Path, scribe: Any) -> None:
     edits = chain(scribe, 4)
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
@@ -544,7 +542,7 @@ asyncio.run(main())
 @pytest.mark.slow
 @pytest.mark.parametrize("way", ["gone", "log"])
 @pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("store.rebase.")])
-async def test_a_kill_leaves_base_and_log_fitting_together(tmp_path: Path, scribe: Any, failpoint: str, way: str) -> None:
+async def test_a_kill_leaves_checkpoint_and_log_consistent(tmp_path: Path, scribe: Any, failpoint: str, way: str) -> None:
     edits = chain(scribe, 4)
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
@@ -563,7 +561,7 @@ async def test_a_kill_leaves_base_and_log_fitting_together(tmp_path: Path, scrib
             assert (loaded.checkpoint, loaded.log, past) == (b"before", raws(edits), [])
 
 
-async def test_events_are_kept_in_order_and_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_events_are_ordered_and_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(limits.LIMITS, "events", limits.Limit(5, "events", "", ""))
     rows = [(cursor, cursor / 2, b"event %d" % cursor) for cursor in (1, 2, 3, 7, 8, 9, 20)]
     async with opened(tmp_path) as database:
@@ -595,7 +593,7 @@ async def test_frequent_events_push_out_no_rare_ones(tmp_path: Path, monkeypatch
         assert [cursor for cursor, *_ in await database.load_events(0, 100)] == [27, 28, 29, 30, 31, 32, 33], "they have a bound too"
 
 
-async def test_a_large_collection_is_written_quickly_enough(tmp_path: Path, scribe: Any) -> None:
+async def test_a_large_compaction_is_written_quickly_enough(tmp_path: Path, scribe: Any) -> None:
     edits = chain(scribe, 5000)
     async with opened(tmp_path) as database:
         await database.commit_edits(edits)
@@ -605,7 +603,7 @@ async def test_a_large_collection_is_written_quickly_enough(tmp_path: Path, scri
         assert (await database.load()).log == (edits[-1].raw,)
 
 
-async def test_a_damaged_file_is_set_aside_and_three_are_kept(tmp_path: Path, scribe: Any) -> None:
+async def test_a_damaged_file_is_quarantined_and_three_are_retained(tmp_path: Path, scribe: Any) -> None:
     for number in range(1, 6):
         (tmp_path / DATABASE_FILE_NAME).write_bytes(b"garbage %d" % number)
         (tmp_path / f"{DATABASE_FILE_NAME}-wal").write_bytes(b"wal %d" % number)
@@ -628,23 +626,23 @@ async def test_a_damaged_file_is_set_aside_and_three_are_kept(tmp_path: Path, sc
     assert Database.quarantine(tmp_path, "why not").name == f"{DATABASE_FILE_NAME}.damaged-6"
 
 
-async def test_setting_aside_nothing_is_no_error(tmp_path: Path) -> None:
+async def test_quarantining_a_missing_file_is_no_error(tmp_path: Path) -> None:
     assert not Database.quarantine(tmp_path, "gone").exists()
 
 
-async def test_a_file_that_cannot_be_set_aside_is_a_clear_error(reachable: Path) -> None:
+async def test_a_file_that_cannot_be_quarantined_is_a_clear_error(reachable: Path) -> None:
     directory = reachable / "state"
     async with opened(directory):
         pass
     directory.chmod(0o555)
-    with as_nobody(), pytest.raises(UnavailableError) as caught:
+    with unprivileged(), pytest.raises(UnavailableError) as caught:
         Database.quarantine(directory, "why")
     assert caught.value.code == "state-dir"
     assert (directory / DATABASE_FILE_NAME).exists()
 
 
 @pytest.mark.parametrize("places", [(18, 47), pytest.param(range(100), marks=pytest.mark.slow)], ids=["versions", "all"])
-async def test_a_flipped_bit_in_the_header_is_harmless_or_told_as_damage(tmp_path: Path, places: Any) -> None:
+async def test_a_flipped_bit_in_the_header_is_harmless_or_reported_as_damage(tmp_path: Path, places: Any) -> None:
     async with opened(tmp_path) as database:
         await database.put_meta({"a": b"1"})
     whole, copy = (tmp_path / DATABASE_FILE_NAME).read_bytes(), tmp_path / "copy"
@@ -664,20 +662,20 @@ async def test_a_flipped_bit_in_the_header_is_harmless_or_told_as_damage(tmp_pat
 
 
 @pytest.mark.parametrize(("before", "after"), [(0o755, 0o700), (0o777, 0o700), (0o2770, 0o700), (0o1777, 0o1777)])
-async def test_the_directory_is_closed_to_others_whoever_made_it(tmp_path: Path, before: int, after: int) -> None:
+async def test_an_existing_directory_is_made_private(tmp_path: Path, before: int, after: int) -> None:
     tmp_path.chmod(before)
     async with opened(tmp_path):
         assert stat.S_IMODE(tmp_path.stat().st_mode) == after
 
 
-async def test_a_directory_that_cannot_be_closed_is_told(
+async def test_a_directory_that_cannot_be_made_private_is_logged(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def not_ours(path: Path, _mode: int) -> None:
+    def deny_chmod(path: Path, _mode: int) -> None:
         if path == tmp_path:
             raise PermissionError(1, "Operation not permitted")
 
     tmp_path.chmod(0o777)
-    monkeypatch.setattr(Path, "chmod", not_ours)
+    monkeypatch.setattr(Path, "chmod", deny_chmod)
     async with opened(tmp_path):
         assert f"{tmp_path}: stays open to other users" in caplog.text

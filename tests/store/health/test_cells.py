@@ -1,4 +1,4 @@
-"""Cells in their small form say what they said whole."""
+"""Packed cells: the compact form has the same content as the original."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ cells = st.builds(Cell, names, names, names, st.lists(names, max_size=3).map(tup
 
 
 @given(cells)
-def test_a_packed_cell_says_what_the_cell_says(cell: Cell) -> None:
+def test_a_packed_cell_has_the_content_of_the_original(cell: Cell) -> None:
     packed = pack(cell)
     assert packed.decoded() == cell
     assert packed.decoded().decoded() is not cell.decoded() is cell
@@ -58,7 +58,7 @@ def test_a_body_is_compressed_where_that_is_shorter() -> None:
     assert pack(Cell("k", "i", "s")).body == b""
 
 
-def test_names_are_kept_once() -> None:
+def test_names_are_interned() -> None:
     def come(text: str) -> PackedCell:
         return pack(msgspec.msgpack.decode(msgspec.msgpack.encode(Cell("kind", text, "healthy", ("path-lost",))), type=Cell))
 

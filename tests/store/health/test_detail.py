@@ -1,4 +1,4 @@
-"""A detail is read whatever another node wrote into it, and what has the right form stays."""
+"""Lenient reading of cell details: malformed fields from another node are dropped and valid ones are preserved."""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, TypedDict
@@ -36,7 +36,7 @@ class Whole(Detail, frozen=True):
 
 
 def read_both(detail: dict[str, Any]) -> Whole:
-    """As its own node reads it, and as every other one does."""
+    """Read the detail both unpacked, as its own node does, and packed, as other nodes do."""
     cell = Cell("k", "x", "healthy", (), detail, {"counter": 1})
     found = cell.read(Whole)
     assert pack(cell).read(Whole) == found
@@ -44,7 +44,7 @@ def read_both(detail: dict[str, Any]) -> Whole:
 
 
 @pytest.mark.parametrize(
-    ("told", "found"),
+    ("detail_input", "found"),
     [
         ({}, Whole()),
         ({"text": "a", "class": "b", "size": 5, "from the future": {"a": [1]}}, Whole("a", "b", 5)),
@@ -63,8 +63,8 @@ def read_both(detail: dict[str, Any]) -> Whole:
         ({"counts": 7}, Whole()),
     ],
 )
-def test_what_has_not_the_right_form_is_left_out(told: dict[str, Any], found: Whole) -> None:
-    assert read_both(told) == found
+def test_malformed_fields_are_dropped(detail_input: dict[str, Any], found: Whole) -> None:
+    assert read_both(detail_input) == found
 
 
 PLAIN = st.recursive(
@@ -76,8 +76,8 @@ FIELDS = ["text", "class", "size", "share", "names", "users", "part", "parts", "
 
 
 @given(st.dictionaries(st.sampled_from(FIELDS), PLAIN))
-def test_anything_is_read_as_something_right(told: dict[str, Any]) -> None:
-    found = read_both(told)
+def test_any_input_is_read_as_a_valid_detail(detail_input: dict[str, Any]) -> None:
+    found = read_both(detail_input)
     assert convert(found.to_plain(), Whole) == found
 
 
@@ -97,9 +97,9 @@ WHOLES = st.builds(
 
 
 @given(WHOLES, st.sampled_from(FIELDS), PLAIN)
-def test_what_is_told_is_read_as_it_was_and_one_odd_field_hides_no_other(whole: Whole, name: str, odd: Any) -> None:
-    told = whole.to_plain()
-    assert read_both(told) == whole
-    assert list(told) == [each for each in FIELDS if each in told], "it travels in the order of the fields"
-    found = read_both({**told, name: odd}).to_plain()
-    assert {key: value for key, value in found.items() if key != name} == {key: value for key, value in told.items() if key != name}
+def test_a_detail_round_trips_and_one_malformed_field_does_not_affect_others(whole: Whole, name: str, odd: Any) -> None:
+    detail_input = whole.to_plain()
+    assert read_both(detail_input) == whole
+    assert list(detail_input) == [each for each in FIELDS if each in detail_input], "it travels in the order of the fields"
+    found = read_both({**detail_input, name: odd}).to_plain()
+    assert {key: value for key, value in found.items() if key != name} == {key: value for key, value in detail_input.items() if key != name}

@@ -1,4 +1,4 @@
-"""Roll-ups: tables of the rules, and what holds for all of them."""
+"""Roll-ups of the health matrix: the rule table and its general properties."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -28,8 +28,8 @@ from store.health.matrix import (
 S, R = CellState, RollUp
 
 
-def on(expected: Iterable[CellState], extra: Iterable[CellState] = (), *, wanted: bool = True) -> RollUp:
-    """The roll-up of cells on expected nodes and on others."""
+def roll_up_of(expected: Iterable[CellState], extra: Iterable[CellState] = (), *, wanted: bool = True) -> RollUp:
+    """Return the roll-up of cells on expected nodes and on extra nodes."""
     cells = {f"e{n}": state for n, state in enumerate(expected)}
     nodes = frozenset(cells)
     return roll_up(cells | {f"x{n}": state for n, state in enumerate(extra)}, Expectation(nodes, wanted))
@@ -77,8 +77,8 @@ def on(expected: Iterable[CellState], extra: Iterable[CellState] = (), *, wanted
         ([], [S.MISSING], R.UNUSED),
     ],
 )
-def test_the_table(expected: list[CellState], extra: list[CellState], result: RollUp) -> None:
-    assert on(expected, extra) is result
+def test_the_roll_up_table(expected: list[CellState], extra: list[CellState], result: RollUp) -> None:
+    assert roll_up_of(expected, extra) is result
 
 
 @pytest.mark.parametrize(
@@ -88,8 +88,8 @@ def test_the_table(expected: list[CellState], extra: list[CellState], result: Ro
         ([S.MISSING, S.HEALTHY], R.PARTIAL),
     ],
 )  # fmt: skip
-def test_what_nobody_wants_and_nobody_carries_is_unused(expected: list[CellState], result: RollUp) -> None:
-    assert on(expected, wanted=False) is result
+def test_a_resource_that_is_neither_wanted_nor_present_is_unused(expected: list[CellState], result: RollUp) -> None:
+    assert roll_up_of(expected, wanted=False) is result
 
 
 STATES = st.lists(st.sampled_from(CellState), min_size=1, max_size=6)
@@ -97,59 +97,59 @@ STATES = st.lists(st.sampled_from(CellState), min_size=1, max_size=6)
 
 @given(STATES)
 def test_the_order_of_nodes_does_not_count(states: list[CellState]) -> None:
-    assert on(states) is on(list(reversed(states))) is on(sorted(states))
+    assert roll_up_of(states) is roll_up_of(list(reversed(states))) is roll_up_of(sorted(states))
 
 
 @given(STATES)
 def test_repeating_a_node_changes_nothing(states: list[CellState]) -> None:
-    assert on(states) is on([*states, *states])
+    assert roll_up_of(states) is roll_up_of([*states, *states])
 
 
 @given(STATES)
 def test_one_more_unknown_node_never_hides_anything(states: list[CellState]) -> None:
-    assert ROLL_UP_SEVERITY[on([*states, S.UNKNOWN])] >= ROLL_UP_SEVERITY[on(states)]
+    assert ROLL_UP_SEVERITY[roll_up_of([*states, S.UNKNOWN])] >= ROLL_UP_SEVERITY[roll_up_of(states)]
 
 
 @given(STATES)
 def test_unknown_never_reads_as_healthy(states: list[CellState]) -> None:
-    assert ROLL_UP_SEVERITY[on([*states, S.UNKNOWN])] >= ROLL_UP_SEVERITY[R.UNKNOWN]
+    assert ROLL_UP_SEVERITY[roll_up_of([*states, S.UNKNOWN])] >= ROLL_UP_SEVERITY[R.UNKNOWN]
 
 
 @given(STATES)
 def test_losing_sight_of_a_working_node_never_improves_anything(states: list[CellState]) -> None:
     blind = [S.UNKNOWN if s in (S.HEALTHY, S.PENDING) else s for s in states]
-    assert ROLL_UP_SEVERITY[on(blind)] >= ROLL_UP_SEVERITY[on(states)]
+    assert ROLL_UP_SEVERITY[roll_up_of(blind)] >= ROLL_UP_SEVERITY[roll_up_of(states)]
 
 
 @given(STATES, st.lists(st.sampled_from([S.UNEXPECTED, S.ABSENT]), max_size=3))
 def test_unexpected_and_absent_worsen_nothing(states: list[CellState], extra: list[CellState]) -> None:
-    assert on(states, extra) is on(states)
+    assert roll_up_of(states, extra) is roll_up_of(states)
 
 
 @given(STATES)
 def test_a_worse_node_never_improves_the_whole(states: list[CellState]) -> None:
-    """Along the scale of what is known to work less and less."""
+    """The states are ordered from fully working to not working."""
     worse = {S.HEALTHY: S.DEGRADED, S.DEGRADED: S.FAILED, S.UNEXPECTED: S.HEALTHY, S.PENDING: S.UNKNOWN}
     for position, state in enumerate(states):
         if state in worse:
             changed = [*states[:position], worse[state], *states[position + 1 :]]
             if state in (S.UNEXPECTED,) and set(states) & {S.FAILED, S.MISSING}:
                 continue  # one that is found to work after all makes a failure a partial one
-            assert ROLL_UP_SEVERITY[on(changed)] >= ROLL_UP_SEVERITY[on(states)]
+            assert ROLL_UP_SEVERITY[roll_up_of(changed)] >= ROLL_UP_SEVERITY[roll_up_of(states)]
 
 
 @given(STATES)
 def test_every_combination_has_the_roll_up_of_its_worst_fact(states: list[CellState]) -> None:
     found = set(states)
     if found & {S.FAILED, S.MISSING}:
-        assert on(states) is (R.PARTIAL if found & {S.HEALTHY, S.DEGRADED} else R.FAILED)
+        assert roll_up_of(states) is (R.PARTIAL if found & {S.HEALTHY, S.DEGRADED} else R.FAILED)
     else:
         for state, result in ((S.DEGRADED, R.DEGRADED), (S.UNKNOWN, R.UNKNOWN), (S.PENDING, R.PENDING)):
             if state in found:
-                assert on(states) is result
+                assert roll_up_of(states) is result
                 break
         else:
-            assert on(states) is R.HEALTHY
+            assert roll_up_of(states) is R.HEALTHY
 
 
 def test_severities_follow_the_documented_order() -> None:
@@ -173,7 +173,7 @@ CELL = Cell("multipath.map", "w", "healthy", ("fine",))
 
 
 @pytest.mark.parametrize("reporter", [r for r in Freshness if r is not Freshness.FRESH])
-def test_a_cell_of_a_reporter_that_cannot_be_believed_reads_unknown_and_stays_visible(reporter: Freshness) -> None:
+def test_a_cell_of_a_node_that_is_not_fresh_reads_unknown_and_stays_visible(reporter: Freshness) -> None:
     found = effective_cell(CELL, reporter, expected=False, settled=True)
     assert found is not None
     assert (found.state, found.reasons, found.cell) == (S.UNKNOWN, (f"reporter-{reporter.value}",), CELL)
@@ -261,7 +261,7 @@ def unknown(last: Any) -> Cell:
         (Cell("multipath.map", "w", "unexpected"), Freshness.OFFLINE, R.UNUSED),
     ],
 )
-def test_a_resource_that_nobody_names_is_unknown_once_its_only_carrier_is(cell: Cell, reporter: Freshness, result: RollUp) -> None:
+def test_an_unconfigured_resource_is_unknown_once_its_only_carrier_is(cell: Cell, reporter: Freshness, result: RollUp) -> None:
     sources = RowInputs({"a": {"w": cell}}, {"a": reporter})
     row = rows(sources, {"w": Expectation()})["w"]
     assert (row.state, row.nodes["a"].reasons) == (
@@ -269,7 +269,7 @@ def test_a_resource_that_nobody_names_is_unknown_once_its_only_carrier_is(cell: 
         (f"reporter-{reporter.value}",) if reporter is not Freshness.FRESH else cell.reasons,
     )
     (stray,) = build_rows("multipath.map", sources, {}, default_expectation=Expectation(stray=True))
-    assert stray.state is R.UNUSED, "nobody should carry it"
+    assert stray.state is R.UNUSED, "no node should carry it"
 
 
 def test_an_unknown_cell_of_a_node_that_is_not_expected_worsens_nothing_if_it_was_no_carrier() -> None:

@@ -1,4 +1,4 @@
-"""Health streams: merging, ages, and what is refused."""
+"""Health streams: merging, heartbeat ages and rejection of invalid deltas."""
 
 import hashlib
 import math
@@ -50,11 +50,11 @@ def cell(name: str, state: str = "healthy", **more: Any) -> Cell:
     return Cell("multipath.map", name, state, **more)
 
 
-def shown(stream: HealthStream) -> dict[str, str]:
+def cell_states(stream: HealthStream) -> dict[str, str]:
     return {c.id: c.state for c in stream.cells()}
 
 
-def own(epoch: int = 1, now_ms: int = 0) -> OwnStream:
+def own_stream(epoch: int = 1, now_ms: int = 0) -> OwnStream:
     return OwnStream("n1", ACTOR, epoch, sign, now_ms)
 
 
@@ -65,13 +65,13 @@ def holder_of(source: OwnStream, now_ms: int = 0) -> HealthStream:
     return stream
 
 
-def hear(held: HealthStream, source: OwnStream, age_ms: int, now_ms: int) -> MergeResult:
+def receive_heartbeat(held: HealthStream, source: OwnStream, age_ms: int, now_ms: int) -> MergeResult:
     return held.merge_heartbeat(source.stream.head, source.stream.signature, age_ms, now_ms, verify)
 
 
 @dataclass
 class Message:
-    """A delta under way: when it left, and by how much its age may already be too small because of earlier hops."""
+    """A delta in flight, with its send time and the amount by which earlier hops may have understated its age."""
 
     delta: HealthDelta
     sent_ms: int
@@ -79,13 +79,13 @@ class Message:
 
 
 class StreamMachine(RuleBasedStateMachine):
-    """One node reports, holders relay to each other in any way a network allows; time is virtual."""
+    """One node reports, and the holders relay its stream to each other over an unreliable network, in virtual time."""
 
     def __init__(self) -> None:
         super().__init__()
         self.now = 1_000
         self.epoch = 1
-        self.source = own(1, self.now)
+        self.source = own_stream(1, self.now)
         self.interval_ms = {(1, 0): self.now}
         self.holders: list[HealthStream | None] = [None] * HOLDERS
         self.slack = [0] * HOLDERS
@@ -97,15 +97,15 @@ class StreamMachine(RuleBasedStateMachine):
 
     @rule(cells=st.dictionaries(st.sampled_from([f"m{n}" for n in range(5)]), st.sampled_from(["healthy", "degraded", "failed"])))
     def report(self, cells: dict[str, str]) -> None:
-        before = shown(self.source.stream)
+        before = cell_states(self.source.stream)
         moved = self.source.report([cell(name, state) for name, state in cells.items()], self.now)
         assert moved == (before != cells)
-        assert shown(self.source.stream) == cells
+        assert cell_states(self.source.stream) == cells
         if moved:
             self.interval_ms[self.source.stream.head.heartbeat_position] = self.now
 
     @rule()
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         before = self.source.stream.head
         self.source.heartbeat(self.now)
         assert self.source.stream.head.content == before.content
@@ -118,12 +118,12 @@ class StreamMachine(RuleBasedStateMachine):
     @rule()
     def restart(self) -> None:
         self.epoch += 1
-        self.source = own(self.epoch, self.now)
+        self.source = own_stream(self.epoch, self.now)
         self.interval_ms[(self.epoch, 0)] = self.now
 
     @rule(data=st.data(), base=st.none() | st.tuples(st.integers(1, 4), st.integers(0, 20)))
     def send(self, data: st.DataObject, base: tuple[int, int] | None) -> None:
-        """Anybody sends from any base, whether or not anybody has that."""
+        """Send a delta from any node and any base position, even one that no node has."""
         choice = data.draw(st.integers(-1, HOLDERS - 1))
         stream = self.source.stream if choice < 0 else self.holders[choice]
         if stream is not None:
@@ -133,7 +133,7 @@ class StreamMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.in_flight)
     @rule(data=st.data(), to=st.integers(0, HOLDERS - 1), keep=st.booleans())
     def deliver(self, data: st.DataObject, to: int, keep: bool) -> None:
-        """Any message, in any order, once, again, or (never chosen) not at all."""
+        """Deliver any message in any order. A message may be duplicated, or lost if it is never chosen."""
         position = data.draw(st.integers(0, len(self.in_flight) - 1))
         message = self.in_flight[position]
         if not keep:
@@ -155,19 +155,19 @@ class StreamMachine(RuleBasedStateMachine):
             assert held.head.heartbeat_position >= before.heartbeat_position
 
     @invariant()
-    def what_is_held_was_said(self) -> None:
+    def copies_match_the_source(self) -> None:
         for stream, slack in zip(self.holders, self.slack, strict=True):
             if stream is None:
                 continue
             assert all(e.seq <= stream.head.seq for e in stream.entries.values())
             if stream.head.content == self.source.stream.head.content:
-                assert shown(stream) == shown(self.source.stream)
+                assert cell_states(stream) == cell_states(self.source.stream)
                 assert stream.map_hash == self.source.stream.map_hash
             true_age = self.now - self.interval_ms[stream.head.heartbeat_position]
             assert true_age - slack <= stream.age_ms(self.now) <= true_age
 
     def teardown(self) -> None:
-        """Once everything gets through, all hold the same."""
+        """Check that all holders converge once messages get through."""
         for position, held in enumerate(self.holders):
             base = held.head.content if held else None
             delta = self.source.stream.delta(base, self.now)
@@ -179,7 +179,7 @@ class StreamMachine(RuleBasedStateMachine):
                 result = held.merge(delta, self.now, verify)
             assert result in (MergeResult.TAKEN, MergeResult.BEAT, MergeResult.OLD)
             assert held.head == self.source.stream.head
-            assert shown(held) == shown(self.source.stream)
+            assert cell_states(held) == cell_states(self.source.stream)
             assert held.age_ms(self.now) == self.source.stream.age_ms(self.now) or result is MergeResult.OLD
 
 
@@ -187,8 +187,8 @@ StreamMachine.TestCase.settings = settings(stateful_step_count=40)
 TestStreams = StreamMachine.TestCase
 
 
-def test_an_equal_snapshot_moves_nothing() -> None:
-    source = own()
+def test_an_equal_snapshot_does_not_advance_the_stream() -> None:
+    source = own_stream()
     assert source.report([cell("m1", measures={"sysfs": "dm-0"}, observed_at=1.0)], 10)
     head = source.stream.head
     assert not source.report([cell("m1", measures={"sysfs": "dm-7"}, observed_at=2.0)], 20)
@@ -197,22 +197,22 @@ def test_an_equal_snapshot_moves_nothing() -> None:
     assert source.stream.head.seq == head.seq + 1
 
 
-def test_what_goes_becomes_absent_and_can_come_back() -> None:
-    source = own()
+def test_a_removed_cell_becomes_absent_and_can_come_back() -> None:
+    source = own_stream()
     source.report([cell("m1"), cell("m2")], 0)
     held = holder_of(source)
     source.report([cell("m2")], 10)
     delta = source.stream.delta(held.head.content, 10)
     assert [(e.cell.id, e.cell.state) for e in delta.cells] == [("m1", ABSENT_STATE)]
     assert held.merge(delta, 10, verify) is MergeResult.TAKEN
-    assert shown(held) == {"m2": "healthy"}
+    assert cell_states(held) == {"m2": "healthy"}
     source.report([cell("m1"), cell("m2")], 20)
     assert held.merge(source.stream.delta(held.head.content, 20), 20, verify) is MergeResult.TAKEN
-    assert shown(held) == {"m1": "healthy", "m2": "healthy"}
+    assert cell_states(held) == {"m1": "healthy", "m2": "healthy"}
 
 
-def test_the_cells_of_others_are_packed_wherever_they_came_from() -> None:
-    source = own()
+def test_cells_of_other_nodes_are_always_packed() -> None:
+    source = own_stream()
     source.report([cell("m1", detail={"x": 1})], 0)
     first = holder_of(source)
     source.report([cell("m1", detail={"x": 1}), cell("m2", detail={"y": [2]}, measures={"z": 3})], 1)
@@ -227,11 +227,11 @@ def test_the_cells_of_others_are_packed_wherever_they_came_from() -> None:
 
 
 def test_an_empty_stream_is_a_stream() -> None:
-    assert shown(holder_of(own())) == {}
+    assert cell_states(holder_of(own_stream())) == {}
 
 
 def test_a_delta_that_starts_later_is_a_gap() -> None:
-    source = own()
+    source = own_stream()
     held = holder_of(source)
     for n in range(3):
         source.report([cell(f"m{n}")], n)
@@ -242,17 +242,17 @@ def test_a_delta_that_starts_later_is_a_gap() -> None:
 
 @pytest.mark.parametrize("base", [(1, 1), None])
 def test_a_map_that_is_not_the_signed_one_is_a_mismatch_and_changes_nothing(base: tuple[int, int] | None) -> None:
-    source = own()
+    source = own_stream()
     source.report([cell("m1")], 0)
     held = holder_of(source)
     source.report([cell("m1", "failed")], 10)
     delta = source.stream.delta(base, 10)
     lie = msgspec.structs.replace(delta, cells=(CellEntry(2, cell("m1")),))
-    before = (held.head, shown(held), held.age_ms(20))
+    before = (held.head, cell_states(held), held.age_ms(20))
     assert held.merge(lie, 20, verify) is MergeResult.MISMATCH
-    assert (held.head, shown(held), held.age_ms(20)) == before
+    assert (held.head, cell_states(held), held.age_ms(20)) == before
     assert held.merge(delta, 20, verify) is MergeResult.TAKEN
-    assert shown(held) == {"m1": "failed"}
+    assert cell_states(held) == {"m1": "failed"}
 
 
 def altered(entry: CellEntry, **changes: Any) -> CellEntry:
@@ -276,7 +276,7 @@ def altered(entry: CellEntry, **changes: Any) -> CellEntry:
     ],
 )
 def test_a_relay_can_change_nothing_and_leave_out_nothing(lie: Any) -> None:
-    source = own()
+    source = own_stream()
     source.report([cell("m0"), cell("m1")], 0)
     source.report([cell("m0"), cell("m2", "failed", detail={"x": 1}, measures={"faults": 2}, observed_at=7.0)], 1)
     delta = source.stream.delta(None, 1)
@@ -286,24 +286,24 @@ def test_a_relay_can_change_nothing_and_leave_out_nothing(lie: Any) -> None:
     assert new_stream(msgspec.structs.replace(delta, cells=tuple(reversed(delta.cells))), 1, verify)[1] is MergeResult.TAKEN
 
 
-def test_a_beat_that_the_node_did_not_make_is_forged() -> None:
-    source = own()
+def test_a_heartbeat_that_the_node_did_not_sign_is_forged() -> None:
+    source = own_stream()
     source.report([cell("m1")], 0)
     held = holder_of(source)
     head, signature = source.stream.head, source.stream.signature
-    for beat in (head.beat + 1, 2**53):
-        assert held.merge_heartbeat(Head(ACTOR, 1, head.seq, beat), signature, 0, 10, verify) is MergeResult.FORGED
-        delta = msgspec.structs.replace(source.stream.delta(None, 0), head=Head(ACTOR, 1, head.seq, beat))
+    for heartbeat in (head.heartbeat + 1, 2**53):
+        assert held.merge_heartbeat(Head(ACTOR, 1, head.seq, heartbeat), signature, 0, 10, verify) is MergeResult.FORGED
+        delta = msgspec.structs.replace(source.stream.delta(None, 0), head=Head(ACTOR, 1, head.seq, heartbeat))
         assert held.merge(delta, 10, verify) is MergeResult.FORGED
         assert new_stream(delta, 10, verify) == (None, MergeResult.FORGED)
     assert held.head == head
     source.heartbeat(20)
-    assert hear(held, source, 0, 20) is MergeResult.BEAT
-    assert held.delta(None, 20).signature == source.stream.signature, "who hears it second-hand can check it too"
+    assert receive_heartbeat(held, source, 0, 20) is MergeResult.BEAT
+    assert held.delta(None, 20).signature == source.stream.signature, "a node that receives it through a relay can verify it too"
 
 
-def test_only_a_beat_that_would_be_taken_costs_a_verification() -> None:
-    source = own()
+def test_only_a_heartbeat_that_would_be_accepted_is_verified() -> None:
+    source = own_stream()
     source.report([cell("m1")], 0)
     held = holder_of(source)
 
@@ -323,7 +323,7 @@ _DETAILS = st.dictionaries(
 
 
 @given(st.integers(0, 2**53), st.text(), st.lists(st.text(), max_size=3), _DETAILS, _DETAILS, st.integers(0, 9) | st.floats(0, 2e9))
-def test_a_mark_is_the_same_wherever_the_entry_came(seq: int, state: str, reasons: Any, detail: Any, measures: Any, at: float) -> None:
+def test_an_entry_digest_is_the_same_on_every_node(seq: int, state: str, reasons: Any, detail: Any, measures: Any, at: float) -> None:
     entry = CellEntry(seq, Cell("multipath.map", "m1", state, tuple(reasons), detail, measures, at))
     came = msgspec.msgpack.decode(msgspec.msgpack.encode(entry), type=CellEntry)
     assert digest_entry(came) == digest_entry(entry)
@@ -338,7 +338,7 @@ def test_a_stream_that_grows_too_large_loses_measures_then_lists_then_all_detail
         ]  # fmt: skip
 
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(10_000, "bytes", "", ""))
-    source = own()
+    source = own_stream()
     steps = [
         (2, 1, Truncation.NOTHING),
         (15, 1, Truncation.MEASURES),
@@ -357,14 +357,14 @@ def test_a_stream_that_grows_too_large_loses_measures_then_lists_then_all_detail
         assert shown_cell.reasons == (("path-lost",) if cut < Truncation.LISTS else ("path-lost", "truncated"))
         assert shown_cell.state == "degraded"
         assert not source.report(snapshot(paths, word), now), "the same again moves nothing"
-        assert shown(holder_of(source)) == shown(source.stream)
+        assert cell_states(holder_of(source)) == cell_states(source.stream)
 
 
 def test_a_map_that_is_too_large_is_refused_as_soon_as_its_size_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
-    source = own()
+    source = own_stream()
     source.report([cell(f"m{n}", detail={"x": "y" * 100}) for n in range(20)], 0)
     delta = source.stream.delta(None, 0)
-    assert new_stream(msgspec.structs.replace(delta, size=2**40), 0, verify) == (None, MergeResult.FORGED), "nobody else can say so"
+    assert new_stream(msgspec.structs.replace(delta, size=2**40), 0, verify) == (None, MergeResult.FORGED), "no other node can sign this"
     monkeypatch.setitem(LIMITS, "stream_cells", Limit(19, "cells", "", ""))
     assert new_stream(delta, 0, verify) == (None, MergeResult.OVERSIZED)
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(delta.size - 1, "bytes", "", ""))
@@ -372,14 +372,14 @@ def test_a_map_that_is_too_large_is_refused_as_soon_as_its_size_is_known(monkeyp
 
 
 def test_a_cell_from_beyond_its_head_is_a_mismatch() -> None:
-    source = own()
+    source = own_stream()
     source.report([cell("m1")], 0)
     delta = source.stream.delta(None, 0)
     assert new_stream(msgspec.structs.replace(delta, cells=(CellEntry(9, cell("m1")),)), 0, verify) == (None, MergeResult.MISMATCH)
 
 
 def test_a_wrong_signature_is_forged() -> None:
-    source = own()
+    source = own_stream()
     held = holder_of(source)
     source.report([cell("m1")], 0)
     good = source.stream.delta((1, 0), 0)
@@ -394,26 +394,26 @@ def test_a_wrong_signature_is_forged() -> None:
 
 
 def test_one_position_with_two_contents_is_equivocation() -> None:
-    one, two = own(), own()
+    one, two = own_stream(), own_stream()
     one.report([cell("m1")], 0)
     two.report([cell("m1", "failed")], 0)
     held = holder_of(one)
     assert held.merge(two.stream.delta(None, 0), 5, verify) is MergeResult.EQUIVOCATION
-    assert shown(held) == {"m1": "healthy"}
+    assert cell_states(held) == {"m1": "healthy"}
     forged = msgspec.structs.replace(two.stream.delta(None, 0), signature=bytes(64))
     assert held.merge(forged, 5, verify) is MergeResult.FORGED
 
 
-def test_a_beat_of_other_content_is_not_taken() -> None:
-    source = own()
+def test_a_heartbeat_for_other_content_is_not_accepted() -> None:
+    source = own_stream()
     held = holder_of(source)
     source.report([cell("m1")], 0)
-    assert hear(held, source, 0, 100) is MergeResult.OLD
+    assert receive_heartbeat(held, source, 0, 100) is MergeResult.OLD
     assert held.age_ms(100) == 100
 
 
 def test_an_age_adds_up_over_hops_without_any_shared_clock() -> None:
-    source = own(now_ms=0)
+    source = own_stream(now_ms=0)
     source.report([cell("m1")], 0)
     first, _ = new_stream(source.stream.delta(None, 300), 1_000_300, verify)  # another clock entirely
     assert first is not None
@@ -424,8 +424,8 @@ def test_an_age_adds_up_over_hops_without_any_shared_clock() -> None:
     assert second.age_ms(50) == 2_300  # a clock that stepped back makes nothing younger
 
 
-def test_an_older_epoch_is_old_and_a_newer_one_starts_anew() -> None:
-    old, new = own(1), own(2)
+def test_an_older_epoch_is_ignored_and_a_newer_one_starts_a_new_stream() -> None:
+    old, new = own_stream(1), own_stream(2)
     old.report([cell("m1")], 0)
     new.report([cell("m2")], 0)
     held = holder_of(new)
@@ -434,8 +434,8 @@ def test_an_older_epoch_is_old_and_a_newer_one_starts_anew() -> None:
     assert held.delta((1, 1), 0).base == 0
 
 
-def test_a_stream_reads_back_but_is_not_fresh_until_heard() -> None:
-    source = own()
+def test_a_stored_stream_is_not_fresh_until_a_heartbeat_arrives() -> None:
+    source = own_stream()
     source.report([cell("m1", detail={"paths": {"usable": 1}}), cell("m2")], 0)
     source.report([cell("m1")], 0)
     held = decode_stream(encode_stream(holder_of(source)), 50)
@@ -447,14 +447,14 @@ def test_a_stream_reads_back_but_is_not_fresh_until_heard() -> None:
     assert held.merge(source.stream.delta(None, 60), 60, verify) is MergeResult.OLD
     fresh.append(held.fresh)
     source.heartbeat(70)
-    assert hear(held, source, 5, 75) is MergeResult.BEAT
+    assert receive_heartbeat(held, source, 5, 75) is MergeResult.BEAT
     fresh.append(held.fresh)
     assert fresh == [False, False, True]
     assert held.age_ms(80) == 10
 
 
-def test_what_came_from_a_disk_makes_nobody_elses_knowledge_fresh() -> None:
-    source = own()
+def test_a_stream_loaded_from_disk_does_not_refresh_other_nodes() -> None:
+    source = own_stream()
     source.report([cell("m1")], 0)
     listener = holder_of(source)
     source.heartbeat(10)
@@ -473,7 +473,7 @@ def test_what_came_from_a_disk_makes_nobody_elses_knowledge_fresh() -> None:
 
 @pytest.mark.parametrize("damage", [lambda b: b[:-1], lambda b: b.replace(b"healthy", b"failing"), lambda b: b"", lambda b: b"\xc1" + b])
 def test_a_damaged_row_is_a_value_error(damage: Any) -> None:
-    source = own()
+    source = own_stream()
     source.report([cell("m1")], 0)
     with pytest.raises(ValueError, match="damaged"):
         decode_stream(damage(encode_stream(source.stream)), 0)
@@ -492,7 +492,7 @@ def test_a_damaged_row_is_a_value_error(damage: Any) -> None:
         (msgspec.json.decode(b'{"a":' * (MAX_DETAIL_DEPTH + 1) + b"{}" + b"}" * (MAX_DETAIL_DEPTH + 1)), False),
     ],
 )
-def test_plain(detail: Any, plain: bool) -> None:
+def test_plain_json_detection(detail: Any, plain: bool) -> None:
     assert is_plain_json(cell("m1", detail=detail)) is plain
     assert is_plain_json(cell("m1", measures=detail)) is plain
     assert not is_plain_json(cell("m1", observed_at=float("nan")))
@@ -500,16 +500,16 @@ def test_plain(detail: Any, plain: bool) -> None:
 
 @pytest.mark.slow
 def test_cells_that_are_gone_do_not_pile_up() -> None:
-    source = own()
+    source = own_stream()
     half = limit("stream_cells") // 2 + 1
     source.report([cell(f"a{n}") for n in range(half)], 0)
     held = holder_of(source)
     source.report([cell(f"b{n}") for n in range(half)], 1)
-    assert len(source.stream.entries) == len(shown(source.stream)) == half
-    # Whoever still has those that are forgotten, or has not heard that they went, finds out, and asks for the whole.
+    assert len(source.stream.entries) == len(cell_states(source.stream)) == half
+    # A node that still has the dropped cells, or missed their removal, detects the mismatch and requests the full stream.
     assert held.merge(source.stream.delta(held.head.content, 2), 2, verify) is MergeResult.MISMATCH
     assert held.merge(source.stream.delta(None, 2), 2, verify) is MergeResult.TAKEN
-    assert shown(held) == shown(source.stream)
+    assert cell_states(held) == cell_states(source.stream)
 
 
 def plain_by_definition(value: object) -> bool:
@@ -528,7 +528,7 @@ ANYTHING = st.recursive(
 
 
 @given(ANYTHING, ANYTHING)
-def test_plainness_and_marks_are_what_the_protocol_says(one: Any, other: Any) -> None:
+def test_plainness_and_entry_digests_match_the_protocol(one: Any, other: Any) -> None:
     made = cell("m1", detail={"z": one, "a": 1}, measures={"x": other}, observed_at=3)
     assert is_plain_json(made) is plain_by_definition([one, other])
     if is_plain_json(made):
@@ -539,8 +539,8 @@ def test_plainness_and_marks_are_what_the_protocol_says(one: Any, other: Any) ->
 ODD = [b"x", math.nan, -math.inf, 1.7976931348623157e308, 2**64 - 1, msgspec.msgpack.Ext(5, b"x"), datetime(2020, 1, 1, tzinfo=UTC)]
 
 
-def assert_judged_alike(made: Cell) -> None:
-    sent = msgspec.structs.replace(own().stream.delta(None, 0), cells=(CellEntry(1, cell("m0")), CellEntry(1, made)))
+def assert_codec_agrees_with_is_plain_json(made: Cell) -> None:
+    sent = msgspec.structs.replace(own_stream().stream.delta(None, 0), cells=(CellEntry(1, cell("m0")), CellEntry(1, made)))
     frames = codec.encode_message(Delta(health=(sent,)))
     if is_plain_json(made):
         assert codec.decode_message(*frames) == msgspec.msgpack.decode(frames[1], type=Delta)
@@ -550,21 +550,21 @@ def assert_judged_alike(made: Cell) -> None:
 
 
 @given(ANYTHING, ANYTHING, st.sampled_from([3.0, 0.0, math.nan, math.inf]))
-def test_what_came_is_judged_as_any_cell(one: Any, other: Any, at: float) -> None:
-    assert_judged_alike(cell("m1", detail={"z": one}, measures={"x": other}, observed_at=at))
+def test_a_received_cell_is_validated_like_a_local_one(one: Any, other: Any, at: float) -> None:
+    assert_codec_agrees_with_is_plain_json(cell("m1", detail={"z": one}, measures={"x": other}, observed_at=at))
 
 
 @pytest.mark.parametrize("value", [*ODD, {b"k": 1}, {None: 1}, {1: 1}, {("k",): 1}, []])
-def test_what_came_is_judged_as_any_cell_at_every_depth(value: Any) -> None:
+def test_a_received_cell_is_validated_like_a_local_one_at_every_depth(value: Any) -> None:
     for depth in range(MAX_DETAIL_DEPTH + 2):
-        assert_judged_alike(cell("m1", detail={"z": value}))
-        assert_judged_alike(cell("m1", measures={"z": value}))
+        assert_codec_agrees_with_is_plain_json(cell("m1", detail={"z": value}))
+        assert_codec_agrees_with_is_plain_json(cell("m1", measures={"z": value}))
         value = [value] if depth % 2 else {"a": value}
 
 
 @pytest.mark.parametrize(("size", "compressed"), [(1_000, False), (SMALL_STREAM_BYTES, True)])
-def test_only_large_maps_are_held_compressed(size: int, compressed: bool) -> None:
-    source, made = own(), cell("m1", detail={"x": "a" * size})
+def test_only_large_maps_are_stored_compressed(size: int, compressed: bool) -> None:
+    source, made = own_stream(), cell("m1", detail={"x": "a" * size})
     source.report([made], 0)
     stream, _ = new_stream(source.stream.delta(None, 0), 0, verify)
     assert stream is not None and decode_stream(encode_stream(stream), 0).entries == stream.entries
@@ -573,15 +573,15 @@ def test_only_large_maps_are_held_compressed(size: int, compressed: bool) -> Non
 
 
 @given(st.lists(st.tuples(st.sampled_from(["healthy", "failed"]), st.sampled_from([(), ("r",)]), st.sampled_from([{"a": 1}, {"a": 2}]))))
-def test_cells_that_share_their_details_are_told_as_copies_are(steps: list[Any]) -> None:
+def test_cells_that_share_details_are_reported_like_copies(steps: list[Any]) -> None:
     shared, copied = (OwnStream("n1", bytes(16), 1, lambda _: b"s", 0) for _ in range(2))
     for state, reasons, detail in steps:
         assert shared.report([Cell("k", "i", state, reasons, detail)], 0) == copied.report([Cell("k", "i", state, reasons, {**detail})], 0)
         assert shared.stream.map_hash == copied.stream.map_hash
 
 
-def test_a_cell_that_repeats_the_one_before_is_not_looked_into() -> None:
-    source, fitted = own(), []
+def test_a_cell_that_repeats_the_previous_one_is_not_inspected() -> None:
+    source, fitted = own_stream(), []
 
     def fit(found: Cell) -> Cell:
         fitted.append(found.id)
@@ -591,9 +591,9 @@ def test_a_cell_that_repeats_the_one_before_is_not_looked_into() -> None:
     assert source.report([a, b, c], 0, fit)
     assert not source.report([c, b, msgspec.structs.replace(a, observed_at=1.0)], 1, fit)
     assert source.report([a, msgspec.structs.replace(b, state="failed"), cell("d")], 2, fit)
-    assert shown(source.stream) == {"a": "healthy", "b": "failed", "d": "healthy"}
+    assert cell_states(source.stream) == {"a": "healthy", "b": "failed", "d": "healthy"}
     assert source.report([a, c], 3, fit)
-    assert shown(holder_of(source)) == {"a": "healthy", "c": "healthy"}
+    assert cell_states(holder_of(source)) == {"a": "healthy", "c": "healthy"}
     assert fitted == list("abcbdc")
 
 
@@ -601,14 +601,14 @@ CELLS = [cell(name, state, detail={"x": size * "x"}) for name in "abcd" for stat
 
 
 @given(st.lists(st.one_of(st.lists(st.sampled_from(CELLS), max_size=4), st.tuples(st.integers(0, 3), st.sampled_from(CELLS)))))
-def test_cells_that_stay_in_their_places_are_told_as_copies_are(steps: list[Any]) -> None:
-    kept, copied, cells = own(), own(), []
+def test_cells_that_keep_their_positions_are_reported_like_copies(steps: list[Any]) -> None:
+    kept, copied, cells = own_stream(), own_stream(), []
     holder = holder_of(kept)
     for step in steps:
         cells = step if isinstance(step, list) else [*cells[: step[0]], step[1], *cells[step[0] + 1 :]]
         copies = [msgspec.structs.replace(each, detail={**each.detail}) for each in cells]
         assert kept.report(cells, 0) == copied.report(copies, 0)
-        assert shown(kept.stream) == {each.id: each.state for each in cells if each.state != "absent"}
+        assert cell_states(kept.stream) == {each.id: each.state for each in cells if each.state != "absent"}
         holder.merge(kept.stream.delta(holder.head.content, 0), 0, verify)
         anew = decode_stream(encode_stream(kept.stream), 0)
         assert len({(each.map_hash, each.size) for each in (kept.stream, copied.stream, holder, anew)}) == 1

@@ -1,4 +1,4 @@
-"""The base and its stored form. What a replica makes of it is tested with the replica and with collecting."""
+"""Checkpoints and their encoding. test_replica.py and test_compaction.py test how a replica uses them."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ from store.replica.checkpoint import Checkpoint, decode_checkpoint, encode_check
 from store.replica.clocks import Dot
 
 
-def test_a_base_reads_back(scribe: Any) -> None:
+def test_a_checkpoint_round_trips(scribe: Any) -> None:
     replica = scribe.replica(scribe.founding("n1"))
     for member in (scribe.member("n2", Role.EDITOR), scribe.member("n3", state=MemberState.RETIRED)):
         replica.commit(scribe.registration("n1", member, replica.registers.clock))
@@ -29,7 +29,7 @@ def test_a_base_reads_back(scribe: Any) -> None:
 @example(b"\x91" * 100_000)
 @example(encode_checkpoint(Checkpoint())[:-1])
 @example(encode_checkpoint(Checkpoint()) + b"\x00")
-def test_any_bytes_are_no_base(data: bytes) -> None:
+def test_arbitrary_bytes_are_refused(data: bytes) -> None:
     with pytest.raises(ValueError, match="base"):
         decode_checkpoint(data)
 
@@ -43,7 +43,7 @@ def test_any_bytes_are_no_base(data: bytes) -> None:
         (Checkpoint(clock={bytes(16): 1}, beyond={bytes(16): (Dot(b"", 1),)}), "cover"),
     ],
 )
-def test_a_base_that_contradicts_itself_is_refused(base: Checkpoint, what: str) -> None:
+def test_an_inconsistent_checkpoint_is_refused(base: Checkpoint, what: str) -> None:
     with pytest.raises(ValueError, match=what):
         decode_checkpoint(encode_checkpoint(base))
     with pytest.raises(ValueError, match="version 7"):

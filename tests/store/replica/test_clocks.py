@@ -1,4 +1,4 @@
-"""Dots and version vectors."""
+"""Dots and vector clocks."""
 
 import pytest
 from hypothesis import given
@@ -11,7 +11,7 @@ VECTORS = st.dictionaries(ACTORS, st.integers(1, 5))
 
 
 @given(st.binary(min_size=ACTOR_BYTES, max_size=ACTOR_BYTES), st.integers(1, 2**53))
-def test_a_dot_reads_back(actor: bytes, counter: int) -> None:
+def test_a_dot_round_trips(actor: bytes, counter: int) -> None:
     assert parse_dot(str(Dot(actor, counter))) == Dot(actor, counter)
 
 
@@ -20,7 +20,7 @@ def test_a_dot_reads_back(actor: bytes, counter: int) -> None:
     ["", ":", "00" * 16, "00" * 16 + ":", "00" * 16 + ":0", "00" * 16 + ":-1", "00" * 15 + ":1", "00" * 16 + ":١", "zz" * 16 + ":1",
      "00 " * 10 + "00:1", "00" * 16 + ":" + "9" * 5000],
 )  # fmt: skip
-def test_what_is_no_dot_is_refused(text: str) -> None:
+def test_an_invalid_dot_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r".") as caught:
         parse_dot(text)
     assert len(str(caught.value)) < 200

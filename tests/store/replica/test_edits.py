@@ -1,4 +1,4 @@
-"""Edits and their bytes."""
+"""Edits and their encoding."""
 
 from contextlib import suppress
 from typing import Any
@@ -67,7 +67,7 @@ def test_an_edit_with_any_fields_replaced_is_an_edit_or_an_edit_error(fields: di
 
 
 @given(st.integers(0, 10_000), st.integers(0, 255))
-def test_a_damaged_byte_is_seen_or_harmless(position: int, value: int) -> None:
+def test_a_damaged_byte_is_detected_or_harmless(position: int, value: int) -> None:
     raw = bytearray(sealed(changes={"wwid/3600": {"alias": "x"}, "defaults": None}).raw)
     raw[position % len(raw)] = value
     with suppress(EditError):
@@ -90,7 +90,7 @@ def test_fields_of_a_later_version_survive_byte_for_byte(extra: dict[str, Any]) 
     assert signed.edit == make(reason="why")
 
 
-def test_what_is_not_said_takes_no_room_and_reads_as_before() -> None:
+def test_default_fields_are_omitted_from_the_encoding() -> None:
     assert set(body_of(sealed())) == {"actor", "counter", "context", "lamport", "author", "wall", "changes"}
     spelled_out = raw_of(body_of(sealed()) | {"reason": "", "kind": "change", "covers": {}, "identity": b"", "nonce": b""})
     assert decode_edit(spelled_out).edit == make()
@@ -167,7 +167,7 @@ def test_frozen_changes_are_sorted_copies() -> None:
         ({"author": "n" * 256}, "length"),
     ],
 )
-def test_what_breaks_a_rule_can_neither_be_sealed_nor_read(fields: dict[str, Any], what: str) -> None:
+def test_an_invalid_edit_can_neither_be_sealed_nor_decoded(fields: dict[str, Any], what: str) -> None:
     edit = make(**fields)
     body = encode_body(edit)
     with pytest.raises(EditError, match=what):
@@ -176,7 +176,7 @@ def test_what_breaks_a_rule_can_neither_be_sealed_nor_read(fields: dict[str, Any
         decode_edit(msgpack.packb([body, SIGNATURE]))
 
 
-def test_the_greatest_lamport_number_that_the_context_allows_is_taken() -> None:
+def test_the_greatest_lamport_number_that_the_context_allows_is_accepted() -> None:
     assert decode_edit(sealed(context={B: 4}, lamport=5).raw).edit.lamport == 5
 
 

@@ -1,4 +1,4 @@
-"""The feature level as it is kept."""
+"""The stored feature level and the edit kinds that each level supports."""
 
 import pytest
 from hypothesis import given
@@ -20,33 +20,33 @@ from store.replica.feature_level import (
 
 
 @given(st.integers(1, 999_999))
-def test_what_is_written_is_read(level: int) -> None:
+def test_a_level_round_trips(level: int) -> None:
     assert read_level(level_value(level)) == level
 
 
 @given(st.none() | st.dictionaries(st.sampled_from(["level", "x"]), st.text(max_size=10)))
-def test_without_a_level_that_makes_sense_it_is_the_first(value: dict[str, str] | None) -> None:
+def test_a_missing_or_invalid_level_is_the_first_level(value: dict[str, str] | None) -> None:
     assert read_level(value) >= FIRST_LEVEL
     if value is None or not value.get("level", "").isdigit():
         assert read_level(value) == FIRST_LEVEL
 
 
 @given(st.dictionaries(st.sampled_from(["n1", "n2", "n3"]), st.none() | st.integers(1, 5)), st.integers(1, 5))
-def test_those_who_do_not_speak_it_are_named(spoken: dict[str, int | None], level: int) -> None:
+def test_nodes_that_do_not_support_a_level_are_listed(spoken: dict[str, int | None], level: int) -> None:
     missing = members_below_level(level, spoken)
     assert list(missing) == sorted(missing)
     for name, highest in spoken.items():
         assert (name in missing) is (highest is None or highest < level)
 
 
-def test_this_version_speaks_what_it_writes_and_admins_write_it() -> None:
+def test_this_version_supports_the_level_it_writes_and_only_admins_write_it() -> None:
     assert MAX_LEVEL >= FIRST_LEVEL
     assert [role for role in Role if may_author(role, [LEVEL_KEY])] == [Role.ADMIN]
 
 
 @st.composite
 def versions(draw: st.DrawFn) -> tuple[int, dict[str, int]]:
-    """A history of kinds, each with the level that brought it, and what a version knows of it: all up to the level that it speaks."""
+    """Draw the level that a version supports, and the level that introduced each edit kind."""
     brought = {CHANGE: FIRST_LEVEL, **draw(st.dictionaries(st.sampled_from(["merge", "split", "move"]), st.integers(FIRST_LEVEL, 5)))}
     speaks = draw(st.integers(FIRST_LEVEL, 6))
     return speaks, brought
@@ -55,10 +55,12 @@ def versions(draw: st.DrawFn) -> tuple[int, dict[str, int]]:
 @given(
     versions(), st.integers(FIRST_LEVEL, 6), st.integers(FIRST_LEVEL, 6), st.sampled_from([CHANGE, "merge", "split", "move", "nonsense"])
 )
-def test_all_versions_that_can_tell_judge_a_kind_alike(found: tuple[int, dict[str, int]], other: int, written_at: int, kind: str) -> None:
+def test_all_versions_that_can_decide_classify_a_kind_identically(
+    found: tuple[int, dict[str, int]], other: int, written_at: int, kind: str
+) -> None:
     one, brought = found
 
-    def judged(speaks: int) -> KindSupport:
+    def classify(speaks: int) -> KindSupport:
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr("store.replica.feature_level.MAX_LEVEL", speaks)
             patch.setattr("store.replica.feature_level.KIND_LEVELS", {name: level for name, level in brought.items() if level <= speaks})
@@ -67,11 +69,11 @@ def test_all_versions_that_can_tell_judge_a_kind_alike(found: tuple[int, dict[st
     there = kind in brought and brought[kind] <= written_at
     for speaks in (one, other):
         if speaks >= written_at:
-            assert judged(speaks) is (KindSupport.KNOWN if there else KindSupport.IMPOSSIBLE)
+            assert classify(speaks) is (KindSupport.KNOWN if there else KindSupport.IMPOSSIBLE)
         elif kind in brought and brought[kind] <= speaks:
-            assert judged(speaks) is KindSupport.KNOWN
+            assert classify(speaks) is KindSupport.KNOWN
         else:
-            assert judged(speaks) is KindSupport.LATER
+            assert classify(speaks) is KindSupport.LATER
 
 
 def test_this_version_knows_nothing_beyond_its_own_level() -> None:

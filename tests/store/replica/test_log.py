@@ -1,4 +1,4 @@
-"""The log of kept edits."""
+"""The in-memory edit log."""
 
 from typing import Any
 
@@ -12,7 +12,7 @@ from store.replica.log import EditLog
 
 
 def filled(scribe: Any, count: int) -> tuple[EditLog, list[SignedEdit]]:
-    """A log with edits of three authors in turn."""
+    """Return a log with edits by three alternating authors, and those edits."""
     log, edits, clock = EditLog(), [], dict[bytes, int]()
     for n in range(count):
         name = f"n{n % 3}"
@@ -24,7 +24,7 @@ def filled(scribe: Any, count: int) -> tuple[EditLog, list[SignedEdit]]:
 
 
 @given(st.sets(st.integers(0, 19)), st.integers(0, 8), st.integers(0, 8))
-def test_what_is_taken_out_is_gone_and_the_rest_is_as_before(scribe: Any, gone: set[int], first: int, second: int) -> None:
+def test_removing_edits_leaves_the_others_unchanged(scribe: Any, gone: set[int], first: int, second: int) -> None:
     log, edits = filled(scribe, 20)
     copy = log.copy()
     log.remove({edits[n].dot for n in gone} | {Dot(bytes(16), 1)})
@@ -48,7 +48,7 @@ def test_what_is_taken_out_is_gone_and_the_rest_is_as_before(scribe: Any, gone: 
     assert list(log.edits())[-1] == more
 
 
-def test_an_edit_comes_after_its_authors_others(scribe: Any) -> None:
+def test_edits_of_one_author_must_be_appended_in_order(scribe: Any) -> None:
     log, edits = filled(scribe, 6)
     for edit in edits:
         with pytest.raises(ValueError, match="follow"):

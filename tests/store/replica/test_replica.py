@@ -1,4 +1,4 @@
-"""The replica: who may author, what is void, and what a peer lacks."""
+"""The replica: admission of edits, void edits, deltas for peers and checkpoints."""
 
 import time
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ from store.replica.snapshot_merge import merge_snapshot
 
 
 def feed(replica: Replica, edits: Sequence[SignedEdit]) -> None:
-    """Commit all in the given order, each as soon as it is admitted."""
+    """Commit the edits in the given order, each as soon as it can be admitted."""
     left = list(edits)
     while left:
         ready = [s for s in left if replica.admit(s) is Admission.READY]
@@ -31,7 +31,7 @@ def feed(replica: Replica, edits: Sequence[SignedEdit]) -> None:
 
 
 def cluster(scribe: Any) -> tuple[list[SignedEdit], dict[bytes, int]]:
-    """A founder `n1`, an editor `n2`, an observer `n3`, an admin `n4`, all let in by `n1`; and the clock after that."""
+    """Return the log and clock of a cluster in which founder n1 admitted editor n2, observer n3 and admin n4."""
     log, clock = [scribe.founding("n1")], {scribe.actor("n1"): 1}
     for name, role in (("n2", Role.EDITOR), ("n3", Role.OBSERVER), ("n4", Role.ADMIN)):
         log.append(scribe.registration("n1", scribe.member(name, role), clock))
@@ -50,7 +50,7 @@ def test_the_founder_introduces_itself(scribe: Any) -> None:
     assert replica.log_bytes == len(founding.raw)
 
 
-def test_who_is_believed_gone_stays_gone_however_the_state_comes_about(scribe: Any) -> None:
+def test_a_removed_member_stays_removed_however_the_state_is_built(scribe: Any) -> None:
     log, _ = cluster(scribe)
     replica = scribe.replica(*log)
     replica.note_proven_removal(scribe.actor("n2"), RemovalRecord(MemberState.RETIRED, Dot(scribe.actor("n1"), 9)))
@@ -77,7 +77,7 @@ def test_a_founding_edit_needs_its_own_signature(scribe: Any) -> None:
     assert scribe.replica().admit(scribe.edit("n1", changes, signer="n2")) is Admission.REFUSED
 
 
-def test_an_edit_waits_for_its_context_then_for_nothing(scribe: Any) -> None:
+def test_an_edit_waits_only_for_its_causal_context(scribe: Any) -> None:
     log, clock = cluster(scribe)
     first = scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
     second = scribe.edit("n2", {"defaults": {"x": "2"}}, clock | {scribe.actor("n2"): 1})
@@ -118,7 +118,7 @@ def test_a_changed_body_breaks_the_signature(scribe: Any) -> None:
     assert scribe.replica(*log).admit(bad) is Admission.REFUSED
 
 
-def test_void_edits_move_the_clock_alone(scribe: Any) -> None:
+def test_void_edits_only_advance_the_clock(scribe: Any) -> None:
     log, clock = cluster(scribe)
     replica = scribe.replica(*log)
     before = replica.registers.state_hash
@@ -148,7 +148,7 @@ def test_an_observers_edits_are_refused(scribe: Any) -> None:
     )  # it may have been let in as something else
 
 
-def test_an_author_that_goes_on_beyond_its_rights_is_cut_off(scribe: Any) -> None:
+def test_an_author_that_keeps_exceeding_its_role_is_cut_off(scribe: Any) -> None:
     log, _ = cluster(scribe)
     replica = scribe.replica(*log)
     n2 = scribe.actor("n2")
@@ -212,7 +212,7 @@ def test_a_batch_reads_only_the_names_that_it_touches_and_once(scribe: Any, monk
 
 @given(st.randoms(use_true_random=False), st.booleans())
 def test_every_order_voids_the_same_edits(scribe: Any, random: Any, swap: bool) -> None:
-    """Two admins let one actor in at the same time with different roles, and a third is demoted: all nodes must still agree."""
+    """Two admins concurrently admit one actor with different roles, and a third is demoted. All nodes must still agree."""
     log, clock = cluster(scribe)
     n1, n2, n4, x = (scribe.actor(name) for name in ("n1", "n2", "n4", "x"))
     roles = (Role.ADMIN, Role.EDITOR) if swap else (Role.EDITOR, Role.ADMIN)
@@ -248,11 +248,11 @@ def test_retired_is_final_even_for_a_later_edit(scribe: Any) -> None:
     replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, MemberState.RETIRED), clock))
     replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR), clock | {n1: 5}))
     assert replica.registry.by_name["n2"].state is MemberState.RETIRED
-    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 anew"), clock | {n1: 6}))
+    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 again"), clock | {n1: 6}))
     assert replica.registry.by_name["n2"].active
 
 
-def test_edits_of_a_retired_author_are_taken_when_relayed(scribe: Any) -> None:
+def test_relayed_edits_of_a_retired_author_are_accepted(scribe: Any) -> None:
     log, clock = cluster(scribe)
     replica = scribe.replica(*log)
     replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, MemberState.RETIRED), clock))
@@ -261,7 +261,7 @@ def test_edits_of_a_retired_author_are_taken_when_relayed(scribe: Any) -> None:
     assert replica.commit(late) == {"defaults"}
 
 
-def test_a_name_that_two_sponsors_gave_is_contested_alike_everywhere(scribe: Any) -> None:
+def test_a_name_that_two_sponsors_assigned_is_contested_on_every_node(scribe: Any) -> None:
     log, clock = cluster(scribe)
     n1 = scribe.actor("n1")
     one = scribe.registration("n1", scribe.member("n7", actor="one"), clock)
@@ -307,7 +307,7 @@ def test_since_makes_progress_under_every_budget(scribe: Any, budget: int) -> No
     assert source.edits_since(replica.registers.clock, budget) == ([], False)
 
 
-def test_since_leaves_out_what_the_asker_holds(scribe: Any) -> None:
+def test_since_omits_edits_that_the_peer_already_has(scribe: Any) -> None:
     source, log = history(scribe, 9)
     held = [log[5].dot, log[9].dot]
     raws, more = source.edits_since({}, 10**9, exclude=held)
@@ -322,7 +322,7 @@ def test_since_of_a_vector_that_is_ahead_is_empty(scribe: Any) -> None:
 
 
 def test_since_at_every_budget(scribe: Any) -> None:
-    """From one byte up: within the budget unless one edit alone is larger, the longest such beginning, and the truth about the rest."""
+    """The result is the longest prefix within the budget, or one oversized edit, and it reports whether more edits remain."""
     source, log = history(scribe, 12)
     for start in (0, 5, len(log) - 1):
         vector = scribe.replica(*log[:start]).registers.clock
@@ -336,8 +336,8 @@ def test_since_at_every_budget(scribe: Any) -> None:
             assert not more or taken + sizes[len(raws)] > budget
 
 
-def test_since_costs_what_it_gives(scribe: Any) -> None:
-    """A look at each actor for who is up to date, whatever the length of the log."""
+def test_the_cost_of_since_is_proportional_to_its_result(scribe: Any) -> None:
+    """An up-to-date peer costs one lookup per actor, regardless of the length of the log."""
     source, _ = history(scribe, 3000)
     clock = dict(source.registers.clock)
     began = time.process_time()
@@ -361,31 +361,31 @@ def test_the_log_gives_the_bytes_back(scribe: Any) -> None:
     assert source.signed(missing) is None
 
 
-def test_a_log_with_a_hole_is_no_log(scribe: Any) -> None:
+def test_a_log_with_a_gap_is_refused(scribe: Any) -> None:
     _, log = history(scribe, 5)
     with pytest.raises(ValueError, match="before what it depends on"):
         scribe.replica(*log[:3], *log[4:])
 
 
-def test_known_kinds_are_the_ones_that_fold(scribe: Any) -> None:
+def test_known_kinds_are_the_ones_that_are_applied(scribe: Any) -> None:
     log, clock = cluster(scribe)
     replica = scribe.replica(*log)
     for kind, void in ((CHANGE, False), (RESOLVE, False), (LATE, False), ("later", True)):
         assert replica.is_void(scribe.edit("n1", {"defaults": {"x": "1"}}, clock, kind=kind)) is void
 
 
-# -- the base ---------------------------------------------------------------------------------------------------------------
+# -- checkpoints -------------------------------------------------------------------------------------------------------
 
 
-def collected(replica: Replica) -> Replica:
-    collection = replica.plan_compaction(replica.registers.clock)
-    assert collection is not None
-    replica.apply_compaction(collection)
+def compacted(replica: Replica) -> Replica:
+    compaction = replica.plan_compaction(replica.registers.clock)
+    assert compaction is not None
+    replica.apply_compaction(compaction)
     return replica
 
 
-def deleting(scribe: Any) -> tuple[Replica, SignedEdit]:
-    """A replica in which a section was made and deleted; and the deletion."""
+def replica_with_deletion(scribe: Any) -> tuple[Replica, SignedEdit]:
+    """Return a replica in which a section was created and deleted, and the deletion."""
     replica, _ = history(scribe, 3)
     for value in ({"alias": "a"}, {"alias": "b"}, None):
         replica.commit(scribe.edit("n1", {"wwid/x": value}, replica.registers.clock, lamport=replica.registers.lamport + 1))
@@ -394,14 +394,14 @@ def deleting(scribe: Any) -> tuple[Replica, SignedEdit]:
     return replica, deletion
 
 
-def test_a_deletion_that_everybody_has_is_forgotten(scribe: Any) -> None:
-    replica, deletion = deleting(scribe)
+def test_a_stable_deletion_is_compacted(scribe: Any) -> None:
+    replica, deletion = replica_with_deletion(scribe)
     before, size = replica.registers.state_hash, replica.log_bytes
-    collection = replica.plan_compaction(replica.registers.clock)
-    assert collection is not None
-    assert len(collection.removed) == 3 and deletion.dot in collection.removed
-    replica.apply_compaction(collection)
-    assert (len(list(replica.edits())), replica.log_bytes) == (len(replica), size - collection.bytes)
+    compaction = replica.plan_compaction(replica.registers.clock)
+    assert compaction is not None
+    assert len(compaction.removed) == 3 and deletion.dot in compaction.removed
+    replica.apply_compaction(compaction)
+    assert (len(list(replica.edits())), replica.log_bytes) == (len(replica), size - compaction.bytes)
     assert replica.registers.state_hash == before
     assert replica.registers.siblings("wwid/x") == ()
     assert replica.has(deletion.dot) and replica.raw(deletion.dot) is None
@@ -409,29 +409,29 @@ def test_a_deletion_that_everybody_has_is_forgotten(scribe: Any) -> None:
     assert replica.plan_compaction(replica.registers.clock) is None
 
 
-def test_what_somebody_lacks_stays(scribe: Any) -> None:
-    replica, deletion = deleting(scribe)
+def test_unstable_edits_are_not_compacted(scribe: Any) -> None:
+    replica, deletion = replica_with_deletion(scribe)
     n1 = scribe.actor("n1")
     stable = replica.registers.clock | {n1: deletion.dot.counter - 1}
-    collection = replica.plan_compaction(stable)
-    assert collection is not None
-    assert [dot.counter for dot in collection.removed] == [deletion.dot.counter - 2]  # the last value before it stays as long as it does
-    replica.apply_compaction(collection)
+    compaction = replica.plan_compaction(stable)
+    assert compaction is not None
+    assert [dot.counter for dot in compaction.removed] == [deletion.dot.counter - 2]  # the last value before it stays as long as it does
+    replica.apply_compaction(compaction)
     assert replica.stable_clock == stable
     assert not replica.needs_snapshot(stable) and replica.needs_snapshot({}) and not replica.needs_snapshot(replica.registers.clock)
     assert replica.edits_since(stable, 1000) == ([deletion.raw], False)
     assert replica.edits_since({}, 10**9) == ([], False)
 
 
-def test_what_is_said_to_be_stable_beyond_what_is_here_counts_for_nothing(scribe: Any) -> None:
-    replica, _ = deleting(scribe)
-    collection = replica.plan_compaction({actor: counter + 100 for actor, counter in replica.registers.clock.items()} | {bytes(16): 5})
-    assert collection is not None
-    assert collection.checkpoint.floor == collection.checkpoint.clock == replica.registers.clock
+def test_a_stable_clock_beyond_the_own_clock_is_capped(scribe: Any) -> None:
+    replica, _ = replica_with_deletion(scribe)
+    compaction = replica.plan_compaction({actor: counter + 100 for actor, counter in replica.registers.clock.items()} | {bytes(16): 5})
+    assert compaction is not None
+    assert compaction.checkpoint.floor == compaction.checkpoint.clock == replica.registers.clock
 
 
-def test_nothing_is_collected_while_an_edit_is_not_understood(scribe: Any) -> None:
-    replica, _ = deleting(scribe)
+def test_nothing_is_compacted_while_an_edit_has_an_unknown_kind(scribe: Any) -> None:
+    replica, _ = replica_with_deletion(scribe)
     replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
     replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock, kind="later"))
     assert replica.unknown_kinds == 1
@@ -440,8 +440,11 @@ def test_nothing_is_collected_while_an_edit_is_not_understood(scribe: Any) -> No
         replica.with_restored_deletions({})
 
 
-def strange(scribe: Any) -> tuple[list[SignedEdit], SignedEdit, SignedEdit, list[SignedEdit]]:
-    """A log of members; an edit of an unknown kind by the editor; two raises of the level that have not seen it; one that has seen all."""
+def unknown_kind_edits(scribe: Any) -> tuple[list[SignedEdit], SignedEdit, SignedEdit, list[SignedEdit]]:
+    """Return a membership log, an edit of an unknown kind, another that has seen everything, and two level raises.
+
+    The level raises are concurrent with the first unknown edit.
+    """
     log, clock = cluster(scribe)
     impossible = scribe.edit("n2", {"defaults": {"x": "?"}}, clock, kind="later")
     raises = []
@@ -453,8 +456,8 @@ def strange(scribe: Any) -> tuple[list[SignedEdit], SignedEdit, SignedEdit, list
 
 
 @pytest.mark.parametrize("first", [True, False])
-def test_an_unknown_kind_is_judged_by_the_level_in_its_own_past(scribe: Any, first: bool) -> None:
-    log, impossible, later, raises = strange(scribe)
+def test_an_unknown_kind_is_classified_by_the_level_in_its_causal_past(scribe: Any, first: bool) -> None:
+    log, impossible, later, raises = unknown_kind_edits(scribe)
     replica = scribe.replica(*log)
     feed(replica, [impossible, *raises] if first else [*raises, impossible])
     assert replica.kind_support(impossible) is KindSupport.IMPOSSIBLE and replica.is_void(impossible)
@@ -465,12 +468,12 @@ def test_an_unknown_kind_is_judged_by_the_level_in_its_own_past(scribe: Any, fir
     assert replica.copy().kind_support(later) is KindSupport.LATER
 
 
-def test_which_levels_there_were_outlives_a_collection_and_a_snapshot(scribe: Any) -> None:
-    log, impossible, later, raises = strange(scribe)
+def test_the_level_history_survives_compaction_and_a_snapshot(scribe: Any) -> None:
+    log, impossible, later, raises = unknown_kind_edits(scribe)
     replica = scribe.replica(*log, *raises, impossible)
     replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 3)}, replica.registers.clock))
     replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(FIRST_LEVEL)}, replica.registers.clock))
-    collected(replica)
+    compacted(replica)
     assert replica.raw(impossible.dot) is None and replica.void_count == 0
     snapshot = read_snapshot(make_snapshot(replica), "c1", scribe.verify, {})
     for again in (
@@ -484,8 +487,8 @@ def test_which_levels_there_were_outlives_a_collection_and_a_snapshot(scribe: An
         assert again.kind_support(later) is KindSupport.LATER and again.kind_support(impossible) is KindSupport.IMPOSSIBLE
 
 
-def test_a_raised_level_is_told_with_the_keys_whose_winner_it_changes(scribe: Any) -> None:
-    replica, deletion = deleting(scribe)
+def test_raising_the_level_reports_the_keys_whose_winner_changes(scribe: Any) -> None:
+    replica, deletion = replica_with_deletion(scribe)
     past = dict(replica.registers.clock) | {deletion.dot.actor: deletion.dot.counter - 1}
     replica.commit(scribe.edit("n4", {"wwid/x": {"alias": "c"}}, past, lamport=1))
     assert replica.registers.in_conflict("wwid/x") and replica.registers.value("wwid/x") is None
@@ -497,7 +500,7 @@ def test_a_raised_level_is_told_with_the_keys_whose_winner_it_changes(scribe: An
         assert one.level_at(past) == FIRST_LEVEL and one.level_at(one.registers.clock) == one.registers.level == VALUE_BEATS_DELETION_LEVEL
 
 
-def test_only_who_may_raise_the_level_raises_it(scribe: Any) -> None:
+def test_only_an_authorized_member_can_raise_the_level(scribe: Any) -> None:
     log, _ = cluster(scribe)
     replica = scribe.replica(*log)
     for kind in (CHANGE, "later"):
@@ -508,7 +511,7 @@ def test_only_who_may_raise_the_level_raises_it(scribe: Any) -> None:
 
 
 def test_impossible_edits_in_a_snapshot_are_void(scribe: Any) -> None:
-    log, impossible, _, _ = strange(scribe)
+    log, impossible, _, _ = unknown_kind_edits(scribe)
     replica = scribe.replica(*log, impossible)
     snapshot = read_snapshot(make_snapshot(replica), "c1", scribe.verify, {})
     assert snapshot.checkpoint == replica.current_checkpoint() and snapshot.checkpoint.voids == (impossible.dot,)
@@ -517,19 +520,19 @@ def test_impossible_edits_in_a_snapshot_are_void(scribe: Any) -> None:
 
 
 def test_a_plan_for_another_state_is_not_carried_out(scribe: Any) -> None:
-    replica, _ = deleting(scribe)
-    collection = replica.plan_compaction(replica.registers.clock)
-    assert collection is not None
+    replica, _ = replica_with_deletion(scribe)
+    compaction = replica.plan_compaction(replica.registers.clock)
+    assert compaction is not None
     replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     with pytest.raises(ValueError, match="another state"):
-        replica.apply_compaction(collection)
+        replica.apply_compaction(compaction)
 
 
-def test_an_author_is_known_by_a_base_as_by_its_admission(scribe: Any) -> None:
-    replica, _ = deleting(scribe)
+def test_a_checkpoint_authorizes_an_author_as_its_admission_does(scribe: Any) -> None:
+    replica, _ = replica_with_deletion(scribe)
     forbidden = scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock)
     replica.commit(forbidden)
-    collected(replica)
+    compacted(replica)
     assert replica.raw(forbidden.dot) is None
     again = Replica("c1", scribe.verify, replica.edits(), replica.checkpoint)
     for one in (replica, again):
@@ -539,13 +542,13 @@ def test_an_author_is_known_by_a_base_as_by_its_admission(scribe: Any) -> None:
         assert one._authors.unauthorized == {scribe.actor("n2"): (forbidden.dot,)}
 
 
-def test_a_base_and_a_log_that_do_not_fit_are_refused(scribe: Any) -> None:
-    replica, _ = deleting(scribe)
+def test_a_mismatched_checkpoint_and_log_are_refused(scribe: Any) -> None:
+    replica, _ = replica_with_deletion(scribe)
     stable = dict(replica.registers.clock)
     replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
-    collection = replica.plan_compaction(stable)
-    assert collection is not None
-    replica.apply_compaction(collection)
+    compaction = replica.plan_compaction(stable)
+    assert compaction is not None
+    replica.apply_compaction(compaction)
     log, base = list(replica.edits()), replica.checkpoint
     assert base is not None
     assert Replica("c1", scribe.verify, log, base).registers.state_hash == replica.registers.state_hash
@@ -564,13 +567,13 @@ def test_a_base_and_a_log_that_do_not_fit_are_refused(scribe: Any) -> None:
     assert len(Replica("c1", scribe.verify, (), Checkpoint())) == 0
 
 
-def test_a_collected_deletion_can_be_taken_back(scribe: Any) -> None:
-    replica, deletion = deleting(scribe)
+def test_a_compacted_deletion_can_be_restored(scribe: Any) -> None:
+    replica, deletion = replica_with_deletion(scribe)
     replica.commit(scribe.edit("n1", {"defaults": {"x": "1"}}, replica.registers.clock))
     never = replica.copy()
     past = dict(replica.registers.clock) | {deletion.dot.actor: deletion.dot.counter - 1}
     unseen = scribe.edit("n4", {"wwid/x": {"alias": "c"}}, past)
-    collected(replica)
+    compacted(replica)
     for one in (replica, never):
         one.commit(unseen)
     assert replica.registers.state_hash != never.registers.state_hash
@@ -590,17 +593,17 @@ def test_a_collected_deletion_can_be_taken_back(scribe: Any) -> None:
     assert back.plan_compaction(back.registers.clock) is None, "it does not stand alone"
 
 
-def test_a_deletion_that_was_replaced_since_stays_away(scribe: Any) -> None:
-    replica, deletion = deleting(scribe)
-    collected(replica)
+def test_a_deletion_that_was_replaced_is_not_restored(scribe: Any) -> None:
+    replica, deletion = replica_with_deletion(scribe)
+    compacted(replica)
     replica.commit(scribe.edit("n1", {"wwid/x": {"alias": "anew"}}, replica.registers.clock))
     assert replica.with_restored_deletions({"wwid/x": deletion}).registers.state_hash == replica.registers.state_hash
 
 
-def test_only_a_known_deletion_is_taken_back(scribe: Any) -> None:
-    replica, deletion = deleting(scribe)
+def test_only_a_known_deletion_is_restored(scribe: Any) -> None:
+    replica, deletion = replica_with_deletion(scribe)
     past = scribe.replica(*list(replica.edits())[:-1]).registers.clock
-    collected(replica)
+    compacted(replica)
     ahead = scribe.edit("n1", {"wwid/x": None}, replica.registers.clock)
     forged = scribe.edit("n1", {"wwid/y": None}, past, signer="n2")
     void = scribe.edit("n2", {CLUSTER_KEY: None}, past)
@@ -609,11 +612,11 @@ def test_only_a_known_deletion_is_taken_back(scribe: Any) -> None:
             replica.with_restored_deletions({key: wrong})
 
 
-def test_a_copy_goes_its_own_way(scribe: Any) -> None:
-    replica, _ = deleting(scribe)
+def test_a_copy_is_independent(scribe: Any) -> None:
+    replica, _ = replica_with_deletion(scribe)
     copy = replica.copy()
     before = list(replica.raw_edits())
-    collected(copy)
+    compacted(copy)
     copy.commit(scribe.registration("n1", scribe.member("n9"), copy.registers.clock))
     assert list(replica.raw_edits()) == before
     assert "n9" not in replica.registry.by_name and not replica.was_admitted(scribe.actor("n9"))
@@ -622,7 +625,7 @@ def test_a_copy_goes_its_own_way(scribe: Any) -> None:
 
 
 def large(scribe: Any, edits: int, keys: int, members: int = 1) -> list[SignedEdit]:
-    """A long history of one author; signed once each."""
+    """Return a long history by one author."""
     log = [scribe.founding("n1")]
     n1 = scribe.actor("n1")
     for n in range(1, members):
@@ -633,17 +636,17 @@ def large(scribe: Any, edits: int, keys: int, members: int = 1) -> list[SignedEd
 
 
 @pytest.mark.slow
-def test_it_is_quick_at_its_limits(scribe: Any) -> None:
-    """Loose bounds on purpose: they catch what grows with the square of something."""
+def test_the_replica_is_fast_at_its_limits(scribe: Any) -> None:
+    """The bounds are loose on purpose: they only catch quadratic behaviour."""
     log = large(scribe, 100_000, 4_096)
     replica = scribe.replica(*log)
     began = time.process_time()
-    collection = replica.plan_compaction(replica.registers.clock)
+    compaction = replica.plan_compaction(replica.registers.clock)
     planned = time.process_time() - began
-    assert collection is not None
-    assert len(collection.removed) == 100_000 - 4_096
+    assert compaction is not None
+    assert len(compaction.removed) == 100_000 - 4_096
     began = time.process_time()
-    replica.apply_compaction(collection)
+    replica.apply_compaction(compaction)
     assert planned < 1
     assert time.process_time() - began < 1
     assert len(replica) == 4_097

@@ -1,4 +1,4 @@
-"""Snapshots: what comes out is what went in, and nothing that was tampered with comes out at all."""
+"""Replica snapshots: round trips and rejection of tampered data."""
 
 from collections.abc import Callable
 from typing import Any
@@ -20,8 +20,8 @@ from store.replica.snapshot import ReplicaSnapshot, SnapshotError, make_snapshot
 Tamper = Callable[[dict[str, Any]], None]
 
 
-def grown(scribe: Any) -> Replica:
-    """Some members, one of them gone, and a configuration with a conflict, a deletion and void edits; partly collected."""
+def sample_replica(scribe: Any) -> Replica:
+    """Return a partly compacted replica with active and removed members, a conflict, a deletion and void edits."""
     replica: Replica = scribe.replica(scribe.founding("n1"))
 
     def write(author: str, changes: dict[str, Any], **more: Any) -> SignedEdit:
@@ -42,15 +42,15 @@ def grown(scribe: Any) -> Replica:
     two = scribe.edit("n2", {"overrides": {"text": "two"}}, stable, lamport=replica.registers.lamport + 1, life="a")
     replica.commit(one, two)
     write("n2", {"wwid/9": {"alias": "late"}}, kind=LATE, covers={"wwid/9": []}, life="a")
-    collection = replica.plan_compaction(stable)
-    assert collection is not None and collection.removed
-    replica.apply_compaction(collection)
+    compaction = replica.plan_compaction(stable)
+    assert compaction is not None and compaction.removed
+    replica.apply_compaction(compaction)
     write("n2", {CLUSTER_KEY: None})
     write("n4", {"defaults": {"x": "last"}})
     return replica
 
 
-def known(replica: Replica) -> dict[bytes, bytes]:
+def trusted_keys(replica: Replica) -> dict[bytes, bytes]:
     return {actor: found[0].signing_key for actor, found in replica.authors.items()}
 
 
@@ -63,41 +63,42 @@ def rebuilt(scribe: Any, snapshot: ReplicaSnapshot) -> Replica:
 
 
 def same_state(left: Replica, right: Replica) -> bool:
-    def picture(replica: Replica) -> Any:
-        fold, authors = replica.registers, replica._authors
+    def observable_state(replica: Replica) -> Any:
+        registers, authors = replica.registers, replica._authors
         return (
-            fold.clock, fold.lamport, fold.state_hash, {key: fold.siblings(key) for key in fold}, fold.conflicts, replica.stable_clock,
+            registers.clock, registers.lamport, registers.state_hash, {key: registers.siblings(key) for key in registers},
+            registers.conflicts, replica.stable_clock,
             list(replica.raw_edits()), replica.authors, authors.removals, authors.unauthorized, replica.void_count,
         replica.registry.by_name,
             replica.unknown_kinds,
         )  # fmt: skip
 
-    return bool(picture(left) == picture(right))
+    return bool(observable_state(left) == observable_state(right))
 
 
-def test_what_comes_out_is_what_went_in(scribe: Any) -> None:
-    replica = grown(scribe)
-    snapshot = read(scribe, make_snapshot(replica), known(replica))
+def test_a_snapshot_round_trips(scribe: Any) -> None:
+    replica = sample_replica(scribe)
+    snapshot = read(scribe, make_snapshot(replica), trusted_keys(replica))
     assert same_state(rebuilt(scribe, snapshot), replica)
     assert snapshot.checkpoint.clock == replica.registers.clock
     assert make_snapshot(rebuilt(scribe, snapshot)) == make_snapshot(replica)
 
 
-def test_a_snapshot_of_something_that_never_collected(scribe: Any) -> None:
+def test_a_snapshot_of_an_uncompacted_replica_round_trips(scribe: Any) -> None:
     replica = scribe.replica(scribe.founding("n1"))
     assert same_state(rebuilt(scribe, read(scribe, make_snapshot(replica))), replica)
 
 
 @pytest.mark.parametrize("collected", [True, False])
-def test_edits_of_an_unknown_kind_are_not_folded_into_the_base(scribe: Any, collected: bool) -> None:
-    """A receiver of a later version has to fold them itself."""
-    replica = grown(scribe) if collected else scribe.replica(scribe.founding("n1"))
+def test_edits_of_an_unknown_kind_are_not_applied_to_the_checkpoint(scribe: Any, collected: bool) -> None:
+    """A receiver that runs a later version must apply them itself."""
+    replica = sample_replica(scribe) if collected else scribe.replica(scribe.founding("n1"))
     base = replica.checkpoint
     replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
     replica.commit(scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
     replica.commit(scribe.edit("n1", {"wwid/1": {"x": "!"}}, replica.registers.clock))
     assert replica.unknown_kinds == 1
-    snapshot = read(scribe, make_snapshot(replica), known(replica))
+    snapshot = read(scribe, make_snapshot(replica), trusted_keys(replica))
     assert snapshot.checkpoint == (base or Checkpoint())
     assert same_state(rebuilt(scribe, snapshot), replica)
 
@@ -121,7 +122,7 @@ def refused(scribe: Any, replica: Replica, tamper: Tamper, trusted: dict[bytes, 
     assert packed(whole) == make_snapshot(replica)
     tamper(whole)
     with pytest.raises(SnapshotError) as caught:
-        read(scribe, packed(whole), known(replica) if trusted is None else trusted)
+        read(scribe, packed(whole), trusted_keys(replica) if trusted is None else trusted)
     assert "\n" not in str(caught.value)
     return str(caught.value)
 
@@ -140,36 +141,36 @@ def forge(
     whole["log"][place] = msgpack.packb([body, sign(body) if sign else signature])
 
 
-def live_place(whole: dict[str, Any], key: str) -> int:
+def live_edit_index(whole: dict[str, Any], key: str) -> int:
     dot = tuple(whole["base"]["siblings"][key][0])
     return next(n for n, raw in enumerate(whole["log"]) if decode_edit(raw).dot == dot)
 
 
 def test_a_forged_value_is_refused(scribe: Any) -> None:
     def tamper(whole: dict[str, Any]) -> None:
-        forge(whole, live_place(whole, "defaults"), lambda e: e["changes"]["defaults"].update(x="forged"))
+        forge(whole, live_edit_index(whole, "defaults"), lambda e: e["changes"]["defaults"].update(x="forged"))
 
-    assert "signature" in refused(scribe, grown(scribe), tamper)
+    assert "signature" in refused(scribe, sample_replica(scribe), tamper)
 
 
 def test_an_edit_signed_by_another_is_refused(scribe: Any) -> None:
     def tamper(whole: dict[str, Any]) -> None:
-        forge(whole, live_place(whole, "defaults"), lambda e: None, lambda body: bytes(scribe.sign("n2", body)))
+        forge(whole, live_edit_index(whole, "defaults"), lambda e: None, lambda body: bytes(scribe.sign("n2", body)))
 
-    assert "signature" in refused(scribe, grown(scribe), tamper)
+    assert "signature" in refused(scribe, sample_replica(scribe), tamper)
 
 
 def test_a_changed_author_is_refused(scribe: Any) -> None:
     def tamper(whole: dict[str, Any]) -> None:
-        place = live_place(whole, "overrides")
+        place = live_edit_index(whole, "overrides")
         forge(whole, place, lambda e: e.update(author="n4"))
 
-    assert "signature" in refused(scribe, grown(scribe), tamper)
+    assert "signature" in refused(scribe, sample_replica(scribe), tamper)
 
 
 def test_an_invented_admin_is_refused(scribe: Any) -> None:
-    """Its admission is signed by nobody who may admit."""
-    replica = grown(scribe)
+    """No authorized member signed its admission."""
+    replica = sample_replica(scribe)
     registration = scribe.registration("n2", scribe.member("mallory"), replica.registers.clock)
 
     def tamper(whole: dict[str, Any]) -> None:
@@ -188,12 +189,12 @@ def test_a_raised_role_is_refused(scribe: Any) -> None:
     def tamper(whole: dict[str, Any]) -> None:
         whole["base"]["authors"][scribe.actor("n2")][0][2] = "admin"
 
-    assert "authors" in refused(scribe, grown(scribe), tamper)
+    assert "authors" in refused(scribe, sample_replica(scribe), tamper)
 
 
 @pytest.mark.parametrize("name", ["n1", "n2", "n5"])
 def test_an_author_without_admission_is_refused(scribe: Any, name: str) -> None:
-    replica = grown(scribe)
+    replica = sample_replica(scribe)
 
     def tamper(whole: dict[str, Any]) -> None:
         by = tuple(whole["base"]["authors"][scribe.actor(name)][0][4])
@@ -204,7 +205,7 @@ def test_an_author_without_admission_is_refused(scribe: Any, name: str) -> None:
 
 
 @pytest.mark.parametrize("what", ["come back", "made gone"])
-def test_departures_must_be_shown(scribe: Any, what: str) -> None:
+def test_removals_must_be_proven(scribe: Any, what: str) -> None:
     def tamper(whole: dict[str, Any]) -> None:
         endings = whole["base"]["endings"]
         if what == "come back":
@@ -212,11 +213,11 @@ def test_departures_must_be_shown(scribe: Any, what: str) -> None:
         else:
             endings[scribe.actor("n4")] = ["retired", endings[scribe.actor("n5")][1]]
 
-    assert "departures" in refused(scribe, grown(scribe), tamper)
+    assert "departures" in refused(scribe, sample_replica(scribe), tamper)
 
 
-def test_a_whole_history_of_somebody_elses_making_is_refused_by_who_knows_a_member(scribe: Any) -> None:
-    """Same cluster, same names, same actors: other keys."""
+def test_a_forged_history_is_refused_by_a_node_that_knows_a_member(scribe: Any) -> None:
+    """The cluster, the names and the actors are the same, but the keys differ."""
     other = scribe.replica(scribe.founding("n1"))
     data = make_snapshot(other)
     assert read(scribe, data)
@@ -264,8 +265,8 @@ def change_dot(whole: dict[str, Any], key: str, dot: Any) -> None:
         lambda w: w.pop("log"),
     ],
 )  # fmt: skip
-def test_what_does_not_fit_together_is_refused(scribe: Any, tamper: Tamper) -> None:
-    refused(scribe, grown(scribe), tamper)
+def test_an_inconsistent_snapshot_is_refused(scribe: Any, tamper: Tamper) -> None:
+    refused(scribe, sample_replica(scribe), tamper)
 
 
 def test_a_value_that_was_replaced_is_not_made_live_again(scribe: Any) -> None:
@@ -279,8 +280,8 @@ def test_a_value_that_was_replaced_is_not_made_live_again(scribe: Any) -> None:
     assert "live" in refused(scribe, replica, tamper)
 
 
-def test_what_nobody_would_take_is_not_taken_above_the_base_either(scribe: Any) -> None:
-    replica = grown(scribe)
+def test_an_inadmissible_edit_above_the_checkpoint_is_refused(scribe: Any) -> None:
+    replica = sample_replica(scribe)
     replica.commit(scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later"))
     observed = scribe.edit("n3", {"defaults": {"x": "1"}}, replica.registers.clock)
     forged = scribe.edit("n4", {"defaults": {"x": "1"}}, replica.registers.clock, signer="n2")
@@ -292,7 +293,7 @@ def test_what_nobody_would_take_is_not_taken_above_the_base_either(scribe: Any) 
         assert "nobody would take" in refused(scribe, replica, tamper)
 
 
-def test_an_edit_of_a_later_kind_that_is_folded_already_is_refused(scribe: Any) -> None:
+def test_an_already_applied_edit_of_a_later_kind_is_refused(scribe: Any) -> None:
     replica = scribe.replica(scribe.founding("n1"))
     replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, replica.registers.clock))
     later = scribe.edit("n1", {"defaults": {"x": "?"}}, replica.registers.clock, kind="later")
@@ -305,26 +306,26 @@ def test_an_edit_of_a_later_kind_that_is_folded_already_is_refused(scribe: Any) 
     assert "kind" in refused(scribe, replica, tamper)
 
 
-def test_a_name_of_several_lines_is_told_in_one(scribe: Any) -> None:
-    data = make_snapshot(grown(scribe)).replace(b"pathmesh-snapshot", b"pathmesh\nsnapsho\x1b")
+def test_a_multiline_name_is_reported_on_one_line(scribe: Any) -> None:
+    data = make_snapshot(sample_replica(scribe)).replace(b"pathmesh-snapshot", b"pathmesh\nsnapsho\x1b")
     with pytest.raises(SnapshotError) as caught:
         read(scribe, data)
     assert str(caught.value).isprintable()
 
 
 def test_the_size_is_bounded(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    data = make_snapshot(grown(scribe))
+    data = make_snapshot(sample_replica(scribe))
     monkeypatch.setitem(limits.LIMITS, "snapshot_bytes", limits.Limit(len(data) - 1, "bytes", "", ""))
     with pytest.raises(SnapshotError, match="at most"):
         read(scribe, data)
 
 
-def survives(scribe: Any, replica: Replica, data: bytes) -> None:
-    """It is refused, or it changes nothing that could be proven."""
+def assert_refused_or_harmless(scribe: Any, replica: Replica, data: bytes) -> None:
+    """Assert that the snapshot is refused, or contains only edits of the original replica."""
     try:
-        snapshot = read(scribe, data, known(replica))
-    except SnapshotError as fault:
-        assert "\n" not in str(fault)
+        snapshot = read(scribe, data, trusted_keys(replica))
+    except SnapshotError as error:
+        assert "\n" not in str(error)
         return
     mine = {signed.dot: signed.raw for signed in replica.edits()}
     assert {signed.dot: signed.raw for signed in snapshot.log}.items() <= mine.items()
@@ -333,16 +334,16 @@ def survives(scribe: Any, replica: Replica, data: bytes) -> None:
 @settings(max_examples=3 * settings().max_examples)
 @given(st.lists(st.tuples(st.integers(0, 2**20), st.integers(0, 255)), min_size=1, max_size=4))
 def test_damaged_bytes_are_refused_or_harmless(scribe: Any, damage: list[tuple[int, int]]) -> None:
-    replica = _grown_once(scribe)
+    replica = _cached_sample_replica(scribe)
     data = bytearray(make_snapshot(replica))
     for position, value in damage:
         data[position % len(data)] = value
-    survives(scribe, replica, bytes(data))
+    assert_refused_or_harmless(scribe, replica, bytes(data))
 
 
 @given(st.integers(0, 2**20), st.binary(max_size=20))
 def test_truncated_and_extended_bytes_are_refused(scribe: Any, cut: int, tail: bytes) -> None:
-    replica = _grown_once(scribe)
+    replica = _cached_sample_replica(scribe)
     data = make_snapshot(replica)
     changed = data[: cut % len(data)] + tail
     if changed != data:
@@ -376,17 +377,17 @@ JSON_LIKE = st.recursive(
 
 @settings(max_examples=2 * settings().max_examples)
 @given(st.sampled_from([*Checkpoint.__struct_fields__]), JSON_LIKE)
-def test_a_base_with_any_field_replaced_is_refused_or_harmless(scribe: Any, name: str, value: Any) -> None:
-    replica = _grown_once(scribe)
+def test_a_checkpoint_with_any_field_replaced_is_refused_or_harmless(scribe: Any, name: str, value: Any) -> None:
+    replica = _cached_sample_replica(scribe)
     whole = unpacked(make_snapshot(replica))
     whole["base"][name] = value
-    survives(scribe, replica, packed(whole))
+    assert_refused_or_harmless(scribe, replica, packed(whole))
 
 
 @settings(max_examples=2 * settings().max_examples)
 @given(st.data())
-def test_a_base_with_one_dot_replaced_is_refused(scribe: Any, data: st.DataObject) -> None:
-    replica = _grown_once(scribe)
+def test_a_checkpoint_with_one_dot_replaced_is_refused(scribe: Any, data: st.DataObject) -> None:
+    replica = _cached_sample_replica(scribe)
     whole = unpacked(make_snapshot(replica))
     siblings = whole["base"]["siblings"]
     key = data.draw(st.sampled_from(sorted(siblings)))
@@ -399,10 +400,10 @@ def test_a_base_with_one_dot_replaced_is_refused(scribe: Any, data: st.DataObjec
             read(scribe, packed(whole))
 
 
-_made: list[Replica] = []
+_cache: list[Replica] = []
 
 
-def _grown_once(scribe: Any) -> Replica:
-    if not _made:
-        _made.append(grown(scribe))
-    return _made[0]
+def _cached_sample_replica(scribe: Any) -> Replica:
+    if not _cache:
+        _cache.append(sample_replica(scribe))
+    return _cache[0]

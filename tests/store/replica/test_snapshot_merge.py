@@ -1,4 +1,4 @@
-"""Standing on a snapshot: nothing that only this node has is lost, overwrites anything, or brings anything back."""
+"""Merging a snapshot: local edits are not lost, do not overwrite other edits and do not restore deleted sections."""
 
 from random import Random
 from typing import Any
@@ -31,14 +31,14 @@ def write(scribe: Any, replica: Replica, author: str, changes: dict[str, Options
     return edit
 
 
-def collect(replica: Replica, stable: Vector | None = None) -> None:
-    collection = replica.plan_compaction(replica.registers.clock if stable is None else stable)
-    if collection is not None:
-        replica.apply_compaction(collection)
+def compact(replica: Replica, stable: Vector | None = None) -> None:
+    compaction = replica.plan_compaction(replica.registers.clock if stable is None else stable)
+    if compaction is not None:
+        replica.apply_compaction(compaction)
 
 
-def write_again(scribe: Any, absorbed: MergedSnapshot, author: str = "n2") -> list[SignedEdit]:
-    """What the node does with its late changes: a deletion first where it says so, all as an actor that nobody knows."""
+def rewrite_late_changes(scribe: Any, absorbed: MergedSnapshot, author: str = "n2") -> list[SignedEdit]:
+    """Write the late changes as a node does: as a new session actor, and preceded by a deletion where one is required."""
     made = []
     for late in absorbed.late:
         if late.removed:
@@ -49,7 +49,7 @@ def write_again(scribe: Any, absorbed: MergedSnapshot, author: str = "n2") -> li
     return made
 
 
-def beginning(scribe: Any) -> Replica:
+def three_members(scribe: Any) -> Replica:
     replica: Replica = scribe.replica(scribe.founding("n1"))
     for name, role in (("n2", Role.ADMIN), ("n3", Role.EDITOR)):
         write(scribe, replica, "n1", {MEMBER_PREFIX + name: member_value(scribe.member(name, role))})
@@ -60,29 +60,29 @@ def values(replica: Replica, key: str) -> list[Options | None]:
     return [s.value for s in replica.registers.siblings(key)]
 
 
-# -- one case each ------------------------------------------------------------------------------------------------------------
+# -- individual cases --------------------------------------------------------------------------------------------------
 
 
 class Case:
-    """A cluster that had "defaults" and "wwid/1" when `old` was copied, and has collected whatever it did since."""
+    """A cluster that had "defaults" and "wwid/1" when `old` was copied, and has compacted all its later edits."""
 
     def __init__(self, scribe: Any) -> None:
         self.scribe = scribe
-        self.cluster = beginning(scribe)
+        self.cluster = three_members(scribe)
         write(scribe, self.cluster, "n1", {"defaults": {"x": "1"}})
         write(scribe, self.cluster, "n1", {"wwid/1": {"alias": "a"}})
         self.old = self.cluster.copy()
 
-    def since(self, changes: dict[str, Options | None]) -> SignedEdit:
+    def write_in_cluster(self, changes: dict[str, Options | None]) -> SignedEdit:
         return write(self.scribe, self.cluster, "n1", changes)
 
-    def here(self, changes: dict[str, Options | None], **more: Any) -> SignedEdit:
+    def write_locally(self, changes: dict[str, Options | None], **more: Any) -> SignedEdit:
         return write(self.scribe, self.old, "n2", changes, **{"life": "one"} | more)
 
-    def absorb(self) -> MergedSnapshot:
-        self.since({"wwid/8": {"alias": "8"}})
-        self.since({"wwid/8": {"alias": "9"}})
-        collect(self.cluster)
+    def merge(self) -> MergedSnapshot:
+        self.write_in_cluster({"wwid/8": {"alias": "8"}})
+        self.write_in_cluster({"wwid/8": {"alias": "9"}})
+        compact(self.cluster)
         assert self.cluster.needs_snapshot(self.old.registers.clock)
         return merge_snapshot(self.old, snapshot_of(self.scribe, self.cluster))
 
@@ -93,187 +93,187 @@ def case(scribe: Any) -> Case:
 
 
 def test_without_local_edits_it_is_the_snapshot(case: Case) -> None:
-    absorbed = case.absorb()
+    absorbed = case.merge()
     assert absorbed.late == () and absorbed.dropped == 0
     assert absorbed.replica.registers.state_hash == case.cluster.registers.state_hash
     assert absorbed.replica.stable_clock == case.cluster.stable_clock
 
 
-def test_an_edit_that_has_seen_all_that_is_gone_is_taken_as_it_is(scribe: Any, case: Case) -> None:
-    case.since({"defaults": {"x": "2"}})
-    collect(case.cluster)
+def test_an_edit_that_has_seen_all_compacted_edits_is_accepted_unchanged(scribe: Any, case: Case) -> None:
+    case.write_in_cluster({"defaults": {"x": "2"}})
+    compact(case.cluster)
     old = case.cluster.copy()
     mine = write(scribe, old, "n2", {"defaults": {"x": "3"}})
-    case.since({"wwid/2": {}})
+    case.write_in_cluster({"wwid/2": {}})
     absorbed = merge_snapshot(old, snapshot_of(scribe, case.cluster))
     assert absorbed.late == () and absorbed.dropped == 0
     assert absorbed.replica.raw(mine.dot) == mine.raw
     assert absorbed.replica.registers.value("defaults") == {"x": "3"}
 
 
-def test_a_change_of_what_nobody_else_changed_replaces_what_it_replaced(scribe: Any, case: Case) -> None:
-    mine = case.here({"defaults": {"x": "mine"}}, reason="because")
-    [late] = (absorbed := case.absorb()).late
+def test_a_local_change_of_an_otherwise_unchanged_key_replaces_the_same_value(scribe: Any, case: Case) -> None:
+    mine = case.write_locally({"defaults": {"x": "mine"}}, reason="because")
+    [late] = (absorbed := case.merge()).late
     assert late.changes == {"defaults": {"x": "mine"}}
     assert late.covers == {"defaults": tuple(s.dot for s in case.cluster.registers.siblings("defaults"))}
     assert late.removed == ()
     assert late.reason == "late: n2: because"
     assert (late.original, late.lamport, late.wall) == (mine.dot, mine.edit.lamport, mine.edit.wall)
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert values(absorbed.replica, "defaults") == [{"x": "mine"}]
 
 
-def test_a_change_of_what_was_changed_meanwhile_conflicts(scribe: Any, case: Case) -> None:
-    case.here({"defaults": {"x": "mine"}})
-    case.since({"defaults": {"x": "theirs"}})
-    absorbed = case.absorb()
+def test_a_local_change_conflicts_with_a_concurrent_change(scribe: Any, case: Case) -> None:
+    case.write_locally({"defaults": {"x": "mine"}})
+    case.write_in_cluster({"defaults": {"x": "theirs"}})
+    absorbed = case.merge()
     assert [late.covers for late in absorbed.late] == [{"defaults": ()}]
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert absorbed.replica.registers.in_conflict("defaults")
     assert {"x": "theirs"} in values(absorbed.replica, "defaults")
 
 
-def test_a_change_of_what_was_deleted_meanwhile_does_not_bring_it_back(scribe: Any, case: Case) -> None:
-    case.here({"wwid/1": {"alias": "mine"}})
-    case.since({"wwid/1": None})
-    absorbed = case.absorb()
+def test_a_local_change_does_not_restore_a_concurrently_deleted_section(scribe: Any, case: Case) -> None:
+    case.write_locally({"wwid/1": {"alias": "mine"}})
+    case.write_in_cluster({"wwid/1": None})
+    absorbed = case.merge()
     assert case.cluster.registers.siblings("wwid/1") == (), "the deletion itself is collected"
     assert [late.removed for late in absorbed.late] == [("wwid/1",)]
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert values(absorbed.replica, "wwid/1") == [None, {"alias": "mine"}]
     assert absorbed.replica.registers.conflicts == ["wwid/1"]
 
 
-def test_even_if_this_node_had_collected_what_it_changed(scribe: Any, case: Case) -> None:
+def test_a_deleted_section_is_not_restored_even_if_this_node_compacted_the_old_value(scribe: Any, case: Case) -> None:
     stable = dict(case.old.registers.clock)
-    case.here({"wwid/1": {"alias": "mine"}})
-    case.here({"wwid/1": {"alias": "mine again"}})
-    case.here({"wwid/7": {"alias": "new"}})
-    collect(case.old, stable)
-    case.since({"wwid/1": None})
-    absorbed = case.absorb()
+    case.write_locally({"wwid/1": {"alias": "mine"}})
+    case.write_locally({"wwid/1": {"alias": "mine again"}})
+    case.write_locally({"wwid/7": {"alias": "new"}})
+    compact(case.old, stable)
+    case.write_in_cluster({"wwid/1": None})
+    absorbed = case.merge()
     assert [late.removed for late in absorbed.late] == [("wwid/1",), ()]
 
 
-def test_a_deletion_that_is_still_there_and_was_not_seen_conflicts_too(scribe: Any, case: Case) -> None:
-    case.here({"wwid/1": {"alias": "mine"}})
-    absorbed = absorb_uncollected(scribe, case)
+def test_a_concurrent_uncompacted_deletion_conflicts_too(scribe: Any, case: Case) -> None:
+    case.write_locally({"wwid/1": {"alias": "mine"}})
+    absorbed = merge_with_uncompacted_deletion(scribe, case)
     assert len(case.cluster.registers.siblings("wwid/1")) == 1
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert values(absorbed.replica, "wwid/1") == [None, {"alias": "mine"}]
 
 
-def absorb_uncollected(scribe: Any, case: Case) -> MergedSnapshot:
+def merge_with_uncompacted_deletion(scribe: Any, case: Case) -> MergedSnapshot:
     for value in "23":
-        case.since({"defaults": {"x": value}})
+        case.write_in_cluster({"defaults": {"x": value}})
     stable = dict(case.cluster.registers.clock)
-    case.since({"wwid/1": None})
-    collect(case.cluster, stable)
+    case.write_in_cluster({"wwid/1": None})
+    compact(case.cluster, stable)
     assert case.cluster.needs_snapshot(case.old.registers.clock)
     return merge_snapshot(case.old, snapshot_of(scribe, case.cluster))
 
 
-def test_a_new_section_is_simply_there(scribe: Any, case: Case) -> None:
-    case.here({"wwid/7": {"alias": "new"}})
-    absorbed = case.absorb()
+def test_a_new_section_causes_no_conflict(scribe: Any, case: Case) -> None:
+    case.write_locally({"wwid/7": {"alias": "new"}})
+    absorbed = case.merge()
     assert [(late.covers, late.removed) for late in absorbed.late] == [({}, ())]
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert values(absorbed.replica, "wwid/7") == [{"alias": "new"}]
 
 
-def test_a_section_that_was_made_anew_after_a_deletion_that_was_seen_is_simply_there(scribe: Any, case: Case) -> None:
-    case.since({"wwid/1": None})
+def test_a_section_recreated_after_a_seen_deletion_causes_no_conflict(scribe: Any, case: Case) -> None:
+    case.write_in_cluster({"wwid/1": None})
     case.old = case.cluster.copy()
-    case.here({"wwid/1": {"alias": "anew"}})
-    absorbed = case.absorb()
+    case.write_locally({"wwid/1": {"alias": "anew"}})
+    absorbed = case.merge()
     assert case.cluster.registers.siblings("wwid/1") == ()
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert values(absorbed.replica, "wwid/1") == [{"alias": "anew"}]
 
 
-def test_only_what_is_left_of_several_changes_is_written_again(scribe: Any, case: Case) -> None:
-    case.here({"defaults": {"x": "first"}, "wwid/7": {"alias": "7"}})
-    case.here({"defaults": {"x": "second"}})
-    case.here({"defaults": {"x": "third"}})
-    absorbed = case.absorb()
+def test_only_the_net_result_of_several_changes_is_rewritten(scribe: Any, case: Case) -> None:
+    case.write_locally({"defaults": {"x": "first"}, "wwid/7": {"alias": "7"}})
+    case.write_locally({"defaults": {"x": "second"}})
+    case.write_locally({"defaults": {"x": "third"}})
+    absorbed = case.merge()
     assert [late.changes for late in absorbed.late] == [{"wwid/7": {"alias": "7"}}, {"defaults": {"x": "third"}}]
     assert absorbed.dropped == 1
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert values(absorbed.replica, "defaults") == [{"x": "third"}]
 
 
-def test_what_says_nothing_new_is_dropped(case: Case) -> None:
-    case.since({"defaults": {"x": "same"}, "wwid/1": None})
-    case.here({"defaults": {"x": "same"}})
-    case.here({"wwid/1": None})
-    absorbed = case.absorb()
+def test_a_redundant_change_is_dropped(case: Case) -> None:
+    case.write_in_cluster({"defaults": {"x": "same"}, "wwid/1": None})
+    case.write_locally({"defaults": {"x": "same"}})
+    case.write_locally({"wwid/1": None})
+    absorbed = case.merge()
     assert absorbed.late == () and absorbed.dropped == 2
 
 
 def test_two_late_values_of_one_key_conflict_as_they_did(scribe: Any, case: Case) -> None:
     other = scribe.edit("n3", {"wwid/1": {"alias": "other"}, "wwid/7": {"alias": "other"}}, case.old.registers.clock)
-    case.here({"wwid/1": {"alias": "mine"}, "wwid/7": {"alias": "mine"}})
+    case.write_locally({"wwid/1": {"alias": "mine"}, "wwid/7": {"alias": "mine"}})
     case.old.commit(other)
-    case.since({"wwid/1": None})
-    absorbed = case.absorb()
+    case.write_in_cluster({"wwid/1": None})
+    absorbed = case.merge()
     assert [late.removed for late in absorbed.late] == [("wwid/1",), ()]
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert sorted(map(str, values(absorbed.replica, "wwid/1"))) == sorted(map(str, [None, {"alias": "mine"}, {"alias": "other"}]))
     assert sorted(map(str, values(absorbed.replica, "wwid/7"))) == sorted(map(str, [{"alias": "mine"}, {"alias": "other"}]))
 
 
-def test_a_deletion_of_what_only_the_second_edit_had_seen_stands_beside_both(scribe: Any, case: Case) -> None:
-    case.here({"wwid/7": {"alias": "mine"}})
-    theirs = case.since({"wwid/7": {"alias": "theirs"}})
+def test_a_deletion_of_a_value_that_only_the_second_edit_saw_conflicts_with_both(scribe: Any, case: Case) -> None:
+    case.write_locally({"wwid/7": {"alias": "mine"}})
+    theirs = case.write_in_cluster({"wwid/7": {"alias": "theirs"}})
     case.old.commit(theirs)
-    case.here({"wwid/7": {"alias": "again"}}, kind=RESOLVE, covers={"wwid/7": [theirs.dot]})
-    case.since({"wwid/7": None})
-    absorbed = case.absorb()
+    case.write_locally({"wwid/7": {"alias": "again"}}, kind=RESOLVE, covers={"wwid/7": [theirs.dot]})
+    case.write_in_cluster({"wwid/7": None})
+    absorbed = case.merge()
     assert [late.removed for late in absorbed.late] == [("wwid/7",), ()]
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert sorted(map(str, values(absorbed.replica, "wwid/7"))) == sorted(map(str, [None, {"alias": "mine"}, {"alias": "again"}]))
 
 
-def test_what_a_resolution_left_alone_is_left_alone_again(scribe: Any, case: Case) -> None:
+def test_a_rewritten_resolution_preserves_the_same_siblings(scribe: Any, case: Case) -> None:
     one = scribe.edit("n1", {"defaults": {"x": "one"}}, case.cluster.registers.clock)
     two = scribe.edit("n3", {"defaults": {"x": "two"}}, case.cluster.registers.clock)
     case.cluster.commit(one, two)
     case.old = case.cluster.copy()
-    case.here({"defaults": {"x": "both?"}}, kind=RESOLVE, covers={"defaults": [one.dot]})
-    absorbed = case.absorb()
+    case.write_locally({"defaults": {"x": "both?"}}, kind=RESOLVE, covers={"defaults": [one.dot]})
+    absorbed = case.merge()
     assert [late.covers for late in absorbed.late] == [{"defaults": (one.dot,)}]
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert sorted(map(str, values(absorbed.replica, "defaults"))) == ["{'x': 'both?'}", "{'x': 'two'}"]
 
 
-def test_what_was_void_stays_nothing(scribe: Any, case: Case) -> None:
+def test_a_void_edit_stays_void(scribe: Any, case: Case) -> None:
     write(scribe, case.old, "n3", {CLUSTER_KEY: {"id": "mine"}})
-    case.here({"defaults": {"x": "?"}}, kind="later")
-    absorbed = case.absorb()
+    case.write_locally({"defaults": {"x": "?"}}, kind="later")
+    absorbed = case.merge()
     assert absorbed.late == () and absorbed.dropped == 2
 
 
-def test_a_number_that_was_used_twice_is_noticed_while_it_can_be(scribe: Any, case: Case) -> None:
+def test_a_reused_dot_is_detected_until_it_is_compacted(scribe: Any, case: Case) -> None:
     case.old = case.cluster.copy()
-    case.here({"defaults": {"x": "mine"}}, life="")
+    case.write_locally({"defaults": {"x": "mine"}}, life="")
     write(scribe, case.cluster, "n2", {"defaults": {"x": "theirs"}})
-    absorbed = case.absorb()
+    absorbed = case.merge()
     assert [late.changes for late in absorbed.late] == [{"defaults": {"x": "mine"}}]
-    write_again(scribe, absorbed)
+    rewrite_late_changes(scribe, absorbed)
     assert absorbed.replica.registers.in_conflict("defaults")
 
 
 def test_the_old_replica_is_left_alone(case: Case) -> None:
-    case.here({"defaults": {"x": "mine"}})
+    case.write_locally({"defaults": {"x": "mine"}})
     before, log = case.old.registers.state_hash, list(case.old.raw_edits())
-    case.absorb()
+    case.merge()
     assert (case.old.registers.state_hash, list(case.old.raw_edits())) == (before, log)
 
 
-# -- any history --------------------------------------------------------------------------------------------------------------
+# -- random histories --------------------------------------------------------------------------------------------------
 
 
-def scribble(scribe: Any, random: Random, replica: Replica, author: str, life: str = "") -> SignedEdit:
+def random_edit(scribe: Any, random: Random, replica: Replica, author: str, life: str = "") -> SignedEdit:
     contested = [key for key in replica.registers.conflicts if key in KEYS]
     value = random.choice([None, {"x": "1"}, {"x": "2"}, {"x": str(random.random())}])
     if contested and random.random() < 0.4:
@@ -285,15 +285,15 @@ def scribble(scribe: Any, random: Random, replica: Replica, author: str, life: s
     return write(scribe, replica, author, dict.fromkeys(random.sample(KEYS, random.randint(1, 2)), value), life=life)
 
 
-def pass_on(random: Random, source: Replica, target: Replica) -> None:
-    """Some of what the target lacks, in order."""
+def send_some_edits(random: Random, source: Replica, target: Replica) -> None:
+    """Deliver a random prefix of the edits that the target is missing."""
     raws, _ = source.edits_since(target.registers.clock, 10**9)
     for raw in raws[: random.randint(0, len(raws))]:
         target.commit(decode_edit(raw))
 
 
 def lost_deletion(plain: Replica, edit: SignedEdit, key: str) -> bool:
-    """Whether the key ended deleted in the cluster by something that the edit had not seen, after it had seen it there."""
+    """Return whether the cluster deleted the key concurrently with this edit, which had seen a value for it."""
     found = plain.registers.siblings(key)
     past = RegisterMap()
     for other in plain.edits():
@@ -307,19 +307,19 @@ def lost_deletion(plain: Replica, edit: SignedEdit, key: str) -> bool:
 @settings(max_examples=2 * settings().max_examples)
 @given(st.randoms(use_true_random=False))
 def test_nothing_vanishes_overwrites_or_returns(scribe: Any, random: Random) -> None:
-    """`lean` collects what all had; `plain` never does; `old` is a backup of a member, used again."""
-    plain = beginning(scribe)
+    """`lean` compacts stable edits, `plain` never compacts, and `old` is a member restored from a backup."""
+    plain = three_members(scribe)
     for _ in range(random.randint(0, 6)):
-        scribble(scribe, random, plain, random.choice(["n1", "n2", "n3"]))
+        random_edit(scribe, random, plain, random.choice(["n1", "n2", "n3"]))
     lean, old = plain.copy(), plain.copy()
     if random.random() < 0.5:
-        collect(old)
-        collect(lean)
+        compact(old)
+        compact(lean)
     for _ in range(random.randint(0, 8)):
         side = plain.copy()
-        edit = scribble(scribe, random, side, random.choice(["n1", "n2"]))
+        edit = random_edit(scribe, random, side, random.choice(["n1", "n2"]))
         if random.random() < 0.3:  # a second one that has not seen it
-            another = scribble(scribe, random, plain, "n3")
+            another = random_edit(scribe, random, plain, "n3")
             lean.commit(another)
         plain.commit(edit)
         lean.commit(edit)
@@ -327,13 +327,13 @@ def test_nothing_vanishes_overwrites_or_returns(scribe: Any, random: Random) -> 
     mine: list[SignedEdit] = []
     for _ in range(random.randint(0, 6)):
         if random.random() < 0.3 and not plain.needs_snapshot(old.registers.clock):
-            pass_on(random, plain, old)
-        mine.append(scribble(scribe, random, old, "n2", "mine"))
+            send_some_edits(random, plain, old)
+        mine.append(random_edit(scribe, random, old, "n2", "mine"))
         if random.random() < 0.3:
-            collect(old, stable)
-    collect(lean, random.choice([lean.registers.clock, stable]))
+            compact(old, stable)
+    compact(lean, random.choice([lean.registers.clock, stable]))
     for _ in range(random.randint(0, 2)):
-        edit = scribble(scribe, random, plain, "n1")
+        edit = random_edit(scribe, random, plain, "n1")
         lean.commit(edit)
 
     absorbed = merge_snapshot(old, snapshot_of(scribe, lean))
@@ -344,20 +344,20 @@ def test_nothing_vanishes_overwrites_or_returns(scribe: Any, random: Random) -> 
     late = {change.original: change for change in absorbed.late}
     assert len(mine) == len(taken) + len(late) + absorbed.dropped
     for edit in mine:
-        check_kept(old, arrived, edit, late.get(edit.dot))
+        check_preserved(old, arrived, edit, late.get(edit.dot))
 
-    again = write_again(scribe, absorbed)
+    again = rewrite_late_changes(scribe, absorbed)
     for key in KEYS:
-        here = {s.dot for s in new.registers.siblings(key)}
+        write_locally = {s.dot for s in new.registers.siblings(key)}
         by = [edit for edit in mine if edit.dot in late and key in late[edit.dot].changes]
         for s in lean.registers.siblings(key):
             seen = any(key in edit.edit.changes and covers(edit.edit.context, s.dot) for edit in mine)
-            assert s.dot in here or seen or s.value is None, "a value that no local edit had seen is still there"
+            assert s.dot in write_locally or seen or s.value is None, "a value that no local edit had seen is still there"
         for edit in by:
             value = late[edit.dot].changes[key]
             assert value in values(new, key)
             if value is not None and lost_deletion(plain, edit, key):
-                assert None in values(new, key) and new.registers.in_conflict(key), "a deletion that it had not seen stands beside it"
+                assert None in values(new, key) and new.registers.in_conflict(key), "a concurrent deletion remains as a sibling"
         if len(by) == 1 and not new.registers.in_conflict(key):
             assert new.registers.value(key) == late[by[0].dot].changes[key]
     for signed in (*taken, *again):
@@ -371,8 +371,8 @@ def test_nothing_vanishes_overwrites_or_returns(scribe: Any, random: Random) -> 
     assert fresh.registers.state_hash == new.registers.state_hash
 
 
-def check_kept(old: Replica, arrived: Replica, edit: SignedEdit, late: LateChange | None) -> None:
-    """Each live value of the edit is in the new replica, or to be written again, or there anyway."""
+def check_preserved(old: Replica, arrived: Replica, edit: SignedEdit, late: LateChange | None) -> None:
+    """Check that each live value of the edit is in the new replica, will be rewritten, or equals the current value."""
     if arrived.has(edit.dot):
         assert late is None
         return
@@ -389,6 +389,6 @@ def check_kept(old: Replica, arrived: Replica, edit: SignedEdit, late: LateChang
 
 @pytest.mark.parametrize("kind", [CHANGE, LATE])
 def test_a_late_edit_can_itself_come_late(scribe: Any, case: Case, kind: str) -> None:
-    case.here({"defaults": {"x": "mine"}}, kind=kind)
-    absorbed = case.absorb()
+    case.write_locally({"defaults": {"x": "mine"}}, kind=kind)
+    absorbed = case.merge()
     assert [late.changes for late in absorbed.late] == [{"defaults": {"x": "mine"}}]

@@ -1,4 +1,4 @@
-"""Who may author what, judged from an edit's own past."""
+"""Authorization of edits, which depends only on each edit's causal past."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ from store.replica.replica import Admission, Replica
 
 
 def cluster(scribe: Any) -> Replica:
-    """An admin n1, an editor n2, an observer n3, an admin n4."""
+    """Return a replica with admin n1, editor n2, observer n3 and admin n4."""
     replica: Replica = scribe.replica(scribe.founding("n1"))
     for name, role in (("n2", Role.EDITOR), ("n3", Role.OBSERVER), ("n4", Role.ADMIN)):
         replica.commit(scribe.registration("n1", scribe.member(name, role), replica.registers.clock))
@@ -23,7 +23,7 @@ def cluster(scribe: Any) -> Replica:
 
 
 def own(scribe: Any, replica: Replica, member: Member, *, life: str = "", author: str = "", **options: str) -> SignedEdit:
-    """An edit by a member of its own registration."""
+    """Return an edit in which a member changes its own registration."""
     value = {**member_value(member), **options}
     edit: SignedEdit = scribe.edit(author or member.name, {MEMBER_PREFIX + member.name: value}, replica.registers.clock, life=life)
     return edit
@@ -31,7 +31,7 @@ def own(scribe: Any, replica: Replica, member: Member, *, life: str = "", author
 
 @pytest.mark.parametrize("role", [Role.EDITOR, Role.OBSERVER])
 @pytest.mark.parametrize("life", ["", "one"])
-def test_a_member_may_leave_and_say_where_it_is(scribe: Any, role: Role, life: str) -> None:
+def test_a_member_may_leave_and_change_its_endpoint(scribe: Any, role: Role, life: str) -> None:
     replica = cluster(scribe)
     name = "n2" if role is Role.EDITOR else "n3"
     moved = own(scribe, replica, scribe.member(name, role), life=life, endpoint="tcp://elsewhere:1")
@@ -56,7 +56,7 @@ def test_a_member_may_leave_and_say_where_it_is(scribe: Any, role: Role, life: s
         {"state": "nonsense"},
     ],
 )
-def test_it_may_change_nothing_else_of_itself(scribe: Any, options: dict[str, str]) -> None:
+def test_a_member_may_change_nothing_else_in_its_registration(scribe: Any, options: dict[str, str]) -> None:
     replica = cluster(scribe)
     edit = own(scribe, replica, scribe.member("n2", Role.EDITOR), **options)
     assert replica.is_void(edit)
@@ -66,7 +66,7 @@ def test_it_may_change_nothing_else_of_itself(scribe: Any, options: dict[str, st
     assert replica.admit(own(scribe, replica, scribe.member("n3", Role.OBSERVER), **options)) is Admission.REFUSED
 
 
-def test_it_may_change_nobody_else_and_nothing_beside(scribe: Any) -> None:
+def test_a_member_may_not_change_other_members_or_other_keys(scribe: Any) -> None:
     replica = cluster(scribe)
     other = own(scribe, replica, scribe.member("n3", Role.OBSERVER, MemberState.LEFT), author="n2")
     mine = {MEMBER_PREFIX + "n2": member_value(scribe.member("n2", Role.EDITOR, MemberState.LEFT))}
@@ -77,29 +77,29 @@ def test_it_may_change_nobody_else_and_nothing_beside(scribe: Any) -> None:
 
 
 @pytest.mark.parametrize("state", [MemberState.LEFT, MemberState.RETIRED])
-def test_who_left_does_not_come_back(scribe: Any, state: MemberState) -> None:
+def test_a_removed_member_cannot_come_back(scribe: Any, state: MemberState) -> None:
     replica = cluster(scribe)
     n1 = scribe.actor("n1")
     before = dict(replica.registers.clock)
     replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, state), replica.registers.clock))
-    replica.commit(own(scribe, replica, scribe.member("n2", Role.EDITOR)))  # it says that it is there, knowing that it left
-    replica.commit(scribe.registration("n4", scribe.member("n2", Role.EDITOR), before))  # and another says so, not knowing
+    replica.commit(own(scribe, replica, scribe.member("n2", Role.EDITOR)))  # n2 registers as joined, after its removal
+    replica.commit(scribe.registration("n4", scribe.member("n2", Role.EDITOR), before))  # n4 does the same, concurrently with the removal
     assert replica.registry.by_name["n2"].state is state
     assert not replica.registry.by_name["n2"].active
-    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 anew"), replica.registers.clock))
+    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 again"), replica.registers.clock))
     assert replica.registry.by_name["n2"].active
     assert replica.registers.clock[n1] == 6
 
 
-def test_a_name_goes_from_who_is_gone_to_who_is_there(scribe: Any) -> None:
-    """Also if somebody who had not heard of it wrote of the old holder at the same time."""
+def test_the_name_of_a_removed_member_passes_to_an_active_one(scribe: Any) -> None:
+    """This also applies if a node that missed the removal concurrently wrote the old registration."""
     replica = cluster(scribe)
     before = dict(replica.registers.clock)
     replica.commit(scribe.registration("n1", scribe.member("n2", Role.EDITOR, MemberState.RETIRED), replica.registers.clock))
-    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 anew"), replica.registers.clock))
+    replica.commit(scribe.registration("n1", scribe.member("n2", actor="n2 again"), replica.registers.clock))
     replica.commit(scribe.edit("n2", {MEMBER_PREFIX + "n2": member_value(scribe.member("n2", Role.EDITOR))}, before))
     assert replica.registers.conflicts == ["member/n2"]
-    assert replica.registry.by_name["n2"].actor == scribe.actor("n2 anew")
+    assert replica.registry.by_name["n2"].actor == scribe.actor("n2 again")
     assert replica.registry.contested == ()
 
 
@@ -124,7 +124,7 @@ def test_a_cluster_is_not_founded_by_a_session(scribe: Any) -> None:
     assert scribe.replica().admit(scribe.edit("n1", changes, life="one")) is Admission.REFUSED
 
 
-def test_the_excess_of_an_owner_counts_over_all_its_sessions(scribe: Any) -> None:
+def test_unauthorized_edits_are_counted_across_all_sessions_of_an_owner(scribe: Any) -> None:
     replica = cluster(scribe)
     for n in range(limit("void_edits")):
         replica.commit(scribe.edit("n2", {CLUSTER_KEY: None}, replica.registers.clock, life=f"{n % 3}"))
@@ -133,8 +133,8 @@ def test_the_excess_of_an_owner_counts_over_all_its_sessions(scribe: Any) -> Non
 
 
 @given(st.randoms(use_true_random=False))
-def test_sessions_that_go_too_far_side_by_side_are_cut_off_alike_in_every_order(scribe: Any, random: Any) -> None:
-    """What counts is an edit's own past, not what a node happens to have."""
+def test_concurrent_unauthorized_sessions_are_cut_off_identically_in_every_order(scribe: Any, random: Any) -> None:
+    """The decision depends on the edit's causal past, not on which edits a node happens to have."""
     start = cluster(scribe)
     edits: list[SignedEdit] = []
     for life in "ab":
@@ -165,8 +165,8 @@ def test_sessions_that_go_too_far_side_by_side_are_cut_off_alike_in_every_order(
 @pytest.mark.slow
 @settings(max_examples=2 * settings().max_examples)
 @given(st.randoms(use_true_random=False))
-def test_the_registry_is_the_same_read_bit_by_bit(scribe: Any, random: Any) -> None:
-    """Names contested, given to others, ended and moved: what is read anew for some names is what all would give."""
+def test_an_incremental_registry_update_equals_a_full_rebuild(scribe: Any, random: Any) -> None:
+    """Names are contested, reassigned, removed and moved. Refreshing only those names gives the same result as reading all."""
     replicas = [cluster(scribe) for _ in range(2)]
     edits: list[SignedEdit] = []
     for _ in range(random.randint(1, 14)):

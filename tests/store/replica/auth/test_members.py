@@ -32,7 +32,7 @@ def sibling(dot: Dot, lamport: int, member: Member | None) -> Sibling:
 
 
 @given(STATES, ROLES)
-def test_a_member_reads_back(scribe: Any, state: MemberState, role: Role) -> None:
+def test_a_member_round_trips(scribe: Any, state: MemberState, role: Role) -> None:
     member = scribe.member("n1", role, state)
     assert read_member("n1", member_value(member)) == member
 
@@ -56,7 +56,7 @@ def test_options_of_a_later_version_stay_when_the_state_changes(scribe: Any, sta
         ("signing-key", "x"), ("role", "root"), ("role", None), ("state", "gone"), ("state", None), ("endpoint", None),
     ],
 )  # fmt: skip
-def test_what_is_no_member_reads_as_none(scribe: Any, option: str, value: str | None) -> None:
+def test_an_invalid_registration_reads_as_none(scribe: Any, option: str, value: str | None) -> None:
     options = dict(member_value(scribe.member("n1")))
     if value is None:
         del options[option]
@@ -75,14 +75,14 @@ def test_reading_a_member_never_raises(options: dict[str, str]) -> None:
     read_member("n1", options)
 
 
-def test_of_two_nodes_with_one_name_the_one_let_in_first_keeps_it(scribe: Any) -> None:
+def test_the_node_admitted_first_wins_a_contested_name(scribe: Any) -> None:
     first, second = scribe.member("n4", actor="one"), scribe.member("n4", actor="two")
     siblings = [sibling(Dot(scribe.actor("s1"), 1), 5, first), sibling(Dot(scribe.actor("s2"), 1), 6, second)]
     for order in permutations(siblings):
         assert resolve_member("n4", order) == first
 
 
-def test_equal_numbers_are_decided_by_the_joining_actor(scribe: Any) -> None:
+def test_equal_lamport_numbers_are_decided_by_the_joining_actor(scribe: Any) -> None:
     one, two = scribe.member("n4", actor="one"), scribe.member("n4", actor="two")
     smaller = min(one, two, key=lambda m: m.actor)
     siblings = [sibling(Dot(scribe.actor("s1"), 1), 5, one), sibling(Dot(scribe.actor("s2"), 1), 5, two)]
@@ -91,7 +91,7 @@ def test_equal_numbers_are_decided_by_the_joining_actor(scribe: Any) -> None:
 
 
 def test_a_later_change_does_not_cost_the_name(scribe: Any) -> None:
-    """The holder's registration was changed (its number is greater now) while another was let in elsewhere."""
+    """The holder's registration changed, which raised its Lamport number, while another node was admitted concurrently."""
     holder, other = scribe.member("n4", Role.EDITOR, actor="one"), scribe.member("n4", actor="two")
     siblings = [sibling(Dot(scribe.actor("s1"), 7), 9, holder), sibling(Dot(scribe.actor("s2"), 1), 6, other)]
     assert resolve_member("n4", siblings, {holder.actor: 5, other.actor: 6}) == holder
@@ -114,7 +114,7 @@ def test_a_deletion_or_damage_removes_no_member(scribe: Any) -> None:
     assert resolve_member("n4", [damaged]) is None
 
 
-def test_the_registry_is_sorted_and_knows_the_contested(scribe: Any) -> None:
+def test_the_registry_is_sorted_and_lists_contested_names(scribe: Any) -> None:
     one, two, n1 = scribe.member("n4", actor="one"), scribe.member("n4", actor="two"), scribe.member("n1")
     left = scribe.member("n2", state=MemberState.LEFT)
     fold = RegisterMap(

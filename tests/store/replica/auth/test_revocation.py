@@ -1,4 +1,4 @@
-"""What falls with ended members, in every order of arrival."""
+"""Revocation of the edits of removed members, in every delivery order."""
 
 import msgspec
 import pytest
@@ -22,28 +22,28 @@ def active(replica):
 
 
 @pytest.mark.parametrize("evict", [False, True])
-def test_an_edit_that_has_seen_any_ending_of_its_author_is_void(story, evict):
+def test_an_edit_that_has_seen_the_removal_of_its_author_is_void(story, evict):
     s = story(a="admin", t="admin")
     for ending in (s.end("f", "t", evict=evict), s.end("a", "t", evict=evict)):
         s.write("t", {LUN: BAD}, ending)
     assert s.replica().registers.value(LUN) is None
 
 
-def test_what_a_retired_member_wrote_before_it_knew_is_kept(story):
+def test_edits_concurrent_with_a_retirement_stay_valid(story):
     s = story(t="editor")
     s.end("f", "t", evict=False)
     s.write("t", {LUN: GOOD})
     assert s.replica().registers.value(LUN) == GOOD
 
 
-def test_an_ending_of_a_lower_level_keeps_its_meaning(story):
+def test_a_removal_at_a_lower_feature_level_keeps_its_meaning(story):
     s = story(2, t="editor")
     raised = s.write("f", {LEVEL_KEY: level_value(3)}, s.end("f", "t"))
     s.write("t", {LUN: BAD}, raised)
     assert s.replica().registers.value(LUN) == BAD
 
 
-def test_what_an_eviction_has_not_seen_falls_with_whom_it_let_in(story):
+def test_an_eviction_revokes_concurrent_edits_and_admissions(story):
     s = story(t="admin")
     seen = s.write("t", {LUN: GOOD})
     s.end("f", "t", seen)
@@ -55,7 +55,7 @@ def test_what_an_eviction_has_not_seen_falls_with_whom_it_let_in(story):
     assert replica.registry.by_name["p"].state is MemberState.RETIRED and replica.unconfirmed == {forged.dot: (LUN,)}
 
 
-def test_a_level_and_unknown_edits_fall_too(story):
+def test_level_changes_and_unknown_edits_are_revoked_too(story):
     s = story(t="admin")
     s.write("t", {LUN: BAD}, s.write("t", {LEVEL_KEY: level_value(99)}), kind="later")
     s.end("f", "t")
@@ -67,21 +67,21 @@ def test_a_level_and_unknown_edits_fall_too(story):
     ("evictions", "left"),
     [("ab ba", "acf"), ("fa af", "bcf"), ("ab bc ca", "acf"), ("ab ba ca", "bcf"), ("bc cb ba af fa", "bf")],
 )
-def test_of_evictions_that_fell_each_other_the_older_standing_holds(story, evictions, left):
+def test_the_senior_admin_wins_mutual_evictions(story, evictions, left):
     s = story(a="admin", b="admin", c="admin")
     for author, name in evictions.split():
         s.end(author, name)
     assert active(s.replica()) == left
 
 
-def test_nobody_gains_standing_by_a_small_lamport_number(story, scribe):
+def test_a_small_lamport_number_gives_no_seniority(story, scribe):
     s = story(a="admin", t="admin")
     s.end("p", "a", s.write("t", {"member/p": member_value(scribe.member("p"))}, lamport=1))
     s.end("a", "t")
     assert active(s.replica()) == "af"
 
 
-def test_a_decoy_in_its_place_saves_no_admin(story, scribe):
+def test_a_decoy_registration_does_not_protect_an_admin(story, scribe):
     s, decoy = story(t="admin"), scribe.member("t", actor="decoy")
     evicted = s.write("f", {"member/t": retirement_value(decoy, evicted=True)}, s.write("t", {"member/t": member_value(decoy)}))
     s.end("t", "f", evicted)
@@ -100,7 +100,7 @@ def test_an_evicted_admin_cannot_give_a_member_another_key(story, scribe):
     ("author", "changes", "settles"),
     [("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, True), ("f", {LUN: BAD}, True), ("e", {LUN: GOOD}, False)],
 )
-def test_an_admin_that_has_seen_the_fall_settles_it(story, author, changes, settles):
+def test_an_admin_that_has_seen_a_revocation_can_confirm_it(story, author, changes, settles):
     s = story(t="editor", e="editor")
     forged, evicted = s.write("t", {LUN: BAD}), s.end("f", "t")
     s.write("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, evicted)
@@ -109,7 +109,7 @@ def test_an_admin_that_has_seen_the_fall_settles_it(story, author, changes, sett
     assert bool(s.replica().unconfirmed) is not settles
 
 
-def test_a_node_that_was_away_writes_nothing_again_that_fell(story, scribe):
+def test_a_returning_node_does_not_rewrite_revoked_edits(story, scribe):
     s = story(t="editor")
     away = scribe.replica(*s.log, scribe.edit("t", {LUN: BAD}, s.clock()))
     s.write("f", {"defaults": None}, s.end("f", "t"))
@@ -119,7 +119,7 @@ def test_a_node_that_was_away_writes_nothing_again_that_fell(story, scribe):
     assert not absorbed.late and absorbed.replica.registers.value(LUN) is None
 
 
-def test_a_value_is_shown_under_who_signed_it(story):
+def test_a_value_is_attributed_to_its_signer(story):
     s = story(t="editor")
     s.write("t", {LUN: BAD}, name="f")
     assert s.replica().registers.winner(LUN).author == s.by_snapshot(s.replica()).registers.winner(LUN).author == "t"
@@ -135,7 +135,7 @@ def test_an_own_registration_has_a_size_limit(story, scribe, level, verdict):
 @pytest.mark.slow
 @settings(max_examples=5 * settings().max_examples)
 @given(random=st.randoms(use_true_random=False))
-def test_neither_order_nor_collecting_changes_what_falls(story, scribe, random):
+def test_revocation_is_independent_of_order_and_compaction(story, scribe, random):
     s, authors = story(a="admin", b="admin"), {"f": (), "a": (), "b": ()}
 
     def act(*stable):

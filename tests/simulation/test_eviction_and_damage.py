@@ -1,4 +1,4 @@
-"""Stories about members that cannot be trusted, and about damage on one disk."""
+"""Scenarios with evicted members and with damaged edits on one disk."""
 
 from collections.abc import Iterator
 
@@ -18,7 +18,7 @@ GOOD, BAD = {"alias": "good"}, {"alias": "bad"}
 
 @pytest.fixture
 def story() -> Iterator[SimulatedCluster]:
-    """Four admins that have one LUN, and collect what they can."""
+    """Yield a cluster of four admins, with one LUN and frequent compaction."""
     with product_hooks.override_limits({}, compaction_check_ms=500):
         story = SimulatedCluster(4)
         story.write("n1", LEVEL_KEY, level_value(TRUST_LEVEL))
@@ -27,8 +27,8 @@ def story() -> Iterator[SimulatedCluster]:
         yield story
 
 
-def evict(story: SimulatedCluster, judge: str, culprit: str) -> None:
-    story.world.edit(story[judge], removal_changes(story[culprit].member, evicted=True))
+def evict(story: SimulatedCluster, admin: str, culprit: str) -> None:
+    story.world.edit(story[admin], removal_changes(story[culprit].member, evicted=True))
     story.wait(1)
 
 
@@ -39,7 +39,7 @@ def damage(story: SimulatedCluster, name: str, key: str, part: bytes) -> None:
     story.start(name)
 
 
-def test_nothing_counts_that_an_evicted_admin_gets_relayed(story: SimulatedCluster) -> None:
+def test_relayed_edits_of_an_evicted_admin_have_no_effect(story: SimulatedCluster) -> None:
     evict(story, "n1", "n4")
     friend = fake_keys.fake_member("x")
     story.kill("n3")
@@ -51,13 +51,13 @@ def test_nothing_counts_that_an_evicted_admin_gets_relayed(story: SimulatedClust
     assert story["n2"].host == {A: GOOD}
 
 
-def test_of_two_that_evict_each_other_the_older_stays_and_hosts_wait_for_its_word(story: SimulatedCluster) -> None:
+def test_the_senior_admin_wins_a_mutual_eviction_and_hosts_wait_for_confirmation(story: SimulatedCluster) -> None:
     story.split({"n3", "n4"}, loud=True)
     story.write("n3", A, BAD)
     evict(story, "n3", "n2")
     evict(story, "n2", "n3")
     story.heal()
-    story.until(lambda: story.value("n4", A) == GOOD, 20, "the younger one's edit falls")
+    story.until(lambda: story.value("n4", A) == GOOD, 20, "the junior admin's edit is revoked")
     story.converge()
     assert [machine.name for machine in story.world.participants] == ["n1", "n2", "n4"]
     assert (story["n1"].host, story["n4"].host) == ({A: GOOD}, {A: BAD})
@@ -66,7 +66,7 @@ def test_of_two_that_evict_each_other_the_older_stays_and_hosts_wait_for_its_wor
     assert story["n4"].host == {A: GOOD}
 
 
-def test_sides_that_evicted_each_other_are_told_if_nobody_carries_both_edits(story: SimulatedCluster) -> None:
+def test_sides_that_evicted_each_other_are_notified_even_if_no_node_has_both_edits(story: SimulatedCluster) -> None:
     story.split({"n1"}, loud=True)
     evict(story, "n1", "n3")
     story.write("n3", A, BAD)
@@ -87,18 +87,18 @@ def test_a_damaged_edit_is_fetched_again(story: SimulatedCluster) -> None:
 
 
 def test_a_snapshot_from_before_a_damaged_edit_does_not_make_it_lost() -> None:
-    """A peer serves one snapshot for a while to all who ask."""
+    """A peer caches its snapshot for a while and serves it to all requesters."""
     story = SimulatedCluster(2, collect_edits=256)
     for key in (A, B):
         story.write("n2", key, GOOD)
         story.wait(1)
         damage(story, "n2", key, b"good")
-        story.until(lambda: not story["n2"].disk.damaged, 90, "it is mended")
+        story.until(lambda: not story["n2"].disk.damaged, 90, "the edit is repaired")
     assert "late-edit-lost" not in story.alarms("n2")
     story.converge()
 
 
-def test_an_edit_is_not_given_up_while_a_member_that_may_have_it_is_away(story: SimulatedCluster) -> None:
+def test_an_edit_is_not_declared_lost_while_a_member_that_may_have_it_is_offline(story: SimulatedCluster) -> None:
     story.split({"n2", "n4"}, loud=True)
     story.write("n2", B, GOOD)
     story.wait(1)

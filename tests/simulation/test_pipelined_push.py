@@ -1,4 +1,4 @@
-"""Edits that leave before their commit: each rule with the story that goes wrong without it."""
+"""Pipelined push, which sends an edit before its commit. Each safety rule has a scenario that fails without it."""
 
 import msgspec
 import pytest
@@ -17,7 +17,7 @@ from store.replica.feature_level import LEVEL_KEY, level_value
 EARLY, NEXT = {"alias": "early"}, {"alias": "next"}
 
 
-def calm(nodes=3):
+def settled_cluster(nodes=3):
     story = SimulatedCluster(nodes)
     story.wait(5)
     story["n1"].watermark.ceiling += 64
@@ -25,20 +25,20 @@ def calm(nodes=3):
     return story
 
 
-def commit_takes(story, ms):
+def set_commit_time(story, ms):
     story.world.commit_ms = (ms, ms)
 
 
-def begin(story, ms=1_000, changes=None):
-    """n1 writes, and its disk takes so long."""
-    commit_takes(story, ms)
+def begin_edit(story, ms=1_000, changes=None):
+    """Start an edit on n1 whose commit takes `ms` milliseconds."""
+    set_commit_time(story, ms)
     request = story.world.edit(story["n1"], changes or {LUN_KEY: EARLY})
-    commit_takes(story, 5)
+    set_commit_time(story, 5)
     return request
 
 
 def power_cut(story):
-    """n1 loses the commit that is under way, and starts again."""
+    """Restart n1, losing the commit that is in progress."""
     if story["n1"].writing:
         story.check.on_write_lost(story["n1"], story["n1"].writing)
     story["n1"].writing = None
@@ -46,21 +46,21 @@ def power_cut(story):
     story.start("n1")
 
 
-def tell(story, sender, receiver, *messages):
+def deliver(story, sender, receiver, *messages):
     story.world.connections.announce_key(story[sender], story[sender].key, story[receiver].key, messages)
 
 
-def stalled(story, ms):
-    """An early edit of n1 that reaches nobody for now; returns its message."""
+def undelivered_early_edit(story, ms):
+    """Start an edit on n1 whose early push is lost, and return that message."""
     story.set_loss(1)
-    begin(story, ms)
+    begin_edit(story, ms)
     story.set_loss(0)
     return Early(story["n1"].writing.batch[0].raw, (story["n2"].running.identity.session,))
 
 
-def test_peers_have_it_first_and_the_user_is_answered_after_the_commit():
-    story = calm()
-    request = begin(story)
+def test_peers_receive_the_edit_first_and_the_user_is_answered_after_the_commit():
+    story = settled_cluster()
+    request = begin_edit(story)
     story.wait(0.5)
     assert [story.value(name, LUN_KEY) for name in ("n1", "n2", "n3")] == [None, EARLY, EARLY]
     assert request not in story["n1"].accepted
@@ -72,46 +72,46 @@ def test_peers_have_it_first_and_the_user_is_answered_after_the_commit():
     "changes", [{"member/n9": member_value(fake_keys.fake_member("n9"))}, {LEVEL_KEY: level_value(2)}, {LUN_KEY: EARLY, "storage/s": {}}]
 )
 def test_other_keys_wait_for_the_commit(changes):
-    story = calm()
-    begin(story, changes=changes)
+    story = settled_cluster()
+    begin_edit(story, changes=changes)
     assert story["n1"].writing and not story.world.sent["Early"]
 
 
-def test_nothing_leaves_before_the_guard_has_room():
-    story = calm()
+def test_nothing_is_sent_before_the_watermark_has_reserved_the_counter():
+    story = settled_cluster()
     story["n1"].watermark.ceiling -= 64
     story.write("n1", LUN_KEY, EARLY)
     assert not story.world.sent["Early"]
 
 
 @pytest.mark.parametrize("ms", [1, 60])
-def test_who_is_busy_or_older_gets_it_with_the_commit(ms):
-    story = calm(4)
+def test_a_busy_or_older_peer_receives_the_edit_after_the_commit(ms):
+    story = settled_cluster(4)
     older = story["n1"].running.mesh.by_name["n3"]
     older.hello = msgspec.structs.replace(older.hello, features=())
-    commit_takes(story, 30)
+    set_commit_time(story, 30)
     story.world.edit(story["n2"], {"overrides": {"text": ""}})
-    begin(story, ms)
+    begin_edit(story, ms)
     signature = story["n1"].writing.batch[0].signature
     story.wait(0.1)
     assert (story.world.sent["Early"], story.world.sent["Declined"]) == (2, 1)
     assert [story.value(name, LUN_KEY) for name in ("n2", "n3", "n4")] == [EARLY] * 3
     deltas = story.world.sent["Delta"]
-    tell(story, "n2", "n1", Declined(signature))
+    deliver(story, "n2", "n1", Declined(signature))
     assert story.world.sent["Delta"] == deltas, "and only once"
 
 
-def test_a_forged_one_is_held_against_its_sender():
-    story = calm()
-    early = stalled(story, 1_000)
-    tell(story, "n1", "n2", *(Early(raw, early.sessions) for raw in (b"junk", early.edit.replace(b"early", b"other"))))
-    tell(story, "n3", "n2", early)
+def test_a_forged_early_edit_is_counted_against_its_sender():
+    story = settled_cluster()
+    early = undelivered_early_edit(story, 1_000)
+    deliver(story, "n1", "n2", *(Early(raw, early.sessions) for raw in (b"junk", early.edit.replace(b"early", b"other"))))
+    deliver(story, "n3", "n2", early)
     assert story["n2"].running.counters["messages_bad"] == 3 and not story["n2"].running.held_back
 
 
-def test_a_number_is_not_used_again_once_a_member_went_that_may_have_taken_it():
-    story = calm()
-    stalled(story, 1_000)
+def test_a_counter_is_not_reused_after_removing_a_member_that_may_have_received_it():
+    story = settled_cluster()
+    undelivered_early_edit(story, 1_000)
     story.end("n3")
     power_cut(story)
     story.write("n2", "member/n3", retirement_value(story["n3"].member, evicted=False))
@@ -132,19 +132,19 @@ def commit_fails(story):
 
 def commit_fails_once(story):
     story["n1"].full_until = story.world.now + 100
-    early = stalled(story, 5)
+    early = undelivered_early_edit(story, 5)
     story.wait(5)
-    tell(story, "n1", "n2", early)
+    deliver(story, "n1", "n2", early)
     story.write("n1", LUN_KEY, NEXT)
     story.converge()
     assert story.conflicts("n3") == [LUN_KEY]
 
 
-def crash_beside_slow_peers(story):
-    begin(story)
-    commit_takes(story, 6_000)
+def crash_while_peers_commit_slowly(story):
+    begin_edit(story)
+    set_commit_time(story, 6_000)
     story.wait(0.1)
-    commit_takes(story, 5)
+    set_commit_time(story, 5)
     power_cut(story)
     story.wait(4)
     story.write("n1", LUN_KEY, NEXT)
@@ -152,14 +152,14 @@ def crash_beside_slow_peers(story):
     assert story.conflicts("n1") == [LUN_KEY] and not story.alarms("n1")
 
 
-def its_taker_loses_it_after_passing_it_on(story):
-    tell(story, "n1", "n2", stalled(story, 1_000))
+def receiver_loses_edit_after_relaying_it(story):
+    deliver(story, "n1", "n2", undelivered_early_edit(story, 1_000))
     story.wait(0.02)
     power_cut(story)
     story.kill("n1")
-    commit_takes(story, 8_000)
+    set_commit_time(story, 8_000)
     story.until(lambda: story["n3"].writing, 5, "n3 has fetched it")
-    commit_takes(story, 5)
+    set_commit_time(story, 5)
     story.wipe("n2")
     story.start("n1")
     story.wait(5)
@@ -167,20 +167,20 @@ def its_taker_loses_it_after_passing_it_on(story):
     story.converge()
 
 
-def comes_after_its_entry_is_forgotten(story):
+def arrives_after_compaction(story):
     story["n1"].full_until = story.world.now + 100
-    early = stalled(story, 5)
+    early = undelivered_early_edit(story, 5)
     story.write("n2", LUN_KEY, NEXT)
     story.write("n2", LUN_KEY, None)
     story.until(lambda: not any(m.running.replica.registers.siblings(LUN_KEY) for m in story.world.up), 60, "all forget the deletion")
-    tell(story, "n1", "n2", early)
+    deliver(story, "n1", "n2", early)
     story.wait(1)
     if story.value("n2", LUN_KEY) is not None:
         story.check.fail(5, story["n2"], "the entry is back")
 
 
-def comes_from_a_former_life(story):
-    early, first = stalled(story, 1_000), story["n1"].running
+def arrives_from_a_former_incarnation(story):
+    early, first = undelivered_early_edit(story, 1_000), story["n1"].running
     frames = [product_hooks.encode_frames(first, message) for message in (first.mesh.hello(first.mesh.by_name["n2"], 0), early)]
     for _ in range(2):
         power_cut(story)
@@ -191,19 +191,19 @@ def comes_from_a_former_life(story):
 
 
 @pytest.mark.parametrize(
-    ("told", "bug", "invariant"),
+    ("scenario", "bug", "invariant"),
     [
         (commit_fails, (EditAuthor, "gave_away", lambda self, dot: self._former_actors.update({dot.actor: 0})), 4),
         (commit_fails_once, (EditAuthor, "renew", lambda _: None), 4),
-        (crash_beside_slow_peers, (HoldbackQueue, "has_of", lambda *_: False), 4),
-        (its_taker_loses_it_after_passing_it_on, (HoldbackQueue, "has_of", lambda *_: False), 4),
-        (comes_after_its_entry_is_forgotten, (EarlyEdits, "_has_seen_all", lambda *_: True), 5),
-        (comes_from_a_former_life, (EarlyEdits, "_is_present", lambda *_: True), 4),
+        (crash_while_peers_commit_slowly, (HoldbackQueue, "has_of", lambda *_: False), 4),
+        (receiver_loses_edit_after_relaying_it, (HoldbackQueue, "has_of", lambda *_: False), 4),
+        (arrives_after_compaction, (EarlyEdits, "_has_seen_all", lambda *_: True), 5),
+        (arrives_from_a_former_incarnation, (EarlyEdits, "_is_present", lambda *_: True), 4),
     ],
 )
-def test_the_story_holds_and_breaks_without_its_rule(told, bug, invariant, monkeypatch):
-    told(calm())
-    story = calm()
+def test_the_scenario_passes_with_its_rule_and_fails_without_it(scenario, bug, invariant, monkeypatch):
+    scenario(settled_cluster())
+    story = settled_cluster()
     monkeypatch.setattr(*bug)
     with pytest.raises(Violation, match=f"invariant {invariant} broken"):
-        told(story)
+        scenario(story)
