@@ -1,8 +1,10 @@
-"""A cluster in one process: real engines and real frames, over a network, disks and a clock that a test rules.
+"""An in-process cluster: real engines and real frames, with a network, disks and a clock that the test controls.
 
-Everything follows from the seed. Commits take time, may fail, and survive a kill or not; connections are made, refused and lost;
-messages are lost, repeated and reordered if the test wants. While it runs, the world checks what must never happen: a dot with two
-contents, an edit that is shown before it is on the disk, an age that is too young, a message that does not fit.
+A run depends only on its seed. Commits take time, may fail, and may or may not survive a kill. Connections are established, refused
+and lost. Messages are lost, duplicated and reordered on request.
+
+The world checks its invariants while it runs: a dot identifies one edit, no edit is advertised before it is durable, no heartbeat
+age is understated, and no message is oversized.
 """
 
 import heapq
@@ -74,7 +76,7 @@ LATENCY_MS = 3
 
 @dataclass
 class Link:
-    """One node's connection to a peer. `generation` makes what was under way on an earlier connection disappear."""
+    """One node's connection to a peer. Incrementing `generation` discards the messages in flight on the previous connection."""
 
     up: bool = False
     generation: int = 0
@@ -84,7 +86,7 @@ class Link:
 
 @dataclass
 class Node:
-    """One process with its disk. What is in `disk`, `streams` and `epoch` survives a kill."""
+    """One process and its disk. `disk`, `streams` and `epoch` survive a kill."""
 
     name: str
     member: Member
@@ -94,15 +96,15 @@ class Node:
     base: bytes | None = None
     streams: dict[str, bytes] = field(default_factory=dict)
     epoch: int = 0
-    life: int = 0
+    incarnation: int = 0
     due_ms: int = 0
     running: Engine | None = None
     paused: bool = False
     inbox: list[EngineEvent] = field(default_factory=list)
     reads: int = 0
-    """How many bytes a millisecond it takes of what came: what comes faster waits. 0: everything at once."""
+    """The read rate in bytes per millisecond. Messages that arrive faster are queued. 0 means unlimited."""
     unread: dict[str, list[MessageReceived]] = field(default_factory=dict)
-    """What waits, by who sent it. As from sockets, one message of each sender is taken in turn."""
+    """Queued messages by sender. They are read round-robin, as from a real socket."""
     links: dict[str, Link] = field(default_factory=dict)
     accepted: dict[int, Dot] = field(default_factory=dict)
     rejected: dict[int, Rejected] = field(default_factory=dict)
@@ -121,7 +123,7 @@ class Node:
 
 
 class World:
-    """All nodes, the network between them, and the time."""
+    """All nodes, the network between them, and the clock."""
 
     def __init__(self, scribe: Any, count: int, *, seed: int = 0, roles: Mapping[str, Role] | None = None, start: bool = True) -> None:
         self.scribe = scribe
@@ -145,7 +147,7 @@ class World:
         self._number = 0
         self._requests = 0
         self._dots: dict[Dot, bytes] = {}
-        self._beats: dict[tuple[bytes, int, int], int] = {}
+        self._heartbeat_times: dict[tuple[bytes, int, int], int] = {}
         self._commits: list[tuple[Node, int, tuple[SignedEdit, ...]]] = []
         names = [f"n{n}" for n in range(1, count + 1)]
         log: list[SignedEdit] = [scribe.founding("n1")]
@@ -160,7 +162,7 @@ class World:
     # -- nodes --------------------------------------------------------------------------------------------------------
 
     def add(self, name: str, disk: Iterable[bytes] = (), *, actor: str = "", bootstrap: Iterable[str] = (), label: str = "") -> Node:
-        """A node that is not running yet; `label` is what the test calls it if two have one name."""
+        """Add a node without starting it. `label` distinguishes two nodes that have the same name."""
         node = Node(
             name, self.scribe.member(name, actor=actor), self.scribe.cluster, tuple(self.nodes[n].member for n in bootstrap), list(disk)
         )
@@ -172,7 +174,7 @@ class World:
         node = self.nodes[name]
         assert node.running is None
         node.epoch += 1
-        node.life += 1
+        node.incarnation += 1
         key = node.member.signing_key
         base = decode_checkpoint(node.base) if node.base is not None else None
         replica = Replica(cluster or node.cluster, self.scribe.verify, [decode_edit(raw) for raw in node.disk], base)
@@ -188,11 +190,11 @@ class World:
         self._tick_at(node, self.now + self.random.randrange(1, TICK_MS))
 
     def kill(self, name: str) -> None:
-        """As SIGKILL does: the kernel closes the connections; a commit under way is on the disk or is not."""
+        """Simulate SIGKILL: the connections close, and a commit in progress may or may not be durable."""
         node = self.nodes[name]
         node.streams = {n: encode_stream(s) for n, s in node.engine.health.streams.items()}
         node.running = None
-        node.life += 1
+        node.incarnation += 1
         node.links = {}
         for commit in [c for c in self._commits if c[0] is node]:
             self._commits.remove(commit)
@@ -202,7 +204,7 @@ class World:
             self._break(other, node)
 
     def pause(self, name: str) -> None:
-        """As SIGSTOP does: the connections stand, what arrives waits."""
+        """Simulate SIGSTOP: the connections stay open, and incoming events are queued."""
         self.nodes[name].paused = True
 
     def resume(self, name: str) -> None:
@@ -220,7 +222,7 @@ class World:
     # -- the network --------------------------------------------------------------------------------------------------
 
     def partition(self, *groups: Iterable[str]) -> None:
-        """Only nodes of one group reach each other."""
+        """Partition the network so that nodes reach only their own group."""
         sides = [set(group) for group in groups]
         self.heal()
         for a in self.nodes:
@@ -231,11 +233,11 @@ class World:
             self._break(self.nodes[a], self.nodes[b])
 
     def heal(self) -> None:
-        """Everybody can reach everybody again; the next attempt to connect succeeds."""
+        """Remove all partitions, so that the next connection attempt succeeds."""
         self.cut.clear()
 
     def calm(self) -> None:
-        """End all faults but what is down, paused or cut."""
+        """Disable all random faults. Killed or paused nodes and partitions are not affected."""
         self.loss = self.duplicate = self.refuse = self.commit_failure = 0.0
         self.jitter_ms = 0
 
@@ -295,15 +297,15 @@ class World:
             if not self.jitter_ms:
                 arrival = link.last_arrival_ms = max(arrival, link.last_arrival_ms)
             link.in_flight += 1
-            self._at(arrival, partial(self._arrive, node, peer, (peer.life, link.generation), link, frames))
+            self._at(arrival, partial(self._arrive, node, peer, (peer.incarnation, link.generation), link, frames))
         return True
 
     def _arrive(self, node: Node, peer: Node, sent_in: tuple[int, int], link: Link, frames: tuple[bytes, bytes]) -> None:
-        life, generation = sent_in
+        incarnation, generation = sent_in
         if link.generation != generation:
             return
         link.in_flight -= 1
-        if peer.life != life or peer.running is None:
+        if peer.incarnation != incarnation or peer.running is None:
             return
         if not peer.reads:
             self.dispatch(peer, MessageReceived(node.member.curve_key, *frames))
@@ -314,7 +316,7 @@ class World:
             self._read_next(peer)
 
     def _read_next(self, node: Node) -> None:
-        """Take what waits longest of the sender whose turn it is, as soon as the node can have read it."""
+        """Schedule the oldest message of the next sender, after the time that reading it takes."""
         key = next(iter(node.unread))
         size = len(node.unread[key][0].body)
         self._later(size // max(1, node.reads), node, partial(self._read, node, key))
@@ -341,23 +343,23 @@ class World:
 
     def _after(self, node: Node, effects: list[EngineEffect]) -> None:
         head = node.engine.health.own.stream.head
-        self._beats.setdefault((head.actor, head.epoch, head.beat), self.now)
+        self._heartbeat_times.setdefault((head.actor, head.epoch, head.beat), self.now)
         pending = list(effects)
         while pending:
             effect = pending.pop(0)
             match effect:
                 case Send():
-                    self._check_honest(node, effect.message)
+                    self._check_durable(node, effect.message)
                     frames = codec.encode_message(effect.message, node.engine.identity.session)
                     for key in effect.keys:
                         if not self._transmit(node, key, effect.message, frames):
                             pending += node.engine.handle(SendRefused(key, effect.message), self.now)
                 case Commit():
-                    commit = (node, node.life, effect.batch)
+                    commit = (node, node.incarnation, effect.batch)
                     self._commits.append(commit)
                     self._at(self.now + self.random.randint(*self.commit_ms), partial(self._commit_done, commit))
                 case InstallCheckpoint():
-                    self._later(self.random.randint(*self.commit_ms), node, partial(self._rebase_done, node, effect))
+                    self._later(self.random.randint(*self.commit_ms), node, partial(self._checkpoint_done, node, effect))
                 case SetEpoch():
                     self._later(self.random.randint(*self.commit_ms), node, partial(self._epoch_done, node, effect.epoch))
                 case Connect():
@@ -391,7 +393,7 @@ class World:
         self._persist(node, batch)
         self.dispatch(node, Committed(batch))
 
-    def _rebase_done(self, node: Node, effect: InstallCheckpoint) -> None:
+    def _checkpoint_done(self, node: Node, effect: InstallCheckpoint) -> None:
         node.base = effect.base
         if effect.log is None:
             gone = set(effect.gone)
@@ -412,19 +414,19 @@ class World:
             node.disk.append(signed.raw)
             node.on_disk.add(signed.dot)
 
-    def _check_honest(self, node: Node, message: WireMessage) -> None:
+    def _check_durable(self, node: Node, message: WireMessage) -> None:
         if isinstance(message, Delta) and not (message.push and not node.engine.mesh.view.full_mesh):
             assert all(decode_edit(raw).dot in node.on_disk for raw in message.edits[:20]), "sent before it is durable"
         elif isinstance(message, Digest):
-            floor = node.engine.replica.stable_clock
+            stable = node.engine.replica.stable_clock
             for actor, counter in message.clock.items():
-                assert Dot(actor, counter) in node.on_disk or counter <= floor.get(actor, 0), "advertised before it is durable"
+                assert Dot(actor, counter) in node.on_disk or counter <= stable.get(actor, 0), "advertised before it is durable"
 
     def _check_ages(self, node: Node) -> None:
         slack = 8 * self._worst_delay_ms
         for stream in node.engine.health.streams.values():
-            made = self._beats.get((stream.head.actor, stream.head.epoch, stream.head.beat))
-            if stream.fresh and made is not None and stream.node != node.name:  # a restored node counts its own beats anew
+            made = self._heartbeat_times.get((stream.head.actor, stream.head.epoch, stream.head.beat))
+            if stream.fresh and made is not None and stream.node != node.name:  # a restored node restarts its heartbeat count
                 assert stream.age_ms(self.now) >= self.now - made - slack, f"{node.name} takes {stream.node} for younger than it is"
 
     # -- time ---------------------------------------------------------------------------------------------------------
@@ -434,8 +436,8 @@ class World:
         heapq.heappush(self._agenda, (time, self._number, call))
 
     def _later(self, ms: int, node: Node, call: Callable[[], None]) -> None:
-        life = node.life
-        self._at(self.now + ms, lambda: call() if node.life == life else None)
+        incarnation = node.incarnation
+        self._at(self.now + ms, lambda: call() if node.incarnation == incarnation else None)
 
     def _tick_at(self, node: Node, time: int) -> None:
         node.due_ms = time
@@ -443,7 +445,7 @@ class World:
 
     def _tick(self, node: Node, time: int) -> None:
         if node.due_ms != time:
-            return  # one that is due sooner took its place
+            return  # an earlier tick has replaced this one
         if not node.paused:
             self.dispatch(node, Tick())
             if self.check_ages:
@@ -459,14 +461,14 @@ class World:
         self.now = end
 
     def until(self, condition: Callable[[], bool], within_ms: int, what: str = "the condition") -> int:
-        """Run until it holds; returns how long that took. Fails after `within_ms`."""
+        """Run until the condition is true and return the elapsed milliseconds. Fail after `within_ms`."""
         start = self.now
         while not condition():
             assert self.now - start < within_ms, f"{what} does not hold after {within_ms} ms"
             self.run(50)
         return self.now - start
 
-    # -- what tests do and ask ----------------------------------------------------------------------------------------
+    # -- actions and queries for tests ---------------------------------------------------------------------------------
 
     def edit(
         self, name: str, changes: Mapping[str, Options | None], *, kind: str = CHANGE, covers: Mapping[str, tuple[Dot, ...]] | None = None
@@ -479,7 +481,7 @@ class World:
         self.dispatch(self.nodes[name], LocalSnapshot(tuple(Cell("multipath.map", w, s) for w, s in states.items())))
 
     def made(self, name: str, *requests: int) -> bool:
-        """Whether the node has acknowledged all these edits, or all that were asked of it."""
+        """Return whether the node has acknowledged all of these requests."""
         node = self.nodes[name]
         assert not node.rejected.keys() & set(requests), node.rejected
         return node.accepted.keys() >= set(requests)
@@ -505,13 +507,13 @@ class World:
         return all(self.sees(a, n.name) is standing for a in self.nodes if self.nodes[a].running for n in self.up if n is not self.nodes[a])
 
     def settled(self) -> "World":
-        """The world once everybody sees everybody."""
-        self.until(lambda: self.all_see(Freshness.FRESH), 10_000, "that all see all")
+        """Run until every node sees all others as fresh, and return the world."""
+        self.until(lambda: self.all_see(Freshness.FRESH), 10_000, "that all nodes see each other")
         assert self.converged()
         return self
 
     def check_accepted(self) -> None:
-        """No edit that a user was told of is missing anywhere that runs."""
+        """Assert that every running node has every acknowledged edit."""
         for node in self.nodes.values():
             for dot in node.accepted.values():
                 for other in self.up:
@@ -527,10 +529,10 @@ def world(scribe: Any) -> Callable[..., World]:
 
 
 class Parts:
-    """The parts of one engine, wired as the engine wires them, which a test calls one by one. Nothing is sent: see `sent`."""
+    """The components of one engine, wired as in `Engine`, for tests that call them directly. `sent` returns their messages."""
 
     def __init__(self, scribe: Any, *members: Member, log: Iterable[SignedEdit] = (), restored: bool = False, now: int = 1_000_000) -> None:
-        """Node n1, which has founded the cluster and let the `members` in, and has what else is in the log."""
+        """Create node n1, which has founded the cluster, admitted `members` and committed `log`."""
         self.scribe = scribe
         self.now = now
         edits = [scribe.founding("n1")]
@@ -545,50 +547,50 @@ class Parts:
         )
         counters: Counter[str] = Counter()
         own = OwnStream("n1", identity.actor, 1, identity.sign, now)
-        exchange = HealthStreams(own, {}, scribe.verify, counters)
-        self.state = EngineState(identity, replica, MemberClocks(replica.registers.clock), exchange, counters, Random(1))
+        health_streams = HealthStreams(own, {}, scribe.verify, counters)
+        self.state = EngineState(identity, replica, MemberClocks(replica.registers.clock), health_streams, counters, Random(1))
         self.forgotten: list[str] = []
         self.mesh = Mesh(self.state, self.forgotten.append, now)
-        self.vitals = Heartbeats(self.state, self.mesh, now)
-        self.intake = HoldbackQueue(replica, counters)
-        self.pull = AntiEntropy(self.state, self.mesh, self.intake)
-        self.authoring = EditAuthor(self.state, self.mesh, self.intake)
-        self.commits = CommitPipeline(self.state, self.mesh, self.intake, self.pull, self.authoring)
-        self.pulse = HealthPush(self.state, self.mesh, self.pull, self.vitals, lambda: self.mesh.cloned, now)
-        self.checkpoints = CheckpointWriter(self.state, self.intake)
+        self.heartbeats = Heartbeats(self.state, self.mesh, now)
+        self.holdback = HoldbackQueue(replica, counters)
+        self.pull = AntiEntropy(self.state, self.mesh, self.holdback)
+        self.authoring = EditAuthor(self.state, self.mesh, self.holdback)
+        self.commits = CommitPipeline(self.state, self.mesh, self.holdback, self.pull, self.authoring)
+        self.health_push = HealthPush(self.state, self.mesh, self.pull, self.heartbeats, lambda: self.mesh.cloned, now)
+        self.checkpoints = CheckpointWriter(self.state, self.holdback)
         self.compactor = Compactor(self.state, self.pull, self.checkpoints, 1, now)
         self.snapshots = SnapshotInstaller(self.state, self.mesh, self.pull, self.authoring, self.checkpoints)
         self.divergence = DivergenceMonitor(self.state, self.checkpoints, now)
         self.mesh.update_peers()
-        self.vitals.on_members_changed(now)
+        self.heartbeats.on_members_changed(now)
         self.state.effects.clear()
 
     def open(self, name: str, *, met: bool = True) -> Peer:
-        """The connection to a member stands and its hello came; if `met`, it has also shown that its clock is this node's."""
+        """Connect to a member and receive its hello. If `met` is true, it also reports the same clock as this node."""
         peer = self.mesh.by_name[name]
         nonce = name.encode().ljust(16, b".")
         self.mesh.on_up(peer, self.now)
-        self.vitals.failure_detector.link_up(name)
+        self.heartbeats.failure_detector.link_up(name)
         assert self.mesh.accept_session(peer, nonce[:8], True, self.now)
         self.mesh.on_hello(peer, Hello(self.scribe.cluster, name, peer.actor, 1, 1, nonce, (EARLY_PROBES,)), self.now)
         if met:
             self.pull.record_digest(peer, Digest(self.state.clocks.hash, self.state.replica.registers.state_hash))
-        self.vitals.record_alive(name, self.now, direct=True)
+        self.heartbeats.record_alive(name, self.now, direct=True)
         self.state.effects.clear()
         return peer
 
     def commit(self, *edits: SignedEdit) -> None:
-        """These edits are durable and folded."""
+        """Apply these edits as if their commit had finished."""
         self.state.replica.commit(*edits)
         self.state.clocks.advance(self.state.replica.registers.clock)
 
     def effects(self) -> list[EngineEffect]:
-        """What the parts have asked for since the last look."""
+        """Return and clear the pending effects."""
         effects, self.state.effects = self.state.effects, []
         return effects
 
     def sent(self, kind: type[Any]) -> list[tuple[tuple[str, ...], Any]]:
-        """Of that, the messages of one kind, with the names of whom each is for; all else is forgotten."""
+        """Return the pending messages of one type with their recipients' names, and discard all other effects."""
         names = {peer.key: peer.name for peer in self.mesh.peers.values()}
         sends = [effect for effect in self.effects() if isinstance(effect, Send)]
         return [(tuple(names[key] for key in effect.keys), effect.message) for effect in sends if isinstance(effect.message, kind)]

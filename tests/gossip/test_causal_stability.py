@@ -1,4 +1,4 @@
-"""What all members have, against an oracle that sees every clock."""
+"""The stable clock, checked against an oracle that sees every member's clock."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -11,7 +11,7 @@ A, B = b"a" * 16, b"b" * 16
 NAMED = {"n2": b"n2", "n3": b"n3"}
 
 
-def test_nothing_is_stable_before_every_member_has_shown_its_clock() -> None:
+def test_nothing_is_stable_before_every_member_has_reported_its_clock() -> None:
     clocks = MemberClocks({A: 5, B: 3})
     clocks.record_clock(b"n2", {A: 5, B: 2})
     assert clocks.stability(NAMED, {}, {}) == ({}, ("n2", "n3"))
@@ -22,19 +22,19 @@ def test_nothing_is_stable_before_every_member_has_shown_its_clock() -> None:
     assert clocks.stability(NAMED, {}, {}) == ({A: 5, B: 3}, ())
 
 
-def test_nothing_new_is_concluded_while_a_member_has_more_than_this_node() -> None:
+def test_the_stable_clock_does_not_advance_while_a_member_is_ahead_of_this_node() -> None:
     clocks = MemberClocks({A: 5})
     clocks.record_clock(b"n2", {A: 5, B: 1})
     assert clocks.stability({"n2": b"n2"}, {}, {A: 2}) == ({A: 2}, ())
 
 
-def test_the_floor_never_sinks() -> None:
+def test_the_stable_clock_never_decreases() -> None:
     clocks = MemberClocks({A: 5})
     clocks.record_clock(b"n2", {A: 1})
     assert clocks.stability({"n2": b"n2"}, {}, {A: 4}).stable_clock == {A: 4}
 
 
-def test_a_beats_tag_names_a_clock_that_this_node_has_had() -> None:
+def test_a_heartbeat_tag_identifies_a_former_clock_of_this_node() -> None:
     clocks = MemberClocks({A: 1})
     first = clocks.tag
     clocks.advance({A: 2})
@@ -43,7 +43,7 @@ def test_a_beats_tag_names_a_clock_that_this_node_has_had() -> None:
     clocks.record_tag(b"n2", clocks.tag)
     assert clocks.clock_of(b"n2") == {A: 2}
     clocks.record_tag(b"n2", clock_hash({A: 9})[:8])
-    assert clocks.clock_of(b"n2") == {A: 2}, "one that this node never had tells nothing"
+    assert clocks.clock_of(b"n2") == {A: 2}, "an unknown tag is ignored"
     for counter in range(3, 4 + limit("past_clocks")):
         clocks.advance({A: counter})
     clocks.record_tag(b"n3", first)
@@ -70,7 +70,9 @@ _clock = st.dictionaries(st.sampled_from([b"%016d" % n for n in range(4)]), st.i
 
 
 @given(_clock, st.lists(_clock, max_size=4), _clock)
-def test_the_floor_is_below_everybody(own: dict[bytes, int], others: list[dict[bytes, int]], floor: dict[bytes, int]) -> None:
+def test_the_stable_clock_is_below_every_members_clock(
+    own: dict[bytes, int], others: list[dict[bytes, int]], floor: dict[bytes, int]
+) -> None:
     clocks = MemberClocks(own)
     for number, clock in enumerate(others):
         clocks.record_clock(b"n%d" % number, clock)

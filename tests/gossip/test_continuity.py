@@ -1,4 +1,4 @@
-"""Under which actor a node writes, restored and cloned nodes, what is collected, and how a node comes back from behind the floor."""
+"""Node continuity: actor choice, restored and cloned nodes, compaction, and catching up from behind the stable clock."""
 
 import copy
 from collections.abc import Callable
@@ -24,14 +24,14 @@ def lun(alias: str) -> dict[str, str]:
     return {"alias": alias}
 
 
-def image(w: Any, name: str) -> Any:
-    """All that survives the node's process, as it is now."""
+def backup(w: Any, name: str) -> Any:
+    """Return a copy of the node's persistent state."""
     node = w.nodes[name]
     return copy.copy(node.disk), node.base, node.epoch, dict(node.streams)
 
 
-def bring_back(w: Any, name: str, saved: Any) -> None:
-    """Kill the node and put that back."""
+def restore(w: Any, name: str, saved: Any) -> None:
+    """Kill the node and restore its saved state."""
     node = w.nodes[name]
     if node.running is not None:
         w.kill(name)
@@ -40,7 +40,7 @@ def bring_back(w: Any, name: str, saved: Any) -> None:
 
 
 def write(w: Any, name: str, key: str, alias: str) -> Any:
-    """Write and wait for the answer; returns the edit's dot."""
+    """Write an edit, wait for the acknowledgement and return the edit's dot."""
     request = w.edit(name, {key: lun(alias)})
     w.until(lambda: w.made(name, request), 1_000, "that the edit is made")
     return w.nodes[name].accepted[request]
@@ -49,7 +49,7 @@ def write(w: Any, name: str, key: str, alias: str) -> Any:
 # -- actors ---------------------------------------------------------------------------------------------------------------
 
 
-def test_a_node_that_all_vouch_for_goes_on_as_its_identity_actor(world: Make) -> None:
+def test_a_node_that_all_vouch_for_uses_its_identity_actor(world: Make) -> None:
     w = world(3, seed=1).settled()
     assert w.nodes["n2"].engine.continuity is Continuity.SURE
     assert write(w, "n2", "wwid/1", "a") == (w.scribe.actor("n2"), 1)
@@ -60,7 +60,7 @@ def test_a_node_that_all_vouch_for_goes_on_as_its_identity_actor(world: Make) ->
     assert write(w, "n2", "wwid/1", "b") == (w.scribe.actor("n2"), 2)
 
 
-def test_a_node_that_not_all_vouch_for_writes_under_an_actor_of_its_own_life(world: Make) -> None:
+def test_a_node_that_not_all_vouch_for_uses_a_session_actor(world: Make) -> None:
     w = world(3, seed=1).settled()
     w.kill("n3")
     w.run(500)
@@ -77,7 +77,7 @@ def test_a_node_that_not_all_vouch_for_writes_under_an_actor_of_its_own_life(wor
     assert write(w, "n2", "wwid/4", "a").actor == w.scribe.actor("n2"), "a new life takes up no session actor"
 
 
-def test_a_node_alone_cannot_know_and_so_takes_a_new_actor_each_life(world: Make) -> None:
+def test_a_single_node_uses_a_new_actor_in_each_incarnation(world: Make) -> None:
     w = world(1)
     first = write(w, "n1", "wwid/1", "a")
     w.kill("n1")
@@ -101,10 +101,10 @@ def test_a_pause_ends_every_vouch(world: Make) -> None:
 
 def test_a_restored_node_uses_no_dot_twice_and_gets_its_lost_edits_back(world: Make) -> None:
     w = world(3, seed=1).settled()
-    saved = image(w, "n2")
+    saved = backup(w, "n2")
     lost = write(w, "n2", "wwid/1", "lost")
     w.run(1_000)
-    bring_back(w, "n2", saved)
+    restore(w, "n2", saved)
     w.start("n2")
     mine = write(w, "n2", "wwid/2", "mine")
     assert mine.actor != lost.actor
@@ -116,12 +116,12 @@ def test_a_restored_node_uses_no_dot_twice_and_gets_its_lost_edits_back(world: M
     assert write(w, "n2", "wwid/3", "x").actor not in (lost.actor, w.scribe.actor("n2"))
 
 
-def test_a_restored_node_is_told_though_it_wrote_nothing(world: Make) -> None:
+def test_a_restore_is_detected_even_if_the_node_wrote_nothing(world: Make) -> None:
     w = world(3, seed=1).settled()
-    saved = image(w, "n2")
+    saved = backup(w, "n2")
     write(w, "n1", "wwid/1", "a")
     w.run(10_000)
-    bring_back(w, "n2", saved)
+    restore(w, "n2", saved)
     w.start("n2")
     w.until(lambda: w.nodes["n2"].engine.continuity is Continuity.RESTORED, 5_000)
     w.until(lambda: w.converged() and w.nodes["n2"].engine.caught_up, 10_000)
@@ -129,13 +129,13 @@ def test_a_restored_node_is_told_though_it_wrote_nothing(world: Make) -> None:
 
 def test_a_restored_node_is_not_caught_up_before_it_has_met_all(world: Make) -> None:
     w = world(3, seed=1).settled()
-    saved = image(w, "n2")
+    saved = backup(w, "n2")
     w.partition(["n2", "n3"], ["n1"])
     w.run(500)
     write(w, "n3", "wwid/1", "a")
     w.run(1_000)
     assert w.value("n2", "wwid/1") == lun("a")
-    bring_back(w, "n2", saved)
+    restore(w, "n2", saved)
     w.partition(["n2", "n1"], ["n3"])
     w.start("n2", restored=True)
     w.run(20_000)
@@ -145,15 +145,15 @@ def test_a_restored_node_is_not_caught_up_before_it_has_met_all(world: Make) -> 
     assert w.value("n2", "wwid/1") == lun("a")
 
 
-def test_the_health_of_a_restored_node_is_heard_again(world: Make) -> None:
+def test_the_health_of_a_restored_node_is_accepted_again(world: Make) -> None:
     w = world(3, seed=1).settled()
-    saved = image(w, "n2")
+    saved = backup(w, "n2")
     w.kill("n2")
     w.start("n2")
     for n in range(9):
         w.report("n2", m1=f"s{n}")
         w.run(700)
-    bring_back(w, "n2", saved)
+    restore(w, "n2", saved)
     w.start("n2")
     w.report("n2", m1="after")
     w.until(lambda: w.shown("n1", "n2") == w.shown("n3", "n2") == {"m1": "after"}, 15_000)
@@ -166,7 +166,7 @@ def test_the_health_of_a_restored_node_is_heard_again(world: Make) -> None:
 
 
 def clone(w: Any, name: str) -> Any:
-    """Start another process with the node's keys and a copy of its disk; both are reached by nobody but under the node's address."""
+    """Start a second process with the node's keys and a copy of its disk. Both have the same address."""
     node = w.nodes[name]
     twin = w.add(name, node.disk, label="twin")
     twin.base, twin.epoch = node.base, node.epoch
@@ -174,7 +174,7 @@ def clone(w: Any, name: str) -> Any:
     return twin
 
 
-def test_of_two_clones_the_newer_is_not_listened_to(world: Make) -> None:
+def test_the_newer_of_two_clones_is_ignored(world: Make) -> None:
     w = world(3, seed=1).settled()
     twin = clone(w, "n2")
     w.until(lambda: w.nodes["n1"].codes()["clone"] and w.nodes["n3"].codes()["clone"], 20_000)
@@ -187,11 +187,11 @@ def test_of_two_clones_the_newer_is_not_listened_to(world: Make) -> None:
     assert w.value("n1", "wwid/1") is None
     assert w.sees("n1", "n2") is w.sees("n3", "n2") is Freshness.FRESH
     w.kill("n2")
-    w.until(lambda: w.value("n1", "wwid/1") == lun("twin"), 60_000, "that the one that is left is heard, with what it wrote")
+    w.until(lambda: w.value("n1", "wwid/1") == lun("twin"), 60_000, "that the remaining process and its edits are accepted")
     w.until(lambda: twin.engine.continuity is not Continuity.CLONED, 20_000)
 
 
-def test_a_clone_that_is_told_is_passive(world: Make) -> None:
+def test_a_notified_clone_becomes_passive(world: Make) -> None:
     w = world(3, seed=1).settled()
     for name in ("n1", "n3"):
         hears = w.nodes["n2"].engine.peers[w.nodes[name].member.curve_key]
@@ -202,8 +202,8 @@ def test_a_clone_that_is_told_is_passive(world: Make) -> None:
     assert w.nodes["n2"].rejected[w.edit("n2", {"wwid/1": lun("t")})].code == "cloned"
     beat = w.nodes["n2"].engine.health.own.stream.head.beat
     w.run(200)
-    assert w.nodes["n2"].engine.health.own.stream.head.beat == beat, "its heart stands still"
-    w.until(lambda: w.nodes["n2"].engine.continuity is Continuity.SURE, 10_000, "that it is heard again")
+    assert w.nodes["n2"].engine.health.own.stream.head.beat == beat, "its heartbeat has stopped"
+    w.until(lambda: w.nodes["n2"].engine.continuity is Continuity.SURE, 10_000, "that it is reachable again")
     write(w, "n2", "wwid/1", "x")
 
 
@@ -216,10 +216,10 @@ def test_a_quick_restart_is_no_clone(world: Make) -> None:
     assert not any(node.codes()["clone"] or node.codes()["cloned"] for node in w.up)
 
 
-# -- collecting -----------------------------------------------------------------------------------------------------------
+# -- compaction --------------------------------------------------------------------------------------------------------
 
 
-def test_edits_go_once_all_have_them_and_the_state_stays(world: Make) -> None:
+def test_stable_edits_are_compacted_without_changing_the_state(world: Make) -> None:
     w = world(3, seed=1)
     w.collect_edits = 5
     w = restarted(w)
@@ -236,7 +236,7 @@ def test_edits_go_once_all_have_them_and_the_state_stays(world: Make) -> None:
 
 
 def restarted(w: Any) -> Any:
-    """All nodes started anew, with what the world has been told since."""
+    """Restart all nodes, so that they use the world's current settings."""
     for name in list(w.nodes):
         w.kill(name)
     for name in list(w.nodes):
@@ -244,7 +244,7 @@ def restarted(w: Any) -> Any:
     return w.settled()
 
 
-def test_a_member_that_is_down_keeps_the_floor_and_is_named(world: Make) -> None:
+def test_a_member_that_is_down_blocks_compaction_and_is_listed(world: Make) -> None:
     w = world(3, seed=1)
     w.collect_edits = 5
     w = restarted(w)
@@ -260,7 +260,7 @@ def test_a_member_that_is_down_keeps_the_floor_and_is_named(world: Make) -> None
     assert engine.stability().blocked_by == ()
 
 
-def test_a_deletion_is_forgotten_and_nothing_comes_back(world: Make) -> None:
+def test_a_compacted_deletion_stays_deleted(world: Make) -> None:
     w = world(3, seed=1)
     w.collect_edits = 1
     w = restarted(w)
@@ -272,18 +272,18 @@ def test_a_deletion_is_forgotten_and_nothing_comes_back(world: Make) -> None:
     assert not any(node.engine.diverged for node in w.up)
 
 
-# -- from behind the floor ------------------------------------------------------------------------------------------------
+# -- behind the stable clock -------------------------------------------------------------------------------------------
 
 
-def behind(world: Make, **more: Any) -> tuple[Any, Any]:
-    """A cluster that has collected a lot since the image of n3 that is returned was taken."""
+def compacted_cluster_and_backup(world: Make, **more: Any) -> tuple[Any, Any]:
+    """Return a cluster and a backup of n3. The cluster has compacted many edits since that backup."""
     w = world(3, seed=1, **more)
     w.collect_edits = 1
     w = restarted(w)
     write(w, "n1", "wwid/1", "old")
     write(w, "n1", "wwid/2", "old")
     w.until(w.converged, 5_000)
-    saved = image(w, "n3")
+    saved = backup(w, "n3")
     for n in range(10):
         write(w, "n1", "wwid/1", f"a{n}")
     request = w.edit("n1", {"wwid/2": None})
@@ -292,9 +292,9 @@ def behind(world: Make, **more: Any) -> tuple[Any, Any]:
     return w, saved
 
 
-def test_a_node_from_behind_the_floor_takes_a_snapshot(world: Make) -> None:
-    w, saved = behind(world)
-    bring_back(w, "n3", saved)
+def test_a_node_behind_the_stable_clock_installs_a_snapshot(world: Make) -> None:
+    w, saved = compacted_cluster_and_backup(world)
+    restore(w, "n3", saved)
     w.start("n3")
     w.until(lambda: w.nodes["n3"].engine.caught_up and w.converged(), 20_000)
     assert w.nodes["n3"].engine.counters["snapshots_taken"] == 1
@@ -305,8 +305,8 @@ def test_a_node_from_behind_the_floor_takes_a_snapshot(world: Make) -> None:
     w.until(lambda: w.nodes["n3"].engine.caught_up and w.converged(), 20_000, "that it lasts")
 
 
-def test_a_joiner_of_an_old_cluster_takes_a_snapshot(world: Make) -> None:
-    w, _ = behind(world)
+def test_a_joiner_of_an_old_cluster_installs_a_snapshot(world: Make) -> None:
+    w, _ = compacted_cluster_and_backup(world)
     w.edit("n1", {"member/n4": member_value(w.scribe.member("n4"))})
     w.run(1_000)
     w.add("n4", bootstrap=["n1", "n2"])
@@ -317,9 +317,9 @@ def test_a_joiner_of_an_old_cluster_takes_a_snapshot(world: Make) -> None:
     assert w.nodes["n4"].codes()["restored"] == 0
 
 
-def test_its_own_edits_come_late_and_stand_as_conflicts(world: Make) -> None:
-    w, saved = behind(world)
-    bring_back(w, "n3", saved)
+def test_edits_of_a_restored_node_are_rewritten_as_late_and_conflict(world: Make) -> None:
+    w, saved = compacted_cluster_and_backup(world)
+    restore(w, "n3", saved)
     w.partition(["n1", "n2"], ["n3"])
     w.start("n3")
     write(w, "n3", "wwid/1", "mine")
@@ -332,7 +332,7 @@ def test_its_own_edits_come_late_and_stand_as_conflicts(world: Make) -> None:
         assert fold.conflicts == ["wwid/1", "wwid/2"]
         assert {str(s.value) for s in fold.siblings("wwid/1")} == {str(lun("a9")), str(lun("mine"))}
         assert w.value(node.name, "wwid/1") == lun("a9"), "what came since stays in force"
-        assert w.value(node.name, "wwid/2") is None, "what was deleted stays so until somebody decides"
+        assert w.value(node.name, "wwid/2") is None, "the section stays deleted until the conflict is resolved"
         assert w.value(node.name, "wwid/3") == lun("mine")
     assert w.nodes["n3"].codes()["late-edits"] == 1
 
@@ -340,8 +340,8 @@ def test_its_own_edits_come_late_and_stand_as_conflicts(world: Make) -> None:
 @pytest.mark.slow
 def test_late_edits_survive_a_kill_at_any_moment(world: Make) -> None:
     for moment in range(0, 400, 40):
-        w, saved = behind(world)
-        bring_back(w, "n3", saved)
+        w, saved = compacted_cluster_and_backup(world)
+        restore(w, "n3", saved)
         w.partition(["n1", "n2"], ["n3"])
         w.start("n3")
         write(w, "n3", "wwid/1", "mine")
@@ -354,19 +354,19 @@ def test_late_edits_survive_a_kill_at_any_moment(world: Make) -> None:
         assert w.nodes["n1"].engine.replica.registers.conflicts == ["wwid/1"], moment
 
 
-def test_an_observers_node_takes_a_snapshot_too(world: Make) -> None:
-    w, saved = behind(world, roles={"n3": Role.OBSERVER})
-    bring_back(w, "n3", saved)
+def test_an_observer_installs_a_snapshot_too(world: Make) -> None:
+    w, saved = compacted_cluster_and_backup(world, roles={"n3": Role.OBSERVER})
+    restore(w, "n3", saved)
     w.start("n3")
     w.until(lambda: w.nodes["n3"].engine.caught_up and w.converged(), 20_000)
 
 
-# -- many -----------------------------------------------------------------------------------------------------------------
+# -- large clusters ----------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [70])
-def test_in_a_large_cluster_few_connections_carry_an_edit_to_all_at_once(world: Make, count: int) -> None:
+def test_a_large_cluster_spreads_an_edit_quickly_over_few_connections(world: Make, count: int) -> None:
     w = world(count, seed=1)
     w.check_ages = False
     w.until(lambda: all(len(list(node.engine.mesh.open_peers)) >= 5 for node in w.up), 20_000)
@@ -379,7 +379,7 @@ def test_in_a_large_cluster_few_connections_carry_an_edit_to_all_at_once(world: 
 
 
 @pytest.mark.slow
-def test_a_member_outside_the_view_is_hosted_while_it_talks(world: Make) -> None:
+def test_a_member_outside_the_view_is_a_guest_while_it_is_active(world: Make) -> None:
     w = world(70, seed=1)
     w.check_ages = False
     w.run(3_000)
@@ -393,7 +393,7 @@ def test_a_member_outside_the_view_is_hosted_while_it_talks(world: Make) -> None
 
 
 @pytest.mark.slow
-def test_beyond_the_bound_the_guest_that_is_silent_longest_goes(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_longest_silent_guest_is_dropped_at_the_limit(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     w = world(70, seed=1)
     mesh = w.nodes["n1"].engine.mesh
     monkeypatch.setitem(LIMITS, "guests", Limit(2, "connections", "few", "the longest silent one is dropped"))
@@ -404,10 +404,10 @@ def test_beyond_the_bound_the_guest_that_is_silent_longest_goes(world: Make, mon
     assert w.nodes["n1"].engine.counters["guests_dropped"] == 1
 
 
-# -- members in bad faith -------------------------------------------------------------------------------------------------
+# -- dishonest members -------------------------------------------------------------------------------------------------
 
 
-def test_a_floor_that_no_other_member_confirms_is_not_believed(world: Make) -> None:
+def test_a_stable_clock_that_no_other_member_confirms_is_not_trusted(world: Make) -> None:
     w = world(4, seed=1).settled()
     liar = w.nodes["n4"]
     claimed = {**liar.engine.replica.registers.clock, w.scribe.actor("n1"): 10**6}
@@ -416,10 +416,10 @@ def test_a_floor_that_no_other_member_confirms_is_not_believed(world: Make) -> N
     w.dispatch(w.nodes["n1"], MessageReceived(liar.member.curve_key, *frames))
     assert w.nodes["n1"].engine.counters["snapshots_begun"] == 0
     write(w, "n1", "wwid/1", "a")
-    w.until(lambda: w.value("n2", "wwid/1") == w.value("n3", "wwid/1") == lun("a"), 1_000, "that it goes on telling the others")
+    w.until(lambda: w.value("n2", "wwid/1") == w.value("n3", "wwid/1") == lun("a"), 1_000, "that it keeps updating the others")
 
 
-def test_one_that_lies_about_the_dead_does_not_make_their_cells_believed(world: Make) -> None:
+def test_a_lying_relay_cannot_make_a_dead_nodes_cells_fresh(world: Make) -> None:
     w = world(4, seed=1).settled()
     w.kill("n2")
     for _ in range(60):
@@ -429,7 +429,7 @@ def test_one_that_lies_about_the_dead_does_not_make_their_cells_believed(world: 
     assert w.sees("n1", "n2") is not Freshness.FRESH, "at best it counts as up, and its cells read unknown"
 
 
-def test_the_log_is_collected_again_once_the_one_that_blocked_it_is_retired(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_compaction_resumes_once_the_blocking_member_is_retired(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(LIMITS, "unstable_edits", Limit(60, "edits", "", ""))
     w = world(4, seed=1)
     w.collect_edits = 50

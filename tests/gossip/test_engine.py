@@ -1,4 +1,4 @@
-"""The protocol, on a simulated cluster: what must come about, and how fast."""
+"""The gossip protocol on a simulated cluster: outcomes and time bounds."""
 
 from collections.abc import Callable
 from random import Random
@@ -35,20 +35,20 @@ def lun(alias: str) -> dict[str, str]:
     return {"alias": alias}
 
 
-def say(w: Any, source: str, target: str, message: Any, *, raw: tuple[bytes, bytes] | None = None) -> None:
-    """Put a message straight into a node, as its transport would."""
+def deliver(w: Any, source: str, target: str, message: Any, *, raw: tuple[bytes, bytes] | None = None) -> None:
+    """Deliver a message directly to a node, as its transport would."""
     running = w.nodes[source].running
     frames = raw or encode_message(message, running.identity.session if running else bytes(8))
     w.dispatch(w.nodes[target], MessageReceived(w.nodes[source].member.curve_key, *frames))
 
 
 def digest(clock: Any = None, health: Any = None, **more: Any) -> Digest:
-    """A full digest of a peer with this clock."""
+    """Return a full digest of a peer with this clock."""
     return Digest(clock_hash(clock or {}), bytes(32), full=True, clock=clock or {}, health=health or {}, **more)
 
 
 def beat(stream: Any, **changed: Any) -> Beat:
-    """The beat of a stream, with some of it otherwise."""
+    """Return the heartbeat of a stream, with the given fields replaced."""
     head = stream.head
     found = Beat(head.actor[:4], head.epoch, head.seq, head.beat, head.clock_tag, 0, stream.signature)
     return msgspec.structs.replace(found, **changed)
@@ -57,7 +57,7 @@ def beat(stream: Any, **changed: Any) -> Beat:
 # -- a quiet cluster ------------------------------------------------------------------------------------------------------
 
 
-def test_a_quiet_cluster_sees_itself_and_says_little(world: Make) -> None:
+def test_an_idle_cluster_is_fresh_and_sends_little(world: Make) -> None:
     w = world(4).settled()
     w.sent.clear()
     for node in w.up:
@@ -95,7 +95,7 @@ def test_the_liveness_of_many_nodes_does_not_flap(world: Make) -> None:
 # -- edits ----------------------------------------------------------------------------------------------------------------
 
 
-def test_an_edit_is_acknowledged_when_it_is_durable_and_reaches_all_at_once(world: Make) -> None:
+def test_an_edit_is_acknowledged_when_it_is_durable_and_is_pushed_to_all(world: Make) -> None:
     w = world(4).settled()
     w.commit_ms = (30, 30)
     request = w.edit("n2", {"wwid/1": lun("a")})
@@ -138,7 +138,7 @@ def test_edits_that_follow_each_other_never_conflict(world: Make) -> None:
     assert all(w.value(n, "defaults") == {"x": "11"} for n in w.nodes)
 
 
-def test_what_was_deleted_stays_deleted(world: Make) -> None:
+def test_a_deleted_section_stays_deleted(world: Make) -> None:
     w = world(3).settled()
     w.edit("n1", {"wwid/1": lun("a")})
     w.run(500)
@@ -154,7 +154,7 @@ def test_what_was_deleted_stays_deleted(world: Make) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(25))
 def test_after_any_faults_all_nodes_agree_and_nothing_is_lost(world: Make, seed: int) -> None:
-    """Loss, repetition, reordering, refusals, failing disks, kills, partitions; edits and reports all the while."""
+    """Edits and reports continue during loss, duplication, reordering, refused sends, disk failures, kills and partitions."""
     w = world(5, seed=seed).settled()
     w.loss, w.duplicate, w.refuse, w.commit_failure, w.jitter_ms = 0.15, 0.1, 0.1, 0.2, 80
     names = list(w.nodes)
@@ -210,7 +210,7 @@ def test_both_sides_of_a_partition_work_and_merge_when_it_heals(world: Make) -> 
     w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
 
 
-def test_a_one_way_partition_stops_nobody(world: Make) -> None:
+def test_a_one_way_partition_blocks_no_node(world: Make) -> None:
     """`n1` cannot reach `n2`, but is reached by it; both reach `n3`."""
     w = world(3, seed=1).settled()
     w.mute.add(("n1", "n2"))
@@ -243,7 +243,7 @@ def test_four_mebibytes_of_documents_arrive(world: Make) -> None:
     requests = [w.edit("n1", {f"wwid/{n}": {"comment": str(n) * (limit("config_bytes") // 8)}}) for n in range(8)]
     w.until(lambda: w.made("n1", *requests) and w.converged("n1", "n2"), 5_000)
     w.start("n3")
-    w.until(w.converged, 1_500, "that each delta is followed by the next at once")
+    w.until(w.converged, 1_500, "that each delta is immediately followed by the next")
     assert sum(len(w.value("n3", f"wwid/{n}")["comment"]) for n in range(8)) == limit("config_bytes")
 
 
@@ -276,7 +276,7 @@ def test_a_failed_commit_rejects_and_a_second_try_works(world: Make) -> None:
 
 
 def test_edits_queued_behind_a_failed_one_are_rejected_with_it(world: Make) -> None:
-    """They build on it: were they committed, the log would have a hole for ever."""
+    """The queued edits depend on the failed one. Committing them would leave a permanent gap in the log."""
     w = world(2).settled()
     w.commit_ms = (50, 50)
     w.commit_failure = 1.0
@@ -320,15 +320,15 @@ def test_others_edits_come_through_once_the_disk_works_again(world: Make) -> Non
     assert w.nodes["n3"].codes()["storage-failed"] == 2, "once more, since it worked in between"
 
 
-def test_what_is_held_back_is_tried_again_without_any_news(world: Make) -> None:
-    """A commit fails while another edit waits: nobody sends that one again, because it is shown as held."""
+def test_a_held_back_edit_is_retried_without_new_messages(world: Make) -> None:
+    """A commit fails while another edit is held back. No peer resends that edit, because the digest lists it."""
     w = world(2, seed=1).settled()
     n1, n2 = w.nodes["n1"], w.nodes["n2"]
     w.commit_ms = (200, 200)
     w.commit_failure = 1.0
     mine = w.edit("n2", {"wwid/1": lun("mine")})
     other = w.scribe.edit("n1", {"wwid/2": lun("other")}, n1.engine.replica.registers.clock)
-    say(w, "n1", "n2", Delta(edits=(other.raw,)))
+    deliver(w, "n1", "n2", Delta(edits=(other.raw,)))
     w.run(210)
     assert mine in n2.rejected
     w.commit_failure = 0.0
@@ -356,14 +356,14 @@ def test_many_local_edits_at_a_time_are_refused(world: Make) -> None:
         ({f"wwid/{n}": None for n in range(limit("edit_keys") + 1)}, "edit-too-large"),
     ],
 )
-def test_what_peers_would_not_take_is_not_committed_here(world: Make, changes: Any, code: str) -> None:
+def test_an_edit_that_peers_would_refuse_is_not_committed(world: Make, changes: Any, code: str) -> None:
     w = world(2).settled()
     request = w.edit("n1", changes)
     assert w.nodes["n1"].rejected[request].code == code
     assert w.edit("n1", {"wwid/1": lun("a")}) not in w.nodes["n1"].rejected
 
 
-def test_a_full_log_takes_resolves_and_member_changes_only(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_full_log_accepts_only_resolutions_and_member_changes(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     from store import limits
 
     w = world(2).settled()
@@ -376,7 +376,7 @@ def test_a_full_log_takes_resolves_and_member_changes_only(world: Make, monkeypa
 
 
 @pytest.mark.parametrize(("role", "key"), [(Role.OBSERVER, "wwid/1"), (Role.EDITOR, "member/n9"), (Role.EDITOR, CLUSTER_KEY)])
-def test_what_this_nodes_role_forbids_is_refused_here(world: Make, role: Role, key: str) -> None:
+def test_an_edit_beyond_this_nodes_role_is_refused(world: Make, role: Role, key: str) -> None:
     w = world(2, roles={"n2": role}).settled()
     request = w.edit("n2", {key: {"id": "c1"}})
     assert w.nodes["n2"].rejected[request].code == "forbidden"
@@ -387,12 +387,12 @@ def test_what_this_nodes_role_forbids_is_refused_here(world: Make, role: Role, k
 # -- caught up ------------------------------------------------------------------------------------------------------------
 
 
-def settlings(w: Any, name: str) -> int:
+def settled_count(w: Any, name: str) -> int:
     return sum(p.settled for p in w.nodes[name].published)
 
 
 def test_a_node_that_learns_that_it_is_behind_is_not_caught_up_until_it_has_all(world: Make) -> None:
-    """A deletion comes long before the edit that takes it back: between the two nothing may be pruned."""
+    """A deletion arrives long before the edit that reverts it. Nothing may be pruned in between."""
     w = world(4).settled()
     n3 = w.nodes["n3"]
     assert n3.engine.caught_up
@@ -420,51 +420,51 @@ def test_a_node_that_learns_that_it_is_behind_is_not_caught_up_until_it_has_all(
     assert not any(deleted and caught_up for deleted, _, caught_up in seen)
     assert seen[-1] == (False, True, True)
     assert [caught_up for _, _, caught_up in seen].index(False) < [everything for _, everything, _ in seen].index(True)
-    assert settlings(w, "n3") == 1
+    assert settled_count(w, "n3") == 1
 
 
-def test_a_new_node_is_not_caught_up_by_one_that_has_nothing(world: Make) -> None:
+def test_a_new_node_is_not_caught_up_by_an_empty_peer(world: Make) -> None:
     w = world(2, start=False)
     w.start("n1")
     n1 = w.nodes["n1"]
-    say(w, "n2", "n1", Hello("c1", "n2", w.nodes["n2"].member.actor, 1, 1, bytes(16)))
-    say(w, "n2", "n1", digest())
+    deliver(w, "n2", "n1", Hello("c1", "n2", w.nodes["n2"].member.actor, 1, 1, bytes(16)))
+    deliver(w, "n2", "n1", digest())
     assert not n1.engine.caught_up
-    say(w, "n2", "n1", digest({w.scribe.actor("n1"): 1}))
+    deliver(w, "n2", "n1", digest({w.scribe.actor("n1"): 1}))
     assert n1.engine.caught_up
-    assert settlings(w, "n1") == 1
+    assert settled_count(w, "n1") == 1
 
 
-def test_what_is_held_back_or_on_its_way_to_the_disk_is_lacking(world: Make) -> None:
+def test_held_back_and_uncommitted_edits_count_as_missing(world: Make) -> None:
     w = world(2).settled()
     n2, clock = w.nodes["n2"], dict(w.nodes["n1"].engine.replica.registers.clock)
     w.mute.update({("n1", "n2"), ("n2", "n1")})
     first = w.scribe.edit("n1", {"wwid/1": lun("a")}, clock)
     second = w.scribe.edit("n1", {"wwid/1": lun("b")}, clock | {w.scribe.actor("n1"): first.dot.counter})
-    say(w, "n1", "n2", Delta(edits=(second.raw,)))
+    deliver(w, "n1", "n2", Delta(edits=(second.raw,)))
     w.run(100)
     assert not n2.engine.caught_up
-    say(w, "n1", "n2", Delta(edits=(first.raw,)))
+    deliver(w, "n1", "n2", Delta(edits=(first.raw,)))
     assert not n2.engine.caught_up
     w.until(lambda: n2.engine.replica.has(second.dot), 100)
     assert n2.engine.caught_up
-    say(w, "n1", "n2", Delta(edits=(first.raw,), ahead={w.scribe.actor("n1"): second.dot.counter + 1}))
+    deliver(w, "n1", "n2", Delta(edits=(first.raw,), ahead={w.scribe.actor("n1"): second.dot.counter + 1}))
     assert not n2.engine.caught_up
 
 
-def test_one_edit_that_waits_for_nothing_real_is_not_lacking_for_ever(world: Make) -> None:
+def test_an_edit_with_a_bogus_dependency_does_not_block_catching_up_permanently(world: Make) -> None:
     w = world(3, seed=1).settled()
     junk = w.scribe.edit("n2", {"defaults": {}}, dict(w.nodes["n1"].engine.replica.registers.clock) | {bytes(16): 9})
-    say(w, "n2", "n1", Delta(edits=(junk.raw,)))
+    deliver(w, "n2", "n1", Delta(edits=(junk.raw,)))
     assert not w.nodes["n1"].engine.caught_up
     w.run(31_000)
     assert w.nodes["n1"].engine.caught_up
 
 
-def test_a_member_that_claims_too_much_is_believed_until_it_goes(world: Make) -> None:
+def test_a_member_that_advertises_too_much_is_trusted_until_it_is_gone(world: Make) -> None:
     w = world(3, seed=1).settled()
     engine = w.nodes["n1"].engine
-    say(w, "n3", "n1", digest({bytes(16): 2**50}))
+    deliver(w, "n3", "n1", digest({bytes(16): 2**50}))
     assert not engine.caught_up
     w.pause("n3")
     w.run(60_000)
@@ -474,28 +474,28 @@ def test_a_member_that_claims_too_much_is_believed_until_it_goes(world: Make) ->
     assert engine.caught_up
 
 
-def test_an_edit_that_could_not_be_written_is_lacking(world: Make) -> None:
+def test_an_edit_whose_commit_failed_counts_as_missing(world: Make) -> None:
     w = world(2, seed=1).settled()
     n2 = w.nodes["n2"]
     edit = w.scribe.edit("n1", {"wwid/1": lun("a")}, w.nodes["n1"].engine.replica.registers.clock)
     w.mute.update({("n1", "n2"), ("n2", "n1")})
     w.commit_failure = 1.0
-    say(w, "n1", "n2", Delta(edits=(edit.raw,)))
+    deliver(w, "n1", "n2", Delta(edits=(edit.raw,)))
     w.run(500)
     assert not n2.engine.replica.has(edit.dot)
     assert not n2.engine.caught_up
     w.commit_failure = 0.0
-    say(w, "n1", "n2", Delta(edits=(edit.raw,)))
+    deliver(w, "n1", "n2", Delta(edits=(edit.raw,)))
     w.run(500)
     assert n2.engine.replica.has(edit.dot)
     w.mute.clear()
-    w.until(lambda: n2.engine.caught_up, 3_000, "that whoever may have had more says that it has not")
+    w.until(lambda: n2.engine.caught_up, 3_000, "that all peers confirm that they have no more edits")
 
 
 # -- health ---------------------------------------------------------------------------------------------------------------
 
 
-def test_health_reaches_everyone_at_once_then_at_most_every_half_second(world: Make) -> None:
+def test_health_is_pushed_immediately_then_at_most_every_half_second(world: Make) -> None:
     w = world(4, seed=1).settled()
     w.run(1_000)
     w.report("n1", m1="healthy")
@@ -576,7 +576,7 @@ def test_health_comes_within_a_minute_or_so_even_if_no_ping_is_answered(world: M
     w.until(arrived, 70_000)
 
 
-def test_a_cell_that_no_peer_would_take_is_cut_down_here(world: Make) -> None:
+def test_a_cell_that_peers_would_refuse_is_truncated_locally(world: Make) -> None:
     w = world(2).settled()
     bad = (
         Cell("multipath.map", "large", "degraded", ("path-lost",), detail={"x": "y" * limit("cell_bytes")}),
@@ -593,7 +593,7 @@ def test_a_cell_that_no_peer_would_take_is_cut_down_here(world: Make) -> None:
     assert w.nodes["n1"].engine.counters["cells_oversized"] == 2
 
 
-def test_ages_count_from_the_reporters_beat(world: Make) -> None:
+def test_ages_count_from_the_reporters_heartbeat(world: Make) -> None:
     w = world(4, seed=2).settled()
     w.report("n1", m1="healthy")
     w.run(5_000)
@@ -606,7 +606,7 @@ def test_ages_count_from_the_reporters_beat(world: Make) -> None:
         assert w.now - died <= w.nodes[at].engine.health.streams["n1"].age_ms(w.now) <= w.now - died + 5_000
 
 
-def test_a_restarted_node_believes_nothing_from_its_disk(world: Make) -> None:
+def test_a_restarted_node_treats_no_stored_health_as_fresh(world: Make) -> None:
     w = world(3, seed=2).settled()
     w.report("n1", m1="healthy")
     w.run(3_000)
@@ -616,7 +616,7 @@ def test_a_restarted_node_believes_nothing_from_its_disk(world: Make) -> None:
     w.kill("n3")
     w.start("n2")
     w.run(100)
-    assert w.shown("n2", "n1") == {"m1": "healthy"}, "what it said last stays visible"
+    assert w.shown("n2", "n1") == {"m1": "healthy"}, "its last report stays visible"
     assert w.sees("n2", "n1") in (Freshness.OFFLINE, Freshness.UNHEARD)
     w.start("n3")
     w.run(20_000)
@@ -624,13 +624,13 @@ def test_a_restarted_node_believes_nothing_from_its_disk(world: Make) -> None:
     w.sent.clear()
     w.bytes_sent = 0
     w.run(10_000)
-    assert w.bytes_sent < 60_000, "two nodes that know the same of a dead one have nothing to tell each other"
+    assert w.bytes_sent < 60_000, "an unchanged stream of a dead node is not exchanged"
     w.start("n1")
     w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
     assert w.shown("n2", "n1") == {}
 
 
-def test_a_restarting_node_makes_nobody_look_unheard(world: Make) -> None:
+def test_a_restarting_node_does_not_report_peers_as_unreachable(world: Make) -> None:
     w = world(4, seed=6).settled()
     for _ in range(3):
         w.kill("n4")
@@ -644,7 +644,7 @@ def test_a_restarting_node_makes_nobody_look_unheard(world: Make) -> None:
                 assert {name for _, name, _ in node.standings} <= {"n4"}
 
 
-# -- liveness -------------------------------------------------------------------------------------------------------------
+# -- failure detection -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -680,12 +680,12 @@ def test_a_silent_node_is_suspect_then_offline_then_back(world: Make, seed: int)
         assert [s for _, s in steps] == [Freshness.SUSPECT, Freshness.OFFLINE]
         assert steps[0][0] >= 1_000
     w.run(30_000)
-    w.check_ages = False  # what waited in the paused node's sockets is older than it says
+    w.check_ages = False  # messages queued for the paused node are older than their stated age
     w.resume("n2")
     w.until(lambda: w.all_see(Freshness.FRESH), 5_000)
 
 
-def test_a_paused_observer_accuses_nobody(world: Make) -> None:
+def test_a_paused_observer_suspects_no_member(world: Make) -> None:
     w = world(4, seed=1).settled()
     w.check_ages = False
     w.run(3_000)
@@ -701,7 +701,7 @@ def test_a_paused_observer_accuses_nobody(world: Make) -> None:
     w.until(lambda: w.sees("n1", "n3") is Freshness.OFFLINE, 3_000, "that it sees a death right after")
 
 
-def test_a_short_loss_of_a_link_accuses_nobody(world: Make) -> None:
+def test_a_short_link_loss_causes_no_suspicion(world: Make) -> None:
     w = world(3, seed=1).settled()
     w.run(2_000)
     for node in w.up:
@@ -711,33 +711,33 @@ def test_a_short_loss_of_a_link_accuses_nobody(world: Make) -> None:
     assert not any(node.standings for node in w.up)
 
 
-# -- who may speak --------------------------------------------------------------------------------------------------------
+# -- peer authorization ------------------------------------------------------------------------------------------------
 
 
 def test_strangers_are_dropped_message_by_message(world: Make) -> None:
     w = world(2).settled()
     stranger = w.add("n9")
     before = dict(w.nodes["n1"].engine.counters)
-    say(w, "n9", "n1", Hello("c1", "n9", stranger.member.actor, 1, 1, bytes(16)))
-    say(w, "n9", "n1", Delta(edits=(w.scribe.edit("n9", {"defaults": {}}).raw,)))
-    say(w, "n9", "n1", None, raw=(b"garbage", b""))
+    deliver(w, "n9", "n1", Hello("c1", "n9", stranger.member.actor, 1, 1, bytes(16)))
+    deliver(w, "n9", "n1", Delta(edits=(w.scribe.edit("n9", {"defaults": {}}).raw,)))
+    deliver(w, "n9", "n1", None, raw=(b"garbage", b""))
     assert w.nodes["n1"].engine.counters["messages_from_strangers"] == before.get("messages_from_strangers", 0) + 2
     assert "n9" not in w.nodes["n1"].engine.health.streams
     assert not w.nodes["n1"].engine.allowed(stranger.member.curve_key)
 
 
-def test_nothing_is_taken_before_the_hello(world: Make) -> None:
+def test_nothing_is_accepted_before_the_hello(world: Make) -> None:
     w = world(2, start=False)
     w.start("n1")
     edit = w.scribe.edit("n2", {"defaults": {}}, w.nodes["n1"].engine.replica.registers.clock)
-    say(w, "n2", "n1", Delta(edits=(edit.raw,)))
+    deliver(w, "n2", "n1", Delta(edits=(edit.raw,)))
     w.run(100)
     assert w.nodes["n1"].engine.counters["messages_before_hello"] == 1
     assert not w.nodes["n1"].engine.replica.has(edit.dot)
 
 
 @pytest.mark.parametrize("state", [MemberState.RETIRED, MemberState.LEFT])
-def test_a_member_that_is_out_is_dropped_everywhere(world: Make, state: MemberState) -> None:
+def test_a_removed_member_is_dropped_by_all_nodes(world: Make, state: MemberState) -> None:
     w = world(4, seed=1).settled()
     w.edit("n1", {"member/n3": member_value(w.scribe.member("n3", state=state))})
     w.run(500 if state is MemberState.RETIRED else DEPARTURE_GRACE_MS + 1_000)
@@ -747,10 +747,10 @@ def test_a_member_that_is_out_is_dropped_everywhere(world: Make, state: MemberSt
         assert w.nodes["n3"].member.curve_key not in w.nodes[name].links
         assert w.sees(name, "n3") is Freshness.LEFT
         before = engine.counters["messages_from_strangers"]
-        say(w, "n3", name, Ping(1))
+        deliver(w, "n3", name, Ping(1))
         assert engine.counters["messages_from_strangers"] == before + 1
     late = w.scribe.edit("n3", {"wwid/1": lun("late")}, w.nodes["n3"].engine.replica.registers.clock)
-    say(w, "n1", "n2", Delta(edits=(late.raw,)))
+    deliver(w, "n1", "n2", Delta(edits=(late.raw,)))
     relayed = "its edits are taken when a member relays them"
     w.until(lambda: all(w.nodes[n].engine.replica.has(late.dot) for n in ("n1", "n2", "n4")), 5_000, relayed)
     assert w.converged("n1", "n2", "n4")
@@ -762,7 +762,7 @@ def test_a_retired_node_that_knows_it_is_read_only(world: Make) -> None:
     w = world(2).settled()
     clock = dict(w.nodes["n1"].engine.replica.registers.clock)
     edit = w.scribe.registration("n1", w.scribe.member("n2", state=MemberState.RETIRED), clock)
-    say(w, "n1", "n2", Delta(edits=(edit.raw,)))
+    deliver(w, "n1", "n2", Delta(edits=(edit.raw,)))
     w.run(100)
     assert w.nodes["n2"].rejected[w.edit("n2", {"wwid/1": lun("a")})].code == "retired"
 
@@ -771,7 +771,7 @@ def test_garbage_from_a_member_is_counted_and_ends_in_expulsion_for_a_while(worl
     w = world(3, seed=1).settled()
     n1 = w.nodes["n1"]
     for n in range(limit("bad_messages") + 30):
-        say(w, "n2", "n1", None, raw=(b"PMSH\x01\x00\x03\x00\x00\x00\x01", bytes([n])))
+        deliver(w, "n2", "n1", None, raw=(b"PMSH\x01\x00\x03\x00\x00\x00\x01", bytes([n])))
     assert n1.engine.counters["messages_bad"] == limit("bad_messages")
     assert n1.engine.counters["peers_expelled"] == 1
     assert n1.engine.counters["messages_expelled"] == 30
@@ -779,16 +779,16 @@ def test_garbage_from_a_member_is_counted_and_ends_in_expulsion_for_a_while(worl
     w.run(100)
     assert w.sees("n1", "n3") is Freshness.FRESH
     peer = n1.engine.peers[w.nodes["n2"].member.curve_key]
-    w.until(lambda: w.all_see(Freshness.FRESH) and peer.open, 25_000, "that it is heard again")
+    w.until(lambda: w.all_see(Freshness.FRESH) and peer.open, 25_000, "that it is accepted again")
 
 
 def test_oversized_messages_are_counted_apart(world: Make) -> None:
     w = world(2).settled()
     big = bytes(limit("message_bytes") + 1)
     header = codec._HEADER.pack(b"PMSH", 1, 0, 4, len(big), bytes(8))
-    say(w, "n2", "n1", None, raw=(header, big))
+    deliver(w, "n2", "n1", None, raw=(header, big))
     assert w.nodes["n1"].engine.counters["messages_oversized"] == 1
-    say(w, "n2", "n1", None, raw=(codec._HEADER.pack(b"PMSH", 1, 0, 99, 0, bytes(8)), b""))
+    deliver(w, "n2", "n1", None, raw=(codec._HEADER.pack(b"PMSH", 1, 0, 99, 0, bytes(8)), b""))
     assert w.nodes["n1"].engine.counters["messages_unknown"] == 1
     assert w.nodes["n1"].engine.counters["messages_bad"] == 0
 
@@ -798,7 +798,7 @@ def test_a_hello_of_another_cluster_or_name_is_refused(world: Make) -> None:
     w.start("n1")
     actor = w.nodes["n2"].member.actor
     for hello in (Hello("another", "n2", actor, 1, 1, bytes(16)), Hello("c1", "n7", actor, 1, 1, bytes(16))):
-        say(w, "n2", "n1", hello)
+        deliver(w, "n2", "n1", hello)
     peer = w.nodes["n1"].engine.peers[w.nodes["n2"].member.curve_key]
     assert peer.hello is None
     assert w.nodes["n1"].engine.counters["hellos_refused"] == 2
@@ -809,17 +809,17 @@ def test_a_hello_of_no_common_version_is_refused_and_reported_once(world: Make) 
     w.start("n1")
     later = Hello("c1", "n2", w.nodes["n2"].member.actor, codec.VERSION_MAX + 1, codec.VERSION_MAX + 3, bytes(16))
     for _ in range(5):
-        say(w, "n2", "n1", later)
+        deliver(w, "n2", "n1", later)
         w.run(5_000)
     peer = w.nodes["n1"].engine.peers[w.nodes["n2"].member.curve_key]
     assert not peer.open
     assert w.nodes["n1"].engine.counters["hellos_refused"] == 5
     assert w.nodes["n1"].codes() == {"version-mismatch": 1}
-    say(w, "n2", "n1", msgspec.structs.replace(later, version_min=1))
+    deliver(w, "n2", "n1", msgspec.structs.replace(later, version_min=1))
     assert peer.hello is not None
 
 
-def test_lost_hellos_are_made_up_for(world: Make) -> None:
+def test_lost_hellos_are_repeated(world: Make) -> None:
     w = world(3, seed=1, start=False)
     w.loss = 1.0
     for name in w.nodes:
@@ -830,11 +830,11 @@ def test_lost_hellos_are_made_up_for(world: Make) -> None:
     w.until(lambda: w.all_see(Freshness.FRESH), 10_000)
 
 
-def test_a_forged_edit_is_blamed_on_who_sent_it_and_hides_nothing(world: Make) -> None:
+def test_a_forged_edit_is_blamed_on_its_sender_and_hides_nothing(world: Make) -> None:
     w = world(3, seed=1).settled()
     clock = dict(w.nodes["n1"].engine.replica.registers.clock)
     forged = w.scribe.edit("n3", {"wwid/1": lun("evil")}, clock, signer="n2")
-    say(w, "n2", "n1", Delta(edits=(forged.raw,)))
+    deliver(w, "n2", "n1", Delta(edits=(forged.raw,)))
     assert w.nodes["n1"].engine.counters["messages_bad"] == 1
     assert w.nodes["n1"].codes()["bad-peer"] == 1
     w.edit("n3", {"wwid/1": lun("good")})
@@ -843,7 +843,7 @@ def test_a_forged_edit_is_blamed_on_who_sent_it_and_hides_nothing(world: Make) -
     assert w.converged()
 
 
-def test_an_observer_fills_nobodys_log(world: Make) -> None:
+def test_an_observer_cannot_fill_any_log(world: Make) -> None:
     w = world(3, seed=1, roles={"n3": Role.OBSERVER}).settled()
     clock, actor, raws = dict(w.nodes["n3"].engine.replica.registers.clock), w.scribe.actor("n3"), []
     for n in range(300):
@@ -851,7 +851,7 @@ def test_an_observer_fills_nobodys_log(world: Make) -> None:
         clock[actor] = n + 1
     before = len(w.nodes["n1"].engine.replica)
     for at in ("n1", "n2"):
-        say(w, "n3", at, Delta(edits=tuple(raws)))
+        deliver(w, "n3", at, Delta(edits=tuple(raws)))
     w.run(40_000)
     for at in ("n1", "n2"):
         engine = w.nodes[at].engine
@@ -867,14 +867,14 @@ def test_an_observer_fills_nobodys_log(world: Make) -> None:
 
 
 @pytest.mark.parametrize("pieces", [1, 7, 300])
-def test_an_editor_fills_nobodys_log_with_what_is_beyond_its_rights(world: Make, pieces: int) -> None:
+def test_an_editor_cannot_fill_any_log_with_unauthorized_edits(world: Make, pieces: int) -> None:
     w = world(3, seed=1, roles={"n3": Role.EDITOR}).settled()
     clock, actor, raws = dict(w.nodes["n3"].engine.replica.registers.clock), w.scribe.actor("n3"), []
     for n in range(300):
         raws.append(w.scribe.edit("n3", {CLUSTER_KEY: {"id": str(n)}}, clock).raw)
         clock[actor] = n + 1
     for start in range(0, 300, pieces):
-        say(w, "n3", "n1", Delta(edits=tuple(raws[start : start + pieces])))
+        deliver(w, "n3", "n1", Delta(edits=tuple(raws[start : start + pieces])))
     w.until(lambda: all(n.engine.replica.void_count == limit("void_edits") for n in w.up), 10_000)
     w.run(10_000)
     assert {n.engine.replica.registers.clock[actor] for n in w.up} == {limit("void_edits")}
@@ -886,7 +886,7 @@ def test_edits_beyond_a_role_are_void_on_every_node_alike(world: Make) -> None:
     w = world(3, seed=1, roles={"n3": Role.EDITOR}).settled()
     clock = dict(w.nodes["n3"].engine.replica.registers.clock)
     edit = w.scribe.edit("n3", {"wwid/1": lun("a"), CLUSTER_KEY: {"id": "mine"}}, clock)
-    say(w, "n3", "n1", Delta(edits=(edit.raw,)))
+    deliver(w, "n3", "n1", Delta(edits=(edit.raw,)))
     w.until(lambda: all(n.engine.replica.has(edit.dot) for n in w.up), 5_000)
     assert all(w.value(n, "wwid/1") is None for n in w.nodes)
     assert w.converged()
@@ -897,7 +897,7 @@ def test_edits_beyond_a_role_are_void_on_every_node_alike(world: Make) -> None:
 
 
 def join(w: Any, sponsor: str, name: str, *, actor: str = "", label: str = "", role: Role = Role.EDITOR) -> Any:
-    """What the join socket does: the sponsor registers the node, the node learns of the members there are."""
+    """Simulate a join: the sponsor registers the node, and the node receives the current members."""
     request = w.edit(sponsor, {MEMBER_PREFIX + name: member_value(w.scribe.member(name, role, actor=actor))})
     w.until(lambda: request in w.nodes[sponsor].accepted, 1_000)
     members = [m.name for m in w.nodes[sponsor].engine.replica.registry.active if m.name != name]
@@ -952,7 +952,7 @@ def test_a_founder_can_write_its_first_edit_itself(world: Make) -> None:
     assert node.engine.member is not None
 
 
-def test_two_nodes_under_one_name_the_later_one_is_told_and_reads_only(world: Make) -> None:
+def test_the_later_of_two_nodes_with_one_name_is_notified_and_read_only(world: Make) -> None:
     w = world(4, seed=3).settled()
     w.partition(["n1", "n2"], ["n3", "n4"])
     w.run(3_000)
@@ -983,8 +983,8 @@ def test_two_nodes_under_one_name_the_later_one_is_told_and_reads_only(world: Ma
     assert all(not n.engine.allowed(later.member.curve_key) for n in w.up)
 
 
-def test_a_death_is_seen_while_a_namesake_lives(world: Make) -> None:
-    """The loser of a contest must not keep the holder's name alive."""
+def test_a_failure_is_detected_while_a_node_with_the_same_name_runs(world: Make) -> None:
+    """The loser of a contested name must not make its holder appear online."""
     w = world(3, seed=3).settled()
     w.partition(["n1"], ["n2", "n3"])
     holder = join(w, "n1", "n9", actor="a", label="a")
@@ -1033,7 +1033,7 @@ def test_refused_sends_queue_nothing_and_the_cluster_still_converges(world: Make
         assert node.engine.counters["sends_refused"] > 10
 
 
-def test_a_peer_that_takes_nothing_costs_one_digest_a_tick(world: Make) -> None:
+def test_a_peer_that_refuses_all_sends_costs_one_digest_per_tick(world: Make) -> None:
     w = world(2, seed=1).settled()
     w.refuse = 1.0
     handed: list[EngineEffect] = []
@@ -1049,7 +1049,7 @@ def test_a_peer_that_takes_nothing_costs_one_digest_a_tick(world: Make) -> None:
     assert len(handed) < 10 * (4 + 4)
 
 
-def test_a_forged_beat_neither_silences_the_living_nor_keeps_the_dead_alive(world: Make) -> None:
+def test_a_forged_heartbeat_changes_no_nodes_status(world: Make) -> None:
     w = world(3).settled()
     w.report("n2", m1="healthy")
     w.run(2_000)
@@ -1057,8 +1057,8 @@ def test_a_forged_beat_neither_silences_the_living_nor_keeps_the_dead_alive(worl
     def forge(number: int) -> None:
         head = w.nodes["n1"].engine.health.streams["n2"].head
         forged = beat(w.nodes["n1"].engine.health.streams["n2"], beat=max(number, head.beat + 1))
-        say(w, "n3", "n1", Delta(beats={"n2": forged}))
-        say(w, "n3", "n1", digest(health={"n2": StreamVersion(forged.actor_tag, forged.epoch, forged.seq, forged.beat, bytes(4))}))
+        deliver(w, "n3", "n1", Delta(beats={"n2": forged}))
+        deliver(w, "n3", "n1", digest(health={"n2": StreamVersion(forged.actor_tag, forged.epoch, forged.seq, forged.beat, bytes(4))}))
 
     forge(2**53)
     w.run(20_000)
@@ -1068,16 +1068,16 @@ def test_a_forged_beat_neither_silences_the_living_nor_keeps_the_dead_alive(worl
     for _ in range(20):
         w.run(1_000)
         forge(0)
-        say(w, "n3", "n1", Alive("n2", 0))
+        deliver(w, "n3", "n1", Alive("n2", 0))
     assert w.nodes["n1"].engine.health.streams["n2"].age_ms(w.now) >= 20_000
     assert w.sees("n1", "n2") in (Freshness.OFFLINE, Freshness.STALE)
 
 
-def test_many_forged_beats_in_a_message_are_their_senders_fault(world: Make) -> None:
+def test_many_forged_heartbeats_in_a_message_are_blamed_on_its_sender(world: Make) -> None:
     w = world(12, seed=1).settled()
     engine = w.nodes["n1"].engine
     beats = {name: beat(stream, beat=2**53, signature=bytes(64)) for name, stream in engine.health.streams.items() if name != "n1"}
-    say(w, "n2", "n1", Delta(beats=beats))
+    deliver(w, "n2", "n1", Delta(beats=beats))
     assert engine.counters["beats_forged"] == limit("forged_beats") < len(beats)
     assert w.nodes["n1"].codes()["bad-peer"] == 1
 
@@ -1098,8 +1098,8 @@ def test_ages_and_traffic_of_an_idle_cluster(world: Make) -> None:
     assert w.bytes_sent / 30 / 8 < 1_500
 
 
-def digests(w: Any, source: str, target: str, count: int, every_ms: int, digest: Any) -> tuple[int, int]:
-    """How many deltas and bytes answer a flood of digests."""
+def flood_with_digests(w: Any, source: str, target: str, count: int, every_ms: int, digest: Any) -> tuple[int, int]:
+    """Send a flood of digests, and return the number and total size of the deltas that answer it."""
     sent: list[int] = []
     key = w.nodes[source].member.curve_key
     original = w._transmit
@@ -1111,7 +1111,7 @@ def digests(w: Any, source: str, target: str, count: int, every_ms: int, digest:
 
     w._transmit = transmit
     for _ in range(count):
-        say(w, source, target, digest)
+        deliver(w, source, target, digest)
         w.run(every_ms)
     w._transmit = original
     return len(sent), sum(sent)
@@ -1122,7 +1122,7 @@ def test_a_flood_of_digests_is_answered_ten_times_a_second(world: Make) -> None:
     w.check_ages = False
     w.dispatch(w.nodes["n1"], LocalSnapshot(tuple(Cell("multipath.map", f"m{n}", "healthy", detail={"x": "y" * 500}) for n in range(200))))
     w.run(3_000)
-    answers, _ = digests(w, "n2", "n1", 1_000, 1, digest())
+    answers, _ = flood_with_digests(w, "n2", "n1", 1_000, 1, digest())
     assert 2 * 5 <= answers <= 2 * 11 + 4
     assert len(w.nodes["n1"].engine._replication.anti_entropy.unanswered) <= 1
     w.run(500)
@@ -1135,16 +1135,16 @@ def test_the_newest_digest_of_many_is_the_one_that_is_answered(world: Make) -> N
     n1 = w.nodes["n1"]
     own = dict(n1.engine.replica.registers.clock)
     w.mute.add(("n1", "n2"))
-    say(w, "n2", "n1", digest())
-    say(w, "n2", "n1", digest())
-    say(w, "n2", "n1", digest(own, n1.engine.health.places()))
-    assert digests(w, "n2", "n1", 1, 300, Ping(1)) == (0, 0), "it lacks nothing any more"
-    say(w, "n2", "n1", digest(own))
-    say(w, "n2", "n1", digest(own))
-    assert digests(w, "n2", "n1", 1, 300, Ping(1))[0] == 1
+    deliver(w, "n2", "n1", digest())
+    deliver(w, "n2", "n1", digest())
+    deliver(w, "n2", "n1", digest(own, n1.engine.health.places()))
+    assert flood_with_digests(w, "n2", "n1", 1, 300, Ping(1)) == (0, 0), "it has all edits now"
+    deliver(w, "n2", "n1", digest(own))
+    deliver(w, "n2", "n1", digest(own))
+    assert flood_with_digests(w, "n2", "n1", 1, 300, Ping(1))[0] == 1
 
 
-def test_health_too_large_is_cut_and_reported_once(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oversized_health_is_truncated_and_reported_once(world: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     from store import limits
 
     monkeypatch.setitem(limits.LIMITS, "stream_bytes", limits.Limit(50_000, "bytes", "", ""))
@@ -1187,12 +1187,12 @@ def test_equivocation_is_reported_once(world: Make) -> None:
     for n in range(head.seq):
         twin.report([Cell("multipath.map", "m1", f"other{n}")], w.now)
     for _ in range(5):
-        say(w, "n3", "n2", Delta(health=(twin.stream.delta(None, w.now),)))
+        deliver(w, "n3", "n2", Delta(health=(twin.stream.delta(None, w.now),)))
     assert w.nodes["n2"].codes()["equivocation"] == 1
     assert w.shown("n2", "n1") == {"m1": "healthy"}
 
 
-def test_a_state_that_was_damaged_in_memory_is_worked_out_anew(world: Make) -> None:
+def test_a_state_corrupted_in_memory_is_rebuilt(world: Make) -> None:
     w = world(2, seed=1).settled()
     w.nodes["n2"].engine.replica.registers._hash += 1
     w.until(lambda: w.nodes["n2"].engine.counters["states_refolded"] == 1, 10_000)
@@ -1201,7 +1201,7 @@ def test_a_state_that_was_damaged_in_memory_is_worked_out_anew(world: Make) -> N
     assert not any(node.engine.diverged or node.engine.frozen for node in w.up)
 
 
-def test_a_divergence_that_nobody_can_judge_freezes_the_key_on_the_odd_one_out(world: Make) -> None:
+def test_an_unrepairable_divergence_freezes_the_key_on_the_odd_node(world: Make) -> None:
     w = world(3, seed=1).settled()
     request = w.edit("n1", {"wwid/1": lun("a")})
     w.run(1_000)
@@ -1227,7 +1227,7 @@ def test_a_divergence_that_nobody_can_judge_freezes_the_key_on_the_odd_one_out(w
 
 @pytest.mark.parametrize("seed", range(4))
 def test_a_hostile_member_neither_stops_nor_bloats_a_node(world: Make, seed: int) -> None:
-    """Well-formed nonsense from an authenticated key: huge clocks, junk edits, wrong heads, parts, pongs nobody asked for."""
+    """An authenticated peer sends well-formed nonsense: huge clocks, junk edits, wrong heads and parts, unsolicited pongs."""
     w = world(3, seed=seed).settled()
     w.check_ages = False
     random = Random(seed)
@@ -1254,7 +1254,7 @@ def test_a_hostile_member_neither_stops_nor_bloats_a_node(world: Make, seed: int
                 Ping(n), Pong(n), Probe("n3"), Probe("n1"), Probe("zz"), Alive("zz", 0), Alive("n1", 2**53),
             ]
         )  # fmt: skip
-        say(w, "n2", "n1", message)
+        deliver(w, "n2", "n1", message)
         w.run(5)
     assert len(engine._replication.holdback._queue) <= limit("hold_back_edits")
     assert len(engine._heartbeats._probing) <= 256
@@ -1274,22 +1274,22 @@ def test_one_edit_cannot_use_up_all_lamport_numbers(world: Make) -> None:
     edit = w.scribe.edit("n2", {"defaults": {"x": "1"}}, clock)
     body = msgspec.msgpack.encode(msgspec.structs.replace(edit.edit, lamport=2**53))
     raw = msgspec.msgpack.encode((body, w.scribe.sign("n2", body)))
-    say(w, "n2", "n1", Delta(edits=(raw,)))
+    deliver(w, "n2", "n1", Delta(edits=(raw,)))
     w.run(500)
     assert w.nodes["n1"].engine.counters["messages_bad"] == 1
     assert not w.nodes["n1"].engine.replica.has(edit.dot)
 
 
-# -- small things, one engine alone ---------------------------------------------------------------------------------------
+# -- a single engine ---------------------------------------------------------------------------------------------------
 
 
-def lone(scribe: Any, *log: Any, name: str = "n1") -> Engine:
+def single_engine(scribe: Any, *log: Any, name: str = "n1") -> Engine:
     identity = EngineIdentity(name, scribe.actor(name), 1, bytes(16), lambda body: scribe.sign(name, body), scribe.verify)
     return Engine(identity, Replica("c1", scribe.verify, log), {}, Random(1), 0)
 
 
-def test_a_lone_engine_needs_nobody(scribe: Any) -> None:
-    engine = lone(scribe, scribe.founding("n1"))
+def test_a_single_engine_works_without_peers(scribe: Any) -> None:
+    engine = single_engine(scribe, scribe.founding("n1"))
     assert engine.start(0) == [Publish(freshness=frozenset({"n1"}))]
     (commit,) = engine.handle(LocalEdit(1, {"defaults": {"x": "1"}}, 0.0), 0)
     assert isinstance(commit, Commit)
@@ -1300,8 +1300,8 @@ def test_a_lone_engine_needs_nobody(scribe: Any) -> None:
         assert not any(isinstance(e, Send | Finding) for e in engine.handle(Tick(), now))
 
 
-def test_every_class_of_messages_is_taken_by_one_part(scribe: Any) -> None:
-    engine = lone(scribe, scribe.founding("n1"))
+def test_every_message_class_has_one_handler(scribe: Any) -> None:
+    engine = single_engine(scribe, scribe.founding("n1"))
     owners = (*vars(engine).values(), *vars(engine._replication).values(), engine._replication.commits.early)
     handlers = {pair for part in owners for pair in getattr(part, "handlers", {}).items()}
     assert handlers == set(engine._dispatcher.handlers.items()), "two parts take the same"
@@ -1309,7 +1309,7 @@ def test_every_class_of_messages_is_taken_by_one_part(scribe: Any) -> None:
 
 
 def test_a_failed_commit_leaves_the_engine_as_it_was(scribe: Any) -> None:
-    engine = lone(scribe, scribe.founding("n1"))
+    engine = single_engine(scribe, scribe.founding("n1"))
     (commit,) = engine.handle(LocalEdit(1, {"defaults": {"x": "1"}}, 0.0), 0)
     assert isinstance(commit, Commit)
     dot = commit.batch[0].dot
@@ -1319,18 +1319,18 @@ def test_a_failed_commit_leaves_the_engine_as_it_was(scribe: Any) -> None:
     assert engine.replica.registers.value("defaults") is None
     (again,) = engine.handle(LocalEdit(3, {"defaults": {"x": "3"}}, 0.0), 10)
     assert isinstance(again, Commit)
-    assert again.batch[0].dot == dot, "it was never shown to anybody, so the position is free"
+    assert again.batch[0].dot == dot, "it was never advertised, so the position is free"
 
 
-def test_the_standing_of_who_is_no_member(scribe: Any) -> None:
-    engine = lone(scribe, scribe.founding("n1"))
+def test_freshness_of_a_non_member(scribe: Any) -> None:
+    engine = single_engine(scribe, scribe.founding("n1"))
     assert engine.freshness("n1", 0) is Freshness.FRESH
     assert engine.freshness("zz", 0) is Freshness.LEFT
     assert engine.failure_detector.status("zz") is PeerStatus.OFFLINE
 
 
-def test_a_node_that_observes_nothing_any_more_stops_its_heart(scribe: Any) -> None:
-    engine = lone(scribe, scribe.founding("n1"))
+def test_a_node_that_stops_observing_stops_its_heartbeat(scribe: Any) -> None:
+    engine = single_engine(scribe, scribe.founding("n1"))
     engine = Engine(engine.identity, engine.replica, {}, Random(1), 0, snapshot_within_ms=5_000)
     beats = []
     for now in range(0, 40_000, 500):
@@ -1345,7 +1345,7 @@ def test_a_node_that_observes_nothing_any_more_stops_its_heart(scribe: Any) -> N
 
 
 def test_real_signatures_work_end_to_end(scribe: Any) -> None:
-    """One edit and one report between two engines, with the keys that nodes really have."""
+    """Two engines exchange one edit and one report, signed with real node keys."""
     keys = pytest.importorskip("gossip.wire.keys")
     from store.replica.auth.members import Member
     from store.replica.edits import Edit, encode_body, seal

@@ -1,7 +1,7 @@
-"""What nodes of earlier versions and of this one send and sign: every later version reads it, and it says what it always said.
+"""Golden messages and signatures: every later version must read the data that released versions sent, with the same result.
 
-The files in tests/data/golden are never made anew (`python -m scripts.golden` made them). A change of what is written makes a new protocol
-version, with directories of its own beside the old ones.
+`python -m scripts.golden` created the files in tests/data/golden. They are never regenerated. A format change requires a new
+protocol version with its own directories.
 """
 
 import hashlib
@@ -30,17 +30,17 @@ DIRECTORY = Path(__file__).parents[1] / "data" / "golden"
 
 
 def files(what: str, suffix: str) -> list[Path]:
-    """The golden files of every version."""
+    """Return the golden files of every version."""
     return sorted(path for directory in DIRECTORY.glob(f"{what}-*") for path in directory.glob(f"*{suffix}"))
 
 
 def content(path: Path) -> Any:
-    """What the file says, as JSON."""
+    """Return the expected content of a golden file, from its JSON companion."""
     return msgspec.json.decode(path.with_suffix(".json").read_bytes())
 
 
 def differences(expected: Any, found: Any, where: str = "") -> Iterator[str]:
-    """Where a value is not what the JSON says. A field that the JSON does not have is of a later version: then it has its default."""
+    """Yield the differences from the expected JSON. A field missing from the JSON was added later and must have its default."""
     if isinstance(found, msgspec.Struct):
         fields = {field.name: field for field in msgspec.structs.fields(found)}
         yield from (f"{where}.{name}: gone" for name in expected if name not in fields)
@@ -83,7 +83,7 @@ def test_no_golden_file_was_changed_and_none_is_without_a_hash() -> None:
     sums = dict(reversed(line.split("  ")) for line in (DIRECTORY / SUMS).read_text().splitlines())
     assert sums.keys() == {str(path.relative_to(DIRECTORY)) for path in DIRECTORY.glob("*/*")}, "run python -m scripts.golden frames"
     changed = [name for name, kept in sums.items() if hashlib.sha256((DIRECTORY / name).read_bytes()).hexdigest() != kept]
-    assert changed == [], "golden files are kept as they are; what is new goes beside them"
+    assert changed == [], "golden files must not change: add new files instead"
 
 
 def test_this_version_has_golden_files_of_every_class_and_kind() -> None:
@@ -95,15 +95,15 @@ def test_this_version_has_golden_files_of_every_class_and_kind() -> None:
 
 
 @pytest.mark.parametrize("name", DIRECTORIES)
-def test_this_version_writes_what_it_always_wrote(name: str) -> None:
-    """Byte for byte, hashes and signatures among it. If a change is meant, it is a new version with a directory of its own."""
+def test_this_version_reproduces_its_golden_files(name: str) -> None:
+    """The comparison is byte for byte, including hashes and signatures. An intended change needs a new version and directory."""
     made = dict(DIRECTORIES[name]())
     kept = {path.name: path.read_bytes() for path in (DIRECTORY / name).iterdir()}
     assert made.keys() == kept.keys()
     assert [file for file in made if made[file] != kept[file]] == []
 
 
-def test_a_golden_file_is_never_made_anew(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_golden_file_is_never_overwritten(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     kept = tmp_path / FRAMES / "ping.frames"
     kept.parent.mkdir()
     kept.write_bytes(b"as it was")
@@ -124,14 +124,14 @@ def test_a_golden_file_is_never_made_anew(tmp_path: Path, capsys: pytest.Capture
 
 
 @pytest.mark.parametrize("kind", MESSAGE_TYPES.values())
-def test_of_every_class_a_message_can_be_made_from_its_declaration(kind: type[WireMessage]) -> None:
+def test_a_message_of_every_class_can_be_built_from_its_declaration(kind: type[WireMessage]) -> None:
     message = frames.filled_value(msgspec.inspect.type_info(kind))
     assert codec.decode_message(*codec.encode_message(message)) == message
     assert all(getattr(message, name) for name in message.__struct_fields__), "nothing is left empty"
 
 
 @pytest.mark.parametrize("path", files("frames", ".frames"), ids=lambda path: f"{path.parent.name}/{path.stem}")
-def test_frames_say_what_they_always_said(path: Path) -> None:
+def test_golden_frames_decode_unchanged(path: Path) -> None:
     told, data = content(path), path.read_bytes()
     header, body = data[: codec.HEADER_BYTES], data[codec.HEADER_BYTES :]
     message = codec.decode_message(header, body)
@@ -148,7 +148,7 @@ def test_frames_say_what_they_always_said(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", files("edits", ".edit"), ids=lambda path: f"{path.parent.name}/{path.stem}")
-def test_an_edit_says_what_it_always_said_and_its_signature_holds(path: Path) -> None:
+def test_a_golden_edit_decodes_unchanged_and_its_signature_verifies(path: Path) -> None:
     told, signed = content(path), decode_edit(path.read_bytes())
     assert list(differences(told["edit"], signed.edit)) == []
     assert signed.signature.hex() == told["signature"]
@@ -162,7 +162,7 @@ def test_an_edit_says_what_it_always_said_and_its_signature_holds(path: Path) ->
 
 
 @pytest.mark.parametrize("name", sorted(path.name for path in DIRECTORY.glob("edits-*")))
-def test_all_edits_of_a_version_are_taken(name: str) -> None:
+def test_all_golden_edits_of_a_version_are_accepted(name: str) -> None:
     edits = sorted((decode_edit(path.read_bytes()) for path in (DIRECTORY / name).glob("*.edit")), key=lambda signed: signed.edit.wall)
     replica = Replica(sample_members.CLUSTER, verify_signature)
     for signed in edits:
@@ -175,7 +175,7 @@ def test_all_edits_of_a_version_are_taken(name: str) -> None:
 
 
 @pytest.mark.parametrize("path", files("heads", ".head"), ids=lambda path: f"{path.parent.name}/{path.stem}")
-def test_what_a_node_signs_of_its_health_is_what_it_always_was(path: Path) -> None:
+def test_the_signed_health_data_is_unchanged(path: Path) -> None:
     told = content(path)
     head = told["head"]
     position = Head(bytes.fromhex(head["actor"]), head["epoch"], head["seq"], head["beat"], bytes.fromhex(head["clock_tag"]))
@@ -195,7 +195,7 @@ def test_what_a_node_signs_of_its_health_is_what_it_always_was(path: Path) -> No
 
 
 @pytest.mark.parametrize("path", files("snapshots", ".snapshot"), ids=lambda path: f"{path.parent.name}/{path.stem}")
-def test_a_snapshot_leads_to_the_state_that_it_always_led_to(path: Path) -> None:
+def test_a_golden_snapshot_gives_the_same_state(path: Path) -> None:
     told = content(path)
     trusted = {bytes.fromhex(who): bytes.fromhex(key) for who, key in told["trusted"].items()}
     found = snapshot.read_snapshot(path.read_bytes(), sample_members.CLUSTER, verify_signature, trusted)

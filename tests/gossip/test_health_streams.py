@@ -1,4 +1,4 @@
-"""Health streams on their way: what is lacking, splitting, and putting parts together."""
+"""Exchange of health streams: finding missing content, splitting deltas and reassembling parts."""
 
 import hashlib
 from collections import Counter
@@ -37,7 +37,7 @@ def digest(health: dict[str, StreamVersion] | None = None, **more: Any) -> Diges
 
 
 class Site:
-    """One node's exchange, in a cluster whose members everybody knows."""
+    """The health streams of one node, in a cluster with a fixed member list."""
 
     def __init__(self, scribe: Any, name: str, *, epoch: int = 1, names: Iterable[str] = NAMES) -> None:
         self.name = name
@@ -49,11 +49,11 @@ class Site:
     def digest(self, whole: tuple[str, ...] = ()) -> Digest:
         return digest(self.health.places(), whole=whole, refused=self.health.refused)
 
-    def take(self, delta: HealthDelta, now_ms: int = 0, carrier: str = "p") -> MergeResult:
+    def merge(self, delta: HealthDelta, now_ms: int = 0, carrier: str = "p") -> MergeResult:
         return self.health.merge_delta(delta, self.registry, now_ms, carrier)
 
     def pull(self, source: "Site", now_ms: int = 0, *, whole: tuple[str, ...] = (), most: int = 100) -> int:
-        """Ask until the answer is complete; returns the number of messages."""
+        """Pull until the reply is complete and return the number of messages."""
         cursor: ReplyCursor | None = None
         sent = 0
         for _ in range(most):
@@ -62,7 +62,7 @@ class Site:
                 assert len(codec.encode_message(Delta(health=deltas))[1]) <= limit("bulk_message_bytes")
                 sent += 1
                 for delta in deltas:
-                    self.take(delta, now_ms, source.name)
+                    self.merge(delta, now_ms, source.name)
             for node, beat in answer.beats.items():
                 self.health.merge_heartbeat(node, beat, self.registry, now_ms)
             cursor = answer.cursor
@@ -70,7 +70,7 @@ class Site:
                 return sent
         raise AssertionError("the answer never ends")
 
-    def shown(self, node: str) -> dict[str, str]:
+    def cell_states(self, node: str) -> dict[str, str]:
         return {c.id: c.state for c in self.health.streams[node].cells()}
 
 
@@ -85,12 +85,12 @@ def sites(scribe: Any) -> tuple[Site, Site, Site]:
     return one, two, three
 
 
-def test_content_and_beats_reach_a_third_through_a_second(sites: tuple[Site, Site, Site]) -> None:
+def test_content_and_heartbeats_are_relayed_to_a_third_node(sites: tuple[Site, Site, Site]) -> None:
     one, two, three = sites
     one.own.report(cells(3), 0)
     two.pull(one)
     three.pull(two)
-    assert three.shown("n1") == one.shown("n1")
+    assert three.cell_states("n1") == one.cell_states("n1")
     one.own.heartbeat(1_000)
     assert three.health.streams["n1"].age_ms(1_000) == 1_000
     two.pull(one, 1_500)
@@ -106,18 +106,18 @@ def test_a_small_change_travels_alone(sites: tuple[Site, Site, Site]) -> None:
     one.own.report([*cells(49), Cell("multipath.map", "m00049", "failed")], 10)
     (delta,) = one.health.deltas("n1", two.health.streams["n1"].head.content, 10)
     assert [e.cell.id for e in delta.cells] == ["m00049"]
-    assert two.take(delta, 10) is MergeResult.TAKEN
-    assert two.shown("n1") == one.shown("n1")
+    assert two.merge(delta, 10) is MergeResult.TAKEN
+    assert two.cell_states("n1") == one.cell_states("n1")
 
 
-def test_nobody_is_sent_its_own_stream(sites: tuple[Site, Site, Site]) -> None:
+def test_a_node_is_not_sent_its_own_stream(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
     one.own.report(cells(1), 0)
     two.pull(one)
     content, beats = two.health.missing_at_peer(digest(), "n1", 0)
     assert "n1" not in content
     assert beats == {}
-    assert one.take(one.own.stream.delta(None, 0)) is MergeResult.OLD
+    assert one.merge(one.own.stream.delta(None, 0)) is MergeResult.OLD
 
 
 def test_the_stalest_comes_first(scribe: Any) -> None:
@@ -158,7 +158,7 @@ def test_wanted_means_newer_content_of_members(sites: tuple[Site, Site, Site], s
     assert one.health.newer_at_peer({"n1": StreamVersion(scribe.actor("n1")[:4], 9, 9, 9, tag)}, one.registry) == []
 
 
-def test_a_node_learns_that_it_was_heard_further_on(sites: tuple[Site, Site, Site], scribe: Any) -> None:
+def test_a_node_detects_that_peers_have_a_later_position_of_its_stream(sites: tuple[Site, Site, Site], scribe: Any) -> None:
     one, two, _ = sites
     one.own.report(cells(3), 0)
     two.pull(one)
@@ -169,22 +169,22 @@ def test_a_node_learns_that_it_was_heard_further_on(sites: tuple[Site, Site, Sit
     again.own.begin_epoch(2, 5)
     assert again.health.conflicting_own_epoch(two.health.places()) is None
     two.pull(again, 10)
-    assert two.shown("n1") == again.shown("n1")
+    assert two.cell_states("n1") == again.cell_states("n1")
     tag = scribe.actor("n9")[:4]
     assert one.health.conflicting_own_epoch({"n1": StreamVersion(tag, 9, 9, 9, tag)}) is None, "another's"
 
 
-def test_only_who_the_registry_names_is_shown(sites: tuple[Site, Site, Site], scribe: Any) -> None:
+def test_only_streams_of_registered_members_are_accepted(sites: tuple[Site, Site, Site], scribe: Any) -> None:
     one, two, _ = sites
     one.own.report(cells(1), 0)
     delta = one.own.stream.delta(None, 0)
     imposter = OwnStream("n1", scribe.actor("n9"), 5, lambda body: scribe.sign("n9", body), 0)
     imposter.report(cells(1, state="failed"), 0)
-    assert two.take(imposter.stream.delta(None, 0)) is MergeResult.OLD
-    assert two.take(msgspec.structs.replace(delta, node="n9")) is MergeResult.OLD
-    assert two.take(msgspec.structs.replace(delta, node="n3")) is MergeResult.OLD
+    assert two.merge(imposter.stream.delta(None, 0)) is MergeResult.OLD
+    assert two.merge(msgspec.structs.replace(delta, node="n9")) is MergeResult.OLD
+    assert two.merge(msgspec.structs.replace(delta, node="n3")) is MergeResult.OLD
     assert "n1" not in two.health.streams
-    assert two.take(delta) is MergeResult.TAKEN
+    assert two.merge(delta) is MergeResult.TAKEN
 
 
 def test_a_new_incarnation_of_a_name_replaces_the_old_one(scribe: Any, sites: tuple[Site, Site, Site]) -> None:
@@ -195,8 +195,8 @@ def test_a_new_incarnation_of_a_name_replaces_the_old_one(scribe: Any, sites: tu
     assert two.health.prune(two.registry) == {"n1"}
     assert two.health.prune(two.registry) == set()
     anew = OwnStream("n1", scribe.actor("anew"), 1, lambda body: scribe.sign("anew", body), 0)
-    assert two.take(anew.stream.delta(None, 0)) is MergeResult.TAKEN
-    assert two.take(one.own.stream.delta(None, 0)) is MergeResult.OLD
+    assert two.merge(anew.stream.delta(None, 0)) is MergeResult.TAKEN
+    assert two.merge(one.own.stream.delta(None, 0)) is MergeResult.OLD
     one.own.heartbeat(1)
     assert two.health.merge_heartbeat("n1", one.health.heartbeat("n1", 1), two.registry, 1) is MergeResult.OLD
 
@@ -213,12 +213,12 @@ def entries(sizes: list[int]) -> HealthDelta:
     return HealthDelta("n1", Head(bytes(16), 1, 1, 1), 0, 0, bytes(32), 0, b"", made)
 
 
-def held(delta: HealthDelta) -> dict[tuple[str, str], StoredEntry]:
+def stored_entries(delta: HealthDelta) -> dict[tuple[str, str], StoredEntry]:
     return {entry.cell.key: store_peer_entry(entry) for entry in delta.cells}
 
 
 @given(st.integers(0, 2**53), st.lists(st.text(), max_size=3), st.dictionaries(st.text(), st.integers(0, 9)), st.floats(0, 2e9))
-def test_an_entry_is_no_longer_than_its_mark_says(seq: int, reasons: list[str], detail: dict[str, int], at: float) -> None:
+def test_an_entry_is_no_longer_than_the_size_in_its_digest(seq: int, reasons: list[str], detail: dict[str, int], at: float) -> None:
     entry = CellEntry(seq, Cell("multipath.map", "m1", "healthy", tuple(reasons), detail, detail, at))
     assert len(msgspec.msgpack.encode(entry)) <= digest_entry(entry).size + FIELD_NAMES_BYTES
 
@@ -226,7 +226,7 @@ def test_an_entry_is_no_longer_than_its_mark_says(seq: int, reasons: list[str], 
 @given(st.lists(st.integers(0, limit("cell_bytes") - 200), max_size=60))
 def test_every_part_fits_and_nothing_is_lost(sizes: list[int]) -> None:
     delta = entries(sizes)
-    parts = split_delta(delta, held(delta))
+    parts = split_delta(delta, stored_entries(delta))
     assert [e for part in parts for e in part.cells] == list(delta.cells)
     assert [(p.part, p.parts) for p in parts] == [(n, len(parts)) for n in range(len(parts))]
     for part in parts:
@@ -234,9 +234,9 @@ def test_every_part_fits_and_nothing_is_lost(sizes: list[int]) -> None:
 
 
 def test_few_large_cells_are_split_too() -> None:
-    """Two hundred cells of 8 KiB are above what one message carries."""
+    """Two hundred cells of 8 KiB exceed the size of one message."""
     delta = entries([8_000] * 200)
-    parts = split_delta(delta, held(delta))
+    parts = split_delta(delta, stored_entries(delta))
     assert len(parts) > 1
     for part in parts:
         codec.encode_message(Delta(health=(part,)))
@@ -244,7 +244,7 @@ def test_few_large_cells_are_split_too() -> None:
 
 def test_many_tiny_cells_are_split_by_number() -> None:
     delta = entries([0] * (2 * PART_CELLS + 1))
-    parts = split_delta(delta, held(delta))
+    parts = split_delta(delta, stored_entries(delta))
     assert [len(p.cells) for p in parts] == [PART_CELLS, PART_CELLS, 1]
     assert [codec.decode_message(*codec.encode_message(Delta(health=(p,)))) for p in parts]
 
@@ -271,7 +271,7 @@ def test_a_stream_larger_than_one_answer_arrives_in_several(sites: tuple[Site, S
     assert len(answer.messages) == 2
     assert answer.cursor == ReplyCursor("n1", sum(len(m) for m in answer.messages))
     assert two.pull(one) >= 5
-    assert two.shown("n1") == one.shown("n1")
+    assert two.cell_states("n1") == one.cell_states("n1")
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -287,7 +287,7 @@ def test_parts_in_any_order_with_losses_and_repetitions(sites: tuple[Site, Site,
         random.shuffle(parts)
         for part in parts:
             for _ in range(random.choice((0, 1, 1, 2))):
-                taken += two.take(part, now + 300) is MergeResult.TAKEN
+                taken += two.merge(part, now + 300) is MergeResult.TAKEN
         if taken:
             break
     assert taken == 1
@@ -295,48 +295,48 @@ def test_parts_in_any_order_with_losses_and_repetitions(sites: tuple[Site, Site,
     assert two.health.streams["n1"].age_ms(now + 300) >= 300
 
 
-def test_content_that_moves_on_starts_the_assembly_anew(sites: tuple[Site, Site, Site]) -> None:
+def test_newer_content_restarts_the_reassembly(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
     one.own.report(cells(*LARGE), 0)
     old = one.health.deltas("n1", None, 0)
     one.own.report(cells(*LARGE, "degraded"), 10)
     new = one.health.deltas("n1", None, 10)
     for part in (*old[:-1], *new):
-        two.take(part, 20)
-    assert two.shown("n1") == one.shown("n1")
+        two.merge(part, 20)
+    assert two.cell_states("n1") == one.cell_states("n1")
 
 
 def test_two_peers_parts_are_not_mixed(sites: tuple[Site, Site, Site]) -> None:
-    """A peer that sends other cells under a true head spoils nothing of what an honest one sends."""
+    """Wrong cells under a valid head from one peer do not affect the parts from an honest peer."""
     one, two, _ = sites
     one.own.report(cells(*LARGE), 0)
     parts = one.health.deltas("n1", None, 0)
     for part in parts:
-        two.take(msgspec.structs.replace(part, cells=part.cells[:1]), 0, "liar")
-        result = two.take(part, 0, "honest")
+        two.merge(msgspec.structs.replace(part, cells=part.cells[:1]), 0, "liar")
+        result = two.merge(part, 0, "honest")
     assert result is MergeResult.TAKEN
 
 
 @pytest.mark.parametrize("change", [{"part": 64}, {"part": 11, "parts": 11}, {"signature": bytes(64)}, {"map_hash": bytes(32)}])
-def test_parts_that_cannot_be_are_forged_and_not_kept(sites: tuple[Site, Site, Site], change: dict[str, Any]) -> None:
+def test_impossible_parts_count_as_forged_and_are_discarded(sites: tuple[Site, Site, Site], change: dict[str, Any]) -> None:
     one, two, _ = sites
     one.own.report(cells(*LARGE), 0)
     part = one.health.deltas("n1", None, 0)[0]
-    assert two.take(msgspec.structs.replace(part, **change)) is MergeResult.FORGED
+    assert two.merge(msgspec.structs.replace(part, **change)) is MergeResult.FORGED
     assert not two.health._assemblies
     assert two.counters["health_forged"] == 1
 
 
-def test_what_peers_send_by_halves_is_bounded(sites: tuple[Site, Site, Site]) -> None:
+def test_incomplete_deltas_are_bounded(sites: tuple[Site, Site, Site]) -> None:
     one, two, _ = sites
-    """A peer that sends more than the node signed is found out as soon as it has."""
+    """A peer is detected as soon as it has sent more than the node signed."""
     one.own.report(cells(10, 50_000), 0)
     delta = one.own.stream.delta(None, 0)
     for n in range(64):
         part = msgspec.structs.replace(delta, part=n, parts=64)
-        assert two.take(part, 0, "liar") is (MergeResult.MISMATCH if n % 2 else MergeResult.OLD)
+        assert two.merge(part, 0, "liar") is (MergeResult.MISMATCH if n % 2 else MergeResult.OLD)
         assert sum(a.size for a in two.health._assemblies.values()) <= delta.size
-    two.take(msgspec.structs.replace(delta, part=0, parts=64), 0, "liar")
+    two.merge(msgspec.structs.replace(delta, part=0, parts=64), 0, "liar")
     two.health.forget_peer("liar")
     assert not two.health._assemblies
 
@@ -348,12 +348,12 @@ def test_a_stream_beyond_the_bounds_is_refused_once_and_not_asked_for_again(
     one, two, three = sites
     one.own.report(cells(100, 100), 0)
     two.pull(one)
-    before = two.shown("n1")
+    before = two.cell_states("n1")
     one.own.report(cells(*LARGE), 10)
     monkeypatch.setitem(LIMITS, bound, Limit(value, "", "", ""))
     assert two.pull(one, 20) >= 5
     assert two.counters["health_oversized"] == 1
-    assert two.shown("n1") == before
+    assert two.cell_states("n1") == before
     for now in range(1_000, 5_000, 1_000):
         one.own.heartbeat(now)
         assert two.pull(one, now) == 0
@@ -362,10 +362,10 @@ def test_a_stream_beyond_the_bounds_is_refused_once_and_not_asked_for_again(
     assert two.health.streams["n1"].age_ms(5_000) == 5_000, "what it shows grows old"
     assert three.health.newer_at_peer(two.health.places(), three.registry), "a third finds out for itself"
     assert three.pull(two) == 1, "from one that has the former content only"
-    assert two.take(one.own.stream.delta(None, 6_000), 6_000) is MergeResult.OLD, "whoever sends it"
+    assert two.merge(one.own.stream.delta(None, 6_000), 6_000) is MergeResult.OLD, "from any sender"
     one.own.report(cells(10), 7_000)
     two.pull(one, 7_000, whole=("n1",))
-    assert two.shown("n1") == one.shown("n1")
+    assert two.cell_states("n1") == one.cell_states("n1")
     assert two.health.refused == {}
 
 
@@ -380,8 +380,8 @@ def test_a_refusal_is_forgotten_with_its_actor(scribe: Any, sites: tuple[Site, S
 
 
 @pytest.mark.slow
-def test_the_largest_report_there_can_be_gets_through(sites: tuple[Site, Site, Site]) -> None:
-    """As many LUNs with as many paths as are reported, as long as a host really names them."""
+def test_the_largest_possible_report_gets_through(sites: tuple[Site, Site, Site]) -> None:
+    """The report has the maximum number of LUNs and paths, with names of realistic length."""
     one, two, _ = sites
     names = [f"fc:0x21000024ff7a{n:04x}>0x500a09828dfb{n:04x}" for n in range(limit("paths_per_lun"))]
     paths = [{"id": n, "class": "active", "group": 1, "chk": "ready", "dm": "active", "dev_state": "running"} for n in names]
@@ -395,7 +395,7 @@ def test_the_largest_report_there_can_be_gets_through(sites: tuple[Site, Site, S
     assert two.health.streams["n1"].map_hash == one.own.stream.map_hash
 
 
-def test_a_beat_counts_only_with_its_nodes_signature(sites: tuple[Site, Site, Site]) -> None:
+def test_a_heartbeat_counts_only_with_its_nodes_signature(sites: tuple[Site, Site, Site]) -> None:
     one, two, three = sites
     one.own.report(cells(1), 0)
     two.pull(one)
@@ -423,4 +423,4 @@ def test_a_stream_that_only_changes_never_reaches_its_limit(sites: tuple[Site, S
         one.own.report(cells(100, 5_000, f"s{n}"), n)
         two.pull(one, n)
     assert two.counters["health_oversized"] == 0
-    assert two.shown("n1") == one.shown("n1")
+    assert two.cell_states("n1") == one.cell_states("n1")

@@ -1,4 +1,4 @@
-"""The loop around the engine, with a fake transport and a fake disk."""
+"""The engine's event loop, with a fake transport and a fake disk."""
 
 import asyncio
 from collections.abc import Iterable
@@ -42,13 +42,13 @@ pytestmark = pytest.mark.anyio
 
 
 class FakeTransport:
-    """Takes everything while `takes` is true, and keeps it for the test."""
+    """A transport that accepts and records all messages while `accepting` is true."""
 
     def __init__(self) -> None:
-        self.takes = True
+        self.accepting = True
         self.calls: list[tuple[str, ...]] = []
         self.sent: list[tuple[str, WireMessage]] = []
-        self.asked = 0
+        self.send_attempts = 0
 
     def add_peer(self, key: str, endpoint: str) -> None:
         self.calls.append(("add", key, endpoint))
@@ -60,10 +60,10 @@ class FakeTransport:
         self.calls.append(("reconnect", key))
 
     def send(self, key: str, frames: Frames) -> bool:
-        self.asked += 1
-        if self.takes:
+        self.send_attempts += 1
+        if self.accepting:
             self.sent.append((key, codec.decode_message(*frames)))
-        return self.takes
+        return self.accepting
 
     def close(self) -> None:
         self.calls.append(("close",))
@@ -73,25 +73,25 @@ DURABLE_AT = 12345
 
 
 class FakeLog:
-    """A disk that waits for the test's word, and fails as the test says."""
+    """A disk that blocks until the test releases it, and fails on request."""
 
     def __init__(self) -> None:
-        self.go = asyncio.Event()
-        self.go.set()
+        self.unblocked = asyncio.Event()
+        self.unblocked.set()
         self.fault: Exception | None = None
         self.log: list[SignedEdit] = []
         self.rebased: list[tuple[bytes, tuple[Dot, ...], Iterable[bytes] | None]] = []
         self.epochs: list[int] = []
 
     async def commit_edits(self, batch: Iterable[SignedEdit]) -> int:
-        await self.go.wait()
+        await self.unblocked.wait()
         if self.fault is not None:
             raise self.fault
         self.log += batch
         return DURABLE_AT
 
     async def install_checkpoint(self, checkpoint: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
-        await self.go.wait()
+        await self.unblocked.wait()
         if self.fault is not None:
             raise self.fault
         self.rebased.append((checkpoint, tuple(compacted), log))
@@ -103,7 +103,7 @@ class FakeLog:
 
 
 class Bench:
-    """A runner for `n1`, which knows of a member `n2`."""
+    """A runner for `n1`, with one other member, `n2`."""
 
     def __init__(self, scribe: Any) -> None:
         self.scribe = scribe
@@ -121,19 +121,19 @@ class Bench:
         self.task = asyncio.get_running_loop().create_task(self.runner.run())
         await self.until(lambda: bool(self.transport.calls))
 
-    def meet(self) -> None:
-        """The peer is there, both ways."""
+    def connect_peer(self) -> None:
+        """Connect the peer in both directions."""
         self.runner.dispatch(PeerUp(self.peer.curve_key))
-        self.hear(Hello("c1", "n2", self.peer.actor, 1, 1, bytes(16)))
+        self.receive(Hello("c1", "n2", self.peer.actor, 1, 1, bytes(16)))
         clock = dict(self.engine.replica.registers.clock)
-        self.hear(self.digest(clock))
+        self.receive(self.digest(clock))
 
     def digest(self, clock: dict[bytes, int]) -> Digest:
-        """What the peer has, and that it listens to this node."""
+        """Return a digest with the peer's clock that accepts this node's session."""
         state = self.engine.replica.registers.state_hash
         return Digest(clock_hash(clock), state, full=True, clock=clock, answer=True, hears=self.engine.identity.session)
 
-    def hear(self, message: WireMessage) -> None:
+    def receive(self, message: WireMessage) -> None:
         self.runner.dispatch(MessageReceived(self.peer.curve_key, *codec.encode_message(message)))
 
     def kinds(self) -> list[str]:
@@ -145,7 +145,7 @@ class Bench:
                 await asyncio.sleep(0.001)
 
     async def close(self) -> None:
-        self.log.go.set()
+        self.log.unblocked.set()
         await self.runner.stop()
         if self.task is not None:
             self.task.cancel()
@@ -163,10 +163,10 @@ def lun(alias: str) -> dict[str, dict[str, str]]:
     return {"wwid/1": {"alias": alias}}
 
 
-async def test_it_connects_to_the_members_and_ticks(bench: Bench) -> None:
+async def test_the_runner_connects_to_the_members_and_ticks(bench: Bench) -> None:
     await bench.start()
     assert bench.transport.calls == [("add", bench.peer.curve_key, bench.peer.endpoint)]
-    bench.meet()
+    bench.connect_peer()
     bench.transport.sent.clear()
     beat = bench.engine.health.own.stream.head.beat
     await bench.until(lambda: bench.engine.health.own.stream.head.beat > beat)
@@ -175,13 +175,13 @@ async def test_it_connects_to_the_members_and_ticks(bench: Bench) -> None:
 
 async def test_an_edit_is_answered_when_it_is_durable_and_then_pushed(bench: Bench) -> None:
     await bench.start()
-    bench.meet()
-    bench.log.go.clear()
+    bench.connect_peer()
+    bench.log.unblocked.clear()
     waiting = asyncio.ensure_future(bench.runner.submit(lun("a"), reason="because"))
     await asyncio.sleep(0)
     assert not waiting.done()
     assert not any(message.edits for _, message in bench.transport.sent if isinstance(message, Delta))
-    bench.log.go.set()
+    bench.log.unblocked.set()
     dot = await waiting
     assert dot == Dot(bench.scribe.actor("n1"), 3)
     assert [s.dot for s in bench.log.log] == [dot]
@@ -207,28 +207,28 @@ async def test_a_refusal_carries_the_engines_code(bench: Bench) -> None:
     assert caught.value.code == "edit-too-large"
 
 
-async def test_a_submitter_that_went_away_disturbs_nobody(bench: Bench) -> None:
-    bench.log.go.clear()
+async def test_a_cancelled_submitter_affects_nothing_else(bench: Bench) -> None:
+    bench.log.unblocked.clear()
     gone = asyncio.ensure_future(bench.runner.submit(lun("a")))
     await asyncio.sleep(0)
     gone.cancel()
     await asyncio.wait([gone])
-    bench.log.go.set()
+    bench.log.unblocked.set()
     await bench.until(lambda: bench.engine.replica.registers.value("wwid/1") == {"alias": "a"})
     assert (await bench.runner.submit(lun("b"))).counter == 2
 
 
-async def test_stopping_waits_for_the_disk_and_answers_everybody(bench: Bench) -> None:
-    bench.log.go.clear()
+async def test_stopping_waits_for_the_disk_and_answers_all_submitters(bench: Bench) -> None:
+    bench.log.unblocked.clear()
     first = asyncio.ensure_future(bench.runner.submit(lun("a")))
     second = asyncio.ensure_future(bench.runner.submit(lun("b")))
     await asyncio.sleep(0)
     stopping = asyncio.ensure_future(bench.runner.stop())
     await asyncio.sleep(0.01)
     assert not stopping.done()
-    bench.log.go.set()
+    bench.log.unblocked.set()
     await stopping
-    assert (await first).counter == 1, "it is durable, so its user is told"
+    assert (await first).counter == 1, "it is durable, so it is acknowledged"
     with pytest.raises(UnavailableError) as caught:
         await second
     assert caught.value.code == "stopping"
@@ -240,69 +240,69 @@ async def test_stopping_waits_for_the_disk_and_answers_everybody(bench: Bench) -
     assert bench.engine.health.own.stream.head == beat, "events are not taken any more"
 
 
-class Asking:
-    """Stands in for the engine's `handle`: asks for one thing at the first event and keeps what it is told."""
+class StubHandler:
+    """A stub for `Engine.handle` that returns the given effects for the first event and records all events."""
 
     def __init__(self, bench: Bench, *wanted: EngineEffect) -> None:
         self._wanted = list(wanted)
-        self.told: list[EngineEvent] = []
+        self.events: list[EngineEvent] = []
         bench.engine.handle = self.handle  # type: ignore[method-assign]
 
     def handle(self, event: EngineEvent, _: int) -> list[EngineEffect]:
-        self.told.append(event)
+        self.events.append(event)
         wanted, self._wanted = self._wanted, []
         return wanted
 
 
-async def test_a_rebase_is_answered_when_it_is_durable(bench: Bench) -> None:
-    asking = Asking(bench, InstallCheckpoint(b"base", (Dot(b"a" * 16, 1),), (b"raw",)))
-    bench.log.go.clear()
+async def test_a_checkpoint_is_confirmed_when_it_is_durable(bench: Bench) -> None:
+    asking = StubHandler(bench, InstallCheckpoint(b"base", (Dot(b"a" * 16, 1),), (b"raw",)))
+    bench.log.unblocked.clear()
     bench.runner.dispatch(Tick())
     await asyncio.sleep(0.01)
-    assert asking.told == [Tick()]
-    bench.log.go.set()
-    await bench.until(lambda: asking.told == [Tick(), Rebased()])
+    assert asking.events == [Tick()]
+    bench.log.unblocked.set()
+    await bench.until(lambda: asking.events == [Tick(), Rebased()])
     assert bench.log.rebased == [(b"base", (Dot(b"a" * 16, 1),), (b"raw",))]
 
 
-async def test_a_rebase_that_the_disk_refuses_is_told(bench: Bench) -> None:
-    asking = Asking(bench, InstallCheckpoint(b"base"))
+async def test_a_failed_checkpoint_is_reported_to_the_engine(bench: Bench) -> None:
+    asking = StubHandler(bench, InstallCheckpoint(b"base"))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
-    await bench.until(lambda: asking.told == [Tick(), RebaseFailed("no space")])
+    await bench.until(lambda: asking.events == [Tick(), RebaseFailed("no space")])
 
 
 async def test_an_epoch_is_written_until_it_is_durable(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gossip.runner.EPOCH_RETRY_SECONDS", 0.001)
-    asking = Asking(bench, SetEpoch(7))
+    asking = StubHandler(bench, SetEpoch(7))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
     await bench.until(lambda: bool(bench.alarms))
     await asyncio.sleep(0.01)
-    assert asking.told == [Tick()] and [a.code for a in bench.alarms] == ["storage-failed"], "said once"
+    assert asking.events == [Tick()] and [a.code for a in bench.alarms] == ["storage-failed"], "logged once"
     bench.log.fault = None
-    await bench.until(lambda: asking.told == [Tick(), EpochSet(7)])
+    await bench.until(lambda: asking.events == [Tick(), EpochSet(7)])
     assert bench.log.epochs == [7]
 
 
-async def test_an_epoch_that_cannot_be_written_keeps_nothing_from_stopping(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_epoch_that_cannot_be_written_does_not_block_stopping(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("gossip.runner.EPOCH_RETRY_SECONDS", 0.001)
-    asking = Asking(bench, SetEpoch(7))
+    asking = StubHandler(bench, SetEpoch(7))
     bench.log.fault = UnavailableError("no space", code="disk-full")
     bench.runner.dispatch(Tick())
     await bench.until(lambda: bool(bench.alarms))
     await asyncio.wait_for(bench.runner.stop(), 5)
-    assert asking.told == [Tick()]
+    assert asking.events == [Tick()]
 
 
-async def test_who_has_withdrawn_hears_nobody_and_says_nothing(bench: Bench) -> None:
+async def test_a_withdrawn_node_neither_receives_nor_sends(bench: Bench) -> None:
     await bench.start()
-    bench.meet()
+    bench.connect_peer()
     bench.runner.withdraw()
     assert bench.transport.calls[-1] == ("remove", bench.peer.curve_key)
     bench.transport.sent.clear()
     heard = bench.engine.counters["messages_received"]
-    bench.hear(Ping(1))
+    bench.receive(Ping(1))
     bench.runner.dispatch(PeerUp(bench.peer.curve_key))
     calls = len(bench.transport.calls)
     await bench.runner.submit({"member/n9": member_value(bench.scribe.member("n9"))})
@@ -316,11 +316,11 @@ async def test_every_message_names_the_session(bench: Bench, monkeypatch: pytest
     sent: list[bytes] = []
     monkeypatch.setattr(bench.transport, "send", lambda _, frames: sent.append(codec.session_of(frames[0])) or True)
     await bench.start()
-    bench.meet()
+    bench.connect_peer()
     assert sent and set(sent) == {bench.engine.identity.boot_nonce[:8]}
 
 
-async def test_a_fault_of_the_program_in_a_commit_ends_the_loop(bench: Bench) -> None:
+async def test_a_bug_in_a_commit_ends_the_loop(bench: Bench) -> None:
     await bench.start()
     await asyncio.sleep(0)
     bench.log.fault = RuntimeError("a bug")
@@ -333,22 +333,22 @@ async def test_a_fault_of_the_program_in_a_commit_ends_the_loop(bench: Bench) ->
         await waiting
 
 
-async def test_a_refused_send_is_told_to_the_engine_which_makes_up_for_it(bench: Bench) -> None:
+async def test_a_refused_send_is_reported_to_the_engine_and_retried(bench: Bench) -> None:
     await bench.start()
-    bench.meet()
-    bench.transport.takes = False
+    bench.connect_peer()
+    bench.transport.accepting = False
     await bench.runner.submit(lun("a"))
     assert bench.engine.counters["sends_refused"] >= 1
-    bench.transport.takes = True
+    bench.transport.accepting = True
     bench.transport.sent.clear()
     await bench.until(lambda: any(isinstance(m, Digest) and m.full for _, m in bench.transport.sent))
     (digest, *_) = [m for _, m in bench.transport.sent if isinstance(m, Digest) and m.full]
     assert digest.clock[bench.scribe.actor("n1")] == 3
 
 
-async def test_nothing_more_is_encoded_for_a_peer_that_takes_nothing(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_nothing_more_is_encoded_for_a_peer_that_refuses_sends(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     await bench.start()
-    bench.meet()
+    bench.connect_peer()
     large = {"x": "y" * 60_000}
     bench.runner.observe([Cell("k", str(n), "healthy", detail=large) for n in range(100)])
     bench.transport.sent.clear()
@@ -357,18 +357,18 @@ async def test_nothing_more_is_encoded_for_a_peer_that_takes_nothing(bench: Benc
     encoded: list[WireMessage] = []
     original = codec.encode_message
     monkeypatch.setattr(codec, "encode_message", lambda message, session: encoded.append(message) or original(message, session))
-    bench.transport.takes = False
+    bench.transport.accepting = False
     bench.runner.dispatch(MessageReceived(bench.peer.curve_key, *original(ask)))
     assert len(encoded) == 1
     assert bench.engine.counters["sends_refused"] > 5, "the engine knows of all"
-    bench.transport.takes = True
+    bench.transport.accepting = True
     bench.runner.dispatch(MessageReceived(bench.peer.curve_key, *original(Ping(1))))
     assert bench.kinds() == ["Pong"]
 
 
 async def test_a_message_that_cannot_be_encoded_stops_nothing(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     await bench.start()
-    bench.meet()
+    bench.connect_peer()
 
     def too_large(message: WireMessage, session: bytes) -> Frames:
         raise codec.BadMessage("too large", oversized=True)
@@ -380,7 +380,7 @@ async def test_a_message_that_cannot_be_encoded_stops_nothing(bench: Bench, monk
 
 async def test_health_is_pushed_and_traced(bench: Bench) -> None:
     await bench.start()
-    bench.meet()
+    bench.connect_peer()
     bench.transport.sent.clear()
     bench.runner.observe([Cell("multipath.map", "m1", "healthy")])
     (delta,) = [m for _, m in bench.transport.sent if isinstance(m, Delta)]
@@ -392,18 +392,18 @@ async def test_health_is_pushed_and_traced(bench: Bench) -> None:
     assert len([m for _, m in bench.transport.sent if isinstance(m, Delta)]) == 1
 
 
-async def test_a_ping_is_answered_and_a_member_that_goes_is_disconnected(bench: Bench) -> None:
+async def test_a_ping_is_answered_and_a_removed_member_is_disconnected(bench: Bench) -> None:
     await bench.start()
-    bench.meet()
-    bench.hear(Ping(7))
+    bench.connect_peer()
+    bench.receive(Ping(7))
     assert bench.kinds()[-1] == "Pong"
     await bench.runner.submit({"member/n2": member_value(bench.peer) | {"state": "retired"}})
     assert bench.transport.calls[-1] == ("remove", bench.peer.curve_key)
 
 
-async def test_a_peer_that_sends_garbage_is_remade(bench: Bench) -> None:
+async def test_a_peer_that_sends_garbage_is_reconnected(bench: Bench) -> None:
     await bench.start()
-    bench.meet()
+    bench.connect_peer()
     for _ in range(20):
         bench.runner.dispatch(MessageReceived(bench.peer.curve_key, b"bad", b""))
     assert bench.transport.calls[-1] == ("reconnect", bench.peer.curve_key)
@@ -417,7 +417,7 @@ def test_the_clock_is_in_whole_milliseconds_and_runs() -> None:
 
 
 def recorded(bench: Bench) -> list[EngineEvent]:
-    """What the runner's recording holds; it begins with the first call."""
+    """Return the recorded events. The first call starts the recording."""
     runner, engine = bench.runner, bench.engine
     if runner.recording is None:
         runner.recording = Recording(2**20, lambda now_ms: None)
@@ -428,31 +428,31 @@ def recorded(bench: Bench) -> list[EngineEvent]:
     return [event for _, event in inputs]
 
 
-async def test_whatever_the_engine_is_told_is_recorded(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_every_engine_event_is_recorded(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     assert recorded(bench) == []
-    told: list[EngineEvent] = []
+    events: list[EngineEvent] = []
     handle = bench.engine.handle
 
     def watched(event: EngineEvent, now_ms: int) -> list[EngineEffect]:
-        told.append(event)
-        assert len(recorded(bench)) == len(told), "it is noted before"
+        events.append(event)
+        assert len(recorded(bench)) == len(events), "it is noted before"
         return handle(event, now_ms)
 
     monkeypatch.setattr(bench.engine, "handle", watched)
     await bench.start()
-    bench.meet()
+    bench.connect_peer()
     await bench.runner.submit(lun("a"))
-    bench.transport.takes = False
+    bench.transport.accepting = False
     bench.runner.observe([Cell("k", "i", "healthy")])
     bench.log.fault = UnavailableError("no space", code="disk-full")
     with pytest.raises(PathmeshError):
         await bench.runner.submit(lun("b"))
     kinds = [type(event) for event in recorded(bench)]
-    assert kinds == [type(event) for event in told]
+    assert kinds == [type(event) for event in events]
     assert {PeerUp, MessageReceived, LocalEdit, Committed, SendRefused, LocalSnapshot} <= set(kinds)
 
 
-async def test_what_breaks_the_engine_is_in_the_recording(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_event_that_crashes_the_engine_is_recorded(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     recorded(bench)
 
     def broken(event: EngineEvent, now_ms: int) -> list[EngineEffect]:
@@ -465,8 +465,8 @@ async def test_what_breaks_the_engine_is_in_the_recording(bench: Bench, monkeypa
 
 
 @pytest.mark.parametrize("fails", [False, True])
-async def test_it_is_known_while_a_rebase_is_under_way(bench: Bench, fails: bool) -> None:
-    """An engine that starts from an image then would be told that a rebase ended of which it knows nothing."""
+async def test_the_runner_tracks_a_checkpoint_in_progress(bench: Bench, fails: bool) -> None:
+    """An engine started from an image taken at that time would receive the result of a checkpoint that it never requested."""
     images: list[bool] = []
 
     def renew(now_ms: int) -> tuple[EngineImage, tuple[EngineEvent, ...]] | None:
@@ -477,14 +477,14 @@ async def test_it_is_known_while_a_rebase_is_under_way(bench: Bench, fails: bool
     bench.runner.recording = Recording(0, renew)
     old = initial_image(bench.engine.identity, bench.engine.replica, {}, Random(1), boottime_ms() - 60_000, EngineOptions())
     bench.runner.recording.start_segment(old)
-    asking = Asking(bench, InstallCheckpoint(b"base"))
-    bench.log.go.clear()
+    asking = StubHandler(bench, InstallCheckpoint(b"base"))
+    bench.log.unblocked.clear()
     bench.runner.dispatch(Tick())
     bench.runner.dispatch(Tick())
     if fails:
         bench.log.fault = UnavailableError("no space", code="disk-full")
-    bench.log.go.set()
-    await bench.until(lambda: len(asking.told) == 3)
+    bench.log.unblocked.set()
+    await bench.until(lambda: len(asking.events) == 3)
     bench.runner.dispatch(Tick())
     assert images == [False, True, True, False]
 

@@ -1,7 +1,7 @@
-"""Nodes of a later version among nodes of this one: what these do not know they ignore, or keep and hand on, and do themselves no harm.
+"""Mixed-version clusters: nodes ignore unknown data, or store and relay it, without harm.
 
-A node of tomorrow is this very engine, which while it runs knows one more kind of edit, writes fields that nobody here knows, or speaks
-other protocol versions.
+A future node is simulated with the current engine. While it runs, it knows one more kind of edit, writes unknown fields, or
+supports other protocol versions.
 """
 
 from collections import Counter
@@ -28,9 +28,9 @@ from store.replica.feature_level import KIND_LEVELS, LEVEL_KEY, MAX_LEVEL, level
 
 Make = Callable[..., Any]
 MERGE = "merge-9"
-"""The kind of edit that only tomorrow's nodes know. (What it does is what a `change` does.)"""
+"""An edit kind that only future nodes know. It behaves like `change`."""
 LATER = MAX_LEVEL + 1
-"""The level that brought it."""
+"""The feature level that introduced that kind."""
 UNKNOWN_CLASS = max(MESSAGE_TYPES) + 1
 MORE = {"later": {"of": ["tomorrow", 2.5, None]}}
 
@@ -39,29 +39,29 @@ def lun(alias: str) -> dict[str, str]:
     return {"alias": alias}
 
 
-def grown(value: Any) -> Any:
-    """Plain data of a message in which every structure has a field that this version does not know."""
+def with_unknown_fields(value: Any) -> Any:
+    """Return a message as plain data, with an unknown field added to every struct."""
     if isinstance(value, msgspec.Struct):
-        fields = {name: grown(getattr(value, name)) for name in value.__struct_fields__}
+        fields = {name: with_unknown_fields(getattr(value, name)) for name in value.__struct_fields__}
         return [*fields.values(), MORE] if value.__struct_config__.array_like else fields | MORE
     if isinstance(value, Mapping):
-        return {name: grown(item) for name, item in value.items()}
-    return [grown(item) for item in value] if isinstance(value, list | tuple) else value
+        return {name: with_unknown_fields(item) for name, item in value.items()}
+    return [with_unknown_fields(item) for item in value] if isinstance(value, list | tuple) else value
 
 
-def grown_frames(frames: tuple[bytes, bytes]) -> tuple[bytes, bytes]:
-    """The frames of the same message, as a later version might send it."""
+def frames_with_unknown_fields(frames: tuple[bytes, bytes]) -> tuple[bytes, bytes]:
+    """Return the frames of the same message as a later version might send it."""
     header, body = frames
     message = decode_message(header, body)
     if isinstance(message, Hello):
         message = msgspec.structs.replace(message, features=(*message.features, "teleportation", "x" * 64))
-    more = msgspec.msgpack.encode(grown(message))
+    more = msgspec.msgpack.encode(with_unknown_fields(message))
     return codec._HEADER.pack(b"PMSH", codec.MAJOR, codec.MINOR + 7, header[6], len(more), header[-8:]), more
 
 
 @dataclass(frozen=True)
 class Version:
-    """What one node's version does otherwise than this one."""
+    """The differences between one node's version and the current one."""
 
     kinds: frozenset[str] = frozenset()
     edit_fields: bool = False
@@ -69,39 +69,39 @@ class Version:
     speaks: tuple[int, int] = (codec.VERSION_MIN, codec.VERSION_MAX)
 
 
-TODAY = Version()
+CURRENT = Version()
 
 
 @dataclass
-class Tomorrow:
-    """Rules which version runs when: a node's own while it is started or handles an event, and today's in between."""
+class VersionSwitch:
+    """Activates a node's version while that node starts or handles an event, and the current version in between."""
 
     world: Any
     versions: dict[str, Version] = field(default_factory=dict)
-    running: Version = TODAY
-    grown: Counter[str] = field(default_factory=Counter)
-    """How many messages of each type went out with fields that nobody knows."""
+    running: Version = CURRENT
+    extended: Counter[str] = field(default_factory=Counter)
+    """The number of messages of each type that were sent with unknown fields."""
 
     def get(self, kind: str) -> int | None:
-        """The level that brought a kind of edit, if the version that runs now knows it."""
+        """Return the level that introduced an edit kind, if the active version knows it."""
         return LATER if kind in self.running.kinds else KIND_LEVELS.get(kind)
 
     @contextmanager
     def of(self, name: str) -> Iterator[None]:
-        before, self.running = self.running, self.versions.get(name, TODAY)
-        self._rule()
+        before, self.running = self.running, self.versions.get(name, CURRENT)
+        self._activate()
         try:
             yield
         finally:
             self.running = before
-            self._rule()
+            self._activate()
 
-    def _rule(self) -> None:
+    def _activate(self) -> None:
         codec.VERSION_MIN, codec.VERSION_MAX = self.running.speaks
         store.replica.feature_level.MAX_LEVEL = LATER if self.running.kinds else MAX_LEVEL
 
     def upgrade(self, name: str, version: Version) -> None:
-        """The node runs this version from its next start on."""
+        """Restart the node with this version."""
         if self.world.nodes[name].running is not None:
             self.world.kill(name)
         self.versions[name] = version
@@ -109,59 +109,59 @@ class Tomorrow:
 
 
 @pytest.fixture
-def mixed(world: Make, monkeypatch: pytest.MonkeyPatch) -> Callable[..., tuple[Any, Tomorrow]]:
-    """A cluster in which the named nodes are of other versions."""
+def mixed(world: Make, monkeypatch: pytest.MonkeyPatch) -> Callable[..., tuple[Any, VersionSwitch]]:
+    """Return a factory for clusters in which the given nodes run other versions."""
 
     def make(
         count: int, versions: Mapping[str, Version], *, collect_edits: int = limit("collect_edits"), roles: Mapping[str, Role] | None = None
-    ) -> tuple[Any, Tomorrow]:
+    ) -> tuple[Any, VersionSwitch]:
         w = world(count, start=False, seed=1, roles=roles)
         w.collect_edits = collect_edits
-        tomorrow = Tomorrow(w, dict(versions))
+        switch = VersionSwitch(w, dict(versions))
         dispatch, start, transmit = w.dispatch, w.start, w._transmit
 
         def dispatched(node: Any, event: Any) -> None:
-            with tomorrow.of(node.name):
+            with switch.of(node.name):
                 dispatch(node, event)
 
         def started(name: str, **how: Any) -> None:
-            with tomorrow.of(name):
+            with switch.of(name):
                 start(name, **how)
 
         def transmitted(node: Any, key: str, message: Any, frames: tuple[bytes, bytes]) -> bool:
-            if tomorrow.running.message_fields:
-                tomorrow.grown[type(message).__name__] += 1
-                frames = grown_frames(frames)
+            if switch.running.message_fields:
+                switch.extended[type(message).__name__] += 1
+                frames = frames_with_unknown_fields(frames)
             sent: bool = transmit(node, key, message, frames)
             return sent
 
         def encoded(edit: Edit) -> bytes:
-            if not tomorrow.running.edit_fields:
+            if not switch.running.edit_fields:
                 return encode_body(edit)
             return msgspec.msgpack.encode(msgspec.msgpack.decode(encode_body(edit)) | MORE)
 
         for target, name, value in (
             (w, "dispatch", dispatched), (w, "start", started), (w, "_transmit", transmitted), (store.replica.audit_user, "encode_body",
             encoded),
-            (store.replica.feature_level, "KIND_LEVELS", tomorrow),
+            (store.replica.feature_level, "KIND_LEVELS", switch),
         ):  # fmt: skip
             monkeypatch.setattr(target, name, value)
         for name in list(w.nodes):
             w.start(name)
-        return w, tomorrow
+        return w, switch
 
     return make
 
 
 def write(w: Any, name: str, changes: Mapping[str, Any], **how: Any) -> Any:
-    """Write and wait for the answer; returns the edit's dot."""
+    """Write an edit, wait for the acknowledgement and return the edit's dot."""
     request = w.edit(name, changes, **how)
     w.until(lambda: w.made(name, request), 1_000, "that the edit is made")
     return w.nodes[name].accepted[request]
 
 
 def join(w: Any, sponsor: str, name: str, *first: str) -> Any:
-    """What the join socket does. `first` are the members that the new one knows at first; all if none is given."""
+    """Simulate a join. `first` lists the members that the new node knows initially, by default all."""
     write(w, sponsor, {MEMBER_PREFIX + name: member_value(w.scribe.member(name, Role.ADMIN))})
     members = [m.name for m in w.nodes[sponsor].engine.replica.registry.active if m.name != name]
     node = w.add(name, bootstrap=list(first) or members)
@@ -173,14 +173,14 @@ def engine(w: Any, name: str) -> Any:
     return w.nodes[name].engine
 
 
-def raised(w: Any, name: str = "n1") -> None:
-    """Raise the cluster's level, so that tomorrow's kind may be written."""
+def raise_level(w: Any, name: str = "n1") -> None:
+    """Raise the feature level, so that the future edit kind may be written."""
     write(w, name, {LEVEL_KEY: level_value(LATER)})
     w.until(lambda: same_edits(w), 2_000, "that all have it")
 
 
 def same_edits(w: Any, *names: str) -> bool:
-    """Whether these nodes (or all that run) have committed the same edits; what these come to may differ."""
+    """Return whether these nodes, by default all running ones, have committed the same edits. Their states may still differ."""
     clocks = [node.engine.replica.registers.clock for node in w.up if not names or node.name in names]
     return all(clock == clocks[0] for clock in clocks)
 
@@ -195,7 +195,7 @@ def alarms(w: Any) -> Counter[str]:
 @pytest.mark.parametrize("name", golden_frames.sample_messages())
 def test_unknown_fields_of_every_message_are_ignored(name: str) -> None:
     message = golden_frames.sample_messages()[name]
-    header, body = grown_frames(encode_message(message))
+    header, body = frames_with_unknown_fields(encode_message(message))
     assert len(body) > len(encode_message(message)[1])
     found = decode_message(header, body)
     if isinstance(found, Hello):
@@ -205,22 +205,22 @@ def test_unknown_fields_of_every_message_are_ignored(name: str) -> None:
 
 def test_a_node_whose_messages_all_have_unknown_fields_takes_full_part(mixed: Make) -> None:
     later = Version(message_fields=True)
-    w, tomorrow = mixed(4, {"n3": later, "n4": later}, collect_edits=4)
+    w, switch = mixed(4, {"n3": later, "n4": later}, collect_edits=4)
     w.settled()
     for n in range(8):
         write(w, f"n{n % 4 + 1}", {"wwid/1": lun(f"a{n}")})
     w.report("n3", m1="degraded")
     w.until(lambda: w.converged() and all(w.shown(name, "n3") == {"m1": "degraded"} for name in w.nodes), 5_000)
     w.until(lambda: all(node.engine.counters["collections"] for node in w.up), 60_000, "that all collect")
-    tomorrow.versions["n5"] = later
+    switch.versions["n5"] = later
     joined = join(w, "n1", "n5", "n3")  # it hands it the snapshot
     w.until(lambda: joined.engine.counters["snapshots_taken"] == 1 and w.converged(), 10_000, "that it has a snapshot")
     w.pause("n1")
     w.until(lambda: all(w.sees(name, "n1") is Freshness.OFFLINE for name in ("n2", "n3", "n4")), 20_000)
     w.resume("n1")
     w.until(lambda: w.all_see(Freshness.FRESH), 20_000)
-    assert tomorrow.grown.keys() >= {kind.__name__ for kind in {*MESSAGE_TYPES.values()} - {Ranges, Alive, Moved, Early, Declined}}
-    assert tomorrow.grown[Probe.__name__] and tomorrow.grown[Fetch.__name__]
+    assert switch.extended.keys() >= {kind.__name__ for kind in {*MESSAGE_TYPES.values()} - {Ranges, Alive, Moved, Early, Declined}}
+    assert switch.extended[Probe.__name__] and switch.extended[Fetch.__name__]
     assert {"teleportation"} < set(engine(w, "n1").peers[w.nodes["n3"].member.curve_key].hello.features)
     for node in w.nodes.values():
         assert not node.engine.counters["messages_bad"] and not node.engine.counters["hellos_refused"]
@@ -245,7 +245,7 @@ def test_an_unknown_message_class_is_counted_and_its_sender_not_blamed(mixed: Ma
     w.until(w.converged, 1_000, "that its edits are taken as ever")
 
 
-def test_no_class_that_is_there_is_unknown() -> None:
+def test_every_existing_message_class_is_known() -> None:
     assert all(
         len(encode_message(message)[0]) == HEADER_BYTES and encode_message(message)[0][6] < UNKNOWN_CLASS
         for message in golden_frames.sample_messages().values()
@@ -256,18 +256,18 @@ def test_no_class_that_is_there_is_unknown() -> None:
 
 
 def test_nodes_whose_version_ranges_overlap_talk(mixed: Make) -> None:
-    w, tomorrow = mixed(3, {"n3": Version(speaks=(1, 4))})
+    w, switch = mixed(3, {"n3": Version(speaks=(1, 4))})
     w.settled()
     write(w, "n3", {"defaults": {"x": "1"}})
     w.until(w.converged, 1_000)
     assert not alarms(w)
-    tomorrow.upgrade("n2", Version(speaks=(1, 9)))
+    switch.upgrade("n2", Version(speaks=(1, 9)))
     w.until(lambda: w.converged() and w.all_see(Freshness.FRESH), 10_000)
     assert not alarms(w)
 
 
-def test_nodes_without_a_common_version_say_so_once_and_the_others_go_on(mixed: Make) -> None:
-    w, tomorrow = mixed(4, {"n4": Version(speaks=(2, 3))})
+def test_nodes_without_a_common_version_report_it_once_and_the_others_continue(mixed: Make) -> None:
+    w, switch = mixed(4, {"n4": Version(speaks=(2, 3))})
     rest = ("n1", "n2", "n3")
     w.until(lambda: all(w.sees(a, b) is Freshness.FRESH for a in rest for b in rest if a != b), 10_000)
     w.report("n2", m1="healthy")
@@ -282,12 +282,12 @@ def test_nodes_without_a_common_version_say_so_once_and_the_others_go_on(mixed: 
         assert w.sees(name, "n4") is not Freshness.FRESH and not engine(w, name).connected("n4")
     assert w.nodes["n4"].codes() == {"version-mismatch": 3}, "one for each peer"
     assert alarms(w).keys() == {"version-mismatch"}
-    tomorrow.upgrade("n4", Version(speaks=(1, 3)))
+    switch.upgrade("n4", Version(speaks=(1, 3)))
     w.until(lambda: w.converged() and w.all_see(Freshness.FRESH), 20_000, "that all is well with a version that speaks both")
     assert w.value("n1", "wwid/4") == lun("alone")
-    tomorrow.upgrade("n4", Version(speaks=(2, 3)))
+    switch.upgrade("n4", Version(speaks=(2, 3)))
     w.run(20_000)
-    assert all(w.nodes[name].codes()["version-mismatch"] == 2 for name in rest), "it is said anew if it comes about anew"
+    assert all(w.nodes[name].codes()["version-mismatch"] == 2 for name in rest), "it is reported again if it recurs"
 
 
 # -- edits with unknown fields --------------------------------------------------------------------------------------------
@@ -326,19 +326,19 @@ def test_unknown_fields_of_an_edit_survive_relays_restarts_and_snapshots(mixed: 
 KNOWS = Version(kinds=frozenset({MERGE}))
 
 
-def collected(w: Any) -> dict[str, int]:
+def compaction_counts(w: Any) -> dict[str, int]:
     return {node.name: node.engine.counters["collections"] for node in w.up}
 
 
 def test_an_edit_of_an_unknown_kind_moves_the_clock_and_nothing_else_until_the_upgrade(mixed: Make) -> None:
-    """With a base beneath it, as all that was before has been collected."""
-    w, tomorrow = mixed(4, {"n3": KNOWS, "n4": KNOWS}, collect_edits=4)
+    """The edit sits on top of a checkpoint, because all earlier edits were compacted."""
+    w, switch = mixed(4, {"n3": KNOWS, "n4": KNOWS}, collect_edits=4)
     w.settled()
-    raised(w)
+    raise_level(w)
     for n in range(8):
         write(w, "n1", {"wwid/1": lun(f"a{n}"), "wwid/2": lun(f"b{n}")})
-    w.until(lambda: all(collected(w).values()), 60_000, "that all collect")
-    before = collected(w)
+    w.until(lambda: all(compaction_counts(w).values()), 60_000, "that all collect")
+    before = compaction_counts(w)
 
     dot = write(w, "n3", {"wwid/1": lun("merged"), "wwid/2": None}, kind=MERGE)
     raw = engine(w, "n3").replica.raw(dot)
@@ -356,7 +356,7 @@ def test_an_edit_of_an_unknown_kind_moves_the_clock_and_nothing_else_until_the_u
         write(w, "n4", {"wwid/3": lun(f"c{n}")})
     w.run(60_000)
     assert same_edits(w) and w.value("n1", "wwid/3") == lun("c7"), "what comes after it is folded all the same"
-    after = collected(w)
+    after = compaction_counts(w)
     assert (after["n1"], after["n2"]) == (before["n1"], before["n2"]), "nothing goes while it is not known what it means"
     assert after["n3"] > before["n3"] and after["n4"] > before["n4"], "who knows it collects"
     assert not any(node.engine.diverged for node in w.up) and not alarms(w)["diverged"], "states are not compared"
@@ -366,13 +366,13 @@ def test_an_edit_of_an_unknown_kind_moves_the_clock_and_nothing_else_until_the_u
     w.start("n1")
     w.until(lambda: w.all_see(Freshness.FRESH) and same_edits(w), 10_000)
     assert engine(w, "n1").config_behind and w.value("n1", "wwid/1") == lun("a7"), "a restart alone changes nothing"
-    tomorrow.upgrade("n1", KNOWS)
+    switch.upgrade("n1", KNOWS)
     assert not engine(w, "n1").config_behind
     w.until(lambda: w.converged("n1", "n3", "n4") and same_edits(w), 10_000)
     assert w.value("n1", "wwid/1") == lun("merged") and w.value("n1", "wwid/2") is None
-    w.until(lambda: collected(w)["n1"] > 0, 60_000, "that it collects again")
+    w.until(lambda: compaction_counts(w)["n1"] > 0, 60_000, "that it collects again")
     assert engine(w, "n2").config_behind, "the other one is still of today"
-    tomorrow.upgrade("n2", KNOWS)
+    switch.upgrade("n2", KNOWS)
     w.until(lambda: w.converged() and w.all_see(Freshness.FRESH), 10_000)
     w.run(30_000)
     assert not any(node.engine.diverged for node in w.up) and not alarms(w)["diverged"]
@@ -381,7 +381,7 @@ def test_an_edit_of_an_unknown_kind_moves_the_clock_and_nothing_else_until_the_u
 def test_an_edit_of_an_unknown_kind_is_relayed_and_served_after_a_restart(mixed: Make) -> None:
     w, _ = mixed(3, {"n1": KNOWS, "n3": KNOWS})
     w.settled()
-    raised(w)
+    raise_level(w)
     w.partition(["n2", "n3"], ["n1"])
     dot = write(w, "n3", {"wwid/1": lun("merged")}, kind=MERGE)
     follows = write(w, "n3", {"wwid/2": lun("after")})
@@ -395,18 +395,18 @@ def test_an_edit_of_an_unknown_kind_is_relayed_and_served_after_a_restart(mixed:
     assert engine(w, "n1").replica.raw(dot) == raw and w.value("n1", "wwid/1") == lun("merged")
 
 
-def test_a_snapshot_of_a_node_that_is_behind_says_what_it_says_to_who_knows_the_kind(mixed: Make) -> None:
-    w, tomorrow = mixed(3, {"n3": KNOWS}, collect_edits=4)
+def test_a_snapshot_of_an_older_node_gives_the_full_state_to_a_node_that_knows_the_kind(mixed: Make) -> None:
+    w, switch = mixed(3, {"n3": KNOWS}, collect_edits=4)
     w.settled()
-    raised(w)
+    raise_level(w)
     for n in range(8):
         write(w, "n1", {"wwid/1": lun(f"a{n}")})
-    w.until(lambda: all(collected(w).values()), 60_000, "that all collect")
+    w.until(lambda: all(compaction_counts(w).values()), 60_000, "that all collect")
     dot = write(w, "n3", {"wwid/1": lun("merged")}, kind=MERGE)
     w.until(lambda: same_edits(w), 2_000, "that all have it")
     raw = engine(w, "n3").replica.raw(dot)
     w.kill("n3")
-    tomorrow.versions["n4"] = KNOWS
+    switch.versions["n4"] = KNOWS
     for name, value in (("n5", "a7"), ("n4", "merged")):  # in this order all whom either can ask are behind
         joined = join(w, "n1", name)
         w.until(lambda: joined.engine.counters["snapshots_taken"] == 1 and same_edits(w), 10_000, "that it has a snapshot")  # noqa: B023
@@ -417,27 +417,27 @@ def test_a_snapshot_of_a_node_that_is_behind_says_what_it_says_to_who_knows_the_
     assert not alarms(w)["diverged"] and not alarms(w)["snapshot-refused"]
 
 
-def test_a_node_of_today_gets_around_a_snapshot_that_it_does_not_understand(mixed: Make) -> None:
-    """A node that knows the kind has folded such an edit into its base. Whoever has kept all edits helps."""
+def test_a_current_node_works_around_a_snapshot_that_it_does_not_understand(mixed: Make) -> None:
+    """A node that knows the kind has applied such an edit to its checkpoint. A node that still has all edits serves them instead."""
     w, _ = mixed(3, {"n3": KNOWS}, collect_edits=4)
     w.settled()
-    raised(w)
+    raise_level(w)
     write(w, "n3", {"wwid/1": lun("merged")}, kind=MERGE)
     for n in range(8):
         write(w, "n3", {"wwid/2": lun(f"a{n}")})
-    w.until(lambda: collected(w)["n3"] > 0, 60_000, "that n3 collects")
-    assert collected(w) == {"n1": 0, "n2": 0, "n3": collected(w)["n3"]}
+    w.until(lambda: compaction_counts(w)["n3"] > 0, 60_000, "that n3 collects")
+    assert compaction_counts(w) == {"n1": 0, "n2": 0, "n3": compaction_counts(w)["n3"]}
     joined = join(w, "n1", "n4")
     w.until(lambda: joined.engine.member is not None and same_edits(w) and joined.engine.caught_up, 30_000, "that it has all edits")
     assert joined.engine.config_behind and joined.engine.counters["snapshots_taken"] == 0
     assert joined.codes()["bad-peer"] == 0 and not alarms(w)["diverged"]
 
 
-def test_a_node_that_is_behind_writes_over_nothing_that_it_cannot_see(mixed: Make) -> None:
-    """Its edit would have seen what the unknown one did, and would replace that: nobody would hear of a conflict."""
-    w, tomorrow = mixed(3, {"n3": KNOWS})
+def test_an_older_node_does_not_overwrite_changes_that_it_cannot_read(mixed: Make) -> None:
+    """Its edit would causally follow the unknown edit and replace it, without any conflict being reported."""
+    w, switch = mixed(3, {"n3": KNOWS})
     w.settled()
-    raised(w)
+    raise_level(w)
     write(w, "n1", {"wwid/1": lun("first")})
     write(w, "n3", {"wwid/1": lun("merged")}, kind=MERGE)
     w.until(lambda: same_edits(w), 2_000)
@@ -448,14 +448,14 @@ def test_a_node_that_is_behind_writes_over_nothing_that_it_cannot_see(mixed: Mak
     write(w, "n1", {"ack/maintenance/n1": {"reason": "upgrade"}})
     w.until(lambda: same_edits(w), 2_000)
     assert w.value("n3", "wwid/1") == lun("merged")
-    tomorrow.upgrade("n1", KNOWS)
+    switch.upgrade("n1", KNOWS)
     w.until(lambda: w.all_see(Freshness.FRESH) and same_edits(w), 10_000)
     write(w, "n1", {"wwid/1": lun("second")})
     w.until(lambda: same_edits(w), 2_000)
     assert w.value("n3", "wwid/1") == lun("second")
 
 
-def test_nobody_writes_a_kind_that_it_does_not_know(mixed: Make) -> None:
+def test_a_node_does_not_write_a_kind_that_it_does_not_know(mixed: Make) -> None:
     w, _ = mixed(2, {})
     w.settled()
     refused = w.edit("n1", {"wwid/1": lun("merged")}, kind=MERGE)
@@ -463,8 +463,8 @@ def test_nobody_writes_a_kind_that_it_does_not_know(mixed: Make) -> None:
     assert w.nodes["n1"].rejected[refused].code == "forbidden" and not engine(w, "n2").config_behind
 
 
-def test_a_kind_that_no_level_has_brought_stops_nobody(mixed: Make) -> None:
-    """An editor's program writes it. Else it could make all nodes believe that they are out of date, and stop every apply."""
+def test_a_kind_that_no_level_introduced_blocks_no_node(mixed: Make) -> None:
+    """An editor could otherwise write such an edit to make all nodes consider themselves outdated and stop applying."""
     w, _ = mixed(4, {"n4": KNOWS}, collect_edits=4, roles={"n3": Role.EDITOR})
     w.settled()
     write(w, "n1", {"wwid/1": lun("first")})
@@ -485,10 +485,10 @@ def test_a_kind_that_no_level_has_brought_stops_nobody(mixed: Make) -> None:
         assert found and all("n3" in message for message in found)
     for n in range(8):
         write(w, "n2", {"wwid/1": lun(f"a{n}")})
-    w.until(lambda: w.converged() and all(collected(w).values()), 60_000, "that writes and collections go on")
+    w.until(lambda: w.converged() and all(compaction_counts(w).values()), 60_000, "that writes and compactions continue")
     joined = join(w, "n1", "n5")
-    w.until(lambda: joined.engine.counters["snapshots_taken"] == 1 and w.converged(), 10_000, "that snapshots go on")
-    raised(w)
+    w.until(lambda: joined.engine.counters["snapshots_taken"] == 1 and w.converged(), 10_000, "that snapshots continue")
+    raise_level(w)
     write(w, "n4", {"wwid/1": lun("merged")}, kind=MERGE)
     w.until(lambda: same_edits(w), 2_000)
     assert {node.name for node in w.up if node.engine.config_behind} == {"n1", "n2", "n3", "n5"}, "it counts from the next level on"

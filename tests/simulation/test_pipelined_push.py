@@ -112,7 +112,7 @@ def test_a_forged_early_edit_is_counted_against_its_sender():
 def test_a_counter_is_not_reused_after_removing_a_member_that_may_have_received_it():
     story = settled_cluster()
     undelivered_early_edit(story, 1_000)
-    story.end("n3")
+    story.destroy("n3")
     power_cut(story)
     story.write("n2", "member/n3", retirement_value(story["n3"].member, evicted=False))
     story.until(lambda: story["n1"].running.continuity is Continuity.SURE, 20, "all that are left vouch")
@@ -193,12 +193,12 @@ def arrives_from_a_former_incarnation(story):
 @pytest.mark.parametrize(
     ("scenario", "bug", "invariant"),
     [
-        (commit_fails, (EditAuthor, "gave_away", lambda self, dot: self._former_actors.update({dot.actor: 0})), 4),
-        (commit_fails_once, (EditAuthor, "renew", lambda _: None), 4),
-        (crash_while_peers_commit_slowly, (HoldbackQueue, "has_of", lambda *_: False), 4),
-        (receiver_loses_edit_after_relaying_it, (HoldbackQueue, "has_of", lambda *_: False), 4),
-        (arrives_after_compaction, (EarlyEdits, "_has_seen_all", lambda *_: True), 5),
-        (arrives_from_a_former_incarnation, (EarlyEdits, "_is_present", lambda *_: True), 4),
+        (commit_fails, (EditAuthor, "abandon_dot", lambda self, dot: self._former_actors.update({dot.actor: 0})), 4),
+        (commit_fails_once, (EditAuthor, "new_session_actor", lambda _: None), 4),
+        (crash_while_peers_commit_slowly, (HoldbackQueue, "has_edit_by", lambda *_: False), 4),
+        (receiver_loses_edit_after_relaying_it, (HoldbackQueue, "has_edit_by", lambda *_: False), 4),
+        (arrives_after_compaction, (EarlyEdits, "_context_matches", lambda *_: True), 5),
+        (arrives_from_a_former_incarnation, (EarlyEdits, "_sessions_are_current", lambda *_: True), 4),
     ],
 )
 def test_the_scenario_passes_with_its_rule_and_fails_without_it(scenario, bug, invariant, monkeypatch):

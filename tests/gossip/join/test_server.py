@@ -1,4 +1,4 @@
-"""The join socket over real connections: every outcome has its own error, and strangers cannot make the sponsor grow."""
+"""The join server over real connections: a distinct error for each outcome, and bounded resources for unknown clients."""
 
 import asyncio
 import socket
@@ -69,14 +69,14 @@ async def failure(token: JoinToken, timeout: float = 10, asked: JoinRequest | No
 
 
 async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
-    """Wait for the condition; it failing to come true in time is the test's failure."""
+    """Wait for the condition, and fail the test on timeout."""
     async with asyncio.timeout(seconds):
         while not condition():
             await asyncio.sleep(0.005)
 
 
 def stranger(context: zmq.Context[zmq.Socket[bytes]], endpoint: str) -> zmq.Socket[bytes]:
-    """A client with the right server key that does as it likes."""
+    """Return a raw client socket that has the correct server key."""
     dealer = context.socket(zmq.DEALER)
     dealer.linger = 0
     dealer.curve_serverkey = SPONSOR.join_public.encode()
@@ -114,7 +114,7 @@ async def test_a_whole_cluster_fits_into_an_answer() -> None:
 
 
 @pytest.mark.anyio
-async def test_joining_with_a_real_book_of_tokens_tells_every_case_apart() -> None:
+async def test_joining_with_a_real_token_store_distinguishes_every_case() -> None:
     book = TokenStore(MemoryRecords())
     now = 1_700_000_000.0
 
@@ -157,7 +157,7 @@ async def test_joining_with_a_real_book_of_tokens_tells_every_case_apart() -> No
 
 @pytest.mark.slow
 @pytest.mark.anyio
-async def test_the_next_endpoint_is_tried_when_one_is_refused_or_mute_or_has_no_name() -> None:
+async def test_the_next_endpoint_is_tried_when_one_is_refused_silent_or_unresolvable() -> None:
     listening = socket.create_server(("127.0.0.1", 0))
     mute = f"tcp://127.0.0.1:{listening.getsockname()[1]}"
     try:
@@ -169,7 +169,7 @@ async def test_the_next_endpoint_is_tried_when_one_is_refused_or_mute_or_has_no_
 
 
 @pytest.mark.anyio
-async def test_nobody_reached_names_every_endpoint_and_why() -> None:
+async def test_a_connection_failure_lists_every_endpoint_with_its_reason() -> None:
     listening = socket.create_server(("127.0.0.1", 0))
     refused, mute = f"tcp://127.0.0.1:{free_ports(1)[0]}", f"tcp://127.0.0.1:{listening.getsockname()[1]}"
     try:
@@ -208,7 +208,7 @@ async def test_a_sponsor_that_does_not_answer_in_time_is_named_and_not_asked_twi
 
 
 @pytest.mark.anyio
-async def test_a_sponsor_that_dies_meanwhile_is_not_waited_for() -> None:
+async def test_a_sponsor_that_dies_during_the_request_is_not_waited_for() -> None:
     async def handler(_asked: JoinRequest) -> JoinReply:
         await asyncio.Event().wait()
         raise AssertionError("unreachable")
@@ -239,7 +239,7 @@ async def test_a_handler_that_hangs_or_breaks_is_answered(monkeypatch: pytest.Mo
 
 
 @pytest.mark.anyio
-async def test_too_many_at_a_time_are_told_to_come_again(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_excess_concurrent_joiners_are_asked_to_retry(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(join, "PENDING_MAX", 2)
     release = asyncio.Event()
 
@@ -324,7 +324,7 @@ async def test_a_connection_that_carries_too_much_is_cut_off() -> None:
 
 
 @pytest.mark.anyio
-async def test_connections_that_stay_are_shut_and_beyond_the_most_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_idle_connections_time_out_and_excess_ones_are_closed_immediately(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(join, "CONNECTIONS_MAX", 5)
     monkeypatch.setattr(join, "CONNECTION_SECONDS", 0.3)
     async with sponsor() as (server, token):
@@ -342,7 +342,7 @@ async def test_connections_that_stay_are_shut_and_beyond_the_most_at_once(monkey
 
 
 @pytest.mark.anyio
-async def test_an_occupied_port_is_told_with_its_setting() -> None:
+async def test_an_occupied_port_is_reported_with_its_setting() -> None:
     async with sponsor() as (server, _token):
         with pytest.raises(UnavailableError) as caught:
             JoinServer(server.endpoint, SPONSOR, welcome)
@@ -351,7 +351,7 @@ async def test_an_occupied_port_is_told_with_its_setting() -> None:
 
 
 @pytest.mark.anyio
-async def test_what_a_sponsor_says_cannot_steer_a_terminal() -> None:
+async def test_a_sponsors_reply_cannot_control_the_terminal() -> None:
     async def handler(_asked: JoinRequest) -> JoinReply:
         return JoinReply(ok=False, code="later-code", message="no\x1b[2J\nway", hint="go\x1b[2J")
 
@@ -397,7 +397,7 @@ def test_messages_survive_the_wire_and_later_fields_are_ignored() -> None:
     assert len(msgspec.msgpack.encode(request(name="n" * 63, endpoint="tcp://" + "a." * 120 + "b:1"))) < join.REQUEST_MAX_BYTES
     assert repr(TOKEN.secret) not in repr(request())
     early = {name: value for name, value in msgspec.msgpack.decode(msgspec.msgpack.encode(request(level=9))).items() if name != "level"}
-    assert decode_request(msgspec.msgpack.encode(early)).level == FIRST_LEVEL, "one that says nothing speaks the first level"
+    assert decode_request(msgspec.msgpack.encode(early)).level == FIRST_LEVEL, "the level defaults to the first"
 
 
 @given(
@@ -419,7 +419,7 @@ def test_decoding_raises_nothing_but_usage_errors(data: bytes) -> None:
     field=st.sampled_from(JoinRequest.__struct_fields__),
     value=st.none() | st.integers(-10, 70_000) | st.text(max_size=70) | st.binary(max_size=40),
 )
-def test_a_request_with_one_odd_field_is_taken_or_refused(field: str, value: object) -> None:
+def test_a_request_with_one_odd_field_is_accepted_or_refused(field: str, value: object) -> None:
     fields = msgspec.msgpack.decode(msgspec.msgpack.encode(request()))
     try:
         data = msgspec.msgpack.encode({**fields, field: value})

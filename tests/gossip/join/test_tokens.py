@@ -1,4 +1,4 @@
-"""Join tokens: what a paste can do to them, and the sponsor's exact count of their uses."""
+"""Join tokens: parsing of pasted text, and the sponsor's exact count of uses."""
 
 import asyncio
 import base64
@@ -37,7 +37,7 @@ def new_token(expires: int = 2_000_000_000) -> JoinToken:
 
 
 FIXED = JoinToken.create(ENDPOINTS, KEY, "san", 2_000_000_000, random=lambda size: bytes(range(size)))
-"""The same in every process: tests are named by it."""
+"""A token that is the same in every process, because test IDs are derived from it."""
 
 
 def code_of(text: str) -> str:
@@ -53,7 +53,7 @@ def wrapped(payload: bytes) -> str:
     return "pmj1." + base64.urlsafe_b64encode(raw).rstrip(b"=").decode()
 
 
-def test_a_token_survives_its_text() -> None:
+def test_a_token_round_trips_through_its_text() -> None:
     token = new_token()
     assert JoinToken.parse(token.text()) == token
     assert (token.endpoints, token.join_key, token.cluster, len(token.secret)) == (ENDPOINTS, KEY, "san", 32)
@@ -92,7 +92,7 @@ BROKEN = "\r\n".join(re.findall(".{1,30}", FIXED.text()))
         FIXED.text()[:3] + "\n" + FIXED.text()[3:],
     ],
 )
-def test_a_token_is_found_in_what_people_paste(text: str) -> None:
+def test_a_token_is_found_in_pasted_text(text: str) -> None:
     assert JoinToken.parse(text) == FIXED
 
 
@@ -113,7 +113,7 @@ def test_a_token_is_found_in_what_people_paste(text: str) -> None:
         ("pmj2." + FIXED.text()[5:], "another version"),
     ],
 )
-def test_a_wrong_token_is_told_its_cause_and_never_shown(text: str, cause: str) -> None:
+def test_an_invalid_token_is_reported_with_its_cause_and_never_shown(text: str, cause: str) -> None:
     with pytest.raises(UsageError) as caught:
         JoinToken.parse(text)
     assert cause in caught.value.message
@@ -122,15 +122,15 @@ def test_a_wrong_token_is_told_its_cause_and_never_shown(text: str, cause: str) 
 
 
 @pytest.mark.anyio
-async def test_an_expired_token_says_by_which_clock() -> None:
-    book = TokenStore(MemoryRecords())
-    token = await create(book, ttl=10, now=1_699_999_990)
+async def test_the_expiry_error_names_the_clock_that_was_used() -> None:
+    token_store = TokenStore(MemoryRecords())
+    token = await create(token_store, ttl=10, now=1_699_999_990)
     with pytest.raises(UsageError) as caught:
-        await book.check(token.id, token.secret, ALICE, 1_700_000_060)
+        await token_store.check(token.id, token.secret, ALICE, 1_700_000_060)
     assert caught.value.message.endswith("until 2023-11-14T22:13:20Z, and the clock of the node that made it says 2023-11-14T22:14:20Z")
 
 
-def test_every_cut_is_told_as_a_cut() -> None:
+def test_every_truncation_is_reported_as_such() -> None:
     text = new_token().text()
     for length in range(len("pmj1."), len(text)):
         assert code_of(text[:length]) == TokenCode.TRUNCATED
@@ -167,7 +167,7 @@ def test_every_mistyped_character_is_noticed(data: st.DataObject) -> None:
         (wrapped(msgspec.msgpack.encode([["ipc:///etc/passwd"], KEY, FIXED.id, FIXED.secret, 1, "san"])), "bad-endpoint"),
     ],
 )
-def test_other_texts_are_told_apart(text: str, code: str) -> None:
+def test_other_texts_get_distinct_error_codes(text: str, code: str) -> None:
     assert code_of(text) == code
 
 
@@ -186,7 +186,7 @@ def test_parsing_raises_nothing_but_usage_errors(text: str) -> None:
     cluster=st.text(max_size=64),
     expires=st.integers(0, 2**48),
 )
-def test_whatever_is_created_is_read_back(endpoints: list[str], cluster: str, expires: int) -> None:
+def test_any_token_round_trips(endpoints: list[str], cluster: str, expires: int) -> None:
     try:
         cluster.encode()
     except UnicodeEncodeError:
@@ -196,7 +196,7 @@ def test_whatever_is_created_is_read_back(endpoints: list[str], cluster: str, ex
 
 
 @pytest.mark.parametrize("endpoints", [[], ["tcp://*:7947"], ["tcp://0:0"], ["tcp://h:1"] * 9])
-def test_a_token_that_leads_nowhere_is_not_made(endpoints: list[str]) -> None:
+def test_a_token_without_a_usable_endpoint_is_not_created(endpoints: list[str]) -> None:
     with pytest.raises(UsageError) as caught:
         JoinToken.create(endpoints, KEY, "san", 1)
     assert caught.value.code == "bad-endpoint"
@@ -205,13 +205,13 @@ def test_a_token_that_leads_nowhere_is_not_made(endpoints: list[str]) -> None:
 ALICE, BOB, CAROL = bytes(16), b"b" * 16, b"c" * 16
 
 
-async def create(book: TokenStore, *, uses: int = 1, ttl: int = 3600, now: float = NOW) -> JoinToken:
-    return await book.create(ENDPOINTS, KEY, "san", role=Role.EDITOR, uses=uses, ttl_seconds=ttl, now=now)
+async def create(token_store: TokenStore, *, uses: int = 1, ttl: int = 3600, now: float = NOW) -> JoinToken:
+    return await token_store.create(ENDPOINTS, KEY, "san", role=Role.EDITOR, uses=uses, ttl_seconds=ttl, now=now)
 
 
-async def refused(book: TokenStore, token: JoinToken, actor: bytes = BOB, now: float = NOW, secret: bytes | None = None) -> str:
+async def refused(token_store: TokenStore, token: JoinToken, actor: bytes = BOB, now: float = NOW, secret: bytes | None = None) -> str:
     codes = set()
-    for method in (book.check, book.redeem):
+    for method in (token_store.check, token_store.redeem):
         with pytest.raises(UsageError) as caught:
             await method(token.id, token.secret if secret is None else secret, actor, now)
         codes.add(caught.value.code)
@@ -220,7 +220,7 @@ async def refused(book: TokenStore, token: JoinToken, actor: bytes = BOB, now: f
 
 
 @pytest.mark.anyio
-async def test_a_use_is_durable_before_it_is_granted_and_only_a_hash_is_kept() -> None:
+async def test_a_use_is_durable_before_it_is_granted_and_only_a_hash_is_stored() -> None:
     records = MemoryRecords()
     token = await create(TokenStore(records))
     (stored,) = (await records.load(TOKEN_RECORD_KIND)).values()
@@ -242,13 +242,13 @@ async def test_a_use_whose_write_fails_is_not_granted() -> None:
             await super().change(kind, put, delete)
 
     records = Failing()
-    book = TokenStore(records)
-    token = await create(book)
+    token_store = TokenStore(records)
+    token = await create(token_store)
     records.broken = True
     with pytest.raises(OSError, match="disk full"):
-        await book.redeem(token.id, token.secret, ALICE, NOW)
+        await token_store.redeem(token.id, token.secret, ALICE, NOW)
     records.broken = False
-    assert (await book.redeem(token.id, token.secret, BOB, NOW)).uses_left == 0
+    assert (await token_store.redeem(token.id, token.secret, BOB, NOW)).uses_left == 0
 
 
 @pytest.mark.anyio
@@ -262,10 +262,10 @@ async def test_the_count_is_exact_under_concurrency() -> None:
             await asyncio.sleep(0)
             await super().change(kind, put, delete)
 
-    book = TokenStore(Slow())
-    token = await create(book, uses=3)
+    token_store = TokenStore(Slow())
+    token = await create(token_store, uses=3)
     outcomes = await asyncio.gather(
-        *(book.redeem(token.id, token.secret, bytes([number]) * 16, NOW) for number in range(10)), return_exceptions=True
+        *(token_store.redeem(token.id, token.secret, bytes([number]) * 16, NOW) for number in range(10)), return_exceptions=True
     )
     granted = [outcome for outcome in outcomes if isinstance(outcome, TokenRecord)]
     codes = [outcome.code for outcome in outcomes if isinstance(outcome, UsageError)]
@@ -274,56 +274,56 @@ async def test_the_count_is_exact_under_concurrency() -> None:
 
 @pytest.mark.anyio
 async def test_one_node_asking_twice_is_one_use() -> None:
-    book = TokenStore(MemoryRecords())
-    token = await create(book, uses=2)
+    token_store = TokenStore(MemoryRecords())
+    token = await create(token_store, uses=2)
     for _ in range(3):
-        assert (await book.redeem(token.id, token.secret, ALICE, NOW)).uses_left == 1
-    assert (await book.redeem(token.id, token.secret, BOB, NOW)).uses_left == 0
-    assert (await book.redeem(token.id, token.secret, ALICE, NOW)).uses_left == 0
-    assert await refused(book, token, CAROL) == TokenCode.USED
+        assert (await token_store.redeem(token.id, token.secret, ALICE, NOW)).uses_left == 1
+    assert (await token_store.redeem(token.id, token.secret, BOB, NOW)).uses_left == 0
+    assert (await token_store.redeem(token.id, token.secret, ALICE, NOW)).uses_left == 0
+    assert await refused(token_store, token, CAROL) == TokenCode.USED
 
 
 @pytest.mark.anyio
 async def test_checking_uses_nothing_up() -> None:
-    book = TokenStore(MemoryRecords())
-    token = await create(book)
+    token_store = TokenStore(MemoryRecords())
+    token = await create(token_store)
     for _ in range(3):
-        assert (await book.check(token.id, token.secret, ALICE, NOW)).uses_left == 1
+        assert (await token_store.check(token.id, token.secret, ALICE, NOW)).uses_left == 1
 
 
 @pytest.mark.anyio
-async def test_unknown_expired_and_revoked_are_told_apart() -> None:
-    book = TokenStore(MemoryRecords())
-    token = await create(book, ttl=60)
-    assert await refused(book, new_token()) == TokenCode.UNKNOWN
-    assert await refused(book, token, secret=bytes(32)) == TokenCode.UNKNOWN
-    assert await refused(book, token, now=token.expires) == TokenCode.EXPIRED
-    await book.revoke(token.id, NOW)
-    assert await refused(book, token) == TokenCode.REVOKED
-    assert await refused(book, token, secret=bytes(32)) == TokenCode.UNKNOWN
+async def test_unknown_expired_and_revoked_tokens_get_distinct_codes() -> None:
+    token_store = TokenStore(MemoryRecords())
+    token = await create(token_store, ttl=60)
+    assert await refused(token_store, new_token()) == TokenCode.UNKNOWN
+    assert await refused(token_store, token, secret=bytes(32)) == TokenCode.UNKNOWN
+    assert await refused(token_store, token, now=token.expires) == TokenCode.EXPIRED
+    await token_store.revoke(token.id, NOW)
+    assert await refused(token_store, token) == TokenCode.REVOKED
+    assert await refused(token_store, token, secret=bytes(32)) == TokenCode.UNKNOWN
     with pytest.raises(UsageError) as caught:
-        await book.revoke("0123456789", NOW)
+        await token_store.revoke("0123456789", NOW)
     assert caught.value.code == TokenCode.UNKNOWN
 
 
 @pytest.mark.anyio
 async def test_a_node_cannot_come_again_with_an_expired_or_revoked_token() -> None:
-    book = TokenStore(MemoryRecords())
-    token = await create(book)
-    await book.redeem(token.id, token.secret, ALICE, NOW)
-    assert await refused(book, token, ALICE, now=token.expires) == TokenCode.USED
-    await book.revoke(token.id, NOW)
-    assert await refused(book, token, ALICE) == TokenCode.REVOKED
+    token_store = TokenStore(MemoryRecords())
+    token = await create(token_store)
+    await token_store.redeem(token.id, token.secret, ALICE, NOW)
+    assert await refused(token_store, token, ALICE, now=token.expires) == TokenCode.USED
+    await token_store.revoke(token.id, NOW)
+    assert await refused(token_store, token, ALICE) == TokenCode.REVOKED
 
 
 @pytest.mark.anyio
 async def test_the_list_shows_states_and_old_tokens_are_forgotten() -> None:
     records = MemoryRecords()
-    book = TokenStore(records)
-    short, long, used, revoked = [await create(book, ttl=ttl) for ttl in (10, 5000, 6000, 7000)]
-    await book.redeem(used.id, used.secret, ALICE, NOW)
-    await book.revoke(revoked.id, NOW)
-    listed = await book.list(NOW + 20)
+    token_store = TokenStore(records)
+    short, long, used, revoked = [await create(token_store, ttl=ttl) for ttl in (10, 5000, 6000, 7000)]
+    await token_store.redeem(used.id, used.secret, ALICE, NOW)
+    await token_store.revoke(revoked.id, NOW)
+    listed = await token_store.list(NOW + 20)
     assert [(record.id, record.state(NOW + 20)) for record in listed] == [
         (short.id, TokenState.EXPIRED),
         (long.id, TokenState.LIVE),
@@ -331,27 +331,27 @@ async def test_the_list_shows_states_and_old_tokens_are_forgotten() -> None:
         (revoked.id, TokenState.REVOKED),
     ]
     later = short.expires + EXPIRED_RETENTION_SECONDS
-    assert await refused(book, short, now=later - 1) == TokenCode.EXPIRED
-    assert await refused(book, short, now=later) == TokenCode.UNKNOWN
+    assert await refused(token_store, short, now=later - 1) == TokenCode.EXPIRED
+    assert await refused(token_store, short, now=later) == TokenCode.UNKNOWN
     assert short.id not in await records.load(TOKEN_RECORD_KIND)
 
 
 @pytest.mark.anyio
-async def test_the_book_is_bounded_until_old_tokens_are_forgotten() -> None:
-    book = TokenStore(MemoryRecords())
+async def test_the_store_is_bounded_until_old_tokens_are_forgotten() -> None:
+    token_store = TokenStore(MemoryRecords())
     for _ in range(TOKENS_MAX):
-        await create(book, ttl=10)
+        await create(token_store, ttl=10)
     with pytest.raises(UsageError) as caught:
-        await create(book)
+        await create(token_store)
     assert caught.value.code == "too-many-tokens"
-    await create(book, now=NOW + 11 + EXPIRED_RETENTION_SECONDS)
+    await create(token_store, now=NOW + 11 + EXPIRED_RETENTION_SECONDS)
 
 
 @pytest.mark.anyio
 @pytest.mark.parametrize(
     ("uses", "ttl", "code"), [(0, 60, "bad-token-uses"), (2049, 60, "bad-token-uses"), (1, 0, "bad-token-ttl"), (1, 10**8, "bad-token-ttl")]
 )
-async def test_senseless_tokens_are_not_made(uses: int, ttl: int, code: str) -> None:
+async def test_tokens_with_invalid_uses_or_lifetime_are_not_created(uses: int, ttl: int, code: str) -> None:
     with pytest.raises(UsageError) as caught:
         await create(TokenStore(MemoryRecords()), uses=uses, ttl=ttl)
     assert caught.value.code == code
@@ -360,8 +360,8 @@ async def test_senseless_tokens_are_not_made(uses: int, ttl: int, code: str) -> 
 @pytest.mark.anyio
 async def test_a_damaged_record_is_no_token() -> None:
     records = MemoryRecords()
-    book = TokenStore(records)
-    token = await create(book)
+    token_store = TokenStore(records)
+    token = await create(token_store)
     await records.change(TOKEN_RECORD_KIND, {token.id: b"\xc1damaged"})
-    assert await refused(book, token) == TokenCode.UNKNOWN
-    assert await book.list(NOW) == []
+    assert await refused(token_store, token) == TokenCode.UNKNOWN
+    assert await token_store.list(NOW) == []

@@ -1,4 +1,4 @@
-"""Who is up and whose word counts: beats, pings, probes, and the standing of every node."""
+"""Heartbeats, pings, indirect probes and the freshness of each node."""
 
 from collections.abc import Callable
 from typing import Any
@@ -32,8 +32,8 @@ from store.replica.auth.members import MemberState
 Make = Callable[..., Any]
 
 
-class Heart:
-    """A member's own stream, and what it says of it."""
+class RemoteStream:
+    """The health stream of another member."""
 
     def __init__(self, scribe: Any, parts: Any, name: str) -> None:
         self.name = name
@@ -42,92 +42,92 @@ class Heart:
         self.own.report([Cell("multipath.map", "a", "healthy")], parts.now)
 
     def content(self, carrier: str) -> None:
-        """Its whole content comes from this peer."""
+        """Deliver the whole stream through this peer."""
         peer = self.parts.mesh.by_name[carrier]
-        self.parts.pulse.on_delta(peer, Delta(health=(self.own.stream.delta(None, self.parts.now),)), 0, self.parts.now)
+        self.parts.health_push.on_delta(peer, Delta(health=(self.own.stream.delta(None, self.parts.now),)), 0, self.parts.now)
 
     def beat(self, age_ms: int = 0) -> Beat:
-        """Its next beat, which has already lived so long."""
+        """Return the next heartbeat, with the given age."""
         self.own.heartbeat(self.parts.now - age_ms)
         head = self.own.stream.head
         return Beat(head.actor[:4], head.epoch, head.seq, head.beat, head.clock_tag, age_ms, self.own.stream.signature)
 
 
-def carry(parts: Any, carrier: str, **beats: Beat) -> tuple[list[str], int]:
-    """A peer brings these beats; whose content is lacking, and how many were forged."""
-    found: tuple[list[str], int] = parts.vitals.on_heartbeats(parts.mesh.by_name[carrier], beats, parts.now)
+def receive_heartbeats(parts: Any, carrier: str, **beats: Beat) -> tuple[list[str], int]:
+    """Receive heartbeats from a peer. Return the nodes whose content is missing and the number of forgeries."""
+    found: tuple[list[str], int] = parts.heartbeats.on_heartbeats(parts.mesh.by_name[carrier], beats, parts.now)
     return found
 
 
-def large(parts: Make, more: int = 0) -> Any:
-    """A node that hands beats on, connected to all."""
+def large_cluster(parts: Make, more: int = 0) -> Any:
+    """Return a fully connected node in a cluster that is large enough to relay heartbeats."""
     p = parts(*(f"n{n}" for n in range(2, PULL_ONLY_MAX_MEMBERS + 2 + more)))
     for name in p.mesh.by_name:
         p.open(name)
     return p
 
 
-def standings(parts: Any) -> set[str]:
+def freshness_changes(parts: Any) -> set[str]:
     return {name for effect in parts.effects() if isinstance(effect, Publish) for name in effect.freshness}
 
 
 def pass_time(parts: Any, ms: int, *, step: int = 500) -> None:
-    """Ticks, half a second apart, with a beating heart."""
+    """Advance the clock in ticks of `step` milliseconds, with heartbeats enabled."""
     for _ in range(0, ms, step):
         parts.now += step
-        parts.vitals.tick(parts.now, beats=True)
+        parts.heartbeats.tick(parts.now, beats=True)
 
 
-# -- standing -------------------------------------------------------------------------------------------------------------------
+# -- freshness ---------------------------------------------------------------------------------------------------------
 
 
-def test_how_far_a_nodes_word_counts(scribe: Any, parts: Make) -> None:
+def test_freshness_of_another_node(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
-    assert p.vitals.freshness("n2", p.now) is Freshness.OFFLINE
-    assert p.vitals.freshness("n9", p.now) is Freshness.LEFT
+    assert p.heartbeats.freshness("n2", p.now) is Freshness.OFFLINE
+    assert p.heartbeats.freshness("n9", p.now) is Freshness.LEFT
     p.open("n2")
-    assert p.vitals.freshness("n2", p.now) is Freshness.UNHEARD, "it lives, and has not said how it is"
-    Heart(scribe, p, "n2").content("n2")
-    assert p.vitals.freshness("n2", p.now) is Freshness.FRESH
+    assert p.heartbeats.freshness("n2", p.now) is Freshness.UNHEARD, "it is online but has not reported its health"
+    RemoteStream(scribe, p, "n2").content("n2")
+    assert p.heartbeats.freshness("n2", p.now) is Freshness.FRESH
     pass_time(p, SUSPECT_AFTER_MS)
-    assert p.vitals.freshness("n2", p.now) is Freshness.SUSPECT
-    p.vitals.record_alive("n2", p.now, direct=True)
-    assert p.vitals.freshness("n2", p.now) is Freshness.FRESH
+    assert p.heartbeats.freshness("n2", p.now) is Freshness.SUSPECT
+    p.heartbeats.record_alive("n2", p.now, direct=True)
+    assert p.heartbeats.freshness("n2", p.now) is Freshness.FRESH
     for _ in range(STALE_MS // 1_000 + 1):
         pass_time(p, 1_000)
-        p.vitals.record_alive("n2", p.now, direct=True)
-    assert p.vitals.freshness("n2", p.now) is Freshness.STALE, "it lives, and has no beat"
+        p.heartbeats.record_alive("n2", p.now, direct=True)
+    assert p.heartbeats.freshness("n2", p.now) is Freshness.STALE, "it lives, and has no beat"
     pass_time(p, 2 * OFFLINE_AFTER_MS)
-    assert p.vitals.freshness("n2", p.now) is Freshness.OFFLINE
+    assert p.heartbeats.freshness("n2", p.now) is Freshness.OFFLINE
     p.commit(scribe.registration("n1", scribe.member("n2", state=MemberState.LEFT), p.clock))
-    assert p.vitals.freshness("n2", p.now) is Freshness.LEFT
+    assert p.heartbeats.freshness("n2", p.now) is Freshness.LEFT
 
 
-def test_this_nodes_own_word_counts_while_its_heart_beats(parts: Make) -> None:
+def test_this_node_is_fresh_while_it_sends_heartbeats(parts: Make) -> None:
     p = parts("n2")
     pass_time(p, STALE_MS)
-    assert p.vitals.freshness("n1", p.now) is Freshness.FRESH
+    assert p.heartbeats.freshness("n1", p.now) is Freshness.FRESH
     for _ in range(0, STALE_MS + HEARTBEAT_MS, 500):
         p.now += 500
-        p.vitals.tick(p.now, beats=False)
-    assert p.vitals.freshness("n1", p.now) is Freshness.STALE
+        p.heartbeats.tick(p.now, beats=False)
+    assert p.heartbeats.freshness("n1", p.now) is Freshness.STALE
 
 
-def test_a_standing_is_told_when_it_moves_and_not_otherwise(scribe: Any, parts: Make) -> None:
+def test_freshness_is_published_only_when_it_changes(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    Heart(scribe, p, "n2").content("n2")
-    assert "n2" in standings(p)
-    p.vitals.publish_changes(["n2", "n3"], p.now)
-    p.vitals.record_alive("n2", p.now, direct=True)
-    assert not standings(p)
+    RemoteStream(scribe, p, "n2").content("n2")
+    assert "n2" in freshness_changes(p)
+    p.heartbeats.publish_changes(["n2", "n3"], p.now)
+    p.heartbeats.record_alive("n2", p.now, direct=True)
+    assert not freshness_changes(p)
     p.commit(scribe.registration("n1", scribe.member("n2", state=MemberState.RETIRED), p.clock))
     p.mesh.update_peers()
-    p.vitals.on_members_changed(p.now)
-    assert standings(p) == {"n2"}
+    p.heartbeats.on_members_changed(p.now)
+    assert freshness_changes(p) == {"n2"}
 
 
-# -- beats ----------------------------------------------------------------------------------------------------------------------
+# -- heartbeats --------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -139,97 +139,97 @@ def test_a_standing_is_told_when_it_moves_and_not_otherwise(scribe: Any, parts: 
         (HUGE_CLUSTER_SIZE + 1, HUGE_HEARTBEAT_MS),
     ],
 )
-def test_the_heart_beats_slower_where_many_hear_it(parts: Make, members: int, every: int) -> None:
+def test_the_heartbeat_interval_grows_with_the_cluster(parts: Make, members: int, every: int) -> None:
     p = parts(*(f"n{n}" for n in range(2, members + 1)))
-    assert p.vitals.interval_ms == every and p.vitals.failure_detector.slack_ms == every - HEARTBEAT_MS
+    assert p.heartbeats.interval_ms == every and p.heartbeats.failure_detector.slack_ms == every - HEARTBEAT_MS
     first = p.state.health.own.stream.head.beat
     pass_time(p, 20_000)
     assert abs(p.state.health.own.stream.head.beat - first - 20_000 // every) <= 1
 
 
-def test_a_beat_that_others_carried_shows_life_at_its_age(scribe: Any, parts: Make) -> None:
+def test_a_relayed_heartbeat_is_evidence_of_its_age(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    heart = Heart(scribe, p, "n3")
+    heart = RemoteStream(scribe, p, "n3")
     heart.content("n2")
     pass_time(p, SUSPECT_AFTER_MS)
-    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT
-    assert carry(p, "n2", n3=heart.beat(SUSPECT_AFTER_MS + 1)) == ([], 0)
-    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT, "too old to clear it"
-    carry(p, "n2", n3=heart.beat(100))
-    assert p.vitals.freshness("n3", p.now) is Freshness.FRESH
+    assert p.heartbeats.failure_detector.status("n3") is PeerStatus.SUSPECT
+    assert receive_heartbeats(p, "n2", n3=heart.beat(SUSPECT_AFTER_MS + 1)) == ([], 0)
+    assert p.heartbeats.failure_detector.status("n3") is PeerStatus.SUSPECT, "too old to clear it"
+    receive_heartbeats(p, "n2", n3=heart.beat(100))
+    assert p.heartbeats.freshness("n3", p.now) is Freshness.FRESH
     assert p.state.health.streams["n3"].age_ms(p.now) == 100
 
 
-def test_a_beat_of_content_that_is_not_here_is_said_to_be_lacking(scribe: Any, parts: Make) -> None:
+def test_a_heartbeat_for_missing_content_is_reported(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    heart = Heart(scribe, p, "n3")
-    assert carry(p, "n2", n3=heart.beat()) == (["n3"], 0)
+    heart = RemoteStream(scribe, p, "n3")
+    assert receive_heartbeats(p, "n2", n3=heart.beat()) == (["n3"], 0)
     heart.content("n2")
     heart.own.report([], p.now)
-    assert carry(p, "n2", n3=heart.beat(), n9=heart.beat()) == (["n3"], 0)
+    assert receive_heartbeats(p, "n2", n3=heart.beat(), n9=heart.beat()) == (["n3"], 0)
     assert p.state.health.streams["n3"].head.seq == 1
 
 
-def test_forged_beats_are_counted_up_to_where_the_message_is_dropped(scribe: Any, parts: Make) -> None:
-    p = large(parts, more=5)
-    hearts = [Heart(scribe, p, name) for name in sorted(p.mesh.by_name)]
+def test_forged_heartbeats_are_counted_until_the_message_is_dropped(scribe: Any, parts: Make) -> None:
+    p = large_cluster(parts, more=5)
+    hearts = [RemoteStream(scribe, p, name) for name in sorted(p.mesh.by_name)]
     for heart in hearts:
         heart.content("n2")
     forged = {heart.name: msgspec.structs.replace(heart.beat(), signature=b"x" * 64) for heart in hearts}
     assert len(forged) > limit("forged_beats")
-    assert carry(p, "n2", **forged) == ([], limit("forged_beats"))
+    assert receive_heartbeats(p, "n2", **forged) == ([], limit("forged_beats"))
     assert p.state.counters["beats_forged"] == limit("forged_beats")
 
 
-def test_a_clock_tag_in_a_beat_says_how_far_its_node_is(scribe: Any, parts: Make) -> None:
+def test_the_clock_tag_of_a_heartbeat_identifies_the_nodes_clock(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    heart = Heart(scribe, p, "n3")
+    heart = RemoteStream(scribe, p, "n3")
     heart.content("n2")
     assert p.state.clocks.clock_of(scribe.actor("n3")) is None
     heart.own.clock_tag = p.state.clocks.tag
-    carry(p, "n2", n3=heart.beat())
+    receive_heartbeats(p, "n2", n3=heart.beat())
     assert p.state.clocks.clock_of(scribe.actor("n3")) == p.clock
 
 
-def test_in_a_small_cluster_beats_are_not_handed_on(scribe: Any, parts: Make) -> None:
+def test_a_small_cluster_does_not_relay_heartbeats(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
-    heart = Heart(scribe, p, "n3")
+    heart = RemoteStream(scribe, p, "n3")
     heart.content("n3")
-    carry(p, "n3", n3=heart.beat())
-    assert not p.vitals.forwarding
+    receive_heartbeats(p, "n3", n3=heart.beat())
+    assert not p.heartbeats.forwarding
 
 
-def test_new_beats_go_on_to_a_few_and_not_back(scribe: Any, parts: Make) -> None:
-    p = large(parts)
-    heart = Heart(scribe, p, "n3")
+def test_new_heartbeats_are_relayed_to_a_few_peers_but_not_back(scribe: Any, parts: Make) -> None:
+    p = large_cluster(parts)
+    heart = RemoteStream(scribe, p, "n3")
     heart.content("n2")
     newest = heart.beat()
-    carry(p, "n2", n3=newest)
-    carry(p, "n4", n3=newest)
-    assert p.vitals.forwarding
+    receive_heartbeats(p, "n2", n3=newest)
+    receive_heartbeats(p, "n4", n3=newest)
+    assert p.heartbeats.forwarding
     p.effects()
     p.now += FORWARD_INTERVAL_MS
-    p.vitals.tick(p.now, beats=False)
+    p.heartbeats.tick(p.now, beats=False)
     sent = [(names, delta.beats) for names, delta in p.sent(Delta)]
-    assert 1 <= len(sent) <= HEARTBEAT_FANOUT and not p.vitals.forwarding
+    assert 1 <= len(sent) <= HEARTBEAT_FANOUT and not p.heartbeats.forwarding
     for (name,), beats in sent:
         assert name != "n2" and beats.keys() == {"n3"}
-        assert beats["n3"].beat == newest.beat and beats["n3"].age_ms == FORWARD_INTERVAL_MS, "its age goes on"
+        assert beats["n3"].beat == newest.beat and beats["n3"].age_ms == FORWARD_INTERVAL_MS, "its age keeps growing"
     pass_time(p, FORWARD_INTERVAL_MS)
-    assert all("n3" not in delta.beats for _, delta in p.sent(Delta)), "each goes on once"
+    assert all("n3" not in delta.beats for _, delta in p.sent(Delta)), "each is relayed once"
 
 
-# -- questions --------------------------------------------------------------------------------------------------------------------
+# -- pings and probes --------------------------------------------------------------------------------------------------
 
 
 def test_a_ping_is_answered(parts: Make) -> None:
     p = parts("n2")
-    p.vitals.on_ping(p.open("n2"), Ping(7), p.now)
+    p.heartbeats.on_ping(p.open("n2"), Ping(7), p.now)
     assert p.sent(Pong) == [(("n2",), Pong(7))]
 
 
@@ -237,14 +237,14 @@ def test_a_ping_is_answered(parts: Make) -> None:
 def test_a_ping_that_crosses_our_own_needs_no_pong(parts: Make, nonce: int, later_ms: int, answered: bool) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    p.vitals.record_alive("n2", p.now, direct=True)
+    p.heartbeats.record_alive("n2", p.now, direct=True)
     pass_time(p, 2_000)
     assert p.sent(Ping) == [(("n2",), Ping(ANY_ANSWER))]
-    p.vitals.on_ping(peer, Ping(nonce), p.now + later_ms)
+    p.heartbeats.on_ping(peer, Ping(nonce), p.now + later_ms)
     assert p.sent(Pong) == [(("n2",), Pong(nonce))] * answered
 
 
-def test_a_silent_member_is_pinged_and_then_asked_after_at_three_others(parts: Make) -> None:
+def test_a_silent_member_is_pinged_and_then_probed_through_three_others(parts: Make) -> None:
     p = parts(*(f"n{n}" for n in range(2, 8)))
     names = sorted(p.mesh.by_name)
     for name in names:
@@ -252,9 +252,9 @@ def test_a_silent_member_is_pinged_and_then_asked_after_at_three_others(parts: M
     pinged, probed, began = [], [], p.now
     for _ in range(0, SUSPECT_AFTER_MS + 500, 500):
         for name in names[1:]:
-            p.vitals.record_alive(name, p.now, direct=True)
+            p.heartbeats.record_alive(name, p.now, direct=True)
         p.now += 500
-        p.vitals.tick(p.now, beats=True)
+        p.heartbeats.tick(p.now, beats=True)
         effects = p.state.effects[:]
         pinged += [(p.now, who) for who, _ in p.sent(Ping)]
         p.state.effects = effects
@@ -269,55 +269,55 @@ def test_a_probe_goes_to_the_member_and_its_answer_back_to_the_asker(parts: Make
     p = parts("n2", "n3", "n4")
     asker = p.open("n2")
     p.open("n3")
-    p.vitals.on_probe(asker, Probe("n3"), p.now)
+    p.heartbeats.on_probe(asker, Probe("n3"), p.now)
     (((target,), ping),) = p.sent(Ping)
     assert target == "n3"
     p.now += 40
-    p.vitals.record_alive("n3", p.now, direct=True)
-    p.vitals.on_pong(asker, Pong(ping.nonce), p.now)
+    p.heartbeats.record_alive("n3", p.now, direct=True)
+    p.heartbeats.on_pong(asker, Pong(ping.nonce), p.now)
     assert p.sent(Alive) == [(("n2",), Alive("n3", 0))]
-    p.vitals.on_pong(asker, Pong(ping.nonce), p.now)
-    p.vitals.on_pong(asker, Pong(99), p.now)
-    p.vitals.on_probe(asker, Probe("n4"), p.now)
-    p.vitals.on_probe(asker, Probe("n9"), p.now)
+    p.heartbeats.on_pong(asker, Pong(ping.nonce), p.now)
+    p.heartbeats.on_pong(asker, Pong(99), p.now)
+    p.heartbeats.on_probe(asker, Probe("n4"), p.now)
+    p.heartbeats.on_probe(asker, Probe("n9"), p.now)
     assert not p.effects(), "one answer to one question; who cannot be reached here is not asked"
 
 
-def test_the_word_of_a_third_counts_once_and_only_if_it_was_asked_for_lately(parts: Make) -> None:
+def test_a_probe_reply_counts_once_and_only_if_recently_requested(parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     for name in ("n2", "n3", "n4"):
         p.open(name)
-    while p.vitals.failure_detector.status("n3") is PeerStatus.ONLINE:
+    while p.heartbeats.failure_detector.status("n3") is PeerStatus.ONLINE:
         for name in ("n2", "n4"):
-            p.vitals.record_alive(name, p.now, direct=True)
+            p.heartbeats.record_alive(name, p.now, direct=True)
         pass_time(p, 500)
     third, other = p.mesh.by_name["n2"], p.mesh.by_name["n3"]
-    p.vitals.on_alive(other, Alive("n3", 0), p.now)
-    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT, "nobody asked that one"
-    p.vitals.on_alive(third, Alive("n3", 0), p.now + PROBE_REPLY_TIMEOUT_MS + 1)
-    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT, "too late"
-    p.vitals.on_alive(third, Alive("n3", 0), p.now)
-    assert p.vitals.failure_detector.status("n3") is PeerStatus.SUSPECT, "that question is answered"
-    p.vitals.on_alive(p.mesh.by_name["n4"], Alive("n3", 10), p.now)
-    assert p.vitals.failure_detector.status("n3") is PeerStatus.ONLINE
+    p.heartbeats.on_alive(other, Alive("n3", 0), p.now)
+    assert p.heartbeats.failure_detector.status("n3") is PeerStatus.SUSPECT, "that peer was not asked"
+    p.heartbeats.on_alive(third, Alive("n3", 0), p.now + PROBE_REPLY_TIMEOUT_MS + 1)
+    assert p.heartbeats.failure_detector.status("n3") is PeerStatus.SUSPECT, "too late"
+    p.heartbeats.on_alive(third, Alive("n3", 0), p.now)
+    assert p.heartbeats.failure_detector.status("n3") is PeerStatus.SUSPECT, "that question is answered"
+    p.heartbeats.on_alive(p.mesh.by_name["n4"], Alive("n3", 10), p.now)
+    assert p.heartbeats.failure_detector.status("n3") is PeerStatus.ONLINE
 
 
-def test_who_probes_in_vain_tells_what_it_knows_and_then_of_a_late_answer(parts: Make) -> None:
+def test_an_unanswered_prober_reports_its_last_evidence_and_then_a_late_answer(parts: Make) -> None:
     p = parts("n2", "n3")
     asker, target = p.open("n2"), p.open("n3")
-    p.vitals.on_probe(asker, Probe("n3"), p.now)
+    p.heartbeats.on_probe(asker, Probe("n3"), p.now)
     ((_, ping),) = p.sent(Ping)
-    assert p.vitals.needs_fast_tick
+    assert p.heartbeats.needs_fast_tick
     pass_time(p, 1_000, step=100)
-    p.vitals.record_alive("n3", p.now, direct=True)
-    p.vitals.on_pong(target, Pong(ping.nonce), p.now)
+    p.heartbeats.record_alive("n3", p.now, direct=True)
+    p.heartbeats.on_pong(target, Pong(ping.nonce), p.now)
     assert [alive for _, alive in p.sent(Alive)] == [Alive("n3", 300), Alive("n3", 0)]
 
 
-def test_changes_that_keep_coming_stand_for_the_beats(parts: Make) -> None:
+def test_frequent_health_changes_replace_heartbeats(parts: Make) -> None:
     p = parts("n2")
     for number in range(5):
-        p.pulse.on_snapshot(LocalSnapshot((Cell("multipath.map", str(number), "healthy"),)), p.now)
+        p.health_push.on_snapshot(LocalSnapshot((Cell("multipath.map", str(number), "healthy"),)), p.now)
         pass_time(p, HEARTBEAT_MS)
     assert p.state.health.own.stream.head.beat == 5
     pass_time(p, 500)
@@ -325,16 +325,16 @@ def test_changes_that_keep_coming_stand_for_the_beats(parts: Make) -> None:
 
 
 @pytest.mark.parametrize("older", [False, True])
-def test_beside_an_older_node_beats_are_handed_on_and_nobody_is_given_up_early(parts: Make, older: bool) -> None:
+def test_with_an_older_node_heartbeats_are_relayed_and_timeouts_are_not_shortened(parts: Make, older: bool) -> None:
     names = [f"n{number}" for number in range(2, 12)]
     p = parts(*names)
     peers = [p.open(name) for name in names]
     if older:
         peers[-1].hello = msgspec.structs.replace(peers[-1].hello, features=())
-    p.vitals.queue_forward("n1", "")
-    assert p.vitals.forwarding is older
+    p.heartbeats.queue_forward("n1", "")
+    assert p.heartbeats.forwarding is older
     for _ in range(50):
         for name in names[1:]:
-            p.vitals.record_alive(name, p.now, direct=True)
+            p.heartbeats.record_alive(name, p.now, direct=True)
         pass_time(p, 100, step=100)
-    assert p.vitals.failure_detector.status("n2") is (PeerStatus.SUSPECT if older else PeerStatus.OFFLINE)
+    assert p.heartbeats.failure_detector.status("n2") is (PeerStatus.SUSPECT if older else PeerStatus.OFFLINE)

@@ -1,4 +1,4 @@
-"""The peer selector: mutual, bounded, stable, and everybody is reached."""
+"""The overlay network: symmetric, bounded, stable and connected."""
 
 from functools import cache
 from random import Random
@@ -31,7 +31,7 @@ def test_a_small_cluster_is_a_full_mesh(count: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [FULL + 1, 100, 200, 1000])
-def test_a_large_one_is_bounded_and_mutual(count: int) -> None:
+def test_a_large_cluster_has_bounded_and_symmetric_connections(count: int) -> None:
     found = views(count)
     for name, view in found.items():
         assert not view.full_mesh
@@ -44,7 +44,7 @@ def test_a_large_one_is_bounded_and_mutual(count: int) -> None:
 
 
 @pytest.mark.parametrize("count", [FULL + 1, 300])
-def test_the_ring_alone_reaches_everybody(count: int) -> None:
+def test_the_ring_alone_connects_all_nodes(count: int) -> None:
     found = views(count)
     reached, edge = {"node-0"}, {"node-0"}
     while edge:
@@ -54,7 +54,7 @@ def test_the_ring_alone_reaches_everybody(count: int) -> None:
 
 
 @pytest.mark.parametrize("count", [100, 1000])
-def test_everybody_is_few_hops_away(count: int) -> None:
+def test_all_nodes_are_few_hops_apart(count: int) -> None:
     found = views(count)
     reached, edge, hops = {"node-0"}, {"node-0"}, 0
     while edge:
@@ -65,7 +65,7 @@ def test_everybody_is_few_hops_away(count: int) -> None:
     assert hops <= 4
 
 
-def test_one_that_comes_changes_hardly_any_other_connection() -> None:
+def test_a_new_node_changes_few_other_connections() -> None:
     before, after = views(300), views(301)
     changed = sum(len(before[name].peers ^ (after[name].peers - {"node-300"})) for name in before)
     assert changed <= 30, "of more than 4,000"
@@ -74,7 +74,7 @@ def test_one_that_comes_changes_hardly_any_other_connection() -> None:
 @pytest.mark.slow
 @settings(max_examples=20)
 @given(st.integers(FULL + 1, 300), st.randoms(use_true_random=False), st.floats(0, 0.25))
-def test_the_graph_stays_whole_while_nodes_are_down(count: int, random: Random, share: float) -> None:
+def test_the_graph_stays_connected_while_nodes_are_down(count: int, random: Random, share: float) -> None:
     found = views(count)
     up = {name for name in names(count) if random.random() >= share}
     reached, edge = set(), {min(up)}
@@ -93,7 +93,7 @@ def test_the_view_depends_on_names_and_cluster_only() -> None:
     assert Overlay("newcomer", "c").view(names(300)).peers, "who is no member yet has a view as if it were"
 
 
-def test_news_goes_along_the_ring_and_to_others_by_chance() -> None:
+def test_pushes_go_along_the_ring_and_to_random_peers() -> None:
     view = Overlay("node-1", "c").view(names(1000))
     present = sorted(view.peers)
     chosen = choose_push_targets(view, present, 1000, Random(1))

@@ -1,4 +1,4 @@
-"""Which life of a peer's process is listened to."""
+"""Session tracking: which incarnation of a peer's process is accepted."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -17,7 +17,7 @@ def test_the_first_hello_and_what_follows_it() -> None:
     assert sessions.classify(A, True, 3) is SessionVerdict.TAKEN
 
 
-def test_a_restart_is_taken_at_once_and_leftovers_are_dropped() -> None:
+def test_a_restart_is_accepted_immediately_and_old_messages_are_dropped() -> None:
     sessions = PeerSessions()
     sessions.classify(A, True, 0)
     assert sessions.classify(B, False, 100) is SessionVerdict.UNKNOWN
@@ -27,7 +27,7 @@ def test_a_restart_is_taken_at_once_and_leftovers_are_dropped() -> None:
     assert not sessions.refuses(A)
 
 
-def test_a_clone_is_found_and_the_older_session_stays() -> None:
+def test_a_clone_is_detected_and_the_older_session_stays() -> None:
     sessions = PeerSessions()
     sessions.classify(A, True, 0)
     sessions.classify(B, True, 1_000)
@@ -39,7 +39,7 @@ def test_a_clone_is_found_and_the_older_session_stays() -> None:
     assert sessions.classify(A, False, 5_000) is SessionVerdict.TAKEN
 
 
-def test_the_newer_one_is_listened_to_when_the_older_is_gone() -> None:
+def test_the_newer_session_is_accepted_when_the_older_is_gone() -> None:
     sessions = PeerSessions()
     sessions.classify(A, True, 0)
     sessions.classify(B, True, 1_000)
@@ -51,7 +51,7 @@ def test_the_newer_one_is_listened_to_when_the_older_is_gone() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 40), st.booleans(), st.integers(0, 20_000)), max_size=200))
-def test_whatever_comes_stays_bounded_and_one_session_is_current(steps: list[tuple[int, bool, int]]) -> None:
+def test_sessions_stay_bounded_and_one_is_current(steps: list[tuple[int, bool, int]]) -> None:
     sessions, now = PeerSessions(), 0
     for number, hello, gap in steps:
         now += gap

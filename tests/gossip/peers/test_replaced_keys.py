@@ -20,7 +20,7 @@ def write(w: Any, name: str, changes: dict[str, Any]) -> None:
     w.until(lambda: w.made(name, request), 1_000)
 
 
-def say(w: Any, sender: str, receiver: str, *edits: Any) -> None:
+def deliver(w: Any, sender: str, receiver: str, *edits: Any) -> None:
     frames = codec.encode_message(Delta(edits=tuple(signed.raw for signed in edits)), w.nodes[sender].engine.identity.session)
     w.dispatch(w.nodes[receiver], MessageReceived(w.scribe.member(sender).curve_key, *frames))
 
@@ -33,7 +33,7 @@ def new_keys(w: Any, name: str) -> tuple[Member, dict[str, Any]]:
 
 
 def replace_keys(w: Any, *, leaked: bool = False, missed_edits: bool = True) -> Member:
-    """Stop n3, whose disk now stands for a backup, and replace its keys on the other nodes."""
+    """Stop n3, whose disk then serves as a backup, and replace its keys on the other nodes."""
     write(w, "n1", {LEVEL_KEY: level_value(3)})
     w.until(w.converged, 5_000)
     w.kill("n3")
@@ -43,14 +43,14 @@ def replace_keys(w: Any, *, leaked: bool = False, missed_edits: bool = True) -> 
     if leaked:
         write(w, "n1", {"member/n3": replacement_value(new, w.scribe.actor("n3"))})
     else:
-        say(w, "n2", "n1", w.scribe.edit("n3", changes, dict(w.nodes["n1"].engine.replica.registers.clock)))
+        deliver(w, "n2", "n1", w.scribe.edit("n3", changes, dict(w.nodes["n1"].engine.replica.registers.clock)))
     w.until(lambda: w.nodes["n2"].engine.replica.registry.by_name["n3"] == new, 5_000)
     return new
 
 
 @pytest.mark.parametrize("missed_edits", [True, False])
 @pytest.mark.parametrize("leaked", [False, True])
-def test_a_node_with_replaced_keys_is_told_and_receives_no_configuration(world: Any, leaked: bool, missed_edits: bool) -> None:
+def test_a_node_with_replaced_keys_is_notified_and_receives_no_configuration(world: Any, leaked: bool, missed_edits: bool) -> None:
     w = world(3, seed=1).settled()
     new = replace_keys(w, leaked=leaked, missed_edits=missed_edits)
     w.start("n3")
@@ -72,9 +72,9 @@ def test_only_its_own_signature_proves_that_a_node_changed_its_keys(world: Any) 
         w.scribe.edit("n2", changes, context),
         w.scribe.edit("n1", new_keys(w, "n1")[1], context),
     ):
-        say(w, "n2", "n3", forged)
+        deliver(w, "n2", "n3", forged)
         assert engine.replacement is None and engine.member.active
-    say(w, "n2", "n3", w.scribe.edit("n3", changes, context))
+    deliver(w, "n2", "n3", w.scribe.edit("n3", changes, context))
     assert engine.replacement == new
 
 
@@ -100,7 +100,7 @@ def test_old_keys_are_called_only_at_known_addresses_and_are_never_admitted(worl
 def test_a_member_that_announced_new_keys_is_followed_to_a_new_address(world: Any) -> None:
     w = world(2, seed=1).settled()
     (new, changes), first = new_keys(w, "n2"), w.nodes["n1"]
-    say(w, "n2", "n1", w.scribe.edit("n2", changes, {bytes(16): 1}))
+    deliver(w, "n2", "n1", w.scribe.edit("n2", changes, {bytes(16): 1}))
     nonce, address = bytes(range(16)), "tcp://moved:1"
     hello = Hello(w.scribe.cluster, "n2", new.actor, codec.VERSION_MIN, codec.VERSION_MAX, nonce)
     moved = Moved(address, w.scribe.sign("new", msgspec.msgpack.encode(("pathmesh-address", w.scribe.cluster, nonce, address))))

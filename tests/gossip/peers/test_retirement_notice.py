@@ -1,4 +1,4 @@
-"""Members that were retired while they were away hear of it, by a proof, and of nothing else."""
+"""Retirement notices: a member that was retired while offline receives the proof and nothing else."""
 
 from collections.abc import Callable
 from typing import Any
@@ -33,8 +33,8 @@ def retired(w: Any, name: str) -> bool:
     return member is not None and member.state is MemberState.RETIRED
 
 
-def away(w: Any, *, sponsor: str = "n2") -> Any:
-    """The node n3 is retired while it is down; much is written before and after that."""
+def retire_while_offline(w: Any, *, sponsor: str = "n2") -> Any:
+    """Retire n3 while it is down, with other edits before and after the retirement."""
     w.settled()
     w.kill("n3")
     write(w, "n1", {"wwid/1": {"alias": "secret"}})
@@ -45,13 +45,13 @@ def away(w: Any, *, sponsor: str = "n2") -> Any:
     return w
 
 
-def test_who_was_retired_while_it_was_away_is_told_and_gets_nothing_else(world: Make) -> None:
-    w = away(world(3, seed=1))
+def test_a_node_retired_while_offline_receives_only_the_notice(world: Make) -> None:
+    w = retire_while_offline(world(3, seed=1))
     w.start("n3")
     engine = w.nodes["n3"].engine
     before = dict(engine.replica.registers.clock)
     assert not retired(w, "n3")
-    w.until(lambda: retired(w, "n3"), 20_000, "that it is told")
+    w.until(lambda: retired(w, "n3"), 20_000, "that it is notified")
     refused = w.edit("n3", {"wwid/3": {"alias": "mine"}})
     w.run(100)
     assert w.nodes["n3"].rejected[refused].code == "retired"
@@ -63,15 +63,15 @@ def test_who_was_retired_while_it_was_away_is_told_and_gets_nothing_else(world: 
     for name in ("n1", "n2"):
         other = w.nodes[name].engine
         assert {peer.name for peer in other.peers.values()} == {"n1", "n2"} - {name} and not other.allowed(engine.member.curve_key)
-        assert other.counters["farewells"] == 1, "it is told once"
+        assert other.counters["farewells"] == 1, "it is notified once"
         assert not w.nodes[name].codes()
     w.kill("n3")
     w.start("n3")
-    w.until(lambda: retired(w, "n3"), limit("farewell_gap_ms") + 10_000, "that it is told anew after a restart")
+    w.until(lambda: retired(w, "n3"), limit("farewell_gap_ms") + 10_000, "that it is notified again after a restart")
 
 
-def test_whoever_retired_it_may_have_joined_while_it_was_away(world: Make) -> None:
-    """Nor does it know who let that one in: the chain of admissions is part of the proof."""
+def test_the_retiring_admin_may_have_joined_while_the_node_was_offline(world: Make) -> None:
+    """The node does not know that admin's sponsor either, so the proof includes the chain of admissions."""
     w = world(3, seed=1).settled()
     w.kill("n3")
     write(w, "n1", {"wwid/1": {"alias": "secret"}})
@@ -84,23 +84,23 @@ def test_whoever_retired_it_may_have_joined_while_it_was_away(world: Make) -> No
     register(w, "n5", "n3", MemberState.RETIRED)
     w.until(lambda: w.converged("n1", "n2", "n4", "n5"), 2_000)
     w.start("n3")
-    w.until(lambda: retired(w, "n3"), 20_000, "that it is told")
+    w.until(lambda: retired(w, "n3"), 20_000, "that it is notified")
     assert set(w.nodes["n3"].engine.replica.registry.by_name) == {"n1", "n2", "n3"} and w.value("n3", "wwid/1") is None
 
 
-def test_who_is_connected_still_is_told_when_it_speaks(world: Make) -> None:
-    """The news was lost on its way; its own connection stands, for keys are asked for at handshakes only."""
+def test_a_still_connected_node_is_notified_when_it_sends_a_message(world: Make) -> None:
+    """The retirement was lost in transit. The node's own connection stays open, because keys are checked only in handshakes."""
     w = world(3, seed=1).settled()
     w.mute.update({("n1", "n3"), ("n2", "n3")})
     register(w, "n1", "n3", MemberState.RETIRED)
     w.run(1_000)
     w.mute.clear()
-    w.until(lambda: retired(w, "n3"), limit("farewell_gap_ms") + 10_000, "that it is told")
+    w.until(lambda: retired(w, "n3"), limit("farewell_gap_ms") + 10_000, "that it is notified")
 
 
 @pytest.mark.parametrize("role", [Role.EDITOR, Role.OBSERVER])
-def test_a_word_without_proof_is_worth_nothing(world: Make, role: Role) -> None:
-    """Neither an editor nor an observer may retire anybody; nor does a signature help that is somebody else's."""
+def test_a_notice_without_valid_proof_is_ignored(world: Make, role: Role) -> None:
+    """An editor or an observer cannot retire a member, and another member's signature does not help."""
     w = world(3, seed=1, roles={"n2": role}).settled()
     n3, scribe = w.nodes["n3"], w.scribe
     change = {MEMBER_PREFIX + "n3": member_value(scribe.member("n3", state=MemberState.RETIRED))}
@@ -122,10 +122,10 @@ def test_a_word_without_proof_is_worth_nothing(world: Make, role: Role) -> None:
     w.dispatch(
         n3, MessageReceived(w.nodes["n2"].member.curve_key, *encode_message(Delta(edits=good), w.nodes["n2"].engine.identity.session))
     )
-    assert retired(w, "n3"), "whoever brings a proof is not asked who it is"
+    assert retired(w, "n3"), "a valid proof is accepted from any sender"
 
 
-def test_calls_are_few_and_end(world: Make) -> None:
+def test_notification_attempts_are_bounded(world: Make) -> None:
     w = world(2, seed=1).settled()
     most = limit("farewells")
     names = [f"gone{n}" for n in range(most + 2)]
@@ -138,7 +138,7 @@ def test_calls_are_few_and_end(world: Make) -> None:
         found: list[Any] = engine.handle(Knocked(key), at)
         return found
 
-    assert not [effect for key in keys for effect in knock(key, now)], "it may have heard just now, and fall silent"
+    assert not [effect for key in keys for effect in knock(key, now)], "it may have just received the notice and gone silent"
     now += 2 * RETIRED_GRACE_MS
 
     assert [effect for key in keys for effect in knock(key, now)] == [
@@ -156,7 +156,7 @@ def test_calls_are_few_and_end(world: Make) -> None:
     assert knock(keys[0], now + limit("farewell_gap_ms")) == [Connect(keys[0], "tcp://gone0:7946")]
 
 
-def test_who_hears_it_as_it_happens_is_not_called(world: Make) -> None:
+def test_a_node_that_received_its_retirement_is_not_notified(world: Make) -> None:
     w = world(4, seed=1).settled()
     engine = w.nodes["n1"].engine
     register(w, "n1", "n3", MemberState.RETIRED)
@@ -171,7 +171,7 @@ def test_who_hears_it_as_it_happens_is_not_called(world: Make) -> None:
 
 
 @pytest.mark.parametrize("state", [MemberState.JOINED, MemberState.LEFT])
-def test_nobody_else_is_called(world: Make, state: MemberState) -> None:
+def test_only_retired_members_are_notified(world: Make, state: MemberState) -> None:
     w = world(2, seed=1).settled()
     register(w, "n1", "n9", state)
     engine = w.nodes["n1"].engine
@@ -179,7 +179,7 @@ def test_nobody_else_is_called(world: Make, state: MemberState) -> None:
         assert not engine.is_retired_key(key) and engine.handle(Knocked(key), w.now) == []
 
 
-def test_who_was_retired_itself_calls_nobody(world: Make) -> None:
+def test_a_retired_node_sends_no_notices(world: Make) -> None:
     w = world(3, seed=1).settled()
     register(w, "n1", "n9", MemberState.RETIRED)
     register(w, "n1", "n3", MemberState.RETIRED)
@@ -190,7 +190,7 @@ def test_who_was_retired_itself_calls_nobody(world: Make) -> None:
         assert n3.handle(Knocked(key), at) == []
 
 
-def test_the_proof_outlives_a_collection_and_a_new_node_of_that_name(world: Make) -> None:
+def test_the_proof_survives_compaction_and_reuse_of_the_name(world: Make) -> None:
     w = world(2, seed=1).settled()
     register(w, "n1", "n9", MemberState.JOINED)
     register(w, "n1", "n9", MemberState.RETIRED)
@@ -209,7 +209,7 @@ def test_the_proof_outlives_a_collection_and_a_new_node_of_that_name(world: Make
 
 @settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
 @given(raws=st.lists(st.binary(max_size=60), max_size=4))
-def test_no_bytes_break_it(world: Make, raws: list[bytes]) -> None:
+def test_arbitrary_bytes_in_a_notice_are_harmless(world: Make, raws: list[bytes]) -> None:
     w = world(2, seed=1)
     engine = w.nodes["n1"].engine
     mine = engine.identity.actor.hex().encode()

@@ -1,4 +1,4 @@
-"""Recordings: a run that is repeated from one does the same, and the ring keeps its bound."""
+"""Engine recordings: exact replay and the size limit of the ring buffer."""
 
 import typing
 from collections.abc import Callable
@@ -50,11 +50,11 @@ from store.replica.replica import Replica
 LARGE = 10**6
 
 
-class Taped(Engine):
-    """An engine that records itself, and remembers what it asked for."""
+class RecordingEngine(Engine):
+    """An engine that records its inputs and logs its effects."""
 
     bound = 2**30
-    tapes: typing.ClassVar[dict[str, "Taped"]] = {}
+    instances: typing.ClassVar[dict[str, "RecordingEngine"]] = {}
 
     def __init__(
         self,
@@ -73,31 +73,31 @@ class Taped(Engine):
 
         self.recording = Recording(self.bound, renew)
         self.recording.start_segment(initial_image(identity, replica, streams, random, now_ms, options))
-        self.asked: list[list[EngineEffect]] = []
-        self.tapes[identity.name] = self
+        self.effect_log: list[list[EngineEffect]] = []
+        self.instances[identity.name] = self
         signing = replace(identity, sign=self.recording.wrap_signer(identity.sign))
         super().__init__(signing, replica, streams, random, now_ms, compact_after_edits=compact_after_edits)
 
     def start(self, now_ms: int) -> list[EngineEffect]:
         self.recording.record_start(now_ms)
-        self.asked.append(super().start(now_ms))
-        return list(self.asked[-1])
+        self.effect_log.append(super().start(now_ms))
+        return list(self.effect_log[-1])
 
     def handle(self, event: EngineEvent, now_ms: int) -> list[EngineEffect]:
         self.recording.record(event, now_ms)
-        self.asked.append(super().handle(event, now_ms))
-        return list(self.asked[-1])
+        self.effect_log.append(super().handle(event, now_ms))
+        return list(self.effect_log[-1])
 
 
 @pytest.fixture
-def taped(world: Callable[..., Any], monkeypatch: pytest.MonkeyPatch) -> Callable[..., Any]:
-    """Worlds whose engines record themselves; `bound` is what they may keep."""
+def recording_world(world: Callable[..., Any], monkeypatch: pytest.MonkeyPatch) -> Callable[..., Any]:
+    """Return a factory for worlds whose engines record themselves. `bound` limits the size of each recording."""
 
     def make(count: int, *, bound: int = 2**30, **options: Any) -> Any:
         made = world(count, start=False, **options)
-        monkeypatch.setattr(Taped, "bound", bound)
-        monkeypatch.setattr(Taped, "tapes", {})
-        monkeypatch.setitem(type(made).start.__globals__, "Engine", Taped)
+        monkeypatch.setattr(RecordingEngine, "bound", bound)
+        monkeypatch.setattr(RecordingEngine, "instances", {})
+        monkeypatch.setitem(type(made).start.__globals__, "Engine", RecordingEngine)
         made.collect_edits = 10
         for name in made.nodes:
             made.start(name)
@@ -106,8 +106,8 @@ def taped(world: Callable[..., Any], monkeypatch: pytest.MonkeyPatch) -> Callabl
     return make
 
 
-def troubled(world: Any, seed: int) -> Any:
-    """A run with edits, conflicts, health, lost messages, refused sends, failed commits and a peer that is killed."""
+def run_with_faults(world: Any, seed: int) -> Any:
+    """Run a world with edits, conflicts, health reports, lost messages, refused sends, failed commits and a killed peer."""
     random = Random(seed)
     world.run(1_000)
     world.loss, world.refuse, world.commit_failure = 0.1, 0.1, 0.2
@@ -125,16 +125,16 @@ def troubled(world: Any, seed: int) -> Any:
     return world
 
 
-def test_a_run_from_the_beginning_is_repeated_exactly(taped: Callable[..., Any], scribe: Any) -> None:
+def test_a_run_from_the_beginning_is_repeated_exactly(recording_world: Callable[..., Any], scribe: Any) -> None:
     kinds = set()
     for seed in range(4):
-        world = troubled(taped(3, seed=seed), seed)
-        tape = Taped.tapes["n1"]
+        world = run_with_faults(recording_world(3, seed=seed), seed)
+        tape = RecordingEngine.instances["n1"]
         ((image, inputs),) = load_recording(tape.recording.dump())
         engine, first = start_from_image(image, Random(), scribe.verify)
-        assert first == tape.asked[0]
-        assert len(inputs) == len(tape.asked) - 1 > 100
-        for (at_ms, event), effects in zip(inputs, tape.asked[1:], strict=True):
+        assert first == tape.effect_log[0]
+        assert len(inputs) == len(tape.effect_log) - 1 > 100
+        for (at_ms, event), effects in zip(inputs, tape.effect_log[1:], strict=True):
             assert engine.handle(event, at_ms) == effects, (at_ms, event)
         assert engine.replica.registers.state_hash == world.nodes["n1"].engine.replica.registers.state_hash
         assert engine.counters == tape.counters
@@ -143,10 +143,10 @@ def test_a_run_from_the_beginning_is_repeated_exactly(taped: Callable[..., Any],
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_an_image_in_mid_life_goes_on_as_after_a_restart(taped: Callable[..., Any], scribe: Any, seed: int) -> None:
-    world = troubled(taped(3, seed=seed, bound=60_000), seed)
+def test_replay_from_a_running_image_continues_as_after_a_restart(recording_world: Callable[..., Any], scribe: Any, seed: int) -> None:
+    world = run_with_faults(recording_world(3, seed=seed, bound=60_000), seed)
     world.run(20_000)
-    tape = Taped.tapes["n1"]
+    tape = RecordingEngine.instances["n1"]
     live = world.nodes["n1"].engine
     segments = load_recording(tape.recording.dump())
     assert len(segments) == 2
@@ -161,10 +161,10 @@ def test_an_image_in_mid_life_goes_on_as_after_a_restart(taped: Callable[..., An
     assert {key for key, peer in engine.peers.items() if peer.open} == {key for key, peer in live.peers.items() if peer.open} != set()
 
 
-def test_the_ring_keeps_its_bound(taped: Callable[..., Any]) -> None:
+def test_the_ring_stays_within_its_bound(recording_world: Callable[..., Any]) -> None:
     bound = 60_000
-    world = taped(3, bound=bound)
-    tape = Taped.tapes["n1"]
+    world = recording_world(3, bound=bound)
+    tape = RecordingEngine.instances["n1"]
     sizes = []
     for n in range(60):
         world.edit("n2", {f"k{n % 3}": {"v": str(n)}})
@@ -205,21 +205,21 @@ def examples(scribe: Any) -> list[EngineEvent]:
     ]
 
 
-def passed(event: EngineEvent, out: RecordedHealth, back: RecordedHealth, largest: int = LARGE) -> EngineEvent:
+def round_trip(event: EngineEvent, out: RecordedHealth, back: RecordedHealth, largest: int = LARGE) -> EngineEvent:
     kept, size = event_to_record(event, out, largest)
     body = msgspec.msgpack.encode(kept)
     assert len(body) <= size + 300
     return record_to_event(type(kept).__name__, body, back)
 
 
-def test_every_event_is_kept(scribe: Any) -> None:
+def test_every_event_type_round_trips(scribe: Any) -> None:
     found = examples(scribe)
     assert {type(event) for event in found} == set(typing.get_args(EngineEvent))
     for event in found:
-        assert passed(event, {}, {}) == event
+        assert round_trip(event, {}, {}) == event
 
 
-def test_of_a_refused_message_it_is_kept_whether_it_was_a_hello() -> None:
+def test_a_refused_message_records_only_whether_it_was_a_hello() -> None:
     for message in (Ping(1), Digest(bytes(32), bytes(32)), Delta(edits=(bytes(800_000),))):
         kept, size = event_to_record(SendRefused("key", message), {}, LARGE)
         assert size == 0
@@ -239,29 +239,29 @@ CELLS = st.lists(
 
 
 @given(st.lists(CELLS, max_size=6))
-def test_health_that_stays_is_not_kept_again(snapshots: list[list[Cell]]) -> None:
+def test_unchanged_health_is_not_recorded_again(snapshots: list[list[Cell]]) -> None:
     out: RecordedHealth = {}
     back: RecordedHealth = {}
     before: dict[tuple[str, str], Cell] = {}
     for cells in snapshots:
         changed = [cell for cell in cells if before.get(cell.key) != cell]
-        seen = tuple(msgspec.structs.replace(cell, measures={"m": len(changed)}, observed_at=float(len(before))) for cell in cells)
-        kept, size = event_to_record(LocalSnapshot(seen), out, LARGE)
-        assert size == len(msgspec.msgpack.encode(tuple(cell for cell in seen if cell.key in {c.key for c in changed})))
+        recorded_keys = tuple(msgspec.structs.replace(cell, measures={"m": len(changed)}, observed_at=float(len(before))) for cell in cells)
+        kept, size = event_to_record(LocalSnapshot(recorded_keys), out, LARGE)
+        assert size == len(msgspec.msgpack.encode(tuple(cell for cell in recorded_keys if cell.key in {c.key for c in changed})))
         event = record_to_event(type(kept).__name__, msgspec.msgpack.encode(kept), back)
         assert isinstance(event, LocalSnapshot)
         before = {cell.key: cell for cell in cells}
         assert {c.key: (c.state, c.reasons, c.detail) for c in event.cells} == {c.key: (c.state, c.reasons, c.detail) for c in cells}
 
 
-def test_much_health_is_kept_without_its_detail() -> None:
+def test_large_health_is_recorded_without_its_detail() -> None:
     cells = tuple(Cell("k", str(n), "healthy", (), {"path_list": ["x" * 100] * 10}) for n in range(200))
-    event = passed(LocalSnapshot(cells), {}, {}, 100_000)
+    event = round_trip(LocalSnapshot(cells), {}, {}, 100_000)
     assert isinstance(event, LocalSnapshot)
     assert [(c.id, c.state, c.detail) for c in event.cells] == [(c.id, "healthy", {}) for c in cells]
 
 
-# -- the ring, with inputs of its own ---------------------------------------------------------------------------------
+# -- the ring buffer, with synthetic inputs ----------------------------------------------------------------------------
 
 
 def image(scribe: Any, now_ms: int) -> EngineImage:
@@ -274,7 +274,7 @@ def message(n: int, size: int = 1_000) -> MessageReceived:
     return MessageReceived(str(n), b"", bytes(size))
 
 
-def seen(recording: Recording) -> list[list[str]]:
+def recorded_keys(recording: Recording) -> list[list[str]]:
     return [[event.key for _, event in inputs if isinstance(event, MessageReceived)] for _, inputs in load_recording(recording.dump())]
 
 
@@ -284,11 +284,11 @@ def test_a_third_segment_drops_the_first(scribe: Any) -> None:
     recording.start_segment(image(scribe, 0))
     for n in range(13):
         recording.record(message(n), 20_000 * n)
-    assert seen(recording) == [["-1", *"56789"], ["-1", "10", "11", "12"]]
+    assert recorded_keys(recording) == [["-1", *"56789"], ["-1", "10", "11", "12"]]
 
 
 def test_under_a_flood_a_segment_ends_early_and_has_no_hole(scribe: Any) -> None:
-    """Images cost time: no two are made at once. What comes meanwhile is lost, and what follows begins with a new image."""
+    """Images are expensive, so they are rate-limited. Inputs in between are lost, and the next segment begins with a new image."""
     made: list[int] = []
 
     def renew(now: int) -> tuple[EngineImage, tuple[EngineEvent, ...]] | None:
@@ -300,10 +300,10 @@ def test_under_a_flood_a_segment_ends_early_and_has_no_hole(scribe: Any) -> None
     for n in range(120):
         recording.record(message(n), 100 * n)
     assert made == [10_000]
-    assert seen(recording) == [[str(n) for n in range(5)], [str(n) for n in range(100, 105)]]
+    assert recorded_keys(recording) == [[str(n) for n in range(5)], [str(n) for n in range(100, 105)]]
     recording.record(message(200), 20_600)
     assert made == [10_000, 20_600]
-    assert seen(recording) == [[str(n) for n in range(100, 105)], ["200"]]
+    assert recorded_keys(recording) == [[str(n) for n in range(100, 105)], ["200"]]
 
 
 def test_an_image_that_cannot_be_made_now_is_made_later(scribe: Any) -> None:
@@ -312,7 +312,7 @@ def test_an_image_that_cannot_be_made_now_is_made_later(scribe: Any) -> None:
     recording.start_segment(image(scribe, 0))
     for n in range(5):
         recording.record(message(n), 20_000 + n)
-    assert seen(recording) == [["0", "1"], ["4"]]
+    assert recorded_keys(recording) == [["0", "1"], ["4"]]
 
 
 def test_signatures_are_in_the_segment_in_which_they_were_made(scribe: Any) -> None:
@@ -334,8 +334,8 @@ def test_signatures_are_in_the_segment_in_which_they_were_made(scribe: Any) -> N
     assert second.signatures.keys() & first.signatures.keys() == set()
 
 
-def test_health_in_an_image_is_bounded(scribe: Any, taped: Callable[..., Any]) -> None:
-    world = taped(2)
+def test_health_in_an_image_is_bounded(scribe: Any, recording_world: Callable[..., Any]) -> None:
+    world = recording_world(2)
     world.settled()
     for _ in range(3):
         world.report("n2", **{f"w{n:04}": "healthy" for n in range(3_000)})
@@ -380,7 +380,7 @@ def test_another_version_is_refused(scribe: Any) -> None:
             load_recording(msgspec.msgpack.encode([magic, version, written[2]]))
 
 
-def test_nothing_secret_is_in_it(scribe: Any) -> None:
+def test_a_recording_contains_no_secrets(scribe: Any) -> None:
     secret = b"the secret key of this node"
     recording = Recording(LARGE, lambda now: None)
     identity = EngineIdentity(

@@ -1,4 +1,4 @@
-"""Collecting, catching up by a snapshot and repairing: when each begins, and that only what is durable takes effect."""
+"""Compaction, snapshot installation and repair: when each starts, and that each takes effect only once it is durable."""
 
 from collections.abc import Callable
 from typing import Any
@@ -20,7 +20,7 @@ Make = Callable[..., Any]
 KEY = "wwid/36000"
 
 
-def written(scribe: Any, parts: Any, count: int, author: str = "n2") -> list[SignedEdit]:
+def commit_edits(scribe: Any, parts: Any, count: int, author: str = "n2") -> list[SignedEdit]:
     made = []
     for number in range(count):
         made.append(scribe.edit(author, {KEY: {"alias": f"lun-{number}"}}, dict(parts.state.replica.registers.clock)))
@@ -28,7 +28,7 @@ def written(scribe: Any, parts: Any, count: int, author: str = "n2") -> list[Sig
     return made
 
 
-def rebases(parts: Any) -> list[InstallCheckpoint]:
+def checkpoint_requests(parts: Any) -> list[InstallCheckpoint]:
     return [effect for effect in parts.effects() if isinstance(effect, InstallCheckpoint)]
 
 
@@ -36,11 +36,11 @@ def alarms(parts: Any) -> list[str]:
     return [effect.code for effect in parts.effects() if isinstance(effect, Finding)]
 
 
-def look(parts: Any) -> list[InstallCheckpoint]:
-    """Ten seconds later, what is collected."""
+def check_compaction(parts: Any) -> list[InstallCheckpoint]:
+    """Advance to the next compaction check and return the checkpoints that it requests."""
     parts.now += COMPACTION_CHECK_MS
     parts.compactor.maybe_compact(parts.now)
-    return rebases(parts)
+    return checkpoint_requests(parts)
 
 
 def all_have_it(parts: Any) -> None:
@@ -48,70 +48,70 @@ def all_have_it(parts: Any) -> None:
         parts.state.clocks.record_same_clock(member.actor)
 
 
-def show(parts: Any, name: str, clock: dict[bytes, int], floor: dict[bytes, int] | None = None) -> Any:
-    """The member shows this clock and floor; returns its connection."""
+def receive_digest(parts: Any, name: str, clock: dict[bytes, int], floor: dict[bytes, int] | None = None) -> Any:
+    """Receive a digest with this clock and stable clock from the member, and return its peer."""
     peer = parts.mesh.by_name[name]
     parts.pull.record_digest(peer, Digest(clock_hash(clock), b"", True, clock, floor or {}))
     return peer
 
 
-# -- collecting ---------------------------------------------------------------------------------------------------------------
+# -- compaction --------------------------------------------------------------------------------------------------------
 
 
-def test_nothing_is_collected_before_all_members_have_it(scribe: Any, parts: Make) -> None:
+def test_nothing_is_compacted_before_all_members_have_it(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
-    written(scribe, p, 4)
+    commit_edits(scribe, p, 4)
     p.state.clocks.record_same_clock(p.members["n2"].actor)
-    assert not look(p) and p.compactor.stability().blocked_by == ("n3",)
+    assert not check_compaction(p) and p.compactor.stability().blocked_by == ("n3",)
     p.state.clocks.record_same_clock(p.members["n3"].actor)
-    (effect,) = look(p)
+    (effect,) = check_compaction(p)
     assert effect.log is None and len(effect.gone) == 3 and decode_checkpoint(effect.base).floor == p.state.clocks.own
 
 
-def test_a_collection_takes_effect_when_it_is_durable(scribe: Any, parts: Make) -> None:
+def test_a_compaction_takes_effect_when_it_is_durable(scribe: Any, parts: Make) -> None:
     p = parts("n2")
-    edits = written(scribe, p, 4)
+    edits = commit_edits(scribe, p, 4)
     all_have_it(p)
     before = p.state.replica.registers.state_hash
-    assert look(p) and p.checkpoints.busy
+    assert check_compaction(p) and p.checkpoints.busy
     assert p.state.replica.raw(edits[0].dot) and not p.state.replica.stable_clock
-    assert not look(p), "one at a time"
+    assert not check_compaction(p), "one at a time"
     p.checkpoints.on_installed()
     assert not p.checkpoints.busy and p.state.replica.raw(edits[0].dot) is None and p.state.replica.raw(edits[3].dot)
     assert p.state.replica.registers.state_hash == before and p.state.replica.stable_clock == p.state.clocks.own
     assert (p.state.counters["collections"], p.state.counters["edits_collected"]) == (1, 3)
-    assert not look(p), "there is nothing more"
+    assert not check_compaction(p), "there is nothing more"
 
 
-def test_one_that_fails_leaves_everything_as_it_was_and_is_tried_again(scribe: Any, parts: Make) -> None:
+def test_a_failed_compaction_changes_nothing_and_is_retried(scribe: Any, parts: Make) -> None:
     p = parts("n2")
-    edits = written(scribe, p, 4)
+    edits = commit_edits(scribe, p, 4)
     all_have_it(p)
-    assert look(p)
+    assert check_compaction(p)
     p.checkpoints.on_failed()
     assert p.state.replica.raw(edits[0].dot) and not p.state.counters["collections"]
-    assert look(p)
+    assert check_compaction(p)
 
 
-def test_nothing_is_collected_beside_a_commit_or_a_transfer(scribe: Any, parts: Make) -> None:
+def test_nothing_is_compacted_during_a_commit_or_a_transfer(scribe: Any, parts: Make) -> None:
     p = parts("n2")
-    written(scribe, p, 4)
+    commit_edits(scribe, p, 4)
     all_have_it(p)
-    p.intake.in_flight = (scribe.edit("n2", {KEY: None}, dict(p.state.clocks.own)),)
-    assert not look(p)
-    p.intake.in_flight = ()
-    assert look(p)
+    p.holdback.in_flight = (scribe.edit("n2", {KEY: None}, dict(p.state.clocks.own)),)
+    assert not check_compaction(p)
+    p.holdback.in_flight = ()
+    assert check_compaction(p)
 
 
 # -- catching up by a snapshot --------------------------------------------------------------------------------------------------
 
 
-def beyond(scribe: Any, parts: Make, **options: Any) -> tuple[Any, Any]:
-    """n1, and a server (by itself: n1 as it is elsewhere) that has written and collected since; both know n2 and n3."""
+def client_and_server(scribe: Any, parts: Make, **options: Any) -> tuple[Any, Any]:
+    """Return a client and a server, both built as n1 with peers n2 and n3. The server has written and compacted further edits."""
     server = parts("n2", "n3")
-    written(scribe, server, 5)
+    commit_edits(scribe, server, 5)
     all_have_it(server)
-    look(server)
+    check_compaction(server)
     server.checkpoints.on_installed()
     client = parts("n2", "n3", **options)
     client.open("n2")
@@ -120,7 +120,7 @@ def beyond(scribe: Any, parts: Make, **options: Any) -> tuple[Any, Any]:
 
 
 def transfer(client: Any, server: Any, fetch: Fetch, *, carrier: str = "n2") -> None:
-    """Everything that is asked for is answered."""
+    """Answer all fetch requests of the client."""
     waiting = [fetch]
     asker = server.open("n3")
     while waiting:
@@ -131,43 +131,43 @@ def transfer(client: Any, server: Any, fetch: Fetch, *, carrier: str = "n2") -> 
             waiting += [e.message for e in client.state.effects[effects:] if isinstance(e, Send) and isinstance(e.message, Fetch)]
 
 
-def test_a_floor_within_reach_asks_for_nothing(scribe: Any, parts: Make) -> None:
+def test_a_covered_stable_clock_needs_no_snapshot(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
-    assert not p.snapshots.fetch_if_behind(show(p, "n2", p.clock, p.clock), p.now)
+    assert not p.snapshots.fetch_if_behind(receive_digest(p, "n2", p.clock, p.clock), p.now)
     assert not p.sent(Fetch) and not p.pull.suspended
 
 
-def test_a_floor_beyond_it_needs_a_witness(scribe: Any, parts: Make) -> None:
-    client, server = beyond(scribe, parts)
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+def test_a_stable_clock_ahead_of_this_node_needs_a_witness(scribe: Any, parts: Make) -> None:
+    client, server = client_and_server(scribe, parts)
+    peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     assert not client.snapshots.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
-    show(client, "n3", dict(server.state.clocks.own))
+    receive_digest(client, "n3", dict(server.state.clocks.own))
     assert client.snapshots.fetch_if_behind(peer, client.now)
     assert [names for names, _ in client.sent(Fetch)] == [("n2",)]
     assert client.pull.suspended and client.snapshots.source == "n2"
 
 
-def test_a_node_whose_guard_says_that_it_was_restored_needs_none(scribe: Any, parts: Make) -> None:
-    client, server = beyond(scribe, parts, restored=True)
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+def test_a_node_that_knows_it_was_restored_needs_no_witness(scribe: Any, parts: Make) -> None:
+    client, server = client_and_server(scribe, parts, restored=True)
+    peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     assert client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
-    assert rebases(client)
+    assert checkpoint_requests(client)
     client.checkpoints.on_installed()
     assert client.state.clocks.own == server.state.clocks.own
 
 
-def test_a_snapshot_takes_effect_when_it_is_durable_and_until_then_nobody_is_sent_edits(scribe: Any, parts: Make) -> None:
-    client, server = beyond(scribe, parts)
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
-    show(client, "n3", dict(server.state.clocks.own))
+def test_a_snapshot_takes_effect_when_it_is_durable_and_no_edits_are_sent_until_then(scribe: Any, parts: Make) -> None:
+    client, server = client_and_server(scribe, parts)
+    peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    receive_digest(client, "n3", dict(server.state.clocks.own))
     client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
-    (effect,) = rebases(client)
+    (effect,) = checkpoint_requests(client)
     assert effect.log is not None and client.checkpoints.busy and client.pull.suspended
     assert client.state.replica.registers.value(KEY) is None
     client.checkpoints.on_installed()
@@ -177,11 +177,11 @@ def test_a_snapshot_takes_effect_when_it_is_durable_and_until_then_nobody_is_sen
     assert not client.pull.suspended and client.state.counters["snapshots_taken"] == 1
 
 
-def test_what_only_the_client_had_written_comes_late_as_another_actor(scribe: Any, parts: Make) -> None:
-    client, server = beyond(scribe, parts, restored=True)
+def test_unreplicated_edits_are_rewritten_as_late_edits_of_a_new_actor(scribe: Any, parts: Make) -> None:
+    client, server = client_and_server(scribe, parts, restored=True)
     unseen = scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here")
     client.commit(unseen)
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
@@ -193,14 +193,14 @@ def test_what_only_the_client_had_written_comes_late_as_another_actor(scribe: An
     assert rebase.log and decode_edit(rebase.log[-1]).dot == late.dot
     client.checkpoints.on_installed()
     values = [s.value for s in client.state.replica.registers.siblings(KEY)]
-    assert sorted(map(str, values)) == ["{'alias': 'lun-4'}", "{'alias': 'unseen'}"], "it stands beside what the others did"
+    assert sorted(map(str, values)) == ["{'alias': 'lun-4'}", "{'alias': 'unseen'}"], "it conflicts with the other nodes' edits"
 
 
 def test_late_edits_of_a_failed_installation_are_discarded(scribe: Any, parts: Make) -> None:
     """They are not durable, so the next checkpoint must not push them."""
-    client, server = beyond(scribe, parts, restored=True)
+    client, server = client_and_server(scribe, parts, restored=True)
     client.commit(scribe.edit("n1", {KEY: {"alias": "unseen"}}, client.clock, life="here"))
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+    peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     transfer(client, server, fetch)
@@ -210,16 +210,16 @@ def test_late_edits_of_a_failed_installation_are_discarded(scribe: Any, parts: M
 
 
 @pytest.mark.parametrize("damage", ["garbage", "forged", "floor"])
-def test_a_snapshot_that_cannot_be_believed_changes_nothing(scribe: Any, parts: Make, damage: str) -> None:
-    client, server = beyond(scribe, parts)
-    show(client, "n3", dict(server.state.clocks.own))
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+def test_an_untrusted_snapshot_changes_nothing(scribe: Any, parts: Make, damage: str) -> None:
+    client, server = client_and_server(scribe, parts)
+    receive_digest(client, "n3", dict(server.state.clocks.own))
+    peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     client.snapshots.fetch_if_behind(peer, client.now)
     ((_, fetch),) = client.sent(Fetch)
     data = make_snapshot(server.state.replica)
-    if damage == "floor":  # more is left out than anybody confirms by then
-        show(client, "n3", client.clock)
-        show(client, "n2", client.clock)
+    if damage == "floor":  # the snapshot omits more than any witness has confirmed
+        receive_digest(client, "n3", client.clock)
+        receive_digest(client, "n2", client.clock)
     else:
         bad = b"no snapshot" if damage == "garbage" else data.replace(b"lun-4", b"lun-5")
         server.snapshots._server._make = lambda: bad
@@ -227,24 +227,24 @@ def test_a_snapshot_that_cannot_be_believed_changes_nothing(scribe: Any, parts: 
     assert "snapshot-refused" in alarms(client) and client.state.counters["snapshots_refused"] == 1
     assert not client.checkpoints.busy and client.state.clocks.own == client.clock
     assert client.snapshots.fetch_if_behind(
-        show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock)), client.now
+        receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock)), client.now
     ) is (damage != "floor")
     assert not client.sent(Fetch), "it is not asked again so soon"
 
 
-def test_a_peer_that_led_to_nothing_is_asked_again_later(scribe: Any, parts: Make) -> None:
-    client, server = beyond(scribe, parts)
-    show(client, "n3", dict(server.state.clocks.own))
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+def test_a_peer_whose_transfer_failed_is_asked_again_later(scribe: Any, parts: Make) -> None:
+    client, server = client_and_server(scribe, parts)
+    receive_digest(client, "n3", dict(server.state.clocks.own))
+    peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     peer.distrusted_until = client.now + SNAPSHOT_BACKOFF_MS
     assert client.snapshots.fetch_if_behind(peer, client.now) and not client.sent(Fetch)
     assert client.snapshots.fetch_if_behind(peer, client.now + SNAPSHOT_BACKOFF_MS) and client.sent(Fetch)
 
 
-def test_who_does_not_answer_is_given_up(scribe: Any, parts: Make) -> None:
-    client, server = beyond(scribe, parts)
-    show(client, "n3", dict(server.state.clocks.own))
-    peer = show(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
+def test_a_transfer_from_a_silent_peer_is_abandoned(scribe: Any, parts: Make) -> None:
+    client, server = client_and_server(scribe, parts)
+    receive_digest(client, "n3", dict(server.state.clocks.own))
+    peer = receive_digest(client, "n2", dict(server.state.clocks.own), dict(server.state.replica.stable_clock))
     client.snapshots.fetch_if_behind(peer, client.now)
     asked = 0
     while client.snapshots.source and asked < 100:
@@ -255,7 +255,7 @@ def test_who_does_not_answer_is_given_up(scribe: Any, parts: Make) -> None:
     assert peer.distrusted_until > client.now
 
 
-def test_a_node_serves_no_snapshot_while_it_takes_one_and_none_to_who_is_no_member(scribe: Any, parts: Make) -> None:
+def test_no_snapshot_is_served_during_an_installation_or_to_a_non_member(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
     p.pull.suspended = True
@@ -277,10 +277,10 @@ def test_a_peer_in_the_same_state_agrees(parts: Make) -> None:
     assert not p.divergence.diverged and not p.effects()
 
 
-def test_a_state_that_was_wrong_in_memory_is_worked_out_anew(scribe: Any, parts: Make) -> None:
+def test_a_state_corrupted_in_memory_is_rebuilt(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    written(scribe, p, 2)
+    commit_edits(scribe, p, 2)
     right = p.state.replica.registers.state_hash
     p.state.replica.registers._hash ^= 1
     p.divergence.compare(peer, right, p.now)
@@ -290,7 +290,7 @@ def test_a_state_that_was_wrong_in_memory_is_worked_out_anew(scribe: Any, parts:
     assert not p.divergence.diverged
 
 
-def test_another_state_is_told_once_and_looked_into_now_and_then(parts: Make) -> None:
+def test_a_divergence_is_reported_once_and_investigated_periodically(parts: Make) -> None:
     p = parts("n2", "n3")
     peer, other = p.open("n2"), p.open("n3")
     p.divergence.compare(peer, b"o" * 32, p.now)
@@ -304,17 +304,17 @@ def test_another_state_is_told_once_and_looked_into_now_and_then(parts: Make) ->
     assert p.divergence.diverged == {"n2", "n3"} and [names for names, _ in p.sent(Ranges)] == [("n3",)]
 
 
-def checks_of(p: Any, monkeypatch: pytest.MonkeyPatch) -> list[int]:
-    """The seconds from now at which all signatures are checked."""
+def record_signature_checks(p: Any, monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """Return a list that collects the times of full signature checks, in seconds from now."""
     seconds: list[int] = []
     start = p.now
     monkeypatch.setattr(p.divergence, "_find_damage", lambda: seconds.append((p.now - start) // 1000))
     return seconds
 
 
-def test_a_peer_that_differs_by_turns_causes_ever_fewer_checks_and_delays_nobodys(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_flapping_divergence_backs_off_without_delaying_checks_for_other_peers(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     p = parts("n2", "n3")
-    peer, other, checks = p.open("n2"), p.open("n3"), checks_of(p, monkeypatch)
+    peer, other, checks = p.open("n2"), p.open("n3"), record_signature_checks(p, monkeypatch)
     for _ in range(250):
         p.divergence.compare(peer, b"o" * 32, p.now)
         p.divergence.compare(peer, p.state.replica.registers.state_hash, p.now)
@@ -323,9 +323,9 @@ def test_a_peer_that_differs_by_turns_causes_ever_fewer_checks_and_delays_nobody
     assert checks == [0, 30, 90, 210, 450, 930, 1890, 3810, 7410, 7500]
 
 
-def test_a_check_that_was_too_soon_is_made_later_and_once(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_rate_limited_check_runs_later_and_once(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     p = parts("n2", "n3")
-    peers, checks = (p.open("n2"), p.open("n3")), checks_of(p, monkeypatch)
+    peers, checks = (p.open("n2"), p.open("n3")), record_signature_checks(p, monkeypatch)
     for _ in range(5):
         for peer in peers:
             p.divergence.compare(peer, b"o" * 32, p.now)
@@ -334,43 +334,43 @@ def test_a_check_that_was_too_soon_is_made_later_and_once(parts: Make, monkeypat
 
 
 def damaged(scribe: Any, parts: Make) -> tuple[Any, Any]:
-    """Two nodes with one clock, the second of which has lost a value and has another in its place."""
+    """Return two nodes with the same clock. The second has a corrupted value."""
     sound, other = parts("n2", "n3"), parts("n2", "n3")
-    (signed,) = written(scribe, sound, 1)
+    (signed,) = commit_edits(scribe, sound, 1)
     other.commit(signed)
-    fold = other.state.replica.registers
-    fold._siblings[KEY] = (fold._siblings[KEY][0]._replace(value={"alias": "damaged"}),)
+    registers = other.state.replica.registers
+    registers._siblings[KEY] = (registers._siblings[KEY][0]._replace(value={"alias": "damaged"}),)
     return sound, other
 
 
-def compared(sound: Any, other: Any) -> list[str]:
-    """The first asks the second, which it takes for n2, until it knows; its alarms."""
+def compare_states(sound: Any, other: Any) -> list[str]:
+    """Compare the first node with the second, which acts as n2, and return the codes of the first node's findings."""
     there, here = sound.open("n2"), other.open("n3")
-    told: list[str] = []
+    codes: list[str] = []
     sound.divergence.compare(there, b"o" * 32, sound.now)
     while True:
         effects = sound.effects()
-        told += [effect.code for effect in effects if isinstance(effect, Finding)]
+        codes += [effect.code for effect in effects if isinstance(effect, Finding)]
         questions = [effect.message for effect in effects if isinstance(effect, Send) and isinstance(effect.message, Ranges)]
         if not questions:
-            return told
+            return codes
         for question in questions:
             other.divergence.on_ranges(here, question, other.now)
         for _, reply in other.sent(Ranges):
             sound.divergence.on_ranges(there, reply, sound.now)
 
 
-def test_what_is_frozen_is_so_until_nobody_differs(scribe: Any, parts: Make) -> None:
+def test_a_key_stays_frozen_until_no_peer_differs(scribe: Any, parts: Make) -> None:
     p, other = damaged(scribe, parts)
-    assert compared(p, other) == ["diverged", "frozen"]
+    assert compare_states(p, other) == ["diverged", "frozen"]
     assert p.divergence.in_doubt
     assert p.divergence.frozen == {KEY} and p.state.replica.registers.value(KEY) == {"alias": "lun-0"}, "nothing is taken over"
     p.divergence.compare(p.mesh.by_name["n2"], p.state.replica.registers.state_hash, p.now)
     assert not p.divergence.frozen and not p.divergence.diverged
 
 
-def test_who_agrees_with_another_is_not_the_one_to_stand_still(scribe: Any, parts: Make) -> None:
+def test_a_node_that_agrees_with_another_peer_does_not_freeze(scribe: Any, parts: Make) -> None:
     p, other = damaged(scribe, parts)
     p.divergence.compare(p.open("n3"), p.state.replica.registers.state_hash, p.now)
-    assert compared(p, other) == ["diverged"]
+    assert compare_states(p, other) == ["diverged"]
     assert not p.divergence.frozen and p.divergence.diverged == {"n2"} and not p.divergence.in_doubt

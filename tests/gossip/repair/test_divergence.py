@@ -1,4 +1,4 @@
-"""Two states that should be one: whatever differs is put right on both sides, or frozen on both, in few and small messages."""
+"""Divergence repair: each differing key is repaired on both sides or frozen on both, with few and small messages."""
 
 import math
 from collections import Counter
@@ -24,10 +24,10 @@ from store.replica.edits import LATE, RESOLVE, SignedEdit
 from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 from store.replica.replica import Replica
 
-WHOLE = settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
+SLOW_SETTINGS = settings(suppress_health_check=[HealthCheck.too_slow, HealthCheck.function_scoped_fixture])
 
 
-def wired(ranges: Ranges) -> Ranges:
+def round_trip(ranges: Ranges) -> Ranges:
     header, body = codec.encode_message(ranges)
     assert len(body) <= limit("repair_message_bytes") + limit("edit_bytes")
     message = codec.decode_message(header, body)
@@ -37,7 +37,7 @@ def wired(ranges: Ranges) -> Ranges:
 
 @dataclass
 class Side:
-    """One node's end of a comparison: it takes back what it is told to, at once."""
+    """One side of a comparison, which restores the requested deletions immediately."""
 
     replica: Replica
     counters: Counter[str] = field(default_factory=Counter)
@@ -47,7 +47,7 @@ class Side:
     def __post_init__(self) -> None:
         self.repair = DivergenceRepair(lambda: self.replica, self.counters)
 
-    def take(self, peer: str, ranges: Ranges) -> tuple[Ranges, ...]:
+    def receive(self, peer: str, ranges: Ranges) -> tuple[Ranges, ...]:
         step = self.repair.on_message(peer, ranges)
         assert step.frozen is not None or not step.readmit
         if step.frozen is not None:
@@ -60,7 +60,7 @@ class Side:
 
 
 def compare(a: Side, b: Side) -> int:
-    """Both sides begin; returns how many messages that took."""
+    """Start a comparison on both sides and return the number of messages."""
     count = 0
     a.frozen = b.frozen = None
     pending: list[tuple[Side, str, Ranges]] = [(b, "a", a.repair.start("b")), (a, "b", b.repair.start("a"))]
@@ -69,14 +69,14 @@ def compare(a: Side, b: Side) -> int:
         count += 1
         assert count < 50_000
         other = a if side is b else b
-        pending += [(other, "b" if side is b else "a", wired(m)) for m in side.take(peer, wired(message))]
+        pending += [(other, "b" if side is b else "a", round_trip(m)) for m in side.receive(peer, round_trip(message))]
     assert a.frozen is not None
     assert b.frozen is not None
     return count
 
 
 def settle(a: Side, b: Side) -> int:
-    """As two agents do: again as long as that changes something; returns the messages of the longest round."""
+    """Repeat the comparison until nothing changes, as two agents do. Return the message count of the longest round."""
     worst = 0
     for _ in range(4):
         before = a.readmitted + b.readmitted
@@ -87,7 +87,7 @@ def settle(a: Side, b: Side) -> int:
 
 
 def siblings(replica: Replica, key: str) -> dict[Dot, Any]:
-    """The live siblings: a deletion that stands alone is none."""
+    """Return the live siblings, ignoring a lone tombstone."""
     found = replica.registers.siblings(key)
     return {} if len(found) == 1 and found[0].value is None else {s.dot: s.value for s in found}
 
@@ -96,20 +96,20 @@ def siblings(replica: Replica, key: str) -> dict[Dot, Any]:
 
 SAME = ("plain", "conflict", "deleted")
 HONEST = ("collected", "double", "crossed", "late", "resolved")
-"""What collecting a deletion too early leads to."""
+"""Differences that result from compacting a deletion too early."""
 DAMAGE = ("lost", "emptied", "stale", "other value", "collected and lost", "collected and other value")
-"""What a damage of one side explains, and nothing else."""
+"""Differences that only damage on one side can explain."""
 FATES = (*SAME, *HONEST, *DAMAGE)
 
 
 class Pair:
-    """Two replicas with the same edits, made to differ key by key: `fates` says how, and on which side (`a` or `b`).
+    """Two replicas with the same edits that differ key by key. `fates` gives the kind of difference and its side (`a` or `b`).
 
-    `n1` writes everything first. Then `n1` deletes what side `a` is to collect, and `n2` what side `b` is to collect; each side hears of
-    the other's deletions only after it collected. What `n3` and `n4` write afterwards has mostly not seen the deletions.
+    `n1` writes all keys first. Then `n1` deletes the keys that side `a` compacts, and `n2` those that side `b` compacts. Each side
+    receives the other's deletions only after compacting. Most later edits by `n3` and `n4` are concurrent with the deletions.
     """
 
-    def __init__(self, scribe: Any, fates: Mapping[str, tuple[str, str]], *, at_once: bool = False) -> None:
+    def __init__(self, scribe: Any, fates: Mapping[str, tuple[str, str]], *, batched: bool = False) -> None:
         self.scribe, self.fates = scribe, fates
         self.written: Counter[str] = Counter()
         keys = sorted(fates)
@@ -124,15 +124,15 @@ class Pair:
         def with_fate(*wanted: str) -> list[str]:
             return [key for key in keys if fates[key][0] in wanted]
 
-        def to_collect(side: str) -> list[str]:
+        def to_compact(side: str) -> list[str]:
             return [k for k in with_fate(*HONEST, *DAMAGE[-2:]) if fates[k][0] == "crossed" or fates[k][1] == side]
 
-        step = limit("edit_keys") if at_once else 1
-        self.deletions = {"a": self.write("n1", to_collect("a"), None, step), "b": self.write("n2", to_collect("b"), None, step)}
+        step = limit("edit_keys") if batched else 1
+        self.deletions = {"a": self.write("n1", to_compact("a"), None, step), "b": self.write("n2", to_compact("b"), None, step)}
         rest = self.write("n3", with_fate("collected", "conflict", "crossed", "stale", "other value", "lost", *DAMAGE[-2:]), {"v": "3"})
         rest += self.write("n4", with_fate("conflict", "lost", "collected and lost"), {"v": "4"})
         rest += self.write("n4", with_fate("deleted", "double"), None)
-        # What lists all that it replaces, and was not shown the deletion that it has seen.
+        # Edits that list the siblings they replace, and omit the deletion that they have seen.
         clock = scribe.replica(*setup, *self.deletions["a"], *self.deletions["b"], *rest).registers.clock
         for key in with_fate("late", "resolved"):
             kind = LATE if fates[key][0] == "late" else RESOLVE
@@ -149,7 +149,7 @@ class Pair:
         return [*self.deletions["a"], *self.deletions["b"], *(s for s in self.rest if None in s.edit.changes.values())]
 
     def write(self, author: str, keys: Sequence[str], value: dict[str, str] | None, step: int = 1) -> list[SignedEdit]:
-        """Edits of one author that have seen the setup and each other, `step` keys in each."""
+        """Return consecutive edits of one author on top of the setup, with `step` keys in each."""
         made: list[SignedEdit] = []
         actor = self.scribe.actor(author)
         for n in range(0, len(keys), step):
@@ -162,14 +162,14 @@ class Pair:
     def made(self, own: str, other: str) -> Replica:
         replica: Replica = self.scribe.replica(*self.setup)
         replica.commit(*self.deletions[own])
-        collection = replica.plan_compaction(replica.registers.clock)
-        if collection is not None:
-            replica.apply_compaction(collection)
-        replica.commit(*self.deletions[other], *(self.told(signed, own) for signed in self.rest))
+        compaction = replica.plan_compaction(replica.registers.clock)
+        if compaction is not None:
+            replica.apply_compaction(compaction)
+        replica.commit(*self.deletions[other], *(self.edit_for_side(signed, own) for signed in self.rest))
         return replica
 
-    def told(self, signed: SignedEdit, side: str) -> SignedEdit:
-        """The edit as this side has it: of an author that signed two edits with one dot, another one."""
+    def edit_for_side(self, signed: SignedEdit, side: str) -> SignedEdit:
+        """Return this side's version of the edit, which differs if the author signed two edits with one dot."""
         changes = {
             key: {"v": "x"} if self.fates[key] in ((f, side) for f in DAMAGE if "other value" in f) else v
             for key, v in signed.edit.changes.items()
@@ -180,7 +180,7 @@ class Pair:
         return other
 
     def damaged(self, side: str, replica: Replica) -> Replica:
-        """The replica with the damages of this side in its base."""
+        """Return the replica with this side's damage in its checkpoint."""
         fates = {key: fate for key, (fate, at) in self.fates.items() if at == side}
         found: dict[str, tuple[Dot, ...]] = {}
         for key in replica.registers:
@@ -196,7 +196,7 @@ class Pair:
         return Replica(replica.cluster_id, replica.verify, list(replica.edits()), base)
 
     def check(self, before: Mapping[str, tuple[dict[Dot, Any], dict[Dot, Any]]]) -> None:
-        """What was honest is one again; what is damaged is frozen on both sides, and nothing else is, and it is as it was."""
+        """Check that honest differences are repaired, and that exactly the damaged keys are frozen and unchanged on both sides."""
         harmed = {key for key, (fate, _) in self.fates.items() if fate in DAMAGE}
         assert self.a.frozen == self.b.frozen == harmed
         for key in self.fates:
@@ -212,8 +212,8 @@ class Pair:
         return messages
 
 
-def most_messages(keys: int, differing: int) -> int:
-    """Two for each question: each level of the tree once if nothing else came up, and a few for each 16 keys that differ."""
+def max_messages(keys: int, differing: int) -> int:
+    """Return the message bound: a question and an answer for each tree level, and a few for every 16 differing keys."""
     return 2 * 2 * (2 + math.ceil(math.log(max(keys, 2), REPAIR_FAN)) + 4 * math.ceil(differing / REPAIR_FAN))
 
 
@@ -222,20 +222,20 @@ FATE = st.tuples(st.sampled_from(FATES), st.sampled_from("ab"))
 
 @pytest.mark.parametrize("side", "ab")
 @pytest.mark.parametrize("fate", FATES)
-@pytest.mark.parametrize("at_once", [True, False])
-def test_each_way_to_differ(scribe: Any, fate: str, side: str, at_once: bool) -> None:
-    pair = Pair(scribe, {"k": (fate, side), "other": ("plain", "a"), "third": ("conflict", "a")}, at_once=at_once)
+@pytest.mark.parametrize("batched", [True, False])
+def test_each_way_to_differ(scribe: Any, fate: str, side: str, batched: bool) -> None:
+    pair = Pair(scribe, {"k": (fate, side), "other": ("plain", "a"), "third": ("conflict", "a")}, batched=batched)
     differ = siblings(pair.a.replica, "k") != siblings(pair.b.replica, "k")
     assert differ == (fate not in SAME)
     assert pair.run() <= 2 * 2 * 4
 
 
-@WHOLE
+@SLOW_SETTINGS
 @given(st.dictionaries(st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=6), FATE, max_size=60), st.booleans())
-def test_any_mixture_of_keys(scribe: Any, fates: dict[str, tuple[str, str]], at_once: bool) -> None:
+def test_any_mixture_of_keys(scribe: Any, fates: dict[str, tuple[str, str]], batched: bool) -> None:
     assume(not any(key.startswith(("member/", "cluster/")) for key in fates))
-    pair = Pair(scribe, fates, at_once=at_once)
-    assert pair.run() <= most_messages(len(fates), len(fates))
+    pair = Pair(scribe, fates, batched=batched)
+    assert pair.run() <= max_messages(len(fates), len(fates))
 
 
 @pytest.mark.slow
@@ -252,7 +252,7 @@ def test_one_key_of_ten_thousand(scribe: Any, place: int, fate: str) -> None:
 def test_keys_that_all_differ(scribe: Any, count: int) -> None:
     every = (*HONEST[:3], *DAMAGE)
     fates = {f"wwid/{n:08}": (every[n % len(every)], "ab"[n // 64 % 2]) for n in range(count)}
-    pair = Pair(scribe, fates, at_once=True)
+    pair = Pair(scribe, fates, batched=True)
     assert pair.run() <= 2 * 2 * count // 50
 
 
@@ -261,66 +261,66 @@ def test_a_side_that_has_lost_everything(scribe: Any) -> None:
     assert Pair(scribe, fates).run() <= 2 * 2 * 40
 
 
-# -- one side that does not play by the rules ----------------------------------------------------------------------------
+# -- a misbehaving peer ------------------------------------------------------------------------------------------------
 
 
-def small(scribe: Any) -> Pair:
+def small_pair(scribe: Any) -> Pair:
     names = [f"k{n:03}" for n in range(60)]
     return Pair(scribe, {key: (FATES[n % len(FATES)], "ab"[n // len(FATES) % 2]) for n, key in enumerate(names)})
 
 
-def answered(side: Side, question: Ranges) -> Ranges:
-    (answer,) = side.repair.on_message("x", wired(question)).send
-    return wired(answer)
+def answer_of(side: Side, question: Ranges) -> Ranges:
+    (answer,) = side.repair.on_message("x", round_trip(question)).send
+    return round_trip(answer)
 
 
-def test_a_lost_answer_ends_nothing_else(scribe: Any) -> None:
-    pair = small(scribe)
-    answered(pair.b, pair.a.repair.start("b"))
+def test_a_lost_answer_affects_nothing_else(scribe: Any) -> None:
+    pair = small_pair(scribe)
+    answer_of(pair.b, pair.a.repair.start("b"))
     pair.run()
 
 
 def test_answers_that_were_not_asked_for_do_nothing(scribe: Any) -> None:
-    pair = small(scribe)
+    pair = small_pair(scribe)
     first = pair.a.repair.start("b")
-    answer = answered(pair.b, first)
+    answer = answer_of(pair.b, first)
     nobody = pair.a.repair.on_message("c", answer)
     assert nobody == RepairStep()
     (second,) = pair.a.repair.on_message("b", answer).send
     assert pair.a.repair.on_message("b", answer) == RepairStep()  # doubled on its way
-    third = pair.a.repair.on_message("b", answered(pair.b, second))
+    third = pair.a.repair.on_message("b", answer_of(pair.b, second))
     assert third.send or third.frozen is not None
 
 
-def test_a_state_that_moves_on_ends_the_comparison(scribe: Any) -> None:
-    pair = small(scribe)
-    answer = answered(pair.b, pair.a.repair.start("b"))
+def test_a_state_change_ends_the_comparison(scribe: Any) -> None:
+    pair = small_pair(scribe)
+    answer = answer_of(pair.b, pair.a.repair.start("b"))
     clock = pair.a.replica.registers.clock
     pair.a.replica.commit(scribe.edit("n1", {"new": {"v": "1"}}, clock))
     assert pair.a.repair.on_message("b", answer) == RepairStep()
     assert pair.a.counters == {"repairs_failed": 1}
     other = pair.a.repair.start("b")
-    refused = answered(pair.b, other)
+    refused = answer_of(pair.b, other)
     assert refused.parts == ()
     assert pair.a.repair.on_message("b", refused) == RepairStep()
 
 
 def test_nothing_is_compared_with_edits_of_unknown_kinds(scribe: Any) -> None:
-    pair = small(scribe)
+    pair = small_pair(scribe)
     for side in (pair.a, pair.b):
         side.replica.commit(scribe.edit("n1", {LEVEL_KEY: level_value(MAX_LEVEL + 1)}, side.replica.registers.clock))
         side.replica.commit(scribe.edit("n1", {"new": {"v": "1"}}, side.replica.registers.clock, kind="of a later version"))
-    answer = answered(pair.b, pair.a.repair.start("b"))
+    answer = answer_of(pair.b, pair.a.repair.start("b"))
     assert answer.parts == ()
     assert pair.a.repair.on_message("b", answer) == RepairStep()
     assert pair.a.counters == {"repairs_failed": 1}
 
 
-def test_few_comparisons_at_a_time(scribe: Any) -> None:
-    pair = small(scribe)
+def test_concurrent_comparisons_are_bounded(scribe: Any) -> None:
+    pair = small_pair(scribe)
     first = {f"p{n}": pair.a.repair.start(f"p{n}") for n in range(limit("repairs") + 2)}
     assert pair.a.counters == {"repairs_dropped": 2}
-    alive = [peer for peer, question in first.items() if pair.a.repair.on_message(peer, answered(pair.b, question)).send]
+    alive = [peer for peer, question in first.items() if pair.a.repair.on_message(peer, answer_of(pair.b, question)).send]
     assert alive == [f"p{n}" for n in range(2, limit("repairs") + 2)]
 
 
@@ -332,11 +332,11 @@ def test_the_longest_keys_and_the_widest_question_fit(scribe: Any) -> None:
     side = Side(replica)
     bounds = ["", *keys[2::4], ""]
     ask = tuple(KeyRange(low, high, 0, bytes(32)) for low, high in pairwise(bounds))[: limit("repair_ranges")]
-    question = wired(Ranges(1, clock_hash(replica.registers.clock), ask=ask))
-    answer = answered(side, question)
+    question = round_trip(Ranges(1, clock_hash(replica.registers.clock), ask=ask))
+    answer = answer_of(side, question)
     assert 0 < len(answer.parts) < len(ask)  # the rest is asked for again
     absent = tuple(KeyDot(key, scribe.actor("n1"), 2**53) for key in keys[: limit("repair_ranges")])
-    wired(Ranges(1, clock_hash(replica.registers.clock), ask=(), absent=absent))
+    round_trip(Ranges(1, clock_hash(replica.registers.clock), ask=(), absent=absent))
 
 
 def test_edits_of_any_size_fit_an_answer(scribe: Any) -> None:
@@ -348,19 +348,19 @@ def test_edits_of_any_size_fit_an_answer(scribe: Any) -> None:
     want = [(scribe.actor("n1"), n) for n in range(1, len(sizes) + 2)]
     got = 0
     while want:
-        answer = answered(side, Ranges(1, clock_hash(replica.registers.clock), want=tuple(want)))
+        answer = answer_of(side, Ranges(1, clock_hash(replica.registers.clock), want=tuple(want)))
         assert answer.edits
         got += len(answer.edits)
         want = want[len(answer.edits) :]
     assert got == len(sizes) + 1
 
 
-def told(question: Ranges, *parts: RangePart, edits: Sequence[bytes] = ()) -> Ranges:
-    return wired(Ranges(question.number, question.clock, True, parts=parts, edits=tuple(edits)))
+def reply_to(question: Ranges, *parts: RangePart, edits: Sequence[bytes] = ()) -> Ranges:
+    return round_trip(Ranges(question.number, question.clock, True, parts=parts, edits=tuple(edits)))
 
 
 @pytest.mark.parametrize("what", ["forged", "void", "another key's", "no deletion", "no edit", "another edit"])
-def test_a_deletion_that_never_was_is_not_taken_back(scribe: Any, what: str) -> None:
+def test_an_invented_deletion_is_not_restored(scribe: Any, what: str) -> None:
     one, two = scribe.actor("n1"), scribe.actor("n2")
     log = [scribe.founding("n1"), scribe.registration("n1", scribe.member("n2", Role.EDITOR), {one: 1})]
     log.append(scribe.registration("n1", scribe.member("n3"), {one: 2}))
@@ -382,9 +382,9 @@ def test_a_deletion_that_never_was_is_not_taken_back(scribe: Any, what: str) -> 
     answerer = KeyIndex(asker.replica)
     index = answerer.reply_for(0, KeyRange("", "", 0, bytes(32)))
     keys = tuple(ListedKey(k.key, bytes(32), (*k.siblings, ListedSibling(*dot, DELETION_HASH))) if k.key == "k" else k for k in index.keys)
-    step = asker.repair.on_message("b", told(asker.repair.start("b"), RangePart(0, False, keys=keys)))
+    step = asker.repair.on_message("b", reply_to(asker.repair.start("b"), RangePart(0, False, keys=keys)))
     assert step.send[0].want == (dot,)
-    step = asker.repair.on_message("b", told(step.send[0], edits=[raw]))
+    step = asker.repair.on_message("b", reply_to(step.send[0], edits=[raw]))
     if what in ("no edit", "another edit"):
         assert step == RepairStep()
         assert asker.counters == {"repairs_failed": 1}
@@ -415,9 +415,9 @@ MALFORMED = {
 
 
 @pytest.mark.parametrize("what", MALFORMED)
-def test_an_answer_that_cannot_be_ends_the_comparison(scribe: Any, what: str) -> None:
-    asker = small(scribe).a
-    assert asker.repair.on_message("b", told(asker.repair.start("b"), *MALFORMED[what])) == RepairStep()
+def test_a_malformed_answer_ends_the_comparison(scribe: Any, what: str) -> None:
+    asker = small_pair(scribe).a
+    assert asker.repair.on_message("b", reply_to(asker.repair.start("b"), *MALFORMED[what])) == RepairStep()
     assert asker.counters == {"repairs_failed": 1}
 
 
@@ -430,17 +430,17 @@ def test_an_answer_that_cannot_be_ends_the_comparison(scribe: Any, what: str) ->
         RangePart(15, False, even(["", *"0123456789ABCDE", "b"], [2] * 16)),
     ],
 )
-def test_an_answer_must_fit_into_what_was_said_before(scribe: Any, part: RangePart) -> None:
-    asker = small(scribe).a
-    (question,) = asker.repair.on_message("b", told(asker.repair.start("b"), RangePart(0, False, GOOD))).send
+def test_an_answer_must_be_consistent_with_earlier_answers(scribe: Any, part: RangePart) -> None:
+    asker = small_pair(scribe).a
+    (question,) = asker.repair.on_message("b", reply_to(asker.repair.start("b"), RangePart(0, False, GOOD))).send
     assert question.ask[15].low == ""
     assert question.ask[15].high == "b"
-    assert asker.repair.on_message("b", told(question, part)) == RepairStep()
+    assert asker.repair.on_message("b", reply_to(question, part)) == RepairStep()
     assert asker.counters == {"repairs_failed": 1}
 
 
 class Liar:
-    """Claims to have keys without end, and that all of them are other ones; keeps to the form."""
+    """A peer that claims a huge number of differing keys, in well-formed answers."""
 
     def __init__(self, count: int) -> None:
         self.keys = [f"{n:08x}" for n in range(count)]
@@ -461,11 +461,11 @@ class Liar:
 
 
 def test_a_liar_with_many_keys_wastes_its_own_time(scribe: Any) -> None:
-    pair = small(scribe)
+    pair = small_pair(scribe)
     liar = Liar(3_000)
     step, count = RepairStep((pair.a.repair.start("b"),)), 0
     while step.send:
-        step = pair.a.repair.on_message("b", wired(liar.answer(wired(step.send[0]))))
+        step = pair.a.repair.on_message("b", round_trip(liar.answer(round_trip(step.send[0]))))
         count += 1
     assert count <= 100
     assert step.readmit == {}
@@ -473,8 +473,8 @@ def test_a_liar_with_many_keys_wastes_its_own_time(scribe: Any) -> None:
     assert len(step.frozen) <= 3_000 + len(pair.a.replica.registers.clock) + 100
 
 
-def test_a_liar_with_too_many_keys_is_left_at_once(scribe: Any) -> None:
-    pair = small(scribe)
+def test_a_liar_with_too_many_keys_is_dropped_immediately(scribe: Any) -> None:
+    pair = small_pair(scribe)
     question = pair.a.repair.start("b")
     total = limit("repair_keys") + 16
     lows = ["", *"abcdefghijklmno", ""]
@@ -484,13 +484,13 @@ def test_a_liar_with_too_many_keys_is_left_at_once(scribe: Any) -> None:
 
 
 @pytest.fixture(scope="module")
-def known(scribe: Any) -> Pair:
-    """Made once: the tests below change neither side."""
-    return small(scribe)
+def shared_pair(scribe: Any) -> Pair:
+    """Return a pair that is built once. The tests that use it change neither side."""
+    return small_pair(scribe)
 
 
-def spoil(data: st.DataObject, answer: Ranges, pair: Pair) -> Ranges:
-    """An answer with something changed in it."""
+def corrupt(data: st.DataObject, answer: Ranges, pair: Pair) -> Ranges:
+    """Return the answer with one field changed."""
 
     def some(values: Sequence[Any]) -> tuple[Any, ...]:
         return tuple(data.draw(st.lists(st.sampled_from(values), max_size=6))) if values else ()
@@ -512,23 +512,23 @@ def spoil(data: st.DataObject, answer: Ranges, pair: Pair) -> Ranges:
     return msgspec.structs.replace(answer, **{what: change[what]()})
 
 
-@WHOLE
+@SLOW_SETTINGS
 @given(data=st.data())
-def test_no_answer_makes_the_asker_fail_or_believe(known: Pair, data: st.DataObject) -> None:
-    """Whatever comes instead of the right answers, what is taken back are real deletions, and it comes to an end."""
-    asker, answerer = Side(known.a.replica), Side(known.b.replica)
+def test_no_answer_crashes_or_deceives_the_asker(shared_pair: Pair, data: st.DataObject) -> None:
+    """For any answers, only real deletions are restored and the comparison terminates."""
+    asker, answerer = Side(shared_pair.a.replica), Side(shared_pair.b.replica)
     question = asker.repair.start("b")
     for _ in range(60):
-        answer = answered(answerer, question)
+        answer = answer_of(answerer, question)
         if data.draw(st.booleans()):
-            answer = spoil(data, answer, known)
+            answer = corrupt(data, answer, shared_pair)
         step = asker.repair.on_message("b", answer)
         if not step.send:
             break
         (question,) = step.send
     else:
         raise AssertionError("no end")
-    real = {signed.raw for signed in known.replayable}
+    real = {signed.raw for signed in shared_pair.replayable}
     assert all(signed.raw in real and signed.edit.changes[key] is None for key, signed in step.readmit.items())
     asker.replica.with_restored_deletions(step.readmit)
 
@@ -543,10 +543,10 @@ PART = st.builds(RangePart, st.integers(0, 3), st.booleans(), SPLIT, st.lists(LI
 
 
 @pytest.mark.slow
-@WHOLE
+@SLOW_SETTINGS
 @given(data=st.data(), answer=st.booleans())
-def test_no_message_makes_anybody_fail(known: Pair, data: st.DataObject, answer: bool) -> None:
-    side = Side(known.a.replica)
+def test_no_message_raises_an_exception(shared_pair: Pair, data: st.DataObject, answer: bool) -> None:
+    side = Side(shared_pair.a.replica)
     question = side.repair.start("b")
     message = Ranges(
         question.number,
@@ -558,14 +558,14 @@ def test_no_message_makes_anybody_fail(known: Pair, data: st.DataObject, answer:
         want=tuple(data.draw(st.lists(st.tuples(ACTOR, COUNT), max_size=3))),
         edits=tuple(data.draw(st.lists(st.binary(max_size=20), max_size=3))),
     )
-    step = side.repair.on_message("b", wired(message))
+    step = side.repair.on_message("b", round_trip(message))
     assert step.readmit == {}
     for reply in step.send:
-        assert wired(reply).answer is not answer
+        assert round_trip(reply).answer is not answer
 
 
-def test_a_deletion_that_was_replaced_is_not_taken_back(scribe: Any) -> None:
-    """A peer that still shows it has a damaged state, or lies."""
+def test_a_deletion_that_was_replaced_is_not_restored(scribe: Any) -> None:
+    """A peer that still reports the deletion is damaged or lying."""
     pair = Pair(scribe, {"k": ("collected", "a")})
     clock = pair.a.replica.registers.clock
     newer = scribe.edit("n4", {"k": {"v": "6"}}, clock)
@@ -582,8 +582,8 @@ def test_a_deletion_that_was_replaced_is_not_taken_back(scribe: Any) -> None:
     assert pair.a.readmitted == pair.b.readmitted == 0
 
 
-def test_a_deletion_above_the_floor_was_not_collected(scribe: Any) -> None:
-    """So a side that does not show it is damaged."""
+def test_a_deletion_above_the_stable_clock_cannot_have_been_compacted(scribe: Any) -> None:
+    """A side that does not report the deletion is therefore damaged."""
     pair = Pair(scribe, {"k": ("conflict", "a"), "other": ("collected", "b")})
     deletion = scribe.edit("n2", {"k": None}, pair.past | {scribe.actor("n2"): 1})
     for side in (pair.a, pair.b):
@@ -612,7 +612,7 @@ def test_more_siblings_than_are_listed_are_frozen_if_they_differ(scribe: Any) ->
 
 
 @pytest.mark.slow
-def test_a_comparison_that_gathers_too_much_goes_on_in_the_next(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_comparison_continues_in_the_next_round(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(LIMITS, "repair_bytes", Limit(4_000, "bytes", "", ""))
     pair = Pair(scribe, {f"k{n:04}": ("collected", "a") for n in range(1_500)})
     rounds = 0

@@ -1,4 +1,4 @@
-"""The index of live keys: any range by count and hash, and its split or list."""
+"""The index of live keys: the count and hash of a range, and its split or key list."""
 
 from itertools import pairwise
 from typing import Any
@@ -66,7 +66,7 @@ def test_an_index_made_from_an_older_one_is_the_same(
 
 @WHOLE
 @given(KEYS.filter(bool))
-def test_a_deletion_that_stands_alone_counts_for_nothing(scribe: Any, values: dict[str, dict[str, str] | None]) -> None:
+def test_a_lone_tombstone_is_not_indexed(scribe: Any, values: dict[str, dict[str, str] | None]) -> None:
     replica = replica_of(scribe, values)
     whole = KeyIndex(replica).summarize("", "")
     collection = replica.plan_compaction(replica.registers.clock)

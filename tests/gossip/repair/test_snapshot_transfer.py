@@ -1,4 +1,4 @@
-"""Snapshots in chunks: whole or not at all, over any network, from any server, at a bounded cost."""
+"""Chunked snapshot transfer: all or nothing, at a bounded cost, with unreliable networks and servers."""
 
 import hashlib
 from collections import Counter
@@ -32,7 +32,7 @@ def image(size: int, seed: int = 0) -> bytes:
     return Random(f"{size} {seed}").randbytes(size)
 
 
-def wired(message: WireMessage) -> WireMessage:
+def round_trip(message: WireMessage) -> WireMessage:
     return codec.decode_message(*codec.encode_message(message))
 
 
@@ -42,14 +42,14 @@ def serving(data: bytes) -> tuple[SnapshotServer, Counter[str]]:
 
 
 def fetch_all(server: SnapshotServer, client: SnapshotClient, peer: str, now: int, within_ms: int = 60_000) -> tuple[bytes, int]:
-    """Over a network that loses nothing; returns the whole and when it was here."""
+    """Fetch a snapshot over a lossless network. Return its data and the completion time."""
     asked = [client.start(peer, now)]
     end = now + within_ms
     while now < end:
         while asked:
-            fetch = wired(asked.pop(0))
+            fetch = round_trip(asked.pop(0))
             assert isinstance(fetch, Fetch)
-            chunk = wired(server.answer(peer, fetch, now))
+            chunk = round_trip(server.answer(peer, fetch, now))
             assert isinstance(chunk, Chunk)
             found = client.on_chunk(peer, chunk, now)
             if isinstance(found, bytes):
@@ -81,8 +81,8 @@ def test_progress_is_shown_and_few_chunks_are_asked_ahead() -> None:
     assert client.progress == (STEP, 20 * STEP)
 
 
-class Net:
-    """Loses, doubles and reorders messages, by a seed."""
+class LossyNetwork:
+    """A seeded network that loses, duplicates and reorders messages."""
 
     def __init__(self, seed: int, loss: float) -> None:
         self.random = Random(seed)
@@ -92,7 +92,7 @@ class Net:
     def send(self, message: WireMessage, now: int) -> None:
         for _ in range(self.random.choice((1, 1, 1, 2))):
             if self.random.random() >= self.loss:
-                self.in_flight.append((now + self.random.randint(0, 400), wired(message)))
+                self.in_flight.append((now + self.random.randint(0, 400), round_trip(message)))
 
     def arrived(self, now: int) -> list[WireMessage]:
         here = [m for due, m in self.in_flight if due <= now]
@@ -108,8 +108,8 @@ class Net:
     restarts=st.lists(st.tuples(st.integers(0, 4_000), st.booleans()), max_size=4),
 )
 def test_any_network_and_any_restart_of_the_server(seed: int, size: int, loss: float, restarts: list[tuple[int, bool]]) -> None:
-    """A server that comes back with another image makes the client begin anew, one with the same lets it go on; no mixture comes out."""
-    there, back = Net(seed, loss), Net(seed + 1, loss)
+    """After a server restart, the client resumes if the image is the same and starts over if not. Images are never mixed."""
+    there, back = LossyNetwork(seed, loss), LossyNetwork(seed + 1, loss)
     version = 0
     made = [0]
 
@@ -148,7 +148,7 @@ def test_any_network_and_any_restart_of_the_server(seed: int, size: int, loss: f
     assert made[0] <= 1 + len(restarts) + 8  # an image is made at the start of a transfer, not for each chunk
 
 
-def test_the_same_image_goes_on_after_a_restart_of_the_server() -> None:
+def test_a_transfer_resumes_after_a_server_restart_with_the_same_image() -> None:
     data = image(6 * STEP)
     client = SnapshotClient(Counter())
     asked = client.on_chunk("a", serving(data)[0].answer("c", client.start("a", 0), 0), 0)
@@ -161,7 +161,7 @@ def test_the_same_image_goes_on_after_a_restart_of_the_server() -> None:
     assert client.progress == ((1 + CHUNK_WINDOW) * STEP, 6 * STEP)
 
 
-def test_another_image_begins_anew() -> None:
+def test_another_image_restarts_the_transfer() -> None:
     client = SnapshotClient(Counter())
     asked = client.on_chunk("a", serving(image(6 * STEP))[0].answer("c", client.start("a", 0), 0), 0)
     assert isinstance(asked, tuple)
@@ -172,7 +172,7 @@ def test_another_image_begins_anew() -> None:
     assert client.progress == (STEP, 3 * STEP)
 
 
-def test_a_reconnection_goes_on_where_it_was() -> None:
+def test_a_transfer_resumes_after_a_reconnection() -> None:
     server, _ = serving(image(4 * STEP))
     client = SnapshotClient(Counter())
     client.on_chunk("a", server.answer("c", client.start("a", 0), 0), 0)
@@ -182,7 +182,7 @@ def test_a_reconnection_goes_on_where_it_was() -> None:
     assert client.progress == (0, 0)
 
 
-def test_what_does_not_come_is_asked_for_again_and_the_silent_are_given_up() -> None:
+def test_missing_chunks_are_requested_again_and_a_silent_server_times_out() -> None:
     counters: Counter[str] = Counter()
     client = SnapshotClient(counters)
     client.start("a", 0)
@@ -212,7 +212,7 @@ def test_a_third_peer_waits_until_one_is_served() -> None:
 
 
 @pytest.mark.slow
-def test_who_dawdles_gives_way_and_who_is_silent_is_forgotten() -> None:
+def test_a_slow_client_loses_its_slot_and_a_silent_one_is_forgotten() -> None:
     server, _ = serving(image(100 * STEP))
     now = 0
     for peer in ("a", "b"):
@@ -232,8 +232,8 @@ def test_who_dawdles_gives_way_and_who_is_silent_is_forgotten() -> None:
 
 
 @pytest.mark.slow
-def test_dawdling_is_bounded_at_the_client_too() -> None:
-    """One chunk each 14 seconds is progress, but no transfer."""
+def test_the_client_abandons_a_slow_transfer() -> None:
+    """One chunk every 14 seconds avoids the idle timeout but is too slow overall."""
     server, _ = serving(image(300 * STEP))
     client = SnapshotClient(Counter())
     client.start("a", 0)
@@ -265,14 +265,14 @@ def test_the_rate_is_bounded_over_all_peers() -> None:
     assert 1.5 * RATE < sent < 2.5 * RATE
 
 
-def test_a_clock_that_stands_still_gives_nothing_for_ever() -> None:
+def test_the_rate_limit_does_not_refill_while_the_clock_is_stopped() -> None:
     server, _ = serving(image(8 * STEP))
     chunks = [server.answer("a", Fetch(b"", 0), 5) for _ in range(2_000)]
     assert sum(len(c.data) for c in chunks) <= RATE // 2
 
 
 @pytest.mark.parametrize("size", [0, limit("snapshot_bytes") + 1])
-def test_an_image_beyond_the_limit_is_not_served_and_not_made_again_and_again(size: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_oversized_image_is_not_served_and_not_rebuilt_repeatedly(size: int, monkeypatch: pytest.MonkeyPatch) -> None:
     counters: Counter[str] = Counter()
     made = []
 
@@ -284,14 +284,14 @@ def test_an_image_beyond_the_limit_is_not_served_and_not_made_again_and_again(si
     for now in range(0, TOO_LARGE_RETRY_MS, 1_000):
         chunk = server.answer("a", Fetch(b"", 0), now)
         assert chunk.wait_ms
-        wired(chunk)
+        round_trip(chunk)
     assert len(made) == 1
     server.answer("a", Fetch(b"", 0), TOO_LARGE_RETRY_MS)
     assert len(made) == 2
     assert counters == {"snapshots_oversized": 2}
 
 
-def good(total: int = 3 * STEP, seed: int = 0) -> Callable[[int], Chunk]:
+def valid_chunks(total: int = 3 * STEP, seed: int = 0) -> Callable[[int], Chunk]:
     data = image(total, seed)
     checksum = hashlib.sha256(data).digest()
     return lambda offset: Chunk(checksum[:16], offset, total, checksum, data[offset : offset + STEP])
@@ -308,7 +308,7 @@ BAD = {
 
 
 @pytest.mark.parametrize("what", BAD)
-def test_a_chunk_that_cannot_be_ends_the_transfer(what: str) -> None:
+def test_an_invalid_chunk_ends_the_transfer(what: str) -> None:
     counters: Counter[str] = Counter()
     client = SnapshotClient(counters)
     client.start("a", 0)
@@ -322,7 +322,7 @@ def test_a_chunk_that_cannot_be_ends_the_transfer(what: str) -> None:
 def test_a_total_that_changes_ends_the_transfer() -> None:
     client = SnapshotClient(Counter())
     client.start("a", 0)
-    chunk = good()(0)
+    chunk = valid_chunks()(0)
     client.on_chunk("a", chunk, 0)
     client.on_chunk("a", Chunk(chunk.id, STEP, 4 * STEP, chunk.checksum, bytes(STEP)), 0)
     assert client.peer is None
@@ -332,25 +332,25 @@ def test_a_wrong_checksum_ends_the_transfer() -> None:
     counters: Counter[str] = Counter()
     client = SnapshotClient(counters)
     client.start("a", 0)
-    chunks = good(2 * STEP)
+    chunks = valid_chunks(2 * STEP)
     client.on_chunk("a", chunks(0), 0)
     assert client.on_chunk("a", Chunk(chunks(0).id, STEP, 2 * STEP, chunks(0).checksum, bytes(STEP)), 0) == ()
     assert client.peer is None
     assert counters == {"transfers_damaged": 1}
 
 
-def test_a_server_whose_image_is_always_another_is_given_up() -> None:
+def test_a_server_whose_image_keeps_changing_is_abandoned() -> None:
     client = SnapshotClient(Counter())
     client.start("a", 0)
     for seed in range(MAX_TRANSFER_RESTARTS + 2):
-        client.on_chunk("a", good(3 * STEP, seed)(0), 0)
+        client.on_chunk("a", valid_chunks(3 * STEP, seed)(0), 0)
     assert client.peer is None
 
 
 def test_a_late_chunk_of_a_former_image_changes_nothing() -> None:
     client = SnapshotClient(Counter())
     client.start("a", 0)
-    old, new = good(), good(4 * STEP, 1)
+    old, new = valid_chunks(), valid_chunks(4 * STEP, 1)
     client.on_chunk("a", old(0), 0)
     client.on_chunk("a", new(0), 0)
     assert client.on_chunk("a", old(0), 0) == ()
@@ -415,7 +415,7 @@ def test_no_peer_makes_the_server_fail_or_grow(fetches: list[tuple[str, Fetch, i
     for peer, fetch, gap in fetches:
         now += gap
         chunk = server.answer(peer, fetch, now)
-        wired(chunk)
+        round_trip(chunk)
         assert bool(chunk.data) != bool(chunk.wait_ms)
         sent += len(chunk.data)
         if chunk.data:

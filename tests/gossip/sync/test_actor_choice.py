@@ -1,4 +1,4 @@
-"""Under which actor a node writes: never under one that another process may go on with."""
+"""The choice of the actor for local edits. A node never uses an actor that another process may also use."""
 
 from collections.abc import Callable
 from random import Random
@@ -26,27 +26,27 @@ def write(text: str = "x", *, kind: str = CHANGE, **changes: Options | None) -> 
 
 
 def make(parts: Any, event: LocalEdit, *, caught_up: bool = True) -> SignedEdit:
-    """The edit is made and waits for the disk."""
+    """Create the edit and queue it for commit."""
     signed: SignedEdit = parts.authoring.create(event, parts.authoring.continuity(caught_up=caught_up))
-    parts.intake.add_own(signed)
+    parts.holdback.add_own(signed)
     return signed
 
 
-def land(parts: Any) -> tuple[SignedEdit, ...]:
-    """What waits is durable."""
-    batch, _ = parts.intake.next_batch()
+def commit_pending(parts: Any) -> tuple[SignedEdit, ...]:
+    """Commit the queued edits."""
+    batch, _ = parts.holdback.next_batch()
     parts.commit(*batch)
-    parts.intake.on_committed()
+    parts.holdback.on_committed()
     return tuple(batch)
 
 
 def vouch(parts: Any, name: str, *, clock: dict[bytes, int] | None = None, hears: bytes | None = None) -> bool:
-    """The member shows its clock and which session of n1 it hears; whether it knows more of n1 than n1 itself."""
+    """Receive a member's clock and the session of n1 that it accepts. Return whether it has edits of n1 that n1 is missing."""
     session = parts.state.identity.session if hears is None else hears
     return bool(parts.authoring.update_vouching(parts.mesh.by_name[name].key, session, clock or {}, parts.now))
 
 
-# -- under which actor --------------------------------------------------------------------------------------------------------
+# -- choosing the actor ------------------------------------------------------------------------------------------------
 
 
 def test_a_node_writes_as_itself_only_while_all_others_vouch_for_it(scribe: Any, parts: Make) -> None:
@@ -65,11 +65,11 @@ def test_a_node_writes_as_itself_only_while_all_others_vouch_for_it(scribe: Any,
     assert p.authoring.continuity(caught_up=True) is Continuity.UNPROVEN, "a vouch ends with the connection"
 
 
-def test_a_node_alone_has_nobody_to_vouch_for_it(parts: Make) -> None:
+def test_a_single_node_has_no_peer_to_vouch_for_it(parts: Make) -> None:
     assert parts().authoring.continuity(caught_up=True) is Continuity.UNPROVEN
 
 
-def test_else_it_writes_as_one_that_was_never_there_and_keeps_to_that(scribe: Any, parts: Make) -> None:
+def test_without_vouching_a_node_creates_a_session_actor_and_keeps_it(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     first, second = make(p, write("a")), make(p, write("b"))
@@ -95,7 +95,7 @@ def test_a_doubt_costs_one_actor_unless_all_vouch(parts: Make) -> None:
     assert make(p, write(), caught_up=False).dot.actor == second.dot.actor, "that doubt is over"
 
 
-def test_who_knows_more_of_this_node_than_it_does_itself_does_not_vouch(scribe: Any, parts: Make) -> None:
+def test_a_peer_with_unknown_edits_of_this_node_does_not_vouch(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     ahead = {scribe.actor("n1"): p.clock[scribe.actor("n1")] + 1}
@@ -107,7 +107,7 @@ def test_who_knows_more_of_this_node_than_it_does_itself_does_not_vouch(scribe: 
     assert vouch(p, "n2", clock={signed.dot.actor: signed.dot.counter + 1})
 
 
-def test_edits_of_a_former_life_count_as_this_nodes_own(scribe: Any, parts: Make) -> None:
+def test_edits_of_a_former_incarnation_count_as_this_nodes_own(scribe: Any, parts: Make) -> None:
     former = scribe.edit("n1", {"overrides": {"text": "before"}}, {scribe.actor("n1"): 2}, life="before")
     p = parts("n2", log=[former])
     p.open("n2")
@@ -115,13 +115,13 @@ def test_edits_of_a_former_life_count_as_this_nodes_own(scribe: Any, parts: Make
     assert vouch(p, "n2", clock={former.dot.actor: 3})
 
 
-def test_the_word_of_the_only_peer_that_it_hears_another_session_stops_nothing(parts: Make) -> None:
+def test_a_single_peer_that_accepts_another_session_does_not_stop_writes(parts: Make) -> None:
     p = parts("n2")
     p.open("n2").cloned = True
     assert p.authoring.continuity(caught_up=True) is Continuity.UNPROVEN
 
 
-def test_when_all_peers_hear_another_session_this_one_is_passive_in_the_end(parts: Make) -> None:
+def test_a_node_becomes_passive_when_all_peers_accept_another_session(parts: Make) -> None:
     p = parts("n2", "n3")
     for name in ("n2", "n3"):
         p.open(name)
@@ -138,7 +138,7 @@ def test_when_all_peers_hear_another_session_this_one_is_passive_in_the_end(part
     assert p.authoring.continuity(caught_up=True) is Continuity.SURE
 
 
-def test_a_restored_node_never_goes_on_as_itself(scribe: Any, parts: Make) -> None:
+def test_a_restored_node_never_uses_its_identity_actor(scribe: Any, parts: Make) -> None:
     p = parts("n2", restored=True)
     p.open("n2")
     vouch(p, "n2")
@@ -146,10 +146,10 @@ def test_a_restored_node_never_goes_on_as_itself(scribe: Any, parts: Make) -> No
     assert make(p, write()).dot.actor != scribe.actor("n1")
 
 
-# -- what it may not write ------------------------------------------------------------------------------------------------------
+# -- refused edits -----------------------------------------------------------------------------------------------------
 
 
-def code(parts: Any, event: LocalEdit) -> str | None:
+def refusal_code(parts: Any, event: LocalEdit) -> str | None:
     reason = parts.authoring.refusal(event, Continuity.UNPROVEN)
     return reason and str(reason[0])
 
@@ -157,63 +157,63 @@ def code(parts: Any, event: LocalEdit) -> str | None:
 def test_a_node_that_is_no_member_writes_nothing(scribe: Any, parts: Make) -> None:
     for state, expected in ((MemberState.RETIRED, "retired"), (MemberState.LEFT, "left")):
         p = parts("n2")
-        assert code(p, write()) is None
+        assert refusal_code(p, write()) is None
         p.commit(scribe.registration("n1", scribe.member("n1", state=state), p.clock))
-        assert code(p, write()) == expected
+        assert refusal_code(p, write()) == expected
     p = parts()
     p.state.replica = scribe.replica()
-    assert code(p, write()) == "joining"
-    assert code(p, LocalEdit(1, {CLUSTER_KEY: {"id": "c"}}, 1.0)) is None, "unless it founds a cluster"
+    assert refusal_code(p, write()) == "joining"
+    assert refusal_code(p, LocalEdit(1, {CLUSTER_KEY: {"id": "c"}}, 1.0)) is None, "unless it founds a cluster"
     p.state.replica = scribe.replica(
         scribe.founding("n2"), scribe.registration("n2", scribe.member("n1", actor="n3"), {scribe.actor("n2"): 1})
     )
-    assert code(p, write()) == "name-taken"
+    assert refusal_code(p, write()) == "name-taken"
 
 
-def test_limits_refuse_what_adds_and_let_pass_what_tidies_up(scribe: Any, parts: Make, tight: Callable[[str, int], None]) -> None:
+def test_limits_refuse_additions_and_allow_cleanup(scribe: Any, parts: Make, tight: Callable[[str, int], None]) -> None:
     member = {MEMBER_PREFIX + "n2": member_value(scribe.member("n2"))}
     for name, refused in (("unstable_edits", "log-full"), ("unstable_bytes", "log-full"), ("actors", "too-many-actors")):
         p = parts("n2")
         p.authoring.new_session_actor()
         tight(name, 1)
-        assert code(p, write()) == refused
-        assert code(p, write(kind=RESOLVE)) == refused and code(p, LocalEdit(1, member, 1.0)) is None
+        assert refusal_code(p, write()) == refused
+        assert refusal_code(p, write(kind=RESOLVE)) == refused and refusal_code(p, LocalEdit(1, member, 1.0)) is None
         tight(name, 10**9)
     tight("unstable_edits", len(p.state.replica))
-    assert code(p, write()) == "log-full" and code(p, write(kind=RESOLVE)) is None, "up to a second bound"
+    assert refusal_code(p, write()) == "log-full" and refusal_code(p, write(kind=RESOLVE)) is None, "up to a second bound"
     tight("unstable_edits", 10**9)
     p = parts("n2")
     tight("actors", 1)
-    assert code(p, write()) is None, "it has written already"
+    assert refusal_code(p, write()) is None, "it has written already"
 
 
-def test_only_so_many_edits_wait_for_the_disk(parts: Make) -> None:
+def test_the_number_of_uncommitted_edits_is_bounded(parts: Make) -> None:
     p = parts("n2")
     for _ in range(limit("pending_local_edits")):
-        assert code(p, write()) is None
+        assert refusal_code(p, write()) is None
         make(p, write())
-    assert code(p, write(kind=RESOLVE)) == "busy"
-    land(p)
-    assert code(p, write()) is None
+    assert refusal_code(p, write(kind=RESOLVE)) == "busy"
+    commit_pending(p)
+    assert refusal_code(p, write()) is None
 
 
-def test_what_a_later_version_wrote_is_not_replaced_unseen(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_edit_of_a_later_version_is_not_overwritten_unseen(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     p = parts("n2")
     monkeypatch.setattr(p.state.replica, "unknown_kinds", 1)
-    assert code(p, write()) == code(p, LocalEdit(1, {"wwid/1": None}, 1.0)) == "config-behind"
-    assert code(p, write(kind=RESOLVE)) is None and code(p, LocalEdit(1, {"ack/1": {}}, 1.0)) is None
+    assert refusal_code(p, write()) == refusal_code(p, LocalEdit(1, {"wwid/1": None}, 1.0)) == "config-behind"
+    assert refusal_code(p, write(kind=RESOLVE)) is None and refusal_code(p, LocalEdit(1, {"ack/1": {}}, 1.0)) is None
 
 
-def test_beyond_the_limits_of_an_edit_it_is_none(parts: Make) -> None:
+def test_an_edit_beyond_the_limits_is_refused(parts: Make) -> None:
     p = parts("n2")
     with pytest.raises(EditError):
         p.authoring.create(write("x" * (limit("edit_bytes") + 1)), Continuity.UNPROVEN)
 
 
-# -- what it makes --------------------------------------------------------------------------------------------------------------
+# -- created edits -----------------------------------------------------------------------------------------------------
 
 
-def test_only_a_resolution_names_what_it_replaces(scribe: Any, parts: Make) -> None:
+def test_only_a_resolution_lists_the_dots_it_replaces(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     other = scribe.edit("n2", {"overrides": {"text": "other"}}, p.clock)
     p.commit(other)
@@ -232,7 +232,7 @@ def test_a_late_edit_keeps_its_rank(scribe: Any, parts: Make) -> None:
     assert p.state.replica.admit(decode_edit(signed.raw)) is Admission.READY
 
 
-def test_the_context_has_one_form_whatever_the_order_in_which_its_actors_were_learnt(scribe: Any, parts: Make) -> None:
+def test_the_context_encoding_does_not_depend_on_actor_order(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     for life in ("c", "a", "b", "d"):
         p.commit(scribe.edit("n3", {"wwid/1": {"alias": life}}, dict(p.state.replica.registers.clock), life=life))
@@ -247,8 +247,8 @@ def test_the_context_has_one_form_whatever_the_order_in_which_its_actors_were_le
 
 
 @given(seed=st.integers(0, 10_000), steps=st.integers(1, 25))
-def test_whatever_happens_between_its_edits_others_take_them_in_that_order(scribe: Any, parts: Make, seed: int, steps: int) -> None:
-    """No dot is used twice, each edit follows all before it, and its number is greater than theirs."""
+def test_peers_accept_own_edits_in_the_order_of_their_creation(scribe: Any, parts: Make, seed: int, steps: int) -> None:
+    """No dot is used twice, and each edit follows all earlier ones and has a greater Lamport number."""
     random = Random(seed)
     p = parts("n2", "n3")
     p.open("n2")
@@ -263,15 +263,15 @@ def test_whatever_happens_between_its_edits_others_take_them_in_that_order(scrib
                 vouch(p, random.choice(("n2", "n3")))
             case 2:
                 p.mesh.on_down(p.mesh.by_name[random.choice(("n2", "n3"))])
-            case 3 if not p.intake.own_pending:
+            case 3 if not p.holdback.own_pending:
                 theirs = scribe.edit("n2", {"wwid/2": {"alias": "theirs"}}, dict(p.state.replica.registers.clock))
                 p.commit(theirs)
                 made.append(theirs)
             case 4:
-                land(p)
+                commit_pending(p)
             case _:
                 made.append(make(p, write(str(len(made))), caught_up=random.random() < 0.8))
-    land(p)
+    commit_pending(p)
     assert len({signed.dot for signed in made}) == len(made)
     for before, after in zip([None, *made], made, strict=False):
         signed = decode_edit(after.raw)

@@ -1,4 +1,4 @@
-"""Digests and deltas, part by part: what is asked, what is answered, and what is known to be lacking."""
+"""Anti-entropy with digests and deltas: requests, replies and tracking of missing edits."""
 
 from collections.abc import Callable
 from random import Random
@@ -34,15 +34,15 @@ from store.replica.edits import SignedEdit, decode_edit
 Make = Callable[..., Any]
 OTHER = b"o" * 32
 MEMBERS = 3
-"""How many edits found a cluster of n1, n2 and n3."""
+"""The number of edits that found a cluster of n1, n2 and n3."""
 
 
 def overrides(text: str) -> dict[str, dict[str, str]]:
     return {"overrides": {"text": text}}
 
 
-def writes(scribe: Any, parts: Any, count: int, author: str = "n1") -> list[SignedEdit]:
-    """This many further edits of one author, each on top of the last, and committed."""
+def commit_edits(scribe: Any, parts: Any, count: int, author: str = "n1") -> list[SignedEdit]:
+    """Commit and return `count` consecutive edits of one author."""
     made = []
     for number in range(count):
         signed = scribe.edit(author, overrides(f"{author} {number}"), dict(parts.state.replica.registers.clock))
@@ -51,7 +51,7 @@ def writes(scribe: Any, parts: Any, count: int, author: str = "n1") -> list[Sign
     return made
 
 
-def full(parts: Any, clock: dict[bytes, int], **more: Any) -> Digest:
+def full_digest(parts: Any, clock: dict[bytes, int], **more: Any) -> Digest:
     return Digest(clock_hash(clock), OTHER, True, dict(clock), **more)
 
 
@@ -61,7 +61,7 @@ def answer(parts: Any, peer: Any, digest: Digest) -> bool:
 
 
 def sent_edits(parts: Any) -> list[tuple[tuple[str, ...], list[str]]]:
-    """To whom edits went, and what they say."""
+    """Return the recipients and the texts of the edits that were sent."""
     return [
         (names, [str((decode_edit(raw).edit.changes["overrides"] or {})["text"]) for raw in delta.edits])
         for names, delta in parts.sent(Delta)
@@ -69,14 +69,14 @@ def sent_edits(parts: Any) -> list[tuple[tuple[str, ...], list[str]]]:
     ]
 
 
-# -- asking -----------------------------------------------------------------------------------------------------------------
+# -- requests ----------------------------------------------------------------------------------------------------------
 
 
-def test_a_full_digest_shows_the_clock_and_what_is_held_and_a_short_one_its_hash_only(scribe: Any, parts: Make) -> None:
+def test_a_full_digest_has_the_clock_and_held_back_edits_and_a_short_one_only_the_hash(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
     later = scribe.edit("n2", overrides("waits"), {**p.clock, scribe.actor("n3"): 1})
-    p.intake.offer([later.raw])
+    p.holdback.offer([later.raw])
     p.pull.request(peer, p.now)
     p.pull.request(peer, p.now, full=False, answer=True, span=NO_NODES)
     (_, long), (names, short) = p.sent(Digest)
@@ -86,7 +86,7 @@ def test_a_full_digest_shows_the_clock_and_what_is_held_and_a_short_one_its_hash
     assert short.clock_hash == long.clock_hash == clock_hash(p.clock)
 
 
-def test_in_a_large_cluster_only_the_first_of_the_newly_met_is_asked_for_all_health(parts: Make) -> None:
+def test_a_large_cluster_asks_only_the_first_new_peer_for_all_health(parts: Make) -> None:
     names = [f"n{n}" for n in range(2, PULL_ONLY_MAX_MEMBERS + 2)]
     p = parts(*names)
     peers = [p.open(name) for name in names]
@@ -98,14 +98,14 @@ def test_in_a_large_cluster_only_the_first_of_the_newly_met_is_asked_for_all_hea
     assert [digest.span for _, digest in p.sent(Digest)] == [ALL_NODES]
 
 
-def test_a_small_cluster_asks_everybody_for_all(parts: Make) -> None:
+def test_a_small_cluster_asks_every_peer_for_all_health(parts: Make) -> None:
     p = parts("n2", "n3")
     for name in ("n2", "n3"):
         p.pull.request_initial(p.open(name), p.now)
         assert [digest.span for _, digest in p.sent(Digest)] == [ALL_NODES]
 
 
-def test_one_node_is_asked_for_at_one_peer_at_a_time(parts: Make) -> None:
+def test_a_nodes_health_is_requested_from_one_peer_at_a_time(parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     first, second = p.open("n2"), p.open("n3")
     p.pull.request_health(first, ["n4"], p.now)
@@ -118,7 +118,7 @@ def test_one_node_is_asked_for_at_one_peer_at_a_time(parts: Make) -> None:
     assert [names for names, _ in p.sent(Digest)] == [("n3",)]
 
 
-def test_who_was_asked_just_now_is_not_asked_again(parts: Make) -> None:
+def test_a_peer_that_was_just_asked_is_not_asked_again(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
     p.pull.request_throttled(peer, p.now)
@@ -130,7 +130,7 @@ def test_who_was_asked_just_now_is_not_asked_again(parts: Make) -> None:
 
 @settings(max_examples=25)
 @given(count=st.integers(1, 700), seed=st.integers(0, 99))
-def test_digests_one_after_the_other_name_every_stream(scribe: Any, parts: Make, count: int, seed: int) -> None:
+def test_consecutive_digests_cover_every_stream(scribe: Any, parts: Make, count: int, seed: int) -> None:
     p = parts("n2")
     peer, random = p.open("n2"), Random(seed)
     names = sorted({f"x{random.randrange(10_000)}" for _ in range(count)})
@@ -148,32 +148,32 @@ def test_digests_one_after_the_other_name_every_stream(scribe: Any, parts: Make,
     assert named == {*names, "n1"}
 
 
-# -- answering --------------------------------------------------------------------------------------------------------------
+# -- replies -----------------------------------------------------------------------------------------------------------
 
 
-def test_who_lacks_edits_gets_these_and_no_others(scribe: Any, parts: Make) -> None:
+def test_a_peer_receives_exactly_its_missing_edits(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    writes(scribe, p, 4)
-    assert not answer(p, peer, full(p, {scribe.actor("n1"): MEMBERS + 1}))
+    commit_edits(scribe, p, 4)
+    assert not answer(p, peer, full_digest(p, {scribe.actor("n1"): MEMBERS + 1}))
     assert sent_edits(p) == [(("n2",), ["n1 1", "n1 2", "n1 3"])]
 
 
-def test_what_the_asker_holds_back_is_not_sent_again(scribe: Any, parts: Make) -> None:
+def test_edits_that_the_peer_holds_back_are_not_sent_again(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    made = writes(scribe, p, 3)
-    answer(p, peer, full(p, p.clock, held=((made[1].dot.actor, made[1].dot.counter),)))
+    made = commit_edits(scribe, p, 3)
+    answer(p, peer, full_digest(p, p.clock, held=((made[1].dot.actor, made[1].dot.counter),)))
     assert sent_edits(p) == [(("n2",), ["n1 0", "n1 2"])]
 
 
 def test_a_digest_that_comes_too_soon_waits_and_the_newest_is_answered(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    writes(scribe, p, 2)
-    answer(p, peer, full(p, p.clock))
+    commit_edits(scribe, p, 2)
+    answer(p, peer, full_digest(p, p.clock))
     assert len(sent_edits(p)) == 1
-    newest = full(p, join_clocks(p.clock, {scribe.actor("n1"): 3}))
+    newest = full_digest(p, join_clocks(p.clock, {scribe.actor("n1"): 3}))
     p.pull.unanswered[peer.key] = newest
     p.now += limit("answer_gap_ms") - 1
     assert not p.pull.answer(peer, p.now) and p.pull.needs_fast_tick and not p.sent(Delta)
@@ -182,14 +182,16 @@ def test_a_digest_that_comes_too_soon_waits_and_the_newest_is_answered(scribe: A
     assert sent_edits(p) == [(("n2",), ["n1 1"])] and not p.pull.needs_fast_tick
 
 
-def test_what_was_cut_goes_on_at_once_but_only_one_turn_ahead(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_truncated_reply_continues_immediately_but_only_one_round_ahead(
+    scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch
+) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    writes(scribe, p, 3)
+    commit_edits(scribe, p, 3)
     monkeypatch.setitem(LIMITS, "delta_bytes", Limit(1, "bytes", "", ""))
     for later_ms, has, deltas in ((0, 2, 1), (0, 2, 0), (0, 3, 1), (limit("answer_gap_ms") - 1, 4, 0), (1, 4, 1)):
         p.now += later_ms
-        answer(p, peer, full(p, join_clocks(p.clock, {scribe.actor("n1"): has})))
+        answer(p, peer, full_digest(p, join_clocks(p.clock, {scribe.actor("n1"): has})))
         assert len(sent_edits(p)) == deltas
 
 
@@ -201,34 +203,32 @@ def test_a_short_digest_with_another_clock_is_answered_with_a_full_one(parts: Ma
     assert digest.full and not digest.answer
 
 
-def test_an_answer_is_answered_no_more(parts: Make) -> None:
+def test_a_reply_digest_is_not_answered(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    assert answer(p, peer, full(p, p.clock, answer=True))
+    assert answer(p, peer, full_digest(p, p.clock, answer=True))
     assert not p.sent(Digest)
     p.now += limit("answer_gap_ms")
-    assert answer(p, peer, full(p, p.clock))
+    assert answer(p, peer, full_digest(p, p.clock))
     ((_, digest),) = p.sent(Digest)
     assert digest.answer, "so that it ends there"
 
 
-def test_nothing_goes_to_who_could_not_take_it_nor_while_this_node_is_silent(scribe: Any, parts: Make) -> None:
+def test_no_edits_are_sent_to_a_peer_that_cannot_apply_them_or_while_this_node_is_silent(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
-    writes(scribe, p, 2)
-    answer(p, peer, full(p, p.clock, floor={scribe.actor("n2"): 5}))
-    assert not sent_edits(p), "this node lacks what is gone there: it has to catch up itself first"
+    commit_edits(scribe, p, 2)
+    answer(p, peer, full_digest(p, p.clock, floor={scribe.actor("n2"): 5}))
+    assert not sent_edits(p), "this node is behind the peer's stable clock and must catch up first"
     p.now += limit("answer_gap_ms")
     p.pull.suspended = True
-    answer(p, peer, full(p, p.clock))
+    answer(p, peer, full_digest(p, p.clock))
     p.pull.push([b"x"], (peer.key,))
     assert not sent_edits(p)
 
 
 @given(seed=st.integers(0, 10_000), budget=st.integers(1, 1_500), count=st.integers(0, 14))
-def test_what_was_cut_goes_on_until_the_peer_has_all_of_it_in_causal_order(
-    scribe: Any, parts: Make, seed: int, budget: int, count: int
-) -> None:
+def test_truncated_replies_deliver_all_edits_in_causal_order(scribe: Any, parts: Make, seed: int, budget: int, count: int) -> None:
     random = Random(seed)
     p = parts("n2", "n3")
     peer = p.open("n2")
@@ -240,48 +240,48 @@ def test_what_was_cut_goes_on_until_the_peer_has_all_of_it_in_causal_order(
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(LIMITS, "delta_bytes", Limit(budget, "bytes", "", ""))
         for _ in range(count + 1):
-            answer(p, peer, full(p, theirs))
+            answer(p, peer, full_digest(p, theirs))
             deltas = [delta for _, delta in p.sent(Delta) if delta.edits]
             for signed in (decode_edit(raw) for delta in deltas for raw in delta.edits):
                 assert dominates(theirs, signed.edit.context), "nothing comes before what it builds on"
                 assert signed.dot.counter == theirs.get(signed.dot.actor, 0) + 1
                 theirs[signed.dot.actor] = signed.dot.counter
-            assert bool(deltas and deltas[-1].ahead) is (theirs != p.state.clocks.own), "it says whether there is more"
+            assert bool(deltas and deltas[-1].ahead) is (theirs != p.state.clocks.own), "the reply shows whether more edits remain"
             p.now += limit("answer_gap_ms")
     assert theirs == p.state.clocks.own
 
 
-# -- what is lacking --------------------------------------------------------------------------------------------------------
+# -- missing edits -----------------------------------------------------------------------------------------------------
 
 
-def test_what_a_peer_shows_is_lacking_until_it_is_here(scribe: Any, parts: Make) -> None:
+def test_advertised_edits_are_missing_until_they_arrive(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
     assert p.pull.has_met_peer and not p.pull.peers_ahead and p.pull.registry_synced
     signed = scribe.edit("n2", overrides("new"), p.clock)
-    p.pull.record_digest(peer, full(p, {**p.clock, scribe.actor("n2"): 1}))
+    p.pull.record_digest(peer, full_digest(p, {**p.clock, scribe.actor("n2"): 1}))
     assert p.pull.peers_ahead.keys() == {peer.key} and not p.pull.registry_synced
     p.commit(signed)
     p.pull.on_committed()
     assert not p.pull.peers_ahead
 
 
-def test_another_clock_that_was_not_shown_yet_covers_nothing_and_ends_with_the_connection(scribe: Any, parts: Make) -> None:
+def test_an_unknown_peer_clock_covers_nothing_and_is_dropped_with_the_connection(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
     p.pull.record_digest(peer, Digest(OTHER, OTHER))
     assert p.pull.peers_ahead == {peer.key: UNKNOWN_CLOCK}
-    writes(scribe, p, 1)
+    commit_edits(scribe, p, 1)
     p.pull.on_committed()
     assert p.pull.peers_ahead == {peer.key: UNKNOWN_CLOCK}
     p.pull.forget(peer.key)
     assert not p.pull.peers_ahead
-    p.pull.record_digest(peer, full(p, {scribe.actor("n2"): 9}))
+    p.pull.record_digest(peer, full_digest(p, {scribe.actor("n2"): 9}))
     p.pull.forget(peer.key)
     assert p.pull.peers_ahead, "what it has for certain is lacking also while it is away"
 
 
-def test_what_is_lacking_is_asked_for_again_at_all_who_have_it_but_not_for_ever(scribe: Any, parts: Make) -> None:
+def test_missing_edits_are_requested_from_all_holders_a_limited_number_of_times(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     peers = [p.open(name) for name in ("n2", "n3", "n4")]
     p.pull.tick(p.now)
@@ -289,7 +289,7 @@ def test_what_is_lacking_is_asked_for_again_at_all_who_have_it_but_not_for_ever(
     signed = scribe.edit("n2", overrides("new"), p.clock)
     for _ in range(2):
         for peer in peers[:2]:
-            p.pull.record_digest(peer, full(p, {**p.state.clocks.own, scribe.actor("n2"): signed.dot.counter + 1}))
+            p.pull.record_digest(peer, full_digest(p, {**p.state.clocks.own, scribe.actor("n2"): signed.dot.counter + 1}))
             p.pull.request(peer, p.now)
         p.sent(Digest)
         asked = []
@@ -302,28 +302,28 @@ def test_what_is_lacking_is_asked_for_again_at_all_who_have_it_but_not_for_ever(
         p.pull.tick(p.now)
 
 
-def test_what_is_on_its_way_to_the_disk_is_not_asked_for_again(scribe: Any, parts: Make) -> None:
+def test_edits_that_are_being_committed_are_not_requested_again(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
     signed = scribe.edit("n2", overrides("new"), p.clock)
-    p.pull.record_digest(peer, full(p, {**p.clock, signed.dot.actor: signed.dot.counter}))
-    p.intake.offer([signed.raw])
-    p.intake.next_batch()
+    p.pull.record_digest(peer, full_digest(p, {**p.clock, signed.dot.actor: signed.dot.counter}))
+    p.holdback.offer([signed.raw])
+    p.holdback.next_batch()
     p.now += 10_000
     p.pull.tick(p.now)
-    assert p.intake.in_flight and not p.sent(Digest) and not p.pull.needs_fast_tick
+    assert p.holdback.in_flight and not p.sent(Digest) and not p.pull.needs_fast_tick
 
 
-def test_what_an_edit_waits_for_is_asked_for_again(scribe: Any, parts: Make) -> None:
+def test_dependencies_of_a_held_back_edit_are_requested_again(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n3")
-    p.intake.offer([scribe.edit("n2", overrides("waits"), {**p.clock, scribe.actor("n3"): 1}).raw])
+    p.holdback.offer([scribe.edit("n2", overrides("waits"), {**p.clock, scribe.actor("n3"): 1}).raw])
     p.now += 10_000
     p.pull.tick(p.now)
     assert [names for names, _ in p.sent(Digest)] == [("n3",)]
 
 
-def test_what_a_lost_commit_took_is_asked_for_at_everybody(parts: Make) -> None:
+def test_edits_of_a_failed_commit_are_requested_from_all_peers(parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     open_keys = {p.open(name).key for name in ("n2", "n3")}
     p.pull.assume_peers_ahead()
@@ -333,16 +333,16 @@ def test_what_a_lost_commit_took_is_asked_for_at_everybody(parts: Make) -> None:
 def test_an_empty_clock_proves_nothing(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2", met=False)
-    p.pull.record_digest(peer, full(p, {}))
+    p.pull.record_digest(peer, full_digest(p, {}))
     assert not p.pull.has_met_peer
-    p.pull.record_digest(peer, full(p, p.clock))
+    p.pull.record_digest(peer, full_digest(p, p.clock))
     assert p.pull.has_met_peer
 
 
-def test_what_a_retired_member_claims_is_not_lacking(scribe: Any, parts: Make) -> None:
+def test_edits_advertised_by_a_retired_member_are_not_missing(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
-    p.pull.record_digest(peer, full(p, {scribe.actor("n2"): 9}))
+    p.pull.record_digest(peer, full_digest(p, {scribe.actor("n2"): 9}))
     assert p.pull.peers_ahead
     retired = scribe.member("n2", state=MemberState.RETIRED)
     p.commit(scribe.registration("n1", retired, p.clock))
@@ -350,37 +350,37 @@ def test_what_a_retired_member_claims_is_not_lacking(scribe: Any, parts: Make) -
     assert not p.pull.peers_ahead
 
 
-def test_a_peer_that_has_lost_edits_is_told_so_until_it_has_them_again(scribe: Any, parts: Make) -> None:
+def test_a_peer_that_has_lost_edits_is_notified_until_it_has_them_again(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
     once = {**p.clock, scribe.actor("n2"): 4}
     for clock in (once, p.clock):
-        p.pull.record_digest(peer, full(p, clock))
+        p.pull.record_digest(peer, full_digest(p, clock))
     p.pull.request(peer, p.now)
     assert [digest.yours for _, digest in p.sent(Digest)] == [once]
-    p.pull.record_digest(peer, full(p, once))
+    p.pull.record_digest(peer, full_digest(p, once))
     p.pull.request(peer, p.now)
     assert [digest.yours for _, digest in p.sent(Digest)] == [{}]
 
 
-# -- news -------------------------------------------------------------------------------------------------------------------
+# -- pushes ------------------------------------------------------------------------------------------------------------
 
 
-def test_news_goes_to_those_whose_floor_is_known_and_reached(scribe: Any, parts: Make) -> None:
+def test_edits_are_pushed_to_peers_whose_stable_clock_is_known_and_covered(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3", "n4")
     p.open("n2")
     p.open("n3", met=False)
-    p.pull.record_digest(p.open("n4"), full(p, {**p.clock, scribe.actor("n4"): 3}, floor={scribe.actor("n4"): 3}))
+    p.pull.record_digest(p.open("n4"), full_digest(p, {**p.clock, scribe.actor("n4"): 3}, floor={scribe.actor("n4"): 3}))
     signed = scribe.edit("n1", overrides("new"), p.clock)
     p.pull.push([signed.raw], [peer.key for peer in p.mesh.open_peers])
     assert [names for names, delta in p.sent(Delta) if delta.push] == [("n2",)]
 
 
-def test_the_outcome_of_a_push_is_announced_to_those_who_may_lack_it(scribe: Any, parts: Make) -> None:
+def test_the_clock_after_a_push_is_announced_to_peers_that_may_be_behind(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     for name in ("n2", "n3"):
         p.open(name)
-    writes(scribe, p, 1)
+    commit_edits(scribe, p, 1)
     p.state.clocks.record_same_clock(p.members["n3"].actor)
     p.pull.announce(b"", p.now)
     told = []
@@ -390,7 +390,7 @@ def test_the_outcome_of_a_push_is_announced_to_those_who_may_lack_it(scribe: Any
     assert told == [(ms, ("n2",), False) for ms in ANNOUNCE_MS] and not p.pull.needs_fast_tick
 
 
-def test_others_edits_are_handed_on_once_and_the_memory_of_it_is_bounded(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_edits_of_other_nodes_are_relayed_once_with_bounded_memory(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     p = parts("n2", "n3")
     keys = [p.open(name).key for name in ("n2", "n3")]
     first, second = (scribe.edit("n2", overrides(text), p.clock, life=text) for text in ("one", "two"))
@@ -404,7 +404,7 @@ def test_others_edits_are_handed_on_once_and_the_memory_of_it_is_bounded(scribe:
     assert [texts for _, texts in sent_edits(p)] == [["one"]], "the oldest are forgotten"
 
 
-def test_a_neighbour_that_was_not_heard_with_an_edit_is_told_the_clock(scribe: Any, parts: Make) -> None:
+def test_a_neighbour_not_known_to_have_an_edit_is_sent_the_clock(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     keys = [p.open(name).key for name in ("n2", "n3")]
     signed = scribe.edit("n2", overrides("new"), p.clock)
@@ -420,7 +420,7 @@ def test_a_neighbour_that_was_not_heard_with_an_edit_is_told_the_clock(scribe: A
     assert not p.sent(Digest) and not p.pull.needs_fast_tick, "it has shown since that it has the edit"
 
 
-def test_health_is_answered_to_members_only_and_goes_on_where_it_was_cut(parts: Make) -> None:
+def test_health_is_sent_only_to_members_and_resumes_after_truncation(parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
     p.state.health.own.report([Cell("multipath.map", "36000", "healthy")], p.now)
@@ -429,24 +429,24 @@ def test_health_is_answered_to_members_only_and_goes_on_where_it_was_cut(parts: 
     p.now += limit("answer_gap_ms")
     peer.contested = True
     answer(p, peer, Digest(p.state.clocks.hash, OTHER))
-    assert not p.sent(Delta), "who holds another's name is told of edits only"
+    assert not p.sent(Delta), "the loser of a contested name receives only edits"
 
 
-# -- what is not worth asking for -------------------------------------------------------------------------------------------
+# -- skipped requests --------------------------------------------------------------------------------------------------
 
 
 def with_health(scribe: Any, parts: Make) -> tuple[Any, Any]:
-    """A node that has just been pushed the health of its only peer."""
+    """Return a node that has just received a health push from its only peer, and that peer."""
     p = parts("n2")
     peer = p.open("n2")
     theirs = OwnStream("n2", scribe.actor("n2"), 1, lambda body: scribe.sign("n2", body), p.now)
-    p.pulse.on_delta(peer, Delta(health=(theirs.stream.delta(None, p.now),)), 0, p.now)
+    p.health_push.on_delta(peer, Delta(health=(theirs.stream.delta(None, p.now),)), 0, p.now)
     p.effects()
     return p, peer
 
 
 @pytest.mark.parametrize(("age", "turn"), [(RECENT_HEALTH_MS - 1, False), (RECENT_HEALTH_MS, True)])
-def test_the_pull_takes_no_turn_while_pushes_bring_all_health(scribe: Any, parts: Make, age: int, turn: bool) -> None:
+def test_no_pull_is_made_while_pushes_deliver_all_health(scribe: Any, parts: Make, age: int, turn: bool) -> None:
     p, peer = with_health(scribe, parts)
     p.pull.pull(peer, p.now + age, immediately=False)
     assert bool(p.sent(Ping)) is turn
@@ -455,7 +455,7 @@ def test_the_pull_takes_no_turn_while_pushes_bring_all_health(scribe: Any, parts
 @pytest.mark.parametrize(
     ("age", "same", "asked"), [(RECENT_HEARTBEAT_MS - 1, True, False), (RECENT_HEARTBEAT_MS, True, True), (0, False, True)]
 )
-def test_newer_beats_are_asked_back_for_when_they_matter(scribe: Any, parts: Make, age: int, same: bool, asked: bool) -> None:
+def test_newer_heartbeats_are_requested_only_when_they_matter(scribe: Any, parts: Make, age: int, same: bool, asked: bool) -> None:
     p, peer = with_health(scribe, parts)
     p.state.clocks.record_clock(peer.actor, p.state.clocks.own if same else {})
     p.now += age
@@ -464,7 +464,7 @@ def test_newer_beats_are_asked_back_for_when_they_matter(scribe: Any, parts: Mak
     assert bool(p.sent(Digest)) is asked
 
 
-def test_beside_an_older_node_young_beats_are_asked_back_for(scribe: Any, parts: Make) -> None:
+def test_recent_heartbeats_are_requested_when_an_older_node_is_present(scribe: Any, parts: Make) -> None:
     p, peer = with_health(scribe, parts)
     p.state.clocks.record_clock(peer.actor, p.state.clocks.own)
     peer.hello = msgspec.structs.replace(peer.hello, features=())

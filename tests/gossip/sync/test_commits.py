@@ -1,4 +1,4 @@
-"""Edits on their last step to the disk: nobody hears of one before it is durable."""
+"""The commit pipeline: an edit is not announced before it is durable."""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,16 +16,16 @@ Make = Callable[..., Any]
 
 
 def write(parts: Any, request: int, **options: str) -> bool:
-    """A user of n1 changes the defaults; whether the edit waits for the disk."""
+    """Change the defaults on n1 and return whether the edit was queued for commit."""
     return bool(parts.commits.write(LocalEdit(request, {"defaults": options}, 1.0), Continuity.UNPROVEN))
 
 
-def asked(parts: Any, kind: type[Any]) -> list[Any]:
-    """The effects of one kind since the last look."""
+def effects_of(parts: Any, kind: type[Any]) -> list[Any]:
+    """Return the pending effects of one type and discard the others."""
     return [effect for effect in parts.effects() if isinstance(effect, kind)]
 
 
-def test_an_edit_is_told_of_once_it_is_durable_and_not_before(parts: Make) -> None:
+def test_an_edit_is_announced_only_once_it_is_durable(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     assert write(p, 7, a="1")
@@ -40,28 +40,28 @@ def test_an_edit_is_told_of_once_it_is_durable_and_not_before(parts: Make) -> No
     assert not p.commits.start_batch(), "nothing waits"
 
 
-def test_what_was_made_on_top_of_a_lost_edit_is_lost_with_it(parts: Make) -> None:
+def test_edits_that_depend_on_a_failed_commit_are_dropped_with_it(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     assert write(p, 1, a="1") and p.commits.start_batch()
-    [commit] = asked(p, Commit)
+    [commit] = effects_of(p, Commit)
     assert write(p, 2, a="2") and not p.commits.start_batch()
     p.commits.on_failed(CommitFailed(commit.batch, "disk full"))
-    assert [(e.request, e.code) for e in asked(p, Rejected)] == [(1, "storage-failed"), (2, "storage-failed")]
+    assert [(e.request, e.code) for e in effects_of(p, Rejected)] == [(1, "storage-failed"), (2, "storage-failed")]
     assert not p.commits.start_batch() and p.state.replica.registers.value("defaults") is None
 
 
-def test_an_operator_hears_of_the_first_of_several_failures(parts: Make) -> None:
+def test_only_the_first_of_several_failures_is_reported(parts: Make) -> None:
     p = parts("n2")
     p.commits.record_disk_failure("disk full")
     p.commits.record_disk_failure("disk full")
-    assert len(asked(p, Finding)) == 1
+    assert len(effects_of(p, Finding)) == 1
     p.commits.record_disk_success()
     p.commits.record_disk_failure("disk full")
-    assert len(asked(p, Finding)) == 1
+    assert len(effects_of(p, Finding)) == 1
 
 
-def test_who_may_not_write_can_know_it_before_anything_is_made(scribe: Any, parts: Make) -> None:
+def test_a_refusal_is_known_before_the_edit_is_created(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     wanted = [LocalEdit(0, {"defaults": {"a": "1"}}, 1.0)]
     assert p.commits.refusal(wanted, Continuity.UNPROVEN) is None
@@ -72,7 +72,7 @@ def test_who_may_not_write_can_know_it_before_anything_is_made(scribe: Any, part
 
 
 @pytest.mark.parametrize("over", [0, 1])
-def test_the_size_of_an_edit_is_judged_to_the_byte_before_it_is_made(parts: Make, over: int) -> None:
+def test_the_size_of_an_edit_is_validated_exactly_before_it_is_created(parts: Make, over: int) -> None:
     p = parts("n2")
     empty = len(p.authoring.create(LocalEdit(1, {"overrides": {"text": "x" * 70_000}}, 1.0), Continuity.UNPROVEN).raw) - 70_000
     p.authoring.require_proof()  # the next one goes under another actor
@@ -80,13 +80,13 @@ def test_the_size_of_an_edit_is_judged_to_the_byte_before_it_is_made(parts: Make
     refusal = p.commits.refusal([edit], Continuity.UNPROVEN)
     assert p.commits.write(edit, Continuity.UNPROVEN) is (refusal is None) is (over == 0)
     if refusal is not None:
-        assert asked(p, Rejected) == [Rejected(1, *refusal)] and refusal[0] == "edit-too-large"
+        assert effects_of(p, Rejected) == [Rejected(1, *refusal)] and refusal[0] == "edit-too-large"
 
 
-def test_asking_whether_an_edit_would_be_made_moves_nothing(parts: Make) -> None:
+def test_a_dry_run_changes_nothing(parts: Make) -> None:
     p = parts("n2")
     state, actor = p.state.random.getstate(), p.authoring.actor
     edit = LocalEdit(0, {"defaults": {"a": "1"}}, 1.0)
     assert p.commits.refusal([edit] * limit("pending_local_edits"), Continuity.UNPROVEN) is None
     assert p.commits.refusal([edit] * (limit("pending_local_edits") + 1), Continuity.UNPROVEN)[0] == "busy"
-    assert (p.state.random.getstate(), p.authoring.actor) == (state, actor) and not p.intake.waiting and not p.effects()
+    assert (p.state.random.getstate(), p.authoring.actor) == (state, actor) and not p.holdback.waiting and not p.effects()

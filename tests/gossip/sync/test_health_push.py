@@ -1,4 +1,4 @@
-"""Health content: what leaves when, what is taken of others, and whom its faults are laid upon."""
+"""Health pushes: when this node sends its health, which deltas it accepts, and which peer is blamed for invalid ones."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -25,11 +25,11 @@ MAP = "multipath.map"
 
 
 def snapshot(parts: Any, **states: str) -> None:
-    parts.pulse.on_snapshot(LocalSnapshot(tuple(Cell(MAP, wwid, state) for wwid, state in states.items())), parts.now)
+    parts.health_push.on_snapshot(LocalSnapshot(tuple(Cell(MAP, wwid, state) for wwid, state in states.items())), parts.now)
 
 
 def pushed(parts: Any) -> list[tuple[tuple[str, ...], dict[str, str]]]:
-    """To whom this node's own content was pushed, and what of it."""
+    """Return the recipients and the cell states of each health push."""
     return [
         (names, {entry.cell.id: entry.cell.state for part in delta.health for entry in part.cells})
         for names, delta in parts.sent(Delta)
@@ -38,29 +38,29 @@ def pushed(parts: Any) -> list[tuple[tuple[str, ...], dict[str, str]]]:
 
 
 def stream_of(scribe: Any, name: str, now: int = 1_000_000) -> OwnStream:
-    """A member's own stream, as that member makes it."""
+    """Return a new health stream of this member."""
     return OwnStream(name, scribe.actor(name), 1, lambda body: scribe.sign(name, body), now)
 
 
 def report(own: OwnStream, now: int, **states: str) -> HealthDelta:
-    """The member observes this; the delta with all of it."""
+    """Report these states in the member's stream and return a full delta."""
     own.report([Cell(MAP, wwid, state) for wwid, state in states.items()], now)
     return own.stream.delta(None, now)
 
 
-def take(parts: Any, delta: HealthDelta, carrier: str = "n2", *, push: bool = False, waited_ms: int = 0) -> None:
-    parts.pulse.on_delta(parts.mesh.by_name[carrier], Delta(health=(delta,), push=push), waited_ms, parts.now)
+def receive(parts: Any, delta: HealthDelta, carrier: str = "n2", *, push: bool = False, waited_ms: int = 0) -> None:
+    parts.health_push.on_delta(parts.mesh.by_name[carrier], Delta(health=(delta,), push=push), waited_ms, parts.now)
 
 
-def shown(parts: Any, name: str) -> dict[str, str]:
+def cell_states(parts: Any, name: str) -> dict[str, str]:
     stream = parts.state.health.streams.get(name)
     return {cell.id: cell.state for cell in stream.cells()} if stream is not None else {}
 
 
-# -- this node's own ------------------------------------------------------------------------------------------------------------
+# -- this node's health ------------------------------------------------------------------------------------------------
 
 
-def test_a_change_leaves_at_once_and_the_next_after_a_gap_with_all_that_came_meanwhile(parts: Make) -> None:
+def test_a_change_is_pushed_immediately_and_later_ones_are_batched(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
@@ -69,165 +69,165 @@ def test_a_change_leaves_at_once_and_the_next_after_a_gap_with_all_that_came_mea
     p.now += 10
     snapshot(p, a="degraded")
     snapshot(p, a="degraded", b="failed")
-    p.pulse.tick(p.now)
-    assert not pushed(p) and p.pulse.push_pending
+    p.health_push.tick(p.now)
+    assert not pushed(p) and p.health_push.push_pending
     p.now += HEALTH_PUSH_INTERVAL_MS
-    p.pulse.tick(p.now)
-    assert pushed(p) == [(("n2", "n3"), {"a": "degraded", "b": "failed"})] and not p.pulse.push_pending
+    p.health_push.tick(p.now)
+    assert pushed(p) == [(("n2", "n3"), {"a": "degraded", "b": "failed"})] and not p.health_push.push_pending
 
 
-def test_what_says_the_same_moves_nothing(parts: Make) -> None:
+def test_an_unchanged_snapshot_is_not_pushed(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     snapshot(p, a="healthy")
     p.effects()
     p.now += 60_000
     snapshot(p, a="healthy")
-    assert not p.effects() and p.pulse.observed_ms == p.now, "but it was observed"
+    assert not p.effects() and p.health_push.observed_ms == p.now, "but it was observed"
 
 
-def test_who_holds_anothers_name_is_not_told(scribe: Any, parts: Make) -> None:
+def test_the_loser_of_a_contested_name_receives_no_push(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     p.open("n2").contested = True
     snapshot(p, a="healthy")
     assert not pushed(p)
 
 
-def test_a_cell_that_no_peer_takes_loses_its_detail(parts: Make) -> None:
+def test_a_cell_that_peers_would_refuse_loses_its_detail(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     for detail in ({"x": "y" * limit("cell_bytes")}, {"x": {1: "a key that is no text"}}):
-        p.pulse.on_snapshot(LocalSnapshot((Cell(MAP, "a", "failed", (), detail),)), p.now)
+        p.health_push.on_snapshot(LocalSnapshot((Cell(MAP, "a", "failed", (), detail),)), p.now)
         (cell,) = p.state.health.own.stream.cells()
         assert cell.state == "failed" and not cell.detail and "truncated" in cell.reasons
     assert p.state.counters["cells_oversized"] == 2
 
 
-def test_health_that_is_too_large_is_cut_and_that_is_said(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_oversized_health_is_truncated_and_reported(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
     old = LIMITS["stream_bytes"]
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(400, old.unit, old.reason, old.effect, old.counter))
     p = parts("n2")
     cells = tuple(Cell(MAP, f"{n}", "healthy", (), {"paths": ["p"] * 50}) for n in range(3))
     for _ in range(2):
-        p.pulse.on_snapshot(LocalSnapshot(cells), p.now)
+        p.health_push.on_snapshot(LocalSnapshot(cells), p.now)
     assert [effect.code for effect in p.effects() if isinstance(effect, Finding)] == ["health-cut"]
     assert all("truncated" in cell.reasons for cell in p.state.health.own.stream.cells())
 
 
-def test_a_clone_says_nothing_of_its_own(parts: Make) -> None:
+def test_a_clone_does_not_push_its_health(parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2").reports_clone = p.open("n3").cloned = True
-    assert not p.pulse.may_send
+    assert not p.health_push.may_send
     snapshot(p, a="healthy")
     assert not pushed(p)
     p.mesh.by_name["n2"].reports_clone = False
-    p.pulse.tick(p.now)
+    p.health_push.tick(p.now)
     assert pushed(p) == [(("n2", "n3"), {"a": "healthy"})]
 
 
-# -- an earlier life of it --------------------------------------------------------------------------------------------------------
+# -- earlier incarnations of this node ---------------------------------------------------------------------------------
 
 
-def heard(parts: Any, epoch: int, seq: int = 1, beat: int = 1) -> bool:
-    """A peer shows that it has heard n1 this far on."""
+def receive_own_position(parts: Any, epoch: int, seq: int = 1, beat: int = 1) -> bool:
+    """Receive a digest in which a peer has n1's stream at this position."""
     place = StreamVersion(parts.state.identity.actor[:4], epoch, seq, beat, b"tag!")
-    return bool(parts.pulse.advance_epoch_if_behind(Digest(b"", b"", health={"n1": place}), parts.now))
+    return bool(parts.health_push.advance_epoch_if_behind(Digest(b"", b"", health={"n1": place}), parts.now))
 
 
 def epochs(parts: Any) -> list[int]:
     return [effect.epoch for effect in parts.effects() if isinstance(effect, SetEpoch)]
 
 
-def test_a_node_that_was_heard_further_on_goes_on_in_a_later_epoch_once_that_is_durable(parts: Make) -> None:
+def test_a_node_behind_its_own_stream_moves_to_a_later_epoch_once_that_is_durable(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     snapshot(p, a="healthy")
     p.effects()
-    assert heard(p, 7) and epochs(p) == [8]
+    assert receive_own_position(p, 7) and epochs(p) == [8]
     snapshot(p, a="failed")
     assert not pushed(p), "nothing is sent in an epoch that may be gone after a crash"
     p.state.identity = replace(p.state.identity, epoch=8)
-    p.pulse.start_epoch(8, p.now + HEALTH_PUSH_INTERVAL_MS)
+    p.health_push.start_epoch(8, p.now + HEALTH_PUSH_INTERVAL_MS)
     assert pushed(p) == [(("n2",), {"a": "failed"})]
     assert p.state.health.own.stream.head.content == (8, 1)
 
 
-def test_what_was_heard_of_this_life_or_before_moves_nothing(parts: Make) -> None:
+def test_a_current_or_older_position_does_not_advance_the_epoch(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
     snapshot(p, a="healthy")
     p.effects()
     head, tag = p.state.health.own.stream.head, p.state.health.own.stream.map_hash[:4]
     for place in (StreamVersion(head.actor[:4], 0, 9, 9, tag), StreamVersion(head.actor[:4], head.epoch, head.seq, head.beat, tag)):
-        assert not p.pulse.advance_epoch_if_behind(Digest(b"", b"", health={"n1": place}), p.now)
+        assert not p.health_push.advance_epoch_if_behind(Digest(b"", b"", health={"n1": place}), p.now)
     other = StreamVersion(head.actor[:4], head.epoch, head.seq, head.beat, b"else")
-    assert p.pulse.advance_epoch_if_behind(Digest(b"", b"", health={"n1": other}), p.now), "the same position, and other content"
+    assert p.health_push.advance_epoch_if_behind(Digest(b"", b"", health={"n1": other}), p.now), "the same position, and other content"
 
 
-def test_nobody_can_drive_the_epoch_up(parts: Make) -> None:
+def test_a_peer_cannot_drive_the_epoch_up(parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
-    assert not heard(p, MAX_EPOCH_JUMP + 2) and not epochs(p)
-    assert heard(p, 5) and not heard(p, 9) and epochs(p) == [6]
+    assert not receive_own_position(p, MAX_EPOCH_JUMP + 2) and not epochs(p)
+    assert receive_own_position(p, 5) and not receive_own_position(p, 9) and epochs(p) == [6]
     p.now += EPOCH_JUMP_INTERVAL_MS
-    assert heard(p, 9) and epochs(p) == [10]
+    assert receive_own_position(p, 9) and epochs(p) == [10]
 
 
-# -- the others' ------------------------------------------------------------------------------------------------------------------
+# -- other nodes' health -----------------------------------------------------------------------------------------------
 
 
-def test_news_is_shown_and_counts_as_life(scribe: Any, parts: Make) -> None:
+def test_a_delta_is_merged_and_counts_as_a_heartbeat(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    assert p.vitals.freshness("n3", p.now) is Freshness.OFFLINE
-    take(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
-    assert shown(p, "n3") == {"a": "failed"} and p.vitals.freshness("n3", p.now) is Freshness.FRESH
+    assert p.heartbeats.freshness("n3", p.now) is Freshness.OFFLINE
+    receive(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
+    assert cell_states(p, "n3") == {"a": "failed"} and p.heartbeats.freshness("n3", p.now) is Freshness.FRESH
     published = [effect for effect in p.effects() if isinstance(effect, Publish)]
     assert any("n3" in effect.health for effect in published) and any("n3" in effect.freshness for effect in published)
 
 
-def test_what_waited_for_this_process_is_that_much_older(scribe: Any, parts: Make) -> None:
+def test_queueing_time_is_added_to_the_age(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
-    take(p, report(stream_of(scribe, "n2"), p.now, a="failed"), waited_ms=STALE_MS + 1)
-    assert shown(p, "n2") == {"a": "failed"} and p.vitals.freshness("n2", p.now) is Freshness.STALE
+    receive(p, report(stream_of(scribe, "n2"), p.now, a="failed"), waited_ms=STALE_MS + 1)
+    assert cell_states(p, "n2") == {"a": "failed"} and p.heartbeats.freshness("n2", p.now) is Freshness.STALE
 
 
-def test_forged_health_is_laid_upon_its_carrier(scribe: Any, parts: Make) -> None:
+def test_forged_health_is_blamed_on_its_sender(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     peer = p.open("n2")
     delta = report(stream_of(scribe, "n3"), p.now, a="failed")
-    take(p, msgspec.structs.replace(delta, signature=b"x" * 64))
-    assert not shown(p, "n3") and peer.bad_messages == 1 and p.state.counters["health_bad"] == 1
+    receive(p, msgspec.structs.replace(delta, signature=b"x" * 64))
+    assert not cell_states(p, "n3") and peer.bad_messages == 1 and p.state.counters["health_bad"] == 1
 
 
-def test_a_gap_and_a_wrong_sum_are_asked_about(scribe: Any, parts: Make) -> None:
+def test_a_gap_or_a_hash_mismatch_triggers_a_request(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
     own = stream_of(scribe, "n3")
     report(own, p.now, a="healthy")
     base = own.stream.head.content
     report(own, p.now, a="failed")
-    take(p, own.stream.delta(base, p.now))
+    receive(p, own.stream.delta(base, p.now))
     ((names, digest),) = p.sent(Digest)
     assert names == ("n2",) and not digest.whole and "n3" not in digest.health
     p.now += 1_000
     whole = own.stream.delta(None, p.now)
-    take(p, msgspec.structs.replace(whole, cells=whole.cells[:0]))
+    receive(p, msgspec.structs.replace(whole, cells=whole.cells[:0]))
     assert [digest.whole for _, digest in p.sent(Digest)] == [("n3",)], "what does not fit what was signed is wanted whole"
-    take(p, whole)
-    assert shown(p, "n3") == {"a": "failed"} and not p.pull.full_streams_wanted
+    receive(p, whole)
+    assert cell_states(p, "n3") == {"a": "failed"} and not p.pull.full_streams_wanted
 
 
-def test_two_contents_of_one_position_call_an_operator_once(scribe: Any, parts: Make) -> None:
+def test_two_contents_for_one_position_are_reported_once(scribe: Any, parts: Make) -> None:
     p = parts("n2", "n3")
     p.open("n2")
-    take(p, report(stream_of(scribe, "n3"), p.now, a="healthy"))
+    receive(p, report(stream_of(scribe, "n3"), p.now, a="healthy"))
     p.effects()
     for _ in range(3):
-        take(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
+        receive(p, report(stream_of(scribe, "n3"), p.now, a="failed"))
     assert [effect.code for effect in p.effects() if isinstance(effect, Finding)] == ["equivocation"]
-    assert shown(p, "n3") == {"a": "healthy"}
+    assert cell_states(p, "n3") == {"a": "healthy"}
 
 
 def test_a_map_beyond_the_limit_is_refused_and_not_asked_for_again(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -236,8 +236,8 @@ def test_a_map_beyond_the_limit_is_refused_and_not_asked_for_again(scribe: Any, 
     delta = report(stream_of(scribe, "n3"), p.now, a="healthy")
     old = LIMITS["stream_bytes"]
     monkeypatch.setitem(LIMITS, "stream_bytes", Limit(delta.size - 1, old.unit, old.reason, old.effect, old.counter))
-    take(p, delta)
-    take(p, delta)
+    receive(p, delta)
+    receive(p, delta)
     assert [effect.code for effect in p.effects() if isinstance(effect, Finding)] == ["health-oversized"]
     p.pull.request(peer, p.now)
     assert [digest.refused for _, digest in p.sent(Digest)] == [{"n3": delta.head.content}]
@@ -246,12 +246,12 @@ def test_a_map_beyond_the_limit_is_refused_and_not_asked_for_again(scribe: Any, 
 def test_a_stranger_has_no_health(scribe: Any, parts: Make) -> None:
     p = parts("n2")
     p.open("n2")
-    take(p, report(stream_of(scribe, "n9"), p.now, a="failed"))
-    take(p, report(stream_of(scribe, "n1"), p.now, a="failed"))
-    assert not shown(p, "n9") and not shown(p, "n1"), "and what others say of this node itself is nothing"
+    receive(p, report(stream_of(scribe, "n9"), p.now, a="failed"))
+    receive(p, report(stream_of(scribe, "n1"), p.now, a="failed"))
+    assert not cell_states(p, "n9") and not cell_states(p, "n1"), "and what others say of this node itself is nothing"
 
 
-def test_in_a_large_cluster_news_goes_on_to_some_but_never_back(scribe: Any, parts: Make) -> None:
+def test_a_large_cluster_relays_a_push_to_some_peers_but_never_back(scribe: Any, parts: Make) -> None:
     names = [f"n{n}" for n in range(2, limit("full_mesh") + 6)]
     p = parts(*names)
     assert not p.mesh.view.full_mesh
@@ -260,18 +260,18 @@ def test_in_a_large_cluster_news_goes_on_to_some_but_never_back(scribe: Any, par
         p.open(name)
     carrier = connected[0]
     own = stream_of(scribe, "n3")
-    take(p, report(own, p.now, a="failed"), carrier, push=True)
+    receive(p, report(own, p.now, a="failed"), carrier, push=True)
     sent = [names for names, delta in p.sent(Delta) if delta.push]
     assert len(sent) == 1 and len(set(sent[0])) == HEALTH_FANOUT and carrier not in sent[0]
-    take(p, own.stream.delta(None, p.now), carrier, push=True)
+    receive(p, own.stream.delta(None, p.now), carrier, push=True)
     assert not p.sent(Delta), "what is known goes no further"
-    take(p, report(own, p.now, a="healthy"), carrier)
+    receive(p, report(own, p.now, a="healthy"), carrier)
     assert not p.sent(Delta), "nor what answers a question"
 
 
 @given(seed=st.integers(0, 100_000), steps=st.integers(1, 12))
-def test_in_whatever_order_parts_of_it_come_others_show_only_what_was_so(scribe: Any, parts: Make, seed: int, steps: int) -> None:
-    """Deltas from any base, lost, repeated and shuffled: what is shown was reported, never goes back, and is all of it in the end."""
+def test_only_reported_states_are_shown_in_any_delivery_order(scribe: Any, parts: Make, seed: int, steps: int) -> None:
+    """Deltas from any base are lost, duplicated and reordered. The stream never moves backwards and is complete in the end."""
     random, p = Random(seed), parts("n2", "n3")
     p.open("n2")
     own = stream_of(scribe, "n2")
@@ -289,10 +289,10 @@ def test_in_whatever_order_parts_of_it_come_others_show_only_what_was_so(scribe:
     before = (0, 0)
     for delta in [*deltas, *random.choices(deltas, k=5)]:
         if random.random() < 0.8:
-            take(p, delta)
+            receive(p, delta)
         stream = p.state.health.streams.get("n2")
         if stream is not None:
-            assert stream.head.content >= before and shown(p, "n2") == truth.get(stream.head.content, {})
+            assert stream.head.content >= before and cell_states(p, "n2") == truth.get(stream.head.content, {})
             before = stream.head.content
-    take(p, own.stream.delta(None, p.now))
-    assert shown(p, "n2") == truth.get(own.stream.head.content, {})
+    receive(p, own.stream.delta(None, p.now))
+    assert cell_states(p, "n2") == truth.get(own.stream.head.content, {})

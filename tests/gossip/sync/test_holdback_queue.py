@@ -1,4 +1,4 @@
-"""The hold-back and the batches."""
+"""The holdback queue: causal delivery and commit batches."""
 
 from collections import Counter
 from typing import Any
@@ -15,7 +15,7 @@ from store.replica.replica import Replica
 
 
 class Bench:
-    """An intake over a replica of founder `n1` and editor `n2`, and a chain of edits by `n2`."""
+    """A holdback queue over a replica with founder `n1` and editor `n2`, and a factory for edits by `n2`."""
 
     def __init__(self, scribe: Any) -> None:
         self.scribe = scribe
@@ -24,7 +24,7 @@ class Bench:
         self.base.append(scribe.registration("n1", scribe.member("n2", Role.EDITOR), {scribe.actor("n1"): 1}))
         self.clock = {scribe.actor("n1"): 2}
         self.replica: Replica = scribe.replica(*self.base)
-        self.intake = HoldbackQueue(self.replica, self.counters)
+        self.holdback = HoldbackQueue(self.replica, self.counters)
 
     def chain(self, length: int, size: int = 1) -> list[SignedEdit]:
         clock = dict(self.clock)
@@ -35,13 +35,13 @@ class Bench:
         return made
 
     def offer(self, *edits: SignedEdit) -> int:
-        return self.intake.offer(s.raw for s in edits).bad
+        return self.holdback.offer(s.raw for s in edits).bad
 
     def commit(self) -> tuple[SignedEdit, ...]:
-        batch, _ = self.intake.next_batch()
+        batch, _ = self.holdback.next_batch()
         for signed in batch:
             self.replica.commit(signed)
-        self.intake.on_committed()
+        self.holdback.on_committed()
         return batch
 
     def commit_all(self) -> list[SignedEdit]:
@@ -68,43 +68,43 @@ def test_any_order_of_arrival_is_committed_in_causal_order(scribe: Any, random: 
         committed += bench.commit()
     committed += bench.commit_all()
     assert committed == chain
-    assert not bench.intake.waiting
+    assert not bench.holdback.waiting
 
 
 def test_one_batch_is_in_flight_at_a_time(bench: Bench) -> None:
     one, two, three = bench.chain(3)
     bench.offer(one)
-    assert bench.intake.next_batch() == ((one,), 0)
+    assert bench.holdback.next_batch() == ((one,), 0)
     bench.offer(one, two, three)
-    assert bench.intake.verified_dots == (two.dot, three.dot), "what is in flight is not held as well"
-    assert bench.intake.next_batch() == ((), 0)
+    assert bench.holdback.verified_dots == (two.dot, three.dot), "what is in flight is not held as well"
+    assert bench.holdback.next_batch() == ((), 0)
     bench.replica.commit(one)
-    bench.intake.on_committed()
-    assert bench.intake.next_batch() == ((two, three), 0)
+    bench.holdback.on_committed()
+    assert bench.holdback.next_batch() == ((two, three), 0)
 
 
-def test_what_is_no_edit_is_counted(bench: Bench) -> None:
-    assert bench.intake.offer([b"", b"\xc1", bench.chain(1)[0].raw[:-1]]).bad == 3
-    assert not bench.intake.waiting
+def test_undecodable_edits_are_counted(bench: Bench) -> None:
+    assert bench.holdback.offer([b"", b"\xc1", bench.chain(1)[0].raw[:-1]]).bad == 3
+    assert not bench.holdback.waiting
 
 
-def test_what_is_committed_is_not_held_again(bench: Bench) -> None:
+def test_a_committed_edit_is_not_queued_again(bench: Bench) -> None:
     assert bench.offer(*bench.base) == 0
-    assert not bench.intake.waiting
+    assert not bench.holdback.waiting
 
 
-def test_a_forged_edit_is_blamed_at_once_and_never_stands_in_for_the_real_one(bench: Bench) -> None:
+def test_a_forged_edit_is_blamed_immediately_and_never_replaces_the_real_one(bench: Bench) -> None:
     chain = bench.chain(3)
     forged = bench.scribe.edit("n2", {"defaults": {"evil": "1"}}, chain[1].edit.context, signer="n9")
     assert forged.dot == chain[1].dot
     assert bench.offer(forged) == 1
-    assert bench.intake.verified_dots == ()
+    assert bench.holdback.verified_dots == ()
     assert bench.offer(*chain) == 0
     assert bench.commit_all() == chain
 
 
-def test_a_forgery_in_the_name_of_an_actor_not_known_yet_gives_way(bench: Bench) -> None:
-    """It cannot be told from the real one so far; so it is not shown as held, and the real one replaces it."""
+def test_a_forgery_for_an_unknown_actor_is_replaced_by_the_real_edit(bench: Bench) -> None:
+    """The forgery cannot be verified yet, so it is not advertised as held back."""
     scribe = bench.scribe
     admission = scribe.registration("n1", scribe.member("n3", Role.EDITOR), bench.clock)
     seen = bench.clock | {scribe.actor("n1"): 3}
@@ -112,7 +112,7 @@ def test_a_forgery_in_the_name_of_an_actor_not_known_yet_gives_way(bench: Bench)
     forged = scribe.edit("n3", {"defaults": {"evil": "1"}}, seen | {bytes(16): 99}, signer="n9")
     assert forged.dot == real.dot
     assert bench.offer(forged) == 0
-    assert bench.intake.verified_dots == ()
+    assert bench.holdback.verified_dots == ()
     assert bench.offer(real) == 0
     assert bench.offer(admission) == 0
     assert bench.commit_all() == [admission, real]
@@ -135,8 +135,8 @@ def test_every_edit_is_verified_once_and_not_before_there_is_room(bench: Bench) 
     assert len(asked) == limit("hold_back_edits")
 
 
-def test_rights_are_judged_by_what_is_committed(bench: Bench) -> None:
-    """Two admins let an actor in at the same time; the one that counts is on its way to the disk when the actor's edit comes."""
+def test_authorization_depends_on_committed_edits(bench: Bench) -> None:
+    """Two admins concurrently admit an actor. The winning admission is still being committed when the actor's edit arrives."""
     scribe = bench.scribe
     n1, n2 = scribe.actor("n1"), scribe.actor("n2")
     bench.replica.commit(scribe.registration("n1", scribe.member("n4", Role.ADMIN), bench.clock))
@@ -148,47 +148,47 @@ def test_rights_are_judged_by_what_is_committed(bench: Bench) -> None:
     bench.replica.commit(as_editor)
     edit = scribe.edit("n3", {"defaults": {"x": "2"}}, base | {n1: 4, n2: 1, scribe.actor("n4"): 1})
     bench.offer(as_observer, edit)
-    assert bench.intake.next_batch() == ((as_observer,), 0)
+    assert bench.holdback.next_batch() == ((as_observer,), 0)
     bench.replica.commit(as_observer)
-    bench.intake.on_committed()
-    assert bench.intake.next_batch() == ((), 1)
+    bench.holdback.on_committed()
+    assert bench.holdback.next_batch() == ((), 1)
 
 
-def test_what_waits_for_nothing_that_comes_can_be_forgotten(bench: Bench) -> None:
+def test_edits_whose_dependencies_never_arrive_can_be_dropped(bench: Bench) -> None:
     chain = bench.chain(4)
     bench.offer(chain[0], chain[1], chain[3])
-    bench.intake.purge()
-    assert bench.intake.verified_dots == (chain[0].dot, chain[1].dot)
-    assert bench.intake.has_remote_edits
+    bench.holdback.purge()
+    assert bench.holdback.verified_dots == (chain[0].dot, chain[1].dot)
+    assert bench.holdback.has_remote_edits
     assert bench.commit_all() == chain[:2]
-    assert not bench.intake.has_remote_edits
+    assert not bench.holdback.has_remote_edits
 
 
-def test_own_edits_are_not_lacking(bench: Bench) -> None:
+def test_own_edits_are_not_missing(bench: Bench) -> None:
     own = bench.scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
-    bench.intake.add_own(own)
-    assert not bench.intake.has_remote_edits
-    bench.intake.next_batch()
-    assert not bench.intake.has_remote_edits
+    bench.holdback.add_own(own)
+    assert not bench.holdback.has_remote_edits
+    bench.holdback.next_batch()
+    assert not bench.holdback.has_remote_edits
     bench.offer(*bench.chain(1))
-    assert bench.intake.has_remote_edits
-    bench.intake.on_committed()
-    bench.intake.next_batch()
-    assert bench.intake.has_remote_edits, "on its way to the disk is not here yet"
+    assert bench.holdback.has_remote_edits
+    bench.holdback.on_committed()
+    bench.holdback.next_batch()
+    assert bench.holdback.has_remote_edits, "on its way to the disk is not here yet"
 
 
 def test_an_unknown_author_that_depends_on_nothing_missing_is_refused(bench: Bench) -> None:
     stranger = bench.scribe.edit("n9", {"defaults": {}}, bench.clock)
     bench.offer(stranger)
-    assert bench.intake.next_batch() == ((), 1)
-    assert not bench.intake.waiting
+    assert bench.holdback.next_batch() == ((), 1)
+    assert not bench.holdback.waiting
 
 
-def test_a_full_hold_back_lets_the_missing_one_in(bench: Bench) -> None:
-    """All but the first came by push; there is no room left when the pull brings the first."""
+def test_a_full_queue_accepts_the_missing_dependency(bench: Bench) -> None:
+    """All edits but the first were pushed, so the queue is full when the pull delivers the first."""
     chain = bench.chain(limit("hold_back_edits") + 1)
     assert bench.offer(*chain[1:]) == 0
-    assert len(bench.intake.verified_dots) == limit("hold_back_edits")
+    assert len(bench.holdback.verified_dots) == limit("hold_back_edits")
     assert bench.commit() == ()
     assert bench.offer(*chain) == 0
     done = bench.commit_all()
@@ -199,30 +199,30 @@ def test_a_full_hold_back_lets_the_missing_one_in(bench: Bench) -> None:
     assert bench.commit_all() == chain[len(done) :]
 
 
-def test_junk_that_waits_for_ever_keeps_nobody_out(bench: Bench) -> None:
+def test_undeliverable_junk_does_not_block_other_edits(bench: Bench) -> None:
     scribe = bench.scribe
     junk = [scribe.edit(f"x{n}", {"defaults": {}}, {bytes(16): 10**6}) for n in range(limit("hold_back_edits"))]
     bench.offer(*junk)
-    assert len(bench.intake._queue) == limit("hold_back_edits")
+    assert len(bench.holdback._queue) == limit("hold_back_edits")
     chain = bench.chain(20)
     bench.offer(*chain)
     assert bench.commit_all() == chain
 
 
-def test_the_hold_back_is_bounded_in_bytes(bench: Bench) -> None:
+def test_the_queue_is_bounded_in_bytes(bench: Bench) -> None:
     large = limit("edit_bytes") - 2_000
     chain = bench.chain(15, size=large)
     bench.offer(*chain[1:])
-    assert 0 < bench.intake._queue_bytes <= limit("hold_back_bytes")
-    assert bench.intake._queue_bytes == sum(len(h.signed.raw) for h in bench.intake._queue.values())
+    assert 0 < bench.holdback._queue_bytes <= limit("hold_back_bytes")
+    assert bench.holdback._queue_bytes == sum(len(h.signed.raw) for h in bench.holdback._queue.values())
     bench.offer(chain[0])
     done = bench.commit_all()
     assert done == chain[: len(done)]
     assert done
-    assert bench.intake._queue_bytes == sum(len(h.signed.raw) for h in bench.intake._queue.values())
+    assert bench.holdback._queue_bytes == sum(len(h.signed.raw) for h in bench.holdback._queue.values())
 
 
-def test_a_batch_has_a_size(bench: Bench) -> None:
+def test_the_batch_size_is_bounded(bench: Bench) -> None:
     chain = bench.chain(10, size=limit("edit_bytes") - 2_000)
     bench.offer(*chain)
     first = bench.commit()
@@ -230,28 +230,28 @@ def test_a_batch_has_a_size(bench: Bench) -> None:
     assert first + tuple(bench.commit_all()) == tuple(chain)
 
 
-def test_own_edits_come_first_and_are_counted_until_they_land(bench: Bench) -> None:
+def test_own_edits_come_first_and_are_counted_until_committed(bench: Bench) -> None:
     scribe = bench.scribe
     own = scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
     (other,) = bench.chain(1)
     bench.offer(other)
-    bench.intake.add_own(own)
-    assert bench.intake.own_pending.total() == 1
-    assert bench.intake.next_batch()[0] == (own, other)
-    assert bench.intake.own_pending.total() == 1
-    bench.intake.on_committed()
-    assert bench.intake.own_pending.total() == 0
+    bench.holdback.add_own(own)
+    assert bench.holdback.own_pending.total() == 1
+    assert bench.holdback.next_batch()[0] == (own, other)
+    assert bench.holdback.own_pending.total() == 1
+    bench.holdback.on_committed()
+    assert bench.holdback.own_pending.total() == 0
 
 
-def test_a_failed_commit_takes_the_own_edits_behind_it_along(bench: Bench) -> None:
+def test_a_failed_commit_drops_the_own_edits_queued_behind_it(bench: Bench) -> None:
     scribe = bench.scribe
     first = scribe.edit("n1", {"defaults": {"x": "1"}}, bench.clock)
     second = scribe.edit("n1", {"defaults": {"x": "2"}}, bench.clock | {scribe.actor("n1"): 3})
-    bench.intake.add_own(first)
-    assert bench.intake.next_batch()[0] == (first,)
-    bench.intake.add_own(second)
+    bench.holdback.add_own(first)
+    assert bench.holdback.next_batch()[0] == (first,)
+    bench.holdback.add_own(second)
     (other,) = bench.chain(1)
     bench.offer(other)
-    assert bench.intake.on_failed() == (second,)
-    assert bench.intake.own_pending.total() == 0
-    assert bench.commit() == (other,), "what does not build on it goes on"
+    assert bench.holdback.on_failed() == (second,)
+    assert bench.holdback.own_pending.total() == 0
+    assert bench.commit() == (other,), "independent edits are not affected"

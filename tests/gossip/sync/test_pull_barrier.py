@@ -1,4 +1,4 @@
-"""Who is asked for health next, ping by ping."""
+"""The pull barrier, which uses pings to select the next peer to ask for health."""
 
 from collections.abc import Callable
 from typing import Any
@@ -12,8 +12,8 @@ from gossip.wire.messages import Ping
 Make = Callable[..., Any]
 
 
-class Pinged:
-    """Turns whose pings are answered when the test wants."""
+class BarrierDriver:
+    """A pull barrier whose pings the test answers explicitly."""
 
     def __init__(self, parts: Any) -> None:
         self.barrier = PullBarrier(parts.state)
@@ -21,12 +21,12 @@ class Pinged:
         self._parts = parts
 
     def wait(self, name: str) -> int:
-        """A question to this peer is put off; returns the ping that went out for it."""
+        """Defer a request to this peer and return the nonce of the resulting ping."""
         self.barrier.defer(self._key(name), False, ALL_NODES)
         return self.ping(name)
 
     def ping(self, name: str) -> int:
-        """The one ping that was just sent, which is for this peer."""
+        """Return the nonce of the only ping just sent, which must be for this peer."""
         ((names, ping),) = self._parts.sent(Ping)
         assert names == (name,)
         return int(ping.nonce)
@@ -35,7 +35,7 @@ class Pinged:
         return self.barrier.on_pong(self._key(name), nonce)
 
     def ask(self, name: str) -> int:
-        """The peer waits, answers, and is asked; returns the ping behind the digest."""
+        """Defer a request, answer its ping and send it. Return the nonce of the ping that follows the digest."""
         assert self.pong(name, self.wait(name))
         self.barrier.mark_sent(self._key(name))
         return self.ping(name)
@@ -48,21 +48,21 @@ class Pinged:
 
 
 @pytest.fixture
-def pinged(parts: Make) -> Pinged:
+def pinged(parts: Make) -> BarrierDriver:
     p = parts("n2", "n3")
     p.open("n2")
     p.open("n3")
-    return Pinged(p)
+    return BarrierDriver(p)
 
 
-def test_the_first_to_answer_is_asked_and_the_others_are_not(pinged: Pinged) -> None:
+def test_the_first_to_answer_is_asked_and_the_others_are_not(pinged: BarrierDriver) -> None:
     first, second = pinged.wait("n2"), pinged.wait("n3")
     assert pinged.pong("n3", second) == DeferredRequest(second, False, ALL_NODES)
     assert not pinged.barrier.health_changing
     assert pinged.pong("n2", first) is None
 
 
-def test_only_a_ping_since_the_question_came_up_counts_and_a_later_one_does_too(pinged: Pinged) -> None:
+def test_only_pings_sent_after_the_request_was_deferred_count(pinged: BarrierDriver) -> None:
     first = pinged.wait("n2")
     later = pinged.wait("n2")
     assert pinged.pong("n2", first - 1) is None
@@ -72,20 +72,20 @@ def test_only_a_ping_since_the_question_came_up_counts_and_a_later_one_does_too(
     assert pinged.pong("n2", first + 5)
 
 
-def test_while_an_answer_is_on_its_way_another_peer_has_to_answer_twice(pinged: Pinged) -> None:
+def test_while_an_answer_is_on_its_way_another_peer_has_to_answer_twice(pinged: BarrierDriver) -> None:
     pinged.ask("n2")
     assert pinged.pong("n3", pinged.wait("n3")) is None
     assert pinged.pong("n3", pinged.ping("n3"))
 
 
-def test_once_the_answer_was_read_the_next_is_asked_at_its_first_pong(pinged: Pinged) -> None:
+def test_once_the_answer_was_read_the_next_is_asked_at_its_first_pong(pinged: BarrierDriver) -> None:
     behind = pinged.ask("n2")
     waits = pinged.wait("n3")
     assert pinged.pong("n2", behind) is None
     assert pinged.pong("n3", waits)
 
 
-def test_a_peer_that_went_away_is_not_waited_for(pinged: Pinged) -> None:
+def test_a_peer_that_went_away_is_not_waited_for(pinged: BarrierDriver) -> None:
     pinged.ask("n2")
     pinged.forget("n2")
     waits = pinged.wait("n3")

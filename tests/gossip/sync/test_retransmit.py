@@ -3,32 +3,32 @@
 from gossip.sync.retransmit import EDIT_RETRY_DELAYS_MS, LAZY_PUSH_DELAYS_MS, LazyPush, RetrySchedule
 
 
-def told(echoes: LazyPush, until_ms: int) -> list[tuple[int, str]]:
-    return [(now, key) for now in range(0, until_ms, 50) for key in echoes.due(now)]
+def notified(lazy_push: LazyPush, until_ms: int) -> list[tuple[int, str]]:
+    return [(now, key) for now in range(0, until_ms, 50) for key in lazy_push.due(now)]
 
 
-def test_who_stays_silent_is_told_and_who_was_heard_with_the_edit_is_not() -> None:
-    echoes = LazyPush()
-    echoes.record_sent(b"edit", ["left", "right"], 0)
-    echoes.record_echo("left", (b"other", b"edit"))
-    echoes.record_echo("right", (b"other",))
-    echoes.record_echo("stranger", (b"edit",))
-    assert told(echoes, 1_000) == [(ms, "right") for ms in LAZY_PUSH_DELAYS_MS]
-    assert not echoes
+def test_only_neighbours_not_known_to_have_the_edit_are_notified() -> None:
+    lazy_push = LazyPush()
+    lazy_push.record_sent(b"edit", ["left", "right"], 0)
+    lazy_push.record_echo("left", (b"other", b"edit"))
+    lazy_push.record_echo("right", (b"other",))
+    lazy_push.record_echo("stranger", (b"edit",))
+    assert notified(lazy_push, 1_000) == [(ms, "right") for ms in LAZY_PUSH_DELAYS_MS]
+    assert not lazy_push
 
 
 def test_of_several_edits_the_newest_counts() -> None:
-    echoes = LazyPush()
-    echoes.record_sent(b"one", ["left"], 0)
-    echoes.record_sent(b"two", ["left"], 100)
-    echoes.record_echo("left", (b"one",))
-    assert told(echoes, 1_000) == [(100 + ms, "left") for ms in LAZY_PUSH_DELAYS_MS]
-    echoes.record_sent(b"three", ["left"], 0)
-    echoes.record_echo("left", (b"three",))
-    assert not echoes
+    lazy_push = LazyPush()
+    lazy_push.record_sent(b"one", ["left"], 0)
+    lazy_push.record_sent(b"two", ["left"], 100)
+    lazy_push.record_echo("left", (b"one",))
+    assert notified(lazy_push, 1_000) == [(100 + ms, "left") for ms in LAZY_PUSH_DELAYS_MS]
+    lazy_push.record_sent(b"three", ["left"], 0)
+    lazy_push.record_echo("left", (b"three",))
+    assert not lazy_push
 
 
-def test_it_asks_ever_more_rarely_and_then_no_more_until_nothing_was_lacking() -> None:
+def test_retries_back_off_and_stop_until_nothing_is_missing() -> None:
     missed = RetrySchedule()
     for _ in range(2):
         for pause in EDIT_RETRY_DELAYS_MS:

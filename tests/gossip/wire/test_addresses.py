@@ -1,4 +1,4 @@
-"""Endpoints and CURVE keys as text: what is taken is what a socket can use."""
+"""Parsing of endpoints and CURVE keys: every accepted value is usable by a socket."""
 
 import pytest
 import zmq
@@ -55,12 +55,12 @@ def test_parsing_raises_nothing_but_usage_errors(text: str) -> None:
 
 
 @given(st.binary(min_size=32, max_size=32))
-def test_every_key_is_a_key(raw: bytes) -> None:
+def test_any_32_bytes_encode_to_a_valid_key(raw: bytes) -> None:
     assert is_curve_key(z85.encode(raw).decode())
 
 
 @given(st.text(alphabet=st.sampled_from("09azAZ.-:+=^!/*?&<>()[]{}@%$#"), min_size=40, max_size=40) | st.text(min_size=39, max_size=41))
-def test_what_passes_for_a_key_is_one_to_libzmq(text: str) -> None:
+def test_an_accepted_key_is_valid_for_libzmq(text: str) -> None:
     try:
         zmq.curve_public(text.encode())
         accepted = len(text) == 40

@@ -1,4 +1,4 @@
-"""Frames: any bytes are a message or refused, and nothing large or deep is unpacked."""
+"""The frame codec: any bytes are decoded or refused, and oversized or deeply nested data is never unpacked."""
 
 import struct
 from contextlib import suppress
@@ -48,7 +48,7 @@ PLAIN = st.recursive(
 
 
 def any_of(type_: inspect.Type) -> st.SearchStrategy[Any]:
-    """Values of a field, within its limits, and short ones."""
+    """Return a strategy for short values within the limits of a field."""
     match type_:
         case inspect.StructType(cls, fields):
             return st.builds(cls, **{field.name: any_of(field.type) for field in fields})
@@ -83,7 +83,7 @@ def frames(
 
 
 @given(MESSAGES)
-def test_a_message_reads_back(message: WireMessage) -> None:
+def test_a_message_round_trips(message: WireMessage) -> None:
     header, body = encode_message(message, b"session!")
     assert len(header) == HEADER_BYTES == 19
     assert decode_message(header, body) == message
@@ -119,7 +119,7 @@ def test_a_damaged_byte_is_a_message_or_refused(message: WireMessage, position: 
 
 
 @given(MESSAGES, st.integers(0, 10**6))
-def test_a_cut_message_is_refused(message: WireMessage, position: int) -> None:
+def test_a_truncated_message_is_refused(message: WireMessage, position: int) -> None:
     header, body = encode_message(message)
     with pytest.raises(BadMessage):
         decode_message(header, body[: position % len(body)])
@@ -141,7 +141,7 @@ def test_a_hello_of_another_major_version_is_read_and_nothing_else_is() -> None:
 
 
 @pytest.mark.parametrize("number", [0, max(MESSAGE_TYPES) + 1, 200, 255])
-def test_an_unknown_class_is_told_apart(number: int) -> None:
+def test_an_unknown_class_has_its_own_error(number: int) -> None:
     with pytest.raises(UnknownClass):
         decode_message(*frames(number, b"whatever"))
 
@@ -169,7 +169,7 @@ def test_the_size_is_checked_before_anything_is_unpacked(kind: type[WireMessage]
         decode_message(*frames(kind.CLASS, bytes(size_limit(kind))))
 
 
-def test_what_is_too_large_is_not_encoded() -> None:
+def test_an_oversized_message_is_not_encoded() -> None:
     edit = bytes(limit("edit_bytes"))
     encode_message(Delta(edits=(edit,)))
     with pytest.raises(BadMessage) as caught:
@@ -178,7 +178,7 @@ def test_what_is_too_large_is_not_encoded() -> None:
 
 
 def health(cell: Any) -> bytes:
-    """A delta with one cell given as plain msgpack data."""
+    """Return a delta with one cell, given as plain msgpack data."""
     head = [bytes(16), 1, 1, 1]
     packed: bytes = msgpack.packb({"health": [["n1", head, 0, 0, bytes(32), 0, b"", [[1, cell]], 0, 1]]})
     return packed
@@ -202,12 +202,12 @@ def test_deep_nesting_is_refused(depth: int) -> None:
     "value", [{1: 2}, {1: 2, "x": 3}, {None: 1}, b"bytes", float("nan"), float("inf"), msgpack.ExtType(5, b"x"), msgpack.Timestamp(5)]
 )
 def test_health_that_is_no_plain_data_is_refused(value: Any) -> None:
-    """Whatever reads it later (a hash, JSON) could fail on it."""
+    """Later processing, such as hashing or JSON encoding, could fail on such a value."""
     with pytest.raises(BadMessage):
         decode_message(*frames(Delta.CLASS, health({"kind": "k", "id": "i", "state": "s", "detail": {"a": value}})))
 
 
-def test_plain_health_is_taken() -> None:
+def test_plain_health_is_accepted() -> None:
     message = decode_message(*frames(Delta.CLASS, health({"kind": "k", "id": "i", "state": "s", "detail": {"a": [1, {"b": None}]}})))
     assert isinstance(message, Delta)
     assert message.health[0].cells[0].cell.detail == {"a": [1, {"b": None}]}
@@ -284,7 +284,7 @@ def test_the_largest_digest_of_the_largest_cluster_fits() -> None:
 
 
 def test_numbers_are_never_used_again_for_something_else() -> None:
-    """Whoever takes a class away writes its number down here."""
+    """When you remove a message class, record its number here."""
     gone: set[int] = set()
     assert not gone & MESSAGE_TYPES.keys()
     assert {number: class_name(kind) for number, kind in MESSAGE_TYPES.items() if number <= 10} == {

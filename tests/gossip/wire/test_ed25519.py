@@ -1,4 +1,4 @@
-"""Every signature is judged as OpenSSL judges it, by which nodes of earlier versions go alone."""
+"""Ed25519 verification, which must agree with OpenSSL because nodes of earlier versions use only OpenSSL."""
 
 import hashlib
 import subprocess
@@ -23,7 +23,7 @@ ORDER = 2**252 + 27742317777372353535851937790883648493
 OF_ORDER_8 = bytes.fromhex("26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05")
 
 
-def as_before(public: bytes, data: bytes, signature: bytes) -> bool:
+def openssl_verifies(public: bytes, data: bytes, signature: bytes) -> bool:
     try:
         Ed25519PublicKey.from_public_bytes(public).verify(signature, data)
     except (InvalidSignature, ValueError):
@@ -36,7 +36,7 @@ def encoded(number: int) -> bytes:
 
 
 def points(scalar: int) -> list[tuple[int, bytes]]:
-    """With their scalars: the 14 encodings of the 8 points of small order, and an ordinary point plus each of the 8."""
+    """Return (scalar, point) pairs: the 14 encodings of the 8 points of small order, and an ordinary point plus each of the 8."""
     small = [OF_ORDER_8]
     while len(small) < 8:
         small.append(add(small[-1], OF_ORDER_8))
@@ -47,7 +47,7 @@ def points(scalar: int) -> list[tuple[int, bytes]]:
 
 
 def signed(key: tuple[int, bytes], nonce: tuple[int, bytes], data: bytes, more: int = 0) -> bytes:
-    """A signature that is right but for points of small order, with `more` added to its S."""
+    """Return a signature that is valid up to points of small order, with `more` added to its S."""
     challenge = int.from_bytes(hashlib.sha512(nonce[1] + key[1] + data).digest(), "little")
     return nonce[1] + encoded((nonce[0] + challenge * key[0]) % ORDER + more)
 
@@ -59,10 +59,10 @@ def odd_cases() -> Iterator[tuple[bytes, bytes, bytes]]:
 
 
 @pytest.mark.slow
-def test_odd_signatures_are_judged_as_before() -> None:
+def test_odd_signatures_are_verified_as_openssl_does() -> None:
     verdicts: Counter[tuple[bool, bool]] = Counter()
     for case in odd_cases():
-        before = as_before(*case)
+        before = openssl_verifies(*case)
         assert verify_signature(*case) == before, case
         verdicts[before, ed25519._sodium_accepts(*case)] += 1
     assert verdicts[True, True] and verdicts[False, False]
@@ -88,7 +88,7 @@ def test_no_byte_moves_between_signature_and_data() -> None:
 
 
 @pytest.mark.parametrize(("nonce", "more"), [(points(7)[14], 0), (points(7)[-1], ORDER)], ids=["cofactor", "large S"])
-def test_a_libsodium_that_takes_more_is_not_asked(monkeypatch: pytest.MonkeyPatch, nonce: tuple[int, bytes], more: int) -> None:
+def test_a_more_permissive_libsodium_is_not_used(monkeypatch: pytest.MonkeyPatch, nonce: tuple[int, bytes], more: int) -> None:
     key = points(5)[-1]
     wrong = (key[1], b"", signed(key, nonce, b"", more))
     monkeypatch.setattr(ed25519, "_sodium_accepts", lambda *case: case == wrong)

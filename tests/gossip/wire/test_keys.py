@@ -1,4 +1,4 @@
-"""Keys: made, kept in files that nobody else can read, loaded only when whole, used to sign."""
+"""Node keys: generation, private key files, validation on loading, and signing."""
 
 import os
 import stat
@@ -60,7 +60,7 @@ def test_saving_never_overwrites_and_leaves_nothing_half_done(tmp_path: Path, pr
     assert (tmp_path / present).read_text() == "precious"
 
 
-def test_saving_where_no_directory_can_be_is_told_plainly(tmp_path: Path) -> None:
+def test_saving_to_an_impossible_directory_is_a_clear_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(UnavailableError) as caught:
         NodeKeys.generate().save(tmp_path / "file" / "keys")
@@ -87,7 +87,7 @@ def test_a_missing_directory_is_named(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("bits", [0o640, 0o604, 0o660, 0o601])
 @pytest.mark.parametrize("name", FILES)
-def test_a_file_open_to_others_is_refused_with_the_cure(tmp_path: Path, name: str, bits: int) -> None:
+def test_a_file_open_to_others_is_refused_with_a_hint(tmp_path: Path, name: str, bits: int) -> None:
     NodeKeys.generate().save(tmp_path)
     (tmp_path / name).chmod(bits)
     with pytest.raises(UsageError) as caught:
@@ -129,9 +129,7 @@ def test_a_file_of_another_kind_is_malformed(tmp_path: Path, name: str) -> None:
 
 
 @given(content=st.binary(max_size=300), name=st.sampled_from(FILES))
-def test_no_content_of_a_key_file_does_worse_than_a_usage_error(
-    tmp_path_factory: pytest.TempPathFactory, content: bytes, name: str
-) -> None:
+def test_any_key_file_content_raises_at_most_a_usage_error(tmp_path_factory: pytest.TempPathFactory, content: bytes, name: str) -> None:
     directory = tmp_path_factory.mktemp("keys")
     directory.chmod(0o700)
     NodeKeys.generate().save(directory)
@@ -151,7 +149,7 @@ def test_a_huge_file_is_not_read_whole(tmp_path: Path) -> None:
 
 
 @given(data=st.binary(max_size=200))
-def test_a_signature_is_of_these_bytes_and_this_key(data: bytes) -> None:
+def test_a_signature_verifies_only_for_its_data_and_key(data: bytes) -> None:
     keys, other = SIGNERS
     signature = keys.sign(data)
     assert verify_signature(keys.signing_public, data, signature)

@@ -1,4 +1,4 @@
-"""The ZeroMQ transport over real sockets on loopback: who gets in, what is dropped, what is noticed, and what it costs to be attacked."""
+"""The ZeroMQ transport over real loopback sockets: authentication, dropped messages, failure detection and resource limits."""
 
 import asyncio
 import gc
@@ -33,7 +33,7 @@ ANY_PORT = "tcp://127.0.0.1:0"
 
 
 class Node:
-    """One transport and everything it was told."""
+    """One transport and the events that it received."""
 
     def __init__(self, listen: str = ANY_PORT, keys: NodeKeys | None = None) -> None:
         self.keys = keys or NodeKeys.generate()
@@ -56,7 +56,7 @@ class Node:
         return self.events.count(event)
 
     def meet(self, other: "Node") -> None:
-        """Let the other in, and connect to it."""
+        """Allow the other node and connect to it."""
         self.allowed.add(other.key)
         self.transport.add_peer(other.key, other.transport.endpoint)
 
@@ -75,7 +75,7 @@ def nodes(count: int) -> Iterator[list[Node]]:
 
 
 async def until(condition: Callable[[], bool], seconds: float = 10.0) -> None:
-    """Wait for the condition; it failing to come true in time is the test's failure."""
+    """Wait for the condition, and fail the test on timeout."""
     async with asyncio.timeout(seconds):
         while not condition():
             await asyncio.sleep(0.005)
@@ -89,7 +89,7 @@ async def connected(a: Node, b: Node) -> None:
 
 @contextmanager
 def raw_client(node: Node, keys: NodeKeys, **options: object) -> Iterator[zmq.Socket[bytes]]:
-    """A peer that does as it likes: a plain DEALER with a key of its own."""
+    """Yield a plain DEALER socket with its own key, which the test drives directly."""
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
     dealer = context.socket(zmq.DEALER)
     dealer.linger = 0
@@ -129,7 +129,7 @@ async def test_messages_go_both_ways_under_the_senders_key() -> None:
         assert (b.transport.counters.received, b.transport.counters.bytes_received) == (1, len(b"headerfrom a"))
 
 
-async def test_the_first_send_from_within_peer_up_is_taken() -> None:
+async def test_the_first_send_from_within_peer_up_is_accepted() -> None:
     with nodes(2) as (a, b):
         taken: list[bool] = []
         a.transport.close()
@@ -150,7 +150,7 @@ async def test_many_messages_keep_their_order_past_every_buffer_and_batch() -> N
         assert b.bodies == wanted
 
 
-async def test_a_flood_leaves_the_loop_its_turns() -> None:
+async def test_a_flood_does_not_starve_the_event_loop() -> None:
     with nodes(2) as (a, b):
         taken = 0
         a.transport.close()
@@ -176,14 +176,14 @@ async def test_a_flood_leaves_the_loop_its_turns() -> None:
         assert max(after - before for before, after in itertools.pairwise(turns)) <= 20
 
 
-async def test_sending_to_nobody_or_before_the_connection_is_up_is_false() -> None:
+async def test_send_returns_false_for_an_unknown_or_unconnected_peer() -> None:
     with nodes(2) as (a, b):
         assert not a.send(b, b"x")
         a.transport.add_peer(b.key, b.transport.endpoint)
         assert not a.send(b, b"x")
 
 
-async def test_a_frame_that_no_peer_accepts_is_a_fault_of_the_sender() -> None:
+async def test_a_frame_that_no_peer_accepts_is_an_error_of_the_sender() -> None:
     with nodes(2) as (a, b):
         await connected(a, b)
         with pytest.raises(ValueError, match="frame"):
@@ -204,7 +204,7 @@ async def test_an_unknown_key_is_refused_and_gets_in_once_it_is_allowed() -> Non
         await until(lambda: b.bodies == [b"in"])
 
 
-async def test_a_revoked_member_is_not_heard_and_its_connection_is_shut() -> None:
+async def test_a_revoked_member_is_ignored_and_disconnected() -> None:
     with nodes(2) as (a, b):
         await connected(a, b)
         b.allowed.discard(a.key)
@@ -216,7 +216,7 @@ async def test_a_revoked_member_is_not_heard_and_its_connection_is_shut() -> Non
         assert a.count(PeerUp(b.key)) == 1
 
 
-async def test_nothing_is_heard_from_a_removed_peer_until_it_is_added_again() -> None:
+async def test_a_removed_peer_is_ignored_until_it_is_added_again() -> None:
     with nodes(3) as (a, b, c):
         await connected(a, b)
         await connected(c, b)
@@ -306,7 +306,7 @@ async def test_a_stranger_who_writes_garbage_is_cut_off(garbage: bytes) -> None:
         assert a.count(PeerDown(b.key)) == 0
 
 
-async def test_a_client_without_curve_is_not_heard() -> None:
+async def test_a_client_without_curve_is_ignored() -> None:
     with nodes(1) as (node,):
         context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         dealer = context.socket(zmq.DEALER)
@@ -389,7 +389,7 @@ PEER_PROGRAM = textwrap.dedent(
 )
 
 
-async def test_a_killed_peer_is_noticed_at_once() -> None:
+async def test_a_killed_peer_is_detected_immediately() -> None:
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-c", PEER_PROGRAM, stdout=asyncio.subprocess.PIPE, cwd=Path(__file__).parents[3]
     )
@@ -409,7 +409,7 @@ async def test_a_killed_peer_is_noticed_at_once() -> None:
         await process.wait()
 
 
-async def test_a_peer_that_stands_still_and_takes_nothing_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_stopped_peer_that_reads_nothing_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sockets, "TCP_USER_TIMEOUT_MS", 500)
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-c", PEER_PROGRAM, stdout=asyncio.subprocess.PIPE, cwd=Path(__file__).parents[3]
@@ -435,7 +435,7 @@ async def test_a_peer_that_stands_still_and_takes_nothing_is_noticed(monkeypatch
 
 
 def connection_options() -> list[tuple[int, ...]]:
-    """What the kernel was told for each TCP connection of this process."""
+    """Return the keepalive and timeout options of each TCP connection of this process."""
     found = []
     for entry in Path("/proc/self/fd").iterdir():
         if not (entry.is_symlink() and str(entry.readlink()).startswith("socket:")):
@@ -448,7 +448,7 @@ def connection_options() -> list[tuple[int, ...]]:
     return found
 
 
-async def test_the_kernel_is_to_find_dead_connections_at_both_ends() -> None:
+async def test_tcp_keepalive_is_enabled_at_both_ends() -> None:
     gc.collect()
     before = len(connection_options())
     with nodes(2) as (a, b):
@@ -651,7 +651,7 @@ async def test_a_node_survives_a_peer_that_answers_and_hangs_up(ping_ms: int) ->
             await process.wait()
 
 
-async def test_a_message_without_end_costs_its_sender_the_connection_and_nobody_else() -> None:
+async def test_an_endless_message_closes_only_its_senders_connection() -> None:
     with nodes(2) as (a, b):
         await connected(a, b)
         keys = NodeKeys.generate()
@@ -670,7 +670,7 @@ async def test_a_message_without_end_costs_its_sender_the_connection_and_nobody_
         assert (a.count(PeerDown(b.key)), b.count(PeerDown(a.key))) == (0, 0)
 
 
-async def test_messages_that_nobody_reads_are_bounded_too(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unread_messages_are_bounded_too(monkeypatch: pytest.MonkeyPatch) -> None:
     with nodes(1) as (node,):
         monkeypatch.setattr(node.transport, "_receive_batch", lambda: False)
         keys = NodeKeys.generate()
@@ -687,7 +687,7 @@ def member_of(node: Node) -> NodeKeys:
     return keys
 
 
-async def heard(node: Node, dealer: zmq.Socket[bytes]) -> None:
+async def send_and_await(node: Node, dealer: zmq.Socket[bytes]) -> None:
     before = len(node.bodies)
     dealer.send_multipart([b"header", b"hello"], zmq.NOBLOCK)
     await until(lambda: len(node.bodies) > before)
@@ -699,29 +699,29 @@ async def test_a_key_has_a_few_connections_and_a_new_one_closes_its_oldest() -> 
         dealers = []
         for keys in [member_of(node), *[member_of(node)] * (few + 3)]:
             dealers.append(stack.enter_context(raw_client(node, keys, reconnect_ivl=-1)))
-            await heard(node, dealers[-1])
+            await send_and_await(node, dealers[-1])
         await until(lambda: node.transport.connections == 1 + few)
         for dealer in (dealers[0], *dealers[-few:]):
-            await heard(node, dealer)
+            await send_and_await(node, dealer)
         assert node.transport.counters.connections_shut == 3
 
 
-async def test_connections_that_say_nothing_keep_no_member_out(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_idle_connections_do_not_lock_out_members(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(zeromq, "SPARE_CONNECTIONS", 6)
     with nodes(1) as (node,), ExitStack() as stack:
         for _ in range(6):
             stack.enter_context(socket.create_connection(("127.0.0.1", int(node.transport.endpoint.rpartition(":")[2]))))
         await until(lambda: node.transport.connections == 6)
-        await heard(node, stack.enter_context(raw_client(node, member_of(node), reconnect_ivl=-1)))
+        await send_and_await(node, stack.enter_context(raw_client(node, member_of(node), reconnect_ivl=-1)))
         await until(lambda: node.transport.connections == 6)
 
 
-async def test_all_that_is_unread_has_one_bound_and_the_key_with_the_most_pays(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unread_data_has_one_bound_and_the_key_with_the_most_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rate_limiter, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
     with nodes(1) as (node,), ExitStack() as stack:
         dealers = [stack.enter_context(raw_client(node, keys, reconnect_ivl=-1)) for keys in [member_of(node), *[member_of(node)] * 3]]
         for dealer in dealers:
-            await heard(node, dealer)
+            await send_and_await(node, dealer)
         monkeypatch.setattr(node.transport, "_receive_batch", lambda: False)
         asyncio.get_running_loop().remove_reader(node.transport._descriptor)
         for dealer, size in zip(dealers, (400_000, 300_000, 300_000, 300_000), strict=True):
@@ -734,7 +734,7 @@ def owners(node: Node) -> list[str]:
     return [each.key for each in node.transport._guard._open.values()]
 
 
-async def test_connections_that_say_nothing_count_for_their_key_and_no_stranger_does() -> None:
+async def test_idle_connections_count_for_their_key_and_strangers_do_not() -> None:
     few = limit("key_connections")
     with nodes(1) as (node,), ExitStack() as stack:
         stack.enter_context(socket.create_connection(("127.0.0.1", int(node.transport.endpoint.rpartition(":")[2]))))
@@ -747,22 +747,22 @@ async def test_connections_that_say_nothing_count_for_their_key_and_no_stranger_
         assert not any(map(os.get_blocking, node.transport._guard._open))
 
 
-async def test_keys_that_come_at_once_from_one_address_are_not_taken_for_each_other() -> None:
+async def test_simultaneous_keys_from_one_address_are_not_confused() -> None:
     with nodes(1) as (node,), ExitStack() as stack:
         members = [member_of(node) for _ in range(12)]
         for dealer in [stack.enter_context(raw_client(node, keys, reconnect_ivl=-1)) for keys in members]:
-            await heard(node, dealer)
+            await send_and_await(node, dealer)
         assert sorted(owners(node)) == sorted(keys.mesh_public for keys in members)
         assert node.transport.counters.connections_shut == 0
 
 
-async def test_a_connection_is_read_although_its_routing_id_is_taken() -> None:
+async def test_a_connection_is_read_although_its_routing_id_is_in_use() -> None:
     with nodes(1) as (node,), ExitStack() as stack:
         for keys in [member_of(node)] * 2:
-            await heard(node, stack.enter_context(raw_client(node, keys, routing_id=b"same")))
+            await send_and_await(node, stack.enter_context(raw_client(node, keys, routing_id=b"same")))
 
 
-async def leave(node: Node, keys: NodeKeys, size: int) -> None:
+async def send_and_disconnect(node: Node, keys: NodeKeys, size: int) -> None:
     """Connect, send a message, and hang up."""
     before = len(node.transport._guard._closed)
     with raw_client(node, keys) as dealer:
@@ -786,13 +786,13 @@ def may_connect(node: Node, keys: NodeKeys) -> bool:
     return node.transport._may_connect(keys.mesh_public, "127.0.0.1") is not None
 
 
-async def test_what_closed_connections_left_is_within_the_one_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unread_data_of_closed_connections_counts_towards_the_bound(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rate_limiter, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
     with nodes(1) as (node,):
         modest, greedy = member_of(node), member_of(node)
         with not_reading(node):
             for keys, size in ((modest, 400_000), (greedy, 300_000), (greedy, 310_000), (greedy, 300_000)):
-                await leave(node, keys, size)
+                await send_and_disconnect(node, keys, size)
             await until(lambda: not may_connect(node, greedy))
             assert may_connect(node, modest)
         await until(lambda: may_connect(node, greedy))
@@ -800,12 +800,12 @@ async def test_what_closed_connections_left_is_within_the_one_bound(monkeypatch:
         assert not node.transport._guard._by_ticket
 
 
-async def test_a_key_whose_messages_wait_cannot_bring_more_by_ever_new_connections(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_key_with_unread_messages_cannot_add_more_by_reconnecting(monkeypatch: pytest.MonkeyPatch) -> None:
     with nodes(1) as (node,):
         keys = member_of(node)
         with not_reading(node):
             for _ in range(limit("key_connections") + 1):
-                await leave(node, keys, 10)
+                await send_and_disconnect(node, keys, 10)
             assert not may_connect(node, keys)
         monkeypatch.setattr(node.transport._guard, "drained", lambda: None)  # as when another one floods
         with raw_client(node, member_of(node)) as dealer:
@@ -814,7 +814,7 @@ async def test_a_key_whose_messages_wait_cannot_bring_more_by_ever_new_connectio
             await until(lambda: may_connect(node, keys))
 
 
-async def test_what_was_read_is_known_to_the_byte() -> None:
+async def test_bytes_read_are_counted_exactly() -> None:
     with nodes(2) as (a, b):
         await connected(a, b)
         [connection] = a.transport._guard._open.values()
@@ -826,10 +826,10 @@ async def test_what_was_read_is_known_to_the_byte() -> None:
         await until(lambda: len(a.bodies) == len(sizes) and connection.unread == handshake)
 
 
-async def test_the_guard_rests_until_something_comes_even_if_libzmq_has_it_first(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_connection_guard_sleeps_until_data_arrives_even_if_libzmq_reads_it_first(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rate_limiter, "SWEEP_SECONDS", 600)
     with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
-        await heard(node, dealer)
+        await send_and_await(node, dealer)
         [connection] = node.transport._guard._open.values()
         await until(lambda: node.transport._guard._timer is None)
         with not_reading(node):
@@ -838,10 +838,10 @@ async def test_the_guard_rests_until_something_comes_even_if_libzmq_has_it_first
             await until(lambda: connection.unread > 10_000)
 
 
-async def test_a_connection_of_which_the_kernel_does_not_tell_is_looked_at_too(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_connection_without_kernel_notifications_is_checked_too(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rate_limiter, "SWEEP_SECONDS", 0.02)
     with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
-        await heard(node, dealer)
+        await send_and_await(node, dealer)
         [connection] = node.transport._guard._open.values()
         node.transport._guard._arrivals.unregister(connection.descriptor)
         await until(lambda: node.transport._guard._timer is None)
@@ -880,7 +880,7 @@ async def test_a_peer_that_starts_late_is_found() -> None:
             b.transport.close()
 
 
-async def test_a_peer_that_is_heard_is_connected_to_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_incoming_message_triggers_an_immediate_connection_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(link, "RECONNECT_MS", 3_600_000)
     monkeypatch.setattr(link, "RECONNECT_MAX_MS", 3_600_000)
     with nodes(1) as (a,):
@@ -903,7 +903,7 @@ async def test_a_peer_that_is_heard_is_connected_to_at_once(monkeypatch: pytest.
 
 
 @pytest.mark.slow
-async def test_a_peer_that_is_heard_and_not_reached_is_not_tried_all_the_time(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_connection_attempts_triggered_by_messages_are_rate_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     opened: list[float] = []
     with nodes(2) as (a, b), socket.socket() as shut:
         shut.bind(("127.0.0.1", 0))
@@ -929,7 +929,7 @@ async def test_a_peer_that_is_heard_and_not_reached_is_not_tried_all_the_time(mo
         assert all(gap >= wait - 0.3 for gap, wait in zip(gaps, (0.2, 0.4, 0.8, 1.6), strict=False))
 
 
-async def test_a_wrong_server_key_stays_down_and_is_told_once() -> None:
+async def test_a_wrong_server_key_stays_down_and_is_reported_once() -> None:
     with nodes(2) as (a, b):
         b.allowed.add(a.key)
         wrong = NodeKeys.generate().mesh_public
@@ -940,7 +940,7 @@ async def test_a_wrong_server_key_stays_down_and_is_told_once() -> None:
         assert a.count(PeerUp(wrong)) == 0
 
 
-async def test_a_listener_that_never_answers_the_handshake_is_tried_anew(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_listener_that_never_answers_the_handshake_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(link, "MESH_HANDSHAKE_SECONDS", 0.3)
     connections: list[asyncio.StreamWriter] = []
     server = await asyncio.start_server(lambda _reader, writer: connections.append(writer), "127.0.0.1", 0)
@@ -955,7 +955,7 @@ async def test_a_listener_that_never_answers_the_handshake_is_tried_anew(monkeyp
     await server.wait_closed()
 
 
-async def test_remake_and_a_changed_endpoint_connect_anew() -> None:
+async def test_reconnect_and_a_changed_endpoint_open_a_new_connection() -> None:
     with nodes(3) as (a, b, elsewhere):
         await connected(a, b)
         a.events.clear()
@@ -972,7 +972,7 @@ async def test_remake_and_a_changed_endpoint_connect_anew() -> None:
         a.transport.reconnect("nobody")
 
 
-async def test_the_loss_is_told_first_however_quick_the_new_connection_is(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_peer_down_is_reported_first_however_quick_the_new_connection_is(monkeypatch: pytest.MonkeyPatch) -> None:
     with nodes(2) as (a, b):
         await connected(a, b)
         a.events.clear()
@@ -983,7 +983,7 @@ async def test_the_loss_is_told_first_however_quick_the_new_connection_is(monkey
         assert a.events == [PeerDown(b.key), PeerUp(b.key)]
 
 
-async def test_closing_right_after_remake_tells_nothing_more() -> None:
+async def test_closing_right_after_reconnect_reports_no_more_events() -> None:
     with nodes(2) as (a, b):
         await connected(a, b)
         a.events.clear()
@@ -1029,7 +1029,7 @@ async def test_a_peer_that_does_not_read_fills_a_bounded_buffer_and_then_frees_i
 
 
 class HesitantDealer:
-    """A socket that says 'not now' for some sends although there is room, as libzmq does for a millisecond after its last look."""
+    """A socket that refuses some sends although it has room, as libzmq does for a millisecond after its last check."""
 
     def __init__(self, refusals: int, events: int) -> None:
         self.refusals, self.events = refusals, events
@@ -1094,7 +1094,7 @@ async def test_closing_from_within_the_sink_is_allowed() -> None:
         b.transport.close()
 
 
-async def test_an_occupied_port_is_told_with_its_setting() -> None:
+async def test_an_occupied_port_is_reported_with_its_setting() -> None:
     with nodes(1) as (a,):
         with pytest.raises(UnavailableError) as caught:
             Node(a.transport.endpoint)
@@ -1108,7 +1108,7 @@ async def test_an_occupied_port_is_told_with_its_setting() -> None:
     ("listen", "code"),
     [("tcp://192.0.2.1:7946", "address-not-available"), ("tcp://nowhere", "bad-endpoint"), ("ipc:///tmp/x", "bad-endpoint")],
 )
-async def test_other_places_where_nobody_can_listen(listen: str, code: str) -> None:
+async def test_other_unusable_listen_addresses_are_reported(listen: str, code: str) -> None:
     before = open_files()
     with pytest.raises((UnavailableError, UsageError)) as caught:
         Node(listen)
@@ -1171,7 +1171,7 @@ async def test_a_name_is_looked_up_again_after_each_failure(monkeypatch: pytest.
 @pytest.mark.parametrize(
     "key, endpoint", [("x" * 40, "garbage"), ("short", ANY_PORT.replace("0", "9", 1)), ("~" * 40, "tcp://127.0.0.1:9")]
 )
-async def test_a_member_with_a_senseless_entry_is_down_and_harms_nobody(key: str, endpoint: str) -> None:
+async def test_a_member_with_an_invalid_entry_is_down_and_affects_no_other(key: str, endpoint: str) -> None:
     with nodes(2) as (a, b):
         a.transport.add_peer(key, endpoint)
         assert not a.transport.send(key, (b"", b""))
@@ -1194,7 +1194,7 @@ async def test_closing_frees_everything() -> None:
     assert open_files() <= before
 
 
-def test_the_file_limit_is_raised_if_it_can_be_and_told_if_not(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_file_limit_is_raised_if_possible_and_reported_if_not(monkeypatch: pytest.MonkeyPatch) -> None:
     made: list[tuple[int, int]] = []
     monkeypatch.setattr(resource, "setrlimit", lambda _which, limits: made.append(limits))
     monkeypatch.setattr(resource, "getrlimit", lambda _which: (1024, 524_288))
@@ -1213,7 +1213,7 @@ def test_the_file_limit_is_raised_if_it_can_be_and_told_if_not(monkeypatch: pyte
     assert len(made) == 1
 
 
-async def test_a_peer_takes_the_descriptors_that_the_check_reckons_with() -> None:
+async def test_a_peer_uses_the_number_of_descriptors_that_the_check_assumes() -> None:
     with nodes(6) as members:
         before = open_files()
         for one in members:

@@ -291,9 +291,9 @@ def test_a_heartbeat_that_the_node_did_not_sign_is_forged() -> None:
     source.report([cell("m1")], 0)
     held = holder_of(source)
     head, signature = source.stream.head, source.stream.signature
-    for heartbeat in (head.heartbeat + 1, 2**53):
-        assert held.merge_heartbeat(Head(ACTOR, 1, head.seq, heartbeat), signature, 0, 10, verify) is MergeResult.FORGED
-        delta = msgspec.structs.replace(source.stream.delta(None, 0), head=Head(ACTOR, 1, head.seq, heartbeat))
+    for beat in (head.beat + 1, 2**53):
+        assert held.merge_heartbeat(Head(ACTOR, 1, head.seq, beat), signature, 0, 10, verify) is MergeResult.FORGED
+        delta = msgspec.structs.replace(source.stream.delta(None, 0), head=Head(ACTOR, 1, head.seq, beat))
         assert held.merge(delta, 10, verify) is MergeResult.FORGED
         assert new_stream(delta, 10, verify) == (None, MergeResult.FORGED)
     assert held.head == head

@@ -1,4 +1,4 @@
-"""What engines believe: of evicted members, of clones, of new addresses."""
+"""Validation of peers' claims: evicted members, clone notices, new addresses and new keys."""
 
 import msgspec
 
@@ -16,12 +16,12 @@ def write(w, name, changes):
     w.until(lambda: w.made(name, request), 1_000)
 
 
-def say(w, sender, receiver, message):
+def deliver(w, sender, receiver, message):
     frames = codec.encode_message(message, w.nodes[sender].engine.identity.session)
     w.dispatch(w.nodes[receiver], MessageReceived(w.scribe.member(sender).curve_key, *frames))
 
 
-def test_an_evicted_admin_writes_in_vain_through_a_node_that_was_away(world):
+def test_edits_that_an_evicted_admin_relays_through_a_returning_node_have_no_effect(world):
     w = world(4, seed=1).settled()
     write(w, "n1", {LEVEL_KEY: level_value(3)})
     w.until(w.converged, 5_000)
@@ -40,9 +40,9 @@ def test_an_evicted_admin_writes_in_vain_through_a_node_that_was_away(world):
 def test_only_its_own_signature_proves_to_a_node_that_it_runs_twice(world):
     w = world(2).settled()
     context = {w.scribe.actor("n1"): 1}
-    say(w, "n2", "n1", Delta(edits=(w.scribe.edit("n1", {"defaults": {}}, context, signer="n2").raw,)))
+    deliver(w, "n2", "n1", Delta(edits=(w.scribe.edit("n1", {"defaults": {}}, context, signer="n2").raw,)))
     write(w, "n1", {"defaults": {}})
-    say(w, "n2", "n1", Delta(edits=(w.scribe.edit("n1", {"defaults": {}}, context).raw,)))
+    deliver(w, "n2", "n1", Delta(edits=(w.scribe.edit("n1", {"defaults": {}}, context).raw,)))
     assert w.edit("n1", {"defaults": None}) in w.nodes["n1"].rejected and w.nodes["n1"].engine.continuity == "cloned"
 
 
@@ -52,7 +52,7 @@ def test_an_address_stays_while_it_answers(world):
     w.run(20_000)
     assert w.nodes["n1"].engine.mesh.by_name["n2"].endpoint == "tcp://n2:7946" and not w.nodes["n2"].engine.reached_at_new_address
     assert not w.nodes["n1"].codes()
-    say(w, "n2", "n1", Moved("tcp://elsewhere:1", bytes(64)))
+    deliver(w, "n2", "n1", Moved("tcp://elsewhere:1", bytes(64)))
     assert "bad-peer" in w.nodes["n1"].codes()
 
 
@@ -61,13 +61,13 @@ def test_new_keys_that_are_only_announced_change_no_registration(world):
     old, key, engine = w.scribe.member("n2"), w.scribe.signing_key("new"), w.nodes["n1"].engine
     new = msgspec.structs.replace(old, actor=successor_actor("n2", key, curve_key_of(key)), curve_key=curve_key_of(key), signing_key=key)
     value = rotation_value(new, old.actor, key + w.scribe.sign("new", possession_message(old.actor, new.actor)))
-    say(w, "n2", "n1", Delta(edits=(w.scribe.edit("n2", {"member/n2": value}, {bytes(16): 1}).raw,)))
+    deliver(w, "n2", "n1", Delta(edits=(w.scribe.edit("n2", {"member/n2": value}, {bytes(16): 1}).raw,)))
     assert engine.allowed(new.curve_key) and not engine.allowed(old.curve_key) and engine.replica.registry.by_name["n2"] == old
     write(w, "n1", {"member/n2": retirement_value(old, evicted=False)})
     assert not engine.allowed(new.curve_key)
 
 
-def test_a_member_comes_back_when_its_eviction_has_fallen(world, monkeypatch):
+def test_a_member_comes_back_when_its_eviction_is_revoked(world, monkeypatch):
     monkeypatch.setattr("gossip.peers.connections.RETIRED_RETRY_MS", 30_000)
     w = world(3).settled()
     write(w, "n1", {LEVEL_KEY: level_value(3)})
