@@ -117,7 +117,7 @@ def test_edits_of_a_former_incarnation_count_as_this_nodes_own(scribe: Any, part
 
 def test_a_single_peer_that_accepts_another_session_does_not_stop_writes(parts: Make) -> None:
     p = parts("n2")
-    p.open("n2").cloned = True
+    p.open("n2").reports_clone = True
     assert p.authoring.continuity(caught_up=True) is Continuity.UNPROVEN
 
 

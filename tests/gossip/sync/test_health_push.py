@@ -116,7 +116,7 @@ def test_oversized_health_is_truncated_and_reported(parts: Make, monkeypatch: py
 
 def test_a_clone_does_not_push_its_health(parts: Make) -> None:
     p = parts("n2", "n3")
-    p.open("n2").reports_clone = p.open("n3").cloned = True
+    p.open("n2").reports_clone = p.open("n3").reports_clone = True
     assert not p.health_push.may_send
     snapshot(p, a="healthy")
     assert not pushed(p)
