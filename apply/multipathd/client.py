@@ -182,31 +182,32 @@ class Conversation:
                 failure = error.detached()
             except TimeoutError:
                 failure = DaemonTimeout(f"multipathd did not answer `{command}` within {self._timeout:g} s ({self._socket})")
-                if not self._patient:
-                    break
             except OSError:
                 failure = MalformedReply(f"multipathd closed the connection inside its answer to `{command}` ({self._socket})")
+            if not self._patient and clock() >= started + self._timeout:
+                break
         raise failure.detached()
 
     async def _try_command(self, command: str, request: bytes, deadline: float) -> str:
         try:
-            async with asyncio.timeout_at(deadline):
-                connection = self._connection or await self._connect()
-                text = await _round_trip(connection, request, self._reply_cache.get(request, ""))
+            connection = self._connection or await self._connect(deadline)
+            text = await _round_trip(connection, request, self._reply_cache.get(request, ""), deadline)
             self._cache_reply(request, text)
             return _check_reply(command, text)
         except BaseException:
             self._disconnect()  # a late reply must not be mistaken for the reply to the next command
             raise
 
-    async def _connect(self) -> socket.socket:
+    async def _connect(self, deadline: float) -> socket.socket:
         if self._listener.is_stopped():
             raise DaemonStopped("multipathd is stopped; it is not asked, for its socket unit would start it")
         try:
             self._connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK)
-            await _connect_to_daemon(self._connection, socket_address(self._socket))
+            await _connect_to_daemon(self._connection, socket_address(self._socket), deadline)
         except PermissionError as error:
             raise PermissionDenied(f"{self._socket}: {error.strerror}") from error
+        except TimeoutError:
+            raise
         except OSError as error:
             raise self._connect_error(error) from error
         return self._connection
@@ -230,7 +231,15 @@ class Conversation:
         return NotInstalled(f"multipath-tools is not installed: {self._program} is absent and {self._socket} refuses")
 
 
-async def _connect_to_daemon(connection: socket.socket, address: str) -> None:
+def _time_left(deadline: float) -> float:
+    """Return the seconds until `deadline`, which is in event loop time. Raises TimeoutError if it has passed."""
+    left = deadline - asyncio.get_running_loop().time()
+    if left <= 0:
+        raise TimeoutError
+    return left
+
+
+async def _connect_to_daemon(connection: socket.socket, address: str, deadline: float) -> None:
     """Connect without the event loop, because uvloop rejects abstract addresses. A unix socket connects immediately or fails.
 
     Raises OSError unless the listener runs as root, or as this process's user (a simulated host). Any user can bind a free abstract name.
@@ -240,45 +249,65 @@ async def _connect_to_daemon(connection: socket.socket, address: str) -> None:
             connection.connect(address)
             break
         except BlockingIOError:
-            await asyncio.sleep(QUEUE_FULL_SECONDS)
+            await asyncio.sleep(min(QUEUE_FULL_SECONDS, _time_left(deadline)))
     pid, uid, _ = _CREDENTIALS.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
     if uid not in (0, os.geteuid()):
         raise ConnectionRefusedError(f"process {pid} of user {uid} listens in its place, and is not believed; end it first")
 
 
-async def _receive(connection: socket.socket, length: int, received: bytes = b"") -> bytearray:
-    """Return exactly `length` bytes, starting with those already `received`. Raises ConnectionError if the stream ends early."""
+async def _wait_readable(connection: socket.socket, seconds: float) -> None:
+    """Return when the connection is readable, or after `seconds`."""
+    loop, wake = asyncio.get_running_loop(), asyncio.Event()
+    loop.add_reader(connection.fileno(), wake.set)
+    timer = loop.call_later(seconds, wake.set)
+    try:
+        await wake.wait()
+    finally:
+        timer.cancel()
+        loop.remove_reader(connection.fileno())
+
+
+async def _receive(connection: socket.socket, length: int, deadline: float, received: bytes = b"") -> bytearray:
+    """Return exactly `length` bytes, starting with those already `received`. Raises ConnectionError if the stream ends early.
+
+    The deadline applies only while no data is available. `asyncio.timeout` would discard a reply that arrived while the event loop
+    was stalled or the process was paused, and so report a timeout of a healthy daemon.
+    """
     data = bytearray(length)
     data[: len(received)] = received
     rest = memoryview(data)[len(received) :]
     while rest:
-        count = await asyncio.get_running_loop().sock_recv_into(connection, rest)
+        try:
+            count = connection.recv_into(rest)
+        except BlockingIOError:
+            await _wait_readable(connection, _time_left(deadline))
+            continue
         if not count:
             raise ConnectionResetError
         rest = rest[count:]
     return data
 
 
-async def _round_trip(connection: socket.socket, request: bytes, cached: str) -> str:
+async def _round_trip(connection: socket.socket, request: bytes, cached: str, deadline: float) -> str:
     """Send a request and return the reply up to its first NUL, as libmpathcmd does.
 
     If the reply equals `cached`, which must be ASCII, that same object is returned.
     """
     connection.sendall(_LENGTH.pack(len(request) + 1) + request + b"\0")  # never blocks: the buffer is empty and fits any command
-    (length,) = _LENGTH.unpack(await _receive(connection, _LENGTH.size))
+    (length,) = _LENGTH.unpack(await _receive(connection, _LENGTH.size, deadline))
     if not 0 < length <= MAX_REPLY_BYTES:
         raise MalformedReply(f"multipathd announced an answer of {length} bytes")
     received = b""
     if length == len(cached) + 1:
         for offset in range(0, length, REPLY_CHUNK_BYTES):
-            chunk = await _receive(connection, min(REPLY_CHUNK_BYTES, length - offset))
+            chunk = await _receive(connection, min(REPLY_CHUNK_BYTES, length - offset), deadline)
             text = chunk.decode("latin-1")
             if not (cached.startswith(text, offset) if offset + REPLY_CHUNK_BYTES < length else text == cached[offset:] + "\0"):
                 received = cached[:offset].encode() + chunk
                 break
         else:
             return cached
-    reply = await _receive(connection, length, received)
+    reply = await _receive(connection, length, deadline, received)
     end = reply.find(0)
     return str(memoryview(reply)[: end if end >= 0 else None], "utf-8", "replace")
 

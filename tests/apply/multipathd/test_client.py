@@ -341,6 +341,27 @@ def test_a_conversation_reuses_its_connection_until_a_reply_times_out(tmp_path: 
     assert run(converse()) == [b"a\0", b"d\0"]
 
 
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
+def test_a_reply_that_arrives_while_the_event_loop_stalls_is_not_a_timeout(tmp_path: Path, run: Any) -> None:
+    timeout = 0.2
+
+    def reply_and_stall(listener: socket.socket) -> None:
+        with listener.accept()[0] as connection:
+            connection.recv(100)
+            connection.sendall(frame(b"ok\0"))
+        time.sleep(timeout + 0.05)
+
+    async def converse() -> str:
+        with socket.socket(socket.AF_UNIX) as listener, client(tmp_path, timeout=timeout).conversation() as daemon:
+            listener.bind(str(tmp_path / "sock"))
+            listener.listen()
+            listener.settimeout(5)
+            asyncio.get_running_loop().call_soon(reply_and_stall, listener)
+            return await daemon.ask("show daemon")
+
+    assert run(converse()) == "ok"
+
+
 async def test_a_conversation_reconnects_after_a_hangup_unless_the_daemon_was_stopped(tmp_path: Path, monkeypatch: Any) -> None:
     async with server(tmp_path / "s", sends(frame(b"ok\0"))) as requests:
         with MultipathdClient(str(tmp_path / "s"), tmp_path).conversation() as daemon:
