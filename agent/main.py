@@ -211,6 +211,9 @@ class _NodeBuilder:
         self._settings = settings
         self._state = state
         self._stack = stack
+        self._alarms = Alarms()
+        for notice in state.notices:  # logged before any socket is bound: if that fails, the next start does not repeat them
+            self._alarms.raise_alarm(notice)
         self._records = DatabaseRecords(state.database)
         self._applied_clock = AppliedClock(self._records, state.watermark_file)
         self._engine, self._recording = _build_engine(settings, state, lambda: self._runner.writing_checkpoint)
@@ -228,9 +231,6 @@ class _NodeBuilder:
     def build_node(self, view: ClusterView, events: EventLog) -> Node:
         """Bind the peer sockets and create all other components."""
         settings, state, engine = self._settings, self._state, self._engine
-        alarms = Alarms()
-        for notice in state.notices:
-            alarms.raise_alarm(notice)
         transport = self._open_transport()
         dispatcher = ChangeDispatcher(lambda key: engine.replica.registers.in_conflict(key), state.identity.name)
         self._stack.callback(dispatcher.flush)
@@ -250,7 +250,7 @@ class _NodeBuilder:
             writer=writer,
             host=host,
             members=members,
-            alarms=alarms,
+            alarms=self._alarms,
             departure=departure,
             feature_levels=FeatureLevels(engine, writer, view),
             clock_skew=self._skew,
@@ -281,7 +281,7 @@ class _NodeBuilder:
     def _open_runner(self, transport: ZeroMQTransport, dispatcher: ChangeDispatcher) -> Runner:
         def on_alarm(alarm: Finding) -> None:
             dispatcher.flush()
-            self._node.alarms.raise_alarm(alarm)
+            self._alarms.raise_alarm(alarm)
             self._node.event_producer.on_alarm(alarm)
 
         watermark = self._state.watermark_file

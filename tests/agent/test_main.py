@@ -10,9 +10,11 @@ from typing import Any
 
 import pytest
 from anyio.to_thread import run_sync
+from structlog.testing import capture_logs
 
 from agent.main import open_agent
 from agent.statedir.bootstrap import init_cluster
+from agent.statedir.watermark import WATERMARK_FILE
 from store.database.sqlite import DATABASE_FILE_NAME, Database
 from store.errors import PathmeshError
 
@@ -91,6 +93,19 @@ async def test_a_socket_that_another_agent_answers_on(tmp_path: Path, made: Made
         assert caught.value.code == "socket-in-use" and first.api.socket.is_socket()
     async with open_agent(second):
         pass
+
+
+async def test_a_startup_notice_is_logged_even_if_the_socket_cannot_be_bound(tmp_path: Path, made: Made) -> None:
+    """Opening the state directory repairs it, so the next start has no notice."""
+    first = await made(tmp_path / "a")
+    second = await made(tmp_path / "b", api={"socket": first.api.socket})
+    (second.node.state_dir / WATERMARK_FILE).unlink()
+    async with open_agent(first):
+        with capture_logs() as lines, pytest.raises(PathmeshError) as caught:
+            async with open_agent(second):
+                pass
+    assert caught.value.code == "socket-in-use"
+    assert [line["code"] for line in lines if "code" in line] == ["guard-missing"]
 
 
 async def test_a_damaged_record_of_the_node(tmp_path: Path, made: Made) -> None:
