@@ -33,7 +33,7 @@ from gossip.state import EngineIdentity, EngineState
 from gossip.sync.actor_choice import Continuity
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.codes.cluster import CLONE
-from store.codes.files import CLONED
+from store.codes.node_lifecycle import CLONED
 from store.health.matrix import Freshness
 from store.health.streams import HealthStream, OwnStream
 from store.limits import limit

@@ -19,9 +19,9 @@ from agent.node import Node
 from agent.reports.node_findings import persistent_findings
 from gossip.events import Publish
 from store.codes.entry import Severity
-from store.codes.files import CLONED
 from store.codes.finding import encode_note
 from store.codes.host import ALERT_FAILED
+from store.codes.node_lifecycle import CLONED
 from store.errors import PathmeshError
 from store.health.cells import Cell
 from store.health.matrix import Freshness

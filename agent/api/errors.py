@@ -11,9 +11,9 @@ from starlette.responses import Response
 from agent.edits.history.log import ChangedSince
 from agent.edits.writer import ConflictOpen, EditRejected, StaleDigest
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
-from store.codes.files import CLONED
 from store.codes.finding import finding_at
 from store.codes.host import INTERNAL, PURGE_FAILED, STOPPING
+from store.codes.node_lifecycle import CLONED
 from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED
 from store.errors import ConflictError, PathmeshError, UnavailableError, UsageError
 from store.text_decoding import InvalidText

@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from agent.diagnosis.cells import IMPAIRED_STATES, cell_findings
+from agent.diagnosis.cell_findings import IMPAIRED_STATES, cell_findings
 from agent.diagnosis.disks import DATA_RISK_CODES, DiskDetail, DiskReport, compare_reports, describe_disks
 from agent.diagnosis.redundancy import fewer_paths_than_peers, is_learning
 from store.codes.entry import Code

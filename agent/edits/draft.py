@@ -20,7 +20,7 @@ from apply.config.model_cache import AffectedSections, ModelBuilder, ModelCache,
 from apply.config.split_edit import IndivisibleEditError, edit_bytes, split_changes
 from store.codes.entry import Severity
 from store.codes.finding import Finding
-from store.codes.settings import DETECTED_INSTEAD, OVERRIDES_ACCESS
+from store.codes.multipath_options import DETECTED_INSTEAD, OVERRIDES_ACCESS
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, in_document
 from store.errors import UsageError
 from store.limits import limit

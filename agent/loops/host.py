@@ -21,7 +21,7 @@ from agent.loops.storage.actions import StorageActions
 from agent.loops.storage.allowed_portals import AllowedPortals
 from agent.loops.storage.poll import StorageLoop
 from agent.loops.storage.proxmox import ProxmoxLoop
-from agent.loops.storage.proxmox_cfg_watch import StorageCfgWatcher
+from agent.loops.storage.proxmox_polling import StorageCfgWatcher
 from agent.settings.schema import Settings
 from agent.statedir.applied_clock import AppliedClock
 from agent.view.clock_skew import ClockSkew

@@ -13,7 +13,7 @@ from gossip.wire.link import send_with_old_key
 from gossip.wire.messages import Hello
 from store import atomic_file
 from store.codes.cluster import CLONE
-from store.codes.files import ALREADY_RUNNING, CLONED, STATE_DIR
+from store.codes.node_lifecycle import ALREADY_RUNNING, CLONED, STATE_DIR
 from store.errors import PathmeshError, UnavailableError, UsageError
 
 TAKE_OVER_COMMAND = "systemctl stop pathmesh && pathmesh member take-over && systemctl start pathmesh"

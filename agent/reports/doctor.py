@@ -21,11 +21,11 @@ from gossip.wire.addresses import parse_endpoint
 from gossip.wire.sockets import check_file_limit
 from store.codes.cluster import ADVERTISES_LOOPBACK, DISK_LOW, ENDPOINT_DIFFERS, NOT_CONNECTED, REACH
 from store.codes.entry import Severity
-from store.codes.files import FILE_LIMIT
 from store.codes.finding import Finding, Subject, finding
 from store.codes.host import CLOCK_SKEW
 from store.codes.maps import FLAPPING
-from store.codes.settings import RECHECK_WWID_OFF
+from store.codes.multipath_options import RECHECK_WWID_OFF
+from store.codes.node_lifecycle import FILE_LIMIT
 from store.codes.table import hint_for
 from store.errors import PathmeshError, UsageError
 from store.health.cells import GOSSIP_REACH, MULTIPATH_MAP, STORAGE

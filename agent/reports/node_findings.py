@@ -24,8 +24,8 @@ from store.codes.cluster import (
     WEB_FAILED,
 )
 from store.codes.entry import Code, Severity
-from store.codes.files import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
 from store.codes.finding import Finding, finding
+from store.codes.node_lifecycle import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
 from store.codes.revocation import EDITS_DAMAGED, EDITS_FELL, NAMES_ALIKE, NO_ADMIN, SPLIT
 from store.codes.table import CODE_TABLE, hint_for
 from store.errors import abbreviate_list

@@ -13,7 +13,8 @@ from agent.statedir.node_identity import decode_node_identity
 from agent.statedir.watermark import WATERMARK_FILE, Watermark, WatermarkDamaged, read_watermark
 from gossip.wire.keys import NodeKeys
 from store.codes.entry import Code, Severity
-from store.codes.files import (
+from store.codes.finding import Finding, finding
+from store.codes.node_lifecycle import (
     ALREADY_RUNNING,
     DATABASE_CORRUPT,
     DATABASE_FAILED,
@@ -27,7 +28,6 @@ from store.codes.files import (
     STATE_DIR,
     STATE_MODE,
 )
-from store.codes.finding import Finding, finding
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import PathmeshError
 from store.replica.checkpoint import decode_checkpoint

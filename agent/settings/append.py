@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from store import atomic_file
-from store.codes.files import SETTINGS_INVALID
+from store.codes.node_lifecycle import SETTINGS_INVALID
 from store.errors import UnavailableError
 
 

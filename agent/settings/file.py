@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from agent.settings.schema import SETTINGS_TABLES, AlertsSettings, Settings, value_type_of
 from agent.settings.value_types import WILDCARDS, OneOf, is_loopback
-from store.codes.files import SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
+from store.codes.node_lifecycle import SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 from store.text_decoding import InvalidText, check_length, check_toml_nesting, read_text

@@ -17,7 +17,7 @@ from agent.statedir.node_identity import decode_node_identity, not_a_member_erro
 from agent.statedir.recovery import load_keys
 from agent.statedir.restore_swap import RESTORE_DIR, read_key_files
 from store import atomic_file
-from store.codes.files import DATABASE_FAILED, STATE_DIR
+from store.codes.node_lifecycle import DATABASE_FAILED, STATE_DIR
 from store.database.export import open_snapshot
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError

@@ -22,7 +22,7 @@ from gossip.join.tokens import JoinToken
 from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys
 from store import atomic_file
-from store.codes.files import ALREADY_RUNNING, JOIN_FAILED, JOIN_TIMEOUT
+from store.codes.node_lifecycle import ALREADY_RUNNING, JOIN_FAILED, JOIN_TIMEOUT
 from store.database.sqlite import DATABASE_FILE_NAME, Database, StoredState
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.failpoints import failpoint

@@ -18,7 +18,7 @@ from agent.statedir.node_identity import NodeIdentity
 from agent.statedir.watermark import Watermark
 from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys
 from store import atomic_file
-from store.codes.files import KEY_MALFORMED, KEY_UNREADABLE, KEYS_NOT_WRITTEN
+from store.codes.node_lifecycle import KEY_MALFORMED, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
 from store.failpoints import failpoint
 from store.replica.auth.key_rotation import successor_actor

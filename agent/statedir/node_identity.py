@@ -5,7 +5,7 @@ import shlex
 import msgspec
 
 from agent.settings.schema import NodeSettings, Settings
-from store.codes.files import DATABASE_CORRUPT, NOT_A_MEMBER
+from store.codes.node_lifecycle import DATABASE_CORRUPT, NOT_A_MEMBER
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError
 from store.replica.auth.members import Member

@@ -39,7 +39,8 @@ from gossip.wire.ed25519 import verify_signature
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys
 from store import atomic_file
 from store.codes.cluster import CLONE
-from store.codes.files import (
+from store.codes.finding import Finding
+from store.codes.node_lifecycle import (
     DATABASE_CORRUPT,
     DATABASE_DAMAGED,
     DATABASE_LOST,
@@ -49,7 +50,6 @@ from store.codes.files import (
     KEY_MISSING,
     STATE_DIR,
 )
-from store.codes.finding import Finding
 from store.codes.revocation import KEY_FOREIGN
 from store.database.sqlite import DATABASE_FILE_NAME, Database, StoredState
 from store.errors import UnavailableError, UsageError

@@ -24,7 +24,7 @@ from agent.statedir.restore_swap import RESTORE_PREPARING_DIR, commit_restore, f
 from agent.statedir.watermark import Watermark, WatermarkDamaged, read_watermark, write_watermark
 from gossip.wire.keys import NodeKeys
 from store import atomic_file
-from store.codes.files import ALREADY_RUNNING, DATABASE_CORRUPT, STATE_DIR
+from store.codes.node_lifecycle import ALREADY_RUNNING, DATABASE_CORRUPT, STATE_DIR
 from store.database.export import TableRow, import_rows
 from store.database.files import lock_directory
 from store.database.sqlite import DATABASE_FILE_NAME

@@ -17,7 +17,7 @@ from agent.statedir import watermark
 from agent.statedir.backup_format import BackupLabel, pack_backup, unpack_backup
 from agent.statedir.key_change import KEY_FILES
 from store import atomic_file
-from store.codes.files import STATE_DIR
+from store.codes.node_lifecycle import STATE_DIR
 from store.database.files import lock_directory
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError

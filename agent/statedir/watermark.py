@@ -25,7 +25,7 @@ import structlog
 
 from agent.statedir.node_identity import NodeIdentity
 from store import atomic_file
-from store.codes.files import GUARD_NOT_WRITTEN, GUARD_UNREADABLE
+from store.codes.node_lifecycle import GUARD_NOT_WRITTEN, GUARD_UNREADABLE
 from store.errors import PathmeshError, UnavailableError
 from store.replica.auth.members import Member
 from store.replica.clocks import ACTOR_BYTES, Vector, dominates, join_clocks, meet_clocks

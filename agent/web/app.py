@@ -22,8 +22,8 @@ from agent.access.logins import Logins
 from agent.access.web_sessions import SECRET_CHARS, WebSession
 from agent.api.errors import handle_pathmesh_error, problem_response
 from agent.api.requests import body_as
-from agent.web.files import StaticFile
 from agent.web.headers import SECURITY_HEADERS, check_origin, cookie_of, set_cookie
+from agent.web.static_files import StaticFile
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
 

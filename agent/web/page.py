@@ -3,7 +3,7 @@
 import json
 
 from agent.events.kinds import EVENT_KINDS
-from agent.web.files import StaticFile, load_files, make_static_file
+from agent.web.static_files import StaticFile, load_files, make_static_file
 from store.codes.table import CONDITIONS
 
 CODES, EVENTS = "strings/codes.js", "strings/events.js"

@@ -15,7 +15,7 @@ from apply.syntax.effective_value import same_value
 from apply.syntax.reader import Statement, read_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
-from store.codes.settings import RECHECK_WWID_DEFAULT
+from store.codes.multipath_options import RECHECK_WWID_DEFAULT
 from store.document import DEFAULTS
 from store.replica.feature_level import RECHECK_WWID_LEVEL
 

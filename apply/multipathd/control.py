@@ -9,8 +9,8 @@ from typing import TypeVar
 
 from apply.multipathd.client import CommandFailed, DaemonTimeout, MalformedReply
 from apply.multipathd.facts import CommandClient, DaemonVersion, read_version
+from apply.multipathd.map_states import MAP_STATES_COMMAND, PATH_STATES_COMMAND, MapStates, parse_map_states
 from apply.multipathd.reply_cache import ReplyCache
-from apply.multipathd.snapshot import MAP_STATES_COMMAND, PATH_STATES_COMMAND, MapStates, parse_map_states
 from apply.multipathd.topology import PATHS_COMMAND, DaemonSnapshot, parse_topology
 from apply.syntax.incremental_reader import read_incrementally
 from apply.syntax.reader import Statement, read_conf

@@ -27,7 +27,7 @@ from apply.simulated.maps import (
     table_accepted,
 )
 from apply.simulated.releases import ReleaseQuirks
-from store.codes.files import SIMULATED_ETC
+from store.codes.node_lifecycle import SIMULATED_ETC
 from store.errors import UnavailableError, UsageError
 
 log = logging.getLogger(__name__)

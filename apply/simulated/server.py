@@ -17,7 +17,7 @@ from pathlib import Path
 
 from apply.simulated.commands import execute_command
 from apply.simulated.multipathd import SimulatedDaemon
-from store.codes.files import SIMULATED_PROGRAM, SIMULATED_SOCKET, SOCKET_IN_USE
+from store.codes.node_lifecycle import SIMULATED_PROGRAM, SIMULATED_SOCKET, SOCKET_IN_USE
 from store.errors import UnavailableError
 
 MAX_REQUEST_BYTES = 512

@@ -16,7 +16,7 @@ from apply.syntax.keywords import FILE_GRAMMAR, SYNONYMS, Expression, SectionGra
 from apply.syntax.reader import Statement, parse_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
-from store.codes.settings import OVERRIDES_ACCESS
+from store.codes.multipath_options import OVERRIDES_ACCESS
 from store.codes.table import hint_for
 from store.document import OVERRIDES
 from store.errors import quote_for_message

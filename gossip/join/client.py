@@ -13,7 +13,7 @@ from gossip.wire.addresses import TcpEndpoint, parse_endpoint
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from gossip.wire.keys import NodeKeys
 from gossip.wire.sockets import CLIENT_EVENTS, Monitor, make_context, resolve_endpoint, set_curve_client, set_dead_peer_options
-from store.codes.files import JOIN_BUSY, JOIN_FAILED, JOIN_TIMEOUT, JOIN_UNREACHABLE
+from store.codes.node_lifecycle import JOIN_BUSY, JOIN_FAILED, JOIN_TIMEOUT, JOIN_UNREACHABLE
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.limits import limit
 from store.replica.feature_level import MAX_LEVEL

@@ -18,8 +18,8 @@ from gossip.state import EngineState
 from gossip.sync.holdback_queue import HoldbackQueue
 from gossip.sync.quotas import are_membership_keys, clock_is_full, log_quota, log_usage
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEFT, NAME_TAKEN, RETIRED
-from store.codes.files import CLONED, RESTORED
 from store.codes.host import STOPPING
+from store.codes.node_lifecycle import CLONED, RESTORED
 from store.codes.revocation import EDITS_DAMAGED
 from store.document import Options, in_document
 from store.limits import limit

@@ -18,7 +18,7 @@ from zmq.utils import z85
 from gossip.wire.addresses import is_curve_key
 from gossip.wire.ed25519 import Signer
 from store import atomic_file
-from store.codes.files import KEY_MALFORMED, KEY_MISMATCH, KEY_MISSING, KEY_MODE, KEY_UNREADABLE, KEYS_NOT_WRITTEN
+from store.codes.node_lifecycle import KEY_MALFORMED, KEY_MISMATCH, KEY_MISSING, KEY_MODE, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
 from store.replica.auth.key_rotation import possession_message, successor_actor
 

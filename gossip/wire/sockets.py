@@ -18,7 +18,7 @@ import zmq
 from zmq.utils import z85
 
 from gossip.wire.addresses import TcpEndpoint, parse_endpoint
-from store.codes.files import ADDRESS_IN_USE, ADDRESS_NOT_ALLOWED, ADDRESS_NOT_AVAILABLE, FILE_LIMIT
+from store.codes.node_lifecycle import ADDRESS_IN_USE, ADDRESS_NOT_ALLOWED, ADDRESS_NOT_AVAILABLE, FILE_LIMIT
 from store.errors import UnavailableError, UsageError
 from store.limits import limit, max_web_connections
 

@@ -15,7 +15,7 @@ import zmq
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import MESH_ZAP_DOMAIN, PeerLink, set_mesh_options
-from gossip.wire.rate_limiter import MeshGuard
+from gossip.wire.listener_limits import MeshGuard
 from gossip.wire.sockets import Authenticator, bind_curve_server, make_context, wire_bytes
 from gossip.wire.transport import Frames, MessageReceived, Sink
 from store.limits import limit

@@ -9,7 +9,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from agent.web.files import load_files
+from agent.web.static_files import load_files
 from scripts.cluster import nodes
 from scripts.cluster.sample import LUN_A, write_luns
 

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from gossip.wire.transport import Frames, MessageReceived, PeerDown, PeerUp, Sink, TransportEvent
-from store.codes.files import ADDRESS_IN_USE
+from store.codes.node_lifecycle import ADDRESS_IN_USE
 from store.errors import UnavailableError
 from store.limits import limit
 

@@ -8,13 +8,13 @@ from collections.abc import Mapping
 
 from store.codes.cluster import ALARM_CODES, MEMBERSHIP_CODES
 from store.codes.entry import Code, CodeEntry, Severity
-from store.codes.files import IDENTITY_CODES, JOIN_CODES, SIMULATOR_CODES, STARTUP_CODES
 from store.codes.hints import fill_placeholders
 from store.codes.host import APPLY_CODES, DAEMON_CODES, NODE_NOTE_CODES
 from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
+from store.codes.multipath_options import SETTINGS_CODES, VALIDATION_ERRORS, VALIDATION_NOTES, VALIDATION_WARNINGS
+from store.codes.node_lifecycle import IDENTITY_CODES, JOIN_CODES, SIMULATOR_CODES, STARTUP_CODES
 from store.codes.rejections import EDIT_ERRORS, FILE_ERRORS, MEMBERSHIP_ERRORS, REQUEST_ERRORS, STORAGE_ERRORS
 from store.codes.revocation import TRUST_CODES
-from store.codes.settings import SETTINGS_CODES, VALIDATION_ERRORS, VALIDATION_NOTES, VALIDATION_WARNINGS
 from store.codes.storages import ISCSI_SESSION_CODES, PROXMOX_CODES, STORAGE_CODES, STORAGE_REFUSAL_CODES
 
 CONDITION_CHAPTERS = (

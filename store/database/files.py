@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from store.codes.files import ALREADY_RUNNING, STATE_DIR
+from store.codes.node_lifecycle import ALREADY_RUNNING, STATE_DIR
 from store.errors import UnavailableError
 
 MAX_QUARANTINED = 3

@@ -24,7 +24,7 @@ from sqlalchemy import URL, Connection, Engine, Executable, Table, bindparam, cr
 from sqlalchemy.dialects.sqlite import insert as upsert
 from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError, StatementError
 
-from store.codes.files import DATABASE_CORRUPT, DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DATABASE_REFUSED, DISK_FULL
+from store.codes.node_lifecycle import DATABASE_CORRUPT, DATABASE_FAILED, DATABASE_LOCKED, DATABASE_READ_ONLY, DATABASE_REFUSED, DISK_FULL
 from store.database.event_retention import KIND_PREFIX_BYTES, EventRetention
 from store.database.files import lock_directory, preallocate, quarantine_database
 from store.database.history import history_query, move_to_history, next_position, replace_log, write_checkpoint

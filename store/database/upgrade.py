@@ -7,7 +7,7 @@ from pathlib import Path
 from sqlalchemy import Connection, Engine, text
 
 from store import atomic_file
-from store.codes.files import DATABASE_NEWER, DATABASE_OLDER
+from store.codes.node_lifecycle import DATABASE_NEWER, DATABASE_OLDER
 from store.database.schema import REVISION
 from store.errors import UnavailableError
 

@@ -13,7 +13,7 @@ import pytest
 from packaging.version import Version
 
 from agent import __version__
-from agent.web.files import load_files
+from agent.web.static_files import load_files
 
 pytestmark = pytest.mark.slow
 

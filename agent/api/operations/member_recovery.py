@@ -10,7 +10,7 @@ from agent.membership.split_brain import changes_since_split
 from agent.node import Node
 from gossip.events import Located
 from gossip.wire.addresses import parse_endpoint
-from store.codes.files import CLONED
+from store.codes.node_lifecycle import CLONED
 from store.errors import PathmeshError, UsageError
 
 

@@ -10,7 +10,7 @@ import msgspec
 import structlog
 
 from agent.loops.storage.poll import StorageLoop
-from agent.loops.storage.proxmox_cfg_watch import StorageCfgWatcher, load_proxmox_record, poll_periodically, save_proxmox_record
+from agent.loops.storage.proxmox_polling import StorageCfgWatcher, load_proxmox_record, poll_periodically, save_proxmox_record
 from agent.view.cluster_view import ClusterView
 from apply.cells.node_facts import NodeFacts
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages

@@ -13,7 +13,7 @@ from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
 from store.codes.host import RESTART_REQUIRED
-from store.codes.settings import MAP_REMOVED, SHARED_KEY
+from store.codes.multipath_options import MAP_REMOVED, SHARED_KEY
 from store.codes.table import hint_for
 from store.document import DEFAULTS, WWID_PREFIX
 from store.errors import abbreviate_list

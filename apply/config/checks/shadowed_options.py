@@ -19,7 +19,7 @@ from apply.syntax.lexer import quote
 from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
-from store.codes.settings import ALL_PORTS, ARRAY_KEEPS_ITS_OWN, DETECTED_INSTEAD, DETECTED_ON_SOME
+from store.codes.multipath_options import ALL_PORTS, ARRAY_KEEPS_ITS_OWN, DETECTED_INSTEAD, DETECTED_ON_SOME
 from store.document import DEFAULTS, WWID_PREFIX, Document
 from store.errors import abbreviate_list
 from store.replica.feature_level import DEFAULTS_PER_LUN_LEVEL

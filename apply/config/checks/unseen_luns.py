@@ -10,7 +10,7 @@ from apply.options.values import split_list
 from apply.options.wwid_notations import interpret_wwid, naa_length_error
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
-from store.codes.settings import LUN_NOT_SEEN, NO_WWID
+from store.codes.multipath_options import LUN_NOT_SEEN, NO_WWID
 from store.codes.table import hint_for
 from store.document import STORAGE_PREFIX, WWID_PREFIX, Document
 from store.errors import abbreviate_list

@@ -20,7 +20,7 @@ from apply.syntax.overrides import limit_problems
 from apply.syntax.reader import read_conf
 from store.codes.entry import Severity
 from store.codes.finding import Finding, finding_at
-from store.codes.settings import OVERRIDES_ACCESS
+from store.codes.multipath_options import OVERRIDES_ACCESS
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, changed_keys, config_keys
 from store.errors import UsageError, abbreviate_list
 from store.section_config import MAX_CONFIG_BYTES, MAX_WWIDS, write_section

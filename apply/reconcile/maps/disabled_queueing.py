@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from apply.multipathd.snapshot import MapState
+from apply.multipathd.map_states import MapState
 from apply.options.posix_regex import try_compile_regex
 from apply.syntax.reader import Statement
 

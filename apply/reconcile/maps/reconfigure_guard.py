@@ -16,7 +16,7 @@ import msgspec
 
 from apply.multipathd.client import DaemonTimeout
 from apply.multipathd.control import DaemonControl, ReconfigurePending
-from apply.multipathd.snapshot import MapStates, PathState
+from apply.multipathd.map_states import MapStates, PathState
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record

@@ -22,7 +22,7 @@ from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
 from apply.reconcile.maps import tables
 from apply.reconcile.maps.drift import find_drift, has_stale_queueing, queued_io_message
-from apply.reconcile.maps.tables import PendingRepair, RepairAction
+from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
 from store.codes.finding import Finding
 from store.codes.maps import MAP_DIFFERS
 from store.document import changed_keys

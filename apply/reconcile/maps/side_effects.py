@@ -1,12 +1,12 @@
 """The changes of maps during an apply that the edit did not ask for.
 
-Path groups are not compared here: `apply.reconcile.maps.tables` repairs them, and reports those that it cannot repair.
+Path groups are not compared here: `apply.reconcile.maps.repair_rules` repairs them, and reports those that it cannot repair.
 """
 
 from collections.abc import Iterator, Mapping
 
 from apply.files.render import OVERRIDES_DROP_IN, rendered_text
-from apply.multipathd.snapshot import MapState, MapStates, PathState
+from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.multipathd.topology import QUEUE_FEATURE
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.maps.sizes import map_title

@@ -7,7 +7,7 @@ than the map, multipathd shrinks the map. A path of size 0 belongs to an unmappe
 import shlex
 from collections.abc import Iterable, Mapping
 
-from apply.multipathd.snapshot import MapState, MapStates, PathState
+from apply.multipathd.map_states import MapState, MapStates, PathState
 from apply.reconcile.plan import abbreviate_names
 from store.codes.finding import Finding
 from store.codes.host import MAP_AT_RISK

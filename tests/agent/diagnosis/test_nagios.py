@@ -7,12 +7,12 @@ import pytest
 
 from agent.diagnosis.cluster import Evidence
 from agent.diagnosis.nagios import PluginStatus, check_cluster, check_lun_health, diagnose_current
-from agent.diagnosis.rows import DIAGNOSERS
+from agent.diagnosis.row_builder import DIAGNOSERS
 from agent.diagnosis.scope import evidence_per_lun, scope_to_node
 from apply.cells.multipath_map import no_paths
 from scripts.reference.situations import LUN, SITUATIONS, Situation, lun_cell
-from store.codes.files import DATABASE_LOST
 from store.codes.finding import finding
+from store.codes.node_lifecycle import DATABASE_LOST
 from store.health.matrix import Freshness
 
 STATUSES = {

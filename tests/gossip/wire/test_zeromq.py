@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 import zmq
 
-from gossip.wire import link, rate_limiter, sockets, zeromq
+from gossip.wire import link, listener_limits, sockets, zeromq
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import MESH_ZAP_DOMAIN
 from gossip.wire.sockets import check_file_limit
@@ -717,7 +717,7 @@ async def test_idle_connections_do_not_lock_out_members(monkeypatch: pytest.Monk
 
 
 async def test_unread_data_has_one_bound_and_the_key_with_the_most_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rate_limiter, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
+    monkeypatch.setattr(listener_limits, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
     with nodes(1) as (node,), ExitStack() as stack:
         dealers = [stack.enter_context(raw_client(node, keys, reconnect_ivl=-1)) for keys in [member_of(node), *[member_of(node)] * 3]]
         for dealer in dealers:
@@ -787,7 +787,7 @@ def may_connect(node: Node, keys: NodeKeys) -> bool:
 
 
 async def test_unread_data_of_closed_connections_counts_towards_the_bound(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rate_limiter, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
+    monkeypatch.setattr(listener_limits, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
     with nodes(1) as (node,):
         modest, greedy = member_of(node), member_of(node)
         with not_reading(node):
@@ -809,7 +809,7 @@ async def test_a_key_with_unread_messages_cannot_add_more_by_reconnecting(monkey
             assert not may_connect(node, keys)
         monkeypatch.setattr(node.transport._guard, "drained", lambda: None)  # as when another one floods
         with raw_client(node, member_of(node)) as dealer:
-            for _ in range(2 * rate_limiter.SPARE_TURNS):
+            for _ in range(2 * listener_limits.SPARE_TURNS):
                 dealer.send_multipart([b"header", b"flood"])
             await until(lambda: may_connect(node, keys))
 
@@ -827,7 +827,7 @@ async def test_bytes_read_are_counted_exactly() -> None:
 
 
 async def test_the_connection_guard_sleeps_until_data_arrives_even_if_libzmq_reads_it_first(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rate_limiter, "SWEEP_SECONDS", 600)
+    monkeypatch.setattr(listener_limits, "SWEEP_SECONDS", 600)
     with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
         await send_and_await(node, dealer)
         [connection] = node.transport._guard._open.values()
@@ -839,7 +839,7 @@ async def test_the_connection_guard_sleeps_until_data_arrives_even_if_libzmq_rea
 
 
 async def test_a_connection_without_kernel_notifications_is_checked_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rate_limiter, "SWEEP_SECONDS", 0.02)
+    monkeypatch.setattr(listener_limits, "SWEEP_SECONDS", 0.02)
     with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
         await send_and_await(node, dealer)
         [connection] = node.transport._guard._open.values()

@@ -7,7 +7,7 @@ import pytest
 from agent.api.operations import dump
 from agent.edits.history.log import EditHistory
 from apply.cells.multipath_map import with_uses
-from store.codes.files import DATABASE_FAILED
+from store.codes.node_lifecycle import DATABASE_FAILED
 from store.errors import UnavailableError
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"

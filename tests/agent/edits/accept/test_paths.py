@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.diagnosis.rows import diagnosed_rows
+from agent.diagnosis.row_builder import diagnosed_rows
 from agent.edits.accept.paths import accept_paths
 from apply.health import baseline as expected
 from apply.health.baseline import Baseline

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apply.multipathd.snapshot import MapState
+from apply.multipathd.map_states import MapState
 from apply.reconcile.maps.disabled_queueing import must_disable_again, queueing_settings, record_not_queueing
 from apply.syntax.reader import read_conf
 

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.multipathd.snapshot import MapState, MapStates, PathState, parse_map_states
+from apply.multipathd.map_states import MapState, MapStates, PathState, parse_map_states
 
 
 def test_maps_and_paths_are_parsed() -> None:

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from agent.loops.storage import proxmox_cfg_watch
-from agent.loops.storage.proxmox_cfg_watch import PROXMOX_RECORD_KIND, STALE_AFTER_FAILURES, StorageCfgWatcher
+from agent.loops.storage import proxmox_polling
+from agent.loops.storage.proxmox_polling import PROXMOX_RECORD_KIND, STALE_AFTER_FAILURES, StorageCfgWatcher
 from apply.host.run_command import HostProgramRunner
 from scripts.memory_records import MemoryRecords
 from store.errors import UnavailableError
@@ -83,7 +83,7 @@ async def test_the_last_reading_stays_and_is_said_to_be_old(
 ) -> None:
     rig.write(TEXT)
     await rig.cfg.poll()
-    monkeypatch.setattr(proxmox_cfg_watch, "STORAGE_CFG_TIMEOUT_SECONDS", 0.05)
+    monkeypatch.setattr(proxmox_polling, "STORAGE_CFG_TIMEOUT_SECONDS", 0.05)
     fault(rig)
     for _ in range(STALE_AFTER_FAILURES):
         assert not rig.cfg.is_stale
@@ -94,7 +94,7 @@ async def test_the_last_reading_stays_and_is_said_to_be_old(
     assert rig.ids() == ["vmdata"], "an agent that starts before pmxcfs knows them"
     rig.file.unlink(missing_ok=True)
     rig.write("dir: local\n")
-    monkeypatch.setattr(proxmox_cfg_watch, "STORAGE_CFG_TIMEOUT_SECONDS", 20)
+    monkeypatch.setattr(proxmox_polling, "STORAGE_CFG_TIMEOUT_SECONDS", 20)
     await rig.cfg.poll()
     assert (rig.ids(), rig.cfg.is_stale) == ([], False)
 
@@ -116,7 +116,7 @@ async def test_a_full_disk_keeps_nobody_from_reading(rig: Rig, monkeypatch: pyte
 
 
 async def test_a_look_that_fails_is_not_the_last_and_says_nothing_of_the_text(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
-    monkeypatch.setattr(proxmox_cfg_watch, "PROXMOX_POLL_SECONDS", 0)
+    monkeypatch.setattr(proxmox_polling, "PROXMOX_POLL_SECONDS", 0)
     looks = 0
 
     async def look() -> None:
@@ -127,6 +127,6 @@ async def test_a_look_that_fails_is_not_the_last_and_says_nothing_of_the_text(mo
         raise ValueError("hunter2")
 
     with pytest.raises(asyncio.CancelledError):
-        await proxmox_cfg_watch.poll_periodically(look)
+        await proxmox_polling.poll_periodically(look)
     said = "".join(capsys.readouterr())
     assert looks == 3 and "ValueError" in said and "hunter2" not in said

@@ -3,7 +3,7 @@
 from apply.health.classify import PathClass
 from apply.health.observation import MapView, PathView
 from apply.multipathd.topology import DaemonPath, Map
-from apply.reconcile.maps.tables import PendingRepair, RepairAction, after_load, next_repair_action, table_of
+from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction, after_load, next_repair_action, table_of
 
 
 def view(*groups: str, failed: str = "") -> MapView:
