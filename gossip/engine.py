@@ -184,7 +184,7 @@ class Engine:
     @property
     def reached_at_new_address(self) -> bool:
         """Whether a peer has reached this node at the new address that a `Located` event announced."""
-        return self._address_changes.reached
+        return self._address_changes.own_address_confirmed
 
     @property
     def config_behind(self) -> bool:

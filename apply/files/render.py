@@ -159,7 +159,7 @@ def _new_section_cache(version: ToolsVersion | None, level: int, common: Mapping
     return PerKeyCache(render_lun)
 
 
-_HELD_BACK: Mapping[str, ToolsVersion] = {
+_LEVEL_1_SINCE: Mapping[str, ToolsVersion] = {
     **dict.fromkeys(("eh_deadline", "recheck_wwid"), (0, 8, 8)),
     **dict.fromkeys(("enable_foreign", "marginal_pathgroups"), (0, 8, 4)),
     **dict.fromkeys(("san_path_err_threshold", "san_path_err_forget_rate", "san_path_err_recovery_time"), (0, 8, 0)),
@@ -175,7 +175,7 @@ def _supported_options(
     for keyword, value in sorted(options.items()):
         option = OPTIONS_BY_KEYWORD[keyword]
         spelled = spelling_for_version(option, value, version)
-        if spelled is not None and (version is None or level >= ALL_RELEASES_LEVEL or version >= _HELD_BACK.get(keyword, version)):
+        if spelled is not None and (version is None or level >= ALL_RELEASES_LEVEL or version >= _LEVEL_1_SINCE.get(keyword, version)):
             result[keyword] = spelled
             continue
         assert version is not None, "the newest release supports every option"

@@ -24,7 +24,7 @@ class AddressChanges:
     """Both sides of the protocol: announcing this node's new address, and following peers to theirs."""
 
     def __init__(self, state: EngineState, mesh: Mesh) -> None:
-        self.reached = False
+        self.own_address_confirmed = False
         """Whether a peer has reached this node at its new address."""
         self.handlers: MessageHandlers = {Moved: self._on_moved}
         self._state = state
@@ -39,7 +39,7 @@ class AddressChanges:
     def set_address(self, name: str, endpoint: str, now_ms: int) -> None:
         """Override a member's address, which may be this node's own."""
         if name == self._state.identity.name:
-            self._own_endpoint, self.reached = endpoint, False
+            self._own_endpoint, self.own_address_confirmed = endpoint, False
             return
         member = self._state.replica.registry.by_name.get(name)
         peer = self._mesh.by_name.get(name) or (self._mesh.add_guest(member.curve_key, now_ms) if member is not None else None)
@@ -73,7 +73,7 @@ class AddressChanges:
     def _on_moved(self, peer: Peer, moved: Moved, now_ms: int) -> None:
         state = self._state
         if moved.answer:
-            self.reached |= moved.endpoint == self._own_endpoint
+            self.own_address_confirmed |= moved.endpoint == self._own_endpoint
             return
         announced = (new for new in self._mesh.successors.values() if new.curve_key == peer.key)
         member = state.replica.registry.by_key.get(peer.key) or next(announced, None)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from scripts.reference.markdown import escape_cell
-from store.codes.table import CONDITION_CHAPTERS, REJECTION_CHAPTERS, VALIDATION_CHAPTERS
+from store.codes.table import CONDITION_GROUPS, REJECTION_GROUPS, VALIDATION_GROUPS
 
 _HEAD = """\
 # Codes
@@ -42,19 +42,19 @@ The cluster's state is the worst state of its LUNs, storages and NVMe subsystems
 
 def reference() -> str:
     """Return the text of `docs/codes.md`."""
-    return "\n".join((_HEAD, *_chapters()))
+    return "\n".join((_HEAD, *_groups()))
 
 
-def _chapters() -> Iterator[str]:
-    for chapter in CONDITION_CHAPTERS:
-        yield f"## {chapter.title}\n"
-        if chapter.about:
-            yield f"{chapter.about}\n"
+def _groups() -> Iterator[str]:
+    for group in CONDITION_GROUPS:
+        yield f"## {group.title}\n"
+        if group.about:
+            yield f"{group.about}\n"
         yield "| code | severity | meaning | what to do |\n|--|--|--|--|"
-        for code, entry in chapter.entries.items():
+        for code, entry in group.entries.items():
             yield f"| `{code}` | {entry.severity} | {escape_cell(entry.description)} | {escape_cell(entry.hint) or 'nothing'} |"
         yield ""
-    for chapter in (*REJECTION_CHAPTERS, *VALIDATION_CHAPTERS):
-        yield f"## {chapter.title}\n\n| code | meaning |\n|--|--|"
-        yield from (f"| `{code}` | {escape_cell(entry.description)} |" for code, entry in chapter.entries.items())
+    for group in (*REJECTION_GROUPS, *VALIDATION_GROUPS):
+        yield f"## {group.title}\n\n| code | meaning |\n|--|--|"
+        yield from (f"| `{code}` | {escape_cell(entry.description)} |" for code, entry in group.entries.items())
         yield ""

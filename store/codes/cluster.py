@@ -1,8 +1,8 @@
 """Problem codes for a node's membership, its connections, the edit log, and data received from peers."""
 
-from store.codes.entry import Chapter
+from store.codes.entry import CodeGroup
 
-MEMBERSHIP_CODES = Chapter("The cluster", "`pathmesh doctor` names them, and `status` those that last, under problems.")
+MEMBERSHIP_CODES = CodeGroup("The cluster", "`pathmesh doctor` names them, and `status` those that last, under problems.")
 
 JOINING = MEMBERSHIP_CODES.warning(
     "joining",
@@ -113,7 +113,7 @@ AGENT_UNREACHABLE = MEMBERSHIP_CODES.error(
     "run `systemctl status pathmesh` on this host; to use its socket be root, or in the group pathmesh",
 )
 
-ALARM_CODES = Chapter(
+ALARM_CODES = CodeGroup(
     "Alarms",
     "What goes wrong in the background is logged as a warning, is an event, and stands in the status under problems for an hour. Codes\n"
     "from above can be alarms too.",

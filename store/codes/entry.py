@@ -1,6 +1,6 @@
-"""The building blocks of the code table: codes, severities, entries and chapters.
+"""The building blocks of the code table: codes, severities, entries and groups.
 
-`Code` is a distinct type, so mypy rejects any code that is not a constant defined by a chapter. At run time it is a plain string. A
+`Code` is a distinct type, so mypy rejects any code that is not a constant defined by a group. At run time it is a plain string. A
 code from another node or an older version is also a `Code`, but may be missing from the table.
 """
 
@@ -35,7 +35,7 @@ class CodeEntry(NamedTuple):
     german: str = ""
 
 
-class Chapter:
+class CodeGroup:
     """A group of related codes, which is also one section of the reference page. `about` is that section's introduction."""
 
     def __init__(self, title: str, about: str = "") -> None:
@@ -62,8 +62,8 @@ class Chapter:
         return code
 
 
-def described_codes(title: str, severity: Severity, descriptions: Mapping[str, str]) -> Chapter:
-    """Return a chapter of codes that have only a description and a usual severity, because each use brings its own message and hint."""
-    chapter = Chapter(title)
-    chapter.entries = {Code(name): CodeEntry(severity, description) for name, description in descriptions.items()}
-    return chapter
+def described_codes(title: str, severity: Severity, descriptions: Mapping[str, str]) -> CodeGroup:
+    """Return a group of codes that have only a description and a usual severity, because each use brings its own message and hint."""
+    group = CodeGroup(title)
+    group.entries = {Code(name): CodeEntry(severity, description) for name, description in descriptions.items()}
+    return group

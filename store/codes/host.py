@@ -1,8 +1,8 @@
 """Problem codes for applying the configuration to a host: multipathd, the programs that the agent runs, and apply results."""
 
-from store.codes.entry import Chapter
+from store.codes.entry import CodeGroup
 
-DAEMON_CODES = Chapter("multipathd and other programs", "They are errors of apply, and reasons of states that are not known.")
+DAEMON_CODES = CodeGroup("multipathd and other programs", "They are errors of apply, and reasons of states that are not known.")
 
 NOT_INSTALLED = DAEMON_CODES.error(
     "not-installed",
@@ -65,7 +65,7 @@ PROGRAM_STUCK = DAEMON_CODES.error(
     "look for a map without paths that queues, and bring a path back: `pathmesh matrix`",
 )
 
-APPLY_CODES = Chapter("Apply", "`pathmesh apply` shows this node's outcome, `status` every node's. A note is no fault of the apply.")
+APPLY_CODES = CodeGroup("Apply", "`pathmesh apply` shows this node's outcome, `status` every node's. A note is no fault of the apply.")
 
 FOREIGN_OR_EDITED_FILE = APPLY_CODES.error(
     "foreign-or-edited-file",
@@ -219,7 +219,7 @@ STOPPING = APPLY_CODES.info(
     "do it again once it runs",
 )
 
-NODE_NOTE_CODES = Chapter("Notes of a node", "They stand under problems in the status. No LUN reads worse for them.")
+NODE_NOTE_CODES = CodeGroup("Notes of a node", "They stand under problems in the status. No LUN reads worse for them.")
 
 DISABLED_CMDLINE = NODE_NOTE_CODES.error(
     "disabled-cmdline",

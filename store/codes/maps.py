@@ -1,8 +1,8 @@
 """Problem codes that explain a LUN's state on a node, and flags for LUNs that work but need attention."""
 
-from store.codes.entry import Chapter
+from store.codes.entry import CodeGroup
 
-MAP_CODES = Chapter("Reasons: there is a map", "They stand in brackets behind a state.")
+MAP_CODES = CodeGroup("Reasons: there is a map", "They stand in brackets behind a state.")
 
 PATH_FAILED = MAP_CODES.warning(
     "path-failed",
@@ -194,7 +194,7 @@ FLAPPING = MAP_CODES.warning(
     "Check the cable, the optics and the ports of this path. The warning ends after ten minutes without a failure",
 )
 
-NO_MAP_CODES = Chapter("Reasons: there is no map")
+NO_MAP_CODES = CodeGroup("Reasons: there is no map")
 
 NOT_VISIBLE = NO_MAP_CODES.error(
     "not-visible",
@@ -247,7 +247,9 @@ NOT_REPORTED = NO_MAP_CODES.warning(
     "Run `pathmesh doctor` on NODE",
 )
 
-UNKNOWN_STATE_CODES = Chapter("Reasons: the state is not known", "What was known last stands beside it. multipathd's own faults are below.")
+UNKNOWN_STATE_CODES = CodeGroup(
+    "Reasons: the state is not known", "What was known last stands beside it. multipathd's own faults are below."
+)
 
 REPORTER_STALE = UNKNOWN_STATE_CODES.warning(
     "reporter-stale",
@@ -290,7 +292,7 @@ NOT_COLLECTED = UNKNOWN_STATE_CODES.error(
     "the log of its agent says why: `journalctl -u pathmesh`",
 )
 
-FLAG_CODES = Chapter(
+FLAG_CODES = CodeGroup(
     "Flags",
     "They stand beside a state and do not change it. `matrix` marks such cells with `!` and explains them below; `lun show` and `doctor`\n"
     "name them too. Numbers of paths are compared only with nodes whose report is fresh, and not with nodes in maintenance.",

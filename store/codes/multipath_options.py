@@ -3,9 +3,9 @@
 Validation names most of its codes by literals. A test checks that every such literal is in the code table.
 """
 
-from store.codes.entry import Chapter, Severity, described_codes
+from store.codes.entry import CodeGroup, Severity, described_codes
 
-SETTINGS_CODES = Chapter(
+SETTINGS_CODES = CodeGroup(
     "Settings",
     "An edit says them, and what stands on is named by `pathmesh status` too. Most are about one option. "
     "[Which setting holds](operations.md#which-setting-holds) has the order.",

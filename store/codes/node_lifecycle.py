@@ -1,8 +1,8 @@
 """Problem codes for restored, cloned or damaged node files, and for failures to start an agent or to join a cluster."""
 
-from store.codes.entry import Chapter
+from store.codes.entry import CodeGroup
 
-IDENTITY_CODES = Chapter(
+IDENTITY_CODES = CodeGroup(
     "Restored, cloned, damaged",
     "What a node finds when its own files are not what they were. It heals by itself as far as it can; what it must not do meanwhile is\n"
     "in [operations](operations.md#a-node-was-restored-cloned-or-damaged).",
@@ -63,7 +63,7 @@ NOT_A_MEMBER = IDENTITY_CODES.error(
     "Run `pathmesh init` on this host to create a cluster, or `pathmesh join -` to join one",
 )
 
-STARTUP_CODES = Chapter("The agent does not start", "Where it runs, most of them are findings of `pathmesh doctor`.")
+STARTUP_CODES = CodeGroup("The agent does not start", "Where it runs, most of them are findings of `pathmesh doctor`.")
 
 DATABASE_CORRUPT = STARTUP_CODES.error(
     "database-corrupt",
@@ -234,7 +234,7 @@ ADDRESS_NOT_ALLOWED = STARTUP_CODES.error(
     "choose a port above 1023, or let it run as root",
 )
 
-SIMULATOR_CODES = Chapter("The simulated host does not start", "`pathmesh simulate-host` says them.")
+SIMULATOR_CODES = CodeGroup("The simulated host does not start", "`pathmesh simulate-host` says them.")
 
 SIMULATED_ETC = SIMULATOR_CODES.error(
     "etc-dir",
@@ -255,7 +255,7 @@ SIMULATED_PROGRAM = SIMULATOR_CODES.error(
     "choose another `--program`",
 )
 
-JOIN_CODES = Chapter("A node does not join")
+JOIN_CODES = CodeGroup("A node does not join")
 
 JOIN_UNREACHABLE = JOIN_CODES.error(
     "join-unreachable",

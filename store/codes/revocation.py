@@ -1,8 +1,8 @@
 """Problem codes for trust between members: evictions, keys, admins and damaged edits."""
 
-from store.codes.entry import Chapter
+from store.codes.entry import CodeGroup
 
-TRUST_CODES = Chapter("Trust", "What follows from evictions, new keys and damage. [Security](security.md) has the steps.")
+TRUST_CODES = CodeGroup("Trust", "What follows from evictions, new keys and damage. [Security](security.md) has the steps.")
 
 EDITS_FELL = TRUST_CODES.warning(
     "edits-fell",

@@ -1,8 +1,8 @@
 """Problem codes for storages (LVM, iSCSI and Proxmox VE) and for refused storage commands."""
 
-from store.codes.entry import Chapter
+from store.codes.entry import CodeGroup
 
-STORAGE_CODES = Chapter(
+STORAGE_CODES = CodeGroup(
     "Storages",
     "`pathmesh storage status ID` shows them for each node. While LVM cannot be asked, what it said last is shown.",
 )
@@ -109,7 +109,7 @@ STORAGES_NOT_LOOKED_AT = STORAGE_CODES.error(
     "the agent's log says why: `journalctl -u pathmesh`; does a process hang in /sys or /proc?",
 )
 
-ISCSI_SESSION_CODES = Chapter("iSCSI sessions", "They stand at storages of type iscsi. If no session is there at all, they are errors.")
+ISCSI_SESSION_CODES = CodeGroup("iSCSI sessions", "They stand at storages of type iscsi. If no session is there at all, they are errors.")
 
 SESSION_MISSING = ISCSI_SESSION_CODES.warning(
     "session-missing",
@@ -161,7 +161,7 @@ LOGIN_FAILED = ISCSI_SESSION_CODES.warning(
     "iscsiadm's own message says what is wrong",
 )
 
-PROXMOX_CODES = Chapter(
+PROXMOX_CODES = CodeGroup(
     "Storages of Proxmox VE",
     "They stand at storages `proxmox:ID`, which a node found in Proxmox VE's own storage.cfg. What is wrong with a volume group is told "
     "by the codes above.",
@@ -192,7 +192,7 @@ PROXMOX_NO_SESSION = PROXMOX_CODES.warning(
     "Proxmox VE logs in by itself: `journalctl -u pvestatd` says why it does not",
 )
 
-STORAGE_REFUSAL_CODES = Chapter(
+STORAGE_REFUSAL_CODES = CodeGroup(
     "Storages: why a command is refused", "`storage activate`, `storage create-vg` and `storage path` also end with the codes above."
 )
 

@@ -17,7 +17,7 @@ from store.codes.rejections import EDIT_ERRORS, FILE_ERRORS, MEMBERSHIP_ERRORS, 
 from store.codes.revocation import TRUST_CODES
 from store.codes.storages import ISCSI_SESSION_CODES, PROXMOX_CODES, STORAGE_CODES, STORAGE_REFUSAL_CODES
 
-CONDITION_CHAPTERS = (
+CONDITION_GROUPS = (
     MAP_CODES,
     NO_MAP_CODES,
     UNKNOWN_STATE_CODES,
@@ -38,14 +38,14 @@ CONDITION_CHAPTERS = (
     JOIN_CODES,
     SIMULATOR_CODES,
 )
-REJECTION_CHAPTERS = (REQUEST_ERRORS, EDIT_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, FILE_ERRORS)
-VALIDATION_CHAPTERS = (VALIDATION_ERRORS, VALIDATION_WARNINGS, VALIDATION_NOTES)
-CHAPTERS = (*CONDITION_CHAPTERS, *REJECTION_CHAPTERS, *VALIDATION_CHAPTERS)
-"""All chapters, in the order of the reference page."""
+REJECTION_GROUPS = (REQUEST_ERRORS, EDIT_ERRORS, STORAGE_ERRORS, MEMBERSHIP_ERRORS, FILE_ERRORS)
+VALIDATION_GROUPS = (VALIDATION_ERRORS, VALIDATION_WARNINGS, VALIDATION_NOTES)
+CODE_GROUPS = (*CONDITION_GROUPS, *REJECTION_GROUPS, *VALIDATION_GROUPS)
+"""All groups, in the order of the reference page."""
 
-CODE_TABLE: Mapping[Code, CodeEntry] = {code: entry for chapter in CHAPTERS for code, entry in chapter.entries.items()}
-assert len(CODE_TABLE) == sum(len(chapter.entries) for chapter in CHAPTERS), "a code is in two chapters"
-CONDITIONS: Mapping[Code, CodeEntry] = {code: entry for chapter in CONDITION_CHAPTERS for code, entry in chapter.entries.items()}
+CODE_TABLE: Mapping[Code, CodeEntry] = {code: entry for group in CODE_GROUPS for code, entry in group.entries.items()}
+assert len(CODE_TABLE) == sum(len(group.entries) for group in CODE_GROUPS), "a code is in two groups"
+CONDITIONS: Mapping[Code, CodeEntry] = {code: entry for group in CONDITION_GROUPS for code, entry in group.entries.items()}
 """The part of the table that diagnosis, alerts and the web page use. The functions below treat all other codes as unknown."""
 
 _SEVERITY_RANKS = {severity: rank for rank, severity in enumerate(Severity)}

@@ -27,7 +27,7 @@ LUN_FILE = f'[[lun]]\nwwid = "{WWID}"\nvendor = "LAB"\nproduct = "DISK"\nsize_by
     f'[[lun.path]]\ndev = "sd{letter}"\nhost_wwpn = "0x210000000000000{port}"\ntarget_wwpn = "0x500000000000000{port}"\n'
     for port, letter in enumerate("ab", 1)
 )
-LUN_CODES = [code for chapter in (MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES, FLAG_CODES, DAEMON_CODES) for code in chapter.entries] + [
+LUN_CODES = [code for group in (MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES, FLAG_CODES, DAEMON_CODES) for code in group.entries] + [
     COPIED_LUN
 ]
 CASES = [(MULTIPATH_MAP, WWID, code) for code in LUN_CODES if not code.startswith("reporter-")]

@@ -10,7 +10,7 @@ from typing import Any
 
 from agent.diagnosis.redundancy import KINDS_WITH_PATHS
 from agent.view.config_view import ConfigView
-from agent.view.matrix.cell_json import StateSince, last_known_state
+from agent.view.matrix.cell_json import last_known_state
 from apply.cells.multipath_map import MapDetail
 from store.codes.table import worst_first
 from store.health.cells import MULTIPATH_MAP, CellView
@@ -54,17 +54,17 @@ def configured_fields(config: ConfigView, kind: str, name: str) -> dict[str, Any
     }
 
 
-def brief_row(row: Row, config: Mapping[str, Any], since: StateSince) -> dict[str, Any]:
+def brief_row(row: Row, config: Mapping[str, Any], since: Mapping[str, Any]) -> dict[str, Any]:
     """Return the compact form of a row. `config` is the result of `configured_fields`.
 
-    `since_before` means that the state began at some unknown time before `since`.
+    `since` is the result of `StateSince.json`. Its `since_before` means that the state began at some unknown earlier time.
     """
     reported = _reported_fields(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in KINDS_WITH_PATHS else {}
     return {
         "kind": row.kind,
         "id": row.id,
         "state": row.state.value,
-        **since.json(),
+        **since,
         **reported,
         **{name: value for name, value in config.items() if value is not None},
         "cells": {node: brief_cell(effective) for node, effective in row.nodes.items()},

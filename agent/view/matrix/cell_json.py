@@ -5,7 +5,7 @@ are omitted.
 """
 
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 
 from msgspec import UNSET
 
@@ -18,17 +18,6 @@ from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView, La
 from store.health.detail import read_detail
 from store.health.matrix import CellState, EffectiveCell, Row
 from store.replica.audit_user import sanitize_user_name
-
-
-class StateSince(NamedTuple):
-    """The Unix time at which a row entered its state. If `before` is set, the row was already in that state when first observed."""
-
-    at: float
-    before: bool = False
-
-    def json(self) -> dict[str, Any]:
-        """Return the row's JSON fields for this time."""
-        return {"since": format_timestamp(self.at), "since_before": self.before}
 
 
 def last_known_state(effective: EffectiveCell) -> LastKnown | None:

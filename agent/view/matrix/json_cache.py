@@ -38,7 +38,7 @@ class RowJsonCache:
         """Return the brief JSON of the given rows. See `agent.view.matrix.brief_json`."""
 
         def brief(row: Row) -> dict[str, Any]:
-            return brief_row(row, configured_fields(self._config(), row.kind, row.id), self._matrix.state_since(row.kind, row.id))
+            return brief_row(row, configured_fields(self._config(), row.kind, row.id), self._matrix.state_since(row.kind, row.id).json())
 
         return self._encode(keys, self._brief, brief)
 

@@ -13,9 +13,8 @@ from typing import Protocol
 
 from agent.diagnosis.row_builder import DIAGNOSERS, diagnosed_rows
 from agent.view.config_view import ConfigView
-from agent.view.matrix.cell_json import StateSince
 from agent.view.matrix.change_tracking import DirtyRows, RowChanges, RowKey, RowVersions
-from agent.view.matrix.state_since import RowStateTimes
+from agent.view.matrix.state_since import RowStateTimes, StateSince
 from agent.view.reported_cells import ReportedCells
 from agent.view.reported_storages import ReportedProxmoxStorages
 from gossip.engine import Engine

@@ -7,13 +7,13 @@ import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 import structlog
 
-from agent.view.matrix.cell_json import StateSince
 from agent.view.matrix.change_tracking import RowKey
+from agent.view.time_format import format_timestamp
 from agent.view.write_behind import write_behind
 from store.errors import PathmeshError
 from store.health.matrix import CellState, RollUp, Row
@@ -29,6 +29,17 @@ _UNHEALTHY_STATES = frozenset({CellState.DEGRADED, CellState.MISSING, CellState.
 _UNKNOWN_STATES = frozenset({CellState.UNKNOWN, CellState.PENDING})
 
 log = structlog.get_logger("since")
+
+
+class StateSince(NamedTuple):
+    """The Unix time at which a row entered its state. If `before` is set, the row was already in that state when first observed."""
+
+    at: float
+    before: bool = False
+
+    def json(self) -> dict[str, Any]:
+        """Return the row's JSON fields for this time."""
+        return {"since": format_timestamp(self.at), "since_before": self.before}
 
 
 class _Incident(NamedTuple):

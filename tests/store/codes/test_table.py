@@ -2,10 +2,10 @@
 
 import pytest
 
-from store.codes.entry import Chapter, CodeEntry, Severity
+from store.codes.entry import CodeEntry, CodeGroup, Severity
 from store.codes.maps import FLAG_CODES, IO_HANGS, MERGED_LUNS, MORE_THAN_PEERS, RECOVERING
 from store.codes.storages import VG_LUN_LOST, VG_MISSING
-from store.codes.table import CHAPTERS, CODE_TABLE, CONDITIONS, describe_code, hint_for, lookup_condition, needs_action, worst_first
+from store.codes.table import CODE_GROUPS, CODE_TABLE, CONDITIONS, describe_code, hint_for, lookup_condition, needs_action, worst_first
 
 
 @pytest.mark.parametrize(("code", "entry"), CONDITIONS.items(), ids=[*CONDITIONS])
@@ -16,12 +16,12 @@ def test_a_code_has_both_translations_and_a_hint_if_it_needs_action(code: str, e
         assert "\n" not in text and not text.endswith(".") and text.count("`") % 2 == 0
 
 
-def test_a_code_is_in_one_chapter() -> None:
-    chapter = Chapter("x")
-    chapter.info("a", "a", "a")
+def test_a_code_is_in_one_group() -> None:
+    group = CodeGroup("x")
+    group.info("a", "a", "a")
     with pytest.raises(AssertionError):
-        chapter.info("a", "a", "a")
-    assert len(CODE_TABLE) == sum(len(each.entries) for each in CHAPTERS)
+        group.info("a", "a", "a")
+    assert len(CODE_TABLE) == sum(len(each.entries) for each in CODE_GROUPS)
 
 
 def test_an_unknown_code_is_shown_as_it_is() -> None:

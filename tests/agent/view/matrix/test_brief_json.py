@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.view.matrix.brief_json import brief_cell, brief_row
-from agent.view.matrix.cell_json import StateSince
+from agent.view.matrix.state_since import StateSince
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell, pack
 from store.health.matrix import CellState, EffectiveCell, RollUp, Row
 
@@ -42,7 +42,7 @@ def test_flags_are_told_of_cells_that_have_any_worst_first() -> None:
 
 def test_a_row_says_what_the_lun_is() -> None:
     row = Row(MULTIPATH_MAP, "w", RollUp.DEGRADED, {"n2": shown(), "n1": EffectiveCell(CellState.PENDING, (), None)})
-    brief = brief_row(row, NOTHING | {"storages": ["san"]}, StateSince(0.0))
+    brief = brief_row(row, NOTHING | {"storages": ["san"]}, StateSince(0.0).json())
     assert brief == {
         "kind": MULTIPATH_MAP,
         "id": "w",
@@ -58,13 +58,15 @@ def test_a_row_says_what_the_lun_is() -> None:
         "expected_nodes": [],
         "cells": {"n2": ["degraded", 1, 2, ["path-failed"]], "n1": ["pending", None, None]},
     }
-    assert brief_row(row, NOTHING | {"alias": "mine"}, StateSince(0.0))["alias"] == "mine", "what is configured goes before what is told"
+    assert brief_row(row, NOTHING | {"alias": "mine"}, StateSince(0.0).json())["alias"] == "mine", (
+        "what is configured goes before what is told"
+    )
 
 
 def test_other_kinds_have_no_paths() -> None:
     cell = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"paths": PATHS, "alias": "x"})
     row = Row(MULTIPATH_APPLY, "config", RollUp.HEALTHY, {"n1": EffectiveCell(CellState.HEALTHY, (), cell)})
-    brief = brief_row(row, {}, StateSince(0.0))
+    brief = brief_row(row, {}, StateSince(0.0).json())
     assert brief["cells"] == {"n1": ["healthy", None, None]} and "alias" not in brief
 
 
@@ -78,7 +80,7 @@ VALUES = st.recursive(
 @given(st.dictionaries(st.sampled_from(["alias", "vendor", "product", "size_bytes", "paths", "flags"]), VALUES))
 def test_a_cell_in_bad_faith(detail: dict[str, Any]) -> None:
     cell = EffectiveCell(CellState.HEALTHY, (), pack(Cell(MULTIPATH_MAP, "w", "healthy", (), detail)))
-    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": cell}), NOTHING, StateSince(0.0))
+    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": cell}), NOTHING, StateSince(0.0).json())
     state, usable, expected, *more = brief["cells"]["n1"]
     assert more == [] or (more[:2] == [[], None] and more[2] and all(type(flag) is str for flag in more[2]))
     assert state == "healthy" and type(usable) is int and (expected is None or type(expected) is int)
@@ -91,5 +93,5 @@ def test_a_cell_in_bad_faith(detail: dict[str, Any]) -> None:
 )
 def test_what_one_node_does_not_tell_another_does(first: dict[str, Any]) -> None:
     silent = EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, "w", "healthy", (), first))
-    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": silent, "n2": shown()}), NOTHING, StateSince(0.0))
+    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": silent, "n2": shown()}), NOTHING, StateSince(0.0).json())
     assert brief["vendor"] == "PURE" and brief["size_bytes"] == 2**30

@@ -2,8 +2,7 @@
 
 import pytest
 
-from agent.view.matrix.cell_json import StateSince
-from agent.view.matrix.state_since import SINCE_RECORD_KIND, RowStateTimes
+from agent.view.matrix.state_since import SINCE_RECORD_KIND, RowStateTimes, StateSince
 from scripts.memory_records import MemoryRecords
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import CellState, EffectiveCell, Expectation, Row, roll_up
