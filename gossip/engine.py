@@ -1,4 +1,4 @@
-"""The gossip protocol engine, a state machine that turns events into effects.
+"""The gossip protocol engine, a state machine that turns events (messages, ticks) into effects (requests to send or to store).
 
 The engine does no I/O and has no clock or random source of its own.
 

@@ -1,4 +1,4 @@
-"""Replication of health streams: storing them, computing the deltas that a peer needs, and reassembling multi-part deltas.
+"""Replication of health streams (each node's signed health reports): storing them, and computing and reassembling their deltas.
 
 Each node is the only writer of its own signed stream, whose content is versioned by (epoch, seq). A digest lists the version of
 each stream that its sender has. The reply contains a delta for each stream with newer content, or just the heartbeat if only that

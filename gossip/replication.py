@@ -1,4 +1,6 @@
-"""The engine's replication of edits and health: reacting to digests and deltas, and ordering the transactions that follow.
+"""The engine's replication of edits and health: handling digests (what a peer has) and deltas (what this node lacks).
+
+It also orders the transactions that follow.
 
 Nothing is advertised before it is durable. Edits pass through the holdback queue to a `Commit` effect. Only the `Committed` event
 applies them, advances the clock and pushes them (but see `gossip.sync.pipelined_push`). In a small cluster, pushed data is not

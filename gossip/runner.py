@@ -1,4 +1,4 @@
-"""The asyncio driver of the engine: feeds it transport events, ticks and commit results, and performs its effects."""
+"""The asyncio driver of the engine: feeds it transport events, ticks and commit results, and performs the I/O that it requests."""
 
 import asyncio
 import itertools

@@ -1,4 +1,4 @@
-"""The state that the engine's components share: this node's identity, the replicated data and the pending effects."""
+"""The state that the engine's components share: this node's identity, the replicated data, and the I/O requested but not yet done."""
 
 import itertools
 from collections import Counter

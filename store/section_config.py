@@ -1,4 +1,4 @@
-"""The SectionConfig text format: parser, canonical writer and digests.
+"""The configuration's text format (Proxmox VE's SectionConfig): parser, canonical writer, and digests that identify a version.
 
 This is the format of Proxmox VE's configuration files (PVE::SectionConfig). A file is a sequence of sections. A section consists of
 a header `type: id` in column 0, one indented `key value` property per line, and an empty line. `key=value` and `key = value` are

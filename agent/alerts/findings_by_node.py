@@ -1,4 +1,4 @@
-"""The cluster diagnosis split into per-node problems, for alerting.
+"""The cluster's diagnosed problems, split by the node that they affect, for alerting.
 
 The split ensures that one node's problems do not change when another node becomes unreachable.
 """

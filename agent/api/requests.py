@@ -1,4 +1,4 @@
-"""Request parsing for API handlers: size-limited bodies, `If-Match` digests and query parameters. Also builds JSON responses."""
+"""Request parsing (size-limited bodies, `If-Match` configuration versions, query parameters) and JSON responses for API handlers."""
 
 import re
 from codecs import BOM_UTF8

@@ -1,4 +1,7 @@
-"""Findings from the cells of one resource: one per reason or flag, with the nodes that report it. This module does no I/O."""
+"""Conversion of a resource's cells (its health on each node) to findings: one per problem code, with the nodes that report it.
+
+This module does no I/O.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 

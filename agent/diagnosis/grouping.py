@@ -1,4 +1,4 @@
-"""Grouping of findings for display: a problem that several LUNs or nodes share is reported once, with their names."""
+"""Grouping of findings (diagnosed problems) for display: one that several LUNs or nodes share is reported once, with their names."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 

@@ -60,6 +60,7 @@ class DiagnosedDetail(DiskDetail, frozen=True):
     """The fields of a map's detail that the diagnosis reads."""
 
     allowed: bool | UnsetType = UNSET
+    """Whether the LUN is configured and enabled, and therefore belongs on the allow-list."""
     read_only: bool | UnsetType = UNSET
     last: _LastDisk | None = None
     flapping_paths: Sequence[str] = []

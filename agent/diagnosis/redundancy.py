@@ -1,4 +1,7 @@
-"""Counts of usable paths: ranking LUNs by them, and comparing them between nodes. This module does no I/O."""
+"""Counts of usable paths: ranking LUNs by them, comparing them between nodes, and whether a node is still learning its paths.
+
+This module does no I/O.
+"""
 
 from collections.abc import Collection, Mapping
 

@@ -1,4 +1,7 @@
-"""Construction of diagnosed matrix rows, so that no reader sees a state before diagnosis. This module does no I/O."""
+"""Construction of health matrix rows (one resource on all nodes), each checked by the diagnosis for its kind of resource.
+
+Both happen in one step, so that no reader sees a state before diagnosis. This module does no I/O.
+"""
 
 from collections.abc import Iterable, Mapping
 

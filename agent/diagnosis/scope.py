@@ -1,4 +1,4 @@
-"""Filters that narrow the `Evidence` to some nodes, LUNs or storages, so that the same diagnosis can run on a part of the cluster."""
+"""Filters that narrow the input of the diagnosis (`Evidence`) to some nodes, LUNs or storages, to diagnose part of the cluster."""
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace

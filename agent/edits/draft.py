@@ -1,4 +1,4 @@
-"""Drafts: proposed changes that have been validated and, if they are too large for one edit, split into parts.
+"""Drafts: proposed configuration changes, validated, split into parts if too large for one edit, and summarized per LUN.
 
 This module does not access the running node. A large draft can therefore be computed in a worker thread, from immutable inputs.
 """

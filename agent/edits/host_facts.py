@@ -1,4 +1,4 @@
-"""The facts that nodes have reported about their multipath-tools and LUNs, as input for validating an edit."""
+"""The facts that this node and its peers report about their multipath-tools and LUNs, as input for validating an edit."""
 
 from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property

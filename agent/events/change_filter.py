@@ -1,4 +1,7 @@
-"""A filter for health updates that cannot produce an event, so that their rows need not be rebuilt. It errs on the side of rebuilding."""
+"""A filter for health updates that cannot produce an event, so that their rows (one resource on all nodes) need not be rebuilt.
+
+It errs on the side of rebuilding.
+"""
 
 from collections.abc import Mapping
 from functools import lru_cache

@@ -1,4 +1,4 @@
-"""Flap damping for events. This module does no I/O.
+"""Flap damping: suppression of repeated events for a state that keeps changing. This module does no I/O.
 
 Flapping is reported once when it starts and once when it ends. In between, only changes to a more severe state are reported.
 """

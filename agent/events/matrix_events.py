@@ -1,4 +1,4 @@
-"""Generation of events from changes in the rows and cells of the matrix.
+"""Generation of events from changes in the health of a resource, on one node (a cell) or across the cluster (a row).
 
 Flapping is reported only once (see `agent.events.flap_damping`). Otherwise one bad port under many LUNs would fill the log.
 """

@@ -1,4 +1,6 @@
-"""Generation of events for the paths of a map, by comparing two versions of its cell. This module does no I/O.
+"""Generation of events for the paths of a map, by comparing two versions of its cell (its health on one node).
+
+This module does no I/O.
 
 A cell lists the node's expected and missing paths. An unknown cell lists neither, so changes are reported once the cell is known again.
 """

@@ -1,4 +1,4 @@
-"""The producer that turns the engine's changes into events about edits, members, cells and LUNs.
+"""The producer that turns the gossip engine's changes into events about edits, members, and LUN health per node and overall.
 
 Cheap events are logged immediately. Cell events require rebuilding and comparing rows. That comparison is delayed so that it covers
 many changes, and is rate-limited to a small share of the CPU. Changes that cannot produce an event trigger no comparison (see

@@ -1,4 +1,4 @@
-"""A durable copy of the sections that this host last applied, so that it can keep them if their edits are revoked."""
+"""A durable copy of the configuration sections that this host last applied, kept in case an eviction revokes their edits."""
 
 from collections.abc import Collection, Mapping
 

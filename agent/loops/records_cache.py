@@ -1,4 +1,4 @@
-"""A write-through cache for record kinds that have no other writer."""
+"""A write-through cache for records of the node's key-value store (`store.kv`), for kinds that have no other writer."""
 
 import asyncio
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,7 @@
-"""Reporting and raising the cluster's feature level. The effects are previewed first, because the level can never be lowered."""
+"""Reporting and raising the cluster's feature level (the set of features that all members are known to support).
+
+The effects are previewed first, because the level can never be lowered.
+"""
 
 from dataclasses import dataclass, replace
 from typing import Any

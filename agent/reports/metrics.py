@@ -1,4 +1,4 @@
-"""Prometheus metrics for this node's cells and a few cluster-wide values. An unknown value has no sample."""
+"""Prometheus metrics for the health of this node's resources and a few cluster-wide values. An unknown value has no sample."""
 
 import time
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The node's identity (name, actor and cluster), its stored form, and the hints that tell an admin how to replace it."""
+"""The node's identity (name, cluster, and actor: its ID as an author of edits), its stored form, and hints on how to replace it."""
 
 import shlex
 

@@ -1,4 +1,4 @@
-"""The runner's durable edit log: a wrapper around the database that keeps the watermark file ahead of it."""
+"""The durable edit log: a database wrapper that keeps the watermark file (which reveals an outdated database) ahead of it."""
 
 from collections.abc import Awaitable, Iterable
 

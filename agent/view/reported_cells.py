@@ -1,4 +1,4 @@
-"""Read access to the cells that nodes last reported, either live or as a snapshot for worker threads."""
+"""Read access to the cells (one resource's health on one node) that nodes last reported, live or as a snapshot for threads."""
 
 from collections.abc import Iterator, Mapping
 from typing import Protocol

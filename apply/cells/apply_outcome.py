@@ -1,4 +1,4 @@
-"""The outcome of this host's last reconcile, and the health cell that reports it to the other nodes."""
+"""The outcome of this host's last attempt to apply the configuration, and the cell (health report) that sends it to other nodes."""
 
 import enum
 from collections.abc import Iterable, Mapping, Sequence

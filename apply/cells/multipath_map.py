@@ -1,4 +1,7 @@
-"""The detail and measures of a multipath map's cell. Paths are named by their identities (`apply.host.path_identity`)."""
+"""The contents of a multipath map's cell (its health on one node): the detail, and volatile measures such as counters.
+
+Paths are named by their identities (`apply.host.path_identity`).
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated, Any, TypedDict
@@ -38,9 +41,12 @@ class ListedPath(Detail, frozen=True):
 
     id: str = ""
     cls: str = msgspec.field(name="class", default="")
+    """The path class. It is sent as `class`."""
     group: int = 0
     chk: str = ""
+    """The path checker's state."""
     dm: str = ""
+    """The path's state in device-mapper."""
     dev_state: str = ""
     serial: str | UnsetType = UNSET
     product: str | UnsetType = UNSET
@@ -62,6 +68,7 @@ class LastMap(LastKnown, frozen=True):
     """The last known state of a map whose state is now unknown."""
 
     flags: Sequence[Code] = []
+    """The codes of problems that need attention in addition to the reasons for the state."""
     baseline: Sequence[str] = []
 
 
@@ -77,14 +84,18 @@ class MapDetail(Detail, frozen=True):
     product: str = ""
     size_bytes: int | None = None
     allowed: bool = False
+    """Whether the LUN is configured and enabled, and therefore belongs on the allow-list."""
     redundancy: str = "none"
+    """The remaining path redundancy, as a value of `apply.health.classify.Redundancy`."""
     paths: PathCounts = msgspec.field(default_factory=no_paths)
     missing_paths: Sequence[str] = []
     flapping_paths: Sequence[str] | UnsetType = UNSET
     formerly_marginal_paths: Sequence[str] | UnsetType = UNSET
     """Paths whose marginal flag multipathd has cleared, and whose recovery time has not passed yet."""
     queueing: str = "none"
+    """The queueing mode: whether I/O is queued while no path is usable."""
     flags: Sequence[Code] = []
+    """The codes of problems that need attention in addition to the reasons for the state."""
     path_list: Sequence[ListedPath] = []
     serials: Sequence[str] | UnsetType = UNSET
     vendors: Sequence[str] | UnsetType = UNSET
@@ -107,9 +118,11 @@ class MapDetail(Detail, frozen=True):
     left_out: Sequence[str] | UnsetType = UNSET
     """The device names of this LUN's paths that exist on the host and that multipathd has not added to the map."""
     acked: ReportedAcceptance | None = None
+    """The admin's acceptance of changed paths that is in force on this node, if any."""
     health: str | UnsetType = UNSET
     """For a map in the state `unexpected`, the state that it would otherwise have."""
     last: LastMap | UnsetType = UNSET
+    """The last known state, if the current state is unknown."""
     used_by: Annotated[Sequence[str], ALL_OR_NOTHING] | UnsetType = UNSET
     """The users of the map on its node. UNSET means unknown, whereas an empty list means unused."""
 
@@ -123,6 +136,7 @@ class UnknownMap(Detail, frozen=True):
 
     alias: str | None = None
     allowed: bool = False
+    """Whether the LUN is configured and enabled, and therefore belongs on the allow-list."""
     answered: float | UnsetType = UNSET
     """When multipathd last listed its maps (unix seconds)."""
     last: Mapping[str, Any] | UnsetType = UNSET
@@ -136,15 +150,19 @@ class MapMeasures(Detail, frozen=True):
     """Volatile values that do not affect health: counters, countdowns, and numbers that the kernel reassigns at each boot."""
 
     sysfs: str = ""
+    """The map's kernel device name, such as `dm-3`."""
     devs: Mapping[str, str] = {}
     """The device name of each path."""
     priorities: Mapping[str, int] = {}
     queueing_raw: str = ""
     path_faults: int = 0
     switch_grp: int = 0
+    """The number of path group switches."""
     map_loads: int = 0
     total_q_time: int = 0
+    """The total time in seconds for which I/O was queued."""
     q_timeouts: int = 0
+    """How often queueing ended because its time ran out."""
 
 
 def listed_paths(detail: Mapping[str, Any]) -> Iterator[tuple[ListedPath, Mapping[str, Any]]]:

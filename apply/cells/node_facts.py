@@ -1,4 +1,4 @@
-"""The detail of the cells that describe a node itself: its multipath-tools and the unconfigured LUNs that it sees."""
+"""The contents of the cells (health reports) that describe a node itself: its multipath-tools and the unconfigured LUNs it sees."""
 
 from collections.abc import Sequence
 

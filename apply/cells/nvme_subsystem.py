@@ -1,4 +1,4 @@
-"""The detail and measures of a native NVMe subsystem's cell.
+"""The contents of a native NVMe subsystem's cell (its health on one node): the detail, and volatile measures.
 
 The path fields have the same form as in `apply.cells.multipath_map`, and are read with the types of that module.
 """
@@ -18,6 +18,7 @@ class ListedController(Detail, frozen=True):
 
     id: str = ""
     cls: str = msgspec.field(name="class", default="")
+    """The path class. It is sent as `class`."""
     group: int = 0
     state: str = ""
 
@@ -60,6 +61,7 @@ class SubsystemDetail(Detail, frozen=True):
     namespace_count: int | UnsetType = UNSET
     baseline: Sequence[str] = []
     acked: ReportedAcceptance | None = None
+    """The admin's acceptance of changed paths that is in force on this node, if any."""
     lost_namespaces: Sequence[LostNamespace] | UnsetType = UNSET
     lost_namespace_count: int | UnsetType = UNSET
 

@@ -1,4 +1,4 @@
-"""The detail and measures of a storage's cell, which describes a volume group or a set of iSCSI sessions."""
+"""The contents of storage cells (health on one node): volume groups, iSCSI sessions and discovered Proxmox VE storages."""
 
 from collections.abc import Mapping, Sequence
 

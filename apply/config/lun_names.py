@@ -1,4 +1,4 @@
-"""Resolution of the many names by which a user may refer to a LUN.
+"""Resolution of the many names by which a user may refer to a LUN, and suggestions for a mistyped name or WWID.
 
 A text is tried as the exact WWID of a section, as an alias, as a WWID that a node sees, as another notation of these, and last as a
 host's device name (`sdb`, `dm-3`, `/dev/mapper/mpatha`). A device name is resolved on the node that was asked. It is rejected for

@@ -1,4 +1,4 @@
-"""Checks for options that require or exclude each other within one section.
+"""Checks for multipath options that require or exclude each other within one section.
 
 multipathd accepts such combinations and then ignores one of the options or defeats their purpose. An edit that creates one is
 therefore rejected. If concurrent edits create one, the option named in the problem is omitted.

@@ -1,4 +1,4 @@
-"""The `recheck_wwid yes` default of feature level 4.
+"""The `recheck_wwid yes` default of feature level 4, which makes multipathd verify that a returning path leads to the same LUN.
 
 If an array gives a LUN's number to another disk, a path that returns leads to that disk, and writes that were queued for the old LUN land
 on it. With `recheck_wwid yes`, multipathd verifies the WWID of a failed path before it uses the path again. The keyword cannot be set per

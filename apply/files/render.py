@@ -1,4 +1,9 @@
-"""Rendering of a model into the drop-ins of /etc/multipath/conf.d, byte-identical on all nodes with the same multipath-tools.
+"""Rendering of the configuration into the drop-in files of /etc/multipath/conf.d.
+
+This module only writes keywords. `apply.options.multipath` defines those that users can set, and `apply.syntax.keywords` is the
+grammar for reading them.
+
+The files are byte-identical on all nodes with the same multipath-tools.
 
 The one exception is the `recheck_wwid` default, which is left out on a host whose own files set that keyword.
 

@@ -1,4 +1,4 @@
-"""The health collector, which polls multipathd and sysfs, persists the path baselines, and returns this node's cells."""
+"""The health collector: polls multipathd and sysfs, stores each map's expected paths, and returns a cell (health report) per LUN."""
 
 import asyncio
 import contextlib

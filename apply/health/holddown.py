@@ -1,4 +1,4 @@
-"""Hold-down for the reported state of a map, and the reporting of flapping paths.
+"""Hold-down (a delay before an improvement is reported) for the state of a map, and the reporting of flapping paths.
 
 A worse state is reported immediately. A better state is reported only after two consecutive better polls, so that an intermittent
 path does not make the state oscillate. `unknown` and `pending` are not bad states, so leaving them needs no second poll.

@@ -1,4 +1,4 @@
-"""The unconfigured LUNs that a node sees, and the cells that report them."""
+"""The unconfigured LUNs that a node sees, and the cells (health reports) that list them for other nodes."""
 
 import re
 from collections.abc import Collection, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The state and version of this node's multipathd, and the cell that reports them."""
+"""The state and version of this node's multipathd, and the cell (health report) that sends them to other nodes."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""A compact record of every map of a host, taken immediately before and after `multipathd reconfigure`."""
+"""A compact record of every map of a host, taken immediately before and after `multipathd reconfigure` to detect side effects.
+
+For the full description of maps and paths that health polls use, see `apply.multipathd.topology`.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

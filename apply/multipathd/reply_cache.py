@@ -1,4 +1,4 @@
-"""A cache of multipathd's parsed replies.
+"""A cache of multipathd's parsed replies, so that unchanged output is not parsed again.
 
 Most replies equal the previous one, and in the others most maps are unchanged. Only the maps whose text differs are decoded again.
 """

@@ -1,4 +1,7 @@
-"""The maps and paths that multipathd reports, and lenient parsers for its replies.
+"""The full description of the maps, path groups and paths that multipathd reports, and lenient parsers for its replies.
+
+Health polls and the verification of an apply use it. `apply.multipathd.map_states` is the compact record for comparing maps before
+and after a `reconfigure`.
 
 The output of `show maps json` contains unescaped strings, may follow log lines, may be truncated, and has gained fields over the
 years. A well-formed reply takes the fast path, a single typed decode. Any other reply is salvaged map by map. Unreadable maps are

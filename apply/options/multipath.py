@@ -1,4 +1,7 @@
-"""Tables of the multipath.conf options that can be set for all maps or for a single map.
+"""Tables of the multipath.conf options that users can set in Pathmesh, for all maps or for one, and their precedence.
+
+These tables validate user input, and `apply.files.render` writes the result. For every keyword that multipathd itself accepts, see
+`apply.syntax.keywords`.
 
 Options have the names from multipath.conf(5), with `-` instead of `_`. A range is narrower than multipathd's own if the full range
 would let you make a host unusable. `since` is the first release of multipath-tools that supports an option.

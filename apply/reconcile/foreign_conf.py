@@ -1,4 +1,4 @@
-"""Checks of the foreign configuration files that multipathd reads, for settings that it would ignore or fail on.
+"""Checks of the multipath configuration files that Pathmesh did not write, for settings that multipathd would ignore or fail on.
 
 Pathmesh cannot reject these files, and multipathd reports the errors only in its log. A map keeps its old settings until it has to
 be reloaded.

@@ -1,4 +1,4 @@
-"""The write-ahead journal of a reconcile, the ownership rows of allow-list lines, and the rules for crash recovery.
+"""The write-ahead journal of a reconcile, the records of which `wwids` lines Pathmesh added, and the rules for crash recovery.
 
 An ownership row is written before its line and confirmed afterwards. After a crash, an unconfirmed row counts only if the file
 differs from its previous content by exactly the journaled append. Otherwise the line is permanently unmanaged.

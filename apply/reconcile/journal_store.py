@@ -1,4 +1,4 @@
-"""Storage for the reconciler's journal and ownership rows: the database, mirrored to an ownership file on the host."""
+"""Storage for the reconciler's journal and its records of the `wwids` lines it added: the database, mirrored to a file on the host."""
 
 from collections.abc import Collection, Iterable, Mapping
 from sys import intern

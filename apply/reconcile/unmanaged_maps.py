@@ -1,4 +1,4 @@
-"""Preservation of unmanaged maps, which the defaults that Pathmesh pins would otherwise rename or drop.
+"""Preservation of the maps that are not configured in Pathmesh, which its fixed multipath defaults would otherwise rename or drop.
 
 The managed files pin `user_friendly_names no` and `find_multipaths strict`. On a host that ran without them, the first renames
 every map with a generated name such as `mpatha`. The second drops a map that has no allow-list line as soon as it is unused.

@@ -1,4 +1,7 @@
-"""The keywords of `multipath.conf` by section, in the daemon's own order, with the parser for each keyword's value.
+"""The simulated daemon's own table of `multipath.conf` keywords, by section and in the daemon's order, with their value parsers.
+
+Only the simulator uses it. It is separate from `apply.syntax.keywords` and `apply.options.multipath`, so that the simulator does
+not share the mistakes of the code that it tests.
 
 Source: multipath.conf(5) of multipath-tools 0.9.4.
 """

@@ -1,4 +1,4 @@
-"""The client side of the join protocol: sends the request to the token's sponsor and classifies failures."""
+"""The join client: sends the request to the sponsor (the member that issued the token) and classifies failures."""
 
 import asyncio
 from enum import Enum

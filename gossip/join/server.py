@@ -1,4 +1,4 @@
-"""The sponsor's join socket, on which a node that is not yet a member requests admission.
+"""The join socket of a sponsor (a member that issued a join token), on which a new node requests admission.
 
 The socket has its own CURVE key, which the token contains. The joining node can therefore authenticate the sponsor, and the token's
 secret is encrypted in transit. Any client key may connect, because only the secret grants admission. The request and the reply are

@@ -1,4 +1,4 @@
-"""Join tokens with a limited number of uses, and the sponsor's record of the tokens that it has issued.
+"""Join tokens with a limited number of uses, and the record that the issuing member (the sponsor) keeps of them.
 
 The sponsor stores only a hash of each secret. `gossip.join.token_text` implements the text that an administrator copies to the new node.
 """

@@ -1,4 +1,4 @@
-"""The protocol for following a member to a new address.
+"""The protocol for address changes: announcing this node's new address, and following other members to theirs.
 
 A node whose address changed can still connect to its peers, and sends them a signed `Moved` message. A peer switches to the new
 address only if the registered one no longer answers with that key, because otherwise the message may come from a copy of the

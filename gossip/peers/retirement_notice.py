@@ -1,4 +1,4 @@
-"""Retirement notices: informing a member that it was retired while it was unreachable.
+"""Notices to a node whose key is refused: it was retired while unreachable, or its keys were replaced. Also detects split clusters.
 
 A retired member's key is refused at the handshake, so it would never learn the reason. A node that refuses such a key therefore
 *calls* the member: it connects to the member's registered address, sends a hello and the proof, and disconnects. The proof is the

@@ -1,4 +1,4 @@
-"""Replacing the checkpoint on behalf of log compaction, snapshot installation and divergence repair.
+"""Replacing the checkpoint (the summary of compacted edits) for log compaction, snapshot installation and divergence repair.
 
 Each operation computes a new checkpoint in memory and has it written in one transaction. It takes effect only once that is durable,
 and nothing else is written meanwhile. A failed operation changes nothing, and is retried when its trigger occurs again.

@@ -1,4 +1,4 @@
-"""Scheduling of log compaction, which removes causally stable edits from the log. `store.replica.compaction` selects the edits."""
+"""Scheduling of log compaction, which removes edits that all members have. `store.replica.compaction` selects the edits."""
 
 from gossip.causal_stability import Stability
 from gossip.events import InstallCheckpoint

@@ -1,4 +1,4 @@
-"""Creation of local edits, and the choice of an actor that guarantees that no dot is used twice.
+"""Creation of local edits, and the choice of their actor (author ID), so that no dot (actor and counter) identifies two edits.
 
 A process must never continue an actor's counter unless it knows the last value used. It may not know that value in a clone, or
 after the database or the whole machine was restored. Local evidence proves nothing, because it may have been restored too.

@@ -1,4 +1,4 @@
-"""Push-pull anti-entropy: exchanging digests and deltas, and tracking which edits are missing here.
+"""Push-pull anti-entropy: exchanging digests (what a node has) and deltas (what it lacks), and tracking the edits missing here.
 
 A node sends a peer a digest of its state, and the peer replies with the edits and health that the node is missing. If the peer is
 missing something too, it sends a digest back.

@@ -1,4 +1,4 @@
-"""The holdback queue, which provides causal delivery of edits.
+"""The holdback queue, which delays a received edit until the edits that it depends on have arrived (causal delivery).
 
 Each edit carries the vector clock that it was created on. A received edit is held back until that context is committed or precedes
 the edit in the same batch. Ready edits are committed together with the local ones, one batch at a time. The queue is bounded.

@@ -1,4 +1,4 @@
-"""Per-member quotas on two shared resources: space in the log, and actors in the vector clock.
+"""Per-member quotas on two shared resources: space in the edit log, and actors (author IDs) in the vector clock.
 
 Quotas only affect when an edit is accepted, never its effect, so they cannot make nodes diverge. A member is throttled where it
 submits its own edits. An edit relayed by another member has already passed that check there, and other edits may depend on it.

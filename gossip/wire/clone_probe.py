@@ -1,4 +1,4 @@
-"""A probe for another process that holds this node's mesh key, such as the original of a restored copy.
+"""A probe for another process that holds this node's key for peer connections, such as the original of a restored copy.
 
 Peers cannot warn a copy about its original, because they connect to the original's address. The probe performs the first half of a
 CURVE handshake (ZeroMQ RFC 23 and RFC 26). It does not use libzmq: the original refuses its own key, and libzmq reports that refusal in

@@ -1,4 +1,4 @@
-"""The outgoing connection to one peer: a DEALER socket, its monitor and the reconnection logic.
+"""The outgoing connection to one peer (a DEALER socket, its monitor and reconnection), and one-off sends with a replaced key.
 
     connecting ──connected──> handshaking ──succeeded──> up ──disconnected──> connecting   (the DEALER reconnects automatically)
                                     └──refused, failed, or 5 s──> waiting ──0.2 → 5 s──> connecting   (with a new DEALER)

@@ -1,4 +1,4 @@
-"""The building blocks of the code table: codes, severities, entries and groups.
+"""The building blocks of the table of problem codes: codes, severities, entries and groups of related codes.
 
 `Code` is a distinct type, so mypy rejects any code that is not a constant defined by a group. At run time it is a plain string. A
 code from another node or an older version is also a `Code`, but may be missing from the table.

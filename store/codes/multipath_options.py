@@ -1,4 +1,4 @@
-"""Problem codes for configured settings that are invalid, risky or unused by multipathd.
+"""Problem codes for multipath options that are invalid, conflicting, risky or unused by multipathd, and for edit validation.
 
 Validation names most of its codes by literals. A test checks that every such literal is in the code table.
 """

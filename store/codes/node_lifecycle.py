@@ -1,4 +1,4 @@
-"""Problem codes for restored, cloned or damaged node files, and for failures to start an agent or to join a cluster."""
+"""Problem codes for restored, cloned or damaged nodes, and for failures to start an agent or the simulator or to join a cluster."""
 
 from store.codes.entry import CodeGroup
 

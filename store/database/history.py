@@ -1,4 +1,4 @@
-"""SQL for installing a checkpoint and moving compacted edits from the log to the bounded history table.
+"""SQL for installing a checkpoint (the summary of compacted edits), moving those edits to the history table, and querying it.
 
 These functions run inside the caller's transaction, so the checkpoint and the log always change together.
 """

@@ -1,4 +1,4 @@
-"""Typed access to a cell's detail, with tolerant decoding of data from nodes that run another version or are malicious.
+"""Typed access to the detail of a cell (one resource's health on one node), tolerant of other versions and of malicious nodes.
 
 A detail is sent as plain JSON values. Decoding never fails: malformed parts are omitted, and missing fields get their defaults.
 """

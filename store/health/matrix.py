@@ -1,4 +1,4 @@
-"""The health matrix: one row per resource, one cell per node, and the roll-up of each row to a single state.
+"""The health matrix: one row per resource, with its health on each node (a cell) and one overall state (the roll-up).
 
 This module is generic and knows nothing about paths. Multipath maps are one kind of resource, and apply results are another. Each
 kind supplies its own expectations and diagnosis.

@@ -1,4 +1,4 @@
-"""The on-disk format of health streams.
+"""The on-disk format of health streams (each node's signed health reports).
 
 Each node has one database row with its whole stream. A large stream may have a second *delta row* in the same format, with the
 entries that changed since. The delta row is used only if it is newer and the merged entries match its hash.

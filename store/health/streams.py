@@ -1,4 +1,4 @@
-"""Health streams: each node's signed, versioned map of its own cells, replicated by deltas.
+"""Health streams: each node's signed, versioned map of its cells (one health report per resource), replicated by deltas.
 
 A stream has a single writer, the node that it describes. `(epoch, seq)` orders its content. The epoch is a boot counter, and seq
 counts the content changes within an epoch from 0. Every cell carries the seq of its last change, and a removed cell remains as an

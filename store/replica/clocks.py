@@ -1,4 +1,4 @@
-"""Dots and vector clocks, which track the causal order of edits.
+"""Dots (an edit's ID: its author and a counter) and vector clocks, which track the causal order of edits.
 
 A *dot* identifies one edit by its actor and that actor's counter, which starts at 1 and has no gaps. A *vector clock* (version
 vector) maps each actor to the highest counter seen. Delivery is causal, so a clock has no holes: it covers a dot exactly if the

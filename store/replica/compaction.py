@@ -1,4 +1,4 @@
-"""Log compaction: planning which edits can be removed, and building the checkpoint that replaces them.
+"""Log compaction: planning which edits can be removed, and building the checkpoint (a summary) that replaces them.
 
 The plan depends on the values that were live at the stable clock. `live_edits_at` finds them by replaying the log.
 """

@@ -1,4 +1,4 @@
-"""The in-memory edit log, ordered by commit and indexed by dot."""
+"""The in-memory edit log, ordered by commit and indexed by dot (an edit's author and counter)."""
 
 import heapq
 from bisect import bisect_right

@@ -1,4 +1,4 @@
-"""The configuration as a map of multi-value registers (a CRDT): siblings, winners and conflicts.
+"""The configuration as multi-value registers (a CRDT): each key keeps its concurrent values (siblings), of which one wins.
 
 Each key has a set of *siblings*, the values that no known edit has replaced. Applying an edit to a key removes the siblings whose
 dots are in the edit's context, and adds the edit's own value. Edits are delivered in causal order, so the siblings that an edit

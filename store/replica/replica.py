@@ -1,4 +1,6 @@
-"""One node's replica of the configuration: the registers, the edit log and the author table. This module does no I/O.
+"""One node's copy of the configuration: the current values (registers), the edit log and the table of permitted authors.
+
+This module does no I/O.
 
 Changes take two steps, and the caller writes to disk in between. `admit` decides whether an edit may be committed, and `commit`
 applies it once it is durable. Likewise, `plan_compaction` selects edits to remove, and `apply_compaction` removes them once the

@@ -1,4 +1,7 @@
-"""The API operation that dumps the node's state as one document for support. Expensive sections are included only on request."""
+"""The API operation that dumps the node's state as one document for support, and the redaction of reservation keys in it.
+
+Expensive sections are included only on request.
+"""
 
 import asyncio
 import inspect

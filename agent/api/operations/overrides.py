@@ -1,4 +1,4 @@
-"""API operations that read, replace and check the free-form overrides."""
+"""API operations that read, replace and check the overrides (free-form multipath.conf text that an admin supplies)."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Sort keys for LUNs and cells in the API's JSON format, following the order of `agent.diagnosis.rank`."""
+"""Sort keys for LUNs and cells (one LUN's health on one node) in the API's JSON, in the order of `agent.diagnosis.rank`."""
 
 from collections.abc import Mapping
 from typing import Any

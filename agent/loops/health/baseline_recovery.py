@@ -1,4 +1,4 @@
-"""Recovery of a node's path baselines from its peers after the node has lost its database.
+"""Recovery of a node's baselines (the paths that each LUN should have) from its peers after the node has lost its database.
 
 A node publishes its baselines in its cells, so every peer has a copy. A node with a new database (after a reinstall or a disk
 failure) sets `asks_for_paths` in its facts. A few peers, chosen by rendezvous hashing, then publish the baselines of its earlier

@@ -1,4 +1,4 @@
-"""The peers' expected path count and highest path priority for each LUN, read from their cells."""
+"""The peers' expected path count and highest path priority for each LUN, read from their health reports."""
 
 from collections.abc import Collection, Mapping, Sequence
 

@@ -1,6 +1,6 @@
-"""A watcher that periodically reads Proxmox VE's storage.cfg and never writes it.
+"""Polling of Proxmox VE: the read-only watcher of storage.cfg, and the poll timer and saved records that `ProxmoxLoop` shares.
 
-The file is on pmxcfs, a FUSE file system. While pmxcfs hangs, any process that touches the file hangs too and cannot be killed. The
+storage.cfg is on pmxcfs, a FUSE file system. While pmxcfs hangs, any process that touches the file hangs too and cannot be killed. The
 file is therefore read by a subprocess, one at a time. The agent does not block on it, and has no stuck thread that could prevent
 its exit.
 

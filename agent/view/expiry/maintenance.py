@@ -1,4 +1,4 @@
-"""Maintenance windows. A node in maintenance is still shown, but does not count in any roll-up.
+"""Maintenance windows. A node in maintenance is still shown, but does not count towards any resource's overall state.
 
 A window is stored under `ack/maintenance/<name>`, which editors may write. Its times are by the author's clock.
 `agent.view.expiry.timers` converts them to local times.

@@ -1,4 +1,4 @@
-"""Local expiry timers for maintenance windows and acceptances.
+"""Local expiry timers for maintenance windows and accepted path changes, and the clock that carries them across restarts.
 
 A timer starts when this node first receives the entry, and runs for `expires` minus `since`. It therefore does not depend on the
 author's clock.

@@ -1,4 +1,6 @@
-"""The compact JSON form of matrix rows, for tables of all LUNs on all nodes. A cell takes about 20 bytes instead of 400.
+"""The compact JSON form of the health matrix, for tables of all LUNs on all nodes.
+
+A cell (one LUN's health on one node) takes about 20 bytes instead of 400.
 
 A cell is a list of: state, usable paths, expected paths, reasons, last known state, and flags (most severe first). Unknown path
 counts are null. The last known state is null unless the cell is currently unknown. Trailing empty items after the path counts are

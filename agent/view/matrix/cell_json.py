@@ -1,4 +1,4 @@
-"""The public JSON form of cells and rows.
+"""The public JSON form of cells (one resource's health on one node) and rows (one resource on all nodes).
 
 A cell's detail comes from another node, which may run another version or be malicious. Values that do not have the expected form
 are omitted.

@@ -1,4 +1,4 @@
-"""Change tracking for the matrix.
+"""Change tracking for the health matrix: which rows (one per resource) must be rebuilt, and which changed since a given version.
 
 `DirtyRows` compares the inputs to find the rows that must be rebuilt. `RowVersions` records when each row changed, so that a client
 can fetch only the rows that changed since its version.

@@ -1,4 +1,4 @@
-"""A cache of the encoded JSON of the matrix's rows."""
+"""A cache of the encoded JSON of the health matrix's rows (one resource on all nodes)."""
 
 from collections.abc import Callable, Iterable
 from typing import Any

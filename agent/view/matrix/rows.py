@@ -1,4 +1,4 @@
-"""The health matrix: one diagnosed row per resource, rebuilt incrementally.
+"""The health matrix, rebuilt incrementally: one row per resource, with its state on each node and the problems found in it.
 
 The matrix is updated lazily in three steps. `on_change` only records what changed. When a reader arrives, `_mark_dirty` finds the
 affected rows, and `_refresh` rebuilds them.

@@ -1,4 +1,4 @@
-"""Tracking of when each row entered its current state.
+"""Tracking of when each row of the health matrix (one resource on all nodes) entered its current state.
 
 An incident keeps its start time while it cannot be observed, for example during a restart of an agent or of multipathd.
 """

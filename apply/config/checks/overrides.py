@@ -1,4 +1,4 @@
-"""Checks of the overrides against the cluster: the options that they shadow, and the oldest node's support."""
+"""Checks of the overrides (free-form multipath.conf text): the options that they shadow, and the oldest node's support."""
 
 import shlex
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""The derivation of all map cells of a node from one poll.
+"""The derivation of the cells (health reports) of all maps of a node from one poll of multipathd.
 
 A map is `unknown` if the daemon was unreachable or the map was lost from a damaged reply. Its last known detail is then reported
 under `last`. An expected map that is absent from a complete reply is `missing`.

@@ -1,4 +1,6 @@
-"""Data risks of the disk behind a map, diagnosed from the current poll, the node's records and admins' acceptances.
+"""Risks to the data behind a map, such as a swapped or shrunken disk, and the edits with which an admin accepts them.
+
+They are diagnosed from the current poll, the node's records and these acceptances.
 
 In an acceptance, an admin confirms that a LUN is one disk, or accepts its smaller size. These replicated keys apply to all nodes. No node
 name begins with an underscore, so they never collide with `ack/<node>/<wwid>`.

@@ -1,4 +1,4 @@
-"""The cell of a map that exists in multipathd."""
+"""The cell (health on this node) of a map that exists in multipathd."""
 
 import re
 from collections.abc import Collection

@@ -1,4 +1,4 @@
-"""The inputs of a poll, and the part of them on which the health of one map depends.
+"""The inputs of a health poll, and the part of them on which the health of one map depends.
 
 The cell of an existing map is a function of its `MapInputs`, its remembered state and the clock. To use a new fact about a map, add a
 field to `MapInputs` (or to `HostRules`) and fill it in below. Every check for changes compares the whole struct, so it needs no update.

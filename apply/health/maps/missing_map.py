@@ -1,4 +1,4 @@
-"""The cell of an expected map that multipathd does not have, or whose state is unknown."""
+"""The cell (health on this node) of an expected map that multipathd does not have, or whose state is unknown."""
 
 from msgspec import UNSET
 from msgspec.structs import replace

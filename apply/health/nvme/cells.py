@@ -1,4 +1,4 @@
-"""The cells of native NVMe subsystems, diagnosed from the controller states and from each namespace's ANA states.
+"""The cells (health on this node) of native NVMe subsystems, from the controller states and each namespace's ANA states.
 
 A path through a live controller is active if it is optimized, and standby if it is not. A namespace that is inaccessible or in
 persistent loss on a controller has one path fewer. The array causes that, not the cabling.

@@ -1,4 +1,6 @@
-"""Authorization of edits: each actor's admission, its removal, and the feature level in effect. This module does no I/O.
+"""Authorization of edits: the admission and removal of each actor (a node's author ID), and the feature level in effect.
+
+This module does no I/O.
 
 Every decision uses only the edit's own causal past, so all nodes agree regardless of the order in which edits arrive. An author's
 key and role come from the first admission in that past, ordered by `(lamport, actor)`. Nodes therefore agree even if two sponsors

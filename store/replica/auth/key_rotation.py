@@ -1,4 +1,6 @@
-"""Key rotation: a single edit removes a member's actor and admits its successor under the same name. This module does no I/O.
+"""Key rotation: a single edit removes a member's actor (its author ID) and admits a successor under the same name.
+
+This module does no I/O.
 
 An actor therefore has one key and one role permanently, and other code does not need to know about rotation.
 

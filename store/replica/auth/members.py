@@ -1,4 +1,4 @@
-"""The member registry, derived from the `member/<name>` registers.
+"""The member registry, derived from the `member/<name>` keys of the replicated configuration.
 
 Registration is durable configuration. Whether a member is reachable is tracked separately, by the failure detector.
 

@@ -1,4 +1,4 @@
-"""Revoked edits that no admin has confirmed yet.
+"""Revoked edits (cancelled because their author was removed) that no admin has confirmed yet.
 
 Until an admin confirms, each host keeps its current settings for the affected keys.
 """
