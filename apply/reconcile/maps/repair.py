@@ -20,7 +20,7 @@ from apply.multipathd.control import DaemonControl
 from apply.multipathd.topology import DaemonSnapshot
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.journal_store import decode_record
-from apply.reconcile.maps import tables
+from apply.reconcile.maps import repair_rules
 from apply.reconcile.maps.drift import find_drift, has_stale_queueing, queued_io_message
 from apply.reconcile.maps.repair_rules import PendingRepair, RepairAction
 from store.codes.finding import Finding
@@ -73,7 +73,7 @@ class MapRepairer:
         self._before = self._before or views
         in_order = self._in_order_cache(views)
         degraded = {wwid: views[wwid] for wwid, fine in in_order.items() if not fine}
-        await self._store(tables.before_reconfigure(pending, degraded, _regrouped(attempt, degraded)))
+        await self._store(repair_rules.before_reconfigure(pending, degraded, _regrouped(attempt, degraded)))
 
     async def repair(self, attempt: Attempt) -> tuple[list[Finding], frozenset[str]]:
         """Perform the due repairs. Return notes about the configured maps that still drift, and their WWIDs.
@@ -124,7 +124,7 @@ class MapRepairer:
                 continue
             view, previous = views[wwid], pending.get(wwid, PendingRepair())
             reconfigured = before or (previous.before is not None and previous.left is None)  # False if a forced apply wrote nothing
-            repair = tables.after_reconfigure(previous, before.get(wwid), view) if reconfigured else previous
+            repair = repair_rules.after_reconfigure(previous, before.get(wwid), view) if reconfigured else previous
             if wwid in renamed:
                 repair = PendingRepair(lags=True)
             if wwid in attempt.desired.allow_list and has_stale_queueing(view.map):
@@ -138,7 +138,7 @@ class MapRepairer:
         pending = await self._load()
         views = await self._views(live) if pending else {}
         due = {
-            wwid: tables.next_repair_action(repair, views.get(wwid))
+            wwid: repair_rules.next_repair_action(repair, views.get(wwid))
             for wwid, repair in pending.items()
             if wwid not in live.topology.unreadable
         }
@@ -159,7 +159,7 @@ class MapRepairer:
                 await self._daemon.disable_queueing(live.names[wwid])
             live = await self._daemon.read()
         views = await self._views(live)
-        changed = {wwid: tables.after_load(pending[wwid], views.get(wwid)) or PendingRepair() for wwid in loaded}
+        changed = {wwid: repair_rules.after_load(pending[wwid], views.get(wwid)) or PendingRepair() for wwid in loaded}
         changed.update({wwid: msgspec.structs.replace(pending[wwid], ends_queueing=False) for wwid in ended})
         await self._store(changed)
         return live
@@ -199,7 +199,7 @@ class MapRepairer:
 
 
 def _is_in_order(view: MapView) -> bool:
-    return tables.all_paths_usable(view) and not has_stale_queueing(view.map)
+    return repair_rules.all_paths_usable(view) and not has_stale_queueing(view.map)
 
 
 def _regrouped(attempt: Attempt, wwids: Iterable[str]) -> Collection[str]:
