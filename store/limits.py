@@ -18,187 +18,277 @@ class Limit:
 
 
 LIMITS: dict[str, Limit] = {
-    "members": Limit(2048, "members", "a digest lists every member", "join refused"),
-    "config_bytes": Limit(4 * MIB, "bytes", "the folded document is held and rendered whole", "edit refused"),
-    "wwid_sections": Limit(4096, "sections", "the LUNs that a host can carry", "edit refused"),
-    "import_lines": Limit(131_072, "lines", "a file with the most LUNs, and every option for each", "import refused"),
-    "nesting_depth": Limit(16, "levels", "sections, arrays or tables inside each other in a file; valid files have a few", "file refused"),
-    "settings_file_bytes": Limit(MIB, "bytes", "the settings file is read whole, and its path may name a device", "file refused"),
-    "simulated_lun_file_bytes": Limit(64 * MIB, "bytes", "the LUN file of a simulated host is read whole", "file refused"),
+    "members": Limit(2048, "members", "a digest lists every member", "the join is refused"),
+    "config_bytes": Limit(4 * MIB, "bytes", "the whole configuration is kept in memory and rendered", "the edit is refused"),
+    "wwid_sections": Limit(4096, "sections", "the number of LUNs that a host can support", "the edit is refused"),
+    "import_lines": Limit(131_072, "lines", "fits the maximum number of LUNs with every option set", "the import is refused"),
+    "nesting_depth": Limit(16, "levels", "nested sections, arrays or tables in a file (valid files have few)", "the file is refused"),
+    "settings_file_bytes": Limit(MIB, "bytes", "the file is read into memory, and its path could be a device", "the file is refused"),
+    "simulated_lun_file_bytes": Limit(64 * MIB, "bytes", "a simulated host's LUN file is read into memory", "the file is refused"),
     "wwid_search_chars": Limit(512, "characters", "a mistyped WWID is searched for the digits of known LUNs", "the rest is not searched"),
-    "value_bytes": Limit(64 * KIB, "bytes", "one option's text", "edit refused"),
-    "edit_bytes": Limit(768 * KIB, "bytes", "an edit travels whole in one bulk message", "made as several; refused where that cannot be"),
-    "edit_keys": Limit(8192, "keys", "importing or emptying a whole document is mostly one edit", "made as several"),
-    "changed_luns": Limit(100, "LUNs", "what an answer names of the LUNs whose settings change", "the others are counted"),
-    "maps_noted": Limit(
-        4096, "maps", "how a map was before an apply is kept until it is so again", "others stay as multipathd leaves them"
+    "value_bytes": Limit(64 * KIB, "bytes", "the value of one option", "the edit is refused"),
+    "edit_bytes": Limit(768 * KIB, "bytes", "an edit must fit in one bulk message", "the edit is split, or refused if it cannot be split"),
+    "edit_keys": Limit(8192, "keys", "importing or clearing a configuration usually fits in one edit", "the edit is split"),
+    "changed_luns": Limit(100, "LUNs", "LUNs with changed settings that a response lists", "the rest are only counted"),
+    "maps_noted": Limit(4096, "maps", "a map's state before an apply is recorded until it is restored", "further maps are not repaired"),
+    "portals_noted": Limit(
+        4096, "portals", "portals that a node records as allowed for login", "portals that no storage logs in to are dropped"
     ),
-    "portals_noted": Limit(4096, "portals", "a node remembers where it may log in", "those that no storage logs in at are forgotten"),
-    "luns_per_node": Limit(4096, "LUNs", "what one stream may list", "the others are not reported; the node's facts say how many"),
-    "paths_per_lun": Limit(32, "paths", "what one cell may list", "the first are listed, all are counted"),
+    "luns_per_node": Limit(4096, "LUNs", "LUNs in one health stream", "the rest are omitted, and the node's facts report their number"),
+    "paths_per_lun": Limit(32, "paths", "paths listed in one cell", "the list is truncated, but all paths are counted"),
     "disk_values": Limit(
-        8, "values", "serial numbers, sizes and the like that the paths of one LUN tell", "the first are told, all are judged"
+        8,
+        "values",
+        "distinct serial numbers, sizes and similar values among one LUN's paths",
+        "the list is truncated, but all values are checked",
     ),
-    "frame_bytes": Limit(MIB, "bytes", "what a socket accepts at all", "dropped by the socket"),
+    "frame_bytes": Limit(MIB, "bytes", "the largest frame that a socket accepts", "the socket drops the frame"),
     "unread_bytes": Limit(
         32 * MIB,
         "bytes",
-        "what came through one connection and was not read; an honest peer's answers are a third of it",
-        "connection shut; the peer connects anew",
+        "unread data from one connection (a correct peer's responses need a third of this)",
+        "the connection is closed and the peer reconnects",
     ),
     "all_unread_bytes": Limit(
         256 * MIB,
         "bytes",
-        "the same, of all connections, closed ones too",
-        "the key with the most loses its fullest one, with its messages",
+        "unread data from all connections, including closed ones",
+        "the fullest connection of the key with the most data is closed, and its messages are dropped",
     ),
-    "key_connections": Limit(4, "connections", "of one key to the mesh port; a node needs one, and dead ones linger", "the oldest is shut"),
-    "message_bytes": Limit(256 * KIB, "bytes", "a decoded message of an ordinary class", "dropped", "messages_oversized"),
-    "bulk_message_bytes": Limit(MIB, "bytes", "a decoded message of a bulk class", "dropped", "messages_oversized"),
-    "delta_bytes": Limit(896 * KIB, "bytes", "the budget of one delta; leaves room for its envelope", "the rest follows in the next delta"),
-    "bad_messages": Limit(20, "messages", "a peer that sends garbage this often is not a peer", "peer disconnected", "peers_expelled"),
-    "hold_back_edits": Limit(1024, "edits", "edits that wait for what they depend on", "dropped; pulled again", "hold_back_dropped"),
-    "hold_back_bytes": Limit(8 * MIB, "bytes", "the same, by size", "dropped; pulled again", "hold_back_dropped"),
+    "key_connections": Limit(
+        4, "connections", "mesh connections per key (a node needs one, but dead connections linger)", "the oldest is closed"
+    ),
+    "message_bytes": Limit(256 * KIB, "bytes", "a decoded ordinary message", "the message is dropped", "messages_oversized"),
+    "bulk_message_bytes": Limit(MIB, "bytes", "a decoded bulk message", "the message is dropped", "messages_oversized"),
+    "delta_bytes": Limit(
+        896 * KIB, "bytes", "the payload of one delta, leaving room for its envelope", "the rest is sent in the next delta"
+    ),
+    "bad_messages": Limit(
+        20, "messages", "a peer that sends this many invalid messages is faulty", "the peer is disconnected", "peers_expelled"
+    ),
+    "hold_back_edits": Limit(
+        1024, "edits", "edits that wait for their dependencies", "edits are dropped and fetched again", "hold_back_dropped"
+    ),
+    "hold_back_bytes": Limit(
+        8 * MIB,
+        "bytes",
+        "total size of the edits that wait for their dependencies",
+        "edits are dropped and fetched again",
+        "hold_back_dropped",
+    ),
     "unstable_edits": Limit(
         100_000,
         "edits",
-        "edits kept for members that lack them",
-        "edit refused: an observer's at half of it, resolve at twice, an admin's of members never",
+        "edits retained for members that have not received them",
+        "edits are refused (an observer's at half the limit, resolutions at twice the limit, an admin's membership edits never)",
         "writes_refused",
     ),
-    "unstable_bytes": Limit(64 * MIB, "bytes", "the same, by size", "the same", "writes_refused"),
+    "unstable_bytes": Limit(64 * MIB, "bytes", "total size of the retained edits", "as for `unstable_edits`", "writes_refused"),
     "void_edits": Limit(
         16,
         "edits",
-        "what one author may add beyond its rights; an honest node adds none",
-        "this edit and its author's later ones refused",
+        "unauthorized edits per author (a correct node writes none)",
+        "this edit and the author's later edits are refused",
         "edits_refused",
     ),
-    "registration_bytes": Limit(2 * KIB, "bytes", "what a member that is no admin writes of itself, from level 3 on", "beyond its rights"),
-    "allowance": Limit(
-        128, "edits", "first edits of new actors of one member, and 8 KiB each of its own registration", "its edits wait", "edits_slowed"
+    "registration_bytes": Limit(
+        2 * KIB, "bytes", "a non-admin member's own registration, from feature level 3", "the edit counts as unauthorized"
     ),
-    "allowance_seconds": Limit(600, "seconds", "in which that allowance grows by one again", "its edits wait", "edits_slowed"),
-    "pending_local_edits": Limit(64, "edits", "local edits that wait for the disk", "edit refused: busy", "writes_refused"),
-    "api_clients": Limit(64, "connections", "for root, for writers and for readers each; a user gets half of what others leave", "503"),
+    "allowance": Limit(
+        128,
+        "edits",
+        "a member's quota: one unit per new actor's first edit, and per 8 KiB of its own registration",
+        "the member's edits are delayed",
+        "edits_slowed",
+    ),
+    "allowance_seconds": Limit(
+        600, "seconds", "the time in which `allowance` regains one unit", "the member's edits are delayed", "edits_slowed"
+    ),
+    "pending_local_edits": Limit(
+        64, "edits", "local edits that wait to be written to disk", "the edit is refused as busy", "writes_refused"
+    ),
+    "api_clients": Limit(
+        64, "connections", "per class (root, writers, readers), where one user gets half of the slots that others leave free", "HTTP 503"
+    ),
     "api_refused": Limit(16, "connections", "refused clients that may still send their request", "the oldest is closed"),
-    "catch_up_ms": Limit(2000, "ms", "so long after a start requests wait for edits that the node missed", "answered without them"),
-    "last_request_ms": Limit(500, "ms", "at a stop or a change of keys, for clients that have connected and not asked yet", "closed"),
-    "request_head_bytes": Limit(64 * KIB, "bytes", "what of a request is not its body", "the connection is closed"),
-    "request_head_seconds": Limit(10, "seconds", "from a connection's start or a request's first byte to its whole head", "closed"),
-    "request_bytes": Limit(MIB, "bytes", "an ordinary request", "413"),
-    "document_request_bytes": Limit(4 * MIB, "bytes", "a whole document", "413"),
-    "traces": Limit(4096, "entries", "the ring of recent commit and health times", "oldest forgotten"),
+    "catch_up_ms": Limit(
+        2000, "ms", "how long after startup requests wait for edits that the node missed", "requests are answered without those edits"
+    ),
+    "last_request_ms": Limit(
+        500, "ms", "how long a shutdown or key rotation waits for connected clients to send a request", "the connection is closed"
+    ),
+    "request_head_bytes": Limit(64 * KIB, "bytes", "the parts of a request other than its body", "the connection is closed"),
+    "request_head_seconds": Limit(
+        10, "seconds", "time to receive a request head, from the connection's start or the request's first byte", "the connection is closed"
+    ),
+    "request_bytes": Limit(MIB, "bytes", "an ordinary request", "HTTP 413"),
+    "document_request_bytes": Limit(4 * MIB, "bytes", "a request that contains a whole document", "HTTP 413"),
+    "traces": Limit(4096, "entries", "the ring buffer of recent commit and health timestamps", "the oldest is dropped"),
     "stream_bytes": Limit(
         48 * MIB,
         "bytes",
-        "one node's health: the most LUNs with the most paths take 32 MiB",
-        "its node leaves out measures, then lists, then all detail, and says so; others refuse it",
+        "one node's health stream (32 MiB with the maximum number of LUNs and paths)",
+        "the node omits measurements, then lists, then all detail, and reports this. Peers refuse a larger stream",
         "health_oversized",
     ),
     "stream_cells": Limit(
         16_384,
         "cells",
-        "the same by number, with cells that are gone",
-        "those that are gone are forgotten; others refuse it",
+        "cells in one node's health stream, including deleted cells",
+        "deleted cells are dropped. Peers refuse a larger stream",
         "health_oversized",
     ),
-    "cell_bytes": Limit(64 * KIB, "bytes", "one health cell, which travels whole", "its detail is left out", "cells_oversized"),
+    "cell_bytes": Limit(
+        64 * KIB, "bytes", "one health cell, which cannot be split across messages", "the cell's detail is omitted", "cells_oversized"
+    ),
     "forged_beats": Limit(
         8,
         "beats",
-        "signatures that do not fit cost time; a node that runs twice explains a few",
-        "the message's others dropped, its sender blamed",
+        "invalid signatures cost time, and a cloned node explains only a few",
+        "the message's other heartbeats are dropped and its sender is penalized",
         "beats_forged",
     ),
-    "answer_parts": Limit(12, "messages", "health messages in answer to one digest", "the rest follows at the next digest"),
-    "answer_gap_ms": Limit(100, "ms", "the least time between two answers to one peer's digests", "the newest digest waits"),
+    "answer_parts": Limit(12, "messages", "health messages in response to one digest", "the rest is sent after the next digest"),
+    "answer_gap_ms": Limit(100, "ms", "the minimum interval between responses to one peer's digests", "the newest digest waits"),
     "actors": Limit(
         14_000,
         "actors",
-        "a full digest names each twice; there is one for each member, and for each process that wrote unvouched",
-        "edit refused",
+        "a full digest lists each actor twice. Each member has one, as does each process that wrote before a peer vouched for it",
+        "the edit is refused",
         "writes_refused",
     ),
-    "full_mesh": Limit(65, "members", "up to here all are connected to all", "a bounded view: about log2 N + 7 connections a node"),
-    "view_peers": Limit(64, "connections", "members that a node of a large cluster keeps connections to", "the others connect as guests"),
-    "handed_on": Limit(8192, "edits", "others' edits that a node of a large cluster has handed on lately", "the oldest may go round again"),
-    "farewells": Limit(8, "connections", "retired members that are told so at a time", "told at a later try", "farewells_dropped"),
-    "farewell_gap_ms": Limit(30_000, "ms", "the least time between two times that one retired member is told", "not told"),
+    "full_mesh": Limit(
+        65,
+        "members",
+        "the largest cluster in which all nodes connect to each other",
+        "each node uses a partial view of about log2 N + 7 connections",
+    ),
+    "view_peers": Limit(64, "connections", "members that a node in a large cluster stays connected to", "other members connect as guests"),
+    "handed_on": Limit(
+        8192, "edits", "edits that a node in a large cluster remembers having forwarded", "the oldest may be forwarded again"
+    ),
+    "farewells": Limit(
+        8, "connections", "concurrent retirement notices to retired members", "the notice is sent on a later attempt", "farewells_dropped"
+    ),
+    "farewell_gap_ms": Limit(30_000, "ms", "the minimum interval between retirement notices to one member", "no notice is sent"),
     "guests": Limit(
         32,
         "connections",
-        "members outside the view that talk with this node at a time",
-        "the longest silent one is dropped",
+        "concurrent connections from members outside the partial view",
+        "the guest that has been idle longest is dropped",
         "guests_dropped",
     ),
-    "digest_streams": Limit(256, "streams", "health positions in one digest", "the others follow in the next digests, in turn"),
-    "past_clocks": Limit(16, "clocks", "own clocks that a member's beat may name", "that member's clock is known at its next beat"),
-    "refused_sessions": Limit(4, "sessions", "of one member that runs more than once", "the oldest is forgotten", "clone_messages"),
-    "collect_edits": Limit(256, "edits", "edits since the last collection, before another is worth a transaction", "collected"),
-    "collect_bytes": Limit(MIB, "bytes", "the same, by size", "collected"),
-    "chunk_bytes": Limit(256 * KIB, "bytes", "one piece of a snapshot: health and edits get their turn between two", "the rest follows"),
-    "snapshot_bytes": Limit(96 * MIB, "bytes", "the whole replicated configuration with its log", "refused", "snapshots_oversized"),
-    "snapshots_served": Limit(2, "snapshots", "each is held in memory for the peer that fetches it", "the peer asks again later"),
-    "snapshot_bytes_per_second": Limit(64 * MIB, "bytes/s", "snapshots leave room for other traffic", "the peer asks again later"),
-    "repairs": Limit(4, "peers", "whose different states are compared at a time", "the oldest comparison is given up", "repairs_dropped"),
-    "repair_ranges": Limit(256, "ranges or siblings", "what one message of a comparison asks", "the rest follows in the next"),
-    "repair_message_bytes": Limit(256 * KIB, "bytes", "one answer in a comparison, unless one edit is larger", "the rest follows"),
-    "repair_siblings": Limit(64, "siblings", "of one key that are compared", "the key is frozen"),
-    "repair_keys": Limit(65_536, "keys", "that are compared with a peer", "not compared", "repairs_failed"),
-    "repair_bytes": Limit(16 * MIB, "bytes", "edits and keys that one comparison gathers", "ended early; the next goes on", "repairs_cut"),
-    "recording_bytes": Limit(4 * MIB, "bytes", "what the engine was told, for a replay", "oldest forgotten"),
-    "dump_edits": Limit(5_000, "edits", "the history in a dump", "the newest are told; `next` leads to the others"),
-    "dump_maps_bytes": Limit(64 * MIB, "bytes", "the maps in a dump, which is held whole", "further nodes are named in `left_out`"),
-    "backup_row_bytes": Limit(128 * MIB, "bytes", "a backup is written and read one row at a time", "backup or restore refused"),
-    "person_chars": Limit(64, "characters", "the name of the person in an edit, as it is written and shown", "cut"),
-    "people": Limit(256, "users", "names of those who write here, kept so that no edit waits for one", "oldest forgotten"),
-    "search_characters": Limit(512, "characters", "what is sought among LUNs", "refused"),
-    "history_answer_bytes": Limit(4 * MIB, "bytes", "one answer with edits of the history", "the rest is on the next page"),
-    "applied_clock": Limit(256, "actors", "a node's apply cell tells up to which edits it applied", "not told: digests are compared"),
-    "events_in_memory": Limit(1_000, "events", "what readers are answered from; older ones are read from the database", "oldest forgotten"),
-    "events_at_once": Limit(64, "events", "of one kind, that one change brings about", "one event tells how many more there are"),
-    "event_streams": Limit(16, "streams", "each holds one of the local connections, and they are shared alike", "503"),
+    "digest_streams": Limit(256, "streams", "health stream positions in one digest", "the rest are sent in later digests, in rotation"),
+    "past_clocks": Limit(
+        16,
+        "clocks",
+        "this node's past clocks that a member's heartbeat can refer to",
+        "the member's clock is unknown until its next heartbeat",
+    ),
+    "refused_sessions": Limit(4, "sessions", "refused sessions remembered per cloned member", "the oldest is dropped", "clone_messages"),
+    "collect_edits": Limit(256, "edits", "new edits that make another compaction worth a transaction", "the log is compacted"),
+    "collect_bytes": Limit(MIB, "bytes", "log growth that makes another compaction worth a transaction", "the log is compacted"),
+    "chunk_bytes": Limit(
+        256 * KIB, "bytes", "one snapshot chunk, so that health and edits can be sent between chunks", "the rest is sent in later chunks"
+    ),
+    "snapshot_bytes": Limit(
+        96 * MIB, "bytes", "the whole replicated configuration with its log", "the snapshot is refused", "snapshots_oversized"
+    ),
+    "snapshots_served": Limit(2, "snapshots", "each snapshot is kept in memory while a peer fetches it", "the peer retries later"),
+    "snapshot_bytes_per_second": Limit(64 * MIB, "bytes/s", "snapshots must leave bandwidth for other traffic", "the peer retries later"),
+    "repairs": Limit(
+        4, "peers", "concurrent state comparisons with diverged peers", "the oldest comparison is abandoned", "repairs_dropped"
+    ),
+    "repair_ranges": Limit(
+        256, "ranges or siblings", "items requested in one message of a comparison", "the rest is requested in the next message"
+    ),
+    "repair_message_bytes": Limit(
+        256 * KIB, "bytes", "one response in a comparison, unless a single edit is larger", "the rest is sent later"
+    ),
+    "repair_siblings": Limit(64, "siblings", "siblings compared per key", "the key is frozen"),
+    "repair_keys": Limit(65_536, "keys", "keys compared with one peer", "the comparison fails", "repairs_failed"),
+    "repair_bytes": Limit(
+        16 * MIB,
+        "bytes",
+        "edits and keys collected in one comparison",
+        "the comparison ends early and the next one continues",
+        "repairs_cut",
+    ),
+    "recording_bytes": Limit(4 * MIB, "bytes", "the engine's input events, recorded for replay", "the oldest are dropped"),
+    "dump_edits": Limit(5_000, "edits", "the history in a dump", "the newest are included, and `next` points to the rest"),
+    "dump_maps_bytes": Limit(64 * MIB, "bytes", "the maps in a dump, which is built in memory", "further nodes are listed in `left_out`"),
+    "backup_row_bytes": Limit(128 * MIB, "bytes", "a backup is written and read one row at a time", "the backup or restore is refused"),
+    "person_chars": Limit(64, "characters", "the user name in an edit, as stored and displayed", "the name is truncated"),
+    "people": Limit(256, "users", "user names are cached so that edits do not wait for a lookup", "the oldest is dropped"),
+    "search_characters": Limit(512, "characters", "the text of a LUN search", "the search is refused"),
+    "history_answer_bytes": Limit(4 * MIB, "bytes", "one response with edits from the history", "the rest is on the next page"),
+    "applied_clock": Limit(
+        256, "actors", "the clock of applied edits in a node's apply cell", "the clock is omitted and digests are compared instead"
+    ),
+    "events_in_memory": Limit(
+        1_000, "events", "events served from memory (older events are read from the database)", "the oldest is dropped"
+    ),
+    "events_at_once": Limit(64, "events", "events of one kind caused by a single change", "one event reports the number of omitted events"),
+    "event_streams": Limit(
+        16, "streams", "each stream occupies a local connection, and streams are shared between users like connections", "HTTP 503"
+    ),
     "event_send_seconds": Limit(
-        20, "seconds", "a reader that takes nothing holds up nobody else", "its connection is closed; it goes on where it was"
+        20,
+        "seconds",
+        "a stalled reader must not block other readers",
+        "the connection is closed, and the reader resumes at its last position",
     ),
     "matrix_rows_gone": Limit(
-        4096, "rows", "rows that are no more, for readers that hold an older matrix", "a reader from before reads the whole"
+        4096, "rows", "deleted rows remembered for clients with an older matrix", "clients with an even older matrix read the full matrix"
     ),
-    "web_links": Limit(16, "links", "one-time links to the web page", "the oldest of the user with the most is forgotten"),
-    "web_link_seconds": Limit(300, "seconds", "a link is opened at once, or after setting up a tunnel", "the link is refused"),
-    "web_sessions": Limit(32, "sessions", "open web sessions of one node", "the oldest of the user with the most ends"),
-    "web_strangers": Limit(16, "connections", "to the metrics' port, and without a session to the page's", "the oldest is closed"),
-    "web_session_connections": Limit(8, "connections", "of one web session; a browser opens six", "the oldest is closed"),
-    "web_session_seconds": Limit(12 * 3600, "seconds", "a working day with one login", "the session ends; a new link opens another"),
-    "web_request_bytes": Limit(4 * KIB, "bytes", "a login, which is not authenticated yet", "413"),
-    "history_edits": Limit(20_000, "edits", "collected edits that people can still look at", "oldest forgotten"),
-    "history_bytes": Limit(32 * MIB, "bytes", "the same, by size", "oldest forgotten"),
-    "events": Limit(10_000, "events", "what happened on a node, for people and followers", "oldest forgotten"),
-    "rare_events": Limit(2_000, "events", "those of edits, nodes and members, beside the frequent ones of LUNs", "oldest forgotten"),
+    "web_links": Limit(16, "links", "one-time links to the web page", "the oldest link of the user with the most links is dropped"),
+    "web_link_seconds": Limit(300, "seconds", "enough time to set up a tunnel before opening the link", "the link is refused"),
+    "web_sessions": Limit(32, "sessions", "open web sessions on one node", "the oldest session of the user with the most sessions ends"),
+    "web_strangers": Limit(
+        16, "connections", "connections to the metrics port, and unauthenticated connections to the web port", "the oldest is closed"
+    ),
+    "web_session_connections": Limit(8, "connections", "connections per web session (a browser opens six)", "the oldest is closed"),
+    "web_session_seconds": Limit(12 * 3600, "seconds", "one login lasts for a working day", "the session ends, and a new link is required"),
+    "web_request_bytes": Limit(4 * KIB, "bytes", "a login request, which is not authenticated yet", "HTTP 413"),
+    "history_edits": Limit(20_000, "edits", "compacted edits that remain visible in the history", "the oldest is dropped"),
+    "history_bytes": Limit(32 * MIB, "bytes", "total size of the compacted edits in the history", "the oldest is dropped"),
+    "events": Limit(10_000, "events", "a node's event log, for users and subscribers", "the oldest is dropped"),
+    "rare_events": Limit(
+        2_000, "events", "events about edits, nodes and members, in addition to the frequent LUN events", "the oldest is dropped"
+    ),
     "receive_ms": Limit(
-        5, "ms", "messages taken at a time before the loop's other work gets its turn", "the rest follows in the next turn"
+        5, "ms", "time spent receiving messages before yielding to the event loop", "the rest is received in the next iteration"
     ),
-    "expulsion_ms": Limit(10_000, "ms", "how long a peer that sent garbage is not heard", "its messages are dropped", "messages_expelled"),
-    "overrides_line_bytes": Limit(1000, "bytes", "multipathd reads a line of 1,024 bytes and more as two lines", "overrides refused"),
-    "overrides_findings": Limit(200, "findings", "what one check of the overrides tells; the errors come first", "the rest is counted"),
-    "program_output_bytes": Limit(4 * MIB, "bytes", "what a program of the host says (lvm, iscsiadm)", "the rest is dropped"),
-    "storage_cfg_bytes": Limit(MIB, "bytes", "Proxmox VE's own file system holds no larger file", "the rest is not read"),
+    "expulsion_ms": Limit(
+        10_000, "ms", "how long a peer is blocked after sending invalid messages", "the peer's messages are dropped", "messages_expelled"
+    ),
+    "overrides_line_bytes": Limit(1000, "bytes", "multipathd splits a line of 1,024 bytes or more in two", "the overrides are refused"),
+    "overrides_findings": Limit(
+        200, "findings", "findings reported by one check of the overrides, errors first", "the rest are only counted"
+    ),
+    "program_output_bytes": Limit(4 * MIB, "bytes", "the output of a host program (lvm, iscsiadm)", "the rest is dropped"),
+    "storage_cfg_bytes": Limit(MIB, "bytes", "the maximum file size in the Proxmox VE cluster file system", "the rest is not read"),
     "storage_cfg_storages": Limit(
-        256, "storages", "of a storage.cfg; a node tells of those that may be on LUNs", "the others are left out"
+        256, "storages", "storages in storage.cfg that may use LUNs, which a node reports", "the rest are omitted"
     ),
-    "alert_marks": Limit(256, "findings", "what a node tells of the last alert, one for each node and code", "the others count as one"),
-    "alert_lines": Limit(50, "lines", "the LUNs, and the findings, in one alert; the most urgent come first", "the others are counted"),
-    "alert_seconds": Limit(15, "seconds", "one try to send an alert", "it has failed, and the next node sends"),
-    "chap_file_bytes": Limit(256 * KIB, "bytes", "the file with CHAP credentials; far more than a thousand", "nothing of it is used"),
-    "nvme_subsystems": Limit(256, "subsystems", "native NVMe subsystems that a node reports", "the others are not reported"),
-    "nvme_namespaces": Limit(64, "namespaces", "of one subsystem, listed in its cell", "the first are listed, all are judged"),
-    "inferred_groups": Limit(512, "LUNs", "volume groups without a base that a node tells of, in one cell", "the others are not told"),
-    "active_volumes": Limit(
-        256, "logical volumes", "active ones of a volume group that a node names, in its cell", "the others are counted"
+    "alert_marks": Limit(
+        256, "findings", "fingerprints that a node reports for the last alert, one per node and code", "the rest are combined into one"
     ),
-    "expression_states": Limit(4096, "states", "a regular expression of the overrides is checked against every LUN", "overrides refused"),
-    "overrides_states": Limit(131_072, "states", "the same, all of them together", "overrides refused"),
+    "alert_lines": Limit(50, "lines", "LUNs, and findings, listed in one alert, most urgent first", "the rest are only counted"),
+    "alert_seconds": Limit(
+        15, "seconds", "the timeout of one attempt to send an alert", "the attempt fails and the next node sends the alert"
+    ),
+    "chap_file_bytes": Limit(
+        256 * KIB, "bytes", "the CHAP credentials file (room for well over a thousand entries)", "the whole file is ignored"
+    ),
+    "nvme_subsystems": Limit(256, "subsystems", "native NVMe subsystems that a node reports", "the rest are omitted"),
+    "nvme_namespaces": Limit(64, "namespaces", "namespaces listed in one subsystem's cell", "the list is truncated, but all are diagnosed"),
+    "inferred_groups": Limit(512, "LUNs", "volume groups without a base that a node reports in one cell", "the rest are omitted"),
+    "active_volumes": Limit(256, "logical volumes", "active volumes listed in a volume group's cell", "the rest are only counted"),
+    "expression_states": Limit(
+        4096, "states", "each regular expression in the overrides is matched against every LUN", "the overrides are refused"
+    ),
+    "overrides_states": Limit(131_072, "states", "the total for all regular expressions in the overrides", "the overrides are refused"),
 }
 
 
