@@ -262,7 +262,7 @@ class Engine:
     def handle(self, event: EngineEvent, now_ms: int) -> list[EngineEffect]:
         """Process one event and return the effects to perform, in order."""
         if now_ms - self._event_ms > PROCESS_PAUSE_MS:
-            # The process was paused. There is no way to know which messages were queued meanwhile, so all are treated as old.
+            # The process was paused. Any message may have been queued during the pause, so all are treated as old.
             self._replication.backlog_age_ms, self._replication.backlog_until = now_ms - self._event_ms, now_ms + BACKLOG_MS
         self._event_ms = now_ms
         match event:
@@ -332,7 +332,7 @@ class Engine:
         self._was_cloned = cloned
         accusers = self.mesh.clone_reporters
         if accusers and not self._was_accused:
-            self._state.alarm(CLONE, f"{accusers[0]} says that it listens to another process with this node's keys, not to this one")
+            self._state.alarm(CLONE, f"{accusers[0]} reports that it listens to another process with this node's keys, not to this one")
         self._was_accused = bool(accusers)
         health_push = self._replication.health_push
         health_push.tick(now_ms)

@@ -231,7 +231,7 @@ class Replication:
             if self._retirement.replacement is not None:
                 self._state.alarm(KEY_REPLACED, f"{peer.name} has shown that this node's keys were replaced: it is read-only")
             else:
-                self._state.alarm(RETIRED, f"{peer.name} tells that this node was retired from the cluster: it is read-only")
+                self._state.alarm(RETIRED, f"{peer.name} reports that this node was retired from the cluster: it is read-only")
             self._on_keys_changed({MEMBER_PREFIX + self._state.identity.name}, now_ms)
 
     def _on_early(self, peer: Peer, early: Early, now_ms: int) -> None:
@@ -256,7 +256,7 @@ class Replication:
         else:
             self._mesh.record_accepted_session(peer, digest.hears, now_ms)
         if self.health_push.advance_epoch_if_behind(digest, now_ms):
-            self.author.mark_restored(f"{peer.name} has heard this node further on than it is")
+            self.author.mark_restored(f"{peer.name} has seen a later state of this node")
         if digest.full and self.snapshots.fetch_if_behind(peer, now_ms) and self._state.member is not None:
             # The stable clock never passes a clock that a member has reported, so this node must have lost edits.
             self.author.mark_restored(f"{peer.name} keeps no edits from so far back")

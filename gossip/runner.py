@@ -98,7 +98,7 @@ class Runner:
         self.engine = engine
         self.recording = recording
         self.writing_checkpoint = False
-        """Whether a checkpoint is being written. The recorder cannot capture an image of the engine meanwhile."""
+        """Whether a checkpoint is being written. The recorder cannot capture an image of the engine during the write."""
         self.traces: deque[TracePoint] = deque(maxlen=limit("traces"))
         self._transport = transport
         self._log = log

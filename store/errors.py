@@ -48,7 +48,7 @@ class PathmeshError(Exception):
     """An error that a user can act on.
 
     `message` is one line that gives the location (file, line, field, peer), then the problem, then the rule. `code` is stable and
-    machine-readable. `hint` says what to do. It defaults to the hint in the code table, which may be empty.
+    machine-readable. `hint` is the suggested action. It defaults to the hint in the code table, which may be empty.
     """
 
     def __init__(self, message: str, *, code: str = "failed", hint: str = "") -> None:

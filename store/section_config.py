@@ -105,7 +105,7 @@ def parse(text: str, *, lenient: bool = False) -> ParsedConfig:
     """Parse text that `store.text_decoding` has decoded. Never raises.
 
     In strict mode, every deviation from the format is an issue. Lenient mode is for imported files and records in `notes` what was
-    dropped or changed. It reports an issue only for an exceeded limit, or where it is unclear which LUN is meant or whether a
+    dropped or changed. It reports an issue only for an exceeded limit, or for ambiguity about a section's LUN or about whether a
     section is disabled.
     """
     reader = _Parser(lenient)
@@ -212,7 +212,9 @@ class _Parser:
             self.parse_property(number, f" {line}")
             return
         if _MERGE_MARKER.fullmatch(line):
-            self.issues.append(Issue(number, f"{_quote(line)}: two versions of the text were merged here, and nobody chose one"))
+            self.issues.append(
+                Issue(number, f"{_quote(line)}: two versions of the text were merged here, and the merge conflict is unresolved")
+            )
         elif self.lenient and re.match(r"(?:wwid|defaults)\b", line):
             self.issues.append(Issue(number, problem))
         else:
@@ -248,7 +250,7 @@ class _Parser:
             self.record_deviation(self.blank_line, "the line holds only blanks; an empty line ends a section", "it ends none")
             self.blank_line = 0
         if not self.in_section:
-            self.record_deviation(number, f"{_quote(line.strip(_BLANKS))} stands outside of a section")
+            self.record_deviation(number, f"{_quote(line.strip(_BLANKS))} is outside of a section")
             return
         match = _PROPERTY.fullmatch(_COMMENT_ASSIGNMENT.sub(r"\1 ", line))
         if match is None or not _WORD.fullmatch(match[1]):
@@ -256,11 +258,11 @@ class _Parser:
             return
         if self.current is None:
             if _DISABLES.match(line):
-                self.issues.append(Issue(number, f"{_quote(line.strip(_BLANKS))}: nobody can tell which section this disables"))
+                self.issues.append(Issue(number, f"{_quote(line.strip(_BLANKS))}: it is unclear which section this disables"))
             return
         key, value = _split_property(match[1], match[2])
         if key in self.current.option_lines:
-            self.record_deviation(number, f"the property {_quote(key)} stands twice", "the second is ignored")
+            self.record_deviation(number, f"the property {_quote(key)} appears twice", "the second is ignored")
         elif key == "type" and self.current.key.startswith(STORAGE_PREFIX):
             self.record_deviation(number, "the type of a storage stands in its header, not in a property")
         else:

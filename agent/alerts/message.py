@@ -134,7 +134,7 @@ def _lines(message: AlertMessage, due: DueAlert) -> Iterator[str]:
     if message["more_findings"]:
         yield from ("", f"and {message['more_findings']} more")
     if message["passed"]:
-        yield from ("", "Meanwhile, and not seen any more (`pathmesh events` says when):")
+        yield from ("", "Problems that occurred and cleared since the last message (see `pathmesh events` for the times):")
         yield from (f"  {finding['message']}" for finding in message["passed"])
     if message["maintenance"]:
         yield from ("", f"In maintenance, and not counted: {abbreviate_list(message['maintenance'], _MAX_LISTED_NAMES)}.")

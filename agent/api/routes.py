@@ -37,7 +37,7 @@ ApiHandler = Callable[[Node, Request], Awaitable[Response]]
 class Access(Enum):
     """The access level that an operation requires."""
 
-    READ = "whoever may connect"
+    READ = "any user who can connect"
     WRITE = "root, the agent's user, members of the admin group"
 
 

@@ -34,11 +34,11 @@ class AgentUnreachable(UnavailableError):
         if isinstance(error, FileNotFoundError):
             hint = (
                 "start it with `systemctl start pathmesh`, or name its socket with --socket; "
-                "if it has ended, `systemctl status pathmesh` says why"
+                "if it has stopped, see `systemctl status pathmesh` for the cause"
             )
             return cls(f"no agent: the socket {path} does not exist", hint=hint)
         if isinstance(error, ConnectionRefusedError):
-            return cls(f"no agent listens at {path}", hint="it has stopped; `systemctl status pathmesh` says why")
+            return cls(f"no agent listens at {path}", hint="it has stopped; see `systemctl status pathmesh` for the cause")
         if isinstance(error, PermissionError):
             hint = "become root, or a member of the group pathmesh; for writing, of pathmesh-admin too"
             return cls(f"no permission to use the socket {path}", hint=hint)
@@ -92,11 +92,11 @@ def default_hint(error: PathmeshError) -> str:
     if error.hint:
         return error.hint
     if error.code == "stale-digest":
-        return "somebody else changed it meanwhile: look with `pathmesh config show`, then repeat the command"
+        return "another user changed it in the meantime: review `pathmesh config show`, then repeat the command"
     if error.code == "conflict-open":
         return "Run `pathmesh conflicts` to compare the versions, then resolve the conflict"
     if error.code == "forbidden":  # the agent always adds its own hint if the user lacks write permission
         return "do it on a node whose role allows it: `pathmesh member ls` shows the roles"
     if isinstance(error, ApiError) and error.status == 500:
-        return "this is a fault of the agent; its log says more: journalctl -u pathmesh"
+        return "this is a bug in the agent; see its log for details: journalctl -u pathmesh"
     return ""

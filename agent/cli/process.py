@@ -40,7 +40,7 @@ def _open_closed_streams() -> None:
 
 
 def _escape_encoding_errors() -> None:
-    """Escape characters that the terminal's encoding lacks, instead of failing on them."""
+    """Escape characters that the terminal cannot encode, instead of failing on them."""
     for stream, errors in ((sys.stdin, "surrogateescape"), (sys.stdout, "backslashreplace"), (sys.stderr, "backslashreplace")):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(errors=errors)

@@ -91,7 +91,7 @@ def write_options(command: _Callback) -> _Callback:
     """Add --digest, --reason and --dry-run to a command. The command receives them as one `write` argument."""
 
     @digest_option
-    @click.option("--reason", metavar="TEXT", help="Why, for the history.")
+    @click.option("--reason", metavar="TEXT", help="The reason to record in the history.")
     @click.option("--dry-run", is_flag=True, help="Validate and show the difference, write nothing.")
     @wraps(command)
     def with_write(*args: Any, digest: str | None, reason: str | None, dry_run: bool, **kwargs: Any) -> Any:

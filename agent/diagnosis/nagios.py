@@ -107,7 +107,7 @@ def check_lun_health(row: Row, evidence: Evidence) -> PluginResult:
 
 
 def _usable_by_node(row: Row, evidence: Evidence) -> dict[str, int]:
-    """Return the number of usable paths by node, for the nodes where it is relevant and known."""
+    """Return the number of usable paths on each node where that number is relevant and known."""
     return {
         node: usable
         for node, cell in row.nodes.items()

@@ -48,7 +48,8 @@ def _findings_on(findings: Collection[Finding], nodes: Collection[str]) -> Itera
 def _row_on(row: Row, nodes: Collection[str]) -> Row:
     """Restrict a row to these nodes. The result is never worse than the whole row.
 
-    A node that lacks the resource for a reason that needs action, but has no finding, does not need the resource and is not counted.
+    If the resource is absent on a node for a reason that needs action, but there is no finding, the node does not need it
+    and is not counted.
     """
     cells = {node: row.nodes[node] for node in nodes if node in row.nodes}
     findings = tuple(_findings_on(row.findings, cells))

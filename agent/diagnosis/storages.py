@@ -31,7 +31,7 @@ def diagnose_storage(name: str, cells: Mapping[str, EffectiveCell], expectation:
 def _volume_group_findings(problem: Finding, groups: Mapping[str, VolumeGroupDetail]) -> Iterator[Finding]:
     """Split a finding by the facts that each node reports about the volume group.
 
-    If another node has the volume group, the finding says so and does not advise creating it.
+    If another node has the volume group, the finding mentions that node and does not advise creating it.
     """
     [name] = problem.ids
     present_on = sorted(node for node, group in groups.items() if group.size_bytes)

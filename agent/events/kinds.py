@@ -36,7 +36,7 @@ class EventKind(NamedTuple):
 
 
 AGENT_STOPPED = "agent-stopped"
-"""The last event of a clean shutdown. It tells readers that no event is missing."""
+"""The last event of a clean shutdown. Readers can conclude from it that no event is missing."""
 PATHS, CONFIGURATION, NODES, AGENT = EventCategory
 
 EVENT_KINDS: Mapping[str, EventKind] = {
@@ -55,7 +55,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
     ),
     "flapping": EventKind(
         PATHS,
-        "LUNs of a node come and go again and again; until they have settled only what is worse is told: `node`, `resource_kind`, "
+        "LUNs of a node appear and disappear repeatedly, so only deteriorations are reported until they settle: `node`, `resource_kind`, "
         "`ids` (the first), `count`",
         "comes and goes",
         "kommt und geht",
@@ -138,13 +138,13 @@ EVENT_KINDS: Mapping[str, EventKind] = {
     ),
     "late-edit": EventKind(
         CONFIGURATION,
-        "the same of one that came after its time: written anew by a node that had fallen behind, or by a retired member",
+        "the same for a late edit, which was rewritten by a node that was far behind, or written by a retired member",
         "late edit",
         "verspätete Änderung",
     ),
     "conflict-opened": EventKind(
         CONFIGURATION,
-        "an entry was changed on both sides: `key`, `edits`, `writers` (as `alice@n1`), `applied` (what all nodes apply meanwhile)",
+        "an entry was changed on both sides: `key`, `edits`, `writers` (as `alice@n1`), `applied` (the version that all nodes use)",
         "conflict",
         "Konflikt",
         (EventTemplate("{key} was changed on both sides"), EventTemplate("{key} wurde auf beiden Seiten geändert")),
@@ -238,7 +238,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
     ),
     "log-collected": EventKind(
         AGENT,
-        "edits that everybody has left the log: `edits`, `kept`",
+        "edits that all members have were compacted: `edits`, `kept`",
         "log collected",
         "Log bereinigt",
         (
@@ -251,7 +251,7 @@ EVENT_KINDS: Mapping[str, EventKind] = {
     ),
     "more": EventKind(
         AGENT,
-        "more events of one kind at once than are told one by one: `of`, `count`. Read the whole instead",
+        "too many events of one kind to report individually: `of`, `count`. Read the full state instead",
         "more at once",
         "mehr auf einmal",
     ),

@@ -95,7 +95,9 @@ class MatrixEvents:
     def _flapping_event(self, kind: str, node: str, names: Sequence[str]) -> EventDraft:
         subject = self._describe_resources(kind, names)
         verb = "comes and goes" if len(names) == 1 else "come and go"
-        return EventDraft(f"{subject} on {node} {verb}: only what is worse is told until that is over", _group_fields(kind, node, names))
+        return EventDraft(
+            f"{subject} on {node} {verb}: only deteriorations are reported until this stops", _group_fields(kind, node, names)
+        )
 
     def _settled_event(self, kind: str, node: str, names: Sequence[str]) -> EventDraft:
         rows = self._view.matrix.rows(kind)

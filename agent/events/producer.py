@@ -251,7 +251,7 @@ class EventProducer:
         before, self._last_counters = self._last_counters, self._read_counters()
         if (compacted := self._last_counters[_COMPACTED] - before[_COMPACTED]) > 0:
             remaining = len(self._engine.replica)
-            message = f"{compacted} edits that everybody has left the log, {remaining} are kept"
+            message = f"{compacted} edits that all members have were compacted, {remaining} are kept"
             self._events.append("log-collected", message, edits=compacted, kept=remaining)
         if self._last_counters[_SNAPSHOTS] > before[_SNAPSHOTS]:
             clock = self._engine.replica.registers.clock
@@ -274,7 +274,9 @@ class EventProducer:
             self._events.append(kind, message, **fields)
         omitted = (len(drafts) if count is None else count) - len(logged)
         if omitted > 0:
-            self._events.append("more", f"{omitted} more events of the kind {kind} at once: look at the whole", of=kind, count=omitted)
+            self._events.append(
+                "more", f"{omitted} more events of the kind {kind} were omitted: read the full state", of=kind, count=omitted
+            )
 
 
 def _winning_edit(registers: RegisterMap, key: str) -> str | None:

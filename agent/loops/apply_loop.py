@@ -183,7 +183,7 @@ class ApplyLoop:
             wait = await self._apply_once()
 
     async def _debounce(self) -> None:
-        """Wait for further edits, and report the apply as pending meanwhile.
+        """Report the apply as pending while waiting for further edits.
 
         The report is delayed briefly, because replicating the edit itself has priority.
         """
@@ -221,7 +221,7 @@ class ApplyLoop:
             desired_config = await self.desired_config()
             if desired_config is None:
                 hold_reason = hold_reason or Finding(
-                    EDITS_FELL, "edits fell, and it is not known which of them this host has: it stays as it is"
+                    EDITS_FELL, "edits were revoked, and it is unknown which of them this host has applied, so the host is left unchanged"
                 )
             config = desired_config or config
             if hold_reason is not None:

@@ -43,7 +43,7 @@ class RemovalGate:
         All of these conditions must hold:
 
         - The node is an active member.
-        - Since it started, it has caught up with a peer, or it is alone in the cluster. A restored database may lack members, so
+        - Since it started, it has caught up with a peer, or it is alone in the cluster. A restored database may omit members, so
           the members that the node remembers count too.
         - It has every edit that it had at its last apply.
         - Its state is not the suspect side of a divergence.

@@ -115,7 +115,7 @@ class FeatureLevels:
             raise UsageError(
                 f"level {target} is not spoken by {abbreviate_list(missing, 20)}",
                 code="level-not-spoken",
-                hint="upgrade them first; retire those that are gone for good",
+                hint="upgrade them first, or retire those that will not return",
             )
         changes = level_changes(target, self._engine.replica.registers, self._view, self._writer.hosts)
         value = {feature_level.LEVEL_KEY: feature_level.level_value(target)}

@@ -69,7 +69,7 @@ def _reason_for_doubt(state: OpenedState) -> str:
     if damaged := [key for signed in map(replica.signed, sorted(replica.find_damaged_edits())) if signed for key in signed.edit.changes]:
         return f"edits of {abbreviate_list(damaged, 10)} are damaged"
     if revoked := sorted(replica.unconfirmed_keys):
-        return f"edits of {abbreviate_list(revoked, 10)} fell, and nobody has confirmed it"
+        return f"edits of {abbreviate_list(revoked, 10)} were revoked, and no admin has confirmed this"
     if conflicts := [key for key in replica.registers.conflicts if in_document(key)]:
         return f"{abbreviate_list(conflicts, 10)} is in conflict"
     return (

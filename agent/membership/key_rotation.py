@@ -188,7 +188,7 @@ class KeyRotation:
                 and (lacking := self._members_without_new_keys(change))
             ):
                 message = f"the last change of keys has not reached {abbreviate_list([m.name for m in lacking], 5)}"
-                raise UsageError(message, code="keys-changing", hint="bring them back, or retire those that are gone for good")
+                raise UsageError(message, code="keys-changing", hint="bring them back, or retire those that will not return")
             self._require_majority()
             if change is None or change.decided:
                 change = prepare_key_change(self._identity, self._keys, leaked=False)
@@ -207,7 +207,7 @@ class KeyRotation:
             raise error
         me = self._engine.member
         if me is None or not me.active or self.restart_needed.is_set():
-            raise PathmeshError("this node takes no part in the cluster now", code="forbidden", hint="`pathmesh doctor` says why")
+            raise PathmeshError("this node takes no part in the cluster now", code="forbidden", hint="run `pathmesh doctor` to see why")
         self._require_level()
         return me
 
@@ -232,13 +232,15 @@ class KeyRotation:
         unreachable = [name for name in names if not self._is_reachable(name)]
         if 2 * len(unreachable) + (names[0] in unreachable) > len(names):
             message = (
-                f"{abbreviate_list(unreachable, 5)} cannot be heard: keys change only "
+                f"{abbreviate_list(unreachable, 5)} cannot be reached: keys change only "
                 f"where most members are, or half of them with {names[0]}"
             )
-            raise UsageError(message, code="too-few-heard", hint="bring them back, or retire those that are gone for good")
+            raise UsageError(message, code="too-few-heard", hint="bring them back, or retire those that will not return")
         if self._engine.continuity is Continuity.RESTORED and not self._engine.caught_up:
             message = "this node was restored and has not caught up: edits of its own that it has lost would fall"
-            raise UsageError(message, code="too-few-heard", hint="try again in a moment; `pathmesh doctor` says what it waits for")
+            raise UsageError(
+                message, code="too-few-heard", hint="try again in a moment; `pathmesh doctor` shows what the node is waiting for"
+            )
 
     # -- after a leak -------------------------------------------------------------------------------------------------
 
@@ -310,12 +312,12 @@ class KeyRotation:
         ]
         if reachable_admins:
             raise UsageError(
-                f"the admin {abbreviate_list(reachable_admins, 5)} is not offline: a new one is made only when none is heard",
+                f"the admin {abbreviate_list(reachable_admins, 5)} is not offline: promotion requires that no admin is reachable",
                 code="admin-heard",
             )
         members = engine.replica.authors_copy().members_at(engine.replica.registers.clock)
         if majority(members) > len(members):
-            message = "with fewer than three members nobody is made an admin: a cut cable would make one of every observer"
+            message = "promotion requires at least three members: otherwise a network partition could make every observer an admin"
             hint = f"Run `systemctl stop pathmesh && pathmesh cluster anew` on {self._identity.name}."
             raise UsageError(message, code="too-few-members", hint=hint)
         if not engine.caught_up:

@@ -120,7 +120,7 @@ class Departure:
                 await self._acknowledged.wait()
         except TimeoutError:
             raise UnavailableError(
-                f"this node has left, but no other member has heard of it within {time.monotonic() - started:.0f} s",
+                f"this node has left, but no other member has confirmed this within {time.monotonic() - started:.0f} s",
                 code=LEAVE_UNHEARD,
                 hint=hint_for(LEAVE_UNHEARD, NODE=self._engine.identity.name),
             ) from None
@@ -131,5 +131,5 @@ class Departure:
         if not self._other_members():
             return ["this is the only member: the cluster ends with it"]
         if not any(m.role is Role.ADMIN and m.name != name for m in registry.active):
-            return ["this is the only admin: without it nobody can join the cluster or be retired from it, until another is made"]
+            return ["this is the only admin: without it, no node can join or be retired until another member is promoted"]
         return []

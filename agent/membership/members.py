@@ -121,7 +121,7 @@ class MemberAdmin:
         level = self._engine.replica.registers.level
         if request.level < level:
             raise UsageError(
-                f"this cluster is at feature level {level}, and the joiner speaks up to {request.level}: it would lack what the others do",
+                f"this cluster is at feature level {level}, and the joiner speaks up to {request.level}: it would be missing features",
                 code=JoinCode.VERSION_MISMATCH,
                 hint="upgrade pathmesh on the joiner",
             )
@@ -191,7 +191,7 @@ class MemberAdmin:
         hints = ["choose another name with --name"] if status == "online" else []
         if owner != self._identity.name:
             hints.append(
-                f"if this host is {owner}, installed anew: retire the old one (`pathmesh member retire {owner}` on {self._identity.name}), "
+                f"if this host is a reinstalled {owner}: retire the old one (`pathmesh member retire {owner}` on {self._identity.name}), "
                 "then join with the same token"
             )
         case = "" if owner == name else f"; {name!r} differs from it only in upper and lower case"

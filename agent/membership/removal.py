@@ -74,14 +74,14 @@ class MemberRemoval:
         if replica.registers.level < feature_level.TRUST_LEVEL:
             waiting = []
             warnings.append(
-                f"below feature level {feature_level.TRUST_LEVEL} nothing falls, "
+                f"below feature level {feature_level.TRUST_LEVEL} nothing is revoked, "
                 f"and edits of {member.name} that a member passes on are still taken: "
                 f"`pathmesh cluster level --raise {feature_level.TRUST_LEVEL}`, then evict it again"
             )
         elif maybe_ahead:
             warnings.append(
                 f"{abbreviate_list(maybe_ahead, 5)} may have edits of {member.name} "
-                f"that are not here: they fall, see `pathmesh member fallen`"
+                f"that are not here: they are revoked, see `pathmesh member fallen`"
             )
         revoked = _revoked_json(replica, waiting)
         return {"falls": revoked, "stays": {"members": sponsored, "sections": written}, "warnings": warnings}
@@ -106,7 +106,7 @@ class MemberRemoval:
 
         Raises ConflictError if the list of revocations no longer matches `digest`.
         """
-        require_admin(self._engine, "confirm what fell")
+        require_admin(self._engine, "confirm revoked edits")
         if not self._engine.replica.unconfirmed:
             return None
         if digest != self.revoked_edits()["digest"]:

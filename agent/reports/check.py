@@ -72,7 +72,7 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
         part = _scope_to_lun(node, part, lun)
 
     def result_json(row: Row | None, scope: Evidence) -> dict[str, Any]:
-        note = f"in maintenance, and not judged: {abbreviate_list(in_maintenance, 3)}"
+        note = f"in maintenance, and not checked: {abbreviate_list(in_maintenance, 3)}"
         if in_maintenance and on is not None:
             return _result_json(PluginResult(PluginStatus.OK, note, {}))
         result = check_cluster(scope) if row is None else check_lun_health(row, scope)

@@ -39,8 +39,8 @@ _SEVERITY_ORDER = [*Severity]
 def doctor_findings(node: Node) -> list[Finding]:
     """Return all findings for this node, worst first.
 
-    Two kinds of finding on other nodes are included if this node has the resource too: those about a storage, because a node that
-    lacks it cannot take over, and those about a LUN whose data is at risk.
+    Two kinds of finding on other nodes are included if this node has the resource too: those about a storage, because a node
+    without it cannot take over, and those about a LUN whose data is at risk.
     """
     name = node.identity.name
     local_ids = {row.id for kind in (STORAGE, MULTIPATH_MAP) for row in node.view.matrix.rows(kind).values() if name in row.nodes}
@@ -81,7 +81,7 @@ def _check_connections(node: Node) -> Iterator[Finding]:
 
 
 def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) -> Finding:
-    """Return a finding that says in which direction the connection to a peer is broken.
+    """Return a finding that describes the direction in which the connection to a peer is broken.
 
     For a peer that is not online, either direction may be broken. The only known fact is whether a connection to it is open.
     """
@@ -101,13 +101,13 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
             f"first run `pathmesh member find {peer.name} ADDRESS` on {node.identity.name}."
         )
     elif no_inbound and no_outbound:
-        problem = f"neither heard nor reached {since}"
+        problem = f"no connection in either direction {since}"
         hint = f"is its agent running? can {peer.endpoint} be reached from here, and {own_port} from there?{_key_advice(node, peer, age)}"
     elif no_inbound:
-        problem = f"a connection to it stands, but it was not heard directly {since}"
-        hint = f"can {own_port} be reached from there? a firewall here, gossip.advertise; its log says what it finds"
+        problem = f"a connection to it is open, but no message was received from it directly {since}"
+        hint = f"can {own_port} be reached from there? a firewall here, gossip.advertise; see also the peer's log"
     else:
-        problem = "it is heard, but no connection to it can be made"
+        problem = "its messages arrive, but no connection to it can be made"
         hint = f"can {peer.endpoint} be reached from here? a firewall there, the route to it, its gossip.advertise"
     return finding(NOT_CONNECTED, f"{peer.name} ({status.value}): {problem}", hint, severity)
 

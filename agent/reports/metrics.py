@@ -39,7 +39,7 @@ METRICS = {
     "build_info": "The versions of Pathmesh and multipath-tools.",
     "node_status": f"How this node is: {_STATUS_LEGEND}.",
     "node_maintenance": "Whether this node is in maintenance.",
-    "node_apply_state": "How this host stands against the configuration: 1 for its state.",
+    "node_apply_state": "The apply state of this host: 1 for the current state.",
     "node_luns": "LUNs of this node, by state.",
     "node_findings": "Findings on this node.",
     **{f"lun_{name}": words.format("LUN") for name, words in _PATH_METRICS.items()},

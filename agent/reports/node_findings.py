@@ -79,12 +79,12 @@ def _check_membership(node: Node) -> Iterator[Finding]:
         yield finding(JOINING)
     elif member.state is MemberState.LEFT:
         hint = f"Stop its agent. To join again, {rejoin_steps(node.settings.node, name)}."
-        yield finding(LEFT, "this node has left the cluster: it hears nobody, and what it shows is old", hint)
+        yield finding(LEFT, "this node has left the cluster: it receives no updates, so its data is out of date", hint)
     elif member.state is MemberState.RETIRED:
         removal = engine.replica.removals.get(member.actor)
         revoked = removal is not None and engine.replica.authors[member.actor][0].by in engine.replica.revoked
         message = (
-            "the node that let this one in was evicted: its membership fell, and it is read-only"
+            "the node that admitted this one was evicted: this node's membership is revoked, and it is read-only"
             if revoked
             else CODE_TABLE[RETIRED].description
         )
@@ -103,7 +103,8 @@ def _check_trust(node: Node) -> Iterator[Finding]:
         yield finding(EDITS_FELL, f"{CODE_TABLE[EDITS_FELL].description}: {list_names(unconfirmed)}")
     if engine.split_sides:
         yield finding(
-            SPLIT, f"this node and {list_names(engine.split_sides)} have retired each other, and both go on: two clusters, one storage"
+            SPLIT,
+            f"this node and {list_names(engine.split_sides)} have retired each other, and both are running: two clusters, one storage",
         )
     if not admin_names(engine):
         yield finding(NO_ADMIN, hint=hint_for(NO_ADMIN, NODE=member.name))
@@ -136,7 +137,7 @@ def _check_identity(node: Node) -> Iterator[Finding]:
             f"and no other knows of them: what they wrote "
             "may be in effect here, so it is not taken off this host"
         )
-        hint = f"{CODE_TABLE[MEMBER_FORGOTTEN].hint} (this stands here until the agent's next start)"
+        hint = f"{CODE_TABLE[MEMBER_FORGOTTEN].hint} (this is shown until the agent's next start)"
         yield finding(MEMBER_FORGOTTEN, message, hint)
 
 
@@ -196,8 +197,8 @@ def _name_with_age(node: Node, name: str) -> str:
     """Return a member's name and, unless it reported recently, how long it has been unreachable."""
     age = node.view.age_seconds(name)
     if age is None:
-        return f"{name} (not heard since this agent's start)"
-    return f"{name} (last heard {approximate_duration(age)} ago)" if age > 15 else name
+        return f"{name} (no contact since this agent's start)"
+    return f"{name} (last seen {approximate_duration(age)} ago)" if age > 15 else name
 
 
 def list_names(names: Collection[str]) -> str:

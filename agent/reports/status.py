@@ -28,7 +28,7 @@ _Value = TypeVar("_Value", str, int)
 _PLACEHOLDER = b"\0"
 """Marks where a value is filled in later. No JSON text contains this byte (RFC 8259, section 7)."""
 _MAX_PASSES = 4
-"""How many passes encode changed LUNs in batches. LUNs that change after the last pass are encoded all at once."""
+"""How many passes encode changed LUNs in batches. LUNs that change after the last pass are encoded in a single step."""
 
 
 async def status_body(node: Node) -> bytes:

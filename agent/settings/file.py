@@ -75,7 +75,7 @@ def _lookalike_hint(text: str, message: str) -> str:
     """Return a hint if a syntax error is at a non-ASCII character, such as a typographic quote or space pasted from a web page."""
     position = re.search(r"line (\d+), column (\d+)", message)
     char = text.split("\n")[int(position[1]) - 1][int(position[2]) - 1 :][:1] if position else ""
-    return "" if char.isascii() else f"there stands a {unicodedata.name(char, 'strange character').lower()}: type a plain quote or blank"
+    return "" if char.isascii() else f"the line has a {unicodedata.name(char, 'strange character').lower()}: type a plain quote or blank"
 
 
 def _parse_document(document: dict[str, Any], file: Path) -> tuple[Settings, list[SettingIssue]]:

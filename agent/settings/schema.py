@@ -54,7 +54,7 @@ def _setting(default: object, kind: SettingType, *doc: str, default_text: str = 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeSettings:
-    """Who this node is and where it keeps its own things."""
+    """The node's identity and the locations of its files."""
 
     name: str = _setting(
         _default_name,
@@ -84,7 +84,7 @@ class GossipSettings:
     advertise: str | None = _setting(
         None,
         EndpointType("tcp://", wildcard=False),
-        "The address that peers connect to. Set it when the node has several networks or stands behind a relay.",
+        "The address that peers connect to. Set it when the node has several networks or is behind a relay.",
         default_text="`gossip.listen`, with the node's own address in place of a wildcard",
         example="tcp://192.0.2.11:7946",
     )
@@ -99,7 +99,7 @@ class GossipSettings:
         1000,
         IntRange(100, 60_000),
         "How often one peer is asked for what was missed, in milliseconds.",
-        "Lower heals gaps sooner and costs traffic; changes are pushed at once either way.",
+        "A lower value repairs gaps sooner but causes more traffic. Changes are always pushed immediately.",
     )
 
 
@@ -138,7 +138,7 @@ class MetricsSettings:
     listen: str | None = _setting(
         None,
         ListenAddress(),
-        "Where `GET /metrics` is served, and nothing else. It has no login and no TLS: whoever reaches it reads the names of LUNs.",
+        "Where `GET /metrics` is served, and nothing else. It has no login and no TLS: any client can read the names of LUNs.",
         default_text="off",
         example="192.0.2.11:7948",
     )
@@ -160,7 +160,7 @@ class MultipathSettings:
         Path("/usr/sbin/multipathd"),
         AbsolutePath(),
         "The daemon's program file.",
-        "When the socket refuses, its absence tells `not-installed` from `daemon-down`.",
+        "If the socket refuses connections, this file distinguishes `not-installed` (absent) from `daemon-down`.",
     )
     accept_renames: bool = _setting(
         False,
@@ -170,8 +170,8 @@ class MultipathSettings:
     udev: str = _setting(
         "auto",
         OneOf("auto", "off"),
-        "Whether udev is told of the paths of a LUN that was added to the allow-list,",
-        "and whether the kernel's events bring about a poll at once.",
+        "Whether udev is triggered for the paths of a LUN that was added to the allow-list,",
+        "and whether kernel events trigger an immediate poll.",
     )
     storage_tools: str = _setting(
         "auto",
@@ -219,7 +219,7 @@ class MultipathSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProxmoxSettings:
-    """What is read of Proxmox VE, if it is on this host."""
+    """The Proxmox VE data to read, if Proxmox VE is installed on this host."""
 
     storage_cfg: Path | None = _setting(
         Path("/etc/pve/storage.cfg"),
@@ -231,7 +231,7 @@ class ProxmoxSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertsSettings:
-    """Whom this node tells when something is wrong: see [alerts](alerts.md)."""
+    """The receivers of this node's alerts: see [alerts](alerts.md)."""
 
     mail_to: tuple[str, ...] = _setting((), MailAddresses(), "Who gets alerts by mail.")
     mail_from: str | None = _setting(
@@ -280,7 +280,9 @@ class AlertsSettings:
         120, IntRange(1, 3600), "The minimum time between two messages, in seconds. A new error does not wait for it."
     )
     remind_seconds: int = _setting(86_400, IntRange(60, 31_536_000), "After how long a message that still holds is sent again, in seconds.")
-    grace_seconds: int = _setting(30, IntRange(1, 3600), "How long an agent or a multipathd may be away before that is told, in seconds.")
+    grace_seconds: int = _setting(
+        30, IntRange(1, 3600), "How long an agent or a multipathd may be unreachable before an alert, in seconds."
+    )
 
     @property
     def enabled(self) -> bool:
@@ -297,7 +299,7 @@ class AlertsSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LogSettings:
-    """What the agent logs, on standard error."""
+    """The agent's log, which is written to standard error."""
 
     level: str = _setting("info", OneOf("debug", "info", "warning", "error"), "The least severe level that is logged.")
     format: str = _setting("console", OneOf("console", "json"), "Lines for people, or one JSON object a line.")

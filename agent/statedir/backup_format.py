@@ -61,7 +61,7 @@ def unpack_backup(file: IO[bytes]) -> tuple[BackupLabel, dict[str, bytes], Itera
         try:
             return msgspec.convert(values.unpack(), kind)
         except (msgpack.UnpackException, msgspec.ValidationError, ValueError):
-            raise damaged_backup_error(file.name, f"what stands before byte {values.tell():,} cannot be read") from None
+            raise damaged_backup_error(file.name, f"the data before byte {values.tell():,} cannot be read") from None
 
     read_next(str)
     if (number := read_next(int)) > BACKUP_FORMAT_VERSION:

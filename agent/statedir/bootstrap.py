@@ -45,10 +45,10 @@ _UNANSWERED = frozenset({JOIN_TIMEOUT, JOIN_FAILED})
 class _Stage(Enum):
     """The progress of a node's setup."""
 
-    NOTHING = "never made"
+    NOTHING = "never initialized"
     BEGUN = "interrupted before any other node could learn of its keys"
-    JOINING = "asked to join, without an answer"
-    MADE = "a member"
+    JOINING = "the join request was sent, but no response was received"
+    MADE = "initialized as a cluster member"
 
 
 def init_cluster(settings: Settings, name: str, cluster: str) -> None:

@@ -66,13 +66,13 @@ BACKUP_META_KEY = "backup"
 COPY_MARKER = "restored-copy"
 """An empty file that marks a copy which has found its original. It is outside the database, so that it survives another restore."""
 _FROM_BACKUP_HINT = (
-    "peers send what is newer; if apply still says `prune-deferred` then, see `pathmesh render --diff`, and `pathmesh apply --now`"
+    "peers send what is newer; if apply still reports `prune-deferred` then, see `pathmesh render --diff`, and `pathmesh apply --now`"
 )
 _NO_PEERS_HINT = (
-    "what was written since is lost, for no other node has it; what would be taken off this host for that is kept "
+    "later changes are lost, because no other node has them; host settings that would be removed as a result are kept "
     "until `pathmesh apply --now`"
 )
-_RECOVERS_HINT = "it goes on by itself: it fetches what it lacks from its peers, and its next edits carry a new actor"
+_RECOVERS_HINT = "the node recovers automatically: it fetches the missing edits from its peers, and its next edits use a new actor"
 
 
 @dataclass(frozen=True, slots=True)
@@ -321,7 +321,7 @@ def _mismatch_error(directory: Path, actual: str, expected: str) -> UsageError:
 
 def _watermark_missing_message(directory: Path, watermark_error: str) -> str:
     detail = f"cannot be used ({watermark_error})" if watermark_error else "is missing"
-    return f"{directory / WATERMARK_FILE}: the guard file {detail}; without it nobody can tell whether the database is the newest"
+    return f"{directory / WATERMARK_FILE}: the guard file {detail}; without it the agent cannot verify that the database is the newest"
 
 
 def _rollback_message(database: Database, watermark: Watermark, epoch: int, counter: int) -> str:
@@ -332,5 +332,5 @@ def _rollback_message(database: Database, watermark: Watermark, epoch: int, coun
     elif counter > watermark.ceiling:
         why = f"it has {counter} edits of this node, for which {watermark.ceiling} were noted at most"
     else:
-        why = "it lacks edits that this host has had in effect"
+        why = "it is missing edits that this host has already applied"
     return f"{database.path}: an older copy was put back: {why}"

@@ -46,7 +46,7 @@ class ClusterView(ReportedCells):
         self.expiry_timers = ExpiryTimers(engine)
         """The local expiry times of maintenance windows and acceptances."""
         self.model_cache = ModelCache(lambda: engine.replica.registers.level)
-        """Cache of typed models, for the current configuration and for proposed edits."""
+        """Cache of the typed models of the current configuration and of proposed edits."""
         self.text_cache = ConfigTextCache()
         """Cache of the canonical texts of the same documents."""
         self.multipathd: DaemonSnapshot | None = None

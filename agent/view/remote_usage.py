@@ -24,11 +24,11 @@ class RemoteUsage(NamedTuple):
 
 
 _NOT_FRESH_REASONS: Mapping[Freshness, str] = {
-    Freshness.STALE: "what it said last is old",
+    Freshness.STALE: "its last report is out of date",
     Freshness.SUSPECT: "it may be offline",
     Freshness.OFFLINE: "it is offline",
     Freshness.LEFT: "it has left the cluster",
-    Freshness.UNHEARD: "it was not heard yet",
+    Freshness.UNHEARD: "it has not reported yet",
 }
 
 
@@ -46,9 +46,9 @@ def remote_users(view: ClusterView, local_name: str, wwid: str, ignored: Collect
         elif node in ignored:
             continue
         elif not fresh:
-            unknown[node] = _NOT_FRESH_REASONS.get(freshness, "it is not heard")
+            unknown[node] = _NOT_FRESH_REASONS.get(freshness, "it is unreachable")
         elif uses is None and not _is_invisible(cell, wwid):
-            unknown[node] = "it says nothing of the LUN" if cell is None else "it does not tell who uses the LUN"
+            unknown[node] = "it does not report the LUN" if cell is None else "it does not report the LUN's users"
     return RemoteUsage(used, unknown)
 
 

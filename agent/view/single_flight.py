@@ -8,7 +8,7 @@ from io import BytesIO
 BYTES_PER_SECOND = 100e6
 """The rate at which queued requests are served. Copying at this rate takes about a tenth of a CPU."""
 MAX_REUSE_SECONDS = 0.5
-"""How long one response may be reused. The ages that it contains do not advance meanwhile."""
+"""How long one response may be reused. The ages in a reused response are not updated."""
 BYTES_PER_YIELD = 1024 * 1024
 
 

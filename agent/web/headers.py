@@ -83,4 +83,4 @@ def set_cookie(name: str, value: str, seconds: int) -> str:
 
 
 def _wrong_origin(origin: str) -> UsageError:
-    return UsageError(f"origin {origin[:80]!r}: only this page itself may ask this", code="wrong-origin", hint="open the page anew")
+    return UsageError(f"origin {origin[:80]!r}: only this page itself may ask this", code="wrong-origin", hint="open the page again")

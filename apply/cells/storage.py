@@ -57,7 +57,7 @@ class ReportedLoginError(Detail, frozen=True):
 
 
 class SessionsDetail(StorageDetail, frozen=True):
-    """An `iscsi` storage: the number of sessions, and the portals that lack one. `flags` do not affect the state."""
+    """An `iscsi` storage: the number of sessions, and the portals without a session. `flags` do not affect the state."""
 
     sessions: int = 0
     expected: int = 0

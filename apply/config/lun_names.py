@@ -125,7 +125,7 @@ class LunNames:
             return UsageError(f"LUN {wwid}: it is seen, but not allow-listed, and no node has a map of it", code="not-found", hint=hint)
         if not strip_decoration(text):
             return UsageError("the name of the LUN is empty", code="not-found", hint="see `pathmesh lun ls`")
-        return UsageError(f"LUN {text[:140]}: nobody sees it and it is not allow-listed", code="not-found", hint=self.hint(text))
+        return UsageError(f"LUN {text[:140]}: no node sees it and it is not allow-listed", code="not-found", hint=self.hint(text))
 
     def hint(self, text: str) -> str:
         """Return a hint that suggests which LUN was intended by an unknown name."""

@@ -343,7 +343,7 @@ def _base_error(storage: Storage, storages: Mapping[str, Storage]) -> str:
             # Only the storage directly on the missing base gets the error. That error also covers the storages above it.
             return f"its base {current.base[0]!r} does not exist" if current is storage else ""
         if base.id == storage.id:
-            return "it stands on itself through its base"
+            return "it depends on itself through its base"
         if base.id in visited:
             return ""
         visited.add(base.id)
@@ -366,7 +366,7 @@ def _check_references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) 
         if not base.enabled:
             yield warn("broken-base", f"its base {base.id!r} is disabled", "base")
         if base.type == Scope.ISCSI and not base.offers_maps:
-            yield warn("broken-base", f"its base {base.id!r} offers no multipath maps: it lacks `multipath 1`", "base")
+            yield warn("broken-base", f"its base {base.id!r} offers no multipath maps: `multipath 1` is not set", "base")
         elif base.offers_maps and not base.exposes(volume):
             yield warn("broken-base", f"its base {base.id!r} does not offer the LUN {volume}", "base")
         elif base.offers_maps and (volume not in luns or not luns[volume].enabled):

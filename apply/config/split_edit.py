@@ -1,7 +1,7 @@
 """Splitting of an oversized edit into parts, each of which leaves a valid configuration.
 
 Additions and modifications come first and removals last, so a node that has only the first parts has lost nothing. The changes are
-sorted topologically, because some depend on others: a LUN needs a name that another LUN gives up, or a storage needs its base.
+sorted topologically, because some depend on others: a LUN needs a name that another LUN releases, or a storage needs its base.
 Changes in a dependency cycle, such as two LUNs that swap names, form one indivisible unit. A removal that frees a name is in the
 same unit as the change that uses the name.
 """
@@ -33,7 +33,7 @@ class IndivisibleEditError(UsageError):
         super().__init__(
             f"{subject}: {size:,} bytes; at most {max_bytes:,} are taken in one edit",
             code="edit-too-large",
-            hint="make it in several steps, each valid by itself: LUNs that pass their names on get other names first",
+            hint="split the change into steps that are each valid: first give temporary names to LUNs whose names are reused",
         )
 
 

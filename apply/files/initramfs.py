@@ -5,7 +5,7 @@ booting are created from that copy. Pathmesh never rebuilds the image, so that a
 written only when its content changes, so a file that is newer than the image differs from the image's copy.
 
 Debian's hook omits the drop-ins. An alias that is defined only in a drop-in therefore does not exist when the root file system is
-mounted, and a kernel that is told to mount it by that name cannot find it.
+mounted, and mounting it by that name fails.
 """
 
 import os

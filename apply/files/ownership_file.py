@@ -40,7 +40,7 @@ class _File(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class OwnershipFile:
-    """The ownership file at `path`, for the host that `machine_id` identifies (machine-id(5))."""
+    """The ownership file at `path`, which belongs to the host that `machine_id` identifies (machine-id(5))."""
 
     path: Path
     machine_id: Path = Path("/etc/machine-id")

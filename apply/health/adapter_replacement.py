@@ -65,7 +65,7 @@ def _replacement(detail: MapDetail, baseline: Baseline, ports: Collection[str]) 
     elif len(new) < len(gone):
         obstacle = f"{len(gone)} paths are gone and only {len(new)} came; if that is right: `pathmesh lun accept`"
     elif not learned.issuperset(detail.missing_paths):
-        obstacle = "it has no path to a configured portal, which would be given up too; bring that up first"
+        obstacle = "it has no path to a configured portal, which would no longer be expected either; bring that up first"
     return Replacement(sorted(gone), sorted(new), sorted(learned - gone | new), obstacle)
 
 

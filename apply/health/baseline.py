@@ -230,10 +230,10 @@ def record_agreement(baseline: Baseline, peers: Sequence[int]) -> Baseline:
 class PeerComparison(Enum):
     """How a map's path count on this node compares with the counts on the other nodes."""
 
-    ALIKE = "as many, or nothing to say"
-    FEWER = "fewer: a node cannot have learned a path that was missing from the start"
-    MORE = "more: here it may have paths of another LUN with the same WWID, or be zoned too widely"
-    UNLIKE = "others, and nobody knows who is right"
+    ALIKE = "the same number of paths, or no comparison is possible"
+    FEWER = "fewer paths: a node cannot learn a path that was missing from the start"
+    MORE = "more paths: some may belong to another LUN with the same WWID, or the zoning may be too wide"
+    UNLIKE = "a different number of paths, and the correct number is unknown"
 
 
 def compare_path_counts(size: int, agreed: int, peers: Sequence[int]) -> PeerComparison:

@@ -331,4 +331,4 @@ def _diskless_note(sessions: Sequence[IscsiSession]) -> str:
 
 def _lost_note(lost: Sequence[str]) -> str:
     names = abbreviate_list([*map(sanitize, lost)], 3)
-    return f"the learned paths could not be read at the agent's start: {names}; the others are asked, and what they lack is learned anew"
+    return f"the learned paths could not be read at the agent's start: {names}; they are requested from other nodes, or else learned again"

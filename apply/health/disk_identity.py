@@ -30,9 +30,9 @@ class DiskConfirmation(NamedTuple):
 class DiskMismatch(Enum):
     """The result of a comparison."""
 
-    NONE = "one disk"
-    PRODUCT_NAME = "only the product name differs, as it does after a LUN was moved inside some arrays"
-    DISKS = "different disks"
+    NONE = "all paths lead to the same disk"
+    PRODUCT_NAME = "only the product name differs, which some arrays cause by moving a LUN internally"
+    DISKS = "the paths lead to different disks"
 
 
 def compare_disks(

@@ -1,4 +1,4 @@
-"""The maps as this node currently sees them, with each path identified and classified, and the devices that they lack.
+"""The maps as this node currently sees them, with each path identified and classified, and their missing devices.
 
 The work is incremental: a map is only observed again if its inputs have changed or if its state depends on time.
 """

@@ -1,4 +1,4 @@
-"""The interface through which `apply` obtains the identifying facts of a path that multipathd's JSON lacks."""
+"""The interface through which `apply` obtains the identifying facts of a path that are not in multipathd's JSON."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -45,7 +45,7 @@ class PathFacts(Protocol):
 
 
 class NoFacts:
-    """An empty source of path facts, for a simulated host and for tests without I/O."""
+    """An empty source of path facts, used by simulated hosts and by tests without I/O."""
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         return None

@@ -24,7 +24,7 @@ from store.errors import UnavailableError
 from store.limits import limit
 
 PROGRAM_SEARCH_PATH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
-"""The search path for programs. A service's own PATH may lack the sbin directories.
+"""The search path for programs. A service's own PATH may not include the sbin directories.
 
 System directories come first because on some hosts a group, such as Debian's `staff`, can write below /usr/local.
 """
@@ -67,7 +67,7 @@ class ProgramRunner(Protocol):
         """
 
     async def run_modifying(self, *argv: str, seconds: float) -> ProgramOutput:
-        """Like `run`, for a program that modifies something. It is never killed, so `program-timeout` means that it is still running.
+        """Run a program that modifies the host. Unlike with `run`, it is never killed, so `program-timeout` means that it is still running.
 
         A cancellation takes effect when the program exits, or after `CANCEL_GRACE_SECONDS`.
         """
@@ -142,7 +142,7 @@ class HostProgramRunner:
                 if process.returncode is None:
                     self._overdue.setdefault(argv[0], []).append(process)
             if process.returncode is None:
-                message = f"{' '.join(argv[:2])} did not end within {seconds:g} s; it goes on"
+                message = f"{' '.join(argv[:2])} did not end within {seconds:g} s; it is still running"
                 hint = (
                     "it is not killed half-way, and nothing of the kind is begun before it ends; a device may not answer: pathmesh matrix"
                 )

@@ -192,7 +192,7 @@ class Sysfs:
         return nvme_address(transport, read_or_empty(controller / "address")) if transport else None
 
     def _id_path(self, dev: str) -> str | None:
-        """Return udev's ID_PATH, for a device whose position sysfs does not provide."""
+        """Return udev's ID_PATH. This is the fallback when sysfs does not provide the device's position."""
         number = read_or_empty(self._block / dev / "dev")
         match = re.search(r"^E:ID_PATH=(.+)$", read_or_empty(self._udev / f"b{number}"), re.MULTILINE) if number else None
         return match[1] if match is not None else None

@@ -200,7 +200,7 @@ class Conversation:
 
     async def _connect(self, deadline: float) -> socket.socket:
         if self._listener.is_stopped():
-            raise DaemonStopped("multipathd is stopped; it is not asked, for its socket unit would start it")
+            raise DaemonStopped("multipathd is stopped; it is not queried, because its socket unit would start it")
         try:
             self._connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK)
             await _connect_to_daemon(self._connection, socket_address(self._socket), deadline)

@@ -116,7 +116,7 @@ class DaemonControl:
         try:
             await self._client.ask("reconfigure")
         except DaemonTimeout as error:
-            raise ReconfigurePending(f"multipathd could not be told to read its files: {error.message}") from error
+            raise ReconfigurePending(f"the request to reconfigure could not be sent to multipathd: {error.message}") from error
         except CommandFailed as error:
             raise ReconfigureFailed(error.message) from error
 

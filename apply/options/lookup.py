@@ -76,7 +76,7 @@ def conf_value(option: Option, value: str) -> str:
 
 
 def spelling_for_version(option: Option, value: str, version: ToolsVersion | None) -> str | None:
-    """Return how multipath-tools `version` spells a result of `conf_value`, or None if it lacks the option or the value.
+    """Return how multipath-tools `version` spells a result of `conf_value`, or None if the option or value is unsupported.
 
     Without a version, the newest release is assumed.
     """
@@ -110,13 +110,13 @@ class OptionDescription:
 
 _PRECEDENCE_NOTES: Mapping[Scope, Mapping[str, str]] = {
     Scope.DEFAULTS: {
-        name: "an array's own value goes before"
+        name: "an array's own value takes precedence"
         if precedence_of(option.keyword) is Precedence.ARRAYS
         else "holds for all remote ports of a host"
         for name, option in OPTION_TABLES[Scope.DEFAULTS].items()
         if precedence_of(option.keyword) in (Precedence.ARRAYS, Precedence.PORTS)
     },
-    Scope.WWID: dict.fromkeys(("prio", "path-grouping-policy"), "an array with ALUA says it by itself, and then this has no effect"),
+    Scope.WWID: dict.fromkeys(("prio", "path-grouping-policy"), "has no effect on an array that reports this through ALUA"),
 }
 """Notes for the options whose value does not apply exactly to the LUNs of their section."""
 

@@ -22,7 +22,7 @@ def option_table(group: OptionGroup, *options: Option) -> dict[str, Option]:
 
 _OFF = {"0": "no", "off": "no", "false": "no"}
 _PATH_ERROR = Integer(1, 2147483647, ("no",), _OFF)
-_QUEUEING = "with queueing, I/O waits for ever while no path is left"
+_QUEUEING = "with queueing, I/O blocks indefinitely while all paths are down"
 _SUPERSEDED = "superseded by marginal-path-*"
 _ALL_FOUR = "all four or none"
 
@@ -137,7 +137,7 @@ PER_MAP: Mapping[str, Option] = (
 DEFAULTS_ONLY: Mapping[str, Option] = (
     option_table(
         OptionGroup.FAILOVER,
-        Option("detect-prio", YesNo(), "yes", "for arrays with ALUA the prioritizer is chosen by what the array says"),
+        Option("detect-prio", YesNo(), "yes", "for ALUA arrays, the prioritizer is selected from the array's reported capabilities"),
         Option(
             "detect-pgpolicy", YesNo(), "yes", "for arrays with ALUA paths are grouped by priority, whatever the policy", since=(0, 9, 6)
         ),
@@ -146,7 +146,7 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
     | option_table(
         OptionGroup.QUEUEING,
         Option(
-            "queue-without-daemon", YesNo(), "no", "yes: queueing goes on while multipathd is stopped, and nobody can end it until it runs"
+            "queue-without-daemon", YesNo(), "no", "yes: queueing continues while multipathd is stopped, and cannot be ended until it runs"
         ),
         Option(
             "fast-io-fail-tmo",
@@ -220,9 +220,9 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
         Option(
             "auto-resize", Choice(("never", "grow_only", "grow_shrink")), "never", "maps follow when all paths change size", since=(0, 9, 7)
         ),
-        Option("reassign-maps", YesNo(), "no", "device-mapper devices that stand on a single path are moved onto the map"),
-        Option("partition-delimiter", Printable(8, forbidden="/"), note="what stands before the number in the names of partitions"),
-        Option("all-tg-pt", YesNo(), "no", "reservation keys are registered for all target ports of the array at once"),
+        Option("reassign-maps", YesNo(), "no", "device-mapper devices that use a single path are moved onto the map"),
+        Option("partition-delimiter", Printable(8, forbidden="/"), note="the separator before the number in partition names"),
+        Option("all-tg-pt", YesNo(), "no", "reservation keys are registered for all target ports of the array together"),
         Option("allow-usb-devices", YesNo(), "no", "USB disks may be paths, too", since=(0, 8, 5)),
         Option("enable-foreign", Printable(255, regex=True), note="shows foreign devices in listings only", since=(0, 8, 3)),
         Option("find-multipaths-timeout", Integer(1, 3600, unit="seconds"), note="no effect with find_multipaths strict"),
@@ -260,10 +260,10 @@ class Precedence(Enum):
     level `DEFAULTS_PER_LUN_LEVEL` on, a value is therefore written where it takes effect: for the configured LUNs, and for no other map.
     """
 
-    LUNS = "in the section of each LUN that has no value of its own"
-    PORTS = "before all that is known of arrays, for remote ports have no maps: it holds for all of them, also for those of other maps"
-    ARRAYS = "as a default: the array's own value goes before, for it is about how the array works"
-    ALL = "as a default, which nothing goes before"
+    LUNS = "written to the section of each LUN that does not set the option"
+    PORTS = "takes precedence over all array settings and applies to every remote port, because ports do not belong to one map"
+    ARRAYS = "written as a default, so the array's value takes precedence: the option describes how the array works"
+    ALL = "written as a default, which no other setting overrides"
 
 
 _PRECEDENCE = {

@@ -133,7 +133,7 @@ class _Parser:
             node = self._repetition(node, char)
             stacked += 1
             if stacked > _MAX_DEPTH:
-                raise ExpressionError(f"more than {_MAX_DEPTH} repetitions stand behind one another")
+                raise ExpressionError(f"more than {_MAX_DEPTH} consecutive repetition operators")
         return node
 
     def _atom(self, char: str) -> RegexNode:

@@ -29,7 +29,7 @@ _DEFAULTS_META = option_table(
         "learn-window",
         Integer(0, 604800, unit="seconds"),
         "600",
-        "how long a path is usable until it is expected; 0 = at once",
+        "how long a path is usable until it is expected; 0 = immediately",
         rendered=False,
     ),
     Option(
@@ -83,7 +83,7 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
             rendered=False,
             required=True,
         ),
-        Option("login", YesNo(), "no", "yes: the nodes of the storage log in to all portals by themselves", rendered=False),
+        Option("login", YesNo(), "no", "yes: the nodes of the storage log in to all portals automatically", rendered=False),
         Option(
             "ifaces",
             NameList("interface records of open-iscsi", re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,63}")),
@@ -91,7 +91,9 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
             "each portal is logged in to, and expected, by each of them",
             rendered=False,
         ),
-        Option("multipath", NumericFlag(), "0", "its volumes are multipath maps, on which other storages may stand", rendered=False),
+        Option(
+            "multipath", NumericFlag(), "0", "its volumes are multipath maps, which other storages can use as their base", rendered=False
+        ),
     ),
     Scope.FC: _STORAGE | _MAPS | option_table(OptionGroup.STORAGE, _ALWAYS_MAPS),
     Scope.NVME: _STORAGE

@@ -148,7 +148,7 @@ class Features:
         for word in rest:
             argument = None if word in self.flags else next(rest, "")
             if word in used_words or not self._accepts(word, argument):
-                cause = "stands there twice" if word in used_words else "is not known, or not with what follows it"
+                cause = "appears twice" if word in used_words else "is not known, or not with what follows it"
                 raise ValueError(f"{quote_for_message(word)} {cause}")
             used_words.add(word)
         return " ".join([str(len(words)), *words])

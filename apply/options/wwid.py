@@ -118,7 +118,7 @@ def _alias_error(text: str) -> str:
     if text == "control":
         return "device-mapper keeps this name for itself"
     if FRIENDLY_NAME.fullmatch(text):
-        return "multipathd gives such names by itself, and not the same on every node"
+        return "multipathd generates such names, and they differ between nodes"
     if _ALIAS_OF_DEVICE.fullmatch(text):
         return "the kernel gives such names to devices"
     if len(text) > 127:

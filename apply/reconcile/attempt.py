@@ -132,7 +132,7 @@ class Attempt:
 
     @property
     def reconfigures(self) -> bool:
-        """Whether this attempt runs `reconfigure`, for its files or for lines that it removes from the allow-list."""
+        """Whether this attempt runs `reconfigure`, because of its files or because it removes lines from the allow-list."""
         return self.must_reconfigure or bool(self.prunable)
 
 

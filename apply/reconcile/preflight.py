@@ -180,7 +180,7 @@ def check_name_conflicts(
 
 
 def _unassigned_names(names: Mapping[str, str], present: Mapping[str, str]) -> Sequence[tuple[str, str, str | None]]:
-    """Return (WWID, wanted name, WWID of the name's current holder) for each LUN whose map lacks its wanted name."""
+    """Return (WWID, wanted name, WWID of the name's current holder) for each LUN whose map does not have its wanted name."""
     holders = {name: wwid for wwid, name in present.items()}
     return sorted((wwid, name, holders.get(name)) for wwid, name in names.items() if holders.get(name) != wwid)
 

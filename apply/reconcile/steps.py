@@ -101,7 +101,7 @@ class ReconcileSteps:
 
         unreleased = await self.daemon.poll_until(still_named, lambda unreleased: not unreleased)
         if unreleased:
-            raise ReconfigureFailed(f"multipathd did not give up the name of {', '.join(unreleased)}")
+            raise ReconfigureFailed(f"multipathd did not release the name of {', '.join(unreleased)}")
 
     async def back_up(self, files: Mapping[str, RenderedFile]) -> None:
         """Back up verified files for a rollback."""
@@ -193,7 +193,7 @@ class ReconcileSteps:
         luns = attempt.before.lun_paths if attempt.before else {}
         error = await self.udev.trigger_change(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
         self._failed_triggers = self._failed_triggers.union(wwids) if error else self._failed_triggers.difference(wwids)
-        note = Finding(UDEV_NOT_TOLD, f"udev could not be told to look again at the paths of LUNs: {error}")
+        note = Finding(UDEV_NOT_TOLD, f"udev could not be triggered to rescan the paths of LUNs: {error}")
         if error and note not in attempt.notes:
             attempt.notes.append(note)
 

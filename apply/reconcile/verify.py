@@ -102,7 +102,7 @@ def _lost_names(wanted: WantedState, live: DaemonSnapshot) -> Iterator[Finding]:
     for wwid, name in sorted(wanted.others.items()):
         if (actual := live.names.get(wwid, name)) != name:
             message = f"map {name} ({wwid}), which is not configured here, was renamed to {actual!r} when the configuration was loaded"
-            yield Finding(RECONFIGURE_FAILED, message, "journalctl -u multipathd says why it did not keep the name", ids=(wwid,))
+            yield Finding(RECONFIGURE_FAILED, message, "journalctl -u multipathd shows why it did not keep the name", ids=(wwid,))
 
 
 def working_maps(live: DaemonSnapshot, usable_cache: PerKeyCache[Map, bool] | None = None) -> Mapping[str, str]:
@@ -201,7 +201,7 @@ def _canonical_keywords(values: Mapping[str, str]) -> dict[str, str]:
 
 def _wrong_names(wanted: WantedState, live: DaemonSnapshot) -> list[Finding]:
     """Return errors for the names that multipathd refused. A name that a foreign file sets is reported as an override instead."""
-    hint = "multipathd refused the name; journalctl -u multipathd says by what it is used"
+    hint = "multipathd refused the name; journalctl -u multipathd shows what uses it"
     return [
         Finding(ALIAS_CONFLICT, f"the map of {wwid} is named {live.names[wwid]!r} instead of {name!r}", hint, ids=(wwid,))
         for wwid, name in sorted(live.name_mismatches(wanted.names).items())

@@ -118,7 +118,7 @@ class SimulatedMap:
     table: tuple[object, ...] = ()
     isolates_failed_paths: bool = False
     registered: bool = False
-    """Whether the daemon was told that the map's reservation key is registered. The keys themselves are not simulated."""
+    """Whether the daemon has the map's reservation key marked as registered. The keys themselves are not simulated."""
     rejected: bool = False
     """Whether the last `reconfigure` rejected the map but could not remove it. Its `multipath` section is then ignored."""
 

@@ -31,7 +31,7 @@ MAX_OPEN_FILES = 2**20
 
 
 class ValueEffect(enum.Enum):
-    """What multipathd does with a value."""
+    """The way in which multipathd handles a value."""
 
     ACCEPTED = "taken"
     CHANGED = "changed"
@@ -217,7 +217,7 @@ def _as_option(keyword: str) -> TypedValue:
 
 
 def _as_options(table: Mapping[str, Option], excluded: Collection[str]) -> dict[str, ValueReader]:
-    """Apply `_as_option` to a whole table, for the keywords about which nothing is known beyond the option's type."""
+    """Apply `_as_option` to a whole table. This covers the keywords about which only the option's type is known."""
     return {option.keyword: _as_option(option.keyword) for option in table.values() if option.keyword not in excluded}
 
 

@@ -119,6 +119,6 @@ def _truncate(text: str) -> str:
 
 
 def _match_end(pattern: re.Pattern[str], text: str, pos: int) -> int:
-    """Return the end of the match at `pos`, for a pattern that always matches because it accepts the empty string."""
+    """Return the end of the match at `pos`. The pattern must accept the empty string, so that it always matches."""
     match = pattern.match(text, pos)
     return match.end() if match else pos

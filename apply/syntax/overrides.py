@@ -148,7 +148,7 @@ class _Checker:
             if statement.value is None:
                 yield from self._check_subsection(name, grammar, statement)
             elif name == "":
-                yield problem_at("overrides-syntax", statement, f"{quote_for_message(statement.keyword)} stands outside of a section")
+                yield problem_at("overrides-syntax", statement, f"{quote_for_message(statement.keyword)} is outside of a section")
             else:
                 yield from self._check_value(name, grammar, statement)
                 yield from _check_queueing(statement, retries=any(sibling.keyword == "no_path_retry" for sibling in statements))

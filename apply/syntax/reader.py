@@ -179,12 +179,12 @@ def _is_header(tokens: Sequence[Token], grammar: SectionGrammar | None) -> bool:
 
 def _header_error(line: ConfLine, tokens: Sequence[Token]) -> ConfSyntaxError | None:
     if len(tokens) < 2 or not is_brace(tokens[1], "{"):
-        return _error_at(line, tokens[0], f"there is no '{{' behind {quote_for_message(tokens[0].text)}: both must stand on one line")
+        return _error_at(line, tokens[0], f"there is no '{{' after {quote_for_message(tokens[0].text)}: both must be on one line")
     return _misplaced_token(line, tokens[2], "{") if tokens[2:] else None
 
 
 def _misplaced_token(line: ConfLine, token: Token, brace: str) -> ConfSyntaxError:
-    return _error_at(line, token, f"{quote_for_message(token.text)} stands behind '{brace}': put it on a line of its own")
+    return _error_at(line, token, f"{quote_for_message(token.text)} follows '{brace}': put it on a line of its own")
 
 
 def _parse_setting(line: ConfLine, tokens: list[Token]) -> tuple[ConfSyntaxError | None, Statement | None]:
@@ -206,7 +206,7 @@ def _parse_setting(line: ConfLine, tokens: list[Token]) -> tuple[ConfSyntaxError
     if not after_quotes:
         return _error_at(line, rest[0], "the closing quote is missing"), statement
     if extra := rest[after_quotes[0] :]:
-        message = f"{quote_for_message(extra[0].text)} stands behind the closing quote, where nothing may"
+        message = f"{quote_for_message(extra[0].text)} is not allowed after the closing quote"
         return _error_at(line, extra[0], message), statement
     return None, statement
 

@@ -95,7 +95,7 @@ def _permission_errors(path: Path, status: os.stat_result) -> Iterator[ChapFileI
     if status.st_uid not in (0, os.geteuid()):
         yield ChapFileIssue(0, f"it belongs to the user {status.st_uid}, not to root: `chown root {path}`, and change the passwords")
     if status.st_mode & 0o077:
-        yield ChapFileIssue(0, f"others than its owner may use it: `chmod 600 {path}`, and change the passwords if somebody has read it")
+        yield ChapFileIssue(0, f"others than its owner may use it: `chmod 600 {path}`, and change the passwords if it may have been read")
 
 
 def parse_chap_file(path: Path, data: bytes) -> ChapFile:
@@ -180,7 +180,7 @@ class _Parser:
         required = [name for name in _NAMES[table.kind] if name not in _MUTUAL or any(other in lines for other in _MUTUAL)]
         missing = [name for name in required if name not in lines]
         if missing:
-            self._add_error(table.line, f"[[{table.kind}]] lacks {' and '.join(missing)}")
+            self._add_error(table.line, f"[[{table.kind}]] is missing {' and '.join(missing)}")
         portals = self._portals(lines.get("portals", 0), values.get("portals"))
         strings = {name: self._string(lines[name], name, values[name]) for name in lines if name != "portals"}
         if strings.get("password_in") and strings["password_in"] == strings.get("password"):

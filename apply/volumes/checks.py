@@ -48,7 +48,7 @@ def base_wwid(model: Model, storage: Storage) -> str:
     """Return the WWID of the base LUN of an `lvm` storage. Raises UsageError `no-base` or `broken-base`."""
     if storage.base is None:
         hint = f"pathmesh storage set {storage.id} base=<storage>:<WWID>"
-        raise UsageError(f"the storage {storage.id} names no LUN to stand on: it has no base", code="no-base", hint=hint)
+        raise UsageError(f"the storage {storage.id} has no underlying LUN: it has no base", code="no-base", hint=hint)
     base, wwid = model.storages[storage.base[0]], storage.base[1]
     if wwid not in volumes_of(base, model):
         reason = f"the storage {base.id} does not offer it" if wwid in model.luns else "it is not allow-listed"

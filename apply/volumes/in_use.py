@@ -59,7 +59,7 @@ class HostUsageCheck:
         try:
             next(block.iterdir(), None)
         except OSError as error:
-            return f"whether there is a map of it cannot be told: {block}: {error.strerror}"
+            return f"cannot determine whether it has a map: {block}: {error.strerror}"
         device = self._sysfs.find_map(wwid)
         if device is None:
             return self._in_fstab(lambda spec: _refers_to_lun(spec, wwid, name))
@@ -116,7 +116,7 @@ class HostUsageCheck:
             try:
                 output = await self._programs.run(*argv, seconds=OPEN_COUNT_PROBE_SECONDS)
             except UnavailableError as error:
-                return f"whether it is open cannot be told: {error.message}"
+                return f"cannot determine whether it is open: {error.message}"
             count = output.stdout.strip()
             if output.status or not count.isdecimal():
                 return "dmsetup does not say whether it is open"

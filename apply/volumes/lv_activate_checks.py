@@ -31,7 +31,7 @@ def check_activation(
     if len(groups) > 1:
         raise UnavailableError(f"LVM finds {len(groups)} volume groups {name}", code=DUPLICATE_VG)
     if groups[0].missing:
-        message = f"the volume group {name} lacks {groups[0].missing} of its devices on this node"
+        message = f"the volume group {name} is missing {groups[0].missing} of its devices on this node"
         raise UnavailableError(message, code=PV_MISSING, hint="pathmesh storage status " + storage.id)
     members = report.members(groups[0])
     path_devices = [device.name for device in members if is_single_path(device, model)]

@@ -144,10 +144,10 @@ class Lvm:
 
 def _probe_error(device: str, reason: str) -> UnavailableError:
     hint = "what cannot be read may hold anything: see the kernel's log, and pathmesh node maps"
-    return UnavailableError(f"{device}: whether it is empty cannot be told: {reason}", code=PROBE_FAILED, hint=hint)
+    return UnavailableError(f"{device}: cannot determine whether it is empty: {reason}", code=PROBE_FAILED, hint=hint)
 
 
 def _checked(command: str, output: ProgramOutput) -> ProgramOutput:
     if output.status:
-        raise UnavailableError(f"lvm {command}: {output.error_summary}", code=LVM_FAILED, hint="lvm's own message says what is wrong")
+        raise UnavailableError(f"lvm {command}: {output.error_summary}", code=LVM_FAILED, hint="see the message from lvm for the cause")
     return output

@@ -40,5 +40,5 @@ def check_creation(report: LvmReport, wwid: str, name: str, signatures: Collecti
     foreign = sorted(set(signatures) - ({"LVM2_member"} if map_device.is_pv else set()))
     if foreign or any(device.kind == "partition" for device in lun_devices):
         contents = ", ".join(foreign[:4]) or "partitions"
-        hint = "if nobody needs it any more, clear it by hand on one node: wipefs"
+        hint = "if the data is no longer needed, clear it manually on one node: wipefs"
         raise UsageError(f"the LUN {wwid} is not empty: {contents} is on it", code="foreign-signature", hint=hint)

@@ -155,7 +155,7 @@ class JoinServer:
             reply = _refusal(JoinCode.FAILED, "the sponsor could not answer in time")
         except Exception:
             logger.exception("join request of %s failed", request.name)
-            reply = _refusal(JoinCode.FAILED, "the sponsor failed; its log says why")
+            reply = _refusal(JoinCode.FAILED, "the sponsor failed; see its log for the cause")
         self._send(sender, reply)
 
     def _send(self, sender: bytes, reply: JoinReply) -> None:
@@ -165,7 +165,7 @@ class JoinServer:
         except zmq.ZMQError:
             # The client has disconnected or is not reading. It can retry.
             self.dropped += 1
-        # Sending may have consumed the descriptor's signal for a request that arrived meanwhile.
+        # Sending may have consumed the descriptor's signal for a request that arrived during the send.
         self._loop.call_soon(self._on_readable)
 
 

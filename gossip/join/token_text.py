@@ -115,7 +115,7 @@ def _missing_prefix_error(word: str) -> UsageError:
     if not word:
         return malformed_token("it is empty")
     if _ID.fullmatch(word):
-        return malformed_token("this is the id of one, which names it and lets nobody in")
+        return malformed_token("this is only the id of a token, which cannot be used to join")
     if len(word) > len(_PREFIX) + 40 and not word.strip(_BASE64URL + "."):
         hint = f"copy the whole text, from {_PREFIX!r} on"
         return UsageError("the join token is cut off: its beginning is missing", code=TokenCode.MALFORMED, hint=hint)

@@ -36,7 +36,7 @@ UnixSeconds = Annotated[int, msgspec.Meta(ge=0, le=2**48)]
 
 _REFUSALS = {
     TokenCode.UNKNOWN: "join token {id} is not known here",
-    TokenCode.EXPIRED: "join token {id} has expired: it was valid until {until}, and the clock of the node that made it says {now}",
+    TokenCode.EXPIRED: "join token {id} has expired: it was valid until {until}, and the clock of the node that created it shows {now}",
     TokenCode.USED: "join token {id} is used up",
     TokenCode.REVOKED: "join token {id} was revoked",
 }
@@ -92,7 +92,7 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True):
 
 
 def secret_hash(secret: bytes) -> bytes:
-    """Return the SHA-256 of a secret, for the sponsor to store. The secret has 256 random bits, so no slow hash is needed."""
+    """Return the SHA-256 of a secret, which the sponsor stores. The secret has 256 random bits, so no slow hash is needed."""
     return hashlib.sha256(secret).digest()
 
 

@@ -22,11 +22,11 @@ SESSION_TAKEOVER_MS = 15_000
 class SessionVerdict(Enum):
     """The outcome of checking a message's session."""
 
-    TAKEN = "it is of the session that is listened to"
-    NEW = "so it is from now on: forget what was agreed with the one before"
-    UNKNOWN = "a session that has not said hello: ask for one"
-    DROPPED = "a session that is not listened to (any more)"
-    CLONE = "the older of two that run: it is listened to again, the newer no longer"
+    TAKEN = "the message belongs to the current session"
+    NEW = "the session becomes the current one: discard the state of the previous session"
+    UNKNOWN = "the session has not sent a hello: request one"
+    DROPPED = "the session is not accepted, or no longer accepted"
+    CLONE = "the older of two concurrent sessions: accept it again and refuse the newer one"
 
 
 @dataclass(slots=True)
@@ -108,7 +108,7 @@ class Peer:
     distrusted_until: int = -(10**9)
     """No snapshot is fetched from the peer before this time, because the last attempt achieved nothing."""
     lost_clock: Vector | None = None
-    """A clock that the peer once reported and has since fallen behind."""
+    """A clock that the peer reported earlier and that is ahead of its current clock."""
     vouched: bool = False
     """Whether the peer accepts this session and knows of no edits by this node's actor that are missing here."""
     other_session_since_ms: int | None = None

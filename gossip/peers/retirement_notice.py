@@ -2,9 +2,9 @@
 
 A retired member's key is refused at the handshake, so it would never learn the reason. A node that refuses such a key therefore
 *calls* the member: it connects to the member's registered address, sends a hello and the proof, and disconnects. The proof is the
-signed removal edit, plus the admissions that establish its author. Nothing that the member sends is accepted meanwhile.
+signed removal edit, plus the admissions that establish its author. Nothing that the member sends is accepted during the call.
 
-The retired member cannot commit the removal, because it lacks the edit's dependencies and receives no more configuration. It
+The retired member cannot commit the removal, because it is missing the edit's dependencies and receives no more edits. It
 verifies the proof against its own state, reports itself as retired and closes its connections. After a restart, it must be notified
 again.
 
@@ -173,7 +173,7 @@ class RetirementNotices:
         )
         if revocation is not None:
             if name not in self.sides:
-                state.alarm(SPLIT, f"{name} is retired here, and this node is retired there: two clusters go on beside each other")
+                state.alarm(SPLIT, f"{name} is retired here, and this node is retired there: two clusters are running independently")
             self.sides[name] = SplitSide(revocation.edit.context, now_ms)
 
     def on_up(self, key: str, now_ms: int) -> None:

@@ -1,7 +1,7 @@
 """Replacing the checkpoint (the summary of compacted edits) for log compaction, snapshot installation and divergence repair.
 
 Each operation computes a new checkpoint in memory and has it written in one transaction. It takes effect only once that is durable,
-and nothing else is written meanwhile. A failed operation changes nothing, and is retried when its trigger occurs again.
+and nothing else is written until then. A failed operation changes nothing, and is retried when its trigger occurs again.
 """
 
 from collections.abc import Callable

@@ -28,7 +28,7 @@ SNAPSHOT_BACKOFF_MS = 30_000
 
 
 class SnapshotInstaller:
-    """Fetches and installs one snapshot at a time. Anti-entropy sends no edits meanwhile."""
+    """Fetches and installs one snapshot at a time. Anti-entropy sends no edits during a transfer."""
 
     def __init__(self, state: EngineState, mesh: Mesh, anti_entropy: AntiEntropy, author: EditAuthor, writer: CheckpointWriter) -> None:
         self.handlers: MessageHandlers = {Fetch: self.on_fetch, Chunk: self.on_chunk}
@@ -138,7 +138,7 @@ class SnapshotInstaller:
             return  # the sender has been rolled back in the meantime
         missing = [dot for dot in state.damaged if not covers(checkpoint.clock, dot)]
         if any(covers(state.clocks.clock_of(peer.actor) or {}, dot) for peer in self._mesh.peers.values() for dot in missing):
-            return  # the snapshot was made for an earlier request, and a peer has the edits that it lacks
+            return  # the snapshot was made for an earlier request, and a peer has the missing edits
         if dominates(state.replica.registers.clock, checkpoint.clock) and not state.damaged:
             return  # its edits have already arrived by other means
         merged = merge_snapshot(state.replica, snapshot, state.damaged)
@@ -167,7 +167,7 @@ class SnapshotInstaller:
                 try:
                     signed = self._author.seal(replica, values, late.wall, reason[:4096], kind, covered, lamport=lamport, person=person)
                 except EditError as error:
-                    self._state.alarm(LATE_EDIT_LOST, f"an edit of this node could not be written anew: {error}")
+                    self._state.alarm(LATE_EDIT_LOST, f"an edit of this node could not be rewritten: {error}")
                     break
                 if replica.is_void(signed):
                     self._state.alarm(LATE_EDIT_LOST, "an edit of this node is beyond the rights that it has now")
@@ -176,7 +176,7 @@ class SnapshotInstaller:
                 written.append(signed)
         if written:
             self._state.counters["late_edits"] += len(written)
-            self._state.alarm(LATE_EDITS, f"{len(written)} edits of this node came late: they stand beside the others' as conflicts")
+            self._state.alarm(LATE_EDITS, f"{len(written)} edits of this node came late: they are kept as conflicts")
         return written
 
     def _recover_damaged(self, now_ms: int) -> None:

@@ -70,7 +70,7 @@ class SnapshotServer:
         self._too_large_until_ms: int | None = None
 
     def answer(self, peer_key: str, fetch: Fetch, now_ms: int) -> Chunk:
-        """Return the requested chunk, the first chunk of another image if the ID is unknown, or a reply that says when to retry.
+        """Return the requested chunk, the first chunk of another image if the ID is unknown, or a reply with a retry delay.
 
         Building an image is charged to the rate limit like sending it, so no sequence of requests can cost more than the limit allows.
         """
@@ -201,11 +201,11 @@ class SnapshotClient:
         if chunk.id in transfer.former_ids or (chunk.id != transfer.id and chunk.offset):
             return ()
         if not _is_valid_chunk(chunk) or len(transfer.former_ids) >= MAX_TRANSFER_RESTARTS:
-            return self._give_up("transfers_given_up")
+            return self._abandon("transfers_given_up")
         if chunk.id != transfer.id:
             transfer.switch_image(chunk, now_ms)
         elif (chunk.total, chunk.checksum) != (transfer.total, transfer.checksum):
-            return self._give_up("transfers_given_up")
+            return self._abandon("transfers_given_up")
         if transfer.due.pop(chunk.offset, None) is None:
             return ()
         transfer.chunks[chunk.offset] = chunk.data
@@ -215,7 +215,7 @@ class SnapshotClient:
             return transfer.fill_window(now_ms)
         whole = b"".join(data for _, data in sorted(transfer.chunks.items()))
         if hashlib.sha256(whole).digest() != transfer.checksum:
-            return self._give_up("transfers_damaged")
+            return self._abandon("transfers_damaged")
         self._transfer = None
         return whole
 
@@ -225,12 +225,12 @@ class SnapshotClient:
         if transfer is None:
             return ()
         if now_ms - transfer.progress_ms >= TRANSFER_IDLE_MS or now_ms >= transfer.deadline_ms:
-            self._give_up("transfers_given_up")
+            self._abandon("transfers_given_up")
             return ()
         late = [offset for offset, due_ms in transfer.due.items() if due_ms <= now_ms]
         return tuple((transfer.peer, fetch) for fetch in transfer.request(late, now_ms))
 
-    def _give_up(self, counter: str) -> tuple[Fetch, ...]:
+    def _abandon(self, counter: str) -> tuple[Fetch, ...]:
         self._counters[counter] += 1
         self._transfer = None
         return ()

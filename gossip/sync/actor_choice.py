@@ -113,7 +113,7 @@ class EditAuthor:
             return
         self.restored = True
         self._state.counters["restored"] += 1
-        self._state.alarm(RESTORED, f"{why}: its database is an older copy; it goes on under a new actor and fetches what it lacks")
+        self._state.alarm(RESTORED, f"{why}: its database is an older copy; it continues under a new actor and fetches the missing edits")
 
     def new_session_actor(self) -> None:
         """Switch to a new session actor. The current actor is never used again."""

@@ -356,7 +356,7 @@ class AntiEntropy:
             peer.owes_digest = True
 
     def forward(self, edits: Iterable[SignedEdit], keys: Collection[str], now_ms: int) -> None:
-        """Forward other nodes' edits, each only once. An edit dropped for lack of space arrives again and must not circulate forever."""
+        """Forward other nodes' edits, each only once. An edit dropped from a full queue arrives again and must not circulate forever."""
         unsent = [signed for signed in edits if signed.dot not in self._forwarded]
         self._forwarded.update((signed.dot, None) for signed in unsent)
         while len(self._forwarded) > limit("handed_on"):

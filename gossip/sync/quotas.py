@@ -18,7 +18,7 @@ from store.replica.replica import Replica
 
 UNIT_BYTES = 8 * KIB
 RESERVED_UNITS = 8
-"""Quota units that relayed edits cannot use up, because a node that is catching up may receive years of edits at once."""
+"""Quota units that relayed edits cannot use up, because a node that is catching up may receive years of edits in a burst."""
 _is_membership_key = methodcaller("startswith", (MEMBER_PREFIX, "cluster/"))
 
 

@@ -61,7 +61,7 @@ def decode_message(header: bytes, body: bytes) -> WireMessage:
     if magic != _MAGIC:
         raise BadMessage("no magic")
     if length != len(body):
-        raise BadMessage(f"{len(body):,} bytes where the header says {length:,}")
+        raise BadMessage(f"{len(body):,} bytes where the header specifies {length:,}")
     kind = MESSAGE_TYPES.get(number)
     if kind is not Hello and major != MAJOR:
         raise BadMessage(f"protocol version {major}")

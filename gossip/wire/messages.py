@@ -101,7 +101,7 @@ class Digest(WireMessage, frozen=True, omit_defaults=True):
     - `whole` lists the streams that the sender wants in full, and `refused` the stream positions that it does not want.
     - `hears` is the receiver's session that the sender accepts.
     - `behind` means that the sender has damaged edits or edits of an unknown kind, so its state may differ.
-    - `yours` is a clock that the receiver once reported and has since fallen behind.
+    - `yours` is a clock that the receiver reported earlier and that is ahead of its current clock.
     """
 
     CLASS = 2
@@ -190,7 +190,7 @@ class Fetch(WireMessage, frozen=True, array_like=True):
 class Chunk(WireMessage, frozen=True, array_like=True):
     """The data at `offset` in the snapshot `id`, which has `total` bytes and the SHA-256 `checksum`.
 
-    A chunk with `wait_ms` and no data tells the receiver to request this offset again after that many milliseconds.
+    A chunk with `wait_ms` and no data means that the receiver must request this offset again after that many milliseconds.
     """
 
     CLASS = 9

@@ -35,9 +35,9 @@ NAME_TAKEN = MEMBERSHIP_CODES.error(
 )
 MEMBER_FORGOTTEN = MEMBERSHIP_CODES.warning(
     "member-forgotten",
-    "this node remembers members that nobody knows any more: what only they wrote stays on this host",
+    "this node remembers members that no other node knows: entries that only they wrote stay on this host",
     "dieser Knoten kennt Mitglieder, von denen sonst niemand mehr weiß: was nur sie schrieben, bleibt auf diesem Host",
-    "start them if they exist; if they are gone for good: `pathmesh apply --now`",
+    "start them if they still exist. If they were removed permanently, run `pathmesh apply --now`",
 )
 CONFLICTS = MEMBERSHIP_CODES.warning(
     "conflicts",
@@ -61,13 +61,13 @@ DIVERGED = MEMBERSHIP_CODES.error(
     "diverged",
     "two nodes have the same edits and different states",
     "zwei Knoten haben dieselben Änderungen und verschiedene Stände",
-    "it is repaired by itself if it can be; keep both state directories and report it",
+    "it is repaired automatically if possible. Keep both state directories and report the problem",
 )
 FROZEN = MEMBERSHIP_CODES.error(
     "frozen",
     "this node and a peer differ beyond repair in some keys: the host stays as it is",
     "dieser Knoten und ein anderer unterscheiden sich unheilbar in einigen Schlüsseln: der Host bleibt, wie er ist",
-    "keep the state directories of both and report it; then let the node that is wrong join anew",
+    "keep both state directories and report the problem. Then let the node with the wrong state join again",
 )
 FLOOR_BLOCKED = MEMBERSHIP_CODES.warning(
     "floor-blocked",
@@ -77,7 +77,7 @@ FLOOR_BLOCKED = MEMBERSHIP_CODES.warning(
 )
 NOT_CONNECTED = MEMBERSHIP_CODES.warning(
     "not-connected",
-    "another node is not heard or not reached",
+    "the connection to another node is down in one or both directions",
     "ein anderer Knoten ist nicht zu hören oder nicht zu erreichen",
     "does its agent run? can each of the two reach the other's mesh port? `pathmesh member reach`",
 )
@@ -135,13 +135,13 @@ EQUIVOCATION = ALARM_CODES.error(
     "equivocation",
     "a node signed two states for one position: it runs twice",
     "ein Knoten hat zwei Stände für eine Stelle unterschrieben: er läuft doppelt",
-    "stop one of the two; a copy of a machine has to join anew",
+    "stop one of the two. A cloned machine must join as a new node",
 )
 CLONE = ALARM_CODES.error(
     "clone",
     "two processes run with the identity of one node: the newer one is not listened to",
     "zwei Prozesse laufen mit der Identität eines Knotens: auf den neueren wird nicht gehört",
-    "stop the copy; to keep it, let it join anew under another name",
+    "stop the copy. To keep it, let it join again under another name",
 )
 EDITS_REFUSED = ALARM_CODES.warning(
     "edits-refused",
@@ -159,7 +159,7 @@ EDITS_VOID = ALARM_CODES.warning(
     "edits-void",
     "edits beyond their author's rights change nothing",
     "Änderungen jenseits der Rechte ihres Autors bewirken nichts",
-    "look at the author's role: it may have been lowered meanwhile",
+    "check the author's role, which may have been lowered since the edit",
 )
 EDITS_IMPOSSIBLE = ALARM_CODES.warning(
     "edits-impossible",
@@ -169,13 +169,13 @@ EDITS_IMPOSSIBLE = ALARM_CODES.warning(
 )
 LATE_EDITS = ALARM_CODES.warning(
     "late-edits",
-    "edits of a node that was far behind came late: they stand beside the others' as conflicts",
+    "edits of a node that was far behind arrived late and are kept as conflicts",
     "Änderungen eines weit zurückliegenden Knotens kamen spät: sie stehen als Konflikte neben den anderen",
     "`pathmesh conflicts`",
 )
 LATE_EDIT_LOST = ALARM_CODES.warning(
     "late-edit-lost",
-    "an edit of this node came too late and could not be written anew",
+    "an edit of this node arrived too late and could not be rewritten",
     "eine Änderung dieses Knotens kam zu spät und ließ sich nicht neu schreiben",
     "look at `pathmesh config history`, and make it again",
 )
@@ -213,23 +213,23 @@ NAMES_UNAVAILABLE = ALARM_CODES.warning(
     "names-unavailable",
     "the host's name service does not answer, so it is not known whether a user may write",
     "der Namensdienst des Hosts antwortet nicht, darum ist unbekannt, ob ein Benutzer schreiben darf",
-    "try again; `getent passwd` and `getent group` ask it too, and root can write on the node meanwhile",
+    "try again; `getent passwd` and `getent group` ask it too, and root can still write on the node",
 )
 METRICS_FAILED = ALARM_CODES.warning(
     "metrics-failed",
-    "the port for metrics cannot be used; the agent goes on without it and tries again",
+    "the metrics port cannot be used; the agent continues without it and retries",
     "der Port für Metriken ist nicht benutzbar; der Agent läuft ohne ihn weiter und versucht es wieder",
     "free the port, or set `metrics.listen` to another one and restart the agent",
 )
 WEB_FAILED = ALARM_CODES.warning(
     "web-failed",
-    "the web page's port cannot be used; the agent goes on without it and tries again",
+    "the web page's port cannot be used; the agent continues without it and retries",
     "der Port der Webseite ist nicht benutzbar; der Agent läuft ohne sie weiter und versucht es wieder",
     "free the port, or set `web.listen` to another one and restart the agent",
 )
 LEAVE_UNHEARD = ALARM_CODES.warning(
     "leave-unheard",
-    "this node has left, and no other member has heard of it yet",
+    "this node has left, but no other member has confirmed this yet",
     "dieser Knoten ist ausgetreten, und noch kein anderes Mitglied hat davon gehört",
     "Keep the agent running so that it can retry, or run `pathmesh member retire NODE` on an admin node",
 )

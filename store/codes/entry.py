@@ -24,7 +24,7 @@ class Severity(StrEnum):
 class CodeEntry(NamedTuple):
     """The table entry for one code.
 
-    `description` is a generic message without case-specific details, and `german` is its translation for the web page. `hint` says
+    `description` is a generic message without case-specific details, and `german` is its translation for the web page. `hint` explains
     what to do, and is empty if no action is needed. Words in capitals are placeholders, as in `pathmesh storage create-vg ID`.
     Only conditions (see `store.codes.table`) have a hint and a translation.
     """

@@ -36,7 +36,7 @@ def fill_placeholders(hint: str, values: Mapping[str, str]) -> str:
 
 
 def name_host(hint: str, hosts: str) -> str:
-    """Return the hint with the hosts named after its first host-specific command, unless the hint already says where to run it."""
+    """Return the hint with the hosts named after its first host-specific command, unless the hint already names a host."""
     if re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint):
         return hint
     return _HOST_COMMAND.sub(lambda command: f"{command[0]} (on {hosts})", hint, count=1)

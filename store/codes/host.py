@@ -14,7 +14,7 @@ DAEMON_DOWN = DAEMON_CODES.error(
     "daemon-down",
     "multipathd does not run",
     "multipathd läuft nicht",
-    "`systemctl start multipathd`; `journalctl -u multipathd` says why it stopped",
+    "run `systemctl start multipathd`. To find out why it stopped, see `journalctl -u multipathd`",
 )
 DAEMON_TIMEOUT = DAEMON_CODES.error(
     "daemon-timeout",
@@ -38,7 +38,7 @@ COMMAND_FAILED = DAEMON_CODES.error(
     "command-failed",
     "multipathd refused a command",
     "multipathd hat einen Befehl abgelehnt",
-    "`journalctl -u multipathd` says why",
+    "see `journalctl -u multipathd` for the cause",
 )
 PROGRAM_MISSING = DAEMON_CODES.error(
     "program-missing",
@@ -69,7 +69,7 @@ APPLY_CODES = CodeGroup("Apply", "`pathmesh apply` shows this node's outcome, `s
 
 FOREIGN_OR_EDITED_FILE = APPLY_CODES.error(
     "foreign-or-edited-file",
-    "somebody else wrote one of our files, so it is left as it is",
+    "a managed file was modified outside Pathmesh, so it is left unchanged",
     "jemand anders hat eine unserer Dateien geschrieben, darum bleibt sie, wie sie ist",
     "move the file away; put what it should add into the overrides, or into a file of another name",
 )
@@ -81,7 +81,7 @@ FOREIGN_MAP_AFFECTED = APPLY_CODES.error(
 )
 OVERRIDDEN_LOCALLY = APPLY_CODES.error(
     "overridden-locally",
-    "another file on the host says otherwise, and goes before ours",
+    "another file on the host sets a different value and takes precedence over Pathmesh's files",
     "eine andere Datei auf dem Host sagt etwas anderes und geht vor",
     "take the setting out of that file; look in /etc/multipath/conf.d",
 )
@@ -107,7 +107,7 @@ PRUNE_DEFERRED = APPLY_CODES.info(
     "prune-deferred",
     "something that is to go stays as yet: it is in use",
     "etwas, das weg soll, bleibt noch: es wird benutzt",
-    "it goes by itself once that is over",
+    "this clears automatically when the cause is resolved",
 )
 WAITING_IO = APPLY_CODES.error(
     "waiting-io",
@@ -137,7 +137,7 @@ RECONFIGURE_PENDING = APPLY_CODES.warning(
     "reconfigure-pending",
     "multipathd is still reading its files",
     "multipathd liest noch seine Dateien",
-    "LUNs that do not answer hold it up: look for paths in `i/o pending`; it goes on by itself",
+    "unresponsive LUNs delay it: check for paths in `i/o pending`. It continues automatically",
 )
 RECONFIGURE_FAILED = APPLY_CODES.error(
     "reconfigure-failed",
@@ -147,7 +147,7 @@ RECONFIGURE_FAILED = APPLY_CODES.error(
 )
 APPLY_BEHIND = APPLY_CODES.warning(
     "apply-behind",
-    "the configuration is not in effect here yet, for a minute or more",
+    "the configuration has been waiting to take effect on this node for a minute or more",
     "die Konfiguration ist hier seit einer Minute oder länger noch nicht in Kraft",
     "Run `pathmesh apply` to see what the node is waiting for",
 )
@@ -178,7 +178,7 @@ RENDER_UNSUPPORTED_OPTION = APPLY_CODES.warning(
 )
 RESTART_REQUIRED = APPLY_CODES.warning(
     "restart-required",
-    "an option takes effect only when multipathd starts anew",
+    "an option takes effect only after multipathd restarts",
     "eine Option wirkt erst, wenn multipathd neu startet",
     "`systemctl restart multipathd`, when it suits",
 )
@@ -196,13 +196,13 @@ WWIDS_READONLY = APPLY_CODES.error(
 )
 UDEV_NOT_TOLD = APPLY_CODES.warning(
     "udev-not-told",
-    "udev could not be told to look again at the paths of LUNs",
+    "udev could not be triggered to rescan the paths of LUNs",
     "udev konnte nicht gesagt werden, die Pfade von LUNs neu anzusehen",
     "`udevadm trigger --subsystem-match=block --action=change`",
 )
 PURGE_FAILED = APPLY_CODES.error(
     "purge-failed",
-    "not everything of ours could be taken off the host: it is as it was",
+    "Pathmesh's settings could not all be removed, so the host is unchanged",
     "nicht alles von uns ließ sich vom Host nehmen: er ist, wie er war",
     "see the error that is named",
 )
@@ -219,7 +219,7 @@ STOPPING = APPLY_CODES.info(
     "do it again once it runs",
 )
 
-NODE_NOTE_CODES = CodeGroup("Notes of a node", "They stand under problems in the status. No LUN reads worse for them.")
+NODE_NOTE_CODES = CodeGroup("Notes of a node", "The status lists these under problems. They do not affect the state of any LUN.")
 
 DISABLED_CMDLINE = NODE_NOTE_CODES.error(
     "disabled-cmdline",
@@ -247,7 +247,7 @@ BOOT_NAME = NODE_NOTE_CODES.error(
 )
 DUPLICATE_MULTIPATH_OWNER = NODE_NOTE_CODES.warning(
     "duplicate-multipath-owner",
-    "another program of this host writes multipath settings that ours set too",
+    "another program on this host writes multipath settings that Pathmesh also sets",
     "ein anderes Programm dieses Hosts schreibt Multipath-Einstellungen, die auch unsere setzen",
     "let one of the two do it",
 )
@@ -261,13 +261,13 @@ SAME_INITIATOR = NODE_NOTE_CODES.warning(
     "same-initiator",
     "several hosts have one iSCSI initiator name: a target takes them for one, and ends the session of one when the other logs in",
     "mehrere Hosts haben einen iSCSI-Initiator-Namen: ein Target hält sie für einen und beendet dessen Sitzung, wenn der andere kommt",
-    "give each its own (`iscsi-iname`) in /etc/iscsi/initiatorname.iscsi, tell the array, and restart iscsid once nothing uses its LUNs",
+    "give each its own (`iscsi-iname`) in /etc/iscsi/initiatorname.iscsi, update the array, and restart iscsid once nothing uses its LUNs",
 )
 ALERT_FAILED = NODE_NOTE_CODES.warning(
     "alert-failed",
     "an alert could not be sent",
     "eine Benachrichtigung konnte nicht gesendet werden",
-    "mend the receiver, or `[alerts]` in that node's settings and restart its agent; then `pathmesh alerts test` there",
+    "fix the receiver, or fix `[alerts]` in that node's settings and restart its agent. Then run `pathmesh alerts test` there",
 )
 NO_ALERTS = NODE_NOTE_CODES.info(
     "no-alerts",
@@ -277,7 +277,7 @@ NO_ALERTS = NODE_NOTE_CODES.info(
 )
 NO_KERNEL_EVENTS = NODE_NOTE_CODES.warning(
     "no-kernel-events",
-    "the kernel's events cannot be heard: only polling finds what moved",
+    "kernel events cannot be received, so changes are detected only by polling",
     "die Ereignisse des Kernels sind nicht zu hören: nur regelmäßiges Nachsehen findet, was sich ändert",
     "`apt install libudev1`; it is tried again",
 )

@@ -24,7 +24,7 @@ PATH_LEFT_OUT = MAP_CODES.warning(
 )
 PATH_SUSPECT = MAP_CODES.warning(
     "path-suspect",
-    "a path is suspect: its check does not end, or says what is not known here",
+    "a path is suspect: its check does not finish, or returns an unknown state",
     "ein Pfad ist verdächtig: seine Prüfung endet nicht, oder sagt Unbekanntes",
     "it counts as not usable; look at the fabric, the array's port and the cable",
 )
@@ -184,7 +184,7 @@ ANA_INACCESSIBLE = MAP_CODES.warning(
 )
 RECOVERING = MAP_CODES.info(
     "recovering",
-    "it is better since a moment; the reasons beside this are the former ones",
+    "the state has just improved, and the other reasons describe the previous state",
     "es geht seit einem Moment besser; die Gründe daneben sind die früheren",
 )
 FLAPPING = MAP_CODES.warning(
@@ -218,7 +218,7 @@ CREATE_FAILED = NO_MAP_CODES.error(
     "create-failed",
     "multipathd could not make the map",
     "multipathd konnte die Map nicht anlegen",
-    "find out what else uses its paths: LVM, a mount; `journalctl -u multipathd` says why",
+    "check whether LVM or a mount uses its paths. See `journalctl -u multipathd` for the cause",
 )
 APPLY_IN_PROGRESS = NO_MAP_CODES.info(
     "apply-in-progress",
@@ -248,12 +248,12 @@ NOT_REPORTED = NO_MAP_CODES.warning(
 )
 
 UNKNOWN_STATE_CODES = CodeGroup(
-    "Reasons: the state is not known", "What was known last stands beside it. multipathd's own faults are below."
+    "Reasons: the state is not known", "The last known state is shown too. Errors of multipathd are listed below."
 )
 
 REPORTER_STALE = UNKNOWN_STATE_CODES.warning(
     "reporter-stale",
-    "nothing was heard of the node lately",
+    "the node has not reported recently",
     "vom Knoten kam zuletzt nichts",
     "look at its agent, its load and the network",
 )
@@ -275,7 +275,7 @@ REPORTER_LEFT = UNKNOWN_STATE_CODES.info(
 )
 REPORTER_UNHEARD = UNKNOWN_STATE_CODES.warning(
     "reporter-unheard",
-    "the node was not heard yet",
+    "the node has not reported yet",
     "der Knoten war noch nicht zu hören",
     "start it, or its agent; or look at the network",
 )
@@ -289,12 +289,12 @@ NOT_COLLECTED = UNKNOWN_STATE_CODES.error(
     "not-collected",
     "the node could not look at its own host",
     "der Knoten konnte seinen eigenen Host nicht ansehen",
-    "the log of its agent says why: `journalctl -u pathmesh`",
+    "see the log of the node's agent for the cause: `journalctl -u pathmesh`",
 )
 
 FLAG_CODES = CodeGroup(
     "Flags",
-    "They stand beside a state and do not change it. `matrix` marks such cells with `!` and explains them below; `lun show` and `doctor`\n"
+    "They accompany a state and do not change it. `matrix` marks such cells with `!` and explains them below; `lun show` and `doctor`\n"
     "name them too. Numbers of paths are compared only with nodes whose report is fresh, and not with nodes in maintenance.",
 )
 
@@ -326,7 +326,7 @@ MORE_THAN_PEERS = FLAG_CODES.warning(
 )
 UNLIKE_PEER = FLAG_CODES.warning(
     "unlike-peer",
-    "another number of paths than elsewhere, and nobody knows which is right",
+    "the number of paths differs from other nodes, and the correct number is unknown",
     "eine andere Zahl von Pfaden als anderswo, und niemand weiß, welche stimmt",
     "Compare the zoning and the LUN masking of the nodes. If those of NODE are correct, run `pathmesh lun accept LUN --node NODE`",
 )

@@ -7,25 +7,25 @@ from store.codes.entry import CodeGroup, Severity, described_codes
 
 SETTINGS_CODES = CodeGroup(
     "Settings",
-    "An edit says them, and what stands on is named by `pathmesh status` too. Most are about one option. "
+    "An edit reports these codes, and `pathmesh status` lists those that persist. Most are about one option. "
     "[Which setting holds](operations.md#which-setting-holds) has the order.",
 )
 
 ARRAY_KEEPS_ITS_OWN = SETTINGS_CODES.warning(
     "array-keeps-its-own",
-    "arrays have a value of their own, which goes before that of `defaults`",
+    "arrays have their own value, which takes precedence over `defaults`",
     "Arrays haben einen eigenen Wert, der vor dem aus `defaults` gilt",
     "set it for the LUN, or in a device section of the overrides; at feature level 1: `pathmesh cluster level --raise 2`",
 )
 DETECTED_INSTEAD = SETTINGS_CODES.warning(
     "detected-instead",
-    "an option of a LUN has no effect: its array says by ALUA how its paths are used",
+    "an option of a LUN has no effect: its array controls path usage through ALUA",
     "eine Option einer LUN wirkt nicht: ihr Array sagt per ALUA, wie ihre Pfade benutzt werden",
     "leave it out, or switch the detection off for this kind of array, in the overrides",
 )
 DETECTED_ON_SOME = SETTINGS_CODES.warning(
     "detected-on-some",
-    "an option of a LUN has no effect on nodes with multipath-tools 0.9.6 and later: there its array says it by ALUA",
+    "an option of a LUN has no effect on nodes with multipath-tools 0.9.6 and later: they use the array's ALUA data instead",
     "eine Option einer LUN wirkt nicht auf Knoten mit multipath-tools ab 0.9.6: dort sagt es ihr Array per ALUA",
     "leave it out, or switch the detection off for this kind of array, in the overrides",
 )
@@ -134,7 +134,7 @@ VALIDATION_WARNINGS = described_codes(
         "overrides-obsolete": "the overrides use an obsolete keyword",
         "overrides-unsupported": "the multipath-tools of some nodes do not support a setting in the overrides",
         "overrides-value": "a value in the overrides is invalid",
-        "overrides-incomplete": "a subsection of the overrides lacks a required keyword, so multipathd ignores it",
+        "overrides-incomplete": "a required keyword is missing from a subsection of the overrides, so multipathd ignores it",
         "overrides-duplicate": "a keyword or a device appears more than once in the overrides",
         "overrides-timeouts": "timeouts in the overrides conflict with each other or with the defaults",
         "overrides-queueing": "the overrides queue I/O without a time limit when all paths are down",

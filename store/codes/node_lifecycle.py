@@ -4,15 +4,15 @@ from store.codes.entry import CodeGroup
 
 IDENTITY_CODES = CodeGroup(
     "Restored, cloned, damaged",
-    "What a node finds when its own files are not what they were. It heals by itself as far as it can; what it must not do meanwhile is\n"
-    "in [operations](operations.md#a-node-was-restored-cloned-or-damaged).",
+    "A node reports these codes when its own files have changed unexpectedly. It recovers automatically where possible. The\n"
+    "restrictions during recovery are in [operations](operations.md#a-node-was-restored-cloned-or-damaged).",
 )
 
 RESTORED = IDENTITY_CODES.warning(
     "restored",
     "this node was further on once: its database is an older copy, or was lost",
     "dieser Knoten war schon weiter: seine Datenbank ist eine ältere Kopie, oder ging verloren",
-    "nothing has to be done: it fetches what it lacks, and writes under a new actor until its next start",
+    "no action is needed: the node fetches the missing edits, and writes under a new actor until its next start",
 )
 CLONED = IDENTITY_CODES.error(
     "cloned",
@@ -24,7 +24,7 @@ DATABASE_RESTORED = IDENTITY_CODES.warning(
     "database-restored",
     "the database is not the newest that this node had",
     "die Datenbank ist nicht die neueste, die dieser Knoten hatte",
-    "the agent goes on under a new actor and fetches what it lacks from its peers",
+    "the agent continues under a new actor and fetches the missing edits from its peers",
 )
 DATABASE_LOST = IDENTITY_CODES.warning(
     "database-lost",
@@ -36,7 +36,7 @@ DATABASE_DAMAGED = IDENTITY_CODES.warning(
     "database-damaged",
     "the database could not be read: it was set aside, and a new one was made",
     "die Datenbank war nicht lesbar: sie wurde beiseitegelegt und eine neue angelegt",
-    "its peers fill it; delete the old file once nobody needs it",
+    "the node fetches the data from its peers. Delete the old file when you no longer need it",
 )
 GUARD_MISSING = IDENTITY_CODES.warning(
     "guard-missing",
@@ -48,7 +48,7 @@ GUARD_DAMAGED = IDENTITY_CODES.warning(
     "guard-damaged",
     "the guard file cannot be used",
     "die Wächterdatei ist nicht brauchbar",
-    "the agent writes it anew at its next start, and takes the database for one that was restored",
+    "the agent recreates the file at its next start, and treats the database as restored",
 )
 GUARD_MISMATCH = IDENTITY_CODES.error(
     "guard-mismatch",
@@ -111,7 +111,7 @@ DISK_FULL = STARTUP_CODES.error(
     "disk-full",
     "the disk is full",
     "die Platte ist voll",
-    "free some space; reads and gossip go on",
+    "free some disk space. Reads and gossip continue to work",
 )
 STATE_DIR = STARTUP_CODES.error(
     "state-dir",
@@ -234,7 +234,7 @@ ADDRESS_NOT_ALLOWED = STARTUP_CODES.error(
     "choose a port above 1023, or let it run as root",
 )
 
-SIMULATOR_CODES = CodeGroup("The simulated host does not start", "`pathmesh simulate-host` says them.")
+SIMULATOR_CODES = CodeGroup("The simulated host does not start", "`pathmesh simulate-host` reports these codes.")
 
 SIMULATED_ETC = SIMULATOR_CODES.error(
     "etc-dir",
@@ -267,7 +267,7 @@ JOIN_TIMEOUT = JOIN_CODES.error(
     "join-timeout",
     "a member was asked and did not answer in time",
     "ein Mitglied wurde gefragt und antwortete nicht rechtzeitig",
-    "ask again; if this node was let in meanwhile, the same token still works for it",
+    "try again. If this node has already been admitted, the same token still works for it",
 )
 JOIN_BUSY = JOIN_CODES.info(
     "join-busy",

@@ -43,7 +43,7 @@ EDIT_ERRORS = described_codes(
     {
         "digest-required": "a write without `If-Match`",
         "stale-digest": "the document has changed since; `digest` is the present one",
-        "conflict-open": "the entry `key` was changed on both sides, and nobody has resolved that",
+        "conflict-open": "the entry `key` was changed on both sides, and the conflict is unresolved",
         "no-conflict": "the entry has no open conflict",
         "bad-dots": "the request does not list each conflicting version exactly once",
         "bad-take": "the conflict has no version with that number",

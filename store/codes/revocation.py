@@ -6,15 +6,15 @@ TRUST_CODES = CodeGroup("Trust", "What follows from evictions, new keys and dama
 
 EDITS_FELL = TRUST_CODES.warning(
     "edits-fell",
-    "edits fell with an evicted member or an old key; hosts keep what they have for those entries",
+    "edits of an evicted member or an old key were revoked; hosts keep their current settings for those entries",
     "Änderungen sind mit einem ausgeschlossenen Mitglied gefallen; die Hosts behalten dort, was sie haben",
-    "look at `pathmesh member fallen`; on an admin node enter anew what is to stay, then `pathmesh member fallen --confirm`",
+    "review `pathmesh member fallen`. On an admin node, re-enter the changes to keep, then run `pathmesh member fallen --confirm`",
 )
 ENDED_WRITES = TRUST_CODES.warning(
     "ended-writes",
     "edits came of a node that is no member any more; they change nothing",
     "es kamen Änderungen eines Knotens, der kein Mitglied mehr ist; sie bewirken nichts",
-    "switch that node off; if it goes on, a member passes them on",
+    "switch that node off. If this continues, a member is relaying the edits",
 )
 SLOWED = TRUST_CODES.warning(
     "slowed",
@@ -24,13 +24,13 @@ SLOWED = TRUST_CODES.warning(
 )
 SPLIT = TRUST_CODES.error(
     "split",
-    "two sides have retired each other, and both go on",
+    "two sides have retired each other, and both are still running",
     "zwei Seiten haben einander entlassen, und beide machen weiter",
     "choose the side that stays; on the other `pathmesh member split` lists what was written since, then its nodes join again",
 )
 NO_ADMIN = TRUST_CODES.warning(
     "no-admin",
-    "no member is an admin: nobody can join or be retired",
+    "the cluster has no admin, so no node can join or be retired",
     "kein Mitglied ist Admin: niemand kann beitreten oder entlassen werden",
     "With 3 or more members, run `pathmesh member vote NODE` on the others and paste the votes into `pathmesh member promote -` on NODE. "
     "With fewer, run `systemctl stop pathmesh && pathmesh cluster anew` on NODE",
@@ -39,13 +39,13 @@ NAMES_ALIKE = TRUST_CODES.warning(
     "names-alike",
     "names of members differ only in upper and lower case, so as host names they are the same",
     "Namen von Mitgliedern unterscheiden sich nur in Groß- und Kleinschreibung, als Hostnamen sind sie also gleich",
-    "keep one of them: `pathmesh member retire NODE` on an admin node that stays; who is retired can join anew under another name",
+    "keep one of them: `pathmesh member retire NODE` on an admin node that stays; a retired node can join again under another name",
 )
 EDITS_DAMAGED = TRUST_CODES.error(
     "edits-damaged",
     "edits are damaged on this node's disk: it is read-only, and its host stays as it is",
     "Änderungen sind auf der Platte dieses Knotens beschädigt: er kann nur lesen, und sein Host bleibt, wie er ist",
-    "it fetches them as soon as it hears a peer; a node that is alone needs a backup, or `pathmesh cluster anew`",
+    "the node fetches them as soon as a peer is reachable. A node without peers needs a backup, or `pathmesh cluster anew`",
 )
 EDITS_MENDED = TRUST_CODES.warning(
     "edits-mended",

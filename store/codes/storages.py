@@ -4,7 +4,7 @@ from store.codes.entry import CodeGroup
 
 STORAGE_CODES = CodeGroup(
     "Storages",
-    "`pathmesh storage status ID` shows them for each node. While LVM cannot be asked, what it said last is shown.",
+    "`pathmesh storage status ID` shows them for each node. While LVM cannot be queried, its last result is shown.",
 )
 
 VG_MISSING = STORAGE_CODES.warning(
@@ -29,7 +29,7 @@ VG_ELSEWHERE = STORAGE_CODES.warning(
     "vg-elsewhere",
     "another node has the volume group, and LVM does not find it here",
     "ein anderer Knoten hat die Volume-Gruppe, und LVM findet sie hier nicht",
-    "does this node see the same disk? `pvs -a` tells what LVM finds on it, `vgs --foreign` whether the group is kept for one host",
+    "does this node see the same disk? `pvs -a` shows what LVM finds on it, `vgs --foreign` whether the group is kept for one host",
 )
 COPIED_LUN = STORAGE_CODES.error(
     "copied-lun",
@@ -45,7 +45,7 @@ SHARED_AUTOACTIVATION = STORAGE_CODES.warning(
 )
 PV_MISSING = STORAGE_CODES.error(
     "pv-missing",
-    "the volume group lacks some of its devices",
+    "some devices of the volume group are missing",
     "der Volume-Gruppe fehlen Geräte",
     "bring their LUNs back: `pathmesh matrix`",
 )
@@ -65,7 +65,7 @@ LV_ON_PATH = STORAGE_CODES.error(
     "lv-on-path",
     "volumes use a single path: they were activated before there was a map",
     "Volumes nutzen einen einzelnen Pfad: sie wurden aktiviert, bevor es eine Map gab",
-    "stop their users, then `pathmesh storage deactivate ID`, and activate them anew",
+    "stop the processes that use them, run `pathmesh storage deactivate ID`, then activate them again",
 )
 VG_NOT_ON_BASE = STORAGE_CODES.warning(
     "vg-not-on-base",
@@ -104,12 +104,12 @@ MAP_UNKNOWN = STORAGE_CODES.warning(
 )
 STORAGES_NOT_LOOKED_AT = STORAGE_CODES.error(
     "storages-not-looked-at",
-    "the node could not look at what its storages stand on lately",
+    "the node has not been able to check the devices under its storages recently",
     "der Knoten konnte zuletzt nicht ansehen, worauf seine Storages stehen",
-    "the agent's log says why: `journalctl -u pathmesh`; does a process hang in /sys or /proc?",
+    "see `journalctl -u pathmesh` for the cause, and check whether a process hangs in /sys or /proc",
 )
 
-ISCSI_SESSION_CODES = CodeGroup("iSCSI sessions", "They stand at storages of type iscsi. If no session is there at all, they are errors.")
+ISCSI_SESSION_CODES = CodeGroup("iSCSI sessions", "These apply to storages of type iscsi. They are errors if there is no session at all.")
 
 SESSION_MISSING = ISCSI_SESSION_CODES.warning(
     "session-missing",
@@ -158,12 +158,12 @@ LOGIN_FAILED = ISCSI_SESSION_CODES.warning(
     "login-failed",
     "the login failed",
     "die Anmeldung ist fehlgeschlagen",
-    "iscsiadm's own message says what is wrong",
+    "see the message from iscsiadm for the cause",
 )
 
 PROXMOX_CODES = CodeGroup(
     "Storages of Proxmox VE",
-    "They stand at storages `proxmox:ID`, which a node found in Proxmox VE's own storage.cfg. What is wrong with a volume group is told "
+    "These apply to the storages `proxmox:ID`, which a node found in Proxmox VE's storage.cfg. Problems of a volume group are reported "
     "by the codes above.",
 )
 
@@ -189,7 +189,7 @@ PROXMOX_NO_SESSION = PROXMOX_CODES.warning(
     "proxmox-no-session",
     "Proxmox VE wants this iSCSI target here, and there is no session",
     "Proxmox VE will dieses iSCSI-Target hier, und es gibt keine Sitzung",
-    "Proxmox VE logs in by itself: `journalctl -u pvestatd` says why it does not",
+    "Proxmox VE normally logs in automatically. See `journalctl -u pvestatd` for the cause",
 )
 
 STORAGE_REFUSAL_CODES = CodeGroup(
@@ -218,7 +218,7 @@ NOT_CAUGHT_UP = STORAGE_REFUSAL_CODES.error(
     "not-caught-up",
     "this node may not know all that the cluster knows, so it writes on no LUN",
     "dieser Knoten weiß vielleicht nicht alles, was der Cluster weiß, und schreibt darum auf keine LUN",
-    "`pathmesh doctor` says what it lacks",
+    "run `pathmesh doctor` to see what is missing",
 )
 USERS_UNKNOWN = STORAGE_REFUSAL_CODES.error(
     "users-unknown",
@@ -234,7 +234,7 @@ STORAGE_TOOLS_OFF = STORAGE_REFUSAL_CODES.error(
 )
 PROBE_FAILED = STORAGE_REFUSAL_CODES.error(
     "probe-failed",
-    "whether a device is empty cannot be told",
+    "it is not possible to determine whether a device is empty",
     "ob ein Gerät leer ist, lässt sich nicht sagen",
     "what cannot be read may hold anything: see the kernel's log, and `pathmesh node maps`",
 )

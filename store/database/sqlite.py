@@ -383,7 +383,7 @@ def _map_error(path: Path, error: StatementError) -> UnavailableError:
             return UnavailableError(f"{path}: locked by another process", code=DATABASE_LOCKED, hint=f"find it with: fuser {path}")
         if "readonly" in text or "read-only" in text or not os.access(path.parent, os.W_OK):
             return UnavailableError(f"{path}: {text}", code=DATABASE_READ_ONLY)
-        if "full" in text or _is_disk_full(path.parent):  # lack of space for the -shm file is reported as "disk I/O error"
+        if "full" in text or _is_disk_full(path.parent):  # no space for the -shm file is reported as "disk I/O error"
             return UnavailableError(f"{path}: the disk is full", code=DISK_FULL)
         return UnavailableError(f"{path}: {text}", code=DATABASE_FAILED)
     return _corrupt_error(path, text)

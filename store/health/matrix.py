@@ -103,7 +103,7 @@ class Expectation(msgspec.Struct, frozen=True):
 def effective_cell(cell: CellView | None, freshness: Freshness, *, expected: bool, settled: bool) -> EffectiveCell | None:
     """Return the effective cell for one node, or None if the node has no cell and none is expected.
 
-    `settled` is false while the node is still applying the current configuration. An expected cell that it lacks is then pending
+    `settled` is false while the node is still applying the current configuration. An expected cell that is absent is then pending
     instead of missing.
     """
     if cell is None and not expected:

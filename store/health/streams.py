@@ -100,14 +100,14 @@ class HealthDelta(msgspec.Struct, frozen=True, array_like=True):
 class MergeResult(Enum):
     """The result of merging a delta."""
 
-    TAKEN = "content moved"
-    BEAT = "only the beat moved"
-    OLD = "nothing newer in it"
-    GAP = "it starts after what is here: ask for what lies between"
-    MISMATCH = "the merged map is not the one that was signed: ask for the whole map"
-    FORGED = "the signature is wrong: drop it"
-    EQUIVOCATION = "the same position was signed with two different contents: alarm"
-    OVERSIZED = "the map that was signed is larger than any that is taken: do not ask for it"
+    TAKEN = "the content changed"
+    BEAT = "only the heartbeat advanced"
+    OLD = "the delta contains nothing new"
+    GAP = "the delta starts after the local position: request the missing range"
+    MISMATCH = "the merged map does not match the signed map: request the whole map"
+    FORGED = "the signature is invalid: drop the delta"
+    EQUIVOCATION = "the same position was signed with two different contents: raise an alarm"
+    OVERSIZED = "the signed map exceeds the size limit: do not request it"
 
 
 def is_plain_json(cell: Cell) -> bool:

@@ -38,9 +38,9 @@ KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST_LEVEL, RESOLVE: FIRST_LEVEL, LAT
 class KindSupport(Enum):
     """Whether this version supports an edit's kind."""
 
-    KNOWN = "it does what its kind says"
-    LATER = "a later version's: what it does is not known here"
-    IMPOSSIBLE = "of no version that may have written it: it does nothing, in any version"
+    KNOWN = "this version implements the kind"
+    LATER = "the kind belongs to a later version, so its effect is unknown"
+    IMPOSSIBLE = "no version that could have written the edit has this kind, so it has no effect in any version"
 
 
 def classify_kind(kind: str, level: int) -> KindSupport:

@@ -30,10 +30,10 @@ from store.replica.registers import RegisterMap, Sibling, make_sibling, replaces
 class Admission(Enum):
     """The decision on an incoming edit."""
 
-    READY = "commit it"
-    WAIT = "hold it back: something it depends on is missing"
-    DUPLICATE = "it was committed before"
-    REFUSED = "its author is unknown, or may not add it to the log, or its signature is wrong: drop it"
+    READY = "the edit can be committed"
+    WAIT = "a dependency is missing: hold the edit back"
+    DUPLICATE = "the edit is already committed"
+    REFUSED = "the author is unknown or not authorized, or the signature is invalid: drop the edit"
 
 
 class Replica:
@@ -60,7 +60,7 @@ class Replica:
     def __init__(self, cluster_id: str, verify: Verify, log: Iterable[SignedEdit] = (), checkpoint: Checkpoint | None = None) -> None:
         """Load a replica from `log`, in log order, and `checkpoint`, which is None if the log was never compacted.
 
-        Raises ValueError if the log does not match the checkpoint or lacks edits that it needs.
+        Raises ValueError if the log does not match the checkpoint or if required edits are missing.
         """
         self.cluster_id = cluster_id
         self.verify = verify
@@ -309,11 +309,11 @@ class Replica:
     # -- reading the log ----------------------------------------------------------------------------------------------
 
     def needs_snapshot(self, vector: Vector) -> bool:
-        """Return whether a peer with this clock may lack compacted edits, and therefore needs a snapshot."""
+        """Return whether a peer with this clock may be missing compacted edits, and therefore needs a snapshot."""
         return not dominates(vector, self.stable_clock)
 
     def edits_since(self, vector: Vector, budget: int, *, exclude: Iterable[Dot] = ()) -> tuple[list[bytes], bool]:
-        """Return the raw edits that `vector` lacks, in causal order and up to `budget` bytes, and whether more remain.
+        """Return the raw edits that `vector` does not cover, in causal order and up to `budget` bytes, and whether more remain.
 
         Dots in `exclude` are skipped because the peer already has them. The first missing edit is returned even if it exceeds the
         budget, so that synchronisation always makes progress. A peer that needs a snapshot gets no edits, because it could not
@@ -435,9 +435,9 @@ class Replica:
             if dot in live:
                 live_edits[dot] = signed
         if unstable_count != sum(counter - checkpoint.floor.get(actor, 0) for actor, counter in checkpoint.clock.items()):
-            raise ValueError("the log lacks edits that are above the floor")
+            raise ValueError("edits above the stable clock are missing from the log")
         if not self._authors.has_all_witnesses:
-            raise ValueError("the log lacks an edit that let a member in")
+            raise ValueError("an edit that admitted a member is missing from the log")
         for signed in self.edits() if self._authors.revocations.strict else ():
             if signed.dot not in voids and (revoked_by := self._authors.revoked_by(signed.edit)) is not None:
                 self._revoked[signed.dot] = revoked_by

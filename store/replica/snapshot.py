@@ -81,7 +81,7 @@ def read_snapshot(data: bytes, cluster_id: str, verify: Verify, trusted: Mapping
         replica = Replica(cluster_id, verify, covered, checkpoint)
         for signed in log:
             if not covers(checkpoint.clock, signed.dot):
-                _require(replica.admit(signed) is Admission.READY, "an edit that nobody would take")
+                _require(replica.admit(signed) is Admission.READY, "an edit that no node would accept")
                 replica.commit(signed)
     except SnapshotError:
         raise
@@ -109,7 +109,7 @@ def _check_checkpoint(checkpoint: Checkpoint, log: Sequence[SignedEdit], cluster
         if founding_author is not None:
             table.add_founder(founding_author, edit)
         author = table.author_of(edit)
-        _require(author is not None, "an edit whose author nobody let in")
+        _require(author is not None, "an edit whose author was never admitted")
         assert author is not None
         _require(verify(author.signing_key, signed.body, signed.signature), "an edit with a wrong signature")
         _require(table.has_valid_proofs(edit, verify), "new keys or votes with a wrong signature")

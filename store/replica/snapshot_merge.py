@@ -1,6 +1,6 @@
 """Merging of a peer's snapshot with the edits that only this node has.
 
-A node needs a snapshot if it was away for so long that the others have compacted edits which it lacks. Each edit that it wrote in
+A node needs a snapshot if it was away for so long that the others have compacted edits which it never received. Each edit that it wrote in
 the meantime is handled in one of two ways:
 
 - If the edit's causal past includes everything that may have been compacted, the edit is committed unchanged.
@@ -62,7 +62,7 @@ class MergedSnapshot(NamedTuple):
 def merge_snapshot(old: Replica, snapshot: ReplicaSnapshot, damaged: Collection[Dot] = ()) -> MergedSnapshot:
     """Merge a snapshot with the edits that only `old` has. `old` is not changed.
 
-    Each edit that `old` has and the snapshot lacks ends up in the new replica, in `late`, or in the `dropped` count. An edit is
+    Each edit that is in `old` but not in the snapshot ends up in the new replica, in `late`, or in the `dropped` count. An edit is
     dropped if it is void, if later edits of `old` replaced all of it, or if it would change nothing.
 
     The local copies of the `damaged` edits are ignored. An edit that the snapshot revokes is never rewritten, because it would

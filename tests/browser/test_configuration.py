@@ -259,7 +259,7 @@ def test_errors_in_overrides_are_marked_at_their_lines(nodes: list[Node], panel:
     area = page.get_by_label("Overrides", exact=True)
     area.fill(DEVICE + "bogus x\n")
     expect(page.locator(".gutter [data-severity=error]")).to_have_text(["8"])
-    expect(page.locator(".lint")).to_contain_text("stands outside of a section")
+    expect(page.locator(".lint")).to_contain_text("is outside of a section")
     expect(page.locator(".save-bar button[type=submit]")).to_be_disabled()
     accessible(page)
     page.get_by_role("button", name="Line 8").click()

@@ -62,7 +62,7 @@ def test_keys_are_rotated_while_the_only_peer_is_offline(members):
     assert_edit_reaches(n1, n2, comment="with new keys")
     settled(n1)
     n1.stop()
-    wait_for("n1 is missed", lambda: "cannot be heard" in n2.run("key", "rotate", "--dry-run", check=False).stderr, 60)
+    wait_for("n1 is missed", lambda: "cannot be reached" in n2.run("key", "rotate", "--dry-run", check=False).stderr, 60)
 
 
 def test_a_member_that_moved_during_the_change_receives_the_keys_after_member_find(members):
@@ -134,7 +134,7 @@ def test_the_survivor_of_two_founds_a_new_cluster_and_its_host_is_unchanged(memb
     wait_for("n2 has it in effect", lambda: n2.get(f"/v1/config/wwids/{LUN_A}") and n2.get("/v1/rollout")["done"], 60)
     n1.run("leave")
     assert "cluster anew" in n2.run("doctor", check=False).stdout and "there is none" in n2.run("token", "create", check=False).stderr
-    assert "fewer than three" in n2.run("member", "vote", "n2", check=False).stderr
+    assert "at least three" in n2.run("member", "vote", "n2", check=False).stderr
     assert n2.run("cluster", "anew", check=False).returncode, "its agent runs"
     n2.stop()
 

@@ -79,7 +79,7 @@ def _require_node(view: ClusterView, name: str) -> str:
 async def _render_for_node(view: ClusterView, name: str) -> dict[str, Any]:
     """Render the configuration for the multipath-tools version that a node reported, or else for the newest version.
 
-    Only that node knows its files on disk. The result therefore has no `diff`, and lacks the settings that the node retains for
+    Only that node knows its files on disk. The result therefore has no `diff`, and omits the settings that the node retains for
     maps in use. Raises `UsageError` (`not-found`) for an unknown node.
     """
     _require_node(view, name)

@@ -228,7 +228,7 @@ OPERATIONS = (
         "POST",
         "/v1/adapters/accept",
         post_accept_adapter,
-        "Give up the paths through ports that this node no longer has",
+        "Stop expecting paths through ports that this node no longer has",
         WRITE,
         AdapterBody,
         query=DRY_RUN,

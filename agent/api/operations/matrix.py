@@ -56,7 +56,7 @@ def _changed_rows(node: Node, request: Request, keys: list[tuple[str, str]]) -> 
     """Return the rows added or changed since a version, and those removed. Returns all rows if the changes are not known."""
     for name in ("state", "node", "resource", "limit", "cursor"):
         if name in request.query_params:
-            raise UsageError(f"{name} is given beside changed_since, which tells of all rows", code="malformed")
+            raise UsageError(f"{name} cannot be combined with changed_since, which covers all rows", code="malformed")
     epoch, _, number = request.query_params["changed_since"].partition(".")
     if not all(part.isascii() and part.isdigit() and len(part) <= 16 for part in (epoch, number)):
         raise UsageError(

@@ -118,7 +118,15 @@ OPERATIONS = (
     Operation("POST", "/v1/members/{name}/vote", post_vote, "This node's vote for making a member an admin", WRITE),
     Operation("PUT", "/v1/members/{name}/address", put_address, "Look for a member at another address", WRITE, AddressBody),
     Operation("POST", "/v1/cluster/admin", post_promote, "Make this node an admin, by votes", WRITE, CarriedBody, query=DRY_RUN),
-    Operation("GET", "/v1/cluster/fallen", get_revoked, "What fell with evicted members"),
-    Operation("POST", "/v1/cluster/fallen", post_confirm_revoked, "Confirm what fell: hosts follow", WRITE, ConfirmBody, query=DRY_RUN),
+    Operation("GET", "/v1/cluster/fallen", get_revoked, "Edits that were revoked by evictions"),
+    Operation(
+        "POST",
+        "/v1/cluster/fallen",
+        post_confirm_revoked,
+        "Confirm revoked edits, so that hosts follow",
+        WRITE,
+        ConfirmBody,
+        query=DRY_RUN,
+    ),
     Operation("GET", "/v1/cluster/split", get_split, "What was written here since another side retired this node"),
 )

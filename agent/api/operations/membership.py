@@ -145,7 +145,7 @@ OPERATIONS = (
         "DELETE",
         "/v1/members/{name}",
         delete_member,
-        "Retire or evict a member for good",
+        "Retire or evict a member permanently",
         WRITE,
         query=(*DRY_RUN_REASON, QueryParam("evict", ParameterKind.FLAG)),
     ),

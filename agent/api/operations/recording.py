@@ -21,7 +21,7 @@ OPERATIONS = (
         "GET",
         "/v1/recording",
         get_recording,
-        "What this agent was told in the last minutes, and the state that it started from, as a file for a replay",
+        "A replay file with this agent's input of the last few minutes and the state that it started from",
         WRITE,
     ),
 )

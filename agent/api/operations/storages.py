@@ -105,7 +105,7 @@ async def post_allow_portals(node: Node, request: Request) -> Response:
 
 
 OPERATIONS = (
-    Operation("GET", "/v1/storages", get_storages, "Storages, what they stand on and how they fare on each node"),
+    Operation("GET", "/v1/storages", get_storages, "Storages, their underlying devices and their state on each node"),
     Operation(
         "GET",
         "/v1/storages/{id}/volumes",

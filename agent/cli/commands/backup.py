@@ -19,7 +19,7 @@ def _parse_backup_path(_: click.Context, __: click.Parameter, text: str) -> Path
 @click.argument("file", type=click.Path(readable=False), callback=_parse_backup_path)
 @click.pass_obj
 def backup(console: Console, file: Path) -> None:
-    """Save this node's database and keys to a new FILE; the agent may run meanwhile.
+    """Save this node's database and keys to a new FILE, even while the agent runs.
 
     Who has the file can act as this node: it gets mode 0600, and is not encrypted. The settings file and CHAP credentials are not in it.
 
@@ -42,8 +42,8 @@ def backup(console: Console, file: Path) -> None:
 def restore(console: Console, file: Path) -> None:
     """Bring this node's database and keys back from a backup; stop the agent first.
 
-    What is there is kept in the state directory, as `before-restore-N`. The node fetches newer edits from its peers. What the host has
-    and the configuration has not stays until `pathmesh apply --now`.
+    The current files are kept in the state directory as `before-restore-N`. The node fetches newer edits from its peers. Host settings that
+    are not in the configuration stay until you run `pathmesh apply --now`.
 
     \b
     Example:

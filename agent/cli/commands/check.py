@@ -14,7 +14,7 @@ from store.errors import PathmeshError
 STATUSES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
 """The plugin statuses, indexed by exit status."""
 CHECK_TIMEOUT_SECONDS = 8.0
-"""Timeout for the request to the agent. NRPE gives up after ten seconds."""
+"""Timeout for the request to the agent. It is below NRPE's timeout of ten seconds."""
 SUMMARY_BYTES = 800
 """Maximum length of the summary. NRPE 2 transmits only 1024 bytes, and the performance data comes last."""
 

@@ -129,7 +129,7 @@ def diff(console: Console, source: str, exit_code: bool, digest: str | None) -> 
 def import_file(console: Console, source: str, write: WriteOptions) -> None:
     """Take over a configuration file from elsewhere; what of it is left out is listed with its line and the reason.
 
-    What it is, is known by its content. What it does not speak of stays as it is: `config apply` replaces the configuration.
+    The format is detected automatically. Other settings are kept. To replace the whole configuration, use `config apply`.
 
     \b
     Files that are known:
@@ -180,7 +180,7 @@ def edit(console: Console, write: WriteOptions) -> None:
 
 
 def _edit_until_valid(console: Console, client: AgentClient, file: Path, before: str, write: WriteOptions, digest: str) -> None:
-    """Let the user edit until the text is accepted. If the user gives up, raise the error of the last attempt."""
+    """Let the user edit until the text is accepted. If the user cancels, raise the error of the last attempt."""
     while True:
         _run_editor(str(file))
         try:

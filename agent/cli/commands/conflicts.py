@@ -38,7 +38,7 @@ _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
 def conflicts(console: Console) -> None:
     """List the entries that were changed on both sides; exit status 4 while there is any.
 
-    The version marked `applied` is what every node uses until the conflict is resolved; below them stands why.
+    Every node uses the version marked `applied` until the conflict is resolved. The reason is shown below the versions.
     """
     body = console.get("/v1/conflicts")
     open_conflicts = body["conflicts"]
@@ -76,7 +76,7 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
       pathmesh resolve defaults --value merged.txt --reason "both changes"
     """
     if (take is None) == (source is None):
-        problem = "--take and --value are both given" if take is not None else "it is not said what to keep"
+        problem = "--take and --value are both given" if take is not None else "no version to keep is specified"
         raise CliUsageError(f"{problem}: give either --take or --value")
     client = checked_client(console, write, OVERRIDES_ROUTE if key == OVERRIDES else DEFAULTS_ROUTE)
     open_conflicts = {entry["key"]: entry for entry in client.get("/v1/conflicts")["conflicts"]}
@@ -192,7 +192,7 @@ def _conflict_lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
         )
         lines.extend(f"       {line}" for line in _value_lines(sibling.get("value")))
         if sibling.get("winner") and conflict.get("why_applied"):
-            explanation = f"  {number} is applied meanwhile: {printable_line(str(conflict['why_applied']))}"
+            explanation = f"  {number} is applied for now: {printable_line(str(conflict['why_applied']))}"
     lines += [explanation] if explanation else []
     lines.append(f"  settle it: pathmesh resolve {key} --take N")
     return lines

@@ -33,7 +33,7 @@ def set_options(console: Console, options: tuple[str, ...], write: WriteOptions)
 
     \b
     Example:
-      pathmesh defaults set polling-interval=5 no_path_retry=12 --reason "as the array's vendor says"
+      pathmesh defaults set polling-interval=5 no_path_retry=12 --reason "vendor recommendation"
     """
     _patch_defaults(console, write, parse_assignments(options), [])
 

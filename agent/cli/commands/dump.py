@@ -56,9 +56,9 @@ def _fetch_dump(console: Console, sections: str) -> Response:
 @click.argument("file", type=click.Path(path_type=Path))
 @click.pass_obj
 def record(console: Console, file: Path) -> None:
-    """Save what this node's agent was told lately to a new FILE, to find a fault in pathmesh.
+    """Save a trace of the agent's recent input to a new FILE, to attach to a bug report.
 
-    The file holds the whole configuration and this node's health, and no key. It is for whoever looks for a fault in pathmesh: in the
+    The file contains the whole configuration and this node's health, but no keys. It is intended for debugging Pathmesh: in the
     source tree, `./scripts/simulate --replay FILE` repeats the run.
 
     \b

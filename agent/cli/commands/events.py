@@ -59,7 +59,7 @@ class ServerSentEvent(NamedTuple):
 
 
 @click.command(cls=Command)
-@click.option("--follow", "-f", is_flag=True, help="Go on with what comes, until Ctrl-C; an agent that goes away is waited for.")
+@click.option("--follow", "-f", is_flag=True, help="Show new events until Ctrl-C. If the agent stops, wait for it to return.")
 @click.option("--since", type=CursorParamType(), metavar="CURSOR", help="What came after this event; 0 = all that is kept.")
 @click.option(
     "--limit", type=click.IntRange(1, 1000), default=100, show_default=True, metavar="N", help="At most so many, unless --follow."

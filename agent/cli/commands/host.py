@@ -23,14 +23,18 @@ APPLY_TIMEOUT_SECONDS = 120.0
 def render(console: Console, node: str | None, diff: bool) -> None:
     """Show the files that a node would write for multipathd, without writing them.
 
-    Of another node they are what the configuration gives for its multipath-tools. What it keeps beside that, such as the names of maps
+    For another node, the files are rendered for that node's multipath-tools. Additional settings that it keeps, such as the names of maps
     in use, and --diff are shown on that node only.
     """
     body = console.get("/v1/render", {"node": node})
     if "other_node" in body:
         if diff:
             raise UsageError(f"only {node} knows the files that it has now", code="other-node", hint=f"on {node}: pathmesh render --diff")
-        tools = f"its multipath-tools {body['tools_version']}" if body["tools_version"] else "the newest multipath-tools (it told of none)"
+        tools = (
+            f"its multipath-tools {body['tools_version']}"
+            if body["tools_version"]
+            else "the newest multipath-tools (it reported no version)"
+        )
         console.info(f"for {node} and {tools}, without what only that host knows")
     files = body.get("files") or {}
     if console.output == "json":

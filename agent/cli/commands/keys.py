@@ -65,9 +65,9 @@ def rotate(console: Console, leaked: bool, write: WriteOptions) -> None:
 @write_options
 @click.pass_obj
 def accept(console: Console, source: str, write: WriteOptions) -> None:
-    """Sign the new keys of another member after a leak. Its old keys are evicted at once: see `member evict`.
+    """Sign the new keys of another member after a leak. Its old keys are evicted immediately: see `member evict`.
 
-    Anybody can make such a request: take it only from that node's own `key rotate --leaked` or `key status`.
+    Anyone can create such a request. Accept it only from that node's own `key rotate --leaked` or `key status`.
     """
     text = read_document(source, free_text_start)
     answer = write.send(checked_client(console, write), "POST", "/v1/keys/accept", text=text)
@@ -86,7 +86,7 @@ def _print_key_status(console: Console, body: Mapping[str, Any]) -> None:
         console.table(names, [[format_value(body[name]) for name in names]])
     elif body["request"]:
         console.lines([body["request"]])
-        console.info(f"{body['node']} is heard by nobody until this is given to `pathmesh key accept -` on another admin node")
+        console.info(f"{body['node']} is isolated until you pass this to `pathmesh key accept -` on another admin node")
     elif body["waiting_for"]:
         console.lines([f"{body['node']} uses new keys; the old one is kept to show them to {abbreviate_list(body['waiting_for'], 10)}"])
     else:

@@ -23,7 +23,7 @@ ACCEPT_ADAPTER_ROUTE = "/v1/adapters/accept"
 def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], expires: int | None, write: WriteOptions) -> None:
     """Take the paths that a LUN has now as the expected ones.
 
-    Only paths that are gone are given up: one that is there and fails stays expected. Without --expires it holds for good.
+    Only missing paths stop being expected. A failed path that is present stays expected. Without --expires, the change is permanent.
     After an adapter was replaced, `pathmesh lun accept-adapter` does it for all LUNs of a node.
     A native NVMe subsystem is named by its NQN, as `pathmesh lun ls` shows it. Its paths are its controllers, and its lost namespaces
     are accepted with them. To accept the loss of one namespace only, give the WWID of that namespace.
@@ -32,13 +32,13 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
 
     \b
     Examples:
-      pathmesh lun accept 3624a9370e92ace0b12e941bf000cb4d5 --node n3 --reason "switch B is gone for good"
+      pathmesh lun accept 3624a9370e92ace0b12e941bf000cb4d5 --node n3 --reason "switch B was removed"
       pathmesh lun accept nqn.2010-06.com.purestorage:flasharray.1 --expires 7d --reason "port 2 is being replaced"
     """
     if len(wwids) != 1:
         where = abbreviate_list(nodes, 3) if nodes else "its node"
         raise CliUsageError(
-            f"name one LUN; after an adapter was replaced, run `pathmesh lun accept-adapter` on {where}: it does all LUNs at once"
+            f"name one LUN; after an adapter was replaced, run `pathmesh lun accept-adapter` on {where}: it covers all LUNs"
         )
     path = f"{LUNS_ROUTE}/{percent_encode(wwids[0])}/accept"
     answer = write.send(checked_client(console, write), "POST", path, nodes=list(nodes) or None, expires_seconds=expires)
@@ -73,7 +73,7 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
 @write_options
 @click.pass_obj
 def accept_adapter(console: Console, write: WriteOptions) -> None:
-    """After an adapter was replaced: give up, for good, the paths through ports that this node no longer has.
+    """After replacing an adapter, permanently stop expecting paths through ports that this node no longer has.
 
     Run it on that node. It shows the paths by LUN first, and asks at a terminal. A LUN is left out unless it has as many new, usable
     paths in their place. Paths that are lost or fail for another reason stay expected.
@@ -91,7 +91,7 @@ def accept_adapter(console: Console, write: WriteOptions) -> None:
         console.table(("WWID", "ALIAS", "NO LONGER EXPECTED", "IN THEIR PLACE"), rows)
         for entry in answer["left_out"]:
             console.warn(f"{entry['alias'] or entry['wwid']} is left out: {entry['message']}")
-    question = f"Give these paths of {answer['node']} up for good?"
+    question = f"Permanently stop expecting these paths of {answer['node']}?"
     if not answer["accepted"]:
         console.info("nothing to change" + ("" if answer["left_out"] else f": {answer['node']} has the ports of all its expected paths"))
     elif written := _confirm_and_write(console, ACCEPT_ADAPTER_ROUTE, write, question, shown=answer["shown"]):

@@ -41,7 +41,7 @@ def matrix(
     """Show every resource on every node: the state, and usable/expected paths.
 
     The worst resources and nodes come first; nodes that do not fit the screen are counted. -v shows all of them, with WWIDs and in
-    whole words. A ! marks a cell of which more is to be said than its paths tell. That stands in words below the table.
+    whole words. A ! marks a cell with additional information, which is explained below the table.
 
     \b
     Examples:

@@ -35,12 +35,12 @@ def print_revocations(console: Console, answer: Mapping[str, Any]) -> None:
     """Print what an eviction revokes and what it leaves in effect."""
     revoked, retained = answer.get("falls") or {}, answer.get("stays") or {}
     for edit in revoked.get("edits") or ():
-        console.info(f"falls: edit {format_edit(edit['edit'])} of {edit['author']}: {abbreviate_list(edit['keys'], 5)}")
+        console.info(f"revoked: edit {format_edit(edit['edit'])} of {edit['author']}: {abbreviate_list(edit['keys'], 5)}")
     for field, label in (("luns", "LUNs"), ("members", "members")):
         if revoked.get(field):
-            console.info(f"falls: what it wrote there of the {label} {abbreviate_list(revoked[field], 20)}")
+            console.info(f"revoked: its changes to the {label} {abbreviate_list(revoked[field], 20)}")
     if not revoked.get("edits"):
-        console.info("falls: no edit, LUN or member that is known here")
+        console.info("revoked: no edit, LUN or member that is known here")
     if retained.get("sections"):
         console.info(f"stays: what it wrote of {abbreviate_list(retained['sections'], 10)}; see `pathmesh config history`")
     if retained.get("members"):
@@ -54,9 +54,9 @@ def print_revocations(console: Console, answer: Mapping[str, Any]) -> None:
 @write_options
 @click.pass_obj
 def evict(console: Console, name: str, write: WriteOptions) -> None:
-    """Remove a member that cannot be trusted: what this node has not seen of it falls, and so do members that it let in that way.
+    """Remove an untrusted member. Its edits that this node has not seen are revoked, as are members that those edits admitted.
 
-    What falls and what stays is listed first. No host changes by it: see `member fallen`.
+    The command first lists what is revoked and what is kept. It does not change any host: see `member fallen`.
 
     \b
     Example:
@@ -86,10 +86,12 @@ def evict(console: Console, name: str, write: WriteOptions) -> None:
 @write_options
 @click.pass_obj
 def fallen(console: Console, confirm: bool, write: WriteOptions) -> None:
-    """List what fell with evicted members. Hosts keep what they have for those entries until an admin confirms, or writes them anew."""
+    """List edits revoked by evictions. Hosts keep their settings for those entries until an admin confirms or rewrites them."""
     body = console.get(REVOKED_EDITS_ROUTE)
     if console.output != "json":
-        console.table(("EDIT", "SIGNED BY", "KEYS", "REASON"), [_revoked_row(edit) for edit in body["edits"]], empty="nothing fell")
+        console.table(
+            ("EDIT", "SIGNED BY", "KEYS", "REASON"), [_revoked_row(edit) for edit in body["edits"]], empty="no edits were revoked"
+        )
         if body["more_edits"]:
             console.info(f"and {body['more_edits']} more edits")
         for pending in body["held"]:
@@ -117,7 +119,7 @@ def _revoked_row(edit: Mapping[str, Any]) -> list[str]:
 @click.argument("name")
 @click.pass_obj
 def vote(console: Console, name: str) -> None:
-    """Print this node's vote for making a member an admin, while no admin is heard. For root; `member promote` takes it."""
+    """Print this node's vote for making a member an admin, while no admin is reachable. Run as root, for `member promote`."""
     answer = console.client().request("POST", f"/v1/members/{percent_encode(name)}/vote").json()
     if console.output == "json":
         console.json(answer)
@@ -173,7 +175,7 @@ def wait_for_new_keys(console: Console) -> dict[str, Any]:
 @click.argument("address")
 @click.pass_obj
 def find(console: Console, name: str, address: str) -> None:
-    """Look for a member at a new address. Where all nodes have moved at once, name one of them on each of the others.
+    """Look for a member at a new address. If all nodes have moved together, name one of them on each of the others.
 
     \b
     Example:
@@ -260,7 +262,7 @@ def take_over(console: Console) -> None:
 
 
 @click.command("anew", cls=Command)
-@click.option("--as-it-is", is_flag=True, help="Also with edits that are damaged, in conflict, or fell: the host may change then.")
+@click.option("--as-it-is", is_flag=True, help="Proceed despite damaged, conflicting or revoked edits. The host may change.")
 @click.option("--dry-run", is_flag=True, help="Only say what would happen.")
 @click.pass_obj
 def anew(console: Console, as_it_is: bool, dry_run: bool) -> None:
@@ -274,7 +276,7 @@ def anew(console: Console, as_it_is: bool, dry_run: bool) -> None:
 
     settings = console.settings()
     if not dry_run and is_interactive():
-        click.confirm("This node leaves its cluster for good. Go on?", abort=True, err=True)
+        click.confirm("This node will leave its cluster permanently. Continue?", abort=True, err=True)
     result = asyncio.run(force_new_cluster(settings, as_it_is=as_it_is, dry_run=dry_run))
     if console.output == "json":
         console.json({**result._asdict(), "dry_run": dry_run})

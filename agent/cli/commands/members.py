@@ -67,7 +67,7 @@ for command in (evict, fallen, find, promote, split, take_over, vote):
 @write_options
 @click.pass_obj
 def retire(console: Console, name: str, write: WriteOptions) -> None:
-    """Remove a member that is gone for good; what it wrote stays. To come back it has to join anew."""
+    """Remove a member permanently, but keep its edits. To return, the node must join again."""
     client = checked_client(console, write)
     if write.dry_run:  # look the member up here, so that no removal request is sent at all
         target = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
@@ -89,7 +89,7 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
 @member.command("maintenance")
 @click.argument("name")
 @click.argument("state", type=click.Choice(["on", "off"]))
-@click.option("--expires", type=Duration(), metavar="D", help="End by itself after this time, for example 2h.")
+@click.option("--expires", type=Duration(), metavar="D", help="End automatically after this time, for example 2h.")
 @write_options
 @click.pass_obj
 def maintenance(console: Console, name: str, state: str, expires: int | None, write: WriteOptions) -> None:
@@ -120,9 +120,9 @@ _REACH_ROLES = {"ok": "healthy", "self": "dim", "unheard": "degraded", "unreache
 @member.command("reach")
 @click.pass_obj
 def reach(console: Console) -> None:
-    """Show who sees whom: a row tells how a node sees each of the others.
+    """Show connectivity: each row shows how one node sees the others.
 
-    `unheard`: nothing comes from it. `unreached`: the connection to it does not stand. `cut`: neither. Nodes tell only what is
+    `unheard`: no messages arrive from the node. `unreached`: there is no connection to it. `cut`: both. Nodes report only what is
     wrong, after they have found it twice.
     """
     body = console.get("/v1/members/reach")
@@ -144,7 +144,7 @@ def reach(console: Console) -> None:
             ]
             rows.append([str(entry["node"]), *cells, *([] if columns else [_broken_links(sees)])])
     header = ("NODE", *names) if len(names) <= MAX_REACH_COLUMNS else ("NODE", "DOES NOT SEE")
-    console.table(header, rows, empty="everybody sees everybody")
+    console.table(header, rows, empty="all nodes see each other")
     for line in body.get("problems") or ():
         console.info(str(line))
 
@@ -158,9 +158,9 @@ def _broken_links(sees: dict[str, str]) -> str:
 @write_options
 @click.pass_obj
 def leave(console: Console, purge: bool, write: WriteOptions) -> None:
-    """Take this node out of the cluster, and wait until another member has heard of it.
+    """Remove this node from the cluster, and wait until another member has received the change.
 
-    What it reports counts nowhere any more. It is final: to come back the node joins anew, with new keys and an empty state directory.
+    The node's reports are then ignored. This is final: to return, the node must join again with new keys and an empty state directory.
     """
     wait = max(1, int(console.timeout or LEAVE_WAIT_SECONDS))
     client = checked_client(console, write)
@@ -197,7 +197,7 @@ cluster.add_command(anew)
 def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
     """Show the feature level, and the highest that each member speaks; raise it once all members are upgraded.
 
-    What that changes is said first: the LUNs whose settings become others, from what to what.
+    The command first lists the LUNs whose settings would change, with their old and new values.
     """
     if wanted is None:
         body = console.get(LEVEL_ROUTE)

@@ -71,7 +71,7 @@ def check(console: Console, source: str) -> None:
     """Check a text as overrides of this cluster without storing it; exit status 1 if it would be refused.
 
     Errors are what multipathd would break on, and rules that hide allow-listed LUNs. Warnings are what it would ignore or change, what is
-    obsolete, and what the oldest multipath-tools of a node do not know. Remarks tell which of several settings of one keyword holds.
+    obsolete, and what the oldest multipath-tools of a node do not know. Remarks show which of several settings of one keyword applies.
     """
     text = read_document(source, conf_comment_start)
     with errors_with_filename(source):

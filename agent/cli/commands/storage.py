@@ -39,7 +39,7 @@ _MAX_LISTED = 8
 
 @click.group(cls=CommandGroup)
 def storage() -> None:
-    """Manage what stands on the LUNs, such as volume groups: it says which nodes should see a LUN."""
+    """Manage storages on the LUNs, such as volume groups. They determine which nodes should see a LUN."""
 
 
 @storage.command("ls")
@@ -119,14 +119,14 @@ def remove(console: Console, storage_ids: tuple[str, ...], write: WriteOptions) 
 
 @storage.command("allow")
 @click.argument("portals", nargs=-1, required=True, metavar="PORTAL...")
-@click.option("--revoke", is_flag=True, help="Allow them no longer, whoever named them. Sessions stay.")
-@click.option("--reason", default="", metavar="TEXT", help="Why, for the history.")
+@click.option("--revoke", is_flag=True, help="Disallow the portals, regardless of who added them. Sessions stay open.")
+@click.option("--reason", default="", metavar="TEXT", help="The reason to record in the history.")
 @click.option("--dry-run", is_flag=True, help="Check everything, write nothing.")
 @click.pass_obj
 def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str, dry_run: bool) -> None:
     """Let nodes log in at iSCSI portals that an editor named; on an admin node.
 
-    Whoever answers at a portal can put disks under the hosts' data: allow only your own arrays.
+    Any target at an allowed portal can present disks to the hosts. Allow only your own arrays.
 
     \b
     Example:
@@ -237,7 +237,7 @@ def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everyt
     """Make a storage ready for use on this node.
 
     Of an lvm storage it activates the logical volumes VOLUME: name those that this node needs now. Without VOLUME it activates all, but
-    where other nodes have the storage too only with --all. It says first on which other nodes they are active.
+    where other nodes have the storage too only with --all. It first lists the other nodes on which they are active.
 
     Of a storage whose volumes are LUNs it checks that each has its device, and that this is the LUN's map. VOLUME is a WWID or an alias.
 
@@ -266,7 +266,7 @@ def _print_active_elsewhere(console: Console, storage_id: str, volumes: tuple[st
     for node, node_status in sorted(status.items()):
         active = [name for name in (node_status.get("vg") or {}).get("active_names") or () if not wanted or name in wanted]
         if active and node != body.get("node"):
-            when = f" when it was last heard ({node_status['state']})" if node_status["state"] == "unknown" else ""
+            when = f" at its last report ({node_status['state']})" if node_status["state"] == "unknown" else ""
             console.info(f"active on {node}{when}: {abbreviate_list(active, _MAX_LISTED)}")
 
 
@@ -299,7 +299,7 @@ def _volumes_phrase(body: Mapping[str, Any]) -> str:
     "ignored",
     multiple=True,
     metavar="NODE",
-    help="Go on though it is not known whether NODE uses the LUN: you made sure that it does not. May be repeated.",
+    help="Proceed although NODE's use of the LUN is unknown. Verify first that NODE does not use it. May be repeated.",
 )
 @click.option("--reason", default="", metavar="TEXT", help="Why; for the agent's log.")
 @click.pass_obj
@@ -307,7 +307,7 @@ def create_vg(console: Console, storage_id: str, dry_run: bool, ignored: tuple[s
     """Make the volume group of an lvm storage on the map of its base, from this node.
 
     It is refused if the map is missing, has no usable path, is in use on any node, or has anything written on it: nothing is wiped. It is
-    also refused while another node does not tell whether it uses the LUN. Do it on one node; the others see the group then.
+    also refused while another node does not report whether it uses the LUN. Do it on one node; the others see the group then.
 
     \b
     Examples:

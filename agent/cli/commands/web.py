@@ -18,7 +18,7 @@ TUNNEL_PORT = 7980
 def web_login(console: Console) -> None:
     """Print a one-time link to this node's web page.
 
-    Whoever opens it first is logged in and acts as the user who asked for it, until the session ends or logs out. From another machine the
+    The first person to open it is logged in as the user who requested it, until the session ends or logs out. From another machine the
     page is reached through a tunnel; the link then works as it is, unless the tunnel begins at another port.
     """
     body = console.client().request("POST", "/v1/web/links").json()
@@ -42,7 +42,7 @@ def web_login(console: Console) -> None:
 
 @click.command("web-sessions", cls=Command)
 @click.option("--end", "label", metavar="LABEL", help="End this one.")
-@click.option("--end-all", is_flag=True, help="End all, and forget the links that nobody has opened yet.")
+@click.option("--end-all", is_flag=True, help="End all sessions and invalidate unopened links.")
 @click.pass_obj
 def web_sessions(console: Console, label: str | None, end_all: bool) -> None:
     """List the open sessions of this node's web page, or end them.

@@ -32,6 +32,6 @@ def preview_map_changes(settings: MultipathSettings, *, joined: bool) -> Iterato
     if settings.accept_renames:
         yield "- multipath.accept_renames is set: maps in use are renamed too; other maps lose names like mpatha, and may go once unused"
     else:
-        yield "- a map in use is not renamed: apply stops before it writes, and `pathmesh status` says why"
+        yield "- a map in use is not renamed: apply stops before it writes, and `pathmesh status` shows the reason"
         yield "- other maps stay, and keep their names"
     yield "- overrides and some defaults are for the whole host, and so reach other maps too"

@@ -41,7 +41,7 @@ def confirm_start(settings: Settings, terminal: Terminal) -> bool:
 def start_unit() -> None:
     """Enable and start the unit. Raises `UnavailableError` on failure, or if systemd skipped the unit and reported success."""
     if failure := _try_command(ENABLE_COMMAND) or _try_command("systemctl is-active pathmesh"):
-        hint = f"`systemctl status pathmesh` says why; then: {ENABLE_COMMAND}"
+        hint = f"see `systemctl status pathmesh` for the cause; then: {ENABLE_COMMAND}"
         raise UnavailableError(f"the node is set up, but its agent does not run: {failure}", code=AGENT_UNREACHABLE, hint=hint)
 
 

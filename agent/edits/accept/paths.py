@@ -47,7 +47,7 @@ class NodePaths(NamedTuple):
             warnings.append(f"there but not usable, and still expected: {abbreviate_list(self.failing, 3)}")
         if self.configured and 0 < len(self.kept) < self.expected:
             command = f"pathmesh lun set {wwid} expected-paths={len(self.kept)}"
-            warnings.append(f"{self.expected} stay expected, as expected-paths says: `{command}` lowers that on all nodes")
+            warnings.append(f"{self.expected} stay expected, because of expected-paths: `{command}` lowers that on all nodes")
         return "; ".join(warnings)
 
 
@@ -142,7 +142,7 @@ def expiry_fields(seconds: int | None) -> dict[str, str]:
 
 
 def _node_paths(node: str, wwid: str, cell: CellView) -> NodePaths:
-    """Return the paths to keep and to give up on one node. Raises UsageError `nothing-usable` if no visible path is usable."""
+    """Return the paths to keep and to stop expecting on one node. Raises UsageError `nothing-usable` if no visible path is usable."""
     detail = cell.read(MapDetail)
     classes = {path.id: path.cls for path in detail.path_list if path.id}
     usable = [path for path, path_class in classes.items() if path_class in _USABLE]
@@ -162,7 +162,7 @@ def _nothing_to_accept_error(wwid: str, left_out: Mapping[str, str]) -> UsageErr
     gone = [name for name, code in left_out.items() if code == "no-paths"]
     if not gone:
         return UsageError(f"no node's state of LUN {wwid} is known now", code="cell-unknown", hint=f"see `pathmesh lun show {wwid}`")
-    hint = f"{lost_lun_hint(wwid)}; to give up its paths on one node alone, name the node"
+    hint = f"{lost_lun_hint(wwid)}; to stop expecting its paths on a single node, name the node"
     return UsageError(f"no node sees a path of LUN {wwid}", code="nothing-usable", hint=hint)
 
 

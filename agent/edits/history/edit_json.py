@@ -65,7 +65,7 @@ def describe_winner(registers: RegisterMap, key: str) -> str:
 def explain_winner(registers: RegisterMap, key: str) -> str:
     """Explain why the winner among a key's concurrent values was chosen."""
     if value_beats_deletion(key, registers.level) and any(s.value is None for s in registers.siblings(key)):
-        return "a value stays in force beside a removal"
+        return "a value takes precedence over a removal"
     return "it is the last in the order that all nodes share"
 
 

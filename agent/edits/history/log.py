@@ -202,7 +202,7 @@ class EditHistory:
             raise UsageError(
                 f"{text[:80]!r} names more than one edit, among them {examples}",
                 code="ambiguous-edit",
-                hint="give more of its name, as `pathmesh config history --json` tells it",
+                hint="give more of its name, as shown by `pathmesh config history --json`",
             )
         raise UsageError(f"{text[:80]!r}: no such edit is known here", code="not-found", hint="see `pathmesh config history`")
 

@@ -174,7 +174,7 @@ class BaselineRecovery:
     """The requester's side: a one-time recovery of this node's baselines after its database was lost.
 
     A new database does not show whether the node had baselines before. The node therefore always asks for a while after it reaches
-    the cluster, adopts all offers, and records that it has asked. Nothing waits for the response, and learning continues meanwhile.
+    the cluster, adopts all offers, and records that it has asked. Learning continues without waiting for the response.
 
     `adopt` receives baselines by WWID. `monotonic` returns seconds.
     """

@@ -107,12 +107,12 @@ class UeventWatcher:
         loop.add_reader(fd, readable)
         self._set_note("")
         try:
-            return f"the kernel's events cannot be heard any more: {await failed}"
+            return f"kernel events can no longer be received: {await failed}"
         finally:
             loop.remove_reader(fd)
 
     def _set_note(self, note: str) -> None:
-        """Set the note and trigger a poll, which publishes the note and picks up changes that were missed meanwhile."""
+        """Set the note and trigger a poll, which publishes the note and picks up any missed changes."""
         if note != self.note:
             self.note = note
             log.warning(note) if note else log.info("the kernel's events are heard again")

@@ -161,11 +161,11 @@ class StorageActions:
                 raise UsageError(f"the LUN {wwid} is in use on this node: {usage}", code="in-use", hint="choose another LUN, or free it")
             check_creation(report, wwid, group, await lvm.signatures(device))
             always_autoactivates = not await lvm.supports_autoactivation_flag()
-            # The checks above are slow, and the state may have changed meanwhile. Repeat the fast ones.
+            # The state may have changed during the slow checks above. Repeat the fast ones.
             await self._check_caught_up()
             if self._checked_target(storage_id) != (group, wwid):
                 message = f"the storage {storage_id} was changed while its LUN was looked at"
-                raise UsageError(message, code="changed-meanwhile", hint="look at it, and begin anew: pathmesh storage ls")
+                raise UsageError(message, code="changed-meanwhile", hint="check the storage with `pathmesh storage ls`, then try again")
             self._check_remote_usage(storage, wwid, ignored)
             shared = bool(self._other_nodes(*self._usable_storage(storage_id)))
             autoactivate = always_autoactivates or not shared
@@ -293,7 +293,7 @@ class StorageActions:
             raise UnavailableError(message, code=STORAGES_NOT_LOOKED_AT)
         if active := single_paths(self._loop.usage.direct, group, model):
             message = f"volumes of {group.name} are active by a single path: {', '.join(active[:_MAX_LISTED])}"
-            hint = f"stop what uses them, then: pathmesh storage deactivate {storage.id}, and activate it anew"
+            hint = f"stop the processes that use them, run `pathmesh storage deactivate {storage.id}`, then activate the storage again"
             raise UnavailableError(message, code=LV_ON_PATH, hint=hint)
         for wwid in sorted({device.wwid for device in members if device.kind in ("map", "partition")}):
             self._check_single_disk(wwid)

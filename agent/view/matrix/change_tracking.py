@@ -73,7 +73,7 @@ class DirtyRows:
         return changed
 
     def update_unsettled(self, config: ConfigView, nodes: Iterable[str]) -> Collection[str]:
-        """Return the nodes that have caught up with the configuration or have fallen behind it."""
+        """Return the nodes that became up to date with the configuration, or stopped being up to date."""
         before, self.unsettled = self.unsettled, frozenset(node for node in nodes if self._applied.get(node) != config.apply_digest)
         return before ^ self.unsettled
 

@@ -140,7 +140,7 @@ def unverifiable_rules(statements: Sequence[Statement]) -> Iterator[Finding]:
     """Report the rules whose effect cannot be determined."""
     for rule in _rules(statements, "blacklist"):
         if rule.criterion == "property":
-            message = "what a property rule takes cannot be told: nodes do not report udev properties"
+            message = "the devices that a property rule matches are unknown: nodes do not report udev properties"
             hint = "compare it with `udevadm info --query=property` of a path"
             yield problem_at("overrides-unchecked", rule.statement, message, hint, Severity.INFO)
 

@@ -37,7 +37,9 @@ def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator
         for setting in device.children:
             configured = model.defaults.get(setting.keyword)
             if configured is not None and setting.value not in (None, configured):
-                message = f"{setting.keyword} {setting.value!r} goes before {configured!r} in the defaults entry of the configuration"
+                message = (
+                    f"{setting.keyword} {setting.value!r} takes precedence over {configured!r} in the defaults entry of the configuration"
+                )
                 yield _precedence_problem(setting, f"{message}, which is only a default then: for other arrays, too")
     for section in statements:
         for setting in section.children:
@@ -46,7 +48,7 @@ def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator
                 continue
             configured = model.defaults.get(keyword)
             if configured is not None and configured != value:
-                message = f"{keyword} {value!r} goes before {configured!r} in the defaults entry of the configuration"
+                message = f"{keyword} {value!r} takes precedence over {configured!r} in the defaults entry of the configuration"
                 yield _precedence_problem(setting, message)
             elif section.keyword == "defaults" and configured is None and keyword in OPTIONS_BY_KEYWORD:
                 hint = f"pathmesh defaults set {shlex.quote(f'{keyword}={value}')}"
@@ -56,7 +58,7 @@ def _check_precedence(statements: Sequence[Statement], model: Model) -> Iterator
                 exempt = sorted(wwid for wwid, lun in model.luns.items() if lun.options.get(keyword, value) != value)
                 if exempt:
                     more = f" and {len(exempt) - 1} more LUNs" if len(exempt) > 1 else ""
-                    message = f"{keyword} {value!r} does not hold for LUN {exempt[0]}{more}: their own setting goes before"
+                    message = f"{keyword} {value!r} does not apply to LUN {exempt[0]}{more}: their own setting takes precedence"
                     yield _precedence_problem(setting, message)
 
 
@@ -77,7 +79,9 @@ def _check_shadowed_devices(setting: Statement, devices: Sequence[Statement]) ->
     lines = [str(d.line) for d in devices if d.values(setting.keyword).get(setting.keyword, setting.value) != setting.value]
     if lines:
         line_list = ", ".join(lines[:5]) + (", …" if len(lines) > 5 else "")
-        yield _precedence_problem(setting, f"{setting.keyword} {setting.value!r} goes before that of the device in line {line_list}")
+        yield _precedence_problem(
+            setting, f"{setting.keyword} {setting.value!r} takes precedence over that of the device in line {line_list}"
+        )
 
 
 def _precedence_problem(setting: Statement, message: str, hint: str = "") -> Finding:

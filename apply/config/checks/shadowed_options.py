@@ -37,7 +37,7 @@ _PER_LUN = {option.keyword for option in OPTION_TABLES[Scope.WWID].values()}
 
 
 def check_ignored_options(model: Model, hosts: HostFacts) -> Iterator[Finding]:
-    """Report the LUN options that have no effect, for the arrays that this node knows."""
+    """Report the LUN options that have no effect on the arrays that this node knows."""
     luns = [lun for lun in model.luns.values() if lun.enabled and ("prio" in lun.options or "path_grouping_policy" in lun.options)]
     for lun in sorted(luns, key=lambda lun: lun.wwid):
         explicit = [key for key in _DETECTED_VALUES if key in lun.options and not _equals_autodetected(key, lun.options[key])]
@@ -73,7 +73,7 @@ def _autodetected_problem(lun: Lun, array: ArrayModel, keyword: str, hosts: Host
     old_node = _node_without_detection(hosts, keyword)
     name, value = keyword.replace("_", "-"), lun.options[keyword]
     where = f" with multipath-tools 0.9.6 and later (node {old_node} has older ones)" if old_node else ""
-    message = f"{lun.alias or lun.wwid}: {name} {value} has no effect{where}: {array.name} says by ALUA how its paths are used"
+    message = f"{lun.alias or lun.wwid}: {name} {value} has no effect{where}: {array.name} controls path usage through ALUA"
     section = f"devices {{ device {{ vendor {quote(array.vendor)} product {quote(array.product)} {_DETECT_KEYWORDS[keyword]} no }} }}"
     hint = f"leave it out; or switch that off for all LUNs of this kind of array, in the overrides: {section}"
     return finding_at(DETECTED_ON_SOME if old_node else DETECTED_INSTEAD, WWID_PREFIX + lun.wwid, message, name, hint, Severity.WARNING)
@@ -132,9 +132,7 @@ def _shadowed_problem(name: str, value: str, shadowing: Mapping[str, str], hint:
 def _workaround_hint(keyword: str, *, detected: bool) -> str:
     """Return a hint on how to make the value take effect anyway."""
     if precedence_of(keyword) is not Precedence.ARRAYS:
-        return (
-            f"`pathmesh cluster level --raise {DEFAULTS_PER_LUN_LEVEL}` puts it into effect on all LUNs; --dry-run says what that changes"
-        )
+        return f"`pathmesh cluster level --raise {DEFAULTS_PER_LUN_LEVEL}` puts it into effect on all LUNs; --dry-run shows the changes"
     if keyword in _PER_LUN and not detected:
         return f"where it must be another: pathmesh lun set LUN {keyword.replace('_', '-')}=…"
     section = "where it must be another, put it into a device section of the overrides"

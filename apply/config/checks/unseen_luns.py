@@ -68,7 +68,7 @@ def check_mistyped_wwids(model: Model, hosts: HostFacts) -> Iterator[Finding]:
             continue
         suggestions = parsed.suggestions or parsed.wwids
         message = f"LUN {wwid}: no disk has this as its WWID{f': {parsed.error}' if parsed.error else ''}"
-        add = f"it means {' or '.join(suggestions)}: add it under that, and" if suggestions else "add the LUN that is meant, and"
+        add = f"it means {' or '.join(suggestions)}: add it under that, and" if suggestions else "add the intended LUN, and"
         yield finding_at(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add} `pathmesh lun rm {wwid}`", severity=Severity.WARNING)
 
 

@@ -121,7 +121,7 @@ def _reword_removed_base(problem: Finding, before: Document, after: Document) ->
 
 
 def _base_in_use_problem(storage: str, base: str) -> Finding:
-    message = f"storage {storage} stands on the {base}, which cannot be removed under it"
+    message = f"storage {storage} depends on the {base}, which therefore cannot be removed"
     hint = f"first `pathmesh storage rm {storage}`, or give it another base; or both in one edit: `pathmesh config edit`"
     return finding_at("broken-base", STORAGE_PREFIX + storage, message, "base", hint)
 

@@ -37,7 +37,7 @@ def read_bindings(text: str) -> Importer:
             if present == name:
                 continue
             if _GENERATED_NAME.fullmatch(name):
-                message = f"{name} is a name that multipathd gives by itself, and each node may give it to another LUN (not taken)"
+                message = f"{name} is a name that multipathd generates, and each node may give it to another LUN (not taken)"
                 imported.note("import-name", key, position, message, f"pathmesh {command}NAME", Severity.INFO)
             elif present:
                 message = f"the LUN is named {present} already, and that holds"

@@ -20,7 +20,7 @@ _IDENTITY = {"device": ("vendor", "product", "revision"), "protocol": ("type",)}
 
 
 def missing_statements(sections: Sequence[Statement], present: str) -> tuple[list[Statement], list[MergeConflict]]:
-    """Return the parts of the sections that the text `present` lacks, and the statements that conflict with it."""
+    """Return the parts of the sections that are missing from the text `present`, and the statements that conflict with it."""
     root = read_conf(present)
     conflicts: list[MergeConflict] = []
     new = []

@@ -105,7 +105,7 @@ def read_multipath_conf(text: str) -> ImportedFile:
     for statement in root.children:
         statement = replace(statement, keyword=_OLD_SECTIONS.get(statement.keyword, statement.keyword))
         if statement.value is not None:
-            imported.note("import-syntax", "", statement, f"{statement.keyword[:60]} stands outside of a section")
+            imported.note("import-syntax", "", statement, f"{statement.keyword[:60]} is outside of a section")
         elif statement.keyword == "defaults":
             _import_options(imported, Scope.DEFAULTS, DEFAULTS, statement.children)
         elif statement.keyword == "multipaths":
@@ -113,7 +113,7 @@ def read_multipath_conf(text: str) -> ImportedFile:
                 _import_lun(imported, block)
         elif statement.keyword in PARENT_SECTIONS:
             outer = PARENT_SECTIONS[statement.keyword]
-            message = f"{statement.keyword} belongs into {outer} {{ }}, and is taken as if it stood there"
+            message = f"{statement.keyword} belongs in {outer} {{ }}, and is imported as if it were there"
             imported.note("import-loose", "", statement, message, severity=Severity.INFO)
             if outer == "multipaths":
                 _import_lun(imported, statement)
@@ -180,7 +180,7 @@ def _import_lun(imported: ImportedFile, block: Statement) -> None:
         return
     wwid_statements = {child.value: child for child in block.children if child.keyword == "wwid"}
     if len(wwid_statements) > 1:
-        message = "this section names two LUNs: what it says could be of either (not taken)"
+        message = "this section names two LUNs: its settings could belong to either (not taken)"
         imported.note("import-duplicate", "", list(wwid_statements.values())[1], message)
         return
     wwid = next(iter(wwid_statements), None)
@@ -193,7 +193,7 @@ def _import_lun(imported: ImportedFile, block: Statement) -> None:
         imported.note(error.code, "", block, f"the LUN is not taken: {error.message}", error.hint)
         return
     if key in imported.sections:
-        message = f"LUN {wwid} is there more than once; of what is said twice the last holds"
+        message = f"LUN {wwid} appears more than once; the last value of a repeated setting applies"
         imported.note("import-duplicate", key, block, message, severity=Severity.INFO)
     _import_options(imported, Scope.WWID, key, [child for child in block.children if child.keyword != "wwid"])
 

@@ -163,5 +163,5 @@ def check_sections(text: str) -> None:
     if chains:
         # A valid file has two levels, so the section on the second level is the first that should have been closed.
         unclosed, too_deep = chains[0][1], chains[0][-1]
-        hint = f"Check whether the section {quote_for_message(unclosed.keyword)} in line {unclosed.line} lacks its closing brace"
+        hint = f"Check whether the section {quote_for_message(unclosed.keyword)} in line {unclosed.line} is missing its closing brace"
         raise InvalidText([Issue(too_deep.line, f"sections are nested too deeply (more than {max_depth} levels)")], hint=hint)

@@ -120,7 +120,7 @@ def _left_out(inputs: MapInputs, missing: Collection[str]) -> list[str]:
 
 
 def _flags(inputs: MapInputs, missing: Collection[str], diagnosis: MapDiagnosis, baseline: Baseline, on_disk: DiskFaults) -> list[Code]:
-    """Return the informational flags of a map. `missing` are the expected paths that it lacks."""
+    """Return the informational flags of a map. `missing` are the expected paths that are absent."""
     mpath = inputs.mpath
     flags: list[Code] = []
     if single_failure_domain({path.id for path in mpath.paths}):

@@ -78,7 +78,7 @@ def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
     features = mpath.features.split()[1:]
     lacking = [word for word in wanted.get("features", "").split()[1:] if word not in _IGNORED_FEATURES and word not in features]
     if lacking:
-        yield f"its features lack {' '.join(lacking)}"
+        yield f"its features do not include {' '.join(lacking)}"
     policy, groups = wanted.get("path_grouping_policy"), len(mpath.path_groups)
     paths = sum(1 for _ in mpath.paths())
     if policy == "multibus" and groups > 1 and all(group.marginal_st == "normal" for group in mpath.path_groups):
@@ -93,7 +93,7 @@ def _queueing_drift(wanted: str | None, mpath: Map) -> str:
         if not has_stale_queueing(mpath):
             return ""
         if not SERVING.isdisjoint(path_classes(mpath)):
-            return "it goes on queueing I/O that finds no path, though no_path_retry is not set"
+            return "it continues to queue I/O that finds no path, though no_path_retry is not set"
         return queued_io_message(mpath.name)
     limited = mpath.queueing.endswith((" chk", " sec"))
     if mpath.queues and wanted.isdecimal() and not limited and mpath.queueing != "off":

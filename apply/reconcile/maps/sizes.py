@@ -19,7 +19,7 @@ def sizes_differ(paths: Mapping[str, PathState]) -> bool:
 
 
 def maps_at_risk(snapshot: MapStates, node: str) -> dict[str, Finding]:
-    """Return an error for each map that a `reconfigure` would damage, by WWID. `node` is the name of this host, for the hints."""
+    """Return an error for each map that a `reconfigure` would damage, by WWID. `node` is the host name used in the hints."""
     errors = {}
     for wwid, state in snapshot.maps.items():
         paths = snapshot.paths.get(wwid, {})

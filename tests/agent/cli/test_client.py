@@ -164,7 +164,7 @@ def test_permission_denied_names_the_groups() -> None:
 
 def test_a_missing_socket_may_mean_that_the_agent_has_stopped() -> None:
     hint = AgentUnreachable.from_connect("/s", FileNotFoundError()).hint
-    assert "has ended" in hint and "systemctl status" in hint
+    assert "has stopped" in hint and "systemctl status" in hint
 
 
 def test_an_agent_without_a_free_connection_is_reported_as_such() -> None:

@@ -67,7 +67,7 @@ def test_the_same_write_again_changes_nothing(pathmesh: Any, node: Any, line: st
 )
 def test_a_different_value_or_a_typo_is_refused(pathmesh: Any, line: str) -> None:
     result = pathmesh(line)
-    assert result.exit_code == 1 and "fault of the agent" not in result.stderr
+    assert result.exit_code == 1 and "bug in the agent" not in result.stderr
 
 
 def test_the_files_of_another_node_are_rendered_for_its_tools_version(pathmesh: Any, node: Any, monkeypatch: pytest.MonkeyPatch) -> None:

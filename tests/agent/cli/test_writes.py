@@ -137,9 +137,9 @@ def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.Cap
     console = Console()
     console.print_warnings([*alike, {"code": "in-use", "message": "something stands on it"}])
     told = capsys.readouterr().err.splitlines()
-    assert told == ["warning: something stands on it", "info: LUN 0 (and 3999 more like it; --verbose tells all)"]
+    assert told == ["warning: something stands on it", "info: LUN 0 (and 3999 more like it; --verbose shows all)"]
     console.print_warnings({"code": "alias-changed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(30))
-    assert capsys.readouterr().err == "warning: 30 maps are renamed: 0, 1, 2, 3, 4 and 25 more (--verbose tells all); the first: LUN 0\n"
+    assert capsys.readouterr().err == "warning: 30 maps are renamed: 0, 1, 2, 3, 4 and 25 more (--verbose shows all); the first: LUN 0\n"
     console.print_warnings({"code": "map-removed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(2))
     assert capsys.readouterr().err.startswith("warning: 2 maps are removed: 0, 1")
     console.verbose = True
@@ -401,7 +401,7 @@ def test_two_similar_warnings_share_one_line_that_names_both(capsys: pytest.Capt
     alike = [{"code": "in-use", "key": f"wwid/{name}", "message": f"LUN {name} is used"} for name in "ab"]
     Console().print_warnings([*alike, {"message": "one thing"}, {"message": "another"}])
     assert capsys.readouterr().err.splitlines() == [
-        "warning: LUN a is used (and 1 more like it: b; --verbose tells all)",
+        "warning: LUN a is used (and 1 more like it: b; --verbose shows all)",
         "warning: one thing",
         "warning: another",
     ]

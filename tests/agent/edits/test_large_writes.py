@@ -114,4 +114,4 @@ async def test_an_oversized_indivisible_write_is_refused_with_a_hint(memory_clus
     ring = {key: {"alias": name} for key, name in zip(luns(40), [*names[1:], names[0]], strict=True)}
     with pytest.raises(UsageError, match="can only change together") as caught:
         await node.writer.replace(ring, ExpectedDigests(), dry_run=dry_run)
-    assert caught.value.code == "edit-too-large" and "several steps" in caught.value.hint
+    assert caught.value.code == "edit-too-large" and "into steps" in caught.value.hint

@@ -184,7 +184,7 @@ async def test_it_is_told_when_a_raised_level_puts_a_value_in_force_again(memory
     await cluster.converged()
     [changed] = watched.of("conflict-opened", "conflict-changed")
     assert changed["applied"] == value
-    assert "the value of n1 is applied instead, because a value stays in force beside a removal" in changed["message"]
+    assert "the value of n1 is applied instead, because a value takes precedence over a removal" in changed["message"]
     assert cluster["n1"].view.config.document[KEY] == {"alias": "b"}
 
 

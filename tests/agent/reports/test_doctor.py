@@ -186,9 +186,9 @@ async def test_a_member_that_is_lost_is_named_with_since_when(first: Any, cluste
 @pytest.mark.parametrize(
     ("unheard", "unreached", "what", "hint"),
     [
-        (True, False, "n2 (online): a connection to it stands, but it was not heard directly for ", "reached from there"),
-        (False, True, "n2 (online): it is heard, but no connection to it can be made", "tcp://n2:7946 be reached from here"),
-        (True, True, "n2 (online): neither heard nor reached for ", "reached from here, and this node's mesh port"),
+        (True, False, "n2 (online): a connection to it is open, but no message was received from it directly for ", "reached from there"),
+        (False, True, "n2 (online): its messages arrive, but no connection to it can be made", "tcp://n2:7946 be reached from here"),
+        (True, True, "n2 (online): no connection in either direction for ", "reached from here, and this node's mesh port"),
     ],
 )
 async def test_which_way_nothing_passes_is_said(first: Any, unheard: bool, unreached: bool, what: str, hint: str) -> None:

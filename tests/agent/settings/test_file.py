@@ -170,7 +170,7 @@ def test_a_syntax_error_names_file_and_line(tmp_path: Path) -> None:
 )
 def test_a_character_that_looks_like_another_is_named(tmp_path: Path, text: str, named: str) -> None:
     hint = refusal(tmp_path, f"[node]\n{text}\n").hint
-    assert f"there stands a {named}" in hint if named else not hint.startswith("there")
+    assert f"the line has a {named}" in hint if named else not hint.startswith("the line has")
 
 
 def test_text_that_is_not_utf8_is_refused(tmp_path: Path) -> None:

@@ -132,7 +132,7 @@ async def test_a_database_missing_applied_edits_is_detected(settings: Any, tmp_p
     for notices in (["database-restored"], []):
         async with opened(settings) as state:
             assert state.restored and codes(state) == notices
-            assert not notices or "in effect" in state.notices[0].message
+            assert not notices or "already applied" in state.notices[0].message
             assert watermark_of(settings).applied == {**seen, other: seen[other] + 1}, "until no peer can have the edit"
             if not notices:
                 state.watermark_file.mark_caught_up(seen, state.replica.was_admitted)

@@ -146,7 +146,7 @@ async def test_a_change_that_times_out_keeps_running_and_blocks_further_changes(
     tool = host("tool", f"while [ ! -e {tmp_path}/go ]; do sleep 0.05; done; echo done > {tmp_path}/done")
     with pytest.raises(UnavailableError) as caught:
         await tool.run_modifying("tool", "make", seconds=0.3)
-    assert caught.value.code == "program-timeout" and caught.value.message == "tool make did not end within 0.3 s; it goes on"
+    assert caught.value.code == "program-timeout" and caught.value.message == "tool make did not end within 0.3 s; it is still running"
     for again in (tool.run_modifying("tool", seconds=1), tool.run("tool", seconds=1)):
         with pytest.raises(UnavailableError) as refused_now:
             await again

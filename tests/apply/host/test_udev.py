@@ -58,7 +58,7 @@ async def test_an_event_that_cannot_be_sent_is_reported(tmp_path: Path) -> None:
 async def test_a_slow_trigger_is_not_killed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("apply.host.udev.TRIGGER_SECONDS", 0.2)
     programs = udevadm(tmp_path, f"while [ ! -e {tmp_path}/go ]; do sleep 0.05; done; touch {tmp_path}/done")
-    assert "goes on" in await Udev(programs).trigger_change(["sda"])
+    assert "still running" in await Udev(programs).trigger_change(["sda"])
     (tmp_path / "go").touch()
     [process] = programs._overdue["udevadm"]
     assert process.wait(20) == 0 and (tmp_path / "done").exists()

@@ -151,7 +151,7 @@ def test_bad_values_are_refused_in_one_line(scope, name, value):
         ("alias", "gr\u00f6\u00dfe", "it has '\u00f6' in it"),
         ("alias", "-a", "it begins with '-'"),
         ("alias", "sda", "the kernel gives such names to devices"),
-        ("alias", "mpatha", "multipathd gives such names by itself"),
+        ("alias", "mpatha", "multipathd generates such names"),
         ("alias", "a" * 128, "it has 128 characters"),
         ("nodes", "n1,n_2", "'n_2' is no such name"),
         ("features", "2 queue_if_no_path", "it announces 2 words and has 1"),

@@ -83,7 +83,7 @@ def test_results_agree_with_the_c_library(pattern: str, subject: str) -> None:
         ("a{99999}", "more than 32767"),
         ("(" * 60 + ")" * 60, "nested"),
         ("((a{99}){99}){99}", "too large"),
-        ("a" + "?" * 99, "behind one another"),
+        ("a" + "?" * 99, "consecutive repetition"),
         ("[[.space.]]", "collating"),
     ],
 )

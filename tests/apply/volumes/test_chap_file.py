@@ -75,7 +75,7 @@ def test_several_targets_and_an_empty_file() -> None:
             ["line 5: password is empty, begins or ends with a blank, or has a character that does not show"],
         ),
         (GOOD.replace("geheim", "ü" * 128), ["line 5: password is longer than 255 bytes"]),
-        (GOOD + "username_in = 'x'", ["line 1: [[login]] lacks password_in"]),
+        (GOOD + "username_in = 'x'", ["line 1: [[login]] is missing password_in"]),
         (
             GOOD + "username_in = 'x'\npassword_in = 'geheim'",
             ["line 7: password_in is the same as password: open-iscsi refuses that (RFC 7143, section 9.2.1)"],

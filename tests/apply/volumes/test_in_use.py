@@ -150,7 +150,7 @@ async def test_fstab_entries_of_other_devices_are_ignored(root: Path, spec: str,
 
 async def test_a_map_that_cannot_be_inspected_counts_as_in_use(root: Path) -> None:
     (root / "sys/block").rename(root / "sys/gone")
-    assert "cannot be told" in await HostUsageCheck(root).reason(LONG)
+    assert "cannot determine" in await HostUsageCheck(root).reason(LONG)
 
 
 async def test_blanks_in_fstab(root: Path) -> None:
@@ -198,7 +198,7 @@ async def test_a_map_with_unknown_usage_counts_as_in_use(root: Path) -> None:
 async def test_a_probe_that_cannot_be_started_counts_as_in_use(root: Path) -> None:
     broken = dmsetup(root, "")
     (root / "dmsetup").write_bytes(b"\x7fELF nonsense")
-    assert "cannot be told" in await HostUsageCheck(root, broken).reason(W)
+    assert "cannot determine" in await HostUsageCheck(root, broken).reason(W)
 
 
 async def test_a_hung_probe_counts_as_in_use_and_blocks_no_caller(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:

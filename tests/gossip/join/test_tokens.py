@@ -127,7 +127,7 @@ async def test_the_expiry_error_names_the_clock_that_was_used() -> None:
     token = await create(token_store, ttl=10, now=1_699_999_990)
     with pytest.raises(UsageError) as caught:
         await token_store.check(token.id, token.secret, ALICE, 1_700_000_060)
-    assert caught.value.message.endswith("until 2023-11-14T22:13:20Z, and the clock of the node that made it says 2023-11-14T22:14:20Z")
+    assert caught.value.message.endswith("until 2023-11-14T22:13:20Z, and the clock of the node that created it shows 2023-11-14T22:14:20Z")
 
 
 def test_every_truncation_is_reported_as_such() -> None:

@@ -146,7 +146,9 @@ def test_an_unknown_class_has_its_own_error(number: int) -> None:
         decode_message(*frames(number, b"whatever"))
 
 
-@pytest.mark.parametrize(("changed", "what"), [({"magic": b"HTTP"}, "magic"), ({"length": 3}, "3"), ({"length": 2**32 - 1}, "header says")])
+@pytest.mark.parametrize(
+    ("changed", "what"), [({"magic": b"HTTP"}, "magic"), ({"length": 3}, "3"), ({"length": 2**32 - 1}, "header specifies")]
+)
 def test_the_header_is_checked(changed: dict[str, Any], what: str) -> None:
     with pytest.raises(BadMessage, match=what):
         decode_message(*frames(Ping.CLASS, encode_message(Ping(1))[1], **changed))

@@ -554,11 +554,11 @@ def test_a_mismatched_checkpoint_and_log_are_refused(scribe: Any) -> None:
     assert Replica("c1", scribe.verify, log, base).registers.state_hash == replica.registers.state_hash
     live = replica.registers.siblings("wwid/0")[0].dot
     for wrong, what in (
-        (log[:-1], "above the floor"),
+        (log[:-1], "above the stable clock"),
         ([s for s in log if s.dot != live], "live value"),
         ([*log, log[-1]], "follow"),
         (log[::-1], "follow"),
-        ([], "above the floor"),
+        ([], "above the stable clock"),
     ):
         with pytest.raises(ValueError, match=what):
             Replica("c1", scribe.verify, wrong, base)

@@ -290,7 +290,7 @@ def test_an_inadmissible_edit_above_the_checkpoint_is_refused(scribe: Any) -> No
         def tamper(whole: dict[str, Any], bad: SignedEdit = bad) -> None:
             whole["log"].append(bad.raw)
 
-        assert "nobody would take" in refused(scribe, replica, tamper)
+        assert "no node would accept" in refused(scribe, replica, tamper)
 
 
 def test_an_already_applied_edit_of_a_later_kind_is_refused(scribe: Any) -> None:

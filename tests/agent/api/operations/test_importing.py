@@ -105,7 +105,7 @@ def test_the_location_of_a_problem_is_reported(api: Any) -> None:
 def test_a_check_considers_the_configuration_too(api: Any) -> None:
     assert api.write("PATCH", "/v1/config/defaults", {"set": {"no-path-retry": "5"}}).status == 200
     (problem,) = api.ask("POST", "/v1/overrides/check", "overrides {\n\tno_path_retry 12\n}\n").json["problems"]
-    assert problem["code"] == "overrides-winner" and "'12' goes before '5'" in problem["message"]
+    assert problem["code"] == "overrides-winner" and "'12' takes precedence over '5'" in problem["message"]
     assert api.write("POST", "/v1/config/wwids", {"wwid": WWID}).status == 200
     (problem,) = api.ask("POST", "/v1/overrides/check", 'blacklist {\n\tdevnode ".*"\n}\n').json["problems"]
     assert problem["code"] == "overrides-blacklist" and WWID in problem["message"]

@@ -71,7 +71,7 @@ def test_a_large_cluster_shows_only_the_exceptions(run: Run, fake_agent: Any) ->
     assert len(run("member", "reach", "-v").stdout.splitlines()) == 41
     fake_agent.answers["/v1/members/reach"] = {"nodes": [row(a, **dict.fromkeys(names, "ok")) for a in names], "problems": []}
     result = run("member", "reach")
-    assert (result.stdout, result.stderr) == ("", "everybody sees everybody\n")
+    assert (result.stdout, result.stderr) == ("", "all nodes see each other\n")
 
 
 def test_leaving(run: Run, fake_agent: Any) -> None:

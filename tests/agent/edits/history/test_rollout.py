@@ -103,7 +103,7 @@ async def test_a_reachable_member_without_the_edit_is_waiting(pair: Any, eventua
     pair["n1"].log.gate.clear()
     edit = await write(pair["n2"], "a")
     assert states(pair["n2"], edit) == {"n1": "waiting", "n2": "committed"}
-    assert [node["message"] for node in rollout_of(pair["n2"], edit)["nodes"]] == ["lacks the edit", None]
+    assert [node["message"] for node in rollout_of(pair["n2"], edit)["nodes"]] == ["has not received the edit", None]
     pair["n1"].log.gate.set()
     await wait_for_states(pair, eventually, "n2", {"n1": "committed", "n2": "committed"}, edit)
 
@@ -181,7 +181,7 @@ async def test_an_unreachable_member_is_unknown_and_retains_its_progress(pair: A
 
     await eventually("n2 is lost", lost)
     assert states(pair["n1"], new) == {"n1": "committed", "n2": "unknown"}
-    assert re.fullmatch(r"not heard for \d+ s", rollout_of(pair["n1"], new)["nodes"][1]["message"])
+    assert re.fullmatch(r"no contact for \d+ s", rollout_of(pair["n1"], new)["nodes"][1]["message"])
     assert states(pair["n1"], had)["n2"] == "applied", "earlier progress is retained"
 
 

@@ -72,13 +72,13 @@ defaults {
     told = [(p.line, p.message.partition(": ")[2], p.hint) for p in findings(document, text, "overrides-winner")]
     section = "in the defaults entry of the configuration"
     assert told == [
-        (5, f"no_path_retry '3' goes before '5' {section}, which is only a default then: for other arrays, too", ""),
-        (9, f"no_path_retry '12' goes before '5' {section}", ""),
-        (9, "no_path_retry '12' goes before that of the device in line 2", ""),
-        (9, f"no_path_retry '12' does not hold for LUN {B} and 1 more LUNs: their own setting goes before", ""),
-        (11, f"failback 'immediate' goes before 'manual' {section}", ""),
+        (5, f"no_path_retry '3' takes precedence over '5' {section}, which is only a default then: for other arrays, too", ""),
+        (9, f"no_path_retry '12' takes precedence over '5' {section}", ""),
+        (9, "no_path_retry '12' takes precedence over that of the device in line 2", ""),
+        (9, f"no_path_retry '12' does not apply to LUN {B} and 1 more LUNs: their own setting takes precedence", ""),
+        (11, f"failback 'immediate' takes precedence over 'manual' {section}", ""),
         (14, "verbosity is an option of the configuration too", "pathmesh defaults set verbosity=3"),
-        (15, f"failback 'followover' goes before 'manual' {section}", ""),
+        (15, f"failback 'followover' takes precedence over 'manual' {section}", ""),
     ]
     assert {p.severity for p in findings(document, text, "overrides-winner")} == {Severity.INFO}
 
@@ -86,7 +86,7 @@ defaults {
 def test_an_edit_of_defaults_that_overrides_shadow_is_reported() -> None:
     before = {"defaults": {"no-path-retry": "5"}, "overrides": {"text": "overrides {\n\tno_path_retry 12\n}\n"}}
     (told,) = check_edit(before, before | {"defaults": {"no-path-retry": "6"}}, SEEN)
-    assert "'12' goes before '6'" in told.message
+    assert "'12' takes precedence over '6'" in told.message
     assert check_edit(before, before | {f"wwid/{A}": {}}, SEEN) == []
 
 

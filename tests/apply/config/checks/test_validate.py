@@ -44,7 +44,7 @@ def test_a_valid_edit_has_no_problems():
 def test_removing_a_dependency_is_refused_and_lists_its_dependents(removed, under):
     after = {key: options for key, options in BASE.items() if key != removed}
     [problem] = [problem for problem in check_edit(BASE, after) if problem.severity is Severity.ERROR]
-    assert problem.message == f"storage data stands on {under}, which cannot be removed under it"
+    assert problem.message == f"storage data depends on {under}, which therefore cannot be removed"
     assert "pathmesh storage rm data" in problem.hint
     del after["storage/data"]
     assert not has_errors(check_edit(BASE, after))

@@ -151,7 +151,7 @@ def test_comments_that_are_not_ascii_do_no_harm() -> None:
     ("text", "line", "code", "words"),
     [
         ("mutipaths {\n\tmultipath {\n\t\twwid x\n\t}\n}\n", 1, "import-unknown", "did you mean multipaths?"),
-        ("defaults\n{\n\tpolling_interval 7\n}\n", 1, "overrides-syntax", "must stand on one line"),
+        ("defaults\n{\n\tpolling_interval 7\n}\n", 1, "overrides-syntax", "must be on one line"),
         ("defaults {\n\tpolling_interval 7 # " + "x" * 1100 + "\n}\n", 2, "overrides-syntax", "has no value"),
         ("defaults {\n\tpolling_interval 7\n}\n}\n", 4, "overrides-syntax", "closes nothing"),
         ("polling_interval 7\n", 1, "import-syntax", "outside of a section"),
@@ -169,7 +169,7 @@ def test_comments_that_are_not_ascii_do_no_harm() -> None:
         ("multipaths {\n\tmultipath {\n\t\twwid sda\n\t}\n}\n", 2, "bad-wwid", "name of a device"),
         ('multipaths {\n\tmultipath {\n\t\twwid "^3.*"\n\t}\n}\n', 2, "bad-wwid", "not a WWID"),
         ("multipaths {\n\tdevice {\n\t}\n}\n", 2, "import-unknown", "does not belong"),
-        (f"multipaths {{\n\tmultipath {{\n\t\twwid {A}\n\t\talias mpatha\n\t}}\n}}\n", 4, "bad-value", "multipathd gives such names"),
+        (f"multipaths {{\n\tmultipath {{\n\t\twwid {A}\n\t\talias mpatha\n\t}}\n}}\n", 4, "bad-value", "multipathd generates such names"),
         (f"multipaths {{\n\tmultipath {{\n\t\twwid {A}\n\t\tpath_checker tur\n\t}}\n}}\n", 4, "not-per-lun", "no per-map"),
         (f"multipaths {{\n\tmultipath {{\n\t\twwid {A}\n\t\tmode 0660\n\t}}\n}}\n", 4, "refused-option", "udev"),
         ('blacklist {\n\tdevnode "[a"\n}\n', 2, "overrides-value", "no regular expression"),

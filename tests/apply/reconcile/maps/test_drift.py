@@ -50,7 +50,7 @@ def test_queueing_that_is_not_as_configured() -> None:
         {"no_path_retry": "fail"}, 2, queueing="off", **queues
     )
     assert "12 retries instead of 5" in drift_message({"no_path_retry": "5"}, 2, queueing="12 chk", **queues)
-    assert "goes on queueing" in drift_message({}, 2, **queues)
+    assert "continues to queue" in drift_message({}, 2, **queues)
     assert "`multipathd disablequeueing map a` ends that" in drift_message({}, 2, failed=2, **queues)
 
 
@@ -61,7 +61,7 @@ def test_tables_that_are_not_as_configured() -> None:
     assert "2 paths are in 1 groups instead of one each" in drift_message({"path_grouping_policy": "failover"}, 2)
     assert drift_message({"path_grouping_policy": "failover"}, 1, 1) == drift_message({"path_grouping_policy": "multibus"}, 2) == ""
     assert drift_message({"path_grouping_policy": "group_by_prio"}, 1, 1) == ""
-    assert "features lack pg_init_retries 50" in drift_message({"features": "2 pg_init_retries 50"}, 2)
+    assert "features do not include pg_init_retries 50" in drift_message({"features": "2 pg_init_retries 50"}, 2)
     assert drift_message({"features": "3 queue_if_no_path pg_init_retries 50"}, 2, features="2 pg_init_retries 50") == ""
 
 

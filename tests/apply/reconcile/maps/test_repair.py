@@ -242,7 +242,7 @@ async def test_an_upgrade_alone_ends_no_queueing(host: Host) -> None:
     await host.reconfigure()
     outcome = await host.converge(Lun(MANAGED))
     assert (host.commands, outcome.differing) == ([], {MANAGED})
-    assert "it goes on queueing I/O that finds no path, though no_path_retry is not set" in outcome.notes[0].message
+    assert "it continues to queue I/O that finds no path, though no_path_retry is not set" in outcome.notes[0].message
     await host.converge(Lun(MANAGED), force=True)
     assert await host.features(MANAGED) == "0"
 
@@ -289,7 +289,7 @@ async def test_a_map_that_multipathd_does_not_reload_is_reported_and_left_alone(
         commands += host.commands
     assert len(commands) == 5
     assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {MANAGED})
-    assert "multipathd refuses to load it anew" in outcome.notes[0].message
+    assert "multipathd refuses to reload it" in outcome.notes[0].message
 
 
 async def test_a_failure_after_an_apply_does_not_fail_the_apply(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
