@@ -32,7 +32,7 @@ class Mailbox:
 
 class Hook(HTTPServer):
     def __init__(self, tls: ssl.SSLContext | None) -> None:
-        super().__init__(("127.0.0.1", 0), _Posted)
+        super().__init__(("127.0.0.1", 0), _HookHandler)
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.url = f"http{'s' if tls else ''}://me:s3cret@127.0.0.1:{self.server_port}/s3cret?a=1"
@@ -40,14 +40,14 @@ class Hook(HTTPServer):
         self.status = 204
 
 
-class _Posted(BaseHTTPRequestHandler):
+class _HookHandler(BaseHTTPRequestHandler):
     server: Hook
 
     def do_POST(self) -> None:
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        known = (self.path, self.headers["Authorization"]) == ("/s3cret?a=1", "Basic bWU6czNjcmV0")
+        authorized = (self.path, self.headers["Authorization"]) == ("/s3cret?a=1", "Basic bWU6czNjcmV0")
         self.server.got.append(body)
-        self.send_response_only(self.server.status if known else 401, self.path)
+        self.send_response_only(self.server.status if authorized else 401, self.path)
         self.end_headers()
 
 

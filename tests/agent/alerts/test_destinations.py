@@ -1,4 +1,4 @@
-"""Mail, webhook and program against real ones, and their settings."""
+"""Delivery to a real mail server, webhook and program, and validation of their settings."""
 
 import json
 import socket
@@ -23,18 +23,18 @@ from agent.settings.schema import AlertsSettings, effective_settings
 MESSAGE = {"subject": "größer", "text": "ä\n.\nend\n"}
 
 
-async def tried(seconds: float = 15, **settings: Any) -> str:
-    """Why it failed; empty if it did not."""
+async def try_delivery(seconds: float = 15, **settings: Any) -> str:
+    """Send a message. Return the reason for the failure, or an empty string on success."""
     [destination] = configured_destinations(AlertsSettings(**settings), "c", seconds)
     try:
         await destination.send(MESSAGE)
-    except DeliveryError as fault:
-        assert "s3cret" not in fault.reason + destination.id + destination.label
-        return fault.reason
+    except DeliveryError as error:
+        assert "s3cret" not in error.reason + destination.id + destination.label
+        return error.reason
     return ""
 
 
-def written(file: Path, text: str, mode: int = 0o600) -> Path:
+def write_file(file: Path, text: str, mode: int = 0o600) -> Path:
     file.write_text(text)
     file.chmod(mode)
     return file
@@ -55,11 +55,11 @@ def tls(tmp_path: Path) -> ssl.SSLContext:
 @pytest.mark.anyio
 async def test_mail(mailbox: Any) -> None:
     box = mailbox()
-    assert not await tried(mail_to=["root"], smtp=box.address)
+    assert not await try_delivery(mail_to=["root"], smtp=box.address)
     assert box.got[0]["Subject"] == "größer" and box.got[0].get_content().split() == ["ä", ".", "end"]
-    assert "no STARTTLS" in await tried(mail_to=["root"], smtp=box.address, smtp_tls="starttls") and len(box.got) == 1
+    assert "no STARTTLS" in await try_delivery(mail_to=["root"], smtp=box.address, smtp_tls="starttls") and len(box.got) == 1
     box.answer = "554 s3cret"
-    assert "refused the mail (554)" in await tried(mail_to=["root"], smtp=box.address)
+    assert "refused the mail (554)" in await try_delivery(mail_to=["root"], smtp=box.address)
 
 
 def name_service(monkeypatch: pytest.MonkeyPatch, canonical: str, *aliases: str) -> None:
@@ -83,8 +83,8 @@ def name_service(monkeypatch: pytest.MonkeyPatch, canonical: str, *aliases: str)
 async def test_the_default_sender_and_the_greeting_use_the_full_host_name(mailbox: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     box = mailbox()
     name_service(monkeypatch, "rack7.lab.example", "rack7")
-    assert not await tried(mail_to=["root"], smtp=box.address)
-    assert not await tried(mail_to=["root"], smtp=box.address, mail_from="san@example.org")
+    assert not await try_delivery(mail_to=["root"], smtp=box.address)
+    assert not await try_delivery(mail_to=["root"], smtp=box.address, mail_from="san@example.org")
     assert [each["From"] for each in box.got] == ["pathmesh@rack7.lab.example", "san@example.org"]
     assert box.greetings == ["rack7.lab.example"] * 2
 
@@ -118,29 +118,29 @@ async def test_tls_and_login(mailbox: Any, hook: Any, tls: ssl.SSLContext, tmp_p
     def knows(*asked: Any) -> AuthResult:
         return AuthResult(success=asked[-1].password == b"s3cret", handled=False)
 
-    box, password = mailbox(tls_context=tls, auth_required=True, authenticator=knows), written(tmp_path / "pw", "s3cret\r\n")
+    box, password = mailbox(tls_context=tls, auth_required=True, authenticator=knows), write_file(tmp_path / "pw", "s3cret\r\n")
     login: Any = {"mail_to": ["root"], "smtp": box.address, "smtp_tls": "starttls", "smtp_user": "me", "smtp_password_file": password}
     ways = [login, {"mail_to": ["root"], "smtp": mailbox(ssl_context=tls).address, "smtp_tls": "tls"}, {"webhook": hook(tls).url}]
     for way in ways:
-        assert "certificate is not trusted" in await tried(**way)
+        assert "certificate is not trusted" in await try_delivery(**way)
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "pem"))
-    assert [await tried(**way) for way in ways] == ["", "", ""]
-    written(password, "s3cret2")
-    assert "refused user or password" in await tried(**login)
+    assert [await try_delivery(**way) for way in ways] == ["", "", ""]
+    write_file(password, "s3cret2")
+    assert "refused user or password" in await try_delivery(**login)
 
 
 @pytest.mark.slow
 @pytest.mark.anyio
 async def test_webhook(hook: Any, tmp_path: Path) -> None:
     server, file = hook(), tmp_path / "url"
-    assert "no such file" in await tried(webhook=str(file))
-    assert "holds no http" in await tried(webhook=str(written(file, "s3cret")))
-    assert "chmod 600" in await tried(webhook=str(written(file, server.url, 0o644)))
-    assert not await tried(webhook=str(written(file, server.url + "\n"))) and server.got == [MESSAGE]
+    assert "no such file" in await try_delivery(webhook=str(file))
+    assert "holds no http" in await try_delivery(webhook=str(write_file(file, "s3cret")))
+    assert "chmod 600" in await try_delivery(webhook=str(write_file(file, server.url, 0o644)))
+    assert not await try_delivery(webhook=str(write_file(file, server.url + "\n"))) and server.got == [MESSAGE]
     ids = [configured_destinations(AlertsSettings(webhook=each), "c", 1)[0].id for each in (str(file), server.url, server.url + "1")]
     assert ids[0] == ids[1] != ids[2]
     for server.status in (302, 500):
-        assert f"status {server.status}" in await tried(webhook=server.url)
+        assert f"status {server.status}" in await try_delivery(webhook=server.url)
 
 
 @pytest.mark.anyio
@@ -148,19 +148,19 @@ async def test_a_server_that_refuses_or_is_silent() -> None:
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         url = f"http://127.0.0.1:{server.getsockname()[1]}/s3cret"
-        assert await tried(webhook=url) == "connection refused"
+        assert await try_delivery(webhook=url) == "connection refused"
         server.listen()
-        assert await tried(0.1, webhook=url) == "no answer in time"
+        assert await try_delivery(0.1, webhook=url) == "no answer in time"
 
 
 @pytest.mark.anyio
 async def test_program(tmp_path: Path) -> None:
     program = tmp_path / "s3cret"
-    assert "not there" in await tried(program=program)
-    assert not await tried(program=written(program, '#!/bin/sh\ncat > "$0.got"', 0o700))
+    assert "not there" in await try_delivery(program=program)
+    assert not await try_delivery(program=write_file(program, '#!/bin/sh\ncat > "$0.got"', 0o700))
     assert json.loads(program.with_suffix(".got").read_text()) == MESSAGE
-    assert "status 3" in await tried(program=written(program, "#!/bin/sh\necho s3cret >&2; exit 3", 0o700))
-    assert "did not end" in await tried(0.1, program=written(program, "#!/bin/sh\nexec sleep 30", 0o700))
+    assert "status 3" in await try_delivery(program=write_file(program, "#!/bin/sh\necho s3cret >&2; exit 3", 0o700))
+    assert "did not end" in await try_delivery(0.1, program=write_file(program, "#!/bin/sh\nexec sleep 30", 0o700))
 
 
 @pytest.mark.parametrize(
@@ -178,6 +178,6 @@ async def test_program(tmp_path: Path) -> None:
     ],
 )
 def test_settings_are_checked_and_show_no_secret(tmp_path: Path, lines: str, key: str | None) -> None:
-    settings, faults = check_settings(written(tmp_path / "settings", f"[alerts]\n{lines}\n"))
-    assert [fault.key for fault in faults] == ([f"alerts.{key}"] if key else [])
+    settings, faults = check_settings(write_file(tmp_path / "settings", f"[alerts]\n{lines}\n"))
+    assert [error.key for error in faults] == ([f"alerts.{key}"] if key else [])
     assert "s3cret" not in f"{settings.alerts} {effective_settings(settings)} {faults}"

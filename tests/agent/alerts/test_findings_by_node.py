@@ -1,4 +1,4 @@
-"""What alerts make of a LUN on its way back."""
+"""The problems that alerts derive from the cluster view."""
 
 from typing import Any
 
@@ -23,7 +23,7 @@ from store.codes.maps import (
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 
 
-def test_a_lun_that_recovers_is_no_news_and_one_that_flaps_is_not_well(lone: Any) -> None:
+def test_a_recovering_lun_is_no_new_problem_and_a_flapping_lun_is_not_healthy(lone: Any) -> None:
     survey = ProblemCollector(lone.node)
 
     def seen(state: str, usable: int, *reasons: Code) -> list[tuple[str, int]]:
@@ -35,7 +35,7 @@ def test_a_lun_that_recovers_is_no_news_and_one_that_flaps_is_not_well(lone: Any
     assert seen("healthy", 2) == []
 
 
-def test_an_alert_has_the_order_of_the_tables(lone: Any) -> None:
+def test_an_alert_lists_luns_in_the_order_of_the_status_tables(lone: Any) -> None:
     luns = {"a": ("healthy", 2, FLAPPING), "b": ("degraded", 3, PATH_FAILED), "c": ("degraded", 1, PATH_FAILED)}
     lone.observe(
         *(Cell(MULTIPATH_MAP, name, state, (why,), {"paths": {**no_paths(), "usable": n}}) for name, (state, n, why) in luns.items())
@@ -44,7 +44,7 @@ def test_an_alert_has_the_order_of_the_tables(lone: Any) -> None:
     assert [each["wwid"] for each in compose(due, Origin("san", "n1"), 0)["luns"]] == list("cab")
 
 
-def test_an_outage_stays_as_it_was_until_its_end_is_confirmed(lone: Any) -> None:
+def test_an_outage_is_unchanged_until_its_end_is_confirmed(lone: Any) -> None:
     survey = ProblemCollector(lone.node)
     lone.observe(Cell(MULTIPATH_MAP, "3600a", "failed", (ALL_PATHS_FAILED,), {"paths": no_paths(), "flags": [IO_HANGS]}))
     outage = lone.run(survey.collect()).problems

@@ -1,4 +1,4 @@
-"""Real agents call for help, under the unit's restrictions where this user can impose them."""
+"""Alerts from real agents, under the systemd unit's restrictions if this user can impose them."""
 
 import asyncio
 import dataclasses
@@ -30,7 +30,7 @@ def codes(node: Node, of: str = "status") -> list[str]:
 
 
 @pytest.mark.slow
-def test_a_failed_path_is_told_once_to_each(tmp_path: Path, mailbox: Any, hook: Any, request: pytest.FixtureRequest) -> None:
+def test_a_failed_path_is_sent_once_to_each_destination(tmp_path: Path, mailbox: Any, hook: Any, request: pytest.FixtureRequest) -> None:
     box, posts, program, fed = mailbox(), hook(), tmp_path / "s3cret", tmp_path / "n2/run/fed"
     alerts = {"mail_to": "ops@example.org", "smtp": box.address, "webhook": posts.url, "program": program}
     cluster = Cluster(tmp_path, 2, settings={"alerts": alerts | {"gather_seconds": 1, "grace_seconds": 600}})
@@ -53,7 +53,7 @@ def test_a_failed_path_is_told_once_to_each(tmp_path: Path, mailbox: Any, hook: 
     begun = time.monotonic()
     n2.ask_host("fail path sda")
     wait_for("a mail and a webhook", lambda: box.got and posts.got)
-    print(f"told after {time.monotonic() - begun:.2f} s\n{box.got[0]['Subject']}\n{box.got[0].get_content()}")
+    print(f"sent after {time.monotonic() - begun:.2f} s\n{box.got[0]['Subject']}\n{box.got[0].get_content()}")
     assert f"vmpool-a ({LUN_A}) on n2" in box.got[0]["Subject"] and path_id(n2, 1) in box.got[0].get_content()
     assert json.loads(wait_for("n2 runs the program that fails on n1", fed.read_text))["luns"] == posts.got[0]["luns"]
     assert "alert-failed" in codes(n2) and "alert-failed" in codes(n1, "doctor")
@@ -67,7 +67,7 @@ def test_a_failed_path_is_told_once_to_each(tmp_path: Path, mailbox: Any, hook: 
     n1.stop()
     wait_for("n2 is the sender", lambda: "reporter-offline" in codes(n2))
     n2.ask_host("fail path sdb")
-    wait_for("it tells what is new", lambda: len(box.got) > 2 and len(posts.got) > 2)
+    wait_for("the change is sent", lambda: len(box.got) > 2 and len(posts.got) > 2)
     n2.stop()
     told = [(each["node"], each["kind"], each["cut_off_from"]) for each in posts.got]
     assert told == [("n1", "problem", []), ("n1", "test", []), ("n2", "change", ["n1"])] and len(box.got) == 3
@@ -76,7 +76,7 @@ def test_a_failed_path_is_told_once_to_each(tmp_path: Path, mailbox: Any, hook: 
 
 
 @pytest.mark.slow
-def test_a_lone_node_knows_after_a_restart_what_it_sent(tmp_path: Path, hook: Any, request: pytest.FixtureRequest) -> None:
+def test_a_single_node_remembers_sent_alerts_after_a_restart(tmp_path: Path, hook: Any, request: pytest.FixtureRequest) -> None:
     posts = hook()
     cluster = Cluster(tmp_path, 1, settings={"alerts": {"webhook": posts.url, "gather_seconds": 1, "grace_seconds": 2}})
     request.addfinalizer(cluster.stop)
@@ -86,11 +86,11 @@ def test_a_lone_node_knows_after_a_restart_what_it_sent(tmp_path: Path, hook: An
     node.run("lun", "add", LUN_A)
     wait_for("a map", lambda: node.get("/v1/status")["luns"][0]["nodes"]["n1"]["state"] == "healthy")
     node.ask_host("fail path sda")
-    wait_for("it is told", lambda: "alert sent" in node.log("agent"))
+    wait_for("the alert is sent", lambda: "alert sent" in node.log("agent"))
     node.stop()
     node.ask_host("reinstate path sda")
     node.start_agent()
-    wait_for("its end is told", lambda: len(posts.got) > 1)
+    wait_for("the resolution is sent", lambda: len(posts.got) > 1)
     assert [each["kind"] for each in posts.got] == ["problem", "resolved"]
 
 

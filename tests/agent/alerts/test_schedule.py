@@ -1,4 +1,4 @@
-"""Who sends what when: three nodes in virtual time."""
+"""The alert schedule of three nodes in virtual time: which node sends which alert, and when."""
 
 from pathlib import Path
 
@@ -43,25 +43,27 @@ class World:
         self.maintenance: set[str] = set()
         self.last: AlertMessage = {}
 
-    def run(self, seconds: int, *troubles: AlertProblem, step: int = 1) -> list[tuple[int, str, str]]:
-        """The tries: after how many seconds, by whom, and what for."""
+    def run(self, seconds: int, *problems: AlertProblem, step: int = 1) -> list[tuple[int, str, str]]:
+        """Advance time and return each delivery attempt as (elapsed seconds, node, alert kind or "failed")."""
         tries = []
         for passed in range(0, seconds, step):
-            told = {name: read_detail(schedule.report.to_plain(), DeliveryReport) for name, (_, schedule) in self.nodes.items()}
+            reports = {name: read_detail(schedule.report.to_plain(), DeliveryReport) for name, (_, schedule) in self.nodes.items()}
             for side in self.sides:
-                tries += [(passed, name, what) for name in side if (what := self._look(name, {n: told[n] for n in side}, troubles))]
+                tries += [
+                    (passed, name, kind) for name in side if (kind := self._check_node(name, {n: reports[n] for n in side}, problems))
+                ]
             self.now += step
         return tries
 
-    def _look(self, name: str, reports: dict[str, DeliveryReport], troubles: tuple[AlertProblem, ...]) -> str:
-        watch, schedule = self.nodes[name]
+    def _check_node(self, name: str, reports: dict[str, DeliveryReport], problems: tuple[AlertProblem, ...]) -> str:
+        tracker, schedule = self.nodes[name]
         away = [each for each in NAMES if each not in reports]
-        seen = [each for each in troubles if each.node not in away] + [
+        seen = [each for each in problems if each.node not in away] + [
             AlertProblem(finding(REPORTER_OFFLINE, nodes=[each])) for each in away
         ]
         seen = [each for each in seen if each.node not in self.maintenance]
-        lives = {each: None if each in away else 1 for each in NAMES if each not in self.maintenance}
-        situation = watch.update(seen, lives, self.now, healthy=self.healthy, maintenance=self.maintenance)
+        incarnations = {each: None if each in away else 1 for each in NAMES if each not in self.maintenance}
+        situation = tracker.update(seen, incarnations, self.now, healthy=self.healthy, maintenance=self.maintenance)
         for report in reports.values():
             schedule.merge_sent(report.sent, self.now - report.sent.at, self.now)
         if (due := schedule.due(situation, reports, reports, self.now)) is None:
@@ -85,7 +87,7 @@ def world() -> World:
     return found
 
 
-def test_first_after_two_seconds_then_one_more_a_reminder_and_the_end(world: World) -> None:
+def test_a_problem_is_followed_by_a_change_a_reminder_and_a_resolution(world: World) -> None:
     assert world.run(10, lun("a")) == [(2, "n1", "problem")]
     assert world.run(10, lun("a"), lun("b")) == []
     assert world.run(400, lun("a"), lun("b"), lun("c")) == [(102, "n1", "change")]
@@ -94,37 +96,37 @@ def test_first_after_two_seconds_then_one_more_a_reminder_and_the_end(world: Wor
     assert world.run(200_000, step=1000) == [(0, "n1", "resolved")]
 
 
-def test_one_more_lost_path_is_news_and_a_fault_after_the_end_is_a_first(world: World) -> None:
+def test_one_more_lost_path_is_a_change_and_a_fault_after_the_resolution_is_a_new_problem(world: World) -> None:
     world.run(200, lun("a", 3))
     assert world.run(200, lun("a", 2)) == [(2, "n1", "change")]
     assert world.run(5) + world.run(5, lun("a")) == [(0, "n1", "resolved"), (2, "n1", "problem")]
 
 
-def test_what_came_and_went_between_two_messages_is_told(world: World) -> None:
+def test_a_problem_that_passed_between_two_messages_is_reported(world: World) -> None:
     world.run(10, lun("a"))
     world.run(1, lun("a", 0, code=ALL_PATHS_FAILED))
     assert world.run(400, lun("a")) == [(111, "n1", "change")]
     assert [each["code"] for each in world.last["passed"]] == [ALL_PATHS_FAILED]
 
 
-def test_the_turns_of_a_flapping_lun_are_no_news(world: World) -> None:
+def test_state_changes_of_a_flapping_lun_send_no_alert(world: World) -> None:
     world.run(200, lun("a"), lun("a", code=FLAPPING))
     assert world.run(200, lun("a", 2, code=FLAPPING)) == []
 
 
-def test_nothing_is_well_that_is_not_known_to_be(world: World) -> None:
+def test_no_resolution_is_sent_until_the_cluster_is_known_to_be_healthy(world: World) -> None:
     world.run(200, lun("a"))
     world.healthy = False
     assert world.run(200) == []
 
 
-def test_the_next_sends_after_a_failed_try_and_stays_the_sender(world: World) -> None:
+def test_the_next_node_takes_over_after_a_failed_attempt_and_stays_the_sender(world: World) -> None:
     world.broken = {"n1"}
     assert world.run(200, lun("a")) == [(2, "n1", "failed"), (3, "n2", "problem")]
     assert world.run(200) == [(0, "n2", "resolved")]
 
 
-def test_where_all_fail_they_take_turns_and_nothing_is_lost(world: World) -> None:
+def test_nodes_retry_in_rotation_when_all_fail_and_no_alert_is_lost(world: World) -> None:
     world.broken = set(NAMES)
     assert [each[:2] for each in world.run(60, lun("a"))] == [(2, "n1"), (3, "n2"), (4, "n3"), (35, "n1")]
     world.broken = set()
@@ -141,7 +143,7 @@ def test_a_quick_restart_raises_ends_and_repeats_nothing(world: World, name: str
     assert world.run(10, faults[0]) + world.run(300, *faults) == []
 
 
-def test_what_a_start_brings_about_must_last_but_a_path_does_not_wait(world: World) -> None:
+def test_problems_caused_by_a_restart_have_a_grace_time_but_a_failed_path_has_none(world: World) -> None:
     stopped, unwritten = AlertProblem(finding(DAEMON_DOWN, nodes=["n2"])), AlertProblem(finding(WRITE_FAILED, nodes=["n2"]))
     assert world.run(20, stopped) + world.run(5) + world.run(40, stopped) == [(32, "n1", "problem")]
     assert World().run(40, unwritten) == [(32, "n1", "problem")]
@@ -158,7 +160,7 @@ def test_each_side_of_a_partition_sends_once(world: World) -> None:
     assert [each[1:] for each in world.run(600)] == [("n1", "resolved")]
 
 
-def test_the_fewest_usable_paths_come_first_and_all_is_bounded(world: World) -> None:
+def test_luns_with_the_fewest_usable_paths_come_first_and_the_message_is_bounded(world: World) -> None:
     many = [lun(f"a{number}", 3, f"{number:063}") for number in range(600)]
     assert len(world.run(600, *many, lun("y", 2), lun("z\nBcc: x", 1), step=200)) == 1
     assert [each["usable"] for each in world.last["luns"][:3]] == [1, 2, 3] and world.last["more_luns"] == 552
@@ -166,12 +168,12 @@ def test_the_fewest_usable_paths_come_first_and_all_is_bounded(world: World) -> 
     assert len(msgspec.msgpack.encode(world.nodes["n1"][1].report)) < limit("cell_bytes")
 
 
-def test_nonsense_is_read_as_nothing_sent() -> None:
+def test_a_malformed_report_is_read_as_nothing_sent() -> None:
     assert read_detail({"sent": {"number": 2**64 - 1, "at": "x", "marks": {"a": 1}}, "failed": -1}, DeliveryReport) == DeliveryReport()
     assert decode_sent(b"\xff") == decode_sent(b"[]") == SentAlert()
 
 
-def test_what_was_released_reads_and_hashes_the_same() -> None:
+def test_the_released_format_is_read_and_hashed_the_same() -> None:
     golden, made = Path(__file__).parents[2] / "data/golden/alerts-1", dict(alert_files())
     sent = decode_sent((golden / "record.json").read_bytes())
     assert sent.number == 7 and sent == decode_sent(made["record.json"])
@@ -187,7 +189,7 @@ def test_the_end_of_a_partition_is_one_message_though_reports_come_before_their_
     assert world.run(600, fault, lun("b")) == [(30, "n1", "change")]
 
 
-# -- one thing after another ------------------------------------------------------------------------------------------
+# -- sequences of problems ---------------------------------------------------------------------------------------------
 
 
 def down(name: str = "a", node: str = "n3") -> AlertProblem:
@@ -261,7 +263,7 @@ def test_an_outage_that_is_already_recovering_is_reported_as_passed(world: World
     assert [each["code"] for each in world.last["passed"]] == [ALL_PATHS_FAILED]
 
 
-def test_a_sender_that_takes_over_tells_better_from_worse(world: World) -> None:
+def test_a_sender_that_takes_over_distinguishes_better_from_worse(world: World) -> None:
     world.run(200, down(), down("b"))
     world.broken = {"n1"}
     assert world.run(200, down()) == [(30, "n1", "failed"), (31, "n2", "change")] and "improved" in world.last["subject"]
