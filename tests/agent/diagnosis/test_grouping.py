@@ -28,29 +28,31 @@ def test_an_unrelated_fault_does_not_disappear_in_a_large_one():
     assert [each.message.partition(":")[0] for each in grouped] == ["a, b, c and 2 more on n1", "e on n2"]
 
 
-def test_dead_maps_are_one_finding_whose_command_is_for_the_first(judged):
+def test_dead_maps_are_one_finding_whose_command_is_for_the_first(diagnose_row):
     dead = [lun_cell("failed", "all-paths-failed", alias=f"mpath{number}", flags=["io-hangs"], health="failed") for number in range(30)]
-    rows = [judged({"n1": msgspec.structs.replace(cell, id=f"36{number:02}")}) for number, cell in enumerate(dead)]
+    rows = [diagnose_row({"n1": msgspec.structs.replace(cell, id=f"36{number:02}")}) for number, cell in enumerate(dead)]
     [hangs] = [each for each in group_findings((each for row in rows for each in row.findings), str) if each.code == "io-hangs"]
     assert len(hangs.ids) == 30
     assert "`multipathd disablequeueing map mpath0` on n1" in hangs.instructions()
     assert hangs.instructions().endswith("Do the same for the other LUNs")
 
 
-def test_a_command_uses_the_name_that_the_map_has_on_its_node(judged):
-    row = judged({name: lun_cell("degraded", "map-not-resized", alias=f"mpath-{name}") for name in ("n1", "n2")}, expected=("n1", "n2"))
+def test_a_command_uses_the_name_that_the_map_has_on_its_node(diagnose_row):
+    row = diagnose_row(
+        {name: lun_cell("degraded", "map-not-resized", alias=f"mpath-{name}") for name in ("n1", "n2")}, expected=("n1", "n2")
+    )
     [both] = group_findings(row.findings, str)
     assert both.instructions() == "Run `multipathd resize map mpath-n1` on n1. Do the same for the other nodes"
     assert both._replace(nodes=("n2",)).instructions() == "Run `multipathd resize map mpath-n2` on n2"
 
 
-def test_no_hint_lacks_its_arguments_while_a_map_recovers(judged):
-    row = judged({"n1": lun_cell("degraded", "path-left-out", "non-optimized-group", "path-lost", "recovering")}, expected=("n1",))
+def test_hints_keep_their_arguments_while_a_map_recovers(diagnose_row):
+    row = diagnose_row({"n1": lun_cell("degraded", "path-left-out", "non-optimized-group", "path-lost", "recovering")}, expected=("n1",))
     assert [each.code for each in row.findings] == ["path-lost"]
 
 
-def test_a_command_that_applies_to_all_nodes_is_not_to_be_repeated(judged):
-    row = judged({name: lun_cell("degraded", "single-path") for name in ("n1", "n2")}, expected=("n1", "n2"))
+def test_a_command_that_applies_to_all_nodes_is_not_to_be_repeated(diagnose_row):
+    row = diagnose_row({name: lun_cell("degraded", "single-path") for name in ("n1", "n2")}, expected=("n1", "n2"))
     [both] = group_findings(row.findings, str)
     assert both.instructions().endswith("min-paths=1`")
 

@@ -1,4 +1,4 @@
-"""A LUN as all nodes see it: one disk or several, of which size, used or not."""
+"""The diagnosis of a LUN across nodes: disk identity, size and usage."""
 
 from typing import Any
 
@@ -16,22 +16,22 @@ MIB = 2**20
 
 
 def seen(state: str = "healthy", *reasons: str, **detail: Any) -> Cell:
-    told = {"alias": "pool", "vendor": "PURE", "product": "FlashArray", "serials": ["S1"], "size_bytes": 128 * MIB} | detail
-    return Cell(MULTIPATH_MAP, A, state, tuple(map(Code, reasons)), told)
+    fields = {"alias": "pool", "vendor": "PURE", "product": "FlashArray", "serials": ["S1"], "size_bytes": 128 * MIB} | detail
+    return Cell(MULTIPATH_MAP, A, state, tuple(map(Code, reasons)), fields)
 
 
 def states(row: Any) -> dict[str, str]:
     return {name: cell.state.value for name, cell in row.nodes.items()}
 
 
-def test_one_disk_of_one_size_is_healthy(judged: Any) -> None:
-    row = judged({"n1": seen(), "n2": seen(), "n3": seen(serials=["S1 "], vendor="pure")}, expected=("n1", "n2", "n3"))
+def test_one_disk_of_one_size_is_healthy(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": seen(), "n2": seen(), "n3": seen(serials=["S1 "], vendor="pure")}, expected=("n1", "n2", "n3"))
     assert row.state is RollUp.HEALTHY and row.findings == ()
 
 
 @pytest.mark.parametrize("other", [{"serials": ["S2"]}, {"product": "LUN C-Mode", "vendor": "NETAPP", "serials": []}])
-def test_two_disks_behind_one_wwid_are_a_fault_on_all_that_see_them(judged: Any, other: dict[str, Any]) -> None:
-    row = judged({"n1": seen(), "n2": seen(**other)}, expected=("n1", "n2"))
+def test_two_disks_behind_one_wwid_are_a_fault_on_all_that_see_them(diagnose_row: Any, other: dict[str, Any]) -> None:
+    row = diagnose_row({"n1": seen(), "n2": seen(**other)}, expected=("n1", "n2"))
     assert row.state is RollUp.FAILED and states(row) == {"n1": "failed", "n2": "failed"}
     assert row.nodes["n1"].reasons == ("merged-luns",)
     [found] = row.findings
@@ -40,21 +40,21 @@ def test_two_disks_behind_one_wwid_are_a_fault_on_all_that_see_them(judged: Any,
 
 
 @pytest.mark.parametrize("other", [{"flags": ["merged-luns"]}, {"serials": ["S1", "S2"]}])
-def test_two_disks_on_one_node_are_a_fault_of_the_lun(judged: Any, other: dict[str, Any]) -> None:
-    row = judged({"n1": seen(), "n2": seen(**other)}, expected=("n1", "n2"))
+def test_two_disks_on_one_node_are_a_fault_of_the_lun(diagnose_row: Any, other: dict[str, Any]) -> None:
+    row = diagnose_row({"n1": seen(), "n2": seen(**other)}, expected=("n1", "n2"))
     assert row.state is RollUp.FAILED and states(row) == {"n1": "healthy", "n2": "failed"}
     assert [(each.code, each.nodes) for each in row.findings] == [("merged-luns", ("n2",))]
 
 
-def test_a_node_in_maintenance_is_not_compared_and_neither_is_the_size_of_an_offline_node(judged: Any) -> None:
+def test_a_node_in_maintenance_is_not_compared_and_neither_is_the_size_of_an_offline_node(diagnose_row: Any) -> None:
     other = seen(serials=["S2"], size_bytes=MIB)
-    assert judged({"n1": seen(), "n2": other}, expected=("n1", "n2"), resting=("n2",)).state is RollUp.HEALTHY
-    row = judged({"n1": seen(), "n2": seen(size_bytes=MIB)}, expected=("n1", "n2"), away={"n2": Freshness.OFFLINE})
+    assert diagnose_row({"n1": seen(), "n2": other}, expected=("n1", "n2"), in_maintenance=("n2",)).state is RollUp.HEALTHY
+    row = diagnose_row({"n1": seen(), "n2": seen(size_bytes=MIB)}, expected=("n1", "n2"), away={"n2": Freshness.OFFLINE})
     assert row.state is RollUp.UNKNOWN and states(row) == {"n1": "healthy", "n2": "unknown"}
 
 
-def test_a_lun_that_grew_is_degraded_where_that_was_not_seen(judged: Any) -> None:
-    row = judged({"n1": seen(size_bytes=192 * MIB), "n2": seen(), "n3": seen(size_bytes=192 * MIB)}, expected=("n1", "n2", "n3"))
+def test_a_grown_lun_is_degraded_on_nodes_that_see_the_old_size(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": seen(size_bytes=192 * MIB), "n2": seen(), "n3": seen(size_bytes=192 * MIB)}, expected=("n1", "n2", "n3"))
     assert row.state is RollUp.DEGRADED and states(row) == {"n1": "healthy", "n2": "degraded", "n3": "healthy"}
     [found] = row.findings
     assert found.message == "nodes see different sizes: n2 sees 128 MiB, n1, n3 192 MiB"
@@ -64,37 +64,37 @@ def test_a_lun_that_grew_is_degraded_where_that_was_not_seen(judged: Any) -> Non
     )
 
 
-def test_a_node_that_says_itself_what_to_do_is_told_nothing_else(judged: Any) -> None:
-    row = judged({"n1": seen(size_bytes=192 * MIB), "n2": seen("degraded", "map-not-resized")}, expected=("n1", "n2"))
+def test_a_node_that_reports_map_not_resized_gets_no_second_size_finding(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": seen(size_bytes=192 * MIB), "n2": seen("degraded", "map-not-resized")}, expected=("n1", "n2"))
     assert [(each.code, each.nodes) for each in row.findings] == [("map-not-resized", ("n2",))]
 
 
-def test_a_lun_that_became_smaller_is_a_fault_and_nobody_is_told_to_resize(judged: Any) -> None:
-    row = judged({"n1": seen(size_bytes=192 * MIB), "n2": seen("failed", "lun-shrunk")}, expected=("n1", "n2"))
+def test_a_shrunk_lun_is_a_fault_and_no_hint_suggests_a_resize(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": seen(size_bytes=192 * MIB), "n2": seen("failed", "lun-shrunk")}, expected=("n1", "n2"))
     assert row.state is RollUp.FAILED and [each.code for each in row.findings] == ["lun-shrunk"]
     assert "rescan" not in row.findings[0].hint.lower()
 
 
-def test_a_map_that_nobody_configured_is_as_well_as_its_paths_if_somebody_uses_it(judged: Any) -> None:
+def test_an_unconfigured_map_in_use_has_the_state_of_its_paths(diagnose_row: Any) -> None:
     used = {"used_by": ["mount /srv"]}
-    assert judged({"n1": seen("unexpected", health="healthy", **used)}).state is RollUp.HEALTHY
-    assert judged({"n1": seen("unexpected", "path-failed", health="degraded", **used)}).state is RollUp.DEGRADED
-    assert judged({"n1": seen("unexpected", "all-paths-failed", health="failed", **used)}).state is RollUp.FAILED
-    assert judged({"n1": seen("unexpected", health="healthy", used_by=[])}).state is RollUp.UNUSED
-    assert judged({"n1": seen("unexpected", "path-failed", health="degraded")}).state is RollUp.UNUSED, "it is not known to be used"
-    assert judged({"n1": seen("unexpected", "no-paths", health="failed", used_by=[])}).state is RollUp.UNUSED
-    assert judged({"n1": seen("unexpected", "no-paths", health="failed")}).state is RollUp.FAILED, "it is not known to be unused"
+    assert diagnose_row({"n1": seen("unexpected", health="healthy", **used)}).state is RollUp.HEALTHY
+    assert diagnose_row({"n1": seen("unexpected", "path-failed", health="degraded", **used)}).state is RollUp.DEGRADED
+    assert diagnose_row({"n1": seen("unexpected", "all-paths-failed", health="failed", **used)}).state is RollUp.FAILED
+    assert diagnose_row({"n1": seen("unexpected", health="healthy", used_by=[])}).state is RollUp.UNUSED
+    assert diagnose_row({"n1": seen("unexpected", "path-failed", health="degraded")}).state is RollUp.UNUSED, "it is not known to be used"
+    assert diagnose_row({"n1": seen("unexpected", "no-paths", health="failed", used_by=[])}).state is RollUp.UNUSED
+    assert diagnose_row({"n1": seen("unexpected", "no-paths", health="failed")}).state is RollUp.FAILED, "it is not known to be unused"
 
 
-def test_a_map_that_somebody_used_is_not_unused_while_its_node_is_away(judged: Any) -> None:
+def test_a_map_in_use_does_not_become_unused_while_its_node_is_offline(diagnose_row: Any) -> None:
     away = {"n1": Freshness.OFFLINE}
-    assert judged({"n1": seen("unexpected", health="healthy", used_by=["mount /srv"])}, away=away).state is RollUp.UNKNOWN
-    assert judged({"n1": seen("unexpected", health="healthy", used_by=[])}, away=away).state is RollUp.UNUSED
-    assert judged({"n1": seen("unexpected", used_by=["mount /srv"])}, away=away, resting=("n1",)).state is RollUp.UNUSED
+    assert diagnose_row({"n1": seen("unexpected", health="healthy", used_by=["mount /srv"])}, away=away).state is RollUp.UNKNOWN
+    assert diagnose_row({"n1": seen("unexpected", health="healthy", used_by=[])}, away=away).state is RollUp.UNUSED
+    assert diagnose_row({"n1": seen("unexpected", used_by=["mount /srv"])}, away=away, in_maintenance=("n1",)).state is RollUp.UNUSED
 
 
-def test_a_hanging_lun_that_is_configured_no_more_stays_failed_and_can_be_ended(judged: Any) -> None:
-    row = judged({"n1": seen("unexpected", "all-paths-failed", health="failed", flags=["io-hangs"], used_by=[])})
+def test_a_removed_lun_with_queued_io_stays_failed_and_has_a_hint_to_release_it(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": seen("unexpected", "all-paths-failed", health="failed", flags=["io-hangs"], used_by=[])})
     assert row.state is RollUp.FAILED and row.nodes["n1"].state is CellState.FAILED
     [hangs] = [each for each in row.findings if each.code == "io-hangs"]
     hint = hangs.instructions()
@@ -102,14 +102,16 @@ def test_a_hanging_lun_that_is_configured_no_more_stays_failed_and_can_be_ended(
 
 
 @pytest.mark.parametrize("flag", FLAG_CODES.entries)
-def test_every_flag_is_told_in_the_words_of_the_table(judged: Any, flag: Code) -> None:
-    [found] = judged({"n1": seen(flags=[flag])}, expected=("n1",)).findings
+def test_every_flag_is_reported_with_its_catalog_message(diagnose_row: Any, flag: Code) -> None:
+    [found] = diagnose_row({"n1": seen(flags=[flag])}, expected=("n1",)).findings
     assert (found.code, found.message) == (flag, CODE_TABLE[flag].description) and found.ids == (A,) and found.nodes == ("n1",)
 
 
-def test_why_it_is_not_well_is_told_worst_first_with_where(judged: Any) -> None:
+def test_findings_are_listed_worst_first_with_their_nodes(diagnose_row: Any) -> None:
     lost = ("path-lost", "single-path", "recovering")
-    row = judged({"n1": seen("degraded", *lost), "n2": seen("degraded", "path-lost"), "n3": seen("failed", "no-paths")}, expected=("n1",))
+    row = diagnose_row(
+        {"n1": seen("degraded", *lost), "n2": seen("degraded", "path-lost"), "n3": seen("failed", "no-paths")}, expected=("n1",)
+    )
     assert [(each.code, each.nodes) for each in row.findings] == [
         ("no-paths", ("n3",)),
         ("path-lost", ("n1", "n2")),
@@ -117,26 +119,26 @@ def test_why_it_is_not_well_is_told_worst_first_with_where(judged: Any) -> None:
     ]
 
 
-def test_what_another_version_says_of_a_bad_state_is_told_as_it_is(judged: Any) -> None:
-    [found] = judged({"n1": seen("failed", "of-a-newer-version")}, expected=("n1",)).findings
+def test_an_unknown_reason_from_another_version_is_reported_verbatim(diagnose_row: Any) -> None:
+    [found] = diagnose_row({"n1": seen("failed", "of-a-newer-version")}, expected=("n1",)).findings
     assert (found.code, found.message, found.severity) == ("of-a-newer-version", "of-a-newer-version", "warning") and found.hint
 
 
 @pytest.mark.parametrize(("state", "reason"), [("missing", "not-visible"), ("unknown", "daemon-down")])
-def test_a_lun_that_is_not_there_matters_where_it_is_expected(judged: Any, state: str, reason: str) -> None:
+def test_an_absent_lun_matters_where_it_is_expected(diagnose_row: Any, state: str, reason: str) -> None:
     cells = {"n1": Cell(MULTIPATH_MAP, A, state, (Code(reason),))}
-    assert [each.code for each in judged(cells, expected=("n1",)).findings] == [reason]
-    assert judged(cells).findings == ()
+    assert [each.code for each in diagnose_row(cells, expected=("n1",)).findings] == [reason]
+    assert diagnose_row(cells).findings == ()
 
 
 @pytest.mark.parametrize("nonsense", [None, 5, "text", [1, None], {"x": []}])
-def test_a_detail_that_makes_no_sense_spoils_nothing(judged: Any, nonsense: Any) -> None:
+def test_a_malformed_detail_does_not_break_the_diagnosis(diagnose_row: Any, nonsense: Any) -> None:
     names = ("alias", "vendor", "product", "serials", "size_bytes", "flags", "health", "used_by", "products")
-    row = judged({"n1": seen(), "n2": seen(**dict.fromkeys(names, nonsense))}, expected=("n1", "n2"))
+    row = diagnose_row({"n1": seen(), "n2": seen(**dict.fromkeys(names, nonsense))}, expected=("n1", "n2"))
     assert row.nodes["n1"].state in CellState
 
 
-def test_sizes_are_told_as_exactly_as_a_difference_needs() -> None:
+def test_sizes_are_formatted_precisely_enough_to_show_a_difference() -> None:
     assert [format_precise_size(size) for size in (512, 128 * MIB, 1536 * MIB, 2**40 + 2**33)] == [
         "512 B",
         "128 MiB",
@@ -154,34 +156,36 @@ def test_sizes_are_told_as_exactly_as_a_difference_needs() -> None:
         ((True, None, None), ()),  # older versions do not report it
     ],
 )
-def test_a_map_that_is_read_only_on_some_nodes_is_a_warning_there(judged, read_only, named):
+def test_a_map_that_is_read_only_on_some_nodes_is_a_warning_there(diagnose_row, read_only, named):
     cells = {f"n{number}": seen() if value is None else seen(read_only=value) for number, value in enumerate(read_only, 1)}
-    row = judged(cells, expected=tuple(cells))
+    row = diagnose_row(cells, expected=tuple(cells))
     assert [(each.code, each.nodes) for each in row.findings] == ([("map-read-only", named)] if named else [])
     assert row.state is (RollUp.DEGRADED if named else RollUp.HEALTHY)
 
 
 @pytest.mark.parametrize(("used_by", "codes"), [([], []), (["mount /srv"], ["map-read-only"])])
-def test_an_unconfigured_read_only_map_matters_only_if_it_is_in_use(judged, used_by, codes):
+def test_an_unconfigured_read_only_map_matters_only_if_it_is_in_use(diagnose_row, used_by, codes):
     unconfigured = {"health": "healthy", "used_by": used_by}
-    row = judged({"n1": seen("unexpected", read_only=False, **unconfigured), "n2": seen("unexpected", read_only=True, **unconfigured)})
+    row = diagnose_row(
+        {"n1": seen("unexpected", read_only=False, **unconfigured), "n2": seen("unexpected", read_only=True, **unconfigured)}
+    )
     assert [each.code for each in row.findings] == codes
 
 
-def test_each_node_is_listed_with_its_own_flapping_paths(judged: Any) -> None:
+def test_each_node_is_listed_with_its_own_flapping_paths(diagnose_row: Any) -> None:
     cells = {
         "n1": seen("degraded", "flapping", flapping_paths=["fc:a>x"]),
         "n2": seen("degraded", "flapping", flapping_paths=["fc:b>x", "fc:b>y"]),
         "n3": seen("degraded", "path-marginal", formerly_marginal_paths=["fc:c>x"]),
     }
-    assert [(each.nodes, each.message) for each in judged(cells, expected=cells).findings] == [
+    assert [(each.nodes, each.message) for each in diagnose_row(cells, expected=cells).findings] == [
         (("n3",), "path fc:c>x is still in the recovery time after being marginal"),
         (("n1",), "path fc:a>x is flapping"),
         (("n2",), "paths fc:b>x, fc:b>y are flapping"),
     ]
 
 
-def test_flapping_that_an_older_version_reports_as_healthy_is_a_warning(judged: Any) -> None:
-    row = judged({"n1": seen("healthy", "flapping"), "n2": seen()}, expected=("n1", "n2"))
+def test_flapping_that_an_older_version_reports_as_healthy_is_a_warning(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": seen("healthy", "flapping"), "n2": seen()}, expected=("n1", "n2"))
     assert row.state is RollUp.DEGRADED
     assert [(each.code, each.severity, each.nodes) for each in row.findings] == [("flapping", Severity.WARNING, ("n1",))]

@@ -34,13 +34,13 @@ def evidence(*situations: Situation) -> Evidence:
     return Evidence({kind: {row.id: row for row in rows if row.kind == kind} for kind in DIAGNOSERS}, reporters, conflicts=first.conflicts)
 
 
-def ailing(name: str, *usable: int, reason: str = "path-failed") -> Situation:
+def degraded_lun(name: str, *usable: int, reason: str = "path-failed") -> Situation:
     cells = (lun_cell("degraded", reason, paths=no_paths() | {"usable": count, "expected": 8}) for count in usable)
     return Situation("", *(msgspec.structs.replace(cell, id=name) for cell in cells))
 
 
 @pytest.mark.parametrize("name", SITUATIONS)
-def test_each_situation_has_its_status_and_says_why(name: str) -> None:
+def test_each_situation_has_its_status_and_a_reason(name: str) -> None:
     whole = evidence(SITUATIONS[name])
     said = check_cluster(whole)
     assert said.status is STATUSES[name] and said.summary
@@ -57,7 +57,9 @@ def test_a_node_has_its_own_faults_and_those_that_risk_its_data(name: str, statu
 
 
 def test_the_fewest_paths_come_first_and_hide_no_error() -> None:
-    said = check_cluster(evidence(ailing("a", 7, 7, reason="lun-shrunk"), ailing("b", 3, 5), ailing("c", 6, 1), ailing("d", 2, 2)))
+    said = check_cluster(
+        evidence(degraded_lun("a", 7, 7, reason="lun-shrunk"), degraded_lun("b", 3, 5), degraded_lun("c", 6, 1), degraded_lun("d", 2, 2))
+    )
     *parts, last = said.summary.split("; ")
     assert last == "one path left: c on n2"
     assert parts[0] == "c on n2: 1 of 8 paths (path-failed), and on n1: 6 of 8 paths (path-failed)"
@@ -73,18 +75,18 @@ def test_healthy_rows_of_an_old_report_are_unknown(reporter: Freshness) -> None:
         assert said.status is PluginStatus.UNKNOWN and "n2" in said.summary
 
 
-def test_a_lun_that_is_nowhere_is_not_ok() -> None:
+def test_a_lun_that_no_node_sees_is_not_ok() -> None:
     whole = evidence(Situation("", lun_cell("missing", "not-visible"), lun_cell("absent"), configured=False))
     assert (check_cluster(whole).status, check_lun_health(*next(evidence_per_lun(whole))).status) == (PluginStatus.OK, PluginStatus.UNKNOWN)
 
 
-def test_a_lun_has_its_own_conflict_alone() -> None:
+def test_only_its_own_conflict_affects_the_check_of_a_lun() -> None:
     for key, status in ((f"wwid/{LUN}", PluginStatus.WARNING), ("wwid/other", PluginStatus.OK)):
         [(_, part)] = evidence_per_lun(replace(evidence(SITUATIONS["well"]), conflicts=[key]))
         assert check_cluster(part).status is status
 
 
-def test_what_went_wrong_lately_is_named_and_worsens_nothing() -> None:
+def test_recent_alarms_are_listed_without_changing_the_status() -> None:
     said = check_cluster(replace(evidence(SITUATIONS["well"]), recent=[finding(DATABASE_LOST)]))
     assert said.status is PluginStatus.OK and said.summary.endswith("lately: database-lost")
 
@@ -97,20 +99,22 @@ def test_a_last_path_that_is_accepted_is_ok_and_named() -> None:
 
 
 def test_a_finding_names_the_luns_with_the_fewest_paths_first() -> None:
-    [found] = diagnose_current(evidence(ailing("a", 7, 7), ailing("b", 3, 5), ailing("c", 2, 2), ailing("d", 6, 1))).findings
+    [found] = diagnose_current(
+        evidence(degraded_lun("a", 7, 7), degraded_lun("b", 3, 5), degraded_lun("c", 2, 2), degraded_lun("d", 6, 1))
+    ).findings
     assert found.message.startswith("d, c, b")
 
 
 @pytest.mark.parametrize(("node", "order"), [("n1", "cbda"), ("n2", "dcba")])
-def test_one_node_goes_by_its_own_paths(node: str, order: str) -> None:
-    part = scope_to_node(evidence(ailing("a", 7, 7), ailing("b", 3, 5), ailing("c", 2, 2), ailing("d", 6, 1)), node)
+def test_the_check_of_one_node_sorts_by_its_own_paths(node: str, order: str) -> None:
+    part = scope_to_node(evidence(degraded_lun("a", 7, 7), degraded_lun("b", 3, 5), degraded_lun("c", 2, 2), degraded_lun("d", 6, 1)), node)
     assert diagnose_current(part).findings[0].ids == tuple(order)
     assert [said[0] for said in check_cluster(part).summary.split("; ")[:3]] == list(order[:3])
 
 
-def test_what_is_down_stands_before_a_last_path_as_in_the_tables() -> None:
+def test_a_failed_lun_is_listed_before_a_lun_on_its_last_path() -> None:
     down = msgspec.structs.replace(lun_cell("failed", "io-hangs", paths=no_paths() | {"usable": 2}), id="z")
-    assert check_cluster(evidence(ailing("a", 1, 1), Situation("", down, down))).summary.startswith("z on n1")
+    assert check_cluster(evidence(degraded_lun("a", 1, 1), Situation("", down, down))).summary.startswith("z on n1")
 
 
 def test_a_flapping_path_is_named_for_the_node_that_has_it() -> None:

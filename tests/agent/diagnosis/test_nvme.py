@@ -1,4 +1,4 @@
-"""What is said of native NVMe subsystems."""
+"""The diagnosis of native NVMe subsystems."""
 
 from typing import Any
 
@@ -10,9 +10,9 @@ from store.health.matrix import RollUp
 NQN = "nqn.2014-08.org.example:a"
 
 
-def test_who_lost_all_connections_is_told_how_to_bring_them_back(judged: Any) -> None:
+def test_a_node_that_lost_all_connections_gets_a_hint_to_reconnect(diagnose_row: Any) -> None:
     gone = Cell(NVME_SUBSYSTEM, NQN, "failed", (CONTROLLER_LOST, ALL_PATHS_FAILED), {"missing_paths": ["nvme:a", "nvme:b"]})
-    row = judged({"n1": gone, "n2": Cell(NVME_SUBSYSTEM, NQN, "healthy")})
+    row = diagnose_row({"n1": gone, "n2": Cell(NVME_SUBSYSTEM, NQN, "healthy")})
     assert row.state is RollUp.PARTIAL
     found = {each.code: each for each in row.findings}
     assert found.keys() == {CONTROLLER_LOST, ALL_PATHS_FAILED} and "nvme:a, nvme:b" in found[CONTROLLER_LOST].message
@@ -20,19 +20,19 @@ def test_who_lost_all_connections_is_told_how_to_bring_them_back(judged: Any) ->
     assert "nvme connect-all" in hint_for(CONTROLLER_LOST)
 
 
-def test_each_node_is_named_only_with_the_namespaces_that_it_lost(judged: Any) -> None:
+def test_each_node_is_named_only_with_the_namespaces_that_it_lost(diagnose_row: Any) -> None:
     def lost(*nsids: int, count: int = 0) -> Cell:
         listed = [{"nsid": nsid, "wwid": f"eui.{nsid}"} for nsid in nsids]
         return Cell(NVME_SUBSYSTEM, NQN, "failed", (NAMESPACE_LOST,), {"lost_namespaces": listed, "lost_namespace_count": count})
 
-    row = judged({"n1": lost(1), "n2": lost(2, 3, 4, 5, 6, count=70), "n3": lost(1)})
+    row = diagnose_row({"n1": lost(1), "n2": lost(2, 3, 4, 5, 6, count=70), "n3": lost(1)})
     assert {each.nodes: each.message.rpartition(": ")[2] for each in row.findings} == {
         ("n1", "n3"): "1 (eui.1)",
         ("n2",): "2 (eui.2), 3 (eui.3), 4 (eui.4), 5 (eui.5) and 66 more",
     }
 
 
-def test_a_flapping_controller_is_named(judged: Any) -> None:
-    row = judged({"n1": Cell(NVME_SUBSYSTEM, NQN, "degraded", (FLAPPING,), {"flapping_paths": ["nvme:a"]})})
+def test_a_flapping_controller_is_named(diagnose_row: Any) -> None:
+    row = diagnose_row({"n1": Cell(NVME_SUBSYSTEM, NQN, "degraded", (FLAPPING,), {"flapping_paths": ["nvme:a"]})})
     [found] = row.findings
     assert found.message.endswith(": nvme:a") and found.hint == hint_for(FLAPPING)
