@@ -1,4 +1,4 @@
-"""Alarms: counted, shown while recent, bounded."""
+"""Counting, expiry and the size limit of alarms."""
 
 import pytest
 
@@ -15,7 +15,7 @@ def now(monkeypatch: pytest.MonkeyPatch) -> list[float]:
     return clock
 
 
-def test_an_alarm_is_a_finding_as_the_table_has_it(now: list[float]) -> None:
+def test_an_alarm_is_a_finding_with_its_catalog_entry(now: list[float]) -> None:
     alarms = Alarms()
     alarms.raise_alarm(Finding(DIVERGED, "n1 and n2 differ"))
     alarms.raise_alarm(Finding(BAD_PEER, "n3 sent x", "look"))
@@ -26,7 +26,7 @@ def test_an_alarm_is_a_finding_as_the_table_has_it(now: list[float]) -> None:
     ]
 
 
-def test_the_same_one_is_counted_and_shows_its_last_text(now: list[float]) -> None:
+def test_a_repeated_alarm_is_counted_and_shows_its_last_text(now: list[float]) -> None:
     alarms = Alarms()
     for n in range(3):
         alarms.raise_alarm(Finding(BAD_PEER, f"peer n{n}"))
@@ -34,7 +34,7 @@ def test_the_same_one_is_counted_and_shows_its_last_text(now: list[float]) -> No
     assert found.message == "peer n2 (3 times)"
 
 
-def test_old_ones_are_not_shown(now: list[float]) -> None:
+def test_old_alarms_are_not_shown(now: list[float]) -> None:
     alarms = Alarms()
     alarms.raise_alarm(Finding(BAD_PEER, "x"))
     now[0] += ALARM_VISIBLE_SECONDS - 1
@@ -44,7 +44,7 @@ def test_old_ones_are_not_shown(now: list[float]) -> None:
     assert [found.code for found in alarms.findings()] == [DIVERGED]
 
 
-def test_the_oldest_is_forgotten_beyond_the_bound(now: list[float]) -> None:
+def test_the_oldest_alarm_is_dropped_at_the_limit(now: list[float]) -> None:
     alarms, codes = Alarms(), [*CODE_TABLE][: MAX_ALARM_CODES + 2]
     for code in codes:
         alarms.raise_alarm(Finding(code, "x"))

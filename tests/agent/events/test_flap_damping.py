@@ -1,53 +1,53 @@
-"""What comes and goes: told once when it begins, once when it has settled, and whatever is worse meanwhile."""
+"""Flap damping of events: only the start of flapping, its end, and a new worst state are reported."""
 
 from agent.events.flap_damping import FLAP_CHANGES, FLAP_WINDOW_SECONDS, FlapDamper, FlapDecision
 
 KEY = ("multipath.map", "361", "n1")
-WELL, BAD, WORSE = 1, 5, 7
+HEALTHY, BAD, WORSE = 1, 5, 7
 
 
-def test_a_few_changes_are_told_and_then_the_unrest_once() -> None:
-    unrest = FlapDamper()
-    moves = [unrest.record(KEY, BAD if n % 2 == 0 else WELL, n * 10.0) for n in range(20)]
+def test_the_first_changes_are_reported_and_then_flapping_once() -> None:
+    damper = FlapDamper()
+    moves = [damper.record(KEY, BAD if n % 2 == 0 else HEALTHY, n * 10.0) for n in range(20)]
     assert moves[: FLAP_CHANGES - 1] == [FlapDecision(True)] * (FLAP_CHANGES - 1)
     assert moves[FLAP_CHANGES - 1] == FlapDecision(False, starts_flapping=True) and set(moves[FLAP_CHANGES:]) == {FlapDecision(False)}
-    assert unrest.is_flapping([KEY]) and not unrest.is_flapping([("multipath.map", "362", "n1")])
+    assert damper.is_flapping([KEY]) and not damper.is_flapping([("multipath.map", "362", "n1")])
 
 
-def test_what_is_worse_than_all_before_is_told_meanwhile() -> None:
-    unrest = FlapDamper()
+def test_a_new_worst_state_is_reported_during_flapping() -> None:
+    damper = FlapDamper()
     for n in range(FLAP_CHANGES):
-        unrest.record(KEY, BAD if n % 2 == 0 else WELL, float(n))
-    assert [unrest.record(KEY, severity, 10.0).report for severity in (WELL, WORSE, BAD, WORSE)] == [False, True, False, False]
+        damper.record(KEY, BAD if n % 2 == 0 else HEALTHY, float(n))
+    assert [damper.record(KEY, severity, 10.0).report for severity in (HEALTHY, WORSE, BAD, WORSE)] == [False, True, False, False]
 
 
-def test_the_change_that_begins_it_is_told_if_it_is_the_worst() -> None:
-    unrest = FlapDamper()
-    moves = [unrest.record(KEY, severity, 0.0) for severity in [BAD] * (FLAP_CHANGES - 1) + [WORSE]]
+def test_the_change_that_starts_flapping_is_reported_if_it_is_the_worst() -> None:
+    damper = FlapDamper()
+    moves = [damper.record(KEY, severity, 0.0) for severity in [BAD] * (FLAP_CHANGES - 1) + [WORSE]]
     assert moves[-1] == FlapDecision(True, starts_flapping=True)
 
 
-def test_it_has_settled_once_it_was_quiet_for_long() -> None:
-    unrest = FlapDamper()
+def test_flapping_ends_after_a_quiet_period() -> None:
+    damper = FlapDamper()
     for n in range(FLAP_CHANGES):
-        unrest.record(KEY, BAD, float(n))
-    unrest.record(("multipath.map", "362", "n1"), BAD, 0.0)
+        damper.record(KEY, BAD, float(n))
+    damper.record(("multipath.map", "362", "n1"), BAD, 0.0)
     last = FLAP_CHANGES - 1.0
-    assert unrest.pop_settled(last + FLAP_WINDOW_SECONDS - 1) == []
-    assert unrest.pop_settled(last + FLAP_WINDOW_SECONDS) == [KEY] and unrest.pop_settled(last + FLAP_WINDOW_SECONDS) == [], (
-        "told once, and only of what came and went"
+    assert damper.pop_settled(last + FLAP_WINDOW_SECONDS - 1) == []
+    assert damper.pop_settled(last + FLAP_WINDOW_SECONDS) == [KEY] and damper.pop_settled(last + FLAP_WINDOW_SECONDS) == [], (
+        "each flapping key is returned once, and no other key"
     )
-    assert unrest.record(KEY, BAD, last + FLAP_WINDOW_SECONDS) == FlapDecision(True), "it begins anew"
+    assert damper.record(KEY, BAD, last + FLAP_WINDOW_SECONDS) == FlapDecision(True), "counting starts again"
 
 
-def test_changes_far_apart_are_no_unrest() -> None:
-    unrest = FlapDamper()
-    assert all(unrest.record(KEY, BAD, n * (FLAP_WINDOW_SECONDS + 1) / (FLAP_CHANGES - 1)) == FlapDecision(True) for n in range(20))
+def test_changes_far_apart_are_not_flapping() -> None:
+    damper = FlapDamper()
+    assert all(damper.record(KEY, BAD, n * (FLAP_WINDOW_SECONDS + 1) / (FLAP_CHANGES - 1)) == FlapDecision(True) for n in range(20))
 
 
-def test_what_began_earlier_and_goes_on_keeps_nothing_from_settling() -> None:
-    unrest, other = FlapDamper(), ("multipath.map", "362", "n1")
+def test_a_key_that_keeps_flapping_does_not_delay_the_settling_of_others() -> None:
+    damper, other = FlapDamper(), ("multipath.map", "362", "n1")
     for key in [other, KEY] * FLAP_CHANGES:
-        unrest.record(key, BAD, 0.0)
-    unrest.record(other, BAD, 1.0)
-    assert [unrest.pop_settled(FLAP_WINDOW_SECONDS), unrest.pop_settled(FLAP_WINDOW_SECONDS + 1)] == [[KEY], [other]]
+        damper.record(key, BAD, 0.0)
+    damper.record(other, BAD, 1.0)
+    assert [damper.pop_settled(FLAP_WINDOW_SECONDS), damper.pop_settled(FLAP_WINDOW_SECONDS + 1)] == [[KEY], [other]]

@@ -1,4 +1,4 @@
-"""The event log: cursors that only grow, readers that miss nothing without being told, and a database that may be slow or away."""
+"""The event log: monotonic cursors, reporting of gaps to readers, and a slow or failing database."""
 
 import asyncio
 from collections.abc import Sequence
@@ -18,11 +18,11 @@ pytestmark = pytest.mark.anyio
 
 
 class Journal:
-    """Events in memory. `kept` is how many stay; `broken` says why nothing can be written, if so."""
+    """An in-memory event store that retains the last `capacity` events. Set `broken` to an error message to fail writes."""
 
-    def __init__(self, kept: int = 10_000) -> None:
+    def __init__(self, capacity: int = 10_000) -> None:
         self.rows: list[tuple[int, float, bytes]] = []
-        self.kept = kept
+        self.capacity = capacity
         self.broken = ""
         self.writes = 0
 
@@ -31,7 +31,7 @@ class Journal:
         if self.broken:
             raise UnavailableError(self.broken, code="disk-full")
         self.writes += 1
-        self.rows = [*self.rows, *(tuple(row) for row in rows)][-self.kept :]
+        self.rows = [*self.rows, *(tuple(row) for row in rows)][-self.capacity :]
 
     async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
         await asyncio.sleep(0)
@@ -44,13 +44,13 @@ class Journal:
         return self.rows[-1][0] if self.rows else 0
 
 
-async def opened(journal: Journal) -> EventLog:
+async def open_log(journal: Journal) -> EventLog:
     events = EventLog(journal, lambda: 1_700_000_000.0)
     await events.open()
     return events
 
 
-def small(monkeypatch: pytest.MonkeyPatch, **limits: int) -> None:
+def set_limits(monkeypatch: pytest.MonkeyPatch, **limits: int) -> None:
     monkeypatch.setattr("agent.events.log.limit", lambda name: limits.get(name) or limit(name))
 
 
@@ -58,8 +58,8 @@ def cursors(page: EventPage) -> list[int]:
     return [event.cursor for event in page.events]
 
 
-async def test_an_event_is_read_as_it_was_noted() -> None:
-    events = await opened(Journal())
+async def test_an_appended_event_is_read_back_unchanged() -> None:
+    events = await open_log(Journal())
     events.append("alarm", "something is wrong", code="storage-failed", detail={"a": [1, None]})
     [event] = (await events.read(None, 10)).events
     assert event.kind == "alarm" and event.cursor == events.newest == 1
@@ -73,27 +73,27 @@ async def test_an_event_is_read_as_it_was_noted() -> None:
     }
 
 
-async def test_cursors_go_on_after_an_orderly_stop_and_leave_room_after_any_other() -> None:
+async def test_cursors_continue_after_an_orderly_stop_and_skip_ahead_after_a_crash() -> None:
     journal = Journal()
     for expected in (0, 2, 4):
-        events = await opened(journal)
+        events = await open_log(journal)
         assert events.newest == expected
         events.append("agent-started", "x")
         events.append(AGENT_STOPPED, "x")
         await events.close()
-    events = await opened(journal)
+    events = await open_log(journal)
     events.append("agent-started", "x")
     await events.close()
-    after = await opened(journal)
+    after = await open_log(journal)
     assert after.newest == 7 + limit("events"), "what the last process showed and did not write is never another event's cursor"
     assert cursors(await after.read(4, 10)) == [5, 6, 7]
     page = await after.read(7, 10)
     assert page.events == () and page.next == after.newest and not page.gap
 
 
-async def test_events_are_written_together_and_not_more_often_than_once_in_a_while(eventually: Any) -> None:
+async def test_writes_are_batched_and_rate_limited(eventually: Any) -> None:
     journal = Journal()
-    events = await opened(journal)
+    events = await open_log(journal)
     writer = asyncio.create_task(events.run())
     for n in range(50):
         events.append("edit", str(n))
@@ -112,18 +112,16 @@ async def test_events_are_written_together_and_not_more_often_than_once_in_a_whi
 
 async def test_without_events_nothing_is_written() -> None:
     journal = Journal()
-    events = await opened(journal)
+    events = await open_log(journal)
     await events.close()
     assert journal.writes == 0
 
 
-async def test_a_database_that_fails_loses_nothing_but_the_oldest_beyond_the_bound(
-    monkeypatch: pytest.MonkeyPatch, eventually: Any
-) -> None:
-    small(monkeypatch, events_in_memory=10)
+async def test_a_failing_database_loses_only_the_oldest_events_beyond_the_limit(monkeypatch: pytest.MonkeyPatch, eventually: Any) -> None:
+    set_limits(monkeypatch, events_in_memory=10)
     monkeypatch.setattr("agent.events.log.EVENT_RETRY_SECONDS", 0.01)
     journal = Journal()
-    events = await opened(journal)
+    events = await open_log(journal)
     journal.broken = "the disk is full"
     writer = asyncio.create_task(events.run())
     for n in range(25):
@@ -137,13 +135,13 @@ async def test_a_database_that_fails_loses_nothing_but_the_oldest_beyond_the_bou
     await asyncio.wait([writer])
     journal.broken = "again"
     events.append("edit", "last")
-    await events.close()  # told in the log, and the agent stops even so
+    await events.close()  # logs the failure and does not prevent the stop
 
 
-async def test_a_reader_of_a_cursor_that_is_gone_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    small(monkeypatch, events_in_memory=5)
-    journal = Journal(kept=8)
-    events = await opened(journal)
+async def test_reading_from_an_expired_cursor_reports_a_gap(monkeypatch: pytest.MonkeyPatch) -> None:
+    set_limits(monkeypatch, events_in_memory=5)
+    journal = Journal(capacity=8)
+    events = await open_log(journal)
     for n in range(12):
         events.append("edit", str(n))
         await events._flush()
@@ -157,19 +155,19 @@ async def test_a_reader_of_a_cursor_that_is_gone_is_told(monkeypatch: pytest.Mon
 
 
 async def test_a_damaged_row_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    small(monkeypatch, events_in_memory=2)
+    set_limits(monkeypatch, events_in_memory=2)
     journal = Journal()
     journal.rows = [(n, 1.0, body) for n, body in enumerate((b'{"kind":"a"}', b"nonsense", b"[]", b'{"kind":7}', b'{"kind":"b"}'), 1)]
-    events = await opened(journal)
+    events = await open_log(journal)
     assert cursors(await events.read(0, 100)) == [1, 5]
     page = await events.read(1, 3)
-    assert page.events == () and page.next == 4, "all three are damaged; the reader goes on behind them"
+    assert page.events == () and page.next == 4, "the reader skips all three damaged rows"
 
 
-async def test_a_failing_database_answers_for_what_is_not_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    small(monkeypatch, events_in_memory=3)
+async def test_a_failing_database_fails_only_reads_of_events_that_are_not_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
+    set_limits(monkeypatch, events_in_memory=3)
     journal = Journal()
-    events = await opened(journal)
+    events = await open_log(journal)
     for n in range(9):
         events.append("edit", str(n))
         await events._flush()
@@ -186,8 +184,8 @@ async def test_a_failing_database_answers_for_what_is_not_in_memory(monkeypatch:
 # -- following --------------------------------------------------------------------------------------------------------
 
 
-async def test_a_follower_gets_what_was_and_what_comes(eventually: Any) -> None:
-    events = await opened(Journal())
+async def test_a_follower_gets_past_and_new_events(eventually: Any) -> None:
+    events = await open_log(Journal())
     events.append("edit", "1")
     got: list[int] = []
 
@@ -204,11 +202,11 @@ async def test_a_follower_gets_what_was_and_what_comes(eventually: Any) -> None:
     await eventually("and the next", lambda: sorted(got) == [1, 2, 2, 3, 3, 4, 4])
     events.end_streams()
     await asyncio.wait_for(asyncio.gather(*tasks), 5)
-    assert [page async for page in events.follow(0)] == [], "nobody follows a log that has ended"
+    assert [page async for page in events.follow(0)] == [], "a follower of a closed log gets nothing"
 
 
 async def test_a_follower_that_waits_costs_nothing() -> None:
-    events = await opened(Journal())
+    events = await open_log(Journal())
     reads = 0
     whole = events.read
 
@@ -226,10 +224,10 @@ async def test_a_follower_that_waits_costs_nothing() -> None:
     assert cursors(await asyncio.wait_for(follower, 5)) == [1]
 
 
-async def test_a_follower_after_a_leap_of_cursors_waits_at_the_end() -> None:
+async def test_a_follower_waits_at_the_end_after_a_cursor_jump() -> None:
     journal = Journal()
     journal.rows = [(1, 1.0, b'{"kind":"a","message":""}')]
-    events = await opened(journal)
+    events = await open_log(journal)
     follower = asyncio.ensure_future(anext(events.follow(1)))
     for _ in range(100):
         await asyncio.sleep(0)
@@ -238,8 +236,8 @@ async def test_a_follower_after_a_leap_of_cursors_waits_at_the_end() -> None:
     assert cursors(await asyncio.wait_for(follower, 5)) == [1 + limit("events") + 1]
 
 
-async def test_who_follows_is_stirred_without_an_event(eventually: Any) -> None:
-    events = await opened(Journal())
+async def test_followers_can_be_woken_without_an_event(eventually: Any) -> None:
+    events = await open_log(Journal())
     pages: list[list[EventPage]] = [[], []]
 
     async def follow(found: list[EventPage]) -> None:
@@ -254,7 +252,7 @@ async def test_who_follows_is_stirred_without_an_event(eventually: Any) -> None:
     events.wake_followers()
     events.append("edit", "x")
     await eventually("both have the event", lambda: all(cursors(found[-1]) == [1] for found in pages))
-    assert [len(found) for found in pages] == [3, 3], "one page tells both"
+    assert [len(found) for found in pages] == [3, 3], "the wakeup and the event share one page"
     events.end_streams()
     await asyncio.wait_for(asyncio.gather(*tasks), 5)
 
@@ -271,7 +269,7 @@ async def test_a_stop_in_the_middle_of_a_write_loses_nothing_and_is_no_crash() -
             await returns.wait()
 
     journal = Slow()
-    events = await opened(journal)
+    events = await open_log(journal)
     events.append("alarm", "first")
     writer = asyncio.create_task(events.run())
     await written.wait()
@@ -280,24 +278,24 @@ async def test_a_stop_in_the_middle_of_a_write_loses_nothing_and_is_no_crash() -
     events.append(AGENT_STOPPED, "stopped")
     returns.set()
     await events.close()
-    assert [row[0] for row in journal.rows] == [1, 2] and (await opened(journal)).newest == 2
+    assert [row[0] for row in journal.rows] == [1, 2] and (await open_log(journal)).newest == 2
 
 
 STEPS = st.lists(st.one_of(st.just("note"), st.just("flush"), st.just("stop"), st.just("crash"), st.integers(1, 5)), max_size=60)
 
 
 @given(STEPS, st.integers(1, 6), st.integers(1, 8))
-async def test_who_reads_on_gets_every_event_once_or_is_told_of_the_gap(steps: list[Any], memory: int, kept: int) -> None:
-    """One reader that comes now and then with a page size of its own, over restarts; a crash may lose what nobody could have read on."""
+async def test_a_reader_gets_every_event_once_or_a_gap_marker(steps: list[Any], memory: int, capacity: int) -> None:
+    """One reader polls with varying page sizes across restarts. A crash may lose events that were not written yet."""
     with pytest.MonkeyPatch.context() as patch:
-        small(patch, events_in_memory=memory, events=20)
-        journal = Journal(kept)
+        set_limits(patch, events_in_memory=memory, events=20)
+        journal = Journal(capacity)
         noted: list[int] = []
         used: set[int] = set()
         position = 0
 
         async def started() -> EventLog:
-            events = await opened(journal)
+            events = await open_log(journal)
             note(events, "agent-started")
             await events.save()
             return events

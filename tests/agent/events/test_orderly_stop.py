@@ -1,4 +1,4 @@
-"""What happens while an agent stops is in its events, before the word that it stopped."""
+"""The order of events at shutdown: the stop event comes last."""
 
 import asyncio
 from pathlib import Path
@@ -11,7 +11,7 @@ from agent.statedir.bootstrap import init_cluster
 
 
 @pytest.mark.anyio
-async def test_an_edit_on_its_way_to_the_disk_does_not_make_a_stop_a_crash(settings_in: Any, tmp_path: Path) -> None:
+async def test_a_pending_edit_does_not_make_an_orderly_stop_look_like_a_crash(settings_in: Any, tmp_path: Path) -> None:
     settings = settings_in(tmp_path)
     await asyncio.to_thread(init_cluster, settings, "n1", "san")
     async with open_agent(settings) as agent:

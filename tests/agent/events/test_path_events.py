@@ -1,4 +1,4 @@
-"""What is told of expected paths between two cells."""
+"""Events about expected paths, derived from two successive cells."""
 
 from typing import Any
 
@@ -15,7 +15,7 @@ def cell(baseline: Any = (), missing: Any = (), state: str = "healthy", source: 
     return Cell(MULTIPATH_MAP, "361", state, (), detail)
 
 
-def told(was: Cell | None, now: Cell | None) -> list[tuple[str, str]]:
+def events_between(was: Cell | None, now: Cell | None) -> list[tuple[str, str]]:
     return [(found.kind, found.text) for found in path_events(was, pack(now) if now is not None else None)]
 
 
@@ -40,8 +40,8 @@ def told(was: Cell | None, now: Cell | None) -> list[tuple[str, str]]:
         (Cell(MULTIPATH_MAP, "361", "healthy", (), {"baseline": 7, "missing_paths": "x"}), cell([A]), []),
     ],
 )
-def test_what_moved_is_told(was: Cell | None, now: Cell | None, expected: list[tuple[str, str]]) -> None:
-    assert told(was, now) == expected
+def test_path_changes_produce_events(was: Cell | None, now: Cell | None, expected: list[tuple[str, str]]) -> None:
+    assert events_between(was, now) == expected
 
 
 def test_very_many_paths_are_counted() -> None:
@@ -58,7 +58,7 @@ def with_paths(first: str, second: str) -> Cell:
 
 def test_a_failed_path_is_named_with_its_device_and_so_is_its_return() -> None:
     up, down = with_paths("active", "active"), with_paths("active", "failed")
-    assert told(up, down) == [("path-failed", f"the path {B} (sdb) failed")]
-    assert told(down, with_paths("failed", "failed")) == [("path-failed", f"the path {A} (sda) failed")]
-    assert told(down, up) == [("path-back", f"has the path {B} again")]
-    assert told(down, with_paths("active", "suspect")) == []
+    assert events_between(up, down) == [("path-failed", f"the path {B} (sdb) failed")]
+    assert events_between(down, with_paths("failed", "failed")) == [("path-failed", f"the path {A} (sda) failed")]
+    assert events_between(down, up) == [("path-back", f"has the path {B} again")]
+    assert events_between(down, with_paths("active", "suspect")) == []

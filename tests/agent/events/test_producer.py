@@ -1,4 +1,4 @@
-"""What becomes an event: everything that people follow, once, bounded, and nothing where nothing moved."""
+"""The event producer: each relevant change is logged once, bursts are summarized, and no change means no event."""
 
 import asyncio
 import re
@@ -34,7 +34,7 @@ KEY = WWID_PREFIX + A
 
 
 class Journal:
-    """Nothing is kept."""
+    """An event store that discards all events."""
 
     async def append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
         return
@@ -46,30 +46,30 @@ class Journal:
         return []
 
 
-class Watched:
-    """The events of one node of a cluster in memory. `take` gives what is new since the last call."""
+class EventRecorder:
+    """The event producer and log of an in-memory node. `new_events` returns the events since its last call."""
 
     def __init__(self, node: Any) -> None:
         self.node = node
         self.events = EventLog(Journal())
-        self.sources = EventProducer(node.engine, node.view, self.events, node.members.status_of)
+        self.producer = EventProducer(node.engine, node.view, self.events, node.members.status_of)
         self._fed = len(node.published)
         self._read = 0
-        self.sources.on_start()
-        self.take()
+        self.producer.on_start()
+        self.new_events()
 
-    def take(self, *, look: bool = True) -> list[dict[str, Any]]:
+    def new_events(self, *, scan: bool = True) -> list[dict[str, Any]]:
         fresh, self._fed = self.node.published[self._fed :], len(self.node.published)
         for change in fresh:
-            self.sources.on_change(change)
-        if look:
-            self.sources._log_matrix_changes()
+            self.producer.on_change(change)
+        if scan:
+            self.producer._log_matrix_changes()
         found = [msgspec.json.decode(event.json()) for event in self.events._recent if event.cursor > self._read]
         self._read = self.events.newest
         return found
 
     def of(self, *kinds: str) -> list[dict[str, Any]]:
-        return [event for event in self.take() if event["kind"] in kinds]
+        return [event for event in self.new_events() if event["kind"] in kinds]
 
 
 def cell(state: str = "healthy", wwid: str = A, *reasons: str) -> Cell:
@@ -80,17 +80,17 @@ async def write(node: Any, changes: Any, reason: str = "") -> str:
     return str((await node.writer.change(changes, ExpectedDigests(), reason=reason)).edit)
 
 
-async def heard(cluster: Any, eventually: Any) -> None:
+async def wait_until_fresh(cluster: Any, eventually: Any) -> None:
     def fresh() -> bool:
         for node in cluster.nodes.values():
             node.tick()
         return all(set(node.view.freshness_by_node().values()) == {Freshness.FRESH} for node in cluster.nodes.values())
 
-    await eventually("everybody is heard", fresh)
+    await eventually("all nodes are reachable", fresh)
 
 
-async def arrived(cluster: Any, eventually: Any, reasons: tuple[str, ...]) -> None:
-    """Until the first node has the second one's cell with these reasons."""
+async def wait_for_cell(cluster: Any, eventually: Any, reasons: tuple[str, ...]) -> None:
+    """Wait until n1 has the cell of n2 with these reasons."""
 
     def here() -> bool:
         for node in cluster.nodes.values():
@@ -101,183 +101,183 @@ async def arrived(cluster: Any, eventually: Any, reasons: tuple[str, ...]) -> No
     await eventually("the cell is there", here)
 
 
-async def test_a_start_and_a_stop_are_told_and_what_is_there_is_no_news(memory_cluster: Any) -> None:
+async def test_start_and_stop_are_logged_but_the_initial_state_is_not(memory_cluster: Any) -> None:
     node = memory_cluster("n1", "n2")["n1"]
     await write(node, {KEY: {"alias": "a"}})
     node.runner.observe([cell()])
     events = EventLog(Journal())
-    sources = EventProducer(node.engine, node.view, events, node.members.status_of)
-    sources.on_start()
-    sources.on_change(Publish(keys=frozenset({KEY}), health=frozenset({"n1"}), freshness=frozenset({"n1", "n2"})))
-    sources.on_stop()
-    told = [msgspec.json.decode(event.json()) for event in (await events.read(None, 100)).events]
-    assert [event["kind"] for event in told] == ["agent-started", AGENT_STOPPED]
-    assert told[0]["node"] == "n1" and told[0]["epoch"] == 1 and told[0]["version"]
+    producer = EventProducer(node.engine, node.view, events, node.members.status_of)
+    producer.on_start()
+    producer.on_change(Publish(keys=frozenset({KEY}), health=frozenset({"n1"}), freshness=frozenset({"n1", "n2"})))
+    producer.on_stop()
+    logged = [msgspec.json.decode(event.json()) for event in (await events.read(None, 100)).events]
+    assert [event["kind"] for event in logged] == ["agent-started", AGENT_STOPPED]
+    assert logged[0]["node"] == "n1" and logged[0]["epoch"] == 1 and logged[0]["version"]
 
 
-async def test_an_edit_is_told_with_its_author_and_its_sections(memory_cluster: Any) -> None:
+async def test_an_edit_is_logged_with_its_author_and_sections(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
-    watched = [Watched(cluster[name]) for name in ("n1", "n2")]
+    recorder = [EventRecorder(cluster[name]) for name in ("n1", "n2")]
     edit = await write(cluster["n2"], {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}}, "new array")
     await cluster.converged()
-    for each in watched:
+    for each in recorder:
         [event] = each.of("edit")
         assert (event["edit"], event["author"], event["reason"], event["edit_kind"]) == (edit, "n2", "new array", "change")
         assert event["keys"] == ["defaults", KEY] and event["more_keys"] == 0 and KEY in event["message"]
     many = await write(cluster["n1"], {f"{WWID_PREFIX}3{n:032x}": {} for n in range(40)})
-    [event] = watched[0].of("edit")
+    [event] = recorder[0].of("edit")
     assert event["edit"] == many and len(event["keys"]) == 16 and event["more_keys"] == 24 and "37 more" in event["message"]
-    assert watched[0].take() == []
+    assert recorder[0].new_events() == []
 
 
-async def test_very_many_edits_at_once_are_counted(memory_cluster: Any) -> None:
+async def test_a_burst_of_edits_is_summarized(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
-    watched = Watched(cluster["n2"])
+    recorder = EventRecorder(cluster["n2"])
     for n in range(limit("events_at_once") + 40):
         await write(cluster["n1"], {"defaults": {"polling-interval": str(n % 60 + 1)}})
     cluster.network.heal_all()
     await cluster.converged()
-    told = watched.of("edit", "more")
-    edits, more = [e for e in told if e["kind"] == "edit"], [e for e in told if e["kind"] == "more"]
+    logged = recorder.of("edit", "more")
+    edits, more = [e for e in logged if e["kind"] == "edit"], [e for e in logged if e["kind"] == "more"]
     assert len(edits) + sum(e["count"] for e in more) == limit("events_at_once") + 40
     assert all(e["of"] == "edit" and str(e["count"]) in e["message"] for e in more)
 
 
-async def test_a_conflict_is_told_when_it_opens_and_when_it_is_resolved(memory_cluster: Any) -> None:
+async def test_a_conflict_is_logged_when_it_opens_and_when_it_is_resolved(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await cluster.converged()
-    watched = Watched(cluster["n1"])
+    recorder = EventRecorder(cluster["n1"])
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
     with acting_for("alice"):
         edits = {await write(cluster[name], {KEY: {"alias": name}}) for name in ("n1", "n2")}
     cluster.network.heal_all()
     await cluster.converged()
-    [opened] = watched.of("conflict-opened")
+    [opened] = recorder.of("conflict-opened")
     assert opened["key"] == KEY and set(opened["edits"]) == edits and "alice@n1, alice@n2" in opened["message"]
     assert opened["writers"] == ["alice@n1", "alice@n2"]
     assert opened["applied"] in edits and "the last in the order" in opened["message"]
     siblings = cluster["n2"].engine.replica.registers.siblings(KEY)
     written = await cluster["n2"].writer.resolve(KEY, [str(s.dot) for s in siblings], take=1, value=None, reason="")
     await cluster.converged()
-    [ended] = watched.of("conflict-opened", "conflict-resolved")
+    [ended] = recorder.of("conflict-opened", "conflict-resolved")
     assert ended["kind"] == "conflict-resolved" and ended["key"] == KEY and ended["edit"] == str(written.edit) and "n2" in ended["message"]
     assert ended["writers"] == ["n2"]
 
 
-async def test_it_is_told_when_a_raised_level_puts_a_value_in_force_again(memory_cluster: Any) -> None:
+async def test_a_value_that_a_raised_level_restores_is_logged(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await write(cluster["n1"], {KEY: {"alias": "a"}})
     await cluster.converged()
-    watched = Watched(cluster["n1"])
+    recorder = EventRecorder(cluster["n1"])
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
     value = await write(cluster["n1"], {KEY: {"alias": "b"}})
     await write(cluster["n2"], {"defaults": {"polling-interval": "7"}})
     await write(cluster["n2"], {KEY: None})
     cluster.network.heal_all()
     await cluster.converged()
-    [opened] = watched.of("conflict-opened", "conflict-changed")
+    [opened] = recorder.of("conflict-opened", "conflict-changed")
     assert "the removal of n2 is applied" in opened["message"] and KEY not in cluster["n1"].view.config.document
     await write(cluster["n2"], {LEVEL_KEY: level_value(VALUE_BEATS_DELETION_LEVEL)})
     await cluster.converged()
-    [changed] = watched.of("conflict-opened", "conflict-changed")
+    [changed] = recorder.of("conflict-opened", "conflict-changed")
     assert changed["applied"] == value
     assert "the value of n1 is applied instead, because a value takes precedence over a removal" in changed["message"]
     assert cluster["n1"].view.config.document[KEY] == {"alias": "b"}
 
 
-async def test_maintenance_is_told_in_words(memory_cluster: Any) -> None:
+async def test_maintenance_is_logged_with_a_readable_message(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     node = cluster["n1"]
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     await node.members.set_maintenance("n2", True)
     await node.members.set_maintenance("n2", True, reason="new HBA")
     await node.members.set_maintenance("n2", False)
-    told = [event["message"] for event in watched.of("edit")]
-    assert told == ["n1 began the maintenance of n2", "n1 began the maintenance of n2: new HBA", "n1 ended the maintenance of n2"]
+    logged = [event["message"] for event in recorder.of("edit")]
+    assert logged == ["n1 began the maintenance of n2", "n1 began the maintenance of n2: new HBA", "n1 ended the maintenance of n2"]
 
 
-async def test_a_member_that_left_neither_comes_nor_goes(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_member_that_left_has_no_online_or_offline_events(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = memory_cluster("n1", "n2")
     node = cluster["n1"]
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     flapping = {"n2"}
     monkeypatch.setattr(FailureDetector, "flapping", lambda _, name, now: name in flapping)
     news = Publish(freshness=frozenset({"n2"}))
-    watched.sources.on_change(news)
-    assert [event["flapping"] for event in watched.of("node-flapping")] == [True]
+    recorder.producer.on_change(news)
+    assert [event["flapping"] for event in recorder.of("node-flapping")] == [True]
     left = msgspec.structs.replace(node.engine.replica.registry.by_name["n2"], state=MemberState.LEFT)
     await node.writer.record({MEMBER_PREFIX + "n2": member_value(left)})
-    watched.take()
+    recorder.new_events()
     for still in (True, False):
         flapping = {"n2"} if still else set()
-        watched.sources.on_change(news)
-        assert watched.of("node-flapping") == []
+        recorder.producer.on_change(news)
+        assert recorder.of("node-flapping") == []
 
 
-async def test_members_that_come_and_go_are_told(memory_cluster: Any, scribe: Any) -> None:
+async def test_membership_changes_are_logged(memory_cluster: Any, scribe: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     await cluster.converged()
     node = cluster["n1"]
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     await node.writer.record({MEMBER_PREFIX + "n4": member_value(scribe.member("n4"))})
-    assert [(e["kind"], e["node"]) for e in watched.take() if e["kind"].startswith("member")] == [("member-joined", "n4")]
+    assert [(e["kind"], e["node"]) for e in recorder.new_events() if e["kind"].startswith("member")] == [("member-joined", "n4")]
     for name, state in (("n2", MemberState.RETIRED), ("n3", MemberState.LEFT)):
         member = node.engine.replica.registry.by_name[name]
         await node.writer.record({MEMBER_PREFIX + name: member_value(msgspec.structs.replace(member, state=state))})
-    told = [(e["kind"], e["node"]) for e in watched.take() if e["kind"].startswith("member")]
-    assert told == [("member-retired", "n2"), ("member-left", "n3")]
+    logged = [(e["kind"], e["node"]) for e in recorder.new_events() if e["kind"].startswith("member")]
+    assert logged == [("member-retired", "n2"), ("member-left", "n3")]
 
 
 @pytest.mark.slow
-async def test_a_node_that_is_lost_is_told_and_its_cells_in_one_event(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_lost_node_is_logged_with_one_event_for_all_its_cells(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     luns = [f"3{n:032x}" for n in range(100)]
     for node in cluster.nodes.values():
         node.runner.observe([cell(wwid=wwid) for wwid in luns])
-    await heard(cluster, eventually)
+    await wait_until_fresh(cluster, eventually)
     await write(cluster["n1"], {WWID_PREFIX + wwid: {} for wwid in luns})
     await cluster.converged()
-    watched = Watched(cluster["n1"])
+    recorder = EventRecorder(cluster["n1"])
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
-    told: list[dict[str, Any]] = []
+    logged: list[dict[str, Any]] = []
 
     def gone() -> bool:
         cluster["n1"].tick()
-        told.extend(watched.take())
+        logged.extend(recorder.new_events())
         return cluster["n1"].view.freshness_by_node()["n2"] is Freshness.OFFLINE
 
     await eventually("n2 is lost", gone, 20)
-    told += watched.take()
-    moves = [(e["before"], e["after"]) for e in told if e["kind"] == "node"]
-    assert moves[0][0] == "online" and moves[-1][1] == "offline" and all(e["node"] == "n2" for e in told if e["kind"] == "node")
-    assert [e for e in told if e["kind"] == "cell"] == [], "a hundred cells say nothing that the node's loss does not say"
-    swept = [e for e in told if e["kind"] == "cells"]
+    logged += recorder.new_events()
+    moves = [(e["before"], e["after"]) for e in logged if e["kind"] == "node"]
+    assert moves[0][0] == "online" and moves[-1][1] == "offline" and all(e["node"] == "n2" for e in logged if e["kind"] == "node")
+    assert [e for e in logged if e["kind"] == "cell"] == [], "a hundred cells say nothing that the node's loss does not say"
+    swept = [e for e in logged if e["kind"] == "cells"]
     assert swept and all((e["node"], e["states"]) == ("n2", {"unknown": 100}) for e in swept)
     assert swept[-1]["reasons"] == ["reporter-offline"]
     cluster.network.heal_all()
-    await heard(cluster, eventually)
-    back = watched.take()
+    await wait_until_fresh(cluster, eventually)
+    back = recorder.new_events()
     assert [e["after"] for e in back if e["kind"] == "node"][-1] == "online"
     [swept_back] = [e for e in back if e["kind"] == "cells"]
     assert (swept_back["states"], swept_back["reasons"]) == ({"healthy": 100}, [])
 
 
-async def test_a_cell_that_changes_is_told_with_its_lun(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_changed_cell_is_logged_with_its_lun(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     await write(cluster["n1"], {KEY: {"alias": "vmpool"}, "storage/san": {"type": "multipath"}})
     await cluster.converged()
     for node in cluster.nodes.values():
         node.runner.observe([cell()])
-    await heard(cluster, eventually)
-    await arrived(cluster, eventually, ())
-    watched = Watched(cluster["n1"])
+    await wait_until_fresh(cluster, eventually)
+    await wait_for_cell(cluster, eventually, ())
+    recorder = EventRecorder(cluster["n1"])
     cluster["n2"].runner.observe([cell("degraded", A, "path-lost")])
-    await arrived(cluster, eventually, ("path-lost",))
-    told = watched.take()
-    [change] = [e for e in told if e["kind"] == "cell"]
+    await wait_for_cell(cluster, eventually, ("path-lost",))
+    logged = recorder.new_events()
+    [change] = [e for e in logged if e["kind"] == "cell"]
     assert {k: change[k] for k in ("node", "resource_kind", "id", "before", "after", "reasons")} == {
         "node": "n2",
         "resource_kind": MULTIPATH_MAP,
@@ -286,48 +286,48 @@ async def test_a_cell_that_changes_is_told_with_its_lun(memory_cluster: Any, eve
         "after": "degraded",
         "reasons": ["path-lost"],
     }
-    [lun] = [e for e in told if e["kind"] == "lun"]
+    [lun] = [e for e in logged if e["kind"] == "lun"]
     assert (lun["wwid"], lun["before"], lun["after"]) == (A, "healthy", "degraded") and "vmpool" in lun["message"]
     cluster["n2"].runner.observe([cell("degraded", A, "path-lost", "path-failed")])
-    await arrived(cluster, eventually, ("path-lost", "path-failed"))
-    told = watched.take()
-    assert [(e["kind"], e["reasons"]) for e in told] == [("cell", ["path-lost", "path-failed"])]
-    assert watched.take() == []
+    await wait_for_cell(cluster, eventually, ("path-lost", "path-failed"))
+    logged = recorder.new_events()
+    assert [(e["kind"], e["reasons"]) for e in logged] == [("cell", ["path-lost", "path-failed"])]
+    assert recorder.new_events() == []
 
 
 @pytest.mark.slow
-async def test_a_port_that_comes_and_goes_under_many_luns_is_told_once(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_flapping_port_under_many_luns_is_logged_once(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node, now = memory_cluster("n1")["n1"], [1000.0]
     monkeypatch.setattr("agent.events.producer.time.monotonic", lambda: now[0])
     luns = [f"3{n:032x}" for n in range(60)]
     await write(node, {WWID_PREFIX + wwid: {} for wwid in luns})
     node.runner.observe([cell(wwid=wwid) for wwid in luns])
-    watched, told = Watched(node), []
+    recorder, logged = EventRecorder(node), []
     for n in range(200):
         now[0] += 10
         node.runner.observe([cell("healthy", wwid) if n % 2 else cell("degraded", wwid, "path-failed") for wwid in luns])
-        told += watched.take()
-    kinds = Counter(event["kind"] for event in told)
-    assert len(told) < 1200 and kinds["flapping"] == 1 and kinds["settled"] == 0, kinds
-    [begins] = [event for event in told if event["kind"] == "flapping"]
+        logged += recorder.new_events()
+    kinds = Counter(event["kind"] for event in logged)
+    assert len(logged) < 1200 and kinds["flapping"] == 1 and kinds["settled"] == 0, kinds
+    [begins] = [event for event in logged if event["kind"] == "flapping"]
     assert (begins["node"], begins["count"], len(begins["ids"])) == ("n1", 60, 8) and "60 LUNs" in begins["message"]
     node.runner.observe([cell("failed", luns[0], "all-paths-failed"), *(cell(wwid=wwid) for wwid in luns[1:])])
-    assert [(e["kind"], e["after"]) for e in watched.take()] == [("lun", "failed"), ("cell", "failed")], "what is worse is told"
+    assert [(e["kind"], e["after"]) for e in recorder.new_events()] == [("lun", "failed"), ("cell", "failed")], "a worse state is logged"
     now[0] += 600
-    [over] = watched.take()
+    [over] = recorder.new_events()
     assert (over["kind"], over["count"], over["states"]) == ("settled", 60, {"failed": 1, "healthy": 59})
 
 
-async def test_a_storage_that_fares_otherwise_is_told(memory_cluster: Any) -> None:
+async def test_a_storage_state_change_is_logged(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     await write(node, {"storage/vm": {"type": "lvm", "vgname": "vg"}})
     node.runner.observe([Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "free_bytes": 2})])
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     node.runner.observe([Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "free_bytes": 1})])
-    assert watched.take() == [], "how full it is, is no event"
+    assert recorder.new_events() == [], "how full it is, is no event"
     node.runner.observe([Cell(STORAGE, "vm", "degraded", ("pv-missing",), {"type": "lvm"})])
-    [told] = watched.take()
-    assert {name: told[name] for name in ("kind", "resource_kind", "id", "node", "before", "after", "reasons")} == {
+    [logged] = recorder.new_events()
+    assert {name: logged[name] for name in ("kind", "resource_kind", "id", "node", "before", "after", "reasons")} == {
         "kind": "cell",
         "resource_kind": "storage",
         "id": "vm",
@@ -336,27 +336,27 @@ async def test_a_storage_that_fares_otherwise_is_told(memory_cluster: Any) -> No
         "after": "degraded",
         "reasons": ["pv-missing"],
     }
-    assert told["message"] == "storage vm on n1 is degraded, was healthy (pv-missing)"
+    assert logged["message"] == "storage vm on n1 is degraded, was healthy (pv-missing)"
 
 
-async def test_a_change_that_is_undone_before_anybody_looked_is_none(memory_cluster: Any) -> None:
+async def test_a_change_that_is_reverted_before_the_next_scan_is_not_logged(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     node.runner.observe([cell("degraded", A, "path-lost")])
-    assert [e["kind"] for e in watched.take(look=False)] == []
+    assert [e["kind"] for e in recorder.new_events(scan=False)] == []
     node.runner.observe([cell()])
-    assert watched.take() == []
+    assert recorder.new_events() == []
 
 
-async def test_an_apply_is_told_when_its_state_or_its_faults_change(memory_cluster: Any) -> None:
+async def test_an_apply_is_logged_when_its_state_or_errors_change(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    watched = Watched(node)
+    recorder = EventRecorder(node)
 
     def report(state: ApplyState, *codes: str, applied: str = "d") -> list[tuple[str, str, list[str]]]:
         outcome = ApplyOutcome(state, "d", applied, errors=tuple(ApplyError(code, "m") for code in codes))
         node.runner.observe([apply_cell(outcome, 1.0)])
-        return [(e["before"], e["after"], e["codes"]) for e in watched.of("apply", "cell")]
+        return [(e["before"], e["after"], e["codes"]) for e in recorder.of("apply", "cell")]
 
     assert report(ApplyState.IN_SYNC) == [("pending", "in-sync", [])]
     assert report(ApplyState.IN_SYNC, applied="e") == []
@@ -365,100 +365,102 @@ async def test_an_apply_is_told_when_its_state_or_its_faults_change(memory_clust
     assert report(ApplyState.IN_SYNC) == [("failed", "in-sync", [])]
 
 
-async def test_an_alarm_is_told_once_in_a_while(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    watched = Watched(memory_cluster("n1")["n1"])
+async def test_a_repeated_alarm_is_rate_limited(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    recorder = EventRecorder(memory_cluster("n1")["n1"])
     for _ in range(5):
-        watched.sources.on_alarm(Finding("bad-peer", "peer n2 sent garbage"))
-    watched.sources.on_alarm(Finding("bad-peer", "peer n3 sent garbage"))
-    told = watched.of("alarm")
-    assert [(e["code"], e["message"]) for e in told] == [("bad-peer", "peer n2 sent garbage"), ("bad-peer", "peer n3 sent garbage")]
+        recorder.producer.on_alarm(Finding("bad-peer", "peer n2 sent garbage"))
+    recorder.producer.on_alarm(Finding("bad-peer", "peer n3 sent garbage"))
+    logged = recorder.of("alarm")
+    assert [(e["code"], e["message"]) for e in logged] == [("bad-peer", "peer n2 sent garbage"), ("bad-peer", "peer n3 sent garbage")]
     monkeypatch.setattr("agent.events.producer.ALARM_REPEAT_SECONDS", 0.0)
-    watched.sources.on_alarm(Finding("bad-peer", "peer n2 sent garbage"))
-    assert len(watched.of("alarm")) == 1
+    recorder.producer.on_alarm(Finding("bad-peer", "peer n2 sent garbage"))
+    assert len(recorder.of("alarm")) == 1
     monkeypatch.undo()
     for n in range(500):
-        watched.sources.on_alarm(Finding("flood", str(n)))
-    assert len(watched.take()) <= limit("events_at_once")
+        recorder.producer.on_alarm(Finding("flood", str(n)))
+    assert len(recorder.new_events()) <= limit("events_at_once")
 
 
 async def test_very_many_cells_are_counted(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     luns = [f"3{n:032x}" for n in range(500)]
     node.runner.observe([cell(wwid=wwid) for wwid in luns])
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     node.runner.observe([cell("degraded", wwid, "path-lost") for wwid in luns])
-    told = watched.take()
-    kinds = Counter(e["kind"] for e in told)
-    assert kinds["cell"] == limit("events_at_once") and len(told) < 3 * limit("events_at_once")
-    assert sum(e["count"] for e in told if e["kind"] == "more" and e["of"] == "cell") == 500 - limit("events_at_once")
+    logged = recorder.new_events()
+    kinds = Counter(e["kind"] for e in logged)
+    assert kinds["cell"] == limit("events_at_once") and len(logged) < 3 * limit("events_at_once")
+    assert sum(e["count"] for e in logged if e["kind"] == "more" and e["of"] == "cell") == 500 - limit("events_at_once")
 
 
-async def test_flapping_is_told_when_it_begins_and_when_it_ends(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_flapping_is_logged_when_it_begins_and_ends(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = memory_cluster("n1", "n2")
-    watched = Watched(cluster["n1"])
+    recorder = EventRecorder(cluster["n1"])
     flaps = {"n2"}
     monkeypatch.setattr(cluster["n1"].engine.failure_detector, "flapping", lambda name, now: name in flaps, raising=True)
     for _ in range(2):
-        watched.sources.on_change(Publish(freshness=frozenset({"n2"})))
-    [begins] = watched.of("node-flapping")
+        recorder.producer.on_change(Publish(freshness=frozenset({"n2"})))
+    [begins] = recorder.of("node-flapping")
     assert begins["node"] == "n2" and begins["flapping"] is True
     flaps.clear()
-    watched.sources._log_flapping(tuple(watched.sources._flapping))
-    assert [e["flapping"] for e in watched.of("node-flapping")] == [False]
+    recorder.producer._log_flapping(tuple(recorder.producer._flapping))
+    assert [e["flapping"] for e in recorder.of("node-flapping")] == [False]
 
 
-async def test_how_a_node_stands_that_comes_and_goes_is_told_when_it_is_worse_and_when_that_is_over(
+async def test_a_flapping_node_is_logged_only_when_it_gets_worse_and_when_it_settles(
     memory_cluster: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster = memory_cluster("n1", "n2")
-    watched = Watched(cluster["n1"])
-    flaps, stands = {"n2"}, ["online"]
+    recorder = EventRecorder(cluster["n1"])
+    flaps, statuses = {"n2"}, ["online"]
     monkeypatch.setattr(cluster["n1"].engine.failure_detector, "flapping", lambda name, now: name in flaps, raising=True)
-    monkeypatch.setattr(watched.sources, "_member_status", lambda name, now: stands[0])
-    told = []
-    for stands[0] in ("online", "suspect", "offline", *("online", "suspect", "offline") * 20, "online"):
-        watched.sources.on_change(Publish(freshness=frozenset({"n2"})))
-        told += [event["after"] for event in watched.of("node")]
-    assert told == ["online", "suspect", "offline"]
+    monkeypatch.setattr(recorder.producer, "_member_status", lambda name, now: statuses[0])
+    logged = []
+    for statuses[0] in ("online", "suspect", "offline", *("online", "suspect", "offline") * 20, "online"):
+        recorder.producer.on_change(Publish(freshness=frozenset({"n2"})))
+        logged += [event["after"] for event in recorder.of("node")]
+    assert logged == ["online", "suspect", "offline"]
     flaps.clear()
-    watched.sources.on_change(Publish(freshness=frozenset({"n2"})))
-    assert [(e["kind"], e.get("after")) for e in watched.of("node", "node-flapping")] == [("node-flapping", None), ("node", "online")]
+    recorder.producer.on_change(Publish(freshness=frozenset({"n2"})))
+    assert [(e["kind"], e.get("after")) for e in recorder.of("node", "node-flapping")] == [("node-flapping", None), ("node", "online")]
 
 
-async def test_a_collection_and_a_snapshot_are_told(memory_cluster: Any) -> None:
+async def test_a_compaction_and_a_snapshot_are_logged(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     node.engine.counters["edits_collected"] += 300
-    watched.sources.on_change(Publish())
-    [collected] = watched.of("log-collected")
+    recorder.producer.on_change(Publish())
+    [collected] = recorder.of("log-collected")
     assert collected["edits"] == 300 and collected["kept"] == len(node.engine.replica)
     node.engine.counters["snapshots_taken"] += 1
-    watched.sources.on_change(Publish())
-    [taken] = watched.of("snapshot-taken")
+    recorder.producer.on_change(Publish())
+    [taken] = recorder.of("snapshot-taken")
     assert taken["edits"] == 0
-    assert watched.take() == []
+    assert recorder.new_events() == []
 
 
-async def test_the_loop_looks_after_news_and_rests_otherwise(memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_loop_scans_after_a_change_and_is_idle_otherwise(
+    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     looks = 0
-    look = watched.sources._log_matrix_changes
+    scan = recorder.producer._log_matrix_changes
 
     def counted() -> None:
         nonlocal looks
         looks += 1
-        look()
+        scan()
 
-    monkeypatch.setattr(watched.sources, "_log_matrix_changes", counted)
-    monkeypatch.setattr(watched.sources._debouncer, "_delay", 0.01)
+    monkeypatch.setattr(recorder.producer, "_log_matrix_changes", counted)
+    monkeypatch.setattr(recorder.producer._debouncer, "_delay", 0.01)
     monkeypatch.setattr("agent.events.producer.MIN_COMPARE_PAUSE_SECONDS", 0.01)
-    running = asyncio.create_task(watched.sources.run())
+    running = asyncio.create_task(recorder.producer.run())
     for state in ("degraded", "healthy", "failed"):
         node.runner.observe([cell(state, A, "x")])
-        watched.take(look=False)
-    await eventually("it looked", lambda: any(e.kind == "cell" for e in watched.events._recent))
+        recorder.new_events(scan=False)
+    await eventually("it looked", lambda: any(e.kind == "cell" for e in recorder.events._recent))
     await asyncio.sleep(0.2)
     assert looks <= 2, "many news cost one look, and none costs none"
     running.cancel()
@@ -466,17 +468,19 @@ async def test_the_loop_looks_after_news_and_rests_otherwise(memory_cluster: Any
 
 
 @pytest.mark.parametrize("begins", [20, 21])
-async def test_a_short_failure_is_told_among_news_of_nothing(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, begins: int) -> None:
+async def test_a_short_failure_among_irrelevant_updates_is_logged(
+    memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, begins: int
+) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
-    watched, now, told = Watched(node), 0.0, []
+    recorder, now, logged = EventRecorder(node), 0.0, []
 
     async def sleep(seconds: float) -> None:
         nonlocal now
         for _ in range(round(seconds * 20)):
             now += 0.05
             node.runner.observe([Cell(MULTIPATH_MAP, A, "failed" if begins <= now < begins + 1 else "healthy", (), {"product": f"a{now}"})])
-            told.extend(watched.take(look=False))
+            logged.extend(recorder.new_events(scan=False))
         if now > begins + 5:
             raise EOFError
 
@@ -484,20 +488,20 @@ async def test_a_short_failure_is_told_among_news_of_nothing(memory_cluster: Any
     monkeypatch.setattr(event_sources, "COMPARE_PAUSE_FACTOR", 0)
     monkeypatch.setattr(asyncio, "sleep", sleep)
     with pytest.raises(EOFError):
-        await watched.sources._compare_forever()
-    assert "failed" in [event.get("after") for event in told]
+        await recorder.producer._compare_forever()
+    assert "failed" in [event.get("after") for event in logged]
 
 
 async def test_only_health_that_can_be_an_event_wakes_the_loop(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
-    watched = Watched(node)
+    recorder = EventRecorder(node)
 
     def wakes(before: Cell, *after: Cell) -> bool:
         for cells in ([before], after):
-            watched.sources._debouncer.cancel()
+            recorder.producer._debouncer.cancel()
             node.runner.observe(cells)
-            watched.take(look=False)
-        return watched.sources._debouncer.pending
+            recorder.new_events(scan=False)
+        return recorder.producer._debouncer.pending
 
     first, replace = cell("degraded", A, "path-failed"), msgspec.structs.replace
     other_path = replace(first, detail={"path_list": [{"id": "b"}]})
@@ -511,31 +515,31 @@ async def test_only_health_that_can_be_an_event_wakes_the_loop(memory_cluster: A
         assert wakes(replace(first, **change), replace(other_path, **change))
 
 
-async def test_a_loss_after_a_change_that_nobody_looked_at_is_one_event(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_loss_after_an_unscanned_change_is_one_event(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
-    watched = Watched(node)
+    recorder = EventRecorder(node)
     node.runner.observe([msgspec.structs.replace(cell(), detail={"priority": 50})])
     monkeypatch.setattr(node.engine, "published_freshness", lambda _: Freshness.STALE)
-    assert [event["kind"] for event in watched.of("cell", "cells")] == ["cells"]
+    assert [event["kind"] for event in recorder.of("cell", "cells")] == ["cells"]
 
 
-def test_every_kind_that_is_told_is_listed_and_every_listed_one_is_told() -> None:
+def test_the_listed_event_kinds_are_exactly_those_that_are_logged() -> None:
     source = Path(event_sources.__file__).read_text()
-    told = set(re.findall(r'(?:append|_log_drafts)\(\s*"([a-z-]+)"', source)) | set(
+    logged = set(re.findall(r'(?:append|_log_drafts)\(\s*"([a-z-]+)"', source)) | set(
         re.findall(r'"(late-edit)" if late else "(?:edit)"', source)
     )
-    told |= {"edit", *event_sources._MATRIX_KINDS, AGENT_STOPPED, *(f"member-{state.value}" for state in MemberState)}
-    assert told == set(EVENT_KINDS)
+    logged |= {"edit", *event_sources._MATRIX_KINDS, AGENT_STOPPED, *(f"member-{state.value}" for state in MemberState)}
+    assert logged == set(EVENT_KINDS)
 
 
-async def test_edits_that_are_told_together_stand_in_their_order(memory_cluster: Any, eventually: Any) -> None:
+async def test_edits_that_are_logged_together_keep_their_order(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    await heard(cluster, eventually)
-    watched, edits = Watched(cluster["n1"]), []
+    await wait_until_fresh(cluster, eventually)
+    recorder, edits = EventRecorder(cluster["n1"]), []
     for number, name in enumerate(("n1", "n2", "n1")):
         edits.append(await write(cluster[name], {KEY: {"comment": str(number)}}))
         await eventually(
             "both have it", lambda: cluster["n1"].engine.replica.registers.clock == cluster["n2"].engine.replica.registers.clock
         )
-    assert [event["edit"] for event in watched.of("edit")] == edits
+    assert [event["edit"] for event in recorder.of("edit")] == edits
