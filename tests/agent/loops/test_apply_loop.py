@@ -1,4 +1,4 @@
-"""When the next reconcile is due by itself: rarer after each failure, and never rarer than a look at a host where nothing failed."""
+"""The delay until the next reconcile: it backs off after failures, up to the interval of a host that is in sync."""
 
 from types import SimpleNamespace
 from typing import Any
@@ -15,8 +15,8 @@ from scripts.memory_records import MemoryRecords
 pytestmark = pytest.mark.anyio
 
 
-class Loop(ApplyLoop):
-    """A loop whose reconciles all end in one way."""
+class FixedOutcomeLoop(ApplyLoop):
+    """An apply loop whose reconciles all end in the given state."""
 
     def __init__(self, state: ApplyState) -> None:
         async def converge(_desired: object, *, force: bool) -> ApplyOutcome:
@@ -43,18 +43,21 @@ class Loop(ApplyLoop):
     async def _desired_state(self, config: Any, *, explicit: bool) -> Any:
         return None
 
-    async def waits(self, times: int) -> list[float]:
-        """The seconds after each of so many reconciles."""
+    async def delays(self, times: int) -> list[float]:
+        """Reconcile `times` times and return the delay after each, in seconds."""
         return [await self._apply_once() for _ in range(times)]
 
 
-async def test_a_failure_is_tried_again_ever_more_rarely() -> None:
-    assert await Loop(ApplyState.FAILED).waits(7) == [INITIAL_BACKOFF_SECONDS * 2**n for n in range(5)] + [MAX_BACKOFF_SECONDS] * 2
+async def test_a_failure_is_retried_with_backoff() -> None:
+    assert (
+        await FixedOutcomeLoop(ApplyState.FAILED).delays(7)
+        == [INITIAL_BACKOFF_SECONDS * 2**n for n in range(5)] + [MAX_BACKOFF_SECONDS] * 2
+    )
 
 
-async def test_what_is_in_use_is_looked_at_as_often_as_a_host_in_sync() -> None:
-    assert await Loop(ApplyState.IN_SYNC).waits(2) == [DRIFT_CHECK_SECONDS] * 2
-    assert await Loop(ApplyState.TEARDOWN).waits(6) == [
+async def test_a_map_in_use_is_rechecked_as_often_as_a_host_in_sync() -> None:
+    assert await FixedOutcomeLoop(ApplyState.IN_SYNC).delays(2) == [DRIFT_CHECK_SECONDS] * 2
+    assert await FixedOutcomeLoop(ApplyState.TEARDOWN).delays(6) == [
         INITIAL_BACKOFF_SECONDS,
         2 * INITIAL_BACKOFF_SECONDS,
         4 * INITIAL_BACKOFF_SECONDS,

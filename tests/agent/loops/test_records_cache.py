@@ -1,4 +1,4 @@
-"""What is held of records, and what is written of the sections in effect, is what the disk would say: also after a write that failed."""
+"""Consistency of cached records and last applied sections with the disk, including after a failed write."""
 
 import asyncio
 import contextlib
@@ -17,7 +17,7 @@ NAMES = st.sampled_from("abc")
 FAILS = st.sampled_from(["", "", "before", "after"])
 
 
-class Disk(MemoryRecords):
+class FailingRecords(MemoryRecords):
     fails = ""
 
     async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
@@ -28,9 +28,9 @@ class Disk(MemoryRecords):
 
 
 @given(st.lists(st.tuples(st.dictionaries(NAMES, st.binary(max_size=1)), st.sets(NAMES), FAILS), max_size=6))
-def test_held_records(changes: list[Any]) -> None:
+def test_cached_records_match_the_disk(changes: list[Any]) -> None:
     async def run() -> None:
-        disk = Disk()
+        disk = FailingRecords()
         held = CachedRecords(disk)
         for put, gone, disk.fails in changes:
             (await held.load("k")).clear()
@@ -42,9 +42,9 @@ def test_held_records(changes: list[Any]) -> None:
 
 
 @given(st.lists(st.tuples(st.dictionaries(NAMES, st.tuples(NAMES, st.integers(0, 1))), FAILS), max_size=6))
-def test_sections_in_effect(steps: list[Any]) -> None:
+def test_last_applied_sections_match_the_disk(steps: list[Any]) -> None:
     async def run() -> None:
-        disk = Disk()
+        disk = FailingRecords()
         noting = LastAppliedSections(disk)
         for sections, disk.fails in steps:
             config: Any = SimpleNamespace(
@@ -52,7 +52,7 @@ def test_sections_in_effect(steps: list[Any]) -> None:
                 order={key: (rank, b"") for key, (_, rank) in sections.items()},
                 apply_digest=str(sections),
             )
-            await LastAppliedSections(anew := Disk()).record(config)
+            await LastAppliedSections(anew := FailingRecords()).record(config)
             with contextlib.suppress(OSError):
                 await noting.record(config)
                 assert await disk.load("in-effect") == await anew.load("in-effect")
@@ -60,9 +60,9 @@ def test_sections_in_effect(steps: list[Any]) -> None:
     asyncio.run(run())
 
 
-def test_what_the_disk_has_is_not_written_again() -> None:
+def test_unchanged_records_are_not_written_again() -> None:
     async def run() -> None:
-        held = CachedRecords(disk := Disk())
+        held = CachedRecords(disk := FailingRecords())
         await held.load("k")
         await held.change("k", {"a": b"1"})
         disk.fails = "before"

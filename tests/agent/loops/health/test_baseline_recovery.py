@@ -1,4 +1,4 @@
-"""The learned paths of others: what is kept of an earlier life, who answers, and what is taken."""
+"""Recovery of a node's baseline from its peers: what they remember, which of them answer, and what the node adopts."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -35,7 +35,7 @@ def facts(*, asks: bool = False) -> Cell:
 
 
 def stream(name: str, *cells: Cell, actor: bytes = OLD, epoch: int = 1) -> HealthStream:
-    """A node's stream as another one holds it."""
+    """Return a node's health stream as a peer has received it."""
     own = OwnStream(name, actor, epoch, lambda body: b"s", 0)
     own.report(cells, 0)
     held, result = new_stream(own.stream.delta(None, 0), 0, lambda *_: True)
@@ -47,14 +47,14 @@ def streams(*held: HealthStream) -> dict[str, HealthStream]:
     return {one.node: one for one in held}
 
 
-class Keeper:
-    """A node that remembers others."""
+class Responder:
+    """A node that remembers the baselines of its peers."""
 
     def __init__(self, name: str = "n1") -> None:
         self.name = name
         self.memory = BaselineResponder()
 
-    def look(self, *held: HealthStream) -> bool:
+    def update(self, *held: HealthStream) -> bool:
         return self.memory.update(streams(*held), self.name, [one.node for one in held])
 
     def offers(self, *held: HealthStream, online: Iterable[str] = ("n1", "n2", "n3")) -> list[Cell]:
@@ -65,97 +65,97 @@ def paths(cells: Iterable[Cell]) -> dict[str, list[str]]:
     return {wwid: names for cell in cells for wwid, names in cell.detail["paths"].items()}
 
 
-def test_a_node_that_was_reinstalled_is_told_what_it_had_learned() -> None:
-    keeper = Keeper()
-    assert not keeper.look(stream("n2", lun(A, ["p", "q"]), lun(B, ["r"], "degraded"), facts()))
-    assert not keeper.look()
+def test_a_reinstalled_node_is_offered_its_old_baseline() -> None:
+    responder = Responder()
+    assert not responder.update(stream("n2", lun(A, ["p", "q"]), lun(B, ["r"], "degraded"), facts()))
+    assert not responder.update()
     again = stream("n2", lun(A, ["p"]), facts(asks=True), actor=NEW)
-    assert keeper.look(again)
-    cells = keeper.offers(again)
+    assert responder.update(again)
+    cells = responder.offers(again)
     assert [(cell.kind, cell.id) for cell in cells] == [(REMEMBERED_PATHS, "n2/0")]
     assert paths(cells) == {A: ["p", "q"], B: ["r"]}
     assert offered_baselines(streams(stream("n1", *cells), stream("n3", lun(A, ["x"]))), "n2") == {A: ("p", "q"), B: ("r",)}
     assert offered_baselines(streams(stream("n1", *cells)), "n3") == {}
     settled = stream("n2", lun(A, ["p", "q"]), facts(), actor=NEW)
-    assert not keeper.look(settled)
-    assert (keeper.offers(settled), keeper.memory.pending) == ([], False)
+    assert not responder.update(settled)
+    assert (responder.offers(settled), responder.memory.pending) == ([], False)
 
 
 def test_a_mere_restart_costs_nothing() -> None:
-    keeper = Keeper()
-    keeper.look(stream("n2", lun(A, ["p"]), facts()))
+    responder = Responder()
+    responder.update(stream("n2", lun(A, ["p"]), facts()))
     bare = stream("n2", epoch=2)
-    assert not keeper.look(bare) and keeper.memory.pending, "it has not said anything of itself yet"
-    assert keeper.offers(bare) == []
-    assert not keeper.look(stream("n2", lun(A, ["p"]), facts(), epoch=2))
-    assert not keeper.memory.pending
+    assert not responder.update(bare) and responder.memory.pending, "the node has not reported its facts yet"
+    assert responder.offers(bare) == []
+    assert not responder.update(stream("n2", lun(A, ["p"]), facts(), epoch=2))
+    assert not responder.memory.pending
 
 
 def test_a_database_that_was_lost_asks_under_the_same_actor() -> None:
-    keeper = Keeper()
-    keeper.look(stream("n2", lun(A, ["p", "q"]), facts()))
+    responder = Responder()
+    responder.update(stream("n2", lun(A, ["p", "q"]), facts()))
     asking = stream("n2", lun(A, ["p"]), facts(asks=True), epoch=2)
-    assert keeper.look(asking)
-    assert paths(keeper.offers(asking)) == {A: ["p", "q"]}
+    assert responder.update(asking)
+    assert paths(responder.offers(asking)) == {A: ["p", "q"]}
     once_more = stream("n2", lun(A, ["z"]), facts(asks=True), epoch=3)
-    assert keeper.look(once_more)
-    assert paths(keeper.offers(once_more)) == {A: ["p", "q"]}, "what it learned anew meanwhile is in its own hands"
+    assert responder.update(once_more)
+    assert paths(responder.offers(once_more)) == {A: ["p", "q"]}, "the node itself has stored what it learned since"
 
 
-def test_what_it_said_before_it_went_blind_counts() -> None:
+def test_the_last_baseline_before_polls_failed_counts() -> None:
     assert baseline_of(Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"last": {"baseline": ["p"]}})) == ("p",)
-    keeper = Keeper()
-    keeper.look(stream("n2", Cell(MULTIPATH_MAP, A, "unknown", (), {"last": {"baseline": ["p", "q"]}}), facts()))
+    responder = Responder()
+    responder.update(stream("n2", Cell(MULTIPATH_MAP, A, "unknown", (), {"last": {"baseline": ["p", "q"]}}), facts()))
     asking = stream("n2", facts(asks=True), actor=NEW)
-    keeper.look(asking)
-    assert paths(keeper.offers(asking)) == {A: ["p", "q"]}
+    responder.update(asking)
+    assert paths(responder.offers(asking)) == {A: ["p", "q"]}
 
 
-def test_a_node_that_nobody_knew_is_answered_by_nobody() -> None:
-    keeper = Keeper()
+def test_an_unknown_node_gets_no_offer() -> None:
+    responder = Responder()
     asking = stream("n2", facts(asks=True))
-    assert not keeper.look(asking)
-    assert keeper.offers(asking) == []
+    assert not responder.update(asking)
+    assert responder.offers(asking) == []
 
 
-def test_a_few_answer_and_everybody_knows_who() -> None:
+def test_all_nodes_agree_on_the_few_that_answer() -> None:
     names = [f"n{n}" for n in range(40)]
     chosen = choose_responders("n7", names)
     assert len(chosen) == RESPONDER_COUNT and "n7" not in chosen
     assert choose_responders("n7", list(reversed(names))) == chosen
     answering = []
     for name in names:
-        keeper, asking = Keeper(name), stream("n7", facts(asks=True), actor=NEW)
-        keeper.look(stream("n7", lun(A, ["p"]), facts()))
-        keeper.look(asking)
-        if name != "n7" and keeper.offers(asking, online=names):
+        responder, asking = Responder(name), stream("n7", facts(asks=True), actor=NEW)
+        responder.update(stream("n7", lun(A, ["p"]), facts()))
+        responder.update(asking)
+        if name != "n7" and responder.offers(asking, online=names):
             answering.append(name)
     assert sorted(answering) == sorted(chosen)
     assert choose_responders("n7", ["n7"]) == []
 
 
-def test_who_is_out_of_the_registry_is_forgotten() -> None:
-    keeper = Keeper()
-    keeper.look(stream("n2", lun(A, ["p"]), facts()))
-    keeper.look(stream("n2", epoch=2))
-    keeper.memory.retain_members({"n1"})
-    assert not keeper.memory.pending
-    assert not keeper.look(stream("n2", facts(asks=True), actor=NEW))
+def test_a_node_removed_from_the_registry_is_forgotten() -> None:
+    responder = Responder()
+    responder.update(stream("n2", lun(A, ["p"]), facts()))
+    responder.update(stream("n2", epoch=2))
+    responder.memory.retain_members({"n1"})
+    assert not responder.memory.pending
+    assert not responder.update(stream("n2", facts(asks=True), actor=NEW))
 
 
-def test_a_large_memory_travels_in_cells_that_may_be_so_large() -> None:
+def test_a_large_baseline_is_split_into_cells_within_the_size_limit() -> None:
     luns = {f"3{n:032x}": [f"fc:0x{n:016x}>0x{p:016x}" for p in range(8)] for n in range(500)}
-    keeper = Keeper()
-    keeper.look(stream("n2", *(lun(wwid, names) for wwid, names in luns.items()), facts()))
+    responder = Responder()
+    responder.update(stream("n2", *(lun(wwid, names) for wwid, names in luns.items()), facts()))
     asking = stream("n2", facts(asks=True), actor=NEW)
-    keeper.look(asking)
-    cells = keeper.offers(asking)
+    responder.update(asking)
+    cells = responder.offers(asking)
     assert len(cells) > 1
     assert paths(cells) == luns
     held = stream("n1", *cells)
     assert all(entry.size < limit("cell_bytes") for entry in held.entries.values())
     assert offered_baselines(streams(held), "n2") == {wwid: tuple(sorted(names)) for wwid, names in luns.items()}
-    assert keeper.offers(asking)[0] is cells[0], "it is made once"
+    assert responder.offers(asking)[0] is cells[0], "it is made once"
 
 
 JSON = st.recursive(
@@ -165,14 +165,14 @@ JSON = st.recursive(
 
 @pytest.mark.slow
 @given(st.dictionaries(st.text(max_size=4), JSON))
-def test_whatever_a_peer_offers_is_survived(detail: dict[str, Any]) -> None:
+def test_a_malformed_offer_is_tolerated(detail: dict[str, Any]) -> None:
     held = stream("n1", Cell(REMEMBERED_PATHS, "n2/0", "healthy", (), detail))
     for names in offered_baselines(streams(held), "n2").values():
         assert names and all(isinstance(name, str) and name for name in names)
-    keeper = Keeper()
-    keeper.look(stream("n2", Cell(MULTIPATH_MAP, A, "healthy", (), detail), Cell(NODE_FACTS, "node", "healthy", (), detail)))
-    keeper.look(stream("n2", facts(asks=True), actor=NEW))
-    keeper.offers(stream("n2", facts(asks=True), actor=NEW))
+    responder = Responder()
+    responder.update(stream("n2", Cell(MULTIPATH_MAP, A, "healthy", (), detail), Cell(NODE_FACTS, "node", "healthy", (), detail)))
+    responder.update(stream("n2", facts(asks=True), actor=NEW))
+    responder.offers(stream("n2", facts(asks=True), actor=NEW))
 
 
 pytestmark = pytest.mark.anyio
@@ -186,21 +186,21 @@ class Node:
         self.now = 0.0
         self.adopted: list[Paths] = []
         self.offers: Paths = {}
-        self.regained = BaselineRecovery(self.records, self._adopt, lambda: self.now)
+        self.recovery = BaselineRecovery(self.records, self._adopt, lambda: self.now)
 
     async def _adopt(self, known: Paths) -> None:
         self.adopted.append(known)
 
-    async def step(self, *, lost: bool = False, alone: bool = False, heard: bool = True) -> bool:
-        await self.regained.step(lost=lost, alone=alone, caught_up=heard, offers=lambda: self.offers)
-        return self.regained.asking
+    async def step(self, *, lost: bool = False, alone: bool = False, caught_up: bool = True) -> bool:
+        await self.recovery.step(lost=lost, alone=alone, caught_up=caught_up, offers=lambda: self.offers)
+        return self.recovery.asking
 
 
 async def test_a_new_database_asks_until_it_was_answered_and_for_a_while() -> None:
     node = Node()
-    assert await node.step(heard=False), "it asks from the first word on"
+    assert await node.step(caught_up=False), "it asks from the first word on"
     node.now += 1000
-    assert await node.step(heard=False) and await node.step()
+    assert await node.step(caught_up=False) and await node.step()
     node.offers = {"361": ("a", "b")}
     for _ in range(3):
         assert await node.step()
@@ -214,7 +214,7 @@ async def test_a_new_database_asks_until_it_was_answered_and_for_a_while() -> No
     assert not await node.step() and len(node.adopted) == 2
 
 
-async def test_it_never_asks_again() -> None:
+async def test_a_recovered_node_never_asks_again() -> None:
     node = Node()
     await node.step()
     node.now += BASELINE_REQUEST_SECONDS
@@ -224,7 +224,7 @@ async def test_it_never_asks_again() -> None:
     assert not await again.step() and again.adopted == []
 
 
-async def test_an_older_database_asks_whatever_it_says() -> None:
+async def test_a_restored_database_always_asks() -> None:
     node = Node()
     await node.step(alone=True)
     again = Node(node.records)
@@ -232,7 +232,7 @@ async def test_an_older_database_asks_whatever_it_says() -> None:
     assert await again.step(lost=True) and again.adopted == [{"361": ("a",)}]
 
 
-async def test_who_is_alone_asks_nobody() -> None:
+async def test_a_single_node_does_not_ask() -> None:
     node = Node()
     node.offers = {"361": ("a",)}
     assert not await node.step(alone=True) and node.adopted == []

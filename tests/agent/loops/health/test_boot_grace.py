@@ -1,4 +1,4 @@
-"""What comes up late after the host's boot, and what is lost."""
+"""The grace period after boot, which distinguishes late resources from lost ones."""
 
 import pytest
 
@@ -13,7 +13,7 @@ def cell(state: str, *reasons: str, kind: str = STORAGE) -> Cell:
 
 
 @pytest.mark.parametrize(
-    "lacks",
+    "incomplete",
     [
         cell("missing", "not-visible", kind=MULTIPATH_MAP),
         cell("missing", "vg-lun-lost"),
@@ -23,16 +23,16 @@ def cell(state: str, *reasons: str, kind: str = STORAGE) -> Cell:
         cell("failed", "proxmox-lun-lost"),
     ],
 )
-def test_what_was_never_there_is_only_late_and_what_was_there_is_lost(lacks: Cell) -> None:
+def test_a_resource_is_late_until_first_seen_and_lost_afterwards(incomplete: Cell) -> None:
     boot = BootGrace()
-    for before in (lacks, cell("unknown", kind=lacks.kind)):
-        [told] = boot.mask([before], booting=True)
-    [told] = boot.mask([lacks], booting=True)
-    assert (told.state, told.reasons, told.detail) == ("pending", ("host-starting",), lacks.detail)
-    assert boot.mask([lacks], booting=False) == [lacks], "now it is missing"
+    for before in (incomplete, cell("unknown", kind=incomplete.kind)):
+        [masked] = boot.mask([before], booting=True)
+    [masked] = boot.mask([incomplete], booting=True)
+    assert (masked.state, masked.reasons, masked.detail) == ("pending", ("host-starting",), incomplete.detail)
+    assert boot.mask([incomplete], booting=False) == [incomplete], "now it is missing"
     there = {"path_list": [{"id": "a"}]}
-    boot.mask([Cell(lacks.kind, "x", "healthy", (), there)], booting=True)
-    assert boot.mask([lacks], booting=True) == [lacks]
+    boot.mask([Cell(incomplete.kind, "x", "healthy", (), there)], booting=True)
+    assert boot.mask([incomplete], booting=True) == [incomplete]
 
 
 def a_map(*paths: str, state: str = "degraded", reasons: tuple[str, ...] = ("path-lost", "single-path"), failed: int = 0) -> Cell:
@@ -41,9 +41,9 @@ def a_map(*paths: str, state: str = "degraded", reasons: tuple[str, ...] = ("pat
 
 
 def states(*cells: Cell) -> list[str]:
-    """How the cells of successive polls read while the host boots."""
+    """Return the states of the cells from successive polls during boot."""
     boot = BootGrace()
-    return [told.state for cell in cells for told in boot.mask([cell], booting=True)]
+    return [masked.state for cell in cells for masked in boot.mask([cell], booting=True)]
 
 
 def test_paths_come_up_one_after_another() -> None:

@@ -22,7 +22,7 @@ def sessions(root: Path, *names: str) -> None:
         (session / "initiatorname").write_text(f"{name}\n")
 
 
-async def test_a_name_that_another_node_has_too_is_told_by_both(tmp_path: Path) -> None:
+async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Path) -> None:
     facts = {"n1": NodeFacts(), "n2": NodeFacts(initiators=[MASTER]), "n3": NodeFacts()}
     heard = [*facts]
     picture: Any = SimpleNamespace(node_facts=facts.__getitem__, fresh_nodes=lambda: heard)

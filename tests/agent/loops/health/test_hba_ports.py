@@ -8,7 +8,7 @@ from agent.loops.health.hba_ports import host_ports
 from store.errors import UsageError
 
 
-def test_all_are_named_or_none(tmp_path: Path) -> None:
+def test_all_ports_are_reported_or_none(tmp_path: Path) -> None:
     host = tmp_path / "class/fc_host/host3"
     host.mkdir(parents=True)
     with pytest.raises(UsageError, match="host3/port_name"):

@@ -1,4 +1,4 @@
-"""How many paths other nodes expect, read from their cells as they change."""
+"""The path counts that peers expect, updated incrementally from their cells."""
 
 from typing import Any
 
@@ -22,7 +22,7 @@ def cell(wwid: str, baseline: Any) -> Cell:
 
 
 class Peer:
-    """A node, and its stream as it is held here."""
+    """A peer, and the local copy of its health stream."""
 
     def __init__(self, name: str, *cells: Cell) -> None:
         self.own = OwnStream(name, bytes(16), 1, lambda body: b"s", 0)
@@ -58,7 +58,7 @@ def test_every_peers_expectation_counts() -> None:
 
 
 def test_only_nodes_on_which_a_lun_is_expected_count() -> None:
-    """A LUN that is zoned to a backup host by one path says nothing of how many the others should have."""
+    """A backup host that is zoned with one path does not indicate how many paths the other nodes should have."""
     found = {name: Peer(name, cell(A, ["p1"] * n), cell(B, ["p1"])).stream for n, name in enumerate(("n2", "n3", "n4"), 2)}
     streams = {name: stream for name, stream in found.items() if stream is not None}
     expected = {A: ExpectedNodes(frozenset({"n1", "n3"}), "explicit")}
@@ -79,7 +79,7 @@ def test_the_best_priority_that_a_peer_knows() -> None:
     assert sizes.priorities == {A: 0}
 
 
-def test_only_cells_that_moved_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_changed_cells_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
     read = []
 
     def learned(found: CellView) -> PathCountAndPriority:
@@ -98,7 +98,7 @@ def test_only_cells_that_moved_are_read(monkeypatch: pytest.MonkeyPatch) -> None
 
 
 @given(st.lists(st.tuples(st.integers(0, 2), st.sampled_from([10, 50]), st.booleans(), st.booleans()), max_size=6))
-def test_a_look_after_others_finds_what_a_first_one_does(steps: list[tuple[int, int, bool, bool]]) -> None:
+def test_an_incremental_update_equals_a_full_one(steps: list[tuple[int, int, bool, bool]]) -> None:
     sizes, peer = PeerPathCounts(), Peer("n2", cell(A, []))
     for paths, priority, heard, expected in steps:
         stream = peer.report(

@@ -1,4 +1,4 @@
-"""What is looked at now and then: the notes, and this node's wall clock."""
+"""Periodic checks of the host: its notes and its wall clock."""
 
 import asyncio
 from collections.abc import Callable
@@ -11,7 +11,7 @@ from agent.loops.health.periodic_checks import PeriodicChecks
 pytestmark = pytest.mark.anyio
 
 
-async def test_notes_are_told_when_they_are_others() -> None:
+async def test_notes_are_reported_when_they_change() -> None:
     notes: list[str] = []
     told: list[tuple[str, ...]] = []
     checks = PeriodicChecks([lambda: notes], dict, lambda: told.append(checks.notes))
@@ -26,7 +26,7 @@ async def test_notes_are_told_when_they_are_others() -> None:
     assert told[-1] == ()
 
 
-async def test_a_look_that_fails_hides_no_other() -> None:
+async def test_a_failing_check_hides_no_other() -> None:
     def fails() -> list[str]:
         raise RuntimeError("odd host")
 
@@ -35,7 +35,7 @@ async def test_a_look_that_fails_hides_no_other() -> None:
     assert checks.notes == ("other",)
 
 
-async def test_it_looks_again_and_again(eventually: Callable[..., Any]) -> None:
+async def test_the_checks_repeat(eventually: Callable[..., Any]) -> None:
     looks: list[int] = []
     checks = PeriodicChecks([lambda: looks.append(1) or []], dict, lambda: None, interval=0.001)
     running = asyncio.create_task(checks.run())
@@ -44,7 +44,7 @@ async def test_it_looks_again_and_again(eventually: Callable[..., Any]) -> None:
     await asyncio.wait([running])
 
 
-async def test_the_clock() -> None:
+async def test_the_wall_clock_is_checked() -> None:
     ahead: dict[str, float] = {}
     checks = PeriodicChecks([], lambda: ahead, lambda: None)
     for seconds, words in ((29.0, ""), (31.0, "behind"), (26.0, "behind"), (24.0, ""), (26.0, ""), (-31.0, "ahead of"), (0.0, "")):

@@ -1,4 +1,4 @@
-"""The loop that reports this host's health: when it learns, what it gives back to others, when it looks."""
+"""The health poll loop: baseline learning and recovery, comparison with peers, and poll timing."""
 
 import asyncio
 import time
@@ -36,8 +36,8 @@ BOTH = ["other:->-,0:0:1", "other:->-,0:0:1#2"]
 KEY = WWID_PREFIX + W
 
 
-class Daemon:
-    """Answers from a capture."""
+class FakeDaemon:
+    """A fake multipathd client that replies from a capture."""
 
     def __init__(self, capture: str) -> None:
         self.capture = capture
@@ -57,8 +57,8 @@ class Daemon:
         return {"show daemon": "pid 801 idle\n", SIZES_COMMAND: f"{W}|64M\n"}.get(command, "multipath-tools v0.9.4 (12/19, 2022)\n")
 
 
-class Watched:
-    """One node of a cluster in memory with its loop; `sees` is the capture that its daemon answers from."""
+class PolledNode:
+    """An in-memory node with its poll loop. `sees` names the capture that its daemon replies from."""
 
     def __init__(
         self,
@@ -70,7 +70,7 @@ class Watched:
         **more: Any,
     ) -> None:
         self.node = node
-        self.daemon = Daemon(sees)
+        self.daemon = FakeDaemon(sees)
         self.records = records or MemoryRecords()
         client: Any = self.daemon
         self.loop = PollLoop(
@@ -116,14 +116,14 @@ async def configure(cluster: Any, **defaults: str) -> None:
         ("1", BOOT_GRACE_SECONDS, True, []),
     ],
 )
-async def test_when_it_learns(
+async def test_conditions_for_learning_the_baseline(
     memory_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, window: str, uptime: float, maintained: bool, learned: list[str]
 ) -> None:
     cluster = memory_cluster("n1")
     await configure(cluster, **{"learn-window": window})
     if maintained:
         await cluster["n1"].writer.record({MAINTENANCE_PREFIX + "n1": maintenance_value("disks", 0.0, None)})
-    watched = Watched(cluster["n1"], tmp_path, uptime=lambda: uptime)
+    watched = PolledNode(cluster["n1"], tmp_path, uptime=lambda: uptime)
     now = [1e9]
     monkeypatch.setattr(watched.loop.collector, "_wall", lambda: now[0])
     await watched.poll()
@@ -138,17 +138,17 @@ async def test_when_it_learns(
 async def test_a_lun_that_comes_up_late_is_not_missing(memory_cluster: Any, tmp_path: Path, window: str, uptime: float, state: str) -> None:
     cluster = memory_cluster("n1")
     await cluster["n1"].writer.record({WWID_PREFIX + "361": {"nodes": "n1"}, "defaults": {"learn-window": window}})
-    watched = Watched(cluster["n1"], tmp_path, uptime=lambda: uptime)
+    watched = PolledNode(cluster["n1"], tmp_path, uptime=lambda: uptime)
     await watched.poll()
     assert cluster["n1"].view.cell("n1", MULTIPATH_MAP, "361").state == state
 
 
-async def test_what_was_seen_before_maintenance_does_not_count_after_it(
+async def test_paths_seen_before_maintenance_do_not_count_after_it(
     memory_cluster: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster = memory_cluster("n1")
     await configure(cluster, **{"learn-window": "100"})
-    node, watched, now = cluster["n1"], Watched(cluster["n1"], tmp_path, uptime=lambda: 1e6), [1e9]
+    node, watched, now = cluster["n1"], PolledNode(cluster["n1"], tmp_path, uptime=lambda: 1e6), [1e9]
     monkeypatch.setattr(watched.loop.collector, "_wall", lambda: now[0])
     await watched.poll()
     await node.writer.record({MAINTENANCE_PREFIX + "n1": maintenance_value("disks", 0.0, None)})
@@ -161,26 +161,26 @@ async def test_what_was_seen_before_maintenance_does_not_count_after_it(
     assert (await watched.poll()).detail["baseline"] == BOTH
 
 
-async def test_a_node_that_lost_its_database_gets_back_what_it_had_learned(
+async def test_a_node_that_lost_its_database_recovers_its_baseline(
     memory_cluster: Any, tmp_path: Path, eventually: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It comes back with one path less than it had: without its memory it would find that in order."""
+    """The node returns with one path fewer. Without its old baseline, it would report that as healthy."""
     cluster = memory_cluster("n1", "n2")
     await configure(cluster, **{"learn-window": "0"})
-    first, second = Watched(cluster["n1"], tmp_path), Watched(cluster["n2"], tmp_path)
+    first, second = PolledNode(cluster["n1"], tmp_path), PolledNode(cluster["n2"], tmp_path)
     nodes = cluster.nodes.values()
 
-    def heard() -> bool:
+    def reachable() -> bool:
         for node in nodes:
             node.tick()
         return all(node.engine.caught_up for node in nodes)
 
-    await eventually("they hear each other", heard)
+    await eventually("both nodes are reachable", reachable)
     assert (await second.poll()).detail["baseline"] == BOTH
-    assert second.facts().asks_for_paths is True, "a new database asks, for it cannot know"
+    assert second.facts().asks_for_paths is True, "a new database cannot know whether there was a baseline"
 
     def known() -> bool:
-        heard()
+        reachable()
         found = cluster["n1"].view.cell("n2", MULTIPATH_MAP, W)
         return found is not None and found.detail.get("baseline") == BOTH
 
@@ -188,14 +188,14 @@ async def test_a_node_that_lost_its_database_gets_back_what_it_had_learned(
     await first.poll()
 
     cluster["n2"].engine.health.own.begin_epoch(2, 10**9)
-    wiped = Watched(cluster["n2"], tmp_path, "06_one_path_removed")
+    wiped = PolledNode(cluster["n2"], tmp_path, "06_one_path_removed")
     monkeypatch.setattr(wiped.loop._recovery, "_monotonic", lambda: wiped_now[0])
     wiped_now = [0.0]
     found = await wiped.poll()
     assert (found.detail["baseline"], found.reasons) == (BOTH[:1], ("single-path",))
 
     async def answered() -> bool:
-        heard()
+        reachable()
         await first.poll()
         await wiped.poll()
         return bool(wiped.cell().detail["baseline"] == BOTH)
@@ -212,40 +212,40 @@ async def test_a_node_that_lost_its_database_gets_back_what_it_had_learned(
     assert not wiped.facts().asks_for_paths
 
     def silent() -> bool:
-        heard()
+        reachable()
         facts = cluster["n1"].view.cell("n2", NODE_FACTS, "node")
         return facts is not None and "asks_for_paths" not in facts.detail
 
     await eventually("it asks no more", silent)
     await first.poll()
     assert cluster["n1"].view.cells_of("n1", REMEMBERED_PATHS) == {}
-    restarted = Watched(cluster["n2"], tmp_path, "06_one_path_removed", wiped.records)
+    restarted = PolledNode(cluster["n2"], tmp_path, "06_one_path_removed", wiped.records)
     await restarted.poll()
     assert not restarted.facts().asks_for_paths and restarted.cell().detail["baseline"] == BOTH
 
 
-async def test_a_node_that_cannot_read_what_it_had_learned_asks_the_others(memory_cluster: Any, tmp_path: Path) -> None:
+async def test_a_node_with_an_unreadable_baseline_asks_its_peers(memory_cluster: Any, tmp_path: Path) -> None:
     cluster = memory_cluster("n1", "n2")
     await configure(cluster, **{"learn-window": "0"})
     settled = MemoryRecords()
     await settled.change("paths", {"asked": b"1"})
-    watched = Watched(cluster["n1"], tmp_path, records=settled)
+    watched = PolledNode(cluster["n1"], tmp_path, records=settled)
     await watched.poll()
     assert not watched.facts().asks_for_paths, "it has asked once, and knows what it had learned"
     await settled.change(BASELINES, {W: b"\xc1"})
-    watched = Watched(cluster["n1"], tmp_path, records=settled)
+    watched = PolledNode(cluster["n1"], tmp_path, records=settled)
     await watched.poll()
     assert watched.facts().asks_for_paths is True, "with its first word: the others drop what they hold of who does not ask"
 
 
 class Peers:
-    """n1, and three others that have told how many paths of the LUN they expect: 2, 3 and 4."""
+    """The node n1, and three peers that expect 2, 3 and 4 paths to the LUN."""
 
     def __init__(self, cluster: Any, tmp_path: Path) -> None:
         self.cluster = cluster
-        self.first = Watched(cluster["n1"], tmp_path)
+        self.first = PolledNode(cluster["n1"], tmp_path)
 
-    async def told(self, eventually: Callable[..., Any]) -> None:
+    async def report_baselines(self, eventually: Callable[..., Any]) -> None:
         for number, name in enumerate(("n2", "n3", "n4"), 2):
             names = [f"fc:0x{port}>0xa" for port in range(number)]
             self.cluster[name].runner.observe([Cell(MULTIPATH_MAP, W, "healthy", (), {"baseline": names})])
@@ -255,7 +255,7 @@ class Peers:
                 node.tick()
             return self.counted() == [2, 3, 4]
 
-        await eventually("all have told it", known)
+        await eventually("all peers have reported", known)
 
     def counted(self) -> list[int]:
         return sorted(self.first.loop._context().peer_sizes.get(W, ()))
@@ -266,43 +266,43 @@ async def peers(memory_cluster: Any, tmp_path: Path, eventually: Callable[..., A
     cluster = memory_cluster("n1", "n2", "n3", "n4")
     await configure(cluster)
     found = Peers(cluster, tmp_path)
-    await found.told(eventually)
+    await found.report_baselines(eventually)
     return found
 
 
-async def test_a_node_on_which_a_lun_is_not_expected_is_no_measure(peers: Peers) -> None:
+async def test_a_node_on_which_a_lun_is_not_expected_is_not_compared(peers: Peers) -> None:
     await peers.cluster["n1"].writer.record({KEY: {"nodes": "n1,n2,n4"}})
     assert peers.counted() == [2, 4]
 
 
-async def test_a_node_in_maintenance_is_no_measure(peers: Peers) -> None:
+async def test_a_node_in_maintenance_is_not_compared(peers: Peers) -> None:
     await peers.cluster["n1"].writer.record({MAINTENANCE_PREFIX + "n3": maintenance_value("disks", 0.0, None)})
     assert peers.counted() == [2, 4]
 
 
-async def test_a_node_that_left_is_no_measure(peers: Peers) -> None:
+async def test_a_node_that_left_is_not_compared(peers: Peers) -> None:
     left = msgspec.structs.replace(peers.cluster["n3"].engine.member, state=MemberState.LEFT)
     await peers.cluster["n1"].writer.record({"member/n3": member_value(left)})
     assert peers.counted() == [2, 4]
 
 
 @pytest.mark.parametrize("reporter", [each for each in Freshness if each is not Freshness.FRESH])
-async def test_a_node_whose_word_is_not_fresh_is_no_measure(peers: Peers, reporter: Freshness, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_node_without_a_fresh_report_is_not_compared(peers: Peers, reporter: Freshness, monkeypatch: pytest.MonkeyPatch) -> None:
     known = peers.cluster["n1"].engine.freshness
 
-    def heard(name: str, now_ms: int) -> Freshness:
+    def reachable(name: str, now_ms: int) -> Freshness:
         found: Freshness = reporter if name == "n3" else known(name, now_ms)
         return found
 
-    monkeypatch.setattr(peers.cluster["n1"].engine, "freshness", heard)
+    monkeypatch.setattr(peers.cluster["n1"].engine, "freshness", reachable)
     assert peers.counted() == [2, 4]
 
 
 @pytest.mark.slow
-async def test_what_is_wrong_with_a_map_is_known_on_while_polls_fail(memory_cluster: Any, tmp_path: Path) -> None:
+async def test_problems_of_a_map_are_remembered_while_polls_fail(memory_cluster: Any, tmp_path: Path) -> None:
     cluster = memory_cluster("n1")
     await configure(cluster)
-    watched = Watched(cluster["n1"], tmp_path)
+    watched = PolledNode(cluster["n1"], tmp_path)
     handed: list[list[Cell]] = []
 
     def storages(cells: list[Cell]) -> list[Cell]:
@@ -319,7 +319,7 @@ async def test_what_is_wrong_with_a_map_is_known_on_while_polls_fail(memory_clus
 
     collector.poll = fails  # type: ignore[method-assign]
     await watched.loop._poll()
-    assert handed == [], "nobody knows which maps there are: that is not that there are none"
+    assert handed == [], "an unknown list of maps is not an empty list"
     collector.poll = answer  # type: ignore[method-assign]
     await watched.loop._poll()
     assert len(handed) == 1
@@ -333,16 +333,16 @@ async def test_what_is_wrong_with_a_map_is_known_on_while_polls_fail(memory_clus
             assert (cell.detail["last"]["state"], cell.detail["last"]["flags"]) == ("failed", ["io-hangs"])
 
 
-async def test_the_kernel_wakes_it(
+async def test_a_uevent_triggers_a_poll(
     memory_cluster: Any, tmp_path: Path, eventually: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    told: list[Callable[[], None]] = []
+    report_baselines: list[Callable[[], None]] = []
 
     class Kernel:
         note = ""
 
         def __init__(self, moved: Callable[[], None], took: Callable[[], float]) -> None:
-            told.append(moved)
+            report_baselines.append(moved)
             assert took() == 0.0
 
         async def run(self) -> None:
@@ -351,17 +351,17 @@ async def test_the_kernel_wakes_it(
     monkeypatch.setattr(poll_loop, "UeventWatcher", Kernel)
     cluster = memory_cluster("n1")
     await configure(cluster)
-    watched = Watched(cluster["n1"], tmp_path, udev="auto")
+    watched = PolledNode(cluster["n1"], tmp_path, udev="auto")
     running = asyncio.create_task(watched.loop.run())
     await eventually("it looked", lambda: watched.daemon.asked == 1)
     watched.daemon.capture = "06_one_path_removed"
-    told[0]()
+    report_baselines[0]()
     await eventually("it looked again", lambda: watched.daemon.asked == 2)
     running.cancel()
     await asyncio.wait([running])
 
 
-async def test_that_the_kernel_cannot_be_heard_is_a_note(
+async def test_unavailable_uevents_are_a_note(
     memory_cluster: Any, tmp_path: Path, eventually: Callable[..., Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fails() -> Any:
@@ -372,7 +372,7 @@ async def test_that_the_kernel_cannot_be_heard_is_a_note(
     monkeypatch.setattr(poll_loop.UeventWatcher.__init__, "__kwdefaults__", {**defaults, "monitor_factory": fails})
     cluster = memory_cluster("n1")
     await configure(cluster)
-    watched = Watched(cluster["n1"], tmp_path, udev="auto")
+    watched = PolledNode(cluster["n1"], tmp_path, udev="auto")
     running = asyncio.create_task(watched.loop.run())
     assert watched.loop._uevents is not None
     await eventually("it knows", lambda: watched.loop._uevents.note)
@@ -385,7 +385,7 @@ async def test_that_the_kernel_cannot_be_heard_is_a_note(
 async def test_a_map_that_apply_waits_for_is_announced_once_when_all_its_paths_are_back(memory_cluster: Any, tmp_path: Path) -> None:
     cluster = memory_cluster("n1")
     await configure(cluster)
-    watched = Watched(cluster["n1"], tmp_path, "04_one_path_offline")
+    watched = PolledNode(cluster["n1"], tmp_path, "04_one_path_offline")
     announced = []
     for capture in ("04_one_path_offline", "03_healthy_2paths", "03_healthy_2paths"):
         watched.loop._state.awaited_maps = frozenset({W})
@@ -406,18 +406,18 @@ async def test_an_acceptance_lasts_for_its_length(memory_cluster: Any, tmp_path:
     cluster, now = memory_cluster("n1"), int(time.time())
     await configure(cluster)
     await cluster["n1"].writer.record({f"ack/n1/{W}": {"paths": BOTH[0], **{name: str(now + at) for name, at in written.items()}}})
-    cell = await Watched(cluster["n1"], tmp_path).poll()
+    cell = await PolledNode(cluster["n1"], tmp_path).poll()
     assert now + left - 1 <= cell.detail["acked"]["expires"] <= time.time() + left + 1
 
 
 @pytest.mark.parametrize(("option", "polls"), [("comment", False), ("no-path-retry", False), ("min-paths", True)])
-async def test_an_edit_that_means_nothing_for_health_is_told_without_a_poll(
+async def test_an_edit_that_does_not_affect_health_is_reported_without_a_poll(
     memory_cluster: Any, tmp_path: Path, option: str, polls: bool
 ) -> None:
     cluster = memory_cluster("n1")
     await configure(cluster)
     node = cluster["n1"]
-    watched = Watched(node, tmp_path)
+    watched = PolledNode(node, tmp_path)
     before, state = await watched.poll(), watched.loop._state
     await node.writer.record({KEY: {"nodes": "n1", option: "3"}})
     state.outcome = ApplyOutcome(ApplyState.PENDING, "new")
@@ -426,10 +426,10 @@ async def test_an_edit_that_means_nothing_for_health_is_told_without_a_poll(
     assert polls or node.view.cell("n1", MULTIPATH_APPLY, APPLY_ID).state == "pending"
 
 
-async def test_a_map_at_rest_that_is_told_otherwise_was_observed_now(memory_cluster: Any, tmp_path: Path) -> None:
+async def test_a_changed_report_of_an_idle_map_has_the_current_time(memory_cluster: Any, tmp_path: Path) -> None:
     cluster = memory_cluster("n1")
     await configure(cluster)
-    watched = Watched(cluster["n1"], tmp_path)
+    watched = PolledNode(cluster["n1"], tmp_path)
     for _ in range(3):
         before = await watched.poll()
     for more in ({"used_by": ["pv:vg"]}, {}):
@@ -442,5 +442,5 @@ async def test_a_map_at_rest_that_is_told_otherwise_was_observed_now(memory_clus
 
 
 @pytest.mark.parametrize(("interval", "seconds"), [(10_000, 9.7), (1_000, 0.7), (500, 0.5), (1_250, 1.25)])
-def test_a_steady_poll_falls_on_a_tick_and_is_never_late(interval: int, seconds: float) -> None:
+def test_a_periodic_poll_is_aligned_to_a_tick_and_is_never_late(interval: int, seconds: float) -> None:
     assert poll_loop._poll_delay(interval, 7.3) == pytest.approx(seconds)

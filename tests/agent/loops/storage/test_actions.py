@@ -1,4 +1,4 @@
-"""What a node does with a storage when it is asked: on a host made of files, with an `lvm` and a `wipefs` of the test's own."""
+"""Storage actions on a fake host: a directory tree, with stub `lvm` and `wipefs` programs."""
 
 import asyncio
 import json
@@ -40,8 +40,8 @@ EMPTY = '{"signatures": []}'
 DEVICE = f"/dev/disk/by-id/dm-uuid-mpath-{A}"
 
 
-class Used:
-    """The guard that knows who uses a map."""
+class FakeUsageGuard:
+    """A fake usage guard. Set `why` to report that the map is in use."""
 
     why = ""
     name = ""
@@ -51,17 +51,17 @@ class Used:
         return self.why
 
 
-class Known:
-    """What this node knows of the cluster."""
+class FakeRemovalGate:
+    """A fake removal gate. `why` is the reason for a hold, and `caught_up` is whether the node has all edits."""
 
     why: Finding | None = None
-    whole = True
+    caught_up = True
 
     def hold_reason(self) -> Finding | None:
         return self.why
 
     async def may_remove(self, config: Any) -> bool:
-        return self.whole
+        return self.caught_up
 
 
 def host_state() -> HostState:
@@ -69,10 +69,10 @@ def host_state() -> HostState:
 
 
 class Rig:
-    """A host with the maps of two LUNs, which multipathd says are healthy; nothing stands on them."""
+    """A fake host with the maps of two healthy, unused LUNs."""
 
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.root, self.programs, self.used, self.known = directory / "root", directory / "programs", Used(), Known()
+        self.root, self.programs, self.used, self.gate = directory / "root", directory / "programs", FakeUsageGuard(), FakeRemovalGate()
         self.programs.mkdir()
         (self.root / "dev/disk/by-id").mkdir(parents=True)
         for number, wwid in enumerate((A, B)):
@@ -96,8 +96,8 @@ class Rig:
         self.now, self.version = 0.0, "2.03.16"
         self.loop = StorageLoop(host_state(), self.view, tools, root=self.root, monotonic=lambda: self.now)
         self.loop.cells([])
-        known: Any = self.known
-        self.acts = StorageActions("n1", self.view, self.loop, self.used, known, self.root)
+        gate: Any = self.gate
+        self.actions = StorageActions("n1", self.view, self.loop, self.used, gate, self.root)
         numbered = lambda node: node.name.replace("dm-", "253:")  # noqa: E731
         monkeypatch.setattr(actions, "check_device", lambda wwid, root: check_device(wwid, root, numbered))
         self.reports({"pv_minor": "0"}, {"pv_minor": "1"})
@@ -110,12 +110,12 @@ class Rig:
         return Cell(MULTIPATH_MAP, wwid, state, (), {"paths": {"usable": usable, **counts}, **detail})
 
     def program(self, name: str, script: str) -> None:
-        """Each call is a line in `calls`."""
+        """Install a stub program that appends each invocation to the file `calls`."""
         (self.programs / name).write_text(f'#!/bin/sh\necho "{name} $*" >> {self.programs}/calls\n{script}\n')
         (self.programs / name).chmod(0o755)
 
     def reports(self, *rows: Mapping[str, str], then: str = "") -> None:
-        """What `lvm pvs` says; any other command of lvm's runs `then`."""
+        """Set the output of `lvm pvs`. Commands other than `pvs`, `version` and `lvs` run the shell code `then`."""
         plain = dict.fromkeys(PVS_FIELDS, "") | {"pv_name": "/dev/dm", "pv_major": "253", "pv_minor": "0"}
         plain |= dict.fromkeys(("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"), "0")
         (self.programs / "report").write_text(json.dumps({"report": [{"pv": [{**plain, **row} for row in rows]}]}))
@@ -124,7 +124,7 @@ class Rig:
         self.program("lvm", f"case $1 in {asked} *) {then or ':'};; esac")
 
     def changes(self) -> list[str]:
-        """What was asked of lvm that changes something."""
+        """Return the `lvm` invocations that modify something."""
         file = self.programs / "calls"
         lines = file.read_text().splitlines() if file.exists() else []
         return [line for line in lines if line.startswith("lvm ") and not line.startswith(("lvm pvs", "lvm version", "lvm lvs"))]
@@ -145,42 +145,42 @@ async def refused(act: Any) -> PathmeshError:
     return caught.value
 
 
-# -- making a volume group --------------------------------------------------------------------------------------------
+# -- creating a volume group -------------------------------------------------------------------------------------------
 
 
-async def test_a_group_is_made_on_an_empty_map(rig: Rig) -> None:
-    answer = await rig.acts.create_group("vm", dry_run=False)
-    told = {"storage": "vm", "node": "n1", "vg": "vg", "wwid": A, "path": DEVICE, "dry_run": False}
-    assert answer == {**told, "autoactivation": False, "warnings": []}
+async def test_a_volume_group_is_created_on_an_empty_map(rig: Rig) -> None:
+    answer = await rig.actions.create_group("vm", dry_run=False)
+    expected = {"storage": "vm", "node": "n1", "vg": "vg", "wwid": A, "path": DEVICE, "dry_run": False}
+    assert answer == {**expected, "autoactivation": False, "warnings": []}
     assert rig.changes() == [f"lvm vgcreate --setautoactivation n vg {DEVICE}"]
 
 
 async def test_a_group_of_this_node_alone_is_activated_at_boot(rig: Rig) -> None:
     rig.view.config.model = build_model({**DOCUMENT, "storage/vm": {**DOCUMENT["storage/vm"], "nodes": "n1"}}, {})
-    answer = await rig.acts.create_group("vm", dry_run=False)
+    answer = await rig.actions.create_group("vm", dry_run=False)
     assert (answer["autoactivation"], answer["warnings"]) == (True, []) and rig.changes() == [f"lvm vgcreate vg {DEVICE}"]
 
 
-async def test_an_lvm_that_cannot_leave_a_shared_group_alone_is_told_of(rig: Rig) -> None:
+async def test_an_lvm_that_cannot_disable_autoactivation_is_reported(rig: Rig) -> None:
     rig.version = "2.03.11"
     rig.reports({"pv_minor": "0"}, {"pv_minor": "1"})
     for dry_run in (True, False):
-        answer = await rig.acts.create_group("vm", dry_run=dry_run)
+        answer = await rig.actions.create_group("vm", dry_run=dry_run)
         [warning] = answer["warnings"]
         assert answer["autoactivation"] and warning["code"] == "shared-autoactivation" and "auto_activation_volume_list" in warning["hint"]
     assert rig.changes() == [f"lvm vgcreate vg {DEVICE}"]
 
 
-async def test_a_dry_run_makes_nothing(rig: Rig) -> None:
-    assert (await rig.acts.create_group("vm", dry_run=True))["dry_run"] is True
+async def test_a_dry_run_creates_nothing(rig: Rig) -> None:
+    assert (await rig.actions.create_group("vm", dry_run=True))["dry_run"] is True
     assert rig.changes() == []
 
 
 @pytest.mark.parametrize(
     ("storage", "code"), [("nope", "not-found"), ("san", "no-volume-group"), ("bare", "no-base"), ("tgt", "no-volume-group")]
 )
-async def test_only_a_storage_that_names_its_lun(rig: Rig, storage: str, code: str) -> None:
-    assert (await refused(rig.acts.create_group(storage, dry_run=False))).code == code
+async def test_creation_requires_a_storage_that_names_its_lun(rig: Rig, storage: str, code: str) -> None:
+    assert (await refused(rig.actions.create_group(storage, dry_run=False))).code == code
 
 
 @pytest.mark.parametrize(
@@ -200,80 +200,80 @@ async def test_the_map_must_have_a_path(rig: Rig, state: str | None, usable: int
     else:
         rig.cells["n1", A] = rig.map_cell(A, state, usable)
     if code is None:
-        assert (await rig.acts.create_group("vm", dry_run=True))["wwid"] == A
+        assert (await rig.actions.create_group("vm", dry_run=True))["wwid"] == A
     else:
-        assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == code
+        assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == code
         assert rig.changes() == []
 
 
 async def test_the_device_must_be_the_map(rig: Rig) -> None:
     link = rig.root / DEVICE.lstrip("/")
     link.unlink()
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "device-missing"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "device-missing"
     link.symlink_to("../../dm-1")
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "wrong-device"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "wrong-device"
     assert rig.changes() == []
 
 
-async def test_what_is_used_here_is_left_alone(rig: Rig) -> None:
+async def test_a_map_in_use_here_is_refused(rig: Rig) -> None:
     rig.used.why = "mounted on /srv"
-    fault = await refused(rig.acts.create_group("vm", dry_run=False))
+    fault = await refused(rig.actions.create_group("vm", dry_run=False))
     assert fault.code == "in-use" and "mounted on /srv" in fault.message and rig.changes() == []
 
 
-async def test_what_is_used_on_another_node_is_left_alone(rig: Rig) -> None:
+async def test_a_map_in_use_on_another_node_is_refused(rig: Rig) -> None:
     rig.cells["n2", A] = rig.map_cell(A, "unknown", used_by=["open:kvm 100"])
     for ignored in ((), ("n2",)):
-        fault = await refused(rig.acts.create_group("vm", dry_run=False, ignored=ignored))
+        fault = await refused(rig.actions.create_group("vm", dry_run=False, ignored=ignored))
         assert fault.code == "in-use-elsewhere" and "on n2: open:kvm 100" in fault.message and rig.changes() == []
     rig.cells["n2", A] = rig.map_cell(A, used_by=[])
-    assert await rig.acts.create_group("vm", dry_run=False)
+    assert await rig.actions.create_group("vm", dry_run=False)
 
 
 @pytest.mark.parametrize("reporter", sorted(Freshness))
-@pytest.mark.parametrize("told", ["free", "nothing", "no cell"])
-async def test_what_may_be_used_on_another_node_is_left_alone(rig: Rig, reporter: Freshness, told: str) -> None:
+@pytest.mark.parametrize("report", ["free", "nothing", "no cell"])
+async def test_a_map_that_may_be_in_use_on_another_node_is_refused(rig: Rig, reporter: Freshness, report: str) -> None:
     rig.reporters["n2"] = reporter
-    if told == "no cell":
+    if report == "no cell":
         del rig.cells["n2", A]
-    elif told == "nothing":
+    elif report == "nothing":
         rig.cells["n2", A] = rig.map_cell()
-    if reporter is Freshness.FRESH and told == "free":
-        assert await rig.acts.create_group("vm", dry_run=False)
+    if reporter is Freshness.FRESH and report == "free":
+        assert await rig.actions.create_group("vm", dry_run=False)
         return
     for dry_run in (False, True):
-        fault = await refused(rig.acts.create_group("vm", dry_run=dry_run))
+        fault = await refused(rig.actions.create_group("vm", dry_run=dry_run))
         assert fault.code == "users-unknown" and " n2: " in fault.message and "--ignore-node n2" in fault.hint and rig.changes() == []
-    assert await rig.acts.create_group("vm", dry_run=False, ignored=["n2"], reason="it is switched off")
+    assert await rig.actions.create_group("vm", dry_run=False, ignored=["n2"], reason="it is switched off")
     assert rig.changes() == [f"lvm vgcreate --setautoactivation n vg {DEVICE}"]
 
 
 @pytest.mark.parametrize("node", ["n1", "n9", "", "n2 "])
 async def test_only_another_node_can_be_ignored(rig: Rig, node: str) -> None:
-    fault = await refused(rig.acts.create_group("vm", dry_run=False, ignored=["n2", node]))
+    fault = await refused(rig.actions.create_group("vm", dry_run=False, ignored=["n2", node]))
     assert fault.code == "unknown-node" and rig.changes() == []
 
 
-async def test_a_group_that_another_node_has_already_is_not_made_again(rig: Rig) -> None:
+async def test_a_group_that_exists_on_another_node_is_not_created_again(rig: Rig) -> None:
     rig.cells["n2", "vm"] = Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "size_bytes": 100})
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "vg-exists"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "vg-exists"
     rig.cells["n2", "vm"] = Cell(STORAGE, "vm", "missing", ("vg-missing",), {"type": "lvm"})
-    assert await rig.acts.create_group("vm", dry_run=False)
+    assert await rig.actions.create_group("vm", dry_run=False)
 
 
-def _held(rig: Rig) -> None:
-    rig.known.why = Finding("config-behind", "m", "h")
+def _hold_applies(rig: Rig) -> None:
+    rig.gate.why = Finding("config-behind", "m", "h")
 
 
-def _ignorant(rig: Rig) -> None:
-    rig.known.whole = False
+def _fall_behind(rig: Rig) -> None:
+    rig.gate.caught_up = False
 
 
-@pytest.mark.parametrize("lacks", [_held, _ignorant])
-async def test_nothing_is_made_by_a_node_that_may_not_know_all(rig: Rig, lacks: Callable[[Rig], None]) -> None:
-    lacks(rig)
+@pytest.mark.parametrize("make_outdated", [_hold_applies, _fall_behind])
+async def test_a_node_that_may_be_behind_creates_nothing(rig: Rig, make_outdated: Callable[[Rig], None]) -> None:
+    make_outdated(rig)
     for dry_run in (False, True):
-        fault = await refused(rig.acts.create_group("vm", dry_run=dry_run))
+        fault = await refused(rig.actions.create_group("vm", dry_run=dry_run))
         assert fault.code == "not-caught-up" and "pathmesh doctor" in fault.hint
     assert not (rig.programs / "calls").exists()
 
@@ -298,7 +298,7 @@ def _other_group(rig: Rig) -> None:
     rig.view.config.model = build_model(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], "vgname": "vg3"}}, {})
 
 
-def _goes(rig: Rig) -> None:
+def _remove_storage(rig: Rig) -> None:
     rig.view.config.model = build_model({key: value for key, value in DOCUMENT.items() if key != "storage/vm"}, {})
 
 
@@ -309,19 +309,19 @@ def _used_elsewhere(rig: Rig) -> None:
 @pytest.mark.parametrize(
     ("change", "code"),
     [
-        (_held, "not-caught-up"),
+        (_hold_applies, "not-caught-up"),
         (_hangs, "io-hangs"),
         (_conflicts, "conflict-open"),
         (_loses_its_paths, "no-usable-path"),
         (_other_map, "changed-meanwhile"),
         (_other_group, "changed-meanwhile"),
-        (_goes, "not-found"),
+        (_remove_storage, "not-found"),
         (_used_elsewhere, "in-use-elsewhere"),
     ],
 )
-async def test_what_changes_while_the_lun_is_looked_at_is_seen(rig: Rig, change: Callable[[Rig], None], code: str) -> None:
+async def test_a_change_during_the_checks_of_the_lun_is_detected(rig: Rig, change: Callable[[Rig], None], code: str) -> None:
     rig.program("wipefs", f"touch {rig.programs}/begun; while [ ! -e {rig.programs}/go ]; do sleep 0.02; done; echo '{EMPTY}'")
-    task = asyncio.create_task(refused(rig.acts.create_group("vm", dry_run=False)))
+    task = asyncio.create_task(refused(rig.actions.create_group("vm", dry_run=False)))
     async with asyncio.timeout(20):
         while not (rig.programs / "begun").exists():
             await asyncio.sleep(0.01)
@@ -330,25 +330,25 @@ async def test_what_changes_while_the_lun_is_looked_at_is_seen(rig: Rig, change:
     assert (await task).code == code and rig.changes() == []
 
 
-async def test_the_lun_is_asked_for_by_its_name_too(rig: Rig) -> None:
-    assert await rig.acts.create_group("vm", dry_run=True)
+async def test_the_usage_check_also_gets_the_name_of_the_lun(rig: Rig) -> None:
+    assert await rig.actions.create_group("vm", dry_run=True)
     assert rig.used.name == "pool"
 
 
 @pytest.mark.parametrize("key", ["storage/vm", "storage/san", f"wwid/{A}"])
-async def test_nothing_is_made_while_it_is_in_conflict_where(rig: Rig, key: str) -> None:
+async def test_nothing_is_created_while_a_relevant_section_is_in_conflict(rig: Rig, key: str) -> None:
     rig.view.config.conflicts = (key,)
-    fault = await refused(rig.acts.create_group("vm", dry_run=False))
+    fault = await refused(rig.actions.create_group("vm", dry_run=False))
     assert fault.code == "conflict-open" and key in fault.message and rig.changes() == []
     rig.view.config.conflicts = ("storage/bare", f"wwid/{B}")
-    assert await rig.acts.create_group("vm", dry_run=False)
+    assert await rig.actions.create_group("vm", dry_run=False)
 
 
 async def test_a_map_of_different_disks_is_left_alone(rig: Rig) -> None:
     rig.cells["n1", A] = rig.map_cell(A, "degraded", flags=["merged-luns"])
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "merged-luns"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "merged-luns"
     rig.reports(GROUP)
-    for act in (rig.acts.activate("vm", ["lv"]), rig.acts.activate("san", ["pool"]), rig.acts.activate("san")):
+    for act in (rig.actions.activate("vm", ["lv"]), rig.actions.activate("san", ["pool"]), rig.actions.activate("san")):
         assert (await refused(act)).code == "merged-luns"
     assert rig.changes() == []
 
@@ -357,35 +357,33 @@ async def test_a_map_of_different_disks_is_left_alone(rig: Rig) -> None:
     ("detail", "code"),
     [({"last": {"state": "degraded", "flags": ["merged-luns"]}}, "merged-luns"), ({}, "map-unknown"), (None, "map-unknown")],
 )
-async def test_a_map_of_which_it_is_not_known_that_it_is_one_disk_is_left_alone(
-    rig: Rig, detail: Mapping[str, Any] | None, code: str
-) -> None:
+async def test_a_map_that_is_not_known_to_be_a_single_disk_is_refused(rig: Rig, detail: Mapping[str, Any] | None, code: str) -> None:
     rig.reports(GROUP)
     if detail is None:
         del rig.cells["n1", A]
     else:
         rig.cells["n1", A] = Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), detail)
-    for act in (rig.acts.activate("vm", ["lv"]), rig.acts.activate("san", ["pool"])):
+    for act in (rig.actions.activate("vm", ["lv"]), rig.actions.activate("san", ["pool"])):
         assert (await refused(act)).code == code
     rig.cells["n1", A] = Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"last": {"state": "healthy", "flags": []}})
-    assert await rig.acts.activate("vm", ["lv"]) and await rig.acts.activate("san", ["pool"])
+    assert await rig.actions.activate("vm", ["lv"]) and await rig.actions.activate("san", ["pool"])
 
 
-async def test_nothing_is_asked_of_lvm_before_the_first_look_at_the_maps(rig: Rig) -> None:
-    rig.loop = rig.acts._loop = StorageLoop(host_state(), rig.view, HostProgramRunner(str(rig.programs)))
-    for act in (rig.acts.create_group("vm", dry_run=False), rig.acts.activate("vm", ["lv"]), rig.acts.deactivate("vm")):
+async def test_lvm_is_not_run_before_the_first_poll_of_the_maps(rig: Rig) -> None:
+    rig.loop = rig.actions._loop = StorageLoop(host_state(), rig.view, HostProgramRunner(str(rig.programs)))
+    for act in (rig.actions.create_group("vm", dry_run=False), rig.actions.activate("vm", ["lv"]), rig.actions.deactivate("vm")):
         assert (await refused(act)).code == "map-unknown"
     assert rig.changes() == []
 
 
 @pytest.mark.parametrize("act", ["create", "activate", "deactivate"])
-async def test_what_is_begun_is_ended_though_nobody_waits_any_more(rig: Rig, act: str) -> None:
+async def test_a_started_action_completes_after_its_caller_is_cancelled(rig: Rig, act: str) -> None:
     row = {} if act == "create" else GROUP
     rig.reports(row, then=f"touch {rig.programs}/begun; sleep 0.4; touch {rig.programs}/done")
     begin = {
-        "create": lambda: rig.acts.create_group("vm", dry_run=False),
-        "activate": lambda: rig.acts.activate("vm", ["lv"]),
-        "deactivate": lambda: rig.acts.deactivate("vm"),
+        "create": lambda: rig.actions.create_group("vm", dry_run=False),
+        "activate": lambda: rig.actions.activate("vm", ["lv"]),
+        "deactivate": lambda: rig.actions.deactivate("vm"),
     }
     task = asyncio.create_task(begin[act]())
     async with asyncio.timeout(20):
@@ -397,34 +395,34 @@ async def test_what_is_begun_is_ended_though_nobody_waits_any_more(rig: Rig, act
     assert (rig.programs / "done").exists()
 
 
-async def test_what_has_something_written_on_it_is_left_alone(rig: Rig) -> None:
+async def test_a_lun_with_a_signature_is_refused(rig: Rig) -> None:
     rig.program("wipefs", """echo '{"signatures": [{"type": "ext4"}]}'""")
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "foreign-signature"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "foreign-signature"
     rig.program("wipefs", "echo broken >&2; exit 1")
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "probe-failed"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "probe-failed"
     assert rig.changes() == []
 
 
-async def test_what_cannot_be_read_is_no_empty_lun(rig: Rig) -> None:
-    """To wipefs a device that fails at each read has no signatures."""
+async def test_an_unreadable_lun_does_not_count_as_empty(rig: Rig) -> None:
+    """wipefs finds no signatures on a device that fails every read."""
     rig.program("dd", 'case "$*" in *skip=*) echo "dd: error reading: Input/output error" >&2; exit 1;; esac')
-    fault = await refused(rig.acts.create_group("vm", dry_run=False))
+    fault = await refused(rig.actions.create_group("vm", dry_run=False))
     assert fault.code == "probe-failed" and "Input/output error" in fault.message and rig.changes() == []
 
 
-async def test_what_lvm_says_is_said_before_anything_else(rig: Rig) -> None:
+async def test_a_refusal_based_on_the_lvm_report_takes_precedence(rig: Rig) -> None:
     rig.used.why = "held by vg-lv"
     rig.reports(GROUP)
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "exists"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "exists"
     rig.reports(GROUP | {"vg_name": "other"})
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "in-use"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "in-use"
     rig.reports({"pv_minor": "1"})
-    assert (await refused(rig.acts.create_group("vm", dry_run=False))).code == "lvm-ignores-map"
+    assert (await refused(rig.actions.create_group("vm", dry_run=False))).code == "lvm-ignores-map"
 
 
-async def test_lvm_that_refuses_is_told(rig: Rig) -> None:
+async def test_an_lvm_failure_is_reported(rig: Rig) -> None:
     rig.reports({}, then="echo '  Aborted wiping of ext4.' >&2; exit 5")
-    fault = await refused(rig.acts.create_group("vm", dry_run=False))
+    fault = await refused(rig.actions.create_group("vm", dry_run=False))
     assert (fault.code, fault.message) == ("lvm-failed", "lvm vgcreate: Aborted wiping of ext4.")
 
 
@@ -439,42 +437,42 @@ async def test_lvm_that_refuses_is_told(rig: Rig) -> None:
         (Cell(MULTIPATH_MAP, B, "unknown", ("daemon-down",), {"last": {}}), "map-unknown"),
     ],
 )
-async def test_nothing_is_asked_of_lvm_while_io_may_hang(rig: Rig, cell: Cell, code: str) -> None:
+async def test_lvm_is_not_run_while_io_may_hang(rig: Rig, cell: Cell, code: str) -> None:
     rig.reports(GROUP)
     rig.loop.cells([cell])
-    for act in (rig.acts.create_group("vm", dry_run=False), rig.acts.activate("vm", ["lv"]), rig.acts.deactivate("vm")):
+    for act in (rig.actions.create_group("vm", dry_run=False), rig.actions.activate("vm", ["lv"]), rig.actions.deactivate("vm")):
         assert (await refused(act)).code == code
     assert not (rig.programs / "calls").exists()
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "unknown", ("x",), {"last": {"state": "healthy", "reasons": [], "flags": []}})])
-    assert await rig.acts.deactivate("vm")
+    assert await rig.actions.deactivate("vm")
 
 
 @pytest.mark.parametrize("reporter", sorted(set(Freshness) - {Freshness.FRESH}))
-async def test_nothing_is_asked_of_lvm_on_old_knowledge(rig: Rig, reporter: Freshness) -> None:
+async def test_lvm_is_not_run_on_stale_health_data(rig: Rig, reporter: Freshness) -> None:
     rig.reports(GROUP)
     rig.reporters["n1"] = reporter
-    for act in (rig.acts.create_group("vm", dry_run=False), rig.acts.activate("vm", ["lv"]), rig.acts.deactivate("vm")):
+    for act in (rig.actions.create_group("vm", dry_run=False), rig.actions.activate("vm", ["lv"]), rig.actions.deactivate("vm")):
         assert (await refused(act)).code == "map-unknown"
     assert not (rig.programs / "calls").exists()
     del rig.reporters["n1"]
-    assert await rig.acts.deactivate("vm"), "a node that is no member may deactivate what it has"
+    assert await rig.actions.deactivate("vm"), "a node that is no member may deactivate what it has"
 
 
-async def test_nothing_is_activated_by_an_old_look(rig: Rig) -> None:
+async def test_nothing_is_activated_based_on_an_outdated_scan(rig: Rig) -> None:
     rig.reports(GROUP)
     rig.now = STORAGE_STALE_SECONDS + 3 * 60 + 1
-    assert (await refused(rig.acts.activate("vm", ["lv"]))).code == "storages-not-looked-at"
-    assert rig.changes() == [] and await rig.acts.deactivate("vm")
+    assert (await refused(rig.actions.activate("vm", ["lv"]))).code == "storages-not-looked-at"
+    assert rig.changes() == [] and await rig.actions.deactivate("vm")
 
 
-async def test_nothing_is_asked_of_lvm_where_it_is_off(rig: Rig) -> None:
-    rig.acts._loop = StorageLoop(host_state(), rig.view, None)
-    assert (await refused(rig.acts.activate("vm", ["lv"]))).code == "storage-tools-off"
+async def test_lvm_is_not_run_where_storage_tools_are_off(rig: Rig) -> None:
+    rig.actions._loop = StorageLoop(host_state(), rig.view, None)
+    assert (await refused(rig.actions.activate("vm", ["lv"]))).code == "storage-tools-off"
 
 
-async def test_one_thing_is_done_at_a_time(rig: Rig) -> None:
+async def test_actions_run_one_at_a_time(rig: Rig) -> None:
     rig.reports({}, then="sleep 0.3; echo end >> $(dirname $0)/calls")
-    await asyncio.gather(rig.acts.create_group("vm", dry_run=False), rig.acts.deactivate("vm"), rig.acts.deactivate("vm"))
+    await asyncio.gather(rig.actions.create_group("vm", dry_run=False), rig.actions.deactivate("vm"), rig.actions.deactivate("vm"))
     lines = [
         line.split()[0]
         for line in (rig.programs / "calls").read_text().splitlines()
@@ -486,11 +484,11 @@ async def test_one_thing_is_done_at_a_time(rig: Rig) -> None:
 # -- dry runs ---------------------------------------------------------------------------------------------------------
 
 
-def _lacks_group(rig: Rig) -> None:
+def _remove_group(rig: Rig) -> None:
     rig.reports({"pv_minor": "0"})
 
 
-def _name_taken(rig: Rig) -> None:
+def _occupy_name(rig: Rig) -> None:
     (rig.root / "dev/vg").mkdir()
 
 
@@ -498,39 +496,39 @@ def _used_here(rig: Rig) -> None:
     rig.used.why = "it is mounted"
 
 
-def _signed(rig: Rig) -> None:
+def _add_signature(rig: Rig) -> None:
     rig.program("wipefs", """echo '{"signatures": [{"type": "ext4"}]}'""")
 
 
-def _lost(rig: Rig) -> None:
+def _fail_map(rig: Rig) -> None:
     rig.cells["n1", A] = rig.map_cell(A, "failed", 0)
 
 
-def _torn(rig: Rig) -> None:
+def _add_conflict(rig: Rig) -> None:
     rig.view.config.conflicts = ("storage/vm",)
 
 
 REFUSED: list[tuple[str, Callable[[Rig], None], str]] = [
-    ("create", _name_taken, "vg-exists"),
+    ("create", _occupy_name, "vg-exists"),
     ("create", _used_here, "in-use"),
-    ("create", _signed, "foreign-signature"),
-    ("create", _lost, "no-usable-path"),
-    ("create", _torn, "conflict-open"),
-    ("create", _ignorant, "not-caught-up"),
+    ("create", _add_signature, "foreign-signature"),
+    ("create", _fail_map, "no-usable-path"),
+    ("create", _add_conflict, "conflict-open"),
+    ("create", _fall_behind, "not-caught-up"),
     ("create", lambda rig: rig.reports(GROUP), "exists"),
-    ("activate", _lacks_group, "vg-missing"),
+    ("activate", _remove_group, "vg-missing"),
     ("activate", lambda rig: rig.reports(GROUP), "no-such-volume"),
 ]
 
 
 @pytest.mark.parametrize(("act", "spoil", "code"), REFUSED)
-async def test_a_dry_run_on_the_host_is_refused_as_the_act_is(rig: Rig, act: str, spoil: Callable[[Rig], None], code: str) -> None:
+async def test_a_dry_run_is_refused_like_the_real_action(rig: Rig, act: str, spoil: Callable[[Rig], None], code: str) -> None:
     spoil(rig)
     said = set()
     for dry_run in (True, False):
-        acts = rig.acts
+        actions = rig.actions
         fault = await refused(
-            acts.create_group("vm", dry_run=dry_run) if act == "create" else acts.activate("vm", ["a", "gone"], dry_run=dry_run)
+            actions.create_group("vm", dry_run=dry_run) if act == "create" else actions.activate("vm", ["a", "gone"], dry_run=dry_run)
         )
         said.add((fault.code, fault.message, fault.hint))
     assert [code for code, *_ in said] == [code] and rig.changes() == []
@@ -541,33 +539,33 @@ async def test_a_dry_run_on_the_host_is_refused_as_the_act_is(rig: Rig, act: str
 
 async def test_volumes_are_activated_and_deactivated(rig: Rig) -> None:
     rig.reports(GROUP)
-    told = {"storage": "vm", "node": "n1", "vg": "vg", "volumes": ["a", "b"]}
-    assert await rig.acts.activate("vm", ["a", "vm:b"], dry_run=True) == {**told, "active": False, "elsewhere": [], "dry_run": True}
+    message = {"storage": "vm", "node": "n1", "vg": "vg", "volumes": ["a", "b"]}
+    assert await rig.actions.activate("vm", ["a", "vm:b"], dry_run=True) == {**message, "active": False, "elsewhere": [], "dry_run": True}
     assert rig.changes() == []
-    assert await rig.acts.activate("vm", ["a", "vm:b"]) == {**told, "active": True, "elsewhere": [], "dry_run": False}
-    assert await rig.acts.deactivate("vm", ["a", "vg/b"]) == {**told, "active": False}
+    assert await rig.actions.activate("vm", ["a", "vm:b"]) == {**message, "active": True, "elsewhere": [], "dry_run": False}
+    assert await rig.actions.deactivate("vm", ["a", "vg/b"]) == {**message, "active": False}
     assert rig.changes() == ["lvm lvchange --activate y vg/a vg/b", "lvm lvchange --activate n vg/a vg/b"]
 
 
-async def test_a_group_that_other_nodes_have_is_activated_as_a_whole_only_if_that_is_said(rig: Rig) -> None:
+async def test_a_shared_group_is_activated_as_a_whole_only_on_explicit_request(rig: Rig) -> None:
     rig.reports(GROUP)
-    fault = await refused(rig.acts.activate("vm"))
+    fault = await refused(rig.actions.activate("vm"))
     assert fault.code == "shared-group" and "n2" in fault.message and "n1" not in fault.message and "--all" in fault.hint
     assert rig.changes() == []
-    assert await rig.acts.activate("vm", everything=True) == {
+    assert await rig.actions.activate("vm", everything=True) == {
         "storage": "vm", "node": "n1", "vg": "vg", "volumes": [], "active": True, "elsewhere": [], "dry_run": False,
     }  # fmt: skip
-    assert await rig.acts.deactivate("vm")
+    assert await rig.actions.deactivate("vm")
     assert rig.changes() == ["lvm vgchange --activate y vg", "lvm vgchange --activate n vg"]
 
 
-async def test_where_else_a_volume_is_active_is_told(rig: Rig) -> None:
+async def test_other_nodes_with_the_volume_active_are_reported(rig: Rig) -> None:
     rig.reports(GROUP)
     rig.cells["n2", "vm"] = Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "size_bytes": 100, "names": ["a", "c"]})
-    assert (await rig.acts.activate("vm", ["a", "b"]))["elsewhere"] == [{"node": "n2", "volumes": ["a"], "heard": True}]
-    assert (await rig.acts.activate("vm", ["b"]))["elsewhere"] == []
+    assert (await rig.actions.activate("vm", ["a", "b"]))["elsewhere"] == [{"node": "n2", "volumes": ["a"], "heard": True}]
+    assert (await rig.actions.activate("vm", ["b"]))["elsewhere"] == []
     rig.reporters["n2"] = Freshness.OFFLINE
-    assert (await rig.acts.activate("vm", everything=True))["elsewhere"] == [{"node": "n2", "volumes": ["a", "c"], "heard": False}]
+    assert (await rig.actions.activate("vm", everything=True))["elsewhere"] == [{"node": "n2", "volumes": ["a", "c"], "heard": False}]
 
 
 @pytest.mark.parametrize(
@@ -581,33 +579,33 @@ async def test_where_else_a_volume_is_active_is_told(rig: Rig) -> None:
 async def test_a_group_of_this_node_alone_is_activated_as_a_whole(rig: Rig, storages: Mapping[str, Mapping[str, str]]) -> None:
     rig.reports(GROUP)
     rig.view.config.model = build_model({**DOCUMENT, **storages}, {})
-    assert await rig.acts.activate("vm")
+    assert await rig.actions.activate("vm")
     assert rig.changes() == ["lvm vgchange --activate y vg"]
 
 
-@pytest.mark.parametrize("lacks", [_held, _ignorant])
-async def test_who_may_not_know_all_nodes_activates_no_whole_group(rig: Rig, lacks: Callable[[Rig], None]) -> None:
+@pytest.mark.parametrize("make_outdated", [_hold_applies, _fall_behind])
+async def test_a_node_that_may_not_know_all_members_activates_no_whole_group(rig: Rig, make_outdated: Callable[[Rig], None]) -> None:
     rig.reports(GROUP)
     rig.view.config.model = build_model({**DOCUMENT, "storage/vm": {**DOCUMENT["storage/vm"], "nodes": "n1"}}, {})
-    lacks(rig)
-    fault = await refused(rig.acts.activate("vm"))
+    make_outdated(rig)
+    fault = await refused(rig.actions.activate("vm"))
     assert fault.code == "shared-group" and "--all" in fault.hint and rig.changes() == []
-    assert await rig.acts.activate("vm", ["lv"]) and await rig.acts.activate("vm", everything=True)
+    assert await rig.actions.activate("vm", ["lv"]) and await rig.actions.activate("vm", everything=True)
 
 
 async def test_a_node_that_has_left_may_still_have_guests(rig: Rig) -> None:
     rig.reports(GROUP)
     rig.view.config.members, rig.reporters["n2"] = frozenset({"n1"}), Freshness.LEFT
-    fault = await refused(rig.acts.activate("vm"))
+    fault = await refused(rig.actions.activate("vm"))
     assert fault.code == "shared-group" and "n2" in fault.message and rig.changes() == []
     del rig.reporters["n2"]  # it was retired
-    assert await rig.acts.activate("vm")
+    assert await rig.actions.activate("vm")
 
 
-async def test_a_group_without_a_name_is_none(rig: Rig) -> None:
-    """LVM would take no name for every group there is."""
+async def test_an_empty_group_name_is_refused(rig: Rig) -> None:
+    """Without a name, LVM would act on all volume groups."""
     rig.view.config.model = build_model({**DOCUMENT, "storage/vm": {"type": "lvm", "base": f"san:{A}"}}, {})
-    for act in (rig.acts.deactivate("vm"), rig.acts.activate("vm", everything=True), rig.acts.create_group("vm", dry_run=False)):
+    for act in (rig.actions.deactivate("vm"), rig.actions.activate("vm", everything=True), rig.actions.create_group("vm", dry_run=False)):
         assert (await refused(act)).code == "missing-option"
     assert rig.changes() == []
 
@@ -623,12 +621,12 @@ async def test_a_group_without_a_name_is_none(rig: Rig) -> None:
         ([GROUP, GROUP | {"pv_minor": "9", "pv_duplicate": "duplicate"}], "duplicate-pv"),
     ],
 )
-async def test_a_group_that_is_not_whole_is_not_activated(rig: Rig, rows: list[Mapping[str, str]], code: str) -> None:
+async def test_an_incomplete_group_is_not_activated(rig: Rig, rows: list[Mapping[str, str]], code: str) -> None:
     path = rig.root / "sys/dev/block/8:0/device"
     path.mkdir(parents=True)
     (path / "wwid").write_text(f"naa.{A[1:]}")
     rig.reports(*rows)
-    for act in (rig.acts.activate("vm", ["lv"]), rig.acts.activate("vm", everything=True)):
+    for act in (rig.actions.activate("vm", ["lv"]), rig.actions.activate("vm", everything=True)):
         fault = await refused(act)
         assert fault.code == code and fault.hint and rig.changes() == []
 
@@ -636,22 +634,22 @@ async def test_a_group_that_is_not_whole_is_not_activated(rig: Rig, rows: list[M
 async def test_a_group_for_other_nodes_is_not_activated_here(rig: Rig) -> None:
     for options in ({"nodes": "n2"}, {"disable": "1"}):
         rig.view.config.model = build_model(DOCUMENT | {"storage/vm": {**DOCUMENT["storage/vm"], **options}}, {})
-        assert (await refused(rig.acts.activate("vm", ["lv"]))).code in ("not-on-node", "storage-disabled")
+        assert (await refused(rig.actions.activate("vm", ["lv"]))).code in ("not-on-node", "storage-disabled")
     rig.view.config.model = build_model(DOCUMENT | {"storage/san": {"type": "multipath", "nodes": "n2"}}, {})
-    assert (await refused(rig.acts.activate("vm", ["lv"]))).code == "not-on-node"
-    assert await rig.acts.deactivate("vm"), "what is active where it should not be can be deactivated"
+    assert (await refused(rig.actions.activate("vm", ["lv"]))).code == "not-on-node"
+    assert await rig.actions.deactivate("vm"), "what is active where it should not be can be deactivated"
 
 
 async def test_the_volumes_of_a_storage_of_maps_are_checked(rig: Rig) -> None:
-    answer = await rig.acts.activate("san")
+    answer = await rig.actions.activate("san")
     assert [volume["wwid"] for volume in answer["volumes"]] == [B, A]
-    assert (await rig.acts.activate("san", ["pool", A]))["volumes"] == [{"volid": f"san:{A}", "wwid": A, "path": DEVICE}]
+    assert (await rig.actions.activate("san", ["pool", A]))["volumes"] == [{"volid": f"san:{A}", "wwid": A, "path": DEVICE}]
     (rig.root / DEVICE.lstrip("/")).unlink()
-    assert (await refused(rig.acts.activate("san"))).code == "device-missing"
-    assert await rig.acts.activate("san", [B])
+    assert (await refused(rig.actions.activate("san"))).code == "device-missing"
+    assert await rig.actions.activate("san", [B])
     rig.view.config.expected[A] = ExpectedNodes(frozenset({"n2"}), "explicit")
-    assert [volume["wwid"] for volume in (await rig.acts.activate("san"))["volumes"]] == [B], "the other is not for this node"
-    assert (await refused(rig.acts.activate("san", [A]))).code == "device-missing"
+    assert [volume["wwid"] for volume in (await rig.actions.activate("san"))["volumes"]] == [B], "the other is not for this node"
+    assert (await refused(rig.actions.activate("san", [A]))).code == "device-missing"
 
 
 @pytest.mark.parametrize(
@@ -666,6 +664,6 @@ async def test_the_volumes_of_a_storage_of_maps_are_checked(rig: Rig) -> None:
         (("deactivate", "san"), "no-volumes"),
     ],
 )
-async def test_what_makes_no_sense_is_refused(rig: Rig, act: tuple[Any, ...], code: str) -> None:
-    fault = await refused(getattr(rig.acts, act[0])(*act[1:]))
+async def test_invalid_requests_are_refused(rig: Rig, act: tuple[Any, ...], code: str) -> None:
+    fault = await refused(getattr(rig.actions, act[0])(*act[1:]))
     assert fault.code == code and fault.hint

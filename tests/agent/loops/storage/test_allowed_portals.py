@@ -1,4 +1,4 @@
-"""At which portals a node logs in: by who signed the edit, by what it had before, and by what people allow."""
+"""The portals that a node may log in to, based on the edit's author, earlier approvals and the admin's settings."""
 
 import asyncio
 from pathlib import Path
@@ -33,10 +33,10 @@ def storage(*portals: str, **more: str) -> dict[str, Any]:
 
 
 class Site:
-    """An admin and an editor; what is allowed is asked on the admin, which has `whole` knowledge or not."""
+    """An admin node and an editor node. Portals are checked on the admin, which has all edits if `caught_up` is true."""
 
     def __init__(self, cluster: Any) -> None:
-        self.cluster, self.records, self.whole = cluster, MemoryRecords(), True
+        self.cluster, self.records, self.caught_up = cluster, MemoryRecords(), True
         self.start()
 
     def start(self) -> None:
@@ -47,7 +47,7 @@ class Site:
         return None
 
     async def may_remove(self, _: object) -> bool:
-        return self.whole
+        return self.caught_up
 
     async def write(self, name: str, changes: Any) -> Any:
         node = self.cluster[name]
@@ -80,7 +80,7 @@ async def test_only_an_editors_new_portal_waits(site: Site) -> None:
 
 
 @pytest.mark.anyio
-async def test_an_admins_edit_counts_though_it_was_replaced_and_collected(site: Site) -> None:
+async def test_an_admins_edit_counts_after_it_was_replaced_and_compacted(site: Site) -> None:
     await site.allowed()
     await site.write("admin", storage(ONE))
     await site.write("editor", storage(ONE, TWO))
@@ -93,14 +93,14 @@ async def test_an_admins_edit_counts_though_it_was_replaced_and_collected(site: 
 
 
 @pytest.mark.anyio
-async def test_an_upgrade_takes_no_portal_away(site: Site) -> None:
-    site.whole = False
+async def test_an_upgrade_keeps_all_portals_allowed(site: Site) -> None:
+    site.caught_up = False
     await site.write("editor", storage(ONE))
     assert await site.allowed() == [ONE], "no peer is needed for what is stored"
     await site.write("editor", storage(ONE, TWO))
     site.start()
     assert await site.allowed() == [ONE]
-    site.whole = True
+    site.caught_up = True
     assert await site.allowed() == [ONE, TWO]
     await site.write("editor", storage(ONE, TWO, THREE))
     site.start()
@@ -108,7 +108,7 @@ async def test_an_upgrade_takes_no_portal_away(site: Site) -> None:
 
 
 @pytest.mark.anyio
-async def test_an_admin_allows_nothing_in_passing(site: Site) -> None:
+async def test_an_unrelated_edit_by_an_admin_allows_no_portal(site: Site) -> None:
     await site.allowed()
     await site.write("editor", storage(ONE))
     with pytest.raises(EditRejected, match=ONE):
@@ -134,7 +134,7 @@ async def test_the_note_is_bounded_and_waits_for_room(site: Site, monkeypatch: p
 
 
 @pytest.mark.anyio
-async def test_a_removal_names_what_stays(site: Site) -> None:
+async def test_a_removal_warns_about_what_remains(site: Site) -> None:
     await site.write("admin", storage(ONE, TWO, nodes="editor") | {"storage/other": storage(TWO)["storage/tgt"]})
     [told] = await site.write("admin", {"storage/tgt": None})
     assert told.code == "sessions-stay" and told.message.endswith(f"{IQN} at {ONE} stay on editor")
@@ -174,7 +174,7 @@ def test_doctor_names_the_command_that_allows_it(tmp_path: Path, settings_in: An
         assert PORTAL_PREFIX + ONE in str(node.get("/v1/history"))
 
 
-def test_the_networks_of_the_settings_go_first(tmp_path: Path) -> None:
+def test_the_networks_in_the_settings_take_precedence(tmp_path: Path) -> None:
     file = tmp_path / "pathmesh.toml"
     file.write_text('[multipath]\niscsi_portals = ["127.0.0.0/31", "::1"]\n')
     allowed = PortalPolicy(check_settings(file)[0].multipath.iscsi_portals, {ONE: False})
@@ -185,7 +185,7 @@ def test_the_networks_of_the_settings_go_first(tmp_path: Path) -> None:
 
 
 @pytest.mark.anyio
-async def test_a_portal_goes_with_the_edit_that_named_it_once_its_fall_is_confirmed(story):
+async def test_a_portal_is_disallowed_once_the_revocation_of_its_edit_is_confirmed(story):
     s = story(t="admin")
     replica = s.replica()
 

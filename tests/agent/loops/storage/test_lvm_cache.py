@@ -1,4 +1,4 @@
-"""How the maps fare for LVM does not depend on which cells were read before."""
+"""The cached map conditions for LVM, which must not depend on previously read cells."""
 
 from dataclasses import replace
 from itertools import product
@@ -8,7 +8,7 @@ from store.codes.maps import IO_HANGS
 from store.health.cells import MULTIPATH_MAP, Cell
 
 
-def test_from_each_cell_to_each_other() -> None:
+def test_every_transition_between_cells_gives_the_uncached_result() -> None:
     kinds = product(("healthy", "failed", "unknown"), ((), (IO_HANGS,)), ({"flags": []}, {"flags": [IO_HANGS]}))
     polls = [[], *([Cell(MULTIPATH_MAP, "361", state, reasons, detail)] for state, reasons, detail in kinds)]
     for one, other in product(polls, polls):

@@ -1,4 +1,4 @@
-"""Who has a map open: counted twice before it is told, and named as seldom as may be."""
+"""Detection of processes that have a map open: an opener must be seen twice, and process scans are rare."""
 
 from collections.abc import Collection, Mapping
 from pathlib import Path
@@ -20,8 +20,8 @@ def use(*numbers: str, **explained: int) -> HostUsage:
 
 
 @pytest.fixture
-def asked(monkeypatch: pytest.MonkeyPatch) -> list[frozenset[str]]:
-    """Of which devices the processes were gone through for; each has one opener."""
+def scans(monkeypatch: pytest.MonkeyPatch) -> list[frozenset[str]]:
+    """Record the devices of each process scan. Only the device `ONE` has an opener."""
     calls: list[frozenset[str]] = []
 
     def openers(numbers: Collection[str], root: Path, but: Collection[int]) -> Mapping[str, tuple[str, ...]]:
@@ -32,32 +32,32 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[frozenset[str]]:
     return calls
 
 
-async def test_an_opener_that_stays_is_named_at_the_second_look(asked: list[frozenset[str]]) -> None:
+async def test_a_persistent_opener_is_named_at_the_second_scan(scans: list[frozenset[str]]) -> None:
     openers, host = OpenerTracker(Path("/")), use(ONE, TWO)
     await openers.update(host, {ONE: 1, TWO: 1})
-    assert openers.uses == {} and openers.counted == frozenset() and asked == []
+    assert openers.uses == {} and openers.counted == frozenset() and scans == []
     await openers.update(host, {ONE: 1, TWO: 1, "253:77": 5})
     assert openers.uses == {ONE: ("open:kvm 100",), TWO: ("open:process",)}
-    assert openers.counted == {ONE, TWO} and asked == [{ONE, TWO}]
+    assert openers.counted == {ONE, TWO} and scans == [{ONE, TWO}]
     await openers.update(host, {ONE: 0, TWO: 1})
     assert openers.uses == {TWO: ("open:process",)}
 
 
-async def test_a_device_that_was_just_opened_is_neither_used_nor_free(asked: list[frozenset[str]]) -> None:
+async def test_a_device_that_was_just_opened_is_neither_used_nor_free(scans: list[frozenset[str]]) -> None:
     openers, host = OpenerTracker(Path("/")), use(ONE, TWO)
     for _ in range(2):
         await openers.update(host, {ONE: 0, TWO: 0})
     assert openers.counted == {ONE, TWO}
     await openers.update(host, {ONE: 1, TWO: 0})
-    assert openers.uses == {} and openers.counted == {TWO}, "a guest may have started, or somebody only looks at it"
+    assert openers.uses == {} and openers.counted == {TWO}, "a guest may have started, or a process may only be probing the device"
     await openers.update(host, {ONE: 1, TWO: 0})
     assert openers.uses == {ONE: ("open:kvm 100",)} and openers.counted == {ONE, TWO}
     await openers.update(host, {ONE: 2, TWO: 0})
     assert openers.uses == {ONE: ("open:kvm 100",)} and openers.counted == {ONE, TWO}
 
 
-async def test_a_program_of_our_own_that_hangs_is_no_user(asked: list[frozenset[str]]) -> None:
-    """Nobody else is found at the second device: whether it is used is not known."""
+async def test_a_hanging_child_of_the_agent_is_not_a_user(scans: list[frozenset[str]]) -> None:
+    """No other opener is found for the second device, so its usage is unknown."""
     openers, host = OpenerTracker(Path("/")), use(ONE, TWO)
     for _ in range(3):
         await openers.update(host, {ONE: 2, TWO: 1}, frozenset({77}))
@@ -68,25 +68,25 @@ async def test_a_program_of_our_own_that_hangs_is_no_user(asked: list[frozenset[
     assert openers.uses == {ONE: ("open:kvm 100",)} and openers.counted == {ONE, TWO}
 
 
-async def test_what_is_explained_is_no_opener(asked: list[frozenset[str]]) -> None:
+async def test_an_explained_open_count_is_not_an_opener(scans: list[frozenset[str]]) -> None:
     openers, host = OpenerTracker(Path("/")), use(ONE, d0=2)
     for _ in range(3):
         await openers.update(host, {ONE: 2})
-    assert openers.uses == {} and openers.counted == {ONE} and asked == []
+    assert openers.uses == {} and openers.counted == {ONE} and scans == []
 
 
-async def test_the_processes_are_gone_through_seldom(asked: list[frozenset[str]]) -> None:
+async def test_processes_are_scanned_rarely(scans: list[frozenset[str]]) -> None:
     openers, host = OpenerTracker(Path("/")), use(ONE)
     for _ in range(OPENER_SCAN_POLLS + 1):
         await openers.update(host, {ONE: 1})
-    assert len(asked) == 1
+    assert len(scans) == 1
     await openers.update(host, {ONE: 1})
-    assert len(asked) == 2, "another one may have taken its place"
+    assert len(scans) == 2, "another one may have taken its place"
     await openers.update(host, {ONE: 2})
-    assert len(asked) == 3, "one more"
+    assert len(scans) == 3, "one more"
 
 
-async def test_what_cannot_be_counted_is_not_known_and_hides_nothing(asked: list[frozenset[str]]) -> None:
+async def test_an_unreadable_open_count_is_unknown_and_hides_nothing(scans: list[frozenset[str]]) -> None:
     openers, host = OpenerTracker(Path("/")), use(ONE, TWO)
     for _ in range(2):
         await openers.update(host, {ONE: 1, TWO: 0})

@@ -1,4 +1,4 @@
-"""The loop that looks at what stands on the maps: on a host made of files, with small programs of the test's own."""
+"""The storage poll loop on a fake host: a directory tree, with stub programs."""
 
 import asyncio
 import json
@@ -32,7 +32,7 @@ TGT = {"type": "iscsi", "target": IQN, "portals": "10.0.1.10,10.0.2.10", "multip
 
 
 class Rig:
-    """A host, its programs, the configuration, and the loop that looks at it all the time."""
+    """A fake host with its programs and configuration, and the storage loop that polls it."""
 
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any) -> None:
         self.root, self.programs = directory / "root", directory / "programs"
@@ -46,12 +46,12 @@ class Rig:
             freshness_by_node=lambda: dict.fromkeys(("n1", *self.elsewhere), Freshness.FRESH),
             cell=lambda node, kind, name: self.elsewhere.get(node) if kind == STORAGE else None,
         )
-        self.looks = 0
+        self.scans = 0
         self.chap_file = directory / "chap.toml"
         self.state = HostState("n1", MultipathSettings(poll_interval_ms=10, chap_file=self.chap_file))
         self.now = 0.0
         self.volumes: list[dict[str, str]] = []
-        """What LVM tells of the logical volumes."""
+        """The rows that `lvm lvs` returns."""
         self._eventually = eventually
         self.tools = HostProgramRunner(f"{self.programs}:/usr/bin:/bin")
         self.allowed = PortalPolicy(networks=["10.0.0.0/8"])
@@ -59,13 +59,11 @@ class Rig:
         async def allowed() -> PortalPolicy:
             return self.allowed
 
-        picture: Any = self.view
-        self.loop = StorageLoop(
-            self.state, picture, self.tools, allowed=allowed, root=self.root, monotonic=lambda: self.now, wall=lambda: 5.0
-        )
+        view: Any = self.view
+        self.loop = StorageLoop(self.state, view, self.tools, allowed=allowed, root=self.root, monotonic=lambda: self.now, wall=lambda: 5.0)
 
         def counted(root: Path) -> Any:
-            self.looks += 1
+            self.scans += 1
             return scan_usage(root)
 
         monkeypatch.setattr(poll, "scan_usage", counted)
@@ -74,7 +72,7 @@ class Rig:
         self.view.config = SimpleNamespace(model=build_model(document, {}), members=self.members)
 
     def program(self, name: str, script: str) -> None:
-        """Each call is a line in `calls`."""
+        """Install a stub program that appends each invocation to the file `calls`."""
         new = self.programs / f"{name}.new"
         new.write_text(f'#!/bin/sh\necho "{name} $*" >> {self.programs}/calls\n{script}\n')
         new.chmod(0o755)
@@ -96,7 +94,7 @@ class Rig:
         (device / "dm/uuid").write_text(uuid)
 
     def reports(self, *rows: Mapping[str, str]) -> None:
-        """What LVM says from now on."""
+        """Set the output of the `lvm` stub."""
         plain = dict.fromkeys(PVS_FIELDS, "") | {"pv_major": "253", "pv_minor": "0", "vg_size": "100", "vg_free": "50"}
         plain |= {"vg_missing_pv_count": "0", "lv_count": "1", "pv_uuid": "x", "pv_in_use": "used", "vg_name": "vg", "vg_uuid": "g"}
         file = self.programs / "report"
@@ -124,10 +122,10 @@ class Rig:
     async def until(self, what: str, holds: Callable[[], object]) -> None:
         await self._eventually(what, holds)
 
-    async def look(self, more: int = 2) -> None:
-        """Until so many further looks have begun, so at least one less is done."""
-        goal = self.looks + more
-        await self.until("it looks", lambda: self.looks >= goal)
+    async def wait_for_scans(self, more: int = 2) -> None:
+        """Wait until `more` further scans have started, so that at least `more - 1` have finished."""
+        goal = self.scans + more
+        await self.until("further scans have started", lambda: self.scans >= goal)
 
 
 @pytest.fixture
@@ -141,19 +139,19 @@ async def rig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, eventually: Any) 
     await asyncio.wait_for(asyncio.gather(*made.tools._stuck.values()), 20)  # what it ran at that moment was killed
 
 
-async def test_an_empty_host_has_no_cells_and_is_told_of_once_nothing(rig: Rig) -> None:
+async def test_an_empty_host_has_no_storage_cells(rig: Rig) -> None:
     rig.program("lvm", "exit 1")
-    await rig.look()
+    await rig.wait_for_scans()
     assert rig.cells() == {} and not rig.state.poll.is_set() and rig.calls() == [], "LVM is not asked where there is nothing to ask"
 
 
-async def test_what_stands_on_a_map_is_in_its_cell(rig: Rig) -> None:
+async def test_the_users_of_a_map_are_in_its_cell(rig: Rig) -> None:
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("nothing does, and that is told", lambda: rig.used_by() == [])
+    await rig.until("the map is reported as unused", lambda: rig.used_by() == [])
     rig.dm(1, "LVM-" + "a" * 64, "vg-lv", 0)
     await rig.until("it is seen", lambda: rig.used_by() == ["pv:vg"])
-    assert rig.state.poll.is_set() and rig.used_by(B) is None, "of a map that was not looked at nothing is told"
+    assert rig.state.poll.is_set() and rig.used_by(B) is None, "an unscanned map has no usage information"
 
 
 async def test_cells_that_stay_the_same_objects_follow_their_uses(rig: Rig) -> None:
@@ -170,7 +168,7 @@ async def test_cells_that_stay_the_same_objects_follow_their_uses(rig: Rig) -> N
     assert rig.loop.maps.blocks_io and rig.loop.maps.readable == {A}
 
 
-async def test_that_nothing_uses_a_map_is_told_only_if_its_openers_are_known(rig: Rig) -> None:
+async def test_a_map_is_reported_as_unused_only_if_its_openers_are_known(rig: Rig) -> None:
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.until("nothing does", lambda: rig.used_by() == [])
@@ -183,40 +181,42 @@ async def test_that_nothing_uses_a_map_is_told_only_if_its_openers_are_known(rig
     await rig.until("it is not known", lambda: rig.used_by() is None)
 
 
-async def test_that_nothing_uses_a_map_is_not_told_for_long_once_nobody_looks(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_report_that_a_map_is_unused_expires_when_scans_stop(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.program("dmsetup", "echo 253 0 0; echo 253 1 0")
     rig.dm(0, f"mpath-{A}", "pool")
     rig.dm(1, f"mpath-{B}", "other")
     rig.dm(2, "LVM-" + "a" * 64, "vg-lv", 1)
-    await rig.until("it is told", lambda: rig.used_by() == [] and rig.used_by(B) == ["pv:vg"])
+    await rig.until("the usage is reported", lambda: rig.used_by() == [] and rig.used_by(B) == ["pv:vg"])
     monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
     rig.now += poll.STORAGE_STALE_SECONDS + 1
     await rig.until("it is not known any more", lambda: rig.used_by() is None)
-    assert rig.used_by(B) == ["pv:vg"], "that something does is told on"
+    assert rig.used_by(B) == ["pv:vg"], "a map in use is still reported"
     monkeypatch.undo()
 
 
 @pytest.mark.slow
-async def test_a_look_that_gets_no_further_vouches_for_nothing(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What stands on the maps is seen, and the rest fails: nobody is told what was seen, so it is not new."""
+async def test_an_incomplete_scan_does_not_refresh_the_usage(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The scan finds the users of the maps and then fails. Its result is not published, so the old one keeps its age."""
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.until("it is free", lambda: rig.used_by() == [])
     monkeypatch.setattr(poll, "count_iscsi_sessions", lambda _: 1 / 0)
     rig.dm(1, "LVM-" + "a" * 64, "vg-lv", 0)
     rig.now += poll.STORAGE_STALE_SECONDS + 1
-    await rig.look(4)
+    await rig.wait_for_scans(4)
     assert rig.used_by() is None
     monkeypatch.undo()
     await rig.until("it is used", lambda: rig.used_by() == ["pv:vg"])
 
 
-async def test_storages_that_are_not_looked_at_are_not_healthy_for_ever(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_storages_do_not_stay_healthy_when_scans_stop(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     rig.configure(VM | {"storage/tgt": TGT, "storage/bare": {"type": "lvm", "vgname": "vg"}})
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.session(1, "10.0.1.10")
-    await rig.until("they are told", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy" and "groups" in rig.cells())
+    await rig.until(
+        "the storages are reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy" and "groups" in rig.cells()
+    )
     monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
     rig.now += poll.STORAGE_STALE_SECONDS - 1
     assert rig.cells()["vm"].state == "healthy" and not rig.loop.is_stale
@@ -233,7 +233,7 @@ async def test_storages_that_are_not_looked_at_are_not_healthy_for_ever(rig: Rig
     assert not rig.loop.is_stale and "last" not in rig.cells()["vm"].detail
 
 
-async def test_storages_that_were_never_looked_at_say_so_after_a_while(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_storages_that_were_never_scanned_are_reported_after_a_timeout(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(poll, "scan_usage", lambda _: 1 / 0)
     rig.configure(VM)
     await rig.until("no look ends", lambda: not rig.state.storages.is_set())
@@ -246,18 +246,18 @@ async def test_lvm_waits_until_it_is_known_whether_io_hangs(rig: Rig) -> None:
     rig.configure(VM)
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.look(5)
+    await rig.wait_for_scans(5)
     assert rig.calls("lvm") == [] and not rig.loop.maps.polled
     last = {"state": "failed", "reasons": [], "flags": ["io-hangs"]}
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"last": last})])
-    assert rig.loop.maps.polled and rig.loop.maps.blocks_io, "multipathd cannot be asked: what it said last counts"
-    await rig.look(5)
+    assert rig.loop.maps.polled and rig.loop.maps.blocks_io, "the last reply counts while multipathd is unreachable"
+    await rig.wait_for_scans(5)
     assert rig.calls("lvm") == []
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"alias": None})])
-    assert rig.loop.maps.has_unknown and not rig.loop.maps.blocks_io, "nobody knows how it fares, nor did before"
-    await rig.look(5)
+    assert rig.loop.maps.has_unknown and not rig.loop.maps.blocks_io, "the map's state has never been known"
+    await rig.wait_for_scans(5)
     assert rig.calls("lvm") == []
-    await rig.until("why is told", lambda: rig.loop._cells[0].reasons == ("map-unknown",))
+    await rig.until("the reason is reported", lambda: rig.loop._cells[0].reasons == ("map-unknown",))
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "unknown", ("daemon-down",), {"last": last | {"flags": 5}})])
     await rig.until("LVM is asked", lambda: rig.calls("lvm"))
 
@@ -267,7 +267,7 @@ async def test_a_map_that_is_suspended_hangs_too(rig: Rig) -> None:
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "degraded", ("path-lost", "suspended"), {"flags": []})])
-    await rig.look(5)
+    await rig.wait_for_scans(5)
     assert rig.loop.maps.blocks_io and rig.calls("lvm") == []
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "degraded", ("path-lost",), {"flags": []})])
     await rig.until("LVM is asked", lambda: rig.calls("lvm"))
@@ -283,50 +283,50 @@ async def test_a_group_without_active_volumes_is_known_from_lvm(rig: Rig) -> Non
     assert "groups" not in rig.cells(), "the storage names its base: nothing has to be inferred"
 
 
-async def test_of_a_storage_without_a_base_the_groups_are_told(rig: Rig) -> None:
+async def test_volume_groups_are_reported_for_a_storage_without_a_base(rig: Rig) -> None:
     rig.configure(SAN | {"storage/vm": {"type": "lvm", "vgname": "vg"}})
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("it is told", lambda: "groups" in rig.cells())
+    await rig.until("the groups are reported", lambda: "groups" in rig.cells())
     assert rig.cells()["groups"].detail == {"groups": {A: ["vg"]}}
 
 
-async def test_lvm_is_asked_on_change_and_else_now_and_then(rig: Rig) -> None:
+async def test_lvm_is_queried_on_change_and_periodically(rig: Rig) -> None:
     rig.configure(VM)
     rig.reports({})
     rig.dm(0, f"mpath-{A}", "pool")
     await rig.until("LVM was asked", lambda: rig.used_by() is not None and "vm" in rig.cells())
-    asked, begun = len(rig.calls("lvm pvs")), rig.looks
-    await rig.look(3 * LVM_REFRESH_POLLS)
-    more, looks = len(rig.calls("lvm pvs")) - asked, rig.looks - begun
-    assert 1 <= more <= looks / LVM_REFRESH_POLLS + 1
+    asked, begun = len(rig.calls("lvm pvs")), rig.scans
+    await rig.wait_for_scans(3 * LVM_REFRESH_POLLS)
+    more, scans = len(rig.calls("lvm pvs")) - asked, rig.scans - begun
+    assert 1 <= more <= scans / LVM_REFRESH_POLLS + 1
     rig.reports({"vg_name": "renamed"})
     rig.dm(1, "LVM-" + "a" * 64, "x-y", 0)
-    before = rig.looks
+    before = rig.scans
     await rig.until("what changed is seen", lambda: rig.cells()["vm"].state == "missing")
-    assert rig.looks - before <= LVM_REFRESH_POLLS, "at once, not when its time has come"
+    assert rig.scans - before <= LVM_REFRESH_POLLS, "immediately, not at the next periodic refresh"
 
 
 async def test_lvm_is_asked_again_when_a_lun_can_be_read_again(rig: Rig) -> None:
-    """Its map stayed all the time: no device came or went."""
+    """The map exists throughout, so no device is added or removed."""
     rig.configure(VM)
     rig.reports({"vg_name": "", "vg_uuid": "", "pv_uuid": ""})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "failed", ("no-usable-path",), {"flags": []})])
     await rig.until("its LUN is to blame", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-lun-lost",))
     rig.reports({})
-    before = rig.looks
+    before = rig.scans
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "healthy", (), {"flags": []})])
     await rig.until("the group is there", lambda: rig.loop._cells[0].state == "healthy")
-    assert rig.looks - before < LVM_REFRESH_POLLS
+    assert rig.scans - before < LVM_REFRESH_POLLS
 
 
-async def test_what_another_node_has_is_not_to_be_made_here(rig: Rig) -> None:
+async def test_a_group_that_another_node_has_is_not_to_be_created_here(rig: Rig) -> None:
     rig.configure(SAN | {"storage/vm": {"type": "lvm", "vgname": "vg"}})
     rig.reports({"vg_name": "", "vg_uuid": "", "pv_uuid": ""})
     rig.dm(0, f"mpath-{A}", "pool")
     rig.loop.cells([Cell(MULTIPATH_MAP, A, "healthy", (), {"flags": []})])
-    await rig.until("nobody has it", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-missing",))
+    await rig.until("no node has the group", lambda: rig.loop._cells and rig.loop._cells[0].reasons == ("vg-missing",))
     rig.elsewhere["n2"] = Cell(STORAGE, "vm", "healthy", (), {"type": "lvm", "size_bytes": 100, "on": [A]})
     await rig.until("n2 has it", lambda: rig.loop._cells[0].reasons == ("vg-elsewhere",))
     assert rig.loop._cells[0].detail["elsewhere"] == ["n2"]
@@ -338,7 +338,7 @@ async def test_a_shared_group_that_each_node_activates_is_flagged(rig: Rig, node
     rig.volumes = [{"lv_autoactivation": "enabled"}]
     rig.reports({"vg_autoactivation": "enabled"})
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("it is told", lambda: rig.cells().get("vm") and rig.cells()["vm"].detail.get("flags") == flags)
+    await rig.until("the flags are reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].detail.get("flags") == flags)
     assert rig.cells()["vm"].state == "healthy"
 
 
@@ -347,14 +347,14 @@ async def test_an_lvm_that_does_not_list_its_volumes_worsens_nothing(rig: Rig) -
     rig.dm(0, f"mpath-{A}", "pool")
     rig.reports({"vg_autoactivation": "enabled"})
     rig.program("lvm", f"case $1 in pvs) cat {rig.programs}/report;; version) echo LVM version: 2.03.16;; *) exit 5;; esac")
-    await rig.until("it is told", lambda: "vm" in rig.cells() and rig.calls("lvm lvs"))
+    await rig.until("the storage is reported", lambda: "vm" in rig.cells() and rig.calls("lvm lvs"))
     assert (rig.cells()["vm"].state, rig.cells()["vm"].detail["flags"]) == ("healthy", [])
 
 
-async def test_a_host_without_lvm_says_so_where_a_storage_needs_it(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_missing_lvm_is_reported_where_a_storage_needs_it(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(HostProgramRunner, "has", lambda *_: False)
     rig.configure(VM)
-    await rig.until("it is told", lambda: "vm" in rig.cells())
+    await rig.until("the storage is reported", lambda: "vm" in rig.cells())
     assert (rig.cells()["vm"].state, rig.cells()["vm"].reasons) == ("unknown", ("program-missing",))
 
 
@@ -362,7 +362,7 @@ async def test_a_failing_lvm_hides_nothing_that_is_known(rig: Rig) -> None:
     rig.configure(VM)
     rig.program("lvm", "exit 5")
     rig.dm(0, f"mpath-{A}", "pool")
-    await rig.until("it is told", lambda: rig.cells().get("vm") and rig.cells()["vm"].reasons == ("lvm-failed",))
+    await rig.until("the failure is reported", lambda: rig.cells().get("vm") and rig.cells()["vm"].reasons == ("lvm-failed",))
     assert rig.cells()["vm"].state == "unknown"
     rig.reports({})
     await rig.until("it works", lambda: rig.cells()["vm"].state == "healthy")
@@ -378,18 +378,18 @@ async def test_lvm_is_left_alone_while_io_hangs(rig: Rig) -> None:
     await rig.until("LVM was asked", lambda: rig.cells().get("vm") and rig.cells()["vm"].state == "healthy")
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
     assert rig.loop.maps.blocks_io
-    await rig.until("it is told", lambda: rig.loop._cells[0].reasons == ("io-hangs",))
+    await rig.until("queued I/O is reported", lambda: rig.loop._cells[0].reasons == ("io-hangs",))
     asked = len(rig.calls("lvm"))
-    await rig.look(3 * LVM_REFRESH_POLLS)
+    await rig.wait_for_scans(3 * LVM_REFRESH_POLLS)
     assert len(rig.calls("lvm")) == asked
     rig.loop.cells([])
     await rig.until("it is asked again", lambda: rig.cells()["vm"].state == "healthy")
 
 
-async def test_an_opener_that_stays_is_told(rig: Rig) -> None:
+async def test_a_persistent_opener_is_reported(rig: Rig) -> None:
     rig.dm(0, f"mpath-{A}", "pool")
     rig.program("dmsetup", "echo 253 0 1; echo 253 77 1; echo nonsense")
-    await rig.until("it is told, on a host without LVM too", lambda: rig.used_by() == ["open:process"])
+    await rig.until("the opener is reported, even without LVM", lambda: rig.used_by() == ["open:process"])
     rig.loop.cells([Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})])
     assert rig.loop.maps.blocks_io
     rig.program("dmsetup", "echo 253 0 0")
@@ -397,20 +397,20 @@ async def test_an_opener_that_stays_is_told(rig: Rig) -> None:
 
 
 @pytest.mark.slow
-async def test_one_fault_does_not_end_the_loop(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_error_does_not_end_the_loop(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(poll, "count_iscsi_sessions", lambda _: 1 / 0)
-    await rig.look(3)
+    await rig.wait_for_scans(3)
     monkeypatch.undo()
 
 
 # -- iSCSI ------------------------------------------------------------------------------------------------------------
 
 
-async def test_sessions_that_are_missing_are_named_and_nobody_logs_in_unasked(rig: Rig) -> None:
+async def test_missing_sessions_are_named_and_there_is_no_login_by_default(rig: Rig) -> None:
     rig.program("iscsiadm", "exit 0")
     rig.session(1, "10.0.1.10")
     rig.configure({"storage/tgt": TGT})
-    await rig.until("it is told", lambda: "tgt" in rig.cells())
+    await rig.until("the target is reported", lambda: "tgt" in rig.cells())
     cell = rig.cells()["tgt"]
     assert (cell.state, cell.reasons, cell.detail["missing"]) == ("degraded", ("session-missing",), ["10.0.2.10:3260"])
     assert (cell.detail["sessions"], cell.detail["expected"]) == (1, 2)
@@ -425,7 +425,7 @@ async def test_a_storage_with_login_is_logged_in_to_where_a_session_is_missing(r
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
     await rig.until("it logs in", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
     assert all("10.0.2.10:3260" in call for call in rig.calls("iscsiadm"))
-    await rig.look(5)
+    await rig.wait_for_scans(5)
     assert len([call for call in rig.calls("iscsiadm") if "--login" in call]) == 1, "not again in a tight loop"
 
 
@@ -434,7 +434,7 @@ async def test_nothing_is_run_for_a_portal_until_it_is_allowed(rig: Rig) -> None
     rig.allowed = PortalPolicy(noted={"10.0.1.10:3260"})
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
     await rig.until("it logs in at the other", lambda: any("--login" in call for call in rig.calls("iscsiadm")))
-    await rig.look(3)
+    await rig.wait_for_scans(3)
     assert not any("10.0.2.10" in call for call in rig.calls())
     [error] = rig.cells()["tgt"].detail["errors"]
     assert error["code"] == "portal-not-allowed" and "`pathmesh storage allow 10.0.2.10:3260`" in error["hint"]
@@ -444,10 +444,10 @@ async def test_nothing_is_run_for_a_portal_until_it_is_allowed(rig: Rig) -> None
 
 
 @pytest.mark.parametrize("options", [{"nodes": "n2"}, {"disable": "1"}])
-async def test_only_where_the_storage_is(rig: Rig, options: Mapping[str, str]) -> None:
+async def test_a_node_logs_in_only_where_the_storage_is_enabled(rig: Rig, options: Mapping[str, str]) -> None:
     rig.program("iscsiadm", "exit 0")
     rig.configure({"storage/tgt": TGT | {"login": "yes"} | options})
-    await rig.look(3)
+    await rig.wait_for_scans(3)
     assert rig.calls("iscsiadm") == [] and rig.cells() == {}
 
 
@@ -455,18 +455,18 @@ async def test_a_node_that_is_no_member_does_not_log_in(rig: Rig) -> None:
     rig.program("iscsiadm", "exit 0")
     rig.members = frozenset({"n2"})
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
-    await rig.until("it is told", lambda: "tgt" in rig.cells())
-    await rig.look(3)
+    await rig.until("the target is reported", lambda: "tgt" in rig.cells())
+    await rig.wait_for_scans(3)
     assert rig.calls("iscsiadm") == []
     rig.members = frozenset({"n1", "n2"})
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
     await rig.until("it logs in", lambda: rig.calls("iscsiadm"))
 
 
-async def test_a_login_that_fails_is_told_and_tried_again_after_a_while(rig: Rig) -> None:
+async def test_a_failed_login_is_reported_and_retried_later(rig: Rig) -> None:
     rig.program("iscsiadm", 'case "$*" in *login*) exit 8;; esac')
     rig.configure({"storage/tgt": TGT | {"login": "yes", "portals": "10.0.1.10"}})
-    await rig.until("it is told", lambda: rig.cells().get("tgt") and rig.cells()["tgt"].detail["errors"])
+    await rig.until("the error is reported", lambda: rig.cells().get("tgt") and rig.cells()["tgt"].detail["errors"])
     cell = rig.cells()["tgt"]
     assert (cell.state, cell.reasons) == ("missing", ("session-missing", "portal-unreachable"))
     assert "does not answer" in cell.detail["errors"][0]["message"] and cell.detail["errors"][0]["hint"]
@@ -476,21 +476,21 @@ async def test_a_login_that_fails_is_told_and_tried_again_after_a_while(rig: Rig
 
     assert logins() == 1
     rig.now = 9.9
-    await rig.look(4)
+    await rig.wait_for_scans(4)
     assert logins() == 1
     rig.now = 10.1
     await rig.until("it is tried again", lambda: logins() == 2)
     rig.loop.wake(force=True)
-    await rig.until("it is tried when somebody asks", lambda: logins() == 3)
+    await rig.until("the login is retried on request", lambda: logins() == 3)
     rig.session(1, "10.0.1.10")
     await rig.until("it is fine", lambda: rig.cells()["tgt"].state == "healthy")
     assert rig.cells()["tgt"].detail["errors"] == []
 
 
-async def test_credentials_that_changed_are_tried_at_once(rig: Rig) -> None:
+async def test_changed_credentials_are_tried_immediately(rig: Rig) -> None:
     rig.program("iscsiadm", 'case "$*" in *login*) exit 24;; esac')
     rig.configure({"storage/tgt": TGT | {"login": "yes", "portals": "10.0.1.10"}})
-    await rig.until("it is told", lambda: rig.cells().get("tgt") and rig.cells()["tgt"].detail["errors"])
+    await rig.until("the error is reported", lambda: rig.cells().get("tgt") and rig.cells()["tgt"].detail["errors"])
     [fault] = rig.cells()["tgt"].detail["errors"]
     assert fault["code"] == "login-refused" and f"{rig.chap_file} has none for this target at this portal" in fault["message"]
     assert rig.cells()["tgt"].detail["flags"] == []
@@ -501,12 +501,12 @@ async def test_credentials_that_changed_are_tried_at_once(rig: Rig) -> None:
     rig.chap_file.write_text("[[login]]\n")
     rig.chap_file.chmod(0o644)
     await rig.until("it is tried again", lambda: logins() == 2)
-    await rig.until("that the file is not used is told", lambda: rig.cells()["tgt"].detail["flags"] == ["chap-file-refused"])
-    await rig.look(3)
+    await rig.until("the rejected file is reported", lambda: rig.cells()["tgt"].detail["flags"] == ["chap-file-refused"])
+    await rig.wait_for_scans(3)
     assert logins() == 2
 
 
-async def test_credentials_for_discovery_are_put_ready_once(rig: Rig) -> None:
+async def test_discovery_credentials_are_set_once(rig: Rig) -> None:
     record = rig.root / "etc/iscsi/send_targets/10.0.1.10,3260/st_config"
     record.parent.mkdir(parents=True)
     rig.program("iscsiadm", f'case "$*" in *discoverydb*) echo "# END RECORD" > {record};; esac')
@@ -514,13 +514,13 @@ async def test_credentials_for_discovery_are_put_ready_once(rig: Rig) -> None:
     rig.chap_file.chmod(0o600)
     rig.configure({"storage/tgt": TGT | {"login": "yes"}})
     await rig.until("they are there", lambda: record.exists() and "auth.password = me" in record.read_text())
-    await rig.look(3)
+    await rig.wait_for_scans(3)
     assert [call for call in rig.calls("iscsiadm") if "discoverydb" in call] == [
         "iscsiadm --mode discoverydb --type sendtargets --portal 10.0.1.10:3260 --op new"
     ], "no portal that no storage uses"
 
 
-async def test_a_host_that_is_not_looked_at_says_nothing(tmp_path: Path) -> None:
+async def test_an_unscanned_host_reports_nothing(tmp_path: Path) -> None:
     now = [0.0]
     loop = StorageLoop(HostState("n1", MultipathSettings(poll_interval_ms=10)), None, None, root=tmp_path, monotonic=lambda: now[0])  # type: ignore[arg-type]
     await asyncio.wait_for(loop.run(), 5)

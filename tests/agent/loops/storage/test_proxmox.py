@@ -1,4 +1,4 @@
-"""What a node tells of Proxmox VE's storages: with the LUNs that it remembers, and those on which other nodes have them."""
+"""A node's report of Proxmox VE storages, including remembered LUNs and LUNs that other nodes report."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -42,37 +42,37 @@ class Rig:
         proxmox = SimpleNamespace(nodes_of=lambda name: self.elsewhere)
         self.view = SimpleNamespace(config=SimpleNamespace(model=build_model({f"wwid/{A}": {}}, {})), proxmox=proxmox)
         self.records, self.root = MemoryRecords(), root
-        self.loop = self.started()
+        self.loop = self.new_loop()
 
-    def started(self) -> ProxmoxLoop:
+    def new_loop(self) -> ProxmoxLoop:
         given: Any = (self.cfg, self.host, self.view)
         return ProxmoxLoop("n1", *given, self.records, root=self.root)
 
-    def told(self) -> Mapping[str, Cell]:
+    def cells_by_kind(self) -> Mapping[str, Cell]:
         return {cell.kind: cell for cell in self.loop.cells([MAP, FACTS])}
 
     def state(self) -> str | None:
-        return self.told()[STORAGE].state if STORAGE in self.told() else None
+        return self.cells_by_kind()[STORAGE].state if STORAGE in self.cells_by_kind() else None
 
 
-async def test_a_host_without_any_tells_what_it_told() -> None:
+async def test_a_host_without_proxmox_storages_reports_its_cells_unchanged() -> None:
     assert Rig().loop.cells([MAP, FACTS]) == [MAP, FACTS]
 
 
-async def test_what_was_there_once_is_missed_also_after_a_restart() -> None:
+async def test_a_storage_that_was_present_is_missed_even_after_a_restart() -> None:
     rig = Rig(OWN)
     assert rig.state() == "healthy"
-    assert rig.told()[PROXMOX_STORAGES].detail == {"storages": {"proxmox:vm": {"type": "lvmthin", "luns": [A], "nodes": []}}}
+    assert rig.cells_by_kind()[PROXMOX_STORAGES].detail == {"storages": {"proxmox:vm": {"type": "lvmthin", "luns": [A], "nodes": []}}}
     await rig.loop.poll()
     rig.host.lvm_state = NOWHERE
     assert rig.state() == "missing"
-    rig.loop = rig.started()
+    rig.loop = rig.new_loop()
     assert rig.state() is None
     await rig.loop.load()
     assert rig.state() == "missing"
 
 
-async def test_only_of_what_is_shared_another_node_tells_where_it_should_be() -> None:
+async def test_other_nodes_determine_the_luns_only_of_a_shared_storage() -> None:
     for storage, state in ((SHARED, "missing"), (OWN, None)):
         rig = Rig(storage)
         rig.host.lvm_state = NOWHERE
@@ -85,14 +85,14 @@ async def test_only_of_what_is_shared_another_node_tells_where_it_should_be() ->
 @pytest.mark.parametrize(("shared", "nodes"), [(True, ["n1", "n2"]), (False, ["n1"])])
 async def test_only_a_shared_storage_needs_its_luns_on_its_other_nodes(shared: bool, nodes: list[str]) -> None:
     rig = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared, nodes=frozenset({"N1", "n2"})))
-    assert rig.told()[PROXMOX_STORAGES].detail["storages"]["proxmox:vm"]["nodes"] == nodes
-    rig.loop, rig.host.lvm_state, rig.elsewhere = rig.started(), NOWHERE, {"n2": [A]}
+    assert rig.cells_by_kind()[PROXMOX_STORAGES].detail["storages"]["proxmox:vm"]["nodes"] == nodes
+    rig.loop, rig.host.lvm_state, rig.elsewhere = rig.new_loop(), NOWHERE, {"n2": [A]}
     assert rig.state() == ("missing" if shared else None)
 
 
 @pytest.mark.parametrize(("shared", "nodes"), [(True, {"n1", "n2"}), (False, {"n1"})])
 async def test_without_a_nodes_line_only_a_shared_storage_needs_its_luns_on_all_nodes(shared: bool, nodes: set[str]) -> None:
-    cell = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared)).told()[PROXMOX_STORAGES]
+    cell = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared)).cells_by_kind()[PROXMOX_STORAGES]
     named = cell.read(ProxmoxStorages).storages["proxmox:vm"].nodes
     users = {A: {Consumer("proxmox:vm", "lvm", ""): ProxmoxNodes(frozenset({"n1"}), None if named is None else frozenset(named))}}
     model = build_model({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}}, {})
@@ -122,13 +122,13 @@ async def test_a_lun_that_was_given_to_other_nodes_is_not_missed() -> None:
         assert rig.state() == state
 
 
-async def test_an_old_reading_is_said_to_be_old() -> None:
+async def test_an_old_reading_is_reported_as_stale() -> None:
     rig = Rig(SHARED)
     rig.cfg.is_stale = True
-    assert rig.told()[NODE_FACTS].detail["notes"] == ["x", "storage-cfg-old"] and rig.state() == "healthy"
+    assert rig.cells_by_kind()[NODE_FACTS].detail["notes"] == ["x", "storage-cfg-old"] and rig.state() == "healthy"
 
 
-async def test_a_host_that_cannot_be_looked_at_is_not_healthy() -> None:
+async def test_a_host_that_cannot_be_scanned_is_not_healthy() -> None:
     rig = Rig(SHARED)
     rig.host.is_stale = True
     assert rig.state() == "unknown"
@@ -143,8 +143,8 @@ async def test_pools_are_found_by_their_labels(tmp_path: Path) -> None:
     assert rig.state() == "healthy"
 
 
-async def test_what_is_told_fits_into_a_cell() -> None:
+async def test_the_report_fits_into_a_cell() -> None:
     nodes = frozenset(f"{'n' * 50}{number}" for number in range(30))
     rig = Rig(*(ProxmoxStorage("lvm", f"vm{number}", vgname="vg", shared=True, nodes=nodes | {"n1"}) for number in range(200)))
-    cell = rig.told()[PROXMOX_STORAGES]
+    cell = rig.cells_by_kind()[PROXMOX_STORAGES]
     assert 20 < len(cell.detail["storages"]) < 200 and len(msgspec.msgpack.encode(cell)) < limit("cell_bytes")

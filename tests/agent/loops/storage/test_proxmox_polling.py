@@ -1,4 +1,4 @@
-"""Reading Proxmox VE's storage.cfg: it hangs, it goes, it comes back, and the last reading stays."""
+"""Watching Proxmox VE's storage.cfg. The last reading is retained while the file is missing or reads hang."""
 
 import asyncio
 import os
@@ -23,14 +23,14 @@ class Rig:
     def __init__(self, directory: Path) -> None:
         self.file = directory / "pve" / "storage.cfg"
         self.records = MemoryRecords()
-        self.moves = 0
-        self.cfg = self.made()
+        self.changes = 0
+        self.cfg = self.new_watcher()
 
-    def made(self) -> StorageCfgWatcher:
-        return StorageCfgWatcher(self.file, HostProgramRunner(), self.records, self.moved)
+    def new_watcher(self) -> StorageCfgWatcher:
+        return StorageCfgWatcher(self.file, HostProgramRunner(), self.records, self.on_change)
 
-    def moved(self) -> None:
-        self.moves += 1
+    def on_change(self) -> None:
+        self.changes += 1
 
     def write(self, text: str) -> None:
         self.file.parent.mkdir(exist_ok=True)
@@ -45,40 +45,40 @@ def rig(tmp_path: Path) -> Rig:
     return Rig(tmp_path)
 
 
-async def test_what_may_be_on_luns_is_kept_and_told_once(rig: Rig) -> None:
+async def test_storages_that_may_be_on_luns_are_stored_and_announced_once(rig: Rig) -> None:
     rig.write(TEXT)
     await rig.cfg.poll()
     await rig.cfg.poll()
-    assert (rig.ids(), rig.moves, rig.cfg.is_stale) == (["vmdata"], 1, False)
+    assert (rig.ids(), rig.changes, rig.cfg.is_stale) == (["vmdata"], 1, False)
     rig.write(TEXT.replace("vmdata", "vmpool"))
     await rig.cfg.poll()
-    assert (rig.ids(), rig.moves) == (["vmpool"], 2)
+    assert (rig.ids(), rig.changes) == (["vmpool"], 2)
     assert b"hunter2" not in b"".join((await rig.records.load(PROXMOX_RECORD_KIND)).values())
 
 
 async def test_a_host_without_proxmox_runs_no_program(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(HostProgramRunner, "run", None)
     await rig.cfg.poll()
-    assert (rig.ids(), rig.moves, rig.cfg.is_stale) == ([], 0, False)
+    assert (rig.ids(), rig.changes, rig.cfg.is_stale) == ([], 0, False)
 
 
-def gone(rig: Rig) -> None:
+def delete_file(rig: Rig) -> None:
     rig.file.unlink()
 
 
-def unmounted(rig: Rig) -> None:
+def delete_directory(rig: Rig) -> None:
     rig.file.unlink()
     rig.file.parent.rmdir()
 
 
-def hanging(rig: Rig) -> None:
-    """Who opens a pipe that nobody writes to waits, as who opens a file of a program that hangs."""
+def replace_with_fifo(rig: Rig) -> None:
+    """Replace the file with a FIFO. Opening it blocks, like opening a file on a hung FUSE file system."""
     rig.file.unlink()
     os.mkfifo(rig.file)
 
 
-@pytest.mark.parametrize("fault", [gone, unmounted, hanging])
-async def test_the_last_reading_stays_and_is_said_to_be_old(
+@pytest.mark.parametrize("fault", [delete_file, delete_directory, replace_with_fifo])
+async def test_the_last_reading_is_retained_and_marked_stale(
     rig: Rig, monkeypatch: pytest.MonkeyPatch, fault: Callable[[Rig], None]
 ) -> None:
     rig.write(TEXT)
@@ -88,8 +88,8 @@ async def test_the_last_reading_stays_and_is_said_to_be_old(
     for _ in range(STALE_AFTER_FAILURES):
         assert not rig.cfg.is_stale
         await rig.cfg.poll()
-    assert (rig.ids(), rig.cfg.is_stale, rig.moves) == (["vmdata"], True, 2)
-    rig.cfg = rig.made()
+    assert (rig.ids(), rig.cfg.is_stale, rig.changes) == (["vmdata"], True, 2)
+    rig.cfg = rig.new_watcher()
     await rig.cfg.load()
     assert rig.ids() == ["vmdata"], "an agent that starts before pmxcfs knows them"
     rig.file.unlink(missing_ok=True)
@@ -105,17 +105,17 @@ async def test_records_of_another_version_are_dropped(rig: Rig) -> None:
     assert rig.ids() == []
 
 
-async def test_a_full_disk_keeps_nobody_from_reading(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_full_disk_does_not_prevent_reading(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     async def full(*_: object) -> None:
         raise UnavailableError("the disk is full", code="storage-failed")
 
     monkeypatch.setattr(rig.records, "change", full)
     rig.write(TEXT)
     await rig.cfg.poll()
-    assert (rig.ids(), rig.moves) == (["vmdata"], 1)
+    assert (rig.ids(), rig.changes) == (["vmdata"], 1)
 
 
-async def test_a_look_that_fails_is_not_the_last_and_says_nothing_of_the_text(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
+async def test_a_failed_read_is_retried_and_does_not_log_the_file_content(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
     monkeypatch.setattr(proxmox_polling, "PROXMOX_POLL_SECONDS", 0)
     looks = 0
 

@@ -1,4 +1,7 @@
-"""A configuration that was replaced is freed at once, also where applying fails: the collector counts objects, not their size."""
+"""Release of replaced configurations without the garbage collector, even if the apply fails.
+
+The collector is triggered by the number of objects and not by their size, so it would free them too late.
+"""
 
 import gc
 import weakref
@@ -15,14 +18,14 @@ WWID = "360014050000000100004000800000000"
 
 
 @pytest.fixture
-def no_collector() -> Iterator[None]:
+def gc_disabled() -> Iterator[None]:
     gc.disable()
     yield
     gc.enable()
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("no_collector")
+@pytest.mark.usefixtures("gc_disabled")
 @pytest.mark.parametrize("host", ["no-tools", "daemon-down", "works"])
 def test_replaced_configurations_are_freed(tmp_path: Path, settings_in: Any, live_node: Any, host: str) -> None:
     settings = settings_in(tmp_path)

@@ -1,4 +1,4 @@
-"""Which lines of the allow-list stay although their LUN is no longer configured: what an enabled storage uses, and what is in conflict."""
+"""Retention of WWIDs in the allow-list after their LUN's removal: those that an enabled storage uses, and those in conflict."""
 
 from typing import Any
 
@@ -12,7 +12,9 @@ pytestmark = pytest.mark.anyio
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "360014050000000100004000800000000"
 
 
-async def kept(memory_cluster: Any, sections: dict[str, dict[str, str]], groups: dict[str, frozenset[str]] | None = None) -> dict[str, str]:
+async def retained(
+    memory_cluster: Any, sections: dict[str, dict[str, str]], groups: dict[str, frozenset[str]] | None = None
+) -> dict[str, str]:
     node = memory_cluster("n1")["n1"]
     await node.writer.record(sections)
     return _retained_wwids(ConfigView(node.engine.replica.registers, ["n1"], groups or {}))
@@ -31,6 +33,6 @@ async def kept(memory_cluster: Any, sections: dict[str, dict[str, str]], groups:
     ],
 )
 async def test_a_storage_that_is_used_keeps_its_lun(memory_cluster: Any, sections: dict[str, dict[str, str]], expected: set[str]) -> None:
-    found = await kept(memory_cluster, sections, {B: frozenset({"vg1"})})
+    found = await retained(memory_cluster, sections, {B: frozenset({"vg1"})})
     assert found.keys() == expected
     assert all("the storage" in why for why in found.values())
