@@ -1,4 +1,4 @@
-"""Each finding of the doctor: made to be, found with what to do about it, and gone when it is over."""
+"""The doctor's findings: each is provoked, reported with a hint, and cleared when its cause ends."""
 
 import dataclasses
 import shutil
@@ -31,22 +31,22 @@ from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, level_value
 pytestmark = pytest.mark.anyio
 
 
-def patient(node: Any, settings: Any) -> Any:
-    """A node in memory, as the doctor sees it."""
+def doctor_node(node: Any, settings: Any) -> Any:
+    """Return an in-memory node with the attributes that the doctor reads."""
     return node.shown(settings=settings, host=SimpleNamespace(connectivity=Connectivity()), clock_skew=SimpleNamespace(offsets=dict))
 
 
 @pytest.fixture
 async def cluster(memory_cluster: Any, eventually: Any) -> Any:
-    """Two nodes that hear each other."""
+    """Return two nodes that can reach each other."""
     cluster = memory_cluster("n1", "n2")
 
-    def met() -> bool:
+    def all_online() -> bool:
         for node in cluster.nodes.values():
             node.tick()
         return all(n.engine.failure_detector.status(o) == "online" for n in cluster.nodes.values() for o in cluster.nodes if o != n.name)
 
-    await eventually("they hear each other", met)
+    await eventually("both nodes are online", all_online)
     return cluster
 
 
@@ -55,11 +55,11 @@ def first(cluster: Any, tmp_path: Any, settings_in: Any) -> Any:
     endpoint = cluster["n1"].engine.member.endpoint
     settings = settings_in(tmp_path, gossip={"advertise": endpoint})
     settings.node.state_dir.mkdir()
-    return patient(cluster["n1"], settings)
+    return doctor_node(cluster["n1"], settings)
 
 
 def problems(node: Any) -> list[dict[str, Any]]:
-    """What the status says of the node that is asked."""
+    """Return the local findings as the status document shows them."""
     return [each.problem_json() for each in current_diagnosis(node).local_findings]
 
 
@@ -70,7 +70,7 @@ def codes(findings: list[Finding]) -> list[str]:
     return [finding.code for finding in findings]
 
 
-async def test_nothing_is_wrong_with_two_that_hear_each_other(first: Any) -> None:
+async def test_two_connected_nodes_have_no_findings(first: Any) -> None:
     assert doctor_findings(first) == [] and persistent_findings(first) == [] and problems(first) == []
 
 
@@ -80,7 +80,7 @@ async def test_the_flags_of_this_nodes_maps_are_findings(first: Any) -> None:
     assert problems(first) == [], "the status shows it at the map"
 
 
-async def test_the_daemons_table_is_worked_out_once_for_all_who_ask(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_daemons_table_is_cached_across_requests(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[DaemonSnapshot | None] = []
     monkeypatch.setattr(host_facts, "LocalMultipathd", lambda live: asked.append(live) or LocalMultipathd(live))
     first.view.multipathd = live = DaemonSnapshot(1, EMPTY_CONF, Topology(()), {})
@@ -88,13 +88,13 @@ async def test_the_daemons_table_is_worked_out_once_for_all_who_ask(first: Any, 
     assert problems(first) == problems(first) == [] and asked == [live]
 
 
-async def test_whoever_repairs_a_node_is_told_what_is_left_to_do(first: Any, cluster: Any) -> None:
+async def test_a_node_in_maintenance_still_shows_its_own_problems(first: Any, cluster: Any) -> None:
     first.runner.observe([Cell(MULTIPATH_MAP, "361", "failed", ("no-paths",), {"health": "failed"})])
     await cluster["n1"].writer.record({MAINTENANCE_PREFIX + "n1": maintenance_value("new HBA", 0.0, None)})
-    assert codes(doctor_findings(first)) == ["no-paths"] and current_diagnosis(first).findings == (), "it counts for nobody else"
+    assert codes(doctor_findings(first)) == ["no-paths"] and current_diagnosis(first).findings == (), "the cluster diagnosis ignores it"
 
 
-async def test_a_host_without_its_daemon_is_not_well(first: Any) -> None:
+async def test_a_stopped_multipathd_is_a_finding(first: Any) -> None:
     fault = {"code": "daemon-down", "message": "nobody answers on the socket", "hint": "start it"}
     outcome = {"state": "failed", "errors": [fault], "notes": [{"code": "frozen", "message": "x", "hint": "y"}]}
     lun = Cell(MULTIPATH_MAP, "361", "failed", ("daemon-down",))
@@ -102,8 +102,8 @@ async def test_a_host_without_its_daemon_is_not_well(first: Any) -> None:
     assert codes(doctor_findings(first)) == ["daemon-down", "frozen"], "each fault once"
 
 
-def shows(monkeypatch: pytest.MonkeyPatch, name: str, value: Any) -> None:
-    """The engine says this of itself."""
+def patch_engine(monkeypatch: pytest.MonkeyPatch, name: str, value: Any) -> None:
+    """Override a property of the engine."""
     monkeypatch.setattr(Engine, name, property(lambda _: value))
 
 
@@ -120,10 +120,10 @@ def shows(monkeypatch: pytest.MonkeyPatch, name: str, value: Any) -> None:
         ("snapshot_source", "n2", "catching-up"),
     ],
 )
-async def test_what_the_engine_says_of_itself(
+async def test_engine_conditions_are_findings(
     first: Any, monkeypatch: pytest.MonkeyPatch, attribute: str, value: object, code: str
 ) -> None:
-    shows(monkeypatch, attribute, value)
+    patch_engine(monkeypatch, attribute, value)
     assert codes(persistent_findings(first)) == [code] and code in codes(doctor_findings(first))
     assert [p["code"] for p in problems(first)] == [code], "it stands in the status"
     first.alarms.raise_alarm(Finding(code, "the same as an alarm"))
@@ -132,41 +132,43 @@ async def test_what_the_engine_says_of_itself(
 
 
 @pytest.mark.parametrize(("state", "code"), [(MemberState.LEFT, "left"), (MemberState.RETIRED, "retired")])
-async def test_a_node_that_is_out(first: Any, monkeypatch: pytest.MonkeyPatch, state: MemberState, code: str) -> None:
-    shows(monkeypatch, "member", msgspec.structs.replace(first.runner.engine.member, state=state))
+async def test_a_node_that_is_no_longer_a_member_is_a_finding(
+    first: Any, monkeypatch: pytest.MonkeyPatch, state: MemberState, code: str
+) -> None:
+    patch_engine(monkeypatch, "member", msgspec.structs.replace(first.runner.engine.member, state=state))
     assert codes(doctor_findings(first)) == [code], "who else is there does not matter to it"
 
 
-async def test_alarms_of_the_last_hour_are_told_too(first: Any) -> None:
+async def test_alarms_of_the_last_hour_are_findings(first: Any) -> None:
     first.alarms.raise_alarm(Finding("equivocation", "twice", "stop one"))
     assert codes(doctor_findings(first)) == ["equivocation"] == [p["code"] for p in problems(first)]
 
 
-async def test_a_database_that_came_back_is_one_finding(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    shows(monkeypatch, "continuity", Continuity.RESTORED)
+async def test_a_recovered_database_is_one_finding(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    patch_engine(monkeypatch, "continuity", Continuity.RESTORED)
     first.alarms.raise_alarm(Finding("restored", "its database is an older copy"))
     assert codes(doctor_findings(first)) == ["restored"] == [p["code"] for p in problems(first)]
     first.alarms.raise_alarm(Finding("database-lost", "the database is gone: a new one was made", "it goes on by itself"))
     assert codes(doctor_findings(first)) == ["database-lost"] == [p["code"] for p in problems(first)]
-    shows(monkeypatch, "member", msgspec.structs.replace(first.runner.engine.member, state=MemberState.LEFT))
+    patch_engine(monkeypatch, "member", msgspec.structs.replace(first.runner.engine.member, state=MemberState.LEFT))
     assert codes(doctor_findings(first)) == ["left"] == [p["code"] for p in problems(first)]
 
 
-async def test_a_member_that_nobody_knows_any_more_is_named(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_member_missing_from_the_registry_is_named(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     engine = first.runner.engine
     ghost = msgspec.structs.replace(engine.member, name="n9", actor=b"9" * 16)
     identity = dataclasses.replace(engine.identity, restored=True, bootstrap=(engine.member, ghost))
-    shows(monkeypatch, "identity", identity)
-    shows(monkeypatch, "caught_up", False)
-    assert "member-forgotten" not in codes(doctor_findings(first)), "others may tell of it yet"
-    shows(monkeypatch, "caught_up", True)
+    patch_engine(monkeypatch, "identity", identity)
+    patch_engine(monkeypatch, "caught_up", False)
+    assert "member-forgotten" not in codes(doctor_findings(first)), "a peer may still send its registration"
+    patch_engine(monkeypatch, "caught_up", True)
     [finding] = [each for each in doctor_findings(first) if each.code == "member-forgotten"]
     assert "n9" in finding.message and "n1" not in finding.message and "apply --now" in finding.hint
-    shows(monkeypatch, "identity", dataclasses.replace(identity, bootstrap=(engine.member,)))
+    patch_engine(monkeypatch, "identity", dataclasses.replace(identity, bootstrap=(engine.member,)))
     assert "member-forgotten" not in codes(doctor_findings(first))
 
 
-async def test_a_member_that_is_lost_is_named_with_since_when(first: Any, cluster: Any, eventually: Any) -> None:
+async def test_an_offline_member_is_named_with_the_time_it_went_offline(first: Any, cluster: Any, eventually: Any) -> None:
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
 
     def lost() -> bool:
@@ -180,7 +182,7 @@ async def test_a_member_that_is_lost_is_named_with_since_when(first: Any, cluste
     assert problems(first) == []
     await cluster["n1"].writer.record({MAINTENANCE_PREFIX + "n2": maintenance_value("", 0.0, None)})
     [finding] = doctor_findings(first)
-    assert finding.severity == "info", "it is meant to be away"
+    assert finding.severity == "info", "it is expected to be offline"
 
 
 @pytest.mark.parametrize(
@@ -191,7 +193,7 @@ async def test_a_member_that_is_lost_is_named_with_since_when(first: Any, cluste
         (True, True, "n2 (online): no connection in either direction for ", "reached from here, and this node's mesh port"),
     ],
 )
-async def test_which_way_nothing_passes_is_said(first: Any, unheard: bool, unreached: bool, what: str, hint: str) -> None:
+async def test_the_direction_of_a_connection_failure_is_reported(first: Any, unheard: bool, unreached: bool, what: str, hint: str) -> None:
     first.host.connectivity = Connectivity(frozenset({"n2"} if unheard else ()), frozenset({"n2"} if unreached else ()))
     [finding] = doctor_findings(first)
     assert finding.code == "not-connected" and finding.message.startswith(what) and hint in finding.hint
@@ -208,16 +210,16 @@ async def test_one_way_partitions_and_flapping_are_named(
             node.tick()
         return codes(doctor_findings(first))
 
-    await eventually("both have told", lambda: "reach" in found())
+    await eventually("both nodes have reported their connectivity", lambda: "reach" in found())
     assert found() == ["not-connected", "reach"]
     assert "n2 hears n1, n1 does not hear n2" in [finding.message for finding in doctor_findings(first)]
     monkeypatch.setattr(FailureDetector, "flapping", lambda *_: True)
     assert "flapping" in found()
 
 
-async def test_who_keeps_the_log_from_shrinking(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_members_that_block_compaction_are_named(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Engine, "stability", lambda _: Stability({}, ("n2",)))
-    assert persistent_findings(first) == [], "while there is room nobody has to know"
+    assert persistent_findings(first) == [], "nothing is reported while the log has room"
     bounds = {"unstable_edits": 10, "unstable_bytes": 10**9}
     monkeypatch.setattr("gossip.sync.quotas.limit", bounds.__getitem__)
     [finding] = persistent_findings(first)
@@ -235,7 +237,7 @@ async def test_clocks_that_are_off_are_only_mentioned(first: Any) -> None:
     assert finding.code == "clock-skew" and finding.severity == "info" and "n2 is 2 hours behind" in finding.message
 
 
-async def test_the_disk_and_the_open_files(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_low_disk_space_and_open_files_are_checked(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     usage = shutil.disk_usage("/")
     monkeypatch.setattr(doctor.shutil, "disk_usage", lambda _: usage._replace(free=10 * 2**20))
     assert codes(doctor_findings(first)) == ["disk-low"]
@@ -266,7 +268,7 @@ async def test_settings_that_contradict_the_registry(first: Any, cluster: Any) -
     assert "n2" in found["advertises-loopback"].message and "gossip.advertise" in found["advertises-loopback"].hint
 
 
-async def test_a_level_that_this_version_does_not_speak(first: Any, cluster: Any) -> None:
+async def test_an_unsupported_feature_level_is_a_finding(first: Any, cluster: Any) -> None:
     await cluster["n1"].writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     assert persistent_findings(first) == []
     await cluster["n1"].writer.record({LEVEL_KEY: level_value(MAX_LEVEL + 2)})
@@ -277,11 +279,11 @@ async def test_a_level_that_this_version_does_not_speak(first: Any, cluster: Any
 async def test_the_worst_comes_first(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     first.clock_skew.offsets = lambda: {"n2": 1e6}
     first.alarms.raise_alarm(Finding("edits-void", "void", "versions"))
-    shows(monkeypatch, "config_behind", True)
+    patch_engine(monkeypatch, "config_behind", True)
     assert [finding.severity for finding in doctor_findings(first)] == ["error", "warning", "info"]
 
 
-async def test_a_storage_that_this_node_shares_is_its_matter_too(first: Any, cluster: Any, eventually: Any) -> None:
+async def test_a_problem_of_a_shared_storage_is_a_finding_on_this_node_too(first: Any, cluster: Any, eventually: Any) -> None:
     await cluster["n1"].writer.record(
         {"storage/vm": {"type": "lvm", "vgname": "vg"}, "storage/other": {"type": "lvm", "vgname": "b", "nodes": "n2"}}
     )

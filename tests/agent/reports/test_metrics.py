@@ -1,4 +1,4 @@
-"""Metrics and check of what no simulated host has: volume groups, sessions, NVMe, a host that was not looked at."""
+"""Metrics and checks for cases that the simulated host cannot produce: volume groups, sessions, NVMe and an unpolled host."""
 
 from pathlib import Path
 from typing import Any
@@ -20,7 +20,7 @@ def values(node: Any, *cells: Cell) -> dict[str, float]:
     return {family.name.removeprefix("pathmesh_"): family.samples[0].value for family in families}
 
 
-def test_a_host_that_was_not_looked_at_is_unknown(lone: Any) -> None:
+def test_an_unpolled_host_is_unknown(lone: Any) -> None:
     assert (values(lone)["node_status"], lone.get("/v1/check")["status"]) == (3, "UNKNOWN")
     assert (values(lone, FACTS)["node_status"], lone.get("/v1/check")["status"]) == (0, "OK")
 
@@ -31,13 +31,13 @@ def test_paths_that_are_not_known_have_no_sample(lone: Any) -> None:
     assert "lun_paths_usable" not in found and found["lun_status"] == 3
 
 
-def test_a_subsystem(lone: Any) -> None:
+def test_metrics_of_an_nvme_subsystem(lone: Any) -> None:
     found = values(lone, FACTS, subsystem_cell("degraded", "controller-lost", paths=PATHS))
     assert (found["subsystem_status"], found["subsystem_paths_expected"]) == (1, 2)
     assert "1 of 2 paths (controller-lost)" in lone.get(f"/v1/check?lun={SUBSYSTEM}")["summary"]
 
 
-def test_a_storage(lone: Any) -> None:
+def test_metrics_of_a_storage(lone: Any) -> None:
     assert lone.write("POST", "/v1/config/storages", {"id": GROUP, "type": "lvm", "options": {"vgname": "data"}}).status == 200
     assert (values(lone, FACTS)["storage_status"], lone.get(f"/v1/check?storage={GROUP}")["status"]) == (3, "UNKNOWN")
     found = values(lone, FACTS, vg_cell(size_bytes=9, free_bytes=4))

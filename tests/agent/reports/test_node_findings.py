@@ -1,4 +1,4 @@
-"""What holds of the members until somebody acts."""
+"""Findings about members that persist until an admin acts."""
 
 import pytest
 
@@ -6,19 +6,19 @@ from agent.statedir.bootstrap import init_cluster
 
 
 @pytest.mark.slow
-def test_names_that_differ_only_in_case_are_told_until_one_is_retired(tmp_path, settings_in, plant_edits, live_node):
+def test_names_that_differ_only_in_case_are_reported_until_one_is_retired(tmp_path, settings_in, plant_edits, live_node):
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     plant_edits(settings, *({name: {"overrides": {"text": f"# {name}\n"}}} for name in ("n2", "N2", "n3")))
     with live_node(settings) as node:
 
-        def told():
+        def reported():
             found = [*node.get("/v1/status")["findings"], *node.get("/v1/doctor")["findings"]]
             return [(each["message"], each["hint"]) for each in found if each["code"] == "names-alike"]
 
-        status, doctor = told()
+        status, doctor = reported()
         assert status == doctor and status[0].endswith(": N2, n2")
         assert "`pathmesh member retire N2` or `pathmesh member retire n2`" in status[1]
         assert node.ask("DELETE", "/v1/members/N2").status == 200
-        assert not told()
+        assert not reported()
         assert [m["name"] for m in node.get("/v1/members")["members"] if m["state"] == "joined"] == ["n1", "n2", "n3"]

@@ -1,4 +1,4 @@
-"""What is found in the files of a node whose agent does not run; and that looking changes none of them."""
+"""The doctor's checks of a stopped agent's files, which must not modify them."""
 
 import contextlib
 import shutil
@@ -24,19 +24,19 @@ def settings(tmp_path: Path, settings_in: Any) -> Any:
 
 
 def codes(settings: Any) -> list[str]:
-    """What is found; everything stays as it is."""
-    kept = {p: p.read_bytes() for p in settings.source.parent.rglob("*") if p.is_file() and not p.name.endswith(("-wal", "-shm"))}
+    """Run the offline checks, assert that no file has changed, and return the codes of the findings."""
+    before = {p: p.read_bytes() for p in settings.source.parent.rglob("*") if p.is_file() and not p.name.endswith(("-wal", "-shm"))}
     found = check_offline(settings.source)
-    assert {p: p.read_bytes() for p in kept} == kept
+    assert {p: p.read_bytes() for p in before} == before
     assert all(finding.message and "\n" not in finding.message and finding.hint for finding in found), found
     return [finding.code for finding in found]
 
 
-def test_nothing_is_wrong_with_a_node_that_was_just_made(settings: Any) -> None:
+def test_a_new_node_has_no_findings(settings: Any) -> None:
     assert codes(settings) == []
 
 
-def test_a_node_that_was_never_made(tmp_path: Path, settings_in: Any) -> None:
+def test_an_uninitialized_node_is_reported(tmp_path: Path, settings_in: Any) -> None:
     settings = settings_in(tmp_path)
     assert codes(settings) == ["key-missing", "not-a-member"]
     settings.node.state_dir.mkdir(mode=0o700)
@@ -53,53 +53,55 @@ def database(settings: Any) -> Path:
     return Path(settings.node.state_dir / DATABASE_FILE_NAME)
 
 
-def wide_open(settings: Any) -> None:
+def expose_state_dir(settings: Any) -> None:
     settings.node.state_dir.chmod(0o755)
 
 
-def open_keys(settings: Any) -> None:
+def expose_key(settings: Any) -> None:
     (settings.node.keys_dir / "mesh.key").chmod(0o644)
 
 
-def no_guard(settings: Any) -> None:
+def delete_watermark(settings: Any) -> None:
     (settings.node.state_dir / "guard").unlink()
 
 
-def bad_guard(settings: Any) -> None:
+def corrupt_watermark(settings: Any) -> None:
     (settings.node.state_dir / "guard").write_bytes(b"x")
 
 
-def newer_guard(settings: Any) -> None:
-    guard = read_watermark(settings.node.state_dir)
-    assert guard is not None
-    write_watermark(settings.node.state_dir, msgspec.structs.replace(guard, epoch=9))
+def advance_watermark(settings: Any) -> None:
+    watermark = read_watermark(settings.node.state_dir)
+    assert watermark is not None
+    write_watermark(settings.node.state_dir, msgspec.structs.replace(watermark, epoch=9))
 
 
-def other_guard(settings: Any) -> None:
-    guard = read_watermark(settings.node.state_dir)
-    assert guard is not None
-    write_watermark(settings.node.state_dir, msgspec.structs.replace(guard, birth=msgspec.structs.replace(guard.birth, actor=b"x" * 16)))
+def foreign_watermark(settings: Any) -> None:
+    watermark = read_watermark(settings.node.state_dir)
+    assert watermark is not None
+    write_watermark(
+        settings.node.state_dir, msgspec.structs.replace(watermark, birth=msgspec.structs.replace(watermark.birth, actor=b"x" * 16))
+    )
 
 
-def lost(settings: Any) -> None:
+def delete_database(settings: Any) -> None:
     for path in settings.node.state_dir.glob(f"{DATABASE_FILE_NAME}*"):
         path.unlink()
 
 
-def garbage(settings: Any) -> None:
-    lost(settings)
+def overwrite_database(settings: Any) -> None:
+    delete_database(settings)
     database(settings).write_bytes(b"this is no database at all" * 400)
 
 
-def torn(settings: Any) -> None:
+def truncate_database(settings: Any) -> None:
     with contextlib.closing(sqlite3.connect(database(settings))) as file:
         file.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     data = database(settings).read_bytes()
-    lost(settings)
+    delete_database(settings)
     database(settings).write_bytes(data[: len(data) // 2])
 
 
-def record(settings: Any) -> None:
+def corrupt_node_record(settings: Any) -> None:
     with contextlib.closing(sqlite3.connect(database(settings))) as file:
         file.execute("UPDATE meta SET value = x'c1' WHERE name = 'node'")
         file.commit()
@@ -108,28 +110,28 @@ def record(settings: Any) -> None:
 @pytest.mark.parametrize(
     ("harm", "code"),
     [
-        (wide_open, "state-mode"),
-        (open_keys, "key-mode"),
-        (no_guard, "guard-missing"),
-        (bad_guard, "guard-damaged"),
-        (newer_guard, "database-restored"),
-        (other_guard, "guard-mismatch"),
-        (lost, "database-lost"),
-        (garbage, "database-corrupt"),
-        (torn, "database-corrupt"),
+        (expose_state_dir, "state-mode"),
+        (expose_key, "key-mode"),
+        (delete_watermark, "guard-missing"),
+        (corrupt_watermark, "guard-damaged"),
+        (advance_watermark, "database-restored"),
+        (foreign_watermark, "guard-mismatch"),
+        (delete_database, "database-lost"),
+        (overwrite_database, "database-corrupt"),
+        (truncate_database, "database-corrupt"),
     ],
 )
-def test_what_is_wrong_is_found(settings: Any, harm: Callable[[Any], None], code: str) -> None:
+def test_each_kind_of_damage_is_reported(settings: Any, harm: Callable[[Any], None], code: str) -> None:
     harm(settings)
     assert code in codes(settings)
 
 
 def test_a_damaged_record_of_the_node(settings: Any) -> None:
-    record(settings)
+    corrupt_node_record(settings)
     assert [finding.code for finding in check_offline(settings.source)] == ["database-corrupt"]
 
 
-def test_a_base_counts_as_much_as_the_log(settings: Any, tmp_path: Path) -> None:
+def test_a_checkpoint_is_checked_like_the_log(settings: Any, tmp_path: Path) -> None:
     shutil.copy(database(settings), tmp_path / "kept")
     with contextlib.closing(sqlite3.connect(database(settings))) as file:
         file.execute("DROP TABLE base")
@@ -147,5 +149,5 @@ async def test_a_database_in_use_is_left_alone(settings: Any) -> None:
 
 
 def test_a_damaged_watermark_file_is_not_also_reported_as_missing(settings: Any) -> None:
-    bad_guard(settings)
+    corrupt_watermark(settings)
     assert codes(settings) == ["guard-damaged"]

@@ -1,4 +1,4 @@
-"""The status document of a cluster of several nodes; its exact form is tested with the API."""
+"""The status document of a cluster with several nodes. The API tests cover its exact format."""
 
 import asyncio
 from random import Random
@@ -31,7 +31,7 @@ def healthy() -> list[Cell]:
     ]
 
 
-async def everybody(cluster: Any, eventually: Any) -> None:
+async def report_all_healthy(cluster: Any, eventually: Any) -> None:
     for node in cluster.nodes.values():
         node.runner.observe(healthy())
 
@@ -41,12 +41,12 @@ async def everybody(cluster: Any, eventually: Any) -> None:
         documents = [node.status() for node in cluster.nodes.values()]
         return all(n["state"] == "online" and n["cells"] == {"healthy": 1} for d in documents for n in d["nodes"])
 
-    await eventually("everybody shows everybody", seen)
+    await eventually("every node shows all nodes as online", seen)
 
 
-async def test_a_node_that_was_set_back_below_the_clusters_level_is_named_by_all(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_node_downgraded_below_the_clusters_level_is_named_by_all(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    await everybody(cluster, eventually)
+    await report_all_healthy(cluster, eventually)
     await cluster["n1"].writer.record({LEVEL_KEY: level_value(MAX_LEVEL)})
     await cluster.converged()
     assert cluster["n1"].status()["findings"] == []
@@ -66,7 +66,7 @@ async def test_a_node_that_was_set_back_below_the_clusters_level_is_named_by_all
 
 async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
-    await everybody(cluster, eventually)
+    await report_all_healthy(cluster, eventually)
     await cluster["n1"].writer.change({f"wwid/{A}": {"alias": "vm"}}, ExpectedDigests())
     await cluster.converged()
     documents = {name: node.status() for name, node in cluster.nodes.items()}
@@ -81,9 +81,9 @@ async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually
 
 
 @pytest.mark.slow
-async def test_what_a_lost_node_said_is_kept_beside_unknown(memory_cluster: Any, eventually: Any) -> None:
+async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    await everybody(cluster, eventually)
+    await report_all_healthy(cluster, eventually)
     await cluster["n1"].writer.change({f"wwid/{A}": {"nodes": "n1,n2"}}, ExpectedDigests())
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
     viewer = cluster["n1"].shown()
@@ -104,7 +104,7 @@ async def test_what_a_lost_node_said_is_kept_beside_unknown(memory_cluster: Any,
     assert node["cells"] == {"unknown": 1} and node["daemon"] == "unknown" and node["observed_at"] == "2026-07-03T12:46:00Z"
 
 
-async def test_a_node_that_was_never_heard(memory_cluster: Any) -> None:
+async def test_a_node_that_has_never_reported(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     node = node_json(cluster["n1"].shown(), "n2")
     assert node["age_seconds"] is None and node["observed_at"] is None and node["tools_version"] is None and node["daemon"] == "unknown"
@@ -114,14 +114,14 @@ async def test_a_node_that_was_never_heard(memory_cluster: Any) -> None:
 
 async def test_retired_nodes_are_left_out(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
-    await everybody(cluster, eventually)
+    await report_all_healthy(cluster, eventually)
     await cluster["n1"].endings.remove("n2", evict=False)
     document = cluster["n1"].status()
     assert cluster["n1"].shown().view.node_names() == ["n1", "n3"] == [n["node"] for n in document["nodes"]]
     assert set(document["luns"][0]["nodes"]) == {"n1", "n3"}
 
 
-async def test_problems_of_the_configuration_and_alarms_stand_together(memory_cluster: Any) -> None:
+async def test_configuration_problems_and_alarms_are_listed_together(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.alarms.raise_alarm(Finding("diverged", "differs"))
     await node.runner.submit({"storage/vg": {"type": "lvm", "base": f"gone:{A}", "vgname": "v"}})
@@ -132,31 +132,31 @@ async def test_problems_of_the_configuration_and_alarms_stand_together(memory_cl
 LUNS = [f"{A[:-1]}{number}" for number in range(4)]
 
 
-def some_cells(chance: Random, digest: str) -> list[Cell]:
-    cells = [Cell(MULTIPATH_MAP, wwid, chance.choice(["healthy"] * 4 + ["failed"]), (), {"vendor": "100%b \0"}) for wwid in LUNS]
+def random_cells(rng: Random, digest: str) -> list[Cell]:
+    cells = [Cell(MULTIPATH_MAP, wwid, rng.choice(["healthy"] * 4 + ["failed"]), (), {"vendor": "100%b \0"}) for wwid in LUNS]
     cells += [
-        Cell(MULTIPATH_APPLY, "config", "healthy", (), {"applied": digest}, {}, chance.uniform(1, 1e9)),
+        Cell(MULTIPATH_APPLY, "config", "healthy", (), {"applied": digest}, {}, rng.uniform(1, 1e9)),
         Cell(STORAGE, "san", "healthy"),
     ]
-    return [cell for cell in cells if chance.random() < 0.7]
+    return [cell for cell in cells if rng.random() < 0.7]
 
 
-def some_edit(chance: Random) -> dict[str, Any]:
+def random_edit(rng: Random) -> dict[str, Any]:
     values: dict[str, list[Any]] = {f"wwid/{wwid}": [{}, {"alias": f"l{wwid[-1]}x"}, {"nodes": "n2"}, {"disable": "1"}] for wwid in LUNS}
     values["storage/san"] = [{"type": "multipath"}, {"type": "multipath", "nodes": "n1"}]
     values["ack/maintenance/n2"] = [maintenance_value("", 1, None)]
-    key = chance.choice(list(values))
-    return {key: chance.choice([None, *values[key]])}
+    key = rng.choice(list(values))
+    return {key: rng.choice([None, *values[key]])}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
-async def test_what_is_kept_equals_what_is_worked_out_anew(
+async def test_the_cached_status_equals_a_freshly_built_one(
     memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch, seed: int
 ) -> None:
     monkeypatch.setattr("time.time", lambda: 1.8e9)
-    cluster, chance = memory_cluster("n1", "n2"), Random(seed)
-    await everybody(cluster, eventually)
+    cluster, rng = memory_cluster("n1", "n2"), Random(seed)
+    await report_all_healthy(cluster, eventually)
     node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Freshness.FRESH)
     ages: dict[str, float | None] = {}
     monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 2)
@@ -164,23 +164,23 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
     monkeypatch.setattr(ClusterView, "age_seconds", lambda _, name: ages[name])
     monkeypatch.setattr(node.engine, "published_freshness", word.get)
     for _ in range(80):
-        ages.update(n1=chance.random(), n2=chance.choice([None, 77.0]))
-        if (what := chance.random()) < 0.45:
-            await node.runner.submit(some_edit(chance))
+        ages.update(n1=rng.random(), n2=rng.choice([None, 77.0]))
+        if (what := rng.random()) < 0.45:
+            await node.runner.submit(random_edit(rng))
         elif what < 0.9:
-            node.runner.observe(some_cells(chance, node.view.config.apply_digest))
+            node.runner.observe(random_cells(rng, node.view.config.apply_digest))
         else:
-            word["n2"] = chance.choice([Freshness.FRESH, Freshness.OFFLINE])
+            word["n2"] = rng.choice([Freshness.FRESH, Freshness.OFFLINE])
             node.view.on_change(Publish(freshness=frozenset({"n2"})))
-        if chance.random() < 0.3:
+        if rng.random() < 0.3:
             continue
-        body, anew = await status_body(node.shown()), ClusterView(node.engine)
-        monkeypatch.setattr(anew.matrix, "state_since", node.view.matrix.state_since)  # who begins anew has seen nothing begin
-        assert body == msgspec.json.encode(node.status(picture=anew))
+        body, rebuilt = await status_body(node.shown()), ClusterView(node.engine)
+        monkeypatch.setattr(rebuilt.matrix, "state_since", node.view.matrix.state_since)  # a new view has not seen when the states began
+        assert body == msgspec.json.encode(node.status(picture=rebuilt))
         keys = node.view.matrix.row_keys()
-        assert keys == anew.matrix.row_keys()
-        assert node.view.json_cache.encoded_rows(keys) == anew.json_cache.encoded_rows(keys)
-        assert node.view.json_cache.brief_rows(keys) == anew.json_cache.brief_rows(keys)
+        assert keys == rebuilt.matrix.row_keys()
+        assert node.view.json_cache.encoded_rows(keys) == rebuilt.json_cache.encoded_rows(keys)
+        assert node.view.json_cache.brief_rows(keys) == rebuilt.json_cache.brief_rows(keys)
 
 
 async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) -> None:
@@ -196,7 +196,7 @@ async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) 
     assert set(node.view.json_cache.lun_status) == set(LUNS[2:])
 
 
-async def test_what_changes_between_the_turns_is_in_the_answer(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_change_while_the_loop_yields_is_in_the_response(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 1)
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
