@@ -46,9 +46,9 @@ def there_is_no_false_alarm(truth: Truth, now: float, answers: Answers) -> None:
     assert not any(each.node in truth.maintenance for each in answers.status), f"false alarm in maintenance: {answers.status}"
 
 
-def all_interfaces_agree(truth: Truth, everybody: Mapping[str, Answers]) -> None:
-    _same("the problems", **{name: answers.status for name, answers in everybody.items()})
-    for name, answers in everybody.items():
+def all_interfaces_agree(truth: Truth, answers_by_node: Mapping[str, Answers]) -> None:
+    _same("the problems", **{name: answers.status for name, answers in answers_by_node.items()})
+    for name, answers in answers_by_node.items():
         _same("the cluster", check=answers.check, metrics=answers.cluster_metric)
         if answers.check != UNKNOWN:
             _same("the cluster", check=answers.check, status=worst(answers.status))

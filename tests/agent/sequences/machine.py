@@ -178,12 +178,12 @@ class Sequences(RuleBasedStateMachine):
         invariants.every_worsening_is_alerted(self.truth, self.clock.now, self.cluster.inbox)
         self._rounds(RECOVERY_DELAY)
         if any(begun - 5 < at + FLAP_SECONDS <= self.clock.now + 5 for at in self._step_times):
-            self.minutes_pass(long=False)  # flapping or learning may have ended meanwhile, which starts the delays again
+            self.minutes_pass(long=False)  # flapping or learning may have ended during the wait, which starts the delays again
             return
         truth, now = self.truth, self.clock.now
-        everybody = {name: self._run(ask(agent)) for name, agent in self.cluster.agents.items()}
-        invariants.all_interfaces_agree(truth, everybody)
-        for name, answers in everybody.items():
+        answers_by_node = {name: self._run(ask(agent)) for name, agent in self.cluster.agents.items()}
+        invariants.all_interfaces_agree(truth, answers_by_node)
+        for name, answers in answers_by_node.items():
             invariants.no_interface_is_better_than_the_truth(truth, now, name, answers)
             invariants.there_is_no_false_alarm(truth, now, answers)
             invariants.the_last_alert_describes_the_present(truth, self.cluster.inbox, answers, exactly=long)

@@ -21,16 +21,16 @@ Patch = pytest.MonkeyPatch
 
 def flapping_hides_warnings(patch: Patch) -> None:
     """Alerts drop the other warnings of a flapping LUN."""
-    look = ProblemTracker.update
+    update = ProblemTracker.update
 
-    def mutant(watch: ProblemTracker, found: Any, *rest: Any, **options: Any) -> Any:
+    def mutant(tracker: ProblemTracker, found: Any, *rest: Any, **options: Any) -> Any:
         flapping = {each.location for each in found if each.finding.code == FLAPPING}
-        kept = [
+        remaining = [
             each
             for each in found
             if each.location not in flapping or each.finding.code == FLAPPING or each.finding.severity is Severity.ERROR
         ]
-        return look(watch, kept, *rest, **options)
+        return update(tracker, remaining, *rest, **options)
 
     patch.setattr(ProblemTracker, "update", mutant)
 
@@ -56,8 +56,8 @@ def every_change_is_sent_immediately(patch: Patch) -> None:
 
 
 def maintenance_resolves_problems(patch: Patch) -> None:
-    look = ProblemTracker.update
-    patch.setattr(ProblemTracker, "update", lambda *arguments, healthy, maintenance: look(*arguments, healthy=healthy))
+    update = ProblemTracker.update
+    patch.setattr(ProblemTracker, "update", lambda *arguments, healthy, maintenance: update(*arguments, healthy=healthy))
 
 
 def risk_ends_with_the_agent(patch: Patch) -> None:
