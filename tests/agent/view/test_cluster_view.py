@@ -1,4 +1,4 @@
-"""The picture that a node answers from: rows from every node's cells, believed as far as their reporter can be."""
+"""The cluster view: rows built from the cells of all nodes, subject to the freshness of each report."""
 
 import time
 from typing import Any
@@ -24,20 +24,20 @@ def cell(state: str = "healthy", wwid: str = A) -> Cell:
     return Cell(MULTIPATH_MAP, wwid, state, () if state == "healthy" else ("path-lost",), {"alias": None})
 
 
-async def heard(cluster: Any, eventually: Any) -> None:
-    """Until everybody takes everybody's word."""
+async def wait_until_fresh(cluster: Any, eventually: Any) -> None:
+    """Wait until every node has a fresh report from every node."""
 
     def fresh() -> bool:
         for node in cluster.nodes.values():
             node.tick()
         return all(set(node.view.freshness_by_node().values()) == {Freshness.FRESH} for node in cluster.nodes.values())
 
-    await eventually("everybody is heard", fresh)
+    await eventually("all reports are fresh", fresh)
 
 
 async def test_a_row_is_made_of_every_nodes_cell(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
-    await heard(cluster, eventually)
+    await wait_until_fresh(cluster, eventually)
     for name, state in (("n1", "healthy"), ("n2", "degraded"), ("n3", "healthy")):
         cluster[name].runner.observe([cell(state)])
     for viewer in cluster.nodes.values():
@@ -47,7 +47,7 @@ async def test_a_row_is_made_of_every_nodes_cell(memory_cluster: Any, eventually
         assert row.state is RollUp.DEGRADED
 
 
-async def test_only_what_moved_is_worked_out_again(memory_cluster: Any) -> None:
+async def test_only_changed_rows_are_rebuilt(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell(), cell(wwid=B)])
     keys = node.view.matrix.row_keys()
@@ -78,7 +78,7 @@ async def test_rows_come_and_go(memory_cluster: Any) -> None:
     assert not node.view.matrix.rows(MULTIPATH_MAP)
 
 
-async def test_the_roll_ups_time_moves_with_the_roll_up_alone(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_state_time_of_a_row_changes_only_with_its_roll_up(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     clock = iter(range(1000, 2000))
     monkeypatch.setattr("agent.view.cluster_view.time.time", lambda: float(next(clock)))
     node = memory_cluster("n1")["n1"]
@@ -93,11 +93,11 @@ async def test_the_roll_ups_time_moves_with_the_roll_up_alone(memory_cluster: An
     assert node.view.matrix.state_since(MULTIPATH_MAP, A) > first
 
 
-async def test_a_node_that_is_lost_reads_unknown_and_keeps_its_last_word(memory_cluster: Any, eventually: Any) -> None:
+async def test_an_offline_node_is_unknown_and_keeps_its_last_report(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     viewer = cluster["n1"]
     cluster["n2"].runner.observe([cell()])
-    await heard(cluster, eventually)
+    await wait_until_fresh(cluster, eventually)
     await eventually("the cell is there", lambda: "n2" in viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes)
     assert viewer.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.HEALTHY
     cluster.network.cut(viewer.key, cluster["n2"].key)
@@ -111,15 +111,17 @@ async def test_a_node_that_is_lost_reads_unknown_and_keeps_its_last_word(memory_
     assert shown.state is CellState.UNKNOWN and shown.reasons == ("reporter-offline",) and shown.cell.state == "healthy"
     assert viewer.view.age_seconds("n2") >= 0 and viewer.view.fresh_nodes() == ["n1"]
     cluster.network.heal_all()
-    await heard(cluster, eventually)
+    await wait_until_fresh(cluster, eventually)
     assert viewer.view.fresh_nodes() == ["n1", "n2"]
     assert viewer.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.HEALTHY
 
 
-async def test_a_look_before_the_judgement_is_no_judgement(memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An agent that was stopped goes on: everybody's word seems old until what waits for it is heard, of which there is no news."""
+async def test_staleness_seen_before_the_failure_detector_runs_is_not_cached(
+    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """After a suspended agent resumes, all reports look stale until it reads its queue. No change is published for that."""
     cluster = memory_cluster("n1", "n2")
-    await heard(cluster, eventually)
+    await wait_until_fresh(cluster, eventually)
     node = cluster["n1"]
     cluster["n2"].runner.observe([cell()])
     await eventually("the cell is there", lambda: A in node.view.matrix.rows(MULTIPATH_MAP))
@@ -134,7 +136,7 @@ async def test_a_look_before_the_judgement_is_no_judgement(memory_cluster: Any, 
     assert {name: shown.state for name, shown in row.nodes.items()} == {"n1": CellState.HEALTHY, "n2": CellState.HEALTHY}
 
 
-async def test_a_lun_that_nobody_names_is_unknown_while_its_only_carriers_daemon_does_not_answer(memory_cluster: Any) -> None:
+async def test_an_unreported_lun_is_unknown_while_the_daemon_of_its_only_node_is_down(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     lost = [
         Cell(MULTIPATH_MAP, w, "unknown", ("daemon-down",), {"last": {"state": state}}) for w, state in ((A, "healthy"), (B, "unexpected"))
@@ -147,13 +149,13 @@ async def test_a_lun_that_nobody_names_is_unknown_while_its_only_carriers_daemon
     assert {name: row.state for name, row in rows.items()} == {A: RollUp.UNKNOWN, B: RollUp.UNUSED}
     assert rows[A].nodes["n1"].reasons == ("daemon-down",)
     await node.writer.change({f"wwid/{A}": None}, ExpectedDigests())
-    assert node.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.UNUSED, "nobody wants it any more"
+    assert node.view.matrix.rows(MULTIPATH_MAP)[A].state is RollUp.UNUSED, "it is no longer configured"
 
 
-async def test_storages_are_rows_as_far_as_nodes_tell_of_them(memory_cluster: Any) -> None:
+async def test_a_storage_has_a_row_only_if_a_node_reports_it(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     await node.writer.change({"storage/san": {"type": "multipath"}, "storage/vm": {"type": "lvm", "vgname": "vg"}}, ExpectedDigests())
-    assert node.view.matrix.rows(STORAGE) == {}, "nobody has told anything"
+    assert node.view.matrix.rows(STORAGE) == {}, "no node has reported it"
     node.runner.observe([Cell(STORAGE, "vm", "degraded", ("pv-missing",), {"type": "lvm"})])
     [row] = node.view.matrix.rows(STORAGE).values()
     assert (row.id, row.state, row.nodes["n1"].reasons) == ("vm", RollUp.DEGRADED, ("pv-missing",))
@@ -161,12 +163,12 @@ async def test_storages_are_rows_as_far_as_nodes_tell_of_them(memory_cluster: An
     node.runner.observe([Cell(STORAGE, "vm", "unknown", ("io-hangs",), {"type": "lvm"})])
     assert node.view.matrix.rows(STORAGE)["vm"].state is RollUp.UNKNOWN
     await node.writer.change({"storage/vm": None}, ExpectedDigests())
-    assert node.view.matrix.rows(STORAGE)["vm"].state is RollUp.UNUSED, "nobody wants it any more"
+    assert node.view.matrix.rows(STORAGE)["vm"].state is RollUp.UNUSED, "it is no longer configured"
 
 
 async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
-    await heard(cluster, eventually)
+    await wait_until_fresh(cluster, eventually)
     viewer = cluster["n1"]
     await viewer.writer.change({"storage/vm": {"type": "lvm", "vgname": "vg", "nodes": "n1,n2"}}, ExpectedDigests())
 
@@ -190,7 +192,7 @@ async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_clus
 async def test_a_retired_member_is_in_no_row(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     cluster["n2"].runner.observe([cell()])
-    await heard(cluster, eventually)
+    await wait_until_fresh(cluster, eventually)
     await eventually("the cell is there", lambda: "n2" in cluster["n1"].view.matrix.rows(MULTIPATH_MAP)[A].nodes)
     await cluster["n1"].endings.remove("n2", evict=False)
     assert A not in cluster["n1"].view.matrix.rows(MULTIPATH_MAP)
@@ -198,13 +200,13 @@ async def test_a_retired_member_is_in_no_row(memory_cluster: Any, eventually: An
     assert cluster["n1"].view.config.members == {"n1"}
 
 
-async def test_a_member_that_left_is_shown_and_counts_nowhere(memory_cluster: Any, eventually: Any) -> None:
+async def test_a_member_that_left_is_shown_but_not_counted(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     viewer = cluster["n1"]
     await viewer.writer.change({f"wwid/{A}": {"nodes": "n1, n2"}}, ExpectedDigests())
     for node in cluster.nodes.values():
         node.runner.observe([cell(), cell(wwid=B)] if node.name == "n2" else [cell()])
-    await heard(cluster, eventually)
+    await wait_until_fresh(cluster, eventually)
     await eventually("the cells are there", lambda: "n2" in viewer.view.matrix.rows(MULTIPATH_MAP)[A].nodes)
     assert {wwid: row.state for wwid, row in viewer.view.matrix.rows(MULTIPATH_MAP).items()} == {A: RollUp.HEALTHY, B: RollUp.HEALTHY}
     left = msgspec.structs.replace(cluster["n2"].engine.member, state=MemberState.LEFT)
@@ -212,21 +214,21 @@ async def test_a_member_that_left_is_shown_and_counts_nowhere(memory_cluster: An
     rows = viewer.view.matrix.rows(MULTIPATH_MAP)
     assert {wwid: row.state for wwid, row in rows.items()} == {A: RollUp.HEALTHY, B: RollUp.UNUSED}
     assert rows[A].nodes["n2"].state is CellState.UNKNOWN and rows[A].nodes["n2"].reasons == ("reporter-left",)
-    assert viewer.view.config.expected[A].nodes == {"n1"}, "nobody expects anything of it"
+    assert viewer.view.config.expected[A].nodes == {"n1"}, "the LUN is not expected on it"
     viewer.runner.observe([])
     assert viewer.view.matrix.rows(MULTIPATH_MAP)[A].state is not RollUp.HEALTHY, "its last word covers nothing up"
 
 
-async def test_a_node_that_was_never_heard_has_no_age(memory_cluster: Any) -> None:
+async def test_a_node_that_has_never_reported_has_no_age(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    picture = cluster["n1"].view
-    assert picture.age_seconds("n2") is None and picture.age_seconds("n1") == 0.0
-    assert picture.cell("n2", MULTIPATH_MAP, A) is None and picture.cells_of("n2", MULTIPATH_MAP) == {}
-    assert picture.node_facts("n2") == NodeFacts()
-    assert picture.seq("n2", MULTIPATH_MAP, A) == 0
+    view = cluster["n1"].view
+    assert view.age_seconds("n2") is None and view.age_seconds("n1") == 0.0
+    assert view.cell("n2", MULTIPATH_MAP, A) is None and view.cells_of("n2", MULTIPATH_MAP) == {}
+    assert view.node_facts("n2") == NodeFacts()
+    assert view.seq("n2", MULTIPATH_MAP, A) == 0
 
 
-async def test_what_a_silent_multipathd_told_last_has_the_age_of_its_answer(memory_cluster: Any) -> None:
+async def test_cells_of_an_unresponsive_multipathd_have_the_age_of_its_last_reply(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(NODE_FACTS, "node", "unknown", (), {"daemon": "timeout", "answered": time.time() - 90})])
     assert 90 <= node.view.host_age_seconds("n1") < 100 and node.view.age_seconds("n1") == 0.0
@@ -255,24 +257,24 @@ async def test_facts_are_no_rows(memory_cluster: Any) -> None:
     assert all(kind != NODE_FACTS for kind, _ in node.view.matrix.row_keys())
 
 
-async def test_moves_are_told_once_each_as_it_was_and_as_it_is(memory_cluster: Any) -> None:
+async def test_each_row_change_is_returned_once_with_the_old_and_the_new_row(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell(), cell(wwid=B)])
-    picture = node.view
-    assert picture.matrix.pop_row_changes() == {}, "nobody asked before"
-    picture.matrix.track_row_changes()
-    assert picture.matrix.pop_row_changes() == {}
+    view = node.view
+    assert view.matrix.pop_row_changes() == {}, "tracking starts with the first call"
+    view.matrix.track_row_changes()
+    assert view.matrix.pop_row_changes() == {}
     node.runner.observe([cell("degraded")])
-    picture.matrix.rows(MULTIPATH_MAP)  # somebody else looks in between
+    view.matrix.rows(MULTIPATH_MAP)  # another reader refreshes the rows in between
     node.runner.observe([cell("failed")])
-    moved = picture.matrix.pop_row_changes()
+    moved = view.matrix.pop_row_changes()
     before, after = moved[MULTIPATH_MAP, A]
     assert before is not None and after is not None
     assert (before.nodes["n1"].state, after.nodes["n1"].state) == (CellState.HEALTHY, CellState.FAILED)
     gone = moved[MULTIPATH_MAP, B]
     assert gone[0] is not None and gone[1] is None and len(moved) == 2
-    assert picture.matrix.pop_row_changes() == {}
+    assert view.matrix.pop_row_changes() == {}
     node.runner.observe([cell("degraded")])
-    picture.matrix.rows(MULTIPATH_MAP)
+    view.matrix.rows(MULTIPATH_MAP)
     node.runner.observe([cell("failed")])
-    assert picture.matrix.pop_row_changes() == {}, "it is again what it was"
+    assert view.matrix.pop_row_changes() == {}, "it is again what it was"

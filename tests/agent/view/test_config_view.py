@@ -38,7 +38,7 @@ def test_members_and_acks_are_in_no_document(scribe: Any) -> None:
     assert config.digest == text_digest(config.text) and config.overrides == "# x\n"
 
 
-def test_what_was_deleted_is_gone(scribe: Any) -> None:
+def test_a_deleted_section_is_not_in_the_view(scribe: Any) -> None:
     config = view(scribe, *edits_of(scribe, {f"wwid/{A}": {"alias": "a"}, OVERRIDES: {"text": "x"}}, {f"wwid/{A}": None, OVERRIDES: None}))
     assert config.document == {} and config.order == {} and config.digest == config_digest({})
 
@@ -71,7 +71,7 @@ def test_expected_nodes_follow_the_storages(scribe: Any) -> None:
     assert config.expected[A].nodes == {"n2"} and config.expected[A].source == "storage-chain"
 
 
-def test_a_view_is_of_one_moment(scribe: Any) -> None:
+def test_a_view_is_a_snapshot(scribe: Any) -> None:
     replica = scribe.replica(*edits_of(scribe, {f"wwid/{A}": {"alias": "a"}}))
     config = ConfigView(replica.registers, ["n1"], {})
     clock = dict(config.clock)
@@ -79,7 +79,7 @@ def test_a_view_is_of_one_moment(scribe: Any) -> None:
     assert config.clock == clock and f"wwid/{A}" in config.document and A in config.text
 
 
-def test_a_level_that_renders_otherwise_moves_the_digest_of_what_hosts_have(scribe: Any) -> None:
+def test_a_level_that_renders_differently_changes_the_apply_digest(scribe: Any) -> None:
     levels = [
         view(scribe, *edits_of(scribe, {f"wwid/{A}": {}}, *({LEVEL_KEY: level_value(n)} for n in found))) for found in ((), (2,), (3,))
     ]

@@ -1,6 +1,6 @@
-"""What released versions told of what they saw, and showed of it, this one tells and shows byte by byte; it may only say more.
+"""Compatibility of cells and their JSON with released versions: new members may be added, but no other byte may change.
 
-The files in tests/data/golden/cells-1.0 are never made anew (scripts/golden made them).
+Never regenerate the files in tests/data/golden/cells-1.0, which scripts/golden created.
 """
 
 from pathlib import Path
@@ -20,13 +20,15 @@ CORRECTED = {
     "map-iscsi": ((b',"merged-luns"', b""), (b'"merged-luns",', b"")),
     "nvme-missing": ((b'"missing"', b'"failed"'), (b'"not-visible"', b'"controller-lost","all-paths-failed"')),
 }
-"""What was wrong in the released version, by file: paths of different sizes lead to a LUN that grew, and not to different disks; and a
-subsystem whose connections are all lost read as one that nobody uses; a brief cell lacked its last state while its own node could not
-look."""
+"""Corrections of bugs in the released version, by file.
+
+Paths of different sizes indicate a grown LUN, not different disks. A subsystem that had lost all connections was shown as unused. A
+brief cell omitted its last state while its node could not poll.
+"""
 
 
 def as_released(found: Any, released: Any) -> Any:
-    """What is found, without the members that the released version did not have."""
+    """Return `found` without the members that the released version did not have."""
     if isinstance(found, dict) and isinstance(released, dict):
         return {name: as_released(value, released[name]) for name, value in found.items() if name in released}
     if isinstance(found, list) and isinstance(released, list) and len(found) == len(released):
@@ -35,7 +37,7 @@ def as_released(found: Any, released: Any) -> Any:
 
 
 @pytest.mark.parametrize("path", sorted(DIRECTORY.iterdir()), ids=lambda path: path.stem)
-def test_the_same_is_told_and_shown(path: Path) -> None:
+def test_cells_and_their_json_match_the_released_files(path: Path) -> None:
     released, found = path.read_bytes().splitlines(), FILES[path.name].splitlines()
     assert len(released) == len(found)
     for wrong, right in CORRECTED.get(path.stem, ()):
@@ -45,7 +47,7 @@ def test_the_same_is_told_and_shown(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", sorted(DIRECTORY.iterdir()), ids=lambda path: path.stem)
-def test_what_was_told_is_kept_as_it_was(path: Path) -> None:
+def test_a_released_cell_round_trips_unchanged(path: Path) -> None:
     line = path.read_bytes().splitlines()[0]
     cell = msgspec.json.decode(line, type=Cell)
     assert msgspec.json.encode(cell) == line

@@ -1,4 +1,4 @@
-"""Proxmox VE's storages: from what nodes tell to the LUNs' expected nodes, the rows of the matrix, and what is said of them."""
+"""Proxmox VE storages that nodes report, and their effect on expected nodes, matrix rows and findings."""
 
 from typing import Any
 
@@ -14,16 +14,16 @@ A = "3624a9370e92ace0b12e941bf000cb4d5"
 VM = "proxmox:vmdata"
 
 
-def told(nodes: list[str] | None = None, **storages: list[str]) -> Cell:
+def storages_cell(nodes: list[str] | None = None, **storages: list[str]) -> Cell:
     found = {f"proxmox:{name}": {"type": "lvm", "luns": luns, "nodes": nodes} for name, luns in storages.items()}
     return Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": found})
 
 
-def fares(state: str, *reasons: Any) -> Cell:
+def health_cell(state: str, *reasons: Any) -> Cell:
     return Cell(STORAGE, VM, state, reasons, {"type": "lvm", "vg": "vmdata", "luns": [A] if reasons else [], "aliases": {A: "vmpool"}})
 
 
-async def heard(cluster: Any, eventually: Any, name: str, at: str, *cells: Cell) -> None:
+async def report_and_wait(cluster: Any, eventually: Any, name: str, at: str, *cells: Cell) -> None:
     """Let one node report its health, and wait until another one has it."""
     cluster[name].runner.observe(cells)
 
@@ -35,18 +35,18 @@ async def heard(cluster: Any, eventually: Any, name: str, at: str, *cells: Cell)
             and [c for c in cells if stream.entries.get(c.key) is None or stream.entries[c.key].cell.decoded() != c] == []
         )
 
-    await eventually(f"{at} hears {name}", arrived)
+    await eventually(f"{at} has the report of {name}", arrived)
 
 
-async def test_luns_and_rows_follow_what_nodes_tell(memory_cluster: Any, eventually: Any) -> None:
+async def test_luns_and_rows_follow_the_reported_storages(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2", "n3")
     node = cluster["n1"]
     await node.runner.submit({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}})
     assert node.view.config.expected[A].source == "fallback"
-    await heard(cluster, eventually, "n2", "n1", told(["n1", "n2"], vmdata=[A]), fares("healthy"))
+    await report_and_wait(cluster, eventually, "n2", "n1", storages_cell(["n1", "n2"], vmdata=[A]), health_cell("healthy"))
     await eventually("the LUN's nodes follow", lambda: node.view.config.expected[A].nodes == {"n1", "n2"})
-    node.runner.observe([told(["n1", "n2"], vmdata=[A]), fares("missing", "proxmox-missing")])
-    await eventually("n1 tells of it too", lambda: node.view.proxmox.nodes_of(VM).keys() == {"n1", "n2"})
+    node.runner.observe([storages_cell(["n1", "n2"], vmdata=[A]), health_cell("missing", "proxmox-missing")])
+    await eventually("n1 reports the storage too", lambda: node.view.proxmox.nodes_of(VM).keys() == {"n1", "n2"})
     expected = node.view.config.expected[A]
     assert (expected.source, expected.consumers) == ("proxmox", (Consumer(VM, "lvm", ""),))
     assert node.view.matrix.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1", "n2"}
@@ -59,12 +59,12 @@ async def test_luns_and_rows_follow_what_nodes_tell(memory_cluster: Any, eventua
     assert node.view.config.expected[A].source == "explicit"
 
 
-async def test_only_what_says_something_else_moves_anything(memory_cluster: Any, eventually: Any) -> None:
+async def test_only_a_different_report_is_a_change(memory_cluster: Any, eventually: Any) -> None:
     cluster = memory_cluster("n1", "n2")
     streams, found = cluster["n1"].engine.health.streams, ReportedProxmoxStorages()
     assert not found.update(streams) and found.users == {}
-    await heard(cluster, eventually, "n2", "n1", told(vmdata=[A]))
+    await report_and_wait(cluster, eventually, "n2", "n1", storages_cell(vmdata=[A]))
     assert found.update(streams) and found.users == {A: {Consumer(VM, "lvm", ""): ProxmoxNodes(frozenset({"n2"}))}}
     assert not found.update(streams) and found.nodes_of(VM) == {"n2": [A]}
     cluster["n1"].runner.observe([Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {VM: 5, "x": {"luns": "y"}}})])
-    assert found.update(streams) and found.nodes_of(VM) == {"n2": [A]}, "what another version says in another form is left out"
+    assert found.update(streams) and found.nodes_of(VM) == {"n2": [A]}, "malformed entries from another version are ignored"

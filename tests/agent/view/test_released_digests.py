@@ -1,4 +1,4 @@
-"""Nodes compare digests and scripts keep them: a text that is written by section has those of commit 048aaa6, which made these."""
+"""Stability of the configuration digests, which nodes compare and scripts store. The values are from commit 048aaa6."""
 
 from agent.view.config_text_cache import ConfigTextCache
 from store.section_config import apply_digest, config_digest, text_digest

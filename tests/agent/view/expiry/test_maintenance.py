@@ -1,4 +1,4 @@
-"""Nodes in maintenance: what is written, who may, when it ends, and what it takes out of the roll-ups."""
+"""Maintenance mode: its stored value, permissions, expiry, and effect on roll-ups."""
 
 from typing import Any
 
@@ -22,19 +22,19 @@ times = st.floats(0, 4e9)
 
 
 @given(st.text(max_size=40), times, st.none() | times)
-def test_what_is_written_is_read(reason: str, since: float, expires: float | None) -> None:
+def test_a_maintenance_value_round_trips(reason: str, since: float, expires: float | None) -> None:
     found = read_maintenance([(MAINTENANCE_PREFIX + "n2", maintenance_value(reason, since, expires))])["n2"]
     assert found.reason == reason and abs(found.since - since) <= 0.5
     assert (found.expires is None) is (expires is None) and abs((found.expires or 0) - (expires or 0)) <= 0.5
 
 
 @given(st.dictionaries(st.sampled_from(["since", "expires", "reason", "x"]), st.text(max_size=20)))
-def test_nonsense_is_no_maintenance_and_breaks_nothing(options: dict[str, str]) -> None:
+def test_a_malformed_value_is_not_maintenance(options: dict[str, str]) -> None:
     for found in read_maintenance([(MAINTENANCE_PREFIX + "n2", options), ("ack/n2/x", options)]).values():
         assert found.since >= 0 and found.json()["since"]
 
 
-def test_it_ends_by_the_clock() -> None:
+def test_maintenance_expires() -> None:
     assert (
         Maintenance("", 0.0, None).is_active(1e12)
         and Maintenance("", 0.0, 50.0).is_active(49.9)
@@ -43,7 +43,7 @@ def test_it_ends_by_the_clock() -> None:
 
 
 @pytest.mark.anyio
-async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
+async def test_a_node_in_maintenance_is_shown_but_not_counted(
     memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.EDITOR})
@@ -80,7 +80,7 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
 
 
 @pytest.mark.anyio
-async def test_it_is_ended_changed_and_refused(memory_cluster: Any) -> None:
+async def test_maintenance_can_be_ended_changed_and_refused(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2", roles={"n2": Role.OBSERVER})
     first = cluster["n1"]
     assert await first.members.set_maintenance("n2", False) is None, "there is nothing to end"
@@ -101,7 +101,7 @@ async def test_it_is_ended_changed_and_refused(memory_cluster: Any) -> None:
 
 @pytest.mark.anyio
 @pytest.mark.parametrize(("state", "words"), [(MemberState.LEFT, "n2 has left"), (MemberState.RETIRED, "no member named 'n2'")])
-async def test_it_is_for_members_alone(memory_cluster: Any, state: MemberState, words: str) -> None:
+async def test_maintenance_is_only_for_active_members(memory_cluster: Any, state: MemberState, words: str) -> None:
     cluster = memory_cluster("n1", "n2")
     first = cluster["n1"]
     await first.writer.record({"member/n2": member_value(msgspec.structs.replace(cluster["n2"].engine.member, state=state))})
@@ -112,7 +112,7 @@ async def test_it_is_for_members_alone(memory_cluster: Any, state: MemberState, 
 
 @pytest.mark.anyio
 @pytest.mark.parametrize("ahead", [-86_400, 86_400])
-async def test_its_authors_clock_does_not_say_when_it_ends(memory_cluster: Any, ahead: int) -> None:
+async def test_the_authors_clock_does_not_determine_the_expiry(memory_cluster: Any, ahead: int) -> None:
     cluster, now = memory_cluster("n1", "n2"), cluster_view.time.time()
     await cluster["n2"].writer.record({MAINTENANCE_PREFIX + "n2": maintenance_value("", now + ahead, now + ahead + 600)})
     await cluster.converged()

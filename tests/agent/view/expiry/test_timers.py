@@ -1,4 +1,4 @@
-"""What expires lasts for its length on every node, whatever clocks say and whatever is restarted."""
+"""Expiry timers, which run for their full duration on every node despite clock skew and restarts."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -20,7 +20,7 @@ DAY = 86_400
 
 
 class Host:
-    """A node with clocks that are set by hand, and records that outlive its agent."""
+    """A node with clocks that the test controls, and records that survive a restart of its agent."""
 
     def __init__(self, node: Any) -> None:
         self.node = node
@@ -33,12 +33,12 @@ class Host:
         async with self.node.view.expiry_timers.persisted(self.records):
             yield
 
-    def passes(self, seconds: float) -> None:
+    def advance(self, seconds: float) -> None:
         self.steady += seconds
         self.wall += seconds
 
     async def write(self, ahead: float) -> None:
-        """A hundred seconds, by an author whose clock is so far ahead."""
+        """Write 100 seconds of maintenance, as an author whose clock is `ahead` seconds fast."""
         self.value = maintenance_value("", self.wall + ahead, self.wall + ahead + 100)
         await self.node.writer.record({KEY: self.value})
 
@@ -57,20 +57,20 @@ async def host(memory_cluster: Any) -> Host:
 async def test_no_clock_and_no_restart_changes_the_length(host: Host, ahead: int, step: int) -> None:
     async with host.agent():
         await host.write(ahead)
-        host.passes(30)
+        host.advance(30)
         host.wall += step
         assert host.left == 70
-    host.passes(30)
+    host.advance(30)
     host.wall += step
     async with host.agent():
         assert host.left == 40
 
 
 @pytest.mark.parametrize(("ran", "off", "left"), [(30, 50, 20), (30, -DAY, 70), (101, -DAY, -1)])
-async def test_time_switched_off_counts_and_none_comes_back(host: Host, ran: int, off: int, left: int) -> None:
+async def test_downtime_counts_and_a_timer_never_gains_time(host: Host, ran: int, off: int, left: int) -> None:
     async with host.agent():
         await host.write(DAY)
-        host.passes(ran)
+        host.advance(ran)
     host.boot, host.steady, host.wall = "second", 5.0, host.wall + off
     async with host.agent():
         assert host.left == left
@@ -78,14 +78,14 @@ async def test_time_switched_off_counts_and_none_comes_back(host: Host, ran: int
 
 @pytest.mark.parametrize(("ahead", "left"), [(-DAY, 100 - DAY), (-30, 70), (DAY, 100)])
 @pytest.mark.parametrize("notes", [{}, {"time": b"\xc1", KEY: b"?"}])
-async def test_what_is_found_without_a_note_does_not_begin_anew(host: Host, ahead: int, left: int, notes: dict[str, bytes]) -> None:
+async def test_a_value_without_a_stored_timer_does_not_restart(host: Host, ahead: int, left: int, notes: dict[str, bytes]) -> None:
     await host.write(ahead)
     await host.records.change(TIMER_RECORD_KIND, notes)
     async with host.agent():
         assert host.left == left
 
 
-async def test_nor_does_what_a_new_node_is_given(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_value_that_a_new_node_receives_does_not_restart(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
     member = Engine.member
     monkeypatch.setattr(Engine, "member", None)
     async with host.agent():
@@ -97,10 +97,10 @@ async def test_nor_does_what_a_new_node_is_given(host: Host, monkeypatch: pytest
         assert host.left == 100
 
 
-async def test_only_another_term_begins_anew_and_notes_go_with_their_key(host: Host) -> None:
+async def test_only_a_new_value_restarts_a_timer_and_timers_are_deleted_with_their_key(host: Host) -> None:
     async with host.agent():
         await host.write(0)
-        host.passes(30)
+        host.advance(30)
         await host.node.writer.record({KEY: host.value})
         assert host.left == 70
         await host.write(0)
@@ -110,7 +110,7 @@ async def test_only_another_term_begins_anew_and_notes_go_with_their_key(host: H
     assert KEY not in await host.records.load(TIMER_RECORD_KIND)
 
 
-async def test_it_is_written_down_before_any_stop_and_again_if_that_fails(
+async def test_a_timer_is_stored_before_any_stop_and_a_failed_write_is_retried(
     host: Host, eventually: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tried = []

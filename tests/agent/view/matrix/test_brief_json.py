@@ -1,4 +1,4 @@
-"""Rows in brief say of each cell what a table shows, whatever a node told."""
+"""Brief JSON rows, which contain the fields that tables show and tolerate any reported detail."""
 
 from typing import Any
 
@@ -21,18 +21,18 @@ def shown(state: str = "degraded", reasons: tuple[str, ...] = ("path-failed",), 
     return EffectiveCell(CellState(state), reasons, pack(cell))
 
 
-def test_a_cell() -> None:
+def test_the_fields_of_a_brief_cell() -> None:
     assert brief_cell(shown()) == ["degraded", 1, 2, ["path-failed"]]
     assert brief_cell(shown("healthy", ())) == ["healthy", 1, 2]
     assert brief_cell(EffectiveCell(CellState.MISSING, ("not-reported",), None)) == ["missing", None, None, ["not-reported"]]
 
 
-def test_a_cell_that_is_not_known_now_says_what_it_was() -> None:
+def test_an_unknown_cell_includes_its_last_state() -> None:
     cell = shown("healthy", ()).cell
     assert brief_cell(EffectiveCell(CellState.UNKNOWN, ("reporter-offline",), cell)) == ["unknown", 1, 2, ["reporter-offline"], "healthy"]
 
 
-def test_flags_are_told_of_cells_that_have_any_worst_first() -> None:
+def test_flags_are_included_worst_first_if_a_cell_has_any() -> None:
     flags = ["single-failure-domain", "merged-luns"]
     assert brief_cell(shown("healthy", (), flags=flags)) == ["healthy", 1, 2, [], None, ["merged-luns", "single-failure-domain"]]
     assert brief_cell(shown("healthy", (), flags=[])) == ["healthy", 1, 2], "a cell without any is no longer for it"
@@ -40,7 +40,7 @@ def test_flags_are_told_of_cells_that_have_any_worst_first() -> None:
     assert brief_cell(offline) == ["unknown", 1, 2, ["reporter-offline"], "healthy", ["io-hangs"]]
 
 
-def test_a_row_says_what_the_lun_is() -> None:
+def test_a_row_describes_its_lun() -> None:
     row = Row(MULTIPATH_MAP, "w", RollUp.DEGRADED, {"n2": shown(), "n1": EffectiveCell(CellState.PENDING, (), None)})
     brief = brief_row(row, NOTHING | {"storages": ["san"]}, StateSince(0.0).json())
     assert brief == {
@@ -59,7 +59,7 @@ def test_a_row_says_what_the_lun_is() -> None:
         "cells": {"n2": ["degraded", 1, 2, ["path-failed"]], "n1": ["pending", None, None]},
     }
     assert brief_row(row, NOTHING | {"alias": "mine"}, StateSince(0.0).json())["alias"] == "mine", (
-        "what is configured goes before what is told"
+        "the configured alias takes precedence over the reported one"
     )
 
 
@@ -78,7 +78,7 @@ VALUES = st.recursive(
 
 
 @given(st.dictionaries(st.sampled_from(["alias", "vendor", "product", "size_bytes", "paths", "flags"]), VALUES))
-def test_a_cell_in_bad_faith(detail: dict[str, Any]) -> None:
+def test_a_malformed_cell_is_tolerated(detail: dict[str, Any]) -> None:
     cell = EffectiveCell(CellState.HEALTHY, (), pack(Cell(MULTIPATH_MAP, "w", "healthy", (), detail)))
     brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": cell}), NOTHING, StateSince(0.0).json())
     state, usable, expected, *more = brief["cells"]["n1"]
@@ -91,7 +91,7 @@ def test_a_cell_in_bad_faith(detail: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     "first", [{"alias": "x"}, {"product": "y", "paths": PATHS}, {}, {"vendor": "", "product": "", "alias": None, "size_bytes": 0}]
 )
-def test_what_one_node_does_not_tell_another_does(first: dict[str, Any]) -> None:
+def test_a_detail_that_one_node_omits_comes_from_another(first: dict[str, Any]) -> None:
     silent = EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, "w", "healthy", (), first))
     brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": silent, "n2": shown()}), NOTHING, StateSince(0.0).json())
     assert brief["vendor"] == "PURE" and brief["size_bytes"] == 2**30

@@ -1,4 +1,4 @@
-"""Cells and times as JSON, whatever another node put into them."""
+"""JSON encoding of cells and times, for any detail that a peer may report."""
 
 import json
 from datetime import datetime
@@ -39,7 +39,7 @@ def test_every_time_can_be_read_back(seconds: float) -> None:
 
 
 @given(plain | st.fixed_dictionaries(dict.fromkeys(no_paths(), plain)))
-def test_path_counts_are_complete_whatever_was_said(value: Any) -> None:
+def test_path_counts_are_complete_for_any_input(value: Any) -> None:
     found = cell_json(EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy", (), {"paths": value})), 1)["paths"]
     assert found.keys() == no_paths().keys()
     assert all(type(found[name]) is int for name in found if not name.startswith("expected"))
@@ -55,7 +55,7 @@ def test_any_cell_can_be_shown(detail: dict[str, Any], kind: str) -> None:
     assert document["last"] == {"state": "healthy", "reasons": ["a"]} and document["observed_at"] == "1970-01-01T00:00:05Z"
 
 
-def test_nothing_said_shows_as_nothing() -> None:
+def test_missing_details_are_shown_as_empty() -> None:
     document = cell_json(EffectiveCell(CellState.MISSING, ("not-reported",), None), 0)
     assert document["paths"] == no_paths() and document["observed_at"] is None and "last" not in document
 
@@ -74,7 +74,7 @@ WHEN = "2026-07-03T12:46:00Z"
 
 @pytest.mark.parametrize("kind", [MULTIPATH_MAP, NVME_SUBSYSTEM])
 @pytest.mark.parametrize(
-    ("told", "shown"),
+    ("reported", "shown"),
     [
         ({"id": "n1/7", "by": "n2", "reason": "r", "expires": 0.0}, {"id": "n1/7", "by": "n2", "reason": "r", "expires": None}),
         ({"id": "n1/7", "by": "n2", "expires": 1_783_082_760.9}, {"id": "n1/7", "by": "n2", "reason": "", "expires": WHEN}),
@@ -85,12 +85,12 @@ WHEN = "2026-07-03T12:46:00Z"
         (None, None),
     ],
 )
-def test_the_acceptance_in_force(kind: str, told: Any, shown: Any) -> None:
-    cell = Cell(kind, A, "healthy", (), {"acked": told})
+def test_the_acceptance_in_force(kind: str, reported: Any, shown: Any) -> None:
+    cell = Cell(kind, A, "healthy", (), {"acked": reported})
     assert cell_json(EffectiveCell(CellState.HEALTHY, (), cell), 1)["acked"] == shown
 
 
-def test_a_believed_cell_has_no_last_word() -> None:
+def test_a_current_cell_has_no_last_report() -> None:
     assert "last" not in cell_json(EffectiveCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, A, "healthy")), 1)
 
 
@@ -110,7 +110,7 @@ def test_a_row_asks_for_the_position_of_each_cell() -> None:
 @pytest.mark.parametrize(
     ("seconds", "words"), [(3.0, "3 s"), (119.0, "119 s"), (180.0, "3 minutes"), (8000.0, "2 hours"), (9e5, "10 days")]
 )
-def test_ages_are_said_as_people_say_them(seconds: float, words: str) -> None:
+def test_ages_are_formatted_for_humans(seconds: float, words: str) -> None:
     assert approximate_duration(seconds) == words
 
 
@@ -139,16 +139,16 @@ def cell(state: str, *reasons: str, **detail: Any) -> Cell:
         (cell("unknown", "daemon-down", last={}), None),
     ],
 )
-def test_what_is_known_last_counts(of: Cell, found: set[str] | None) -> None:
+def test_the_last_known_state_counts(of: Cell, found: set[str] | None) -> None:
     assert map_problem_codes(of) == found
 
 
 @pytest.mark.parametrize("fault", ["io-hangs", "suspended"])
-def test_what_hangs(fault: str) -> None:
+def test_faults_that_block_io_are_recognized(fault: str) -> None:
     assert blocks_io(frozenset({"path-lost", fault})) and not blocks_io(frozenset({"path-lost"}))
 
 
 @given(st.sampled_from(["unknown", "healthy"]), st.fixed_dictionaries({}, optional={"flags": ANYTHING, "last": ANYTHING}))
-def test_a_cell_in_another_form_is_no_fault_of_ours(state: str, detail: dict[str, Any]) -> None:
+def test_a_malformed_cell_raises_no_error(state: str, detail: dict[str, Any]) -> None:
     found = map_problem_codes(cell(state, **detail))
     assert found is None or all(isinstance(fault, str) for fault in found)

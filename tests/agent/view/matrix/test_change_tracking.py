@@ -1,4 +1,4 @@
-"""Which rows changed since a version: nothing is missed, and what is not known any more is said to be."""
+"""Tracking of the rows that changed since a version. No change is missed, and a version that is too old is reported."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -9,7 +9,7 @@ from store.limits import limit
 A, B = ("k", "a"), ("k", "b")
 
 
-def test_changed_and_gone() -> None:
+def test_changed_and_removed_rows_are_listed() -> None:
     versions = RowVersions()
     versions.mark_changed([A, B], 1)
     versions.mark_changed([A], 3)
@@ -21,7 +21,7 @@ def test_changed_and_gone() -> None:
     assert versions.since(3) == RowChanges(frozenset({B}), frozenset()), "what came again is not gone"
 
 
-def test_too_many_that_are_gone() -> None:
+def test_too_many_removals_expire_old_versions() -> None:
     versions = RowVersions()
     for number in range(limit("matrix_rows_gone") + 2):
         versions.mark_removed(("k", str(number)), number + 1)
@@ -31,7 +31,7 @@ def test_too_many_that_are_gone() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from("abcd"), st.booleans()), max_size=40), st.integers(0, 40))
-def test_who_follows_has_what_there_is(steps: list[tuple[str, bool]], version: int) -> None:
+def test_an_incremental_reader_has_the_current_rows(steps: list[tuple[str, bool]], version: int) -> None:
     versions = RowVersions()
     states: list[dict[RowKey, int]] = [{}]
     for number, (name, there) in enumerate(steps, 1):

@@ -1,4 +1,4 @@
-"""Since when a row reads as it does, when nodes go out of sight and agents start anew."""
+"""The time since which a row has had its state, across unreachable nodes and agent restarts."""
 
 import pytest
 
@@ -9,11 +9,11 @@ from store.health.matrix import CellState, EffectiveCell, Expectation, Row, roll
 
 STATES = {"h": CellState.HEALTHY, "d": CellState.DEGRADED, "f": CellState.FAILED, "?": CellState.UNKNOWN, "p": CellState.PENDING}
 STORED = {"multipath.map/w": b'["degraded",[1.0,false],["n0"]]'}
-"""As released versions write it."""
+"""The format that released versions write."""
 
 
 def play(times: RowStateTimes, steps: str, first: int = 0) -> StateSince:
-    """A word a second, with a letter for each node; `-` has no cell."""
+    """Apply one word of `steps` per second. Each letter is one node's state, and `-` means no cell."""
     before = None
     for now, step in enumerate(steps.split(), first):
         states = {f"n{n}": STATES[letter] for n, letter in enumerate(step) if letter != "-"}
@@ -38,7 +38,7 @@ def play(times: RowStateTimes, steps: str, first: int = 0) -> StateSince:
         ("hh ?h dh", StateSince(2, before=True)),
     ],
 )
-def test_a_trouble_keeps_its_time_until_it_is_seen_to_end(steps: str, since: StateSince) -> None:
+def test_a_problem_keeps_its_start_time_until_it_is_seen_to_end(steps: str, since: StateSince) -> None:
     assert play(RowStateTimes(), steps) == since
 
 
@@ -46,7 +46,7 @@ def test_a_trouble_keeps_its_time_until_it_is_seen_to_end(steps: str, since: Sta
 @pytest.mark.parametrize(
     ("steps", "since"), [("-? -h dh", StateSince(1)), ("p? hh dh", StateSince(12)), ("p? fh", StateSince(11, before=True))]
 )
-async def test_over_a_restart(steps: str, since: StateSince) -> None:
+async def test_the_start_time_survives_a_restart(steps: str, since: StateSince) -> None:
     records, first, second = MemoryRecords(), RowStateTimes(), RowStateTimes()
     await records.change(SINCE_RECORD_KIND, {"multipath.map/broken": b"\xff"})
     async with first.persisted(records):

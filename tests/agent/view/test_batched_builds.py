@@ -1,4 +1,4 @@
-"""Large matrices and configurations are worked out in turns, or beside the event loop: what is read is as if it had been at once."""
+"""Building large matrices and configurations in batches or in a worker thread, with the same result as a synchronous build."""
 
 from typing import Any
 
@@ -13,11 +13,11 @@ pytestmark = pytest.mark.anyio
 LUNS = {f"wwid/3600{number:02}": {"alias": f"l{number}x"} for number in range(12)}
 
 
-def rows(picture: ClusterView) -> Any:
-    return picture.matrix.row_keys(), {key: picture.matrix.rows(key[0])[key[1]] for key in picture.matrix.row_keys()}
+def rows(view: ClusterView) -> Any:
+    return view.matrix.row_keys(), {key: view.matrix.rows(key[0])[key[1]] for key in view.matrix.row_keys()}
 
 
-async def test_rows_that_were_worked_out_in_turns_are_the_same(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_rows_built_in_batches_equal_those_built_in_one_pass(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "VIEW_BATCH_SIZE", 3)
     monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 3)
     node = memory_cluster("n1")["n1"]
@@ -28,7 +28,7 @@ async def test_rows_that_were_worked_out_in_turns_are_the_same(memory_cluster: A
     node.view.matrix._refresh(3)
     assert node.view.matrix._dirty, "only a part is done"
     version = node.view.matrix.version
-    assert rows(node.view) == rows(ClusterView(node.engine)), "who reads meanwhile reads all"
+    assert rows(node.view) == rows(ClusterView(node.engine)), "a reader between two batches sees all rows"
     await node.writer.change({min(LUNS): None}, ExpectedDigests())
     await node.view.matrix.refresh_in_batches()
     assert len(node.view.matrix._dirty) <= 3
@@ -38,7 +38,7 @@ async def test_rows_that_were_worked_out_in_turns_are_the_same(memory_cluster: A
     assert (MULTIPATH_MAP, "360001") in node.view.matrix.pop_row_changes()
 
 
-async def test_what_a_configuration_means_is_worked_out_before_it_is_asked(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_derived_configuration_data_is_computed_before_it_is_requested(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "VIEW_BATCH_SIZE", 3)
     monkeypatch.setattr("agent.view.matrix.rows.VIEW_BATCH_SIZE", 3)
     node = memory_cluster("n1")["n1"]
