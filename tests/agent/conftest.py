@@ -1,4 +1,8 @@
-"""A node within the test: in memory for its parts, or whole, with its database, its sockets and its HTTP server on a thread of its own."""
+"""Fixtures that run nodes inside the test process.
+
+`MemoryNode` has a node's core components and does no I/O. `LiveNode` is a complete agent, with a database, sockets and an HTTP server,
+that runs in its own thread.
+"""
 
 import asyncio
 import contextlib
@@ -51,7 +55,7 @@ Result = TypeVar("Result")
 
 
 def make_settings(directory: Path, **tables: Mapping[str, Any]) -> Settings:
-    """Settings of a node that lives in `directory`, on loopback ports that are free now, written to a file and read from it."""
+    """Write a settings file for a node in `directory`, with free loopback ports, and load it. `tables` override the defaults."""
     mesh, join = free_ports(2)
     values: dict[str, dict[str, Any]] = {
         "node": {"name": "n1", "keys_dir": directory / "keys", "state_dir": directory / "state"},
@@ -80,11 +84,11 @@ def make_settings(directory: Path, **tables: Mapping[str, Any]) -> Settings:
     return load_settings(file)
 
 
-# -- in memory --------------------------------------------------------------------------------------------------------
+# -- in-memory nodes ---------------------------------------------------------------------------------------------------
 
 
 class MemoryLog:
-    """Where edits are kept for as long as the test runs. `broken` says why nothing can be written, if so; `gate` holds commits back."""
+    """An in-memory edit log. Set `broken` to an error message to fail writes, or clear `gate` to block them."""
 
     def __init__(self) -> None:
         self.edits: list[SignedEdit] = []
@@ -110,7 +114,7 @@ class MemoryLog:
 
 @dataclass
 class MemoryNode:
-    """The parts of one node, with nothing outside the process."""
+    """The core components of one node, without any I/O."""
 
     name: str
     engine: Engine
@@ -124,7 +128,7 @@ class MemoryNode:
 
     @property
     def key(self) -> str:
-        """Its address on the network."""
+        """Return the node's public key, which is its address on the network."""
         return self.engine.replica.registry.by_name[self.name].curve_key
 
     @property
@@ -132,7 +136,7 @@ class MemoryNode:
         return MemberRemoval(self.engine, self.writer)
 
     def shown(self, **parts: Any) -> Any:
-        """A stand-in for the whole node, as reports read it; with these parts besides, or instead."""
+        """Return a stand-in for `Node` that reports can read. `parts` add or replace attributes."""
         rest = {
             "identity": SimpleNamespace(name=self.name, cluster_name="san"),
             "logins": SimpleNamespace(server_error=""),
@@ -142,17 +146,17 @@ class MemoryNode:
         return SimpleNamespace(**vars(self) | rest | parts)
 
     def status(self, **parts: Any) -> dict[str, Any]:
-        """Its status, worked out at once and without the texts that are kept."""
+        """Build the status document synchronously, bypassing the cache of encoded rows."""
         node = self.shown(**parts)
         return _document(node, [lun_json(node, row) for row in node.view.matrix.rows(MULTIPATH_MAP).values()])
 
     def tick(self) -> None:
-        """Let the engine look at the clock."""
+        """Run the engine's timers."""
         self.runner.dispatch(Tick())
 
 
 async def until(what: str, holds: Callable[[], object], seconds: float = 10.0) -> None:
-    """Give way until the condition holds."""
+    """Yield to the event loop until the condition is true. Fail after `seconds`."""
     end = time.monotonic() + seconds
     while not holds():
         assert time.monotonic() < end, f"{what}: not within {seconds:g} s"
@@ -161,7 +165,7 @@ async def until(what: str, holds: Callable[[], object], seconds: float = 10.0) -
 
 @dataclass
 class MemoryCluster:
-    """Nodes in one process, all admins unless said otherwise, connected by a network that can be cut."""
+    """Nodes in one process, connected by a network that can be partitioned. All are admins by default."""
 
     network: MemoryNetwork
     nodes: dict[str, MemoryNode]
@@ -170,7 +174,7 @@ class MemoryCluster:
         return self.nodes[name]
 
     async def converged(self) -> None:
-        """Until everybody has the same configuration."""
+        """Wait until all nodes have the same configuration."""
 
         def same() -> bool:
             for node in self.nodes.values():
@@ -182,7 +186,7 @@ class MemoryCluster:
 
 @pytest.fixture
 def memory_cluster(scribe: Any) -> Callable[..., MemoryCluster]:
-    """Makes a cluster in memory of the named nodes; to be called in the event loop. `roles` names those that are no admins."""
+    """Return a factory of in-memory clusters. Call it in the event loop. `roles` lists the nodes that are not admins."""
 
     def make(*names: str, roles: Mapping[str, Role] | None = None) -> MemoryCluster:
         network = MemoryNetwork(later=asyncio.get_running_loop().call_later)
@@ -198,11 +202,11 @@ def memory_cluster(scribe: Any) -> Callable[..., MemoryCluster]:
 def _memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[SignedEdit]) -> MemoryNode:
     identity = EngineIdentity(name, scribe.actor(name), 1, name.encode().ljust(16, b"."), partial(scribe.sign, name), scribe.verify)
     engine = Engine(identity, scribe.replica(*log), {}, Random(name), boottime_ms())
-    memory_log, picture, alarms, published = MemoryLog(), ClusterView(engine), Alarms(), []
+    memory_log, view, alarms, published = MemoryLog(), ClusterView(engine), Alarms(), []
 
     def publish(change: Publish) -> None:
         published.append(change)
-        picture.on_change(change)
+        view.on_change(change)
 
     def received(event: TransportEvent) -> None:
         runner.dispatch(event)
@@ -210,23 +214,23 @@ def _memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[Signe
     member = engine.replica.registry.by_name[name]
     transport = MemoryTransport(network, member.curve_key, member.endpoint, engine.allowed, received)
     runner = Runner(engine, transport, memory_log, published=publish, alarmed=alarms.raise_alarm)
-    writer = EditWriter(engine, runner, picture)
+    writer = EditWriter(engine, runner, view)
     birth = NodeIdentity(name, identity.actor, scribe.cluster, "test")
-    members = MemberAdmin(engine, writer, picture, TokenStore(MemoryRecords()), birth)
+    members = MemberAdmin(engine, writer, view, TokenStore(MemoryRecords()), birth)
     members.join_endpoint, members.join_key = "tcp://127.0.0.1:7947", member.curve_key
     for effect in engine.start(boottime_ms()):
         if isinstance(effect, Connect):
             transport.add_peer(effect.key, effect.endpoint)
-    return MemoryNode(name, engine, runner, memory_log, picture, writer, members, alarms, published)
+    return MemoryNode(name, engine, runner, memory_log, view, writer, members, alarms, published)
 
 
-# -- whole ------------------------------------------------------------------------------------------------------------
+# -- live nodes --------------------------------------------------------------------------------------------------------
 
 
 class LiveNode:
-    """A whole node on a thread of its own. With `host` its own multipathd is looked after too.
+    """A complete agent in its own thread. With `host`, it also runs the loops that manage multipathd.
 
-    With `luns` that is a simulated one: they are the text of its LUN file, or the WWIDs of LUNs with a path each.
+    With `luns`, multipathd is simulated. Pass either the text of its LUN file, or the WWIDs of LUNs with one path each.
     """
 
     def __init__(self, settings: Settings, *, host: bool = False, luns: str | tuple[str, ...] = "") -> None:
@@ -240,28 +244,28 @@ class LiveNode:
         self._loop: asyncio.AbstractEventLoop
         self._ready = threading.Event()
         self._stop: asyncio.Event
-        self._fault: BaseException | None = None
+        self._error: BaseException | None = None
         self._thread = threading.Thread(target=self._run, name="live node")
         self.client = Client(settings.api.socket)
 
     def __enter__(self) -> "LiveNode":
         self._thread.start()
         assert self._ready.wait(20), "the node did not start"
-        if self._fault is not None:
+        if self._error is not None:
             self._thread.join()
-            raise self._fault
+            raise self._error
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, fault: BaseException | None, trace: TracebackType | None) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         self.client.close()
         self._loop.call_soon_threadsafe(self._stop.set)
         self._thread.join(20)
         assert not self._thread.is_alive(), "the node did not stop"
-        if self._fault is not None and fault is None:
-            raise self._fault
+        if self._error is not None and error is None:
+            raise self._error
 
     def call(self, function: Callable[[], Result]) -> Result:
-        """Call something on the node's own thread."""
+        """Call a function in the node's thread and return its result."""
 
         async def called() -> Result:
             return function()
@@ -269,35 +273,35 @@ class LiveNode:
         return self.run(called())
 
     def run(self, coroutine: Coroutine[Any, Any, Result]) -> Result:
-        """Await something on the node's own thread."""
+        """Run a coroutine in the node's thread and return its result."""
         return asyncio.run_coroutine_threadsafe(coroutine, self._loop).result(20)
 
     def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Answer:
-        """One request."""
+        """Send a request to the node's API."""
         return self.client.ask(method, path, body, headers)
 
     def get(self, path: str) -> Any:
-        """The JSON of a GET that succeeds."""
+        """Send a GET request, assert that it succeeds, and return the JSON body."""
         answer = self.ask("GET", path)
         assert answer.status == 200, (path, answer)
         return answer.json
 
     def apply(self) -> dict[str, Any]:
-        """What the last apply came to."""
+        """Return the outcome of the last apply."""
         found: dict[str, Any] = self.get("/v1/apply")["apply"]
         return found
 
     def applied(self) -> bool:
-        """Whether what is wanted now is in sync, and there is nothing to say about it."""
+        """Return whether the current configuration is applied and the outcome has no notes."""
         state = self.apply()
         return bool(state["state"] == "in-sync" and state["desired"] == state["applied"] and not state["notes"])
 
     def digest(self, path: str = "/v1/config") -> str:
-        """The entity tag of a document now."""
+        """Return the current entity tag of a document."""
         return self.ask("GET", path).digest
 
     def write(self, method: str, path: str, body: Any = None, *, of: str = "/v1/config") -> Answer:
-        """A write from the present digest."""
+        """Send a write request that is conditional on the current entity tag of the document `of`."""
         return self.ask(method, path, body, {"if-match": self.digest(of)})
 
     def clear(self) -> None:
@@ -306,19 +310,19 @@ class LiveNode:
         assert self.write("DELETE", "/v1/overrides", of="/v1/overrides").status == 200
 
     def ask_host(self, command: str) -> str:
-        """A command to the simulated multipathd, as its own client would send it."""
+        """Send a command to the simulated multipathd and return its reply."""
         multipath = self.settings.multipath
         return self.run(MultipathdClient(multipath.socket, multipath.program).ask(command))
 
     def observe(self, *cells: Cell) -> None:
-        """Report this as the node's own whole health."""
+        """Replace the node's health report with these cells."""
         self.call(lambda: self.node.runner.observe(cells))
 
     def _run(self) -> None:
         try:
             asyncio.run(self._main())
-        except BaseException as fault:
-            self._fault = fault
+        except BaseException as error:
+            self._error = error
         finally:
             self._ready.set()
 
@@ -332,7 +336,7 @@ class LiveNode:
                 simulated = asyncio.create_task(
                     serve_simulated_host(multipath.socket, multipath.etc_dir, self._luns, multipath.program, ready=up.set)
                 )
-                stack.push_async_callback(_cancelled, simulated)
+                stack.push_async_callback(_cancel_and_wait, simulated)
                 await up.wait()
             self.node, self.server, local_socket, self.page, keeper = await stack.enter_async_context(open_agent(self.settings))
             running = (self.node.runner.run(), keeper.run(), self.node.departure.run(), self.node.event_producer.run())
@@ -340,7 +344,7 @@ class LiveNode:
             if self._host:
                 loops.append(asyncio.create_task(self.node.host.run()))
             for task in loops:
-                stack.push_async_callback(_cancelled, task)
+                stack.push_async_callback(_cancel_and_wait, task)
             serving = [asyncio.create_task(self.server.serve(sockets=[local_socket]))]
             if self.page is not None:
                 serving.append(asyncio.create_task(self.page.run()))
@@ -353,12 +357,12 @@ class LiveNode:
 
 
 def _lun(wwid: str, letter: str) -> str:
-    """A LUN with one path, for the file of a simulated host."""
+    """Return the entry of a single-path LUN for the LUN file of a simulated host."""
     head = f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "SANDISK1"\nrev = "4.0"\nsize_bytes = 67108864\n'
     return f'{head}[[lun.path]]\ndev = "sd{letter}"\n'
 
 
-async def _cancelled(task: "asyncio.Task[None]") -> None:
+async def _cancel_and_wait(task: "asyncio.Task[None]") -> None:
     task.cancel()
     with contextlib.suppress(asyncio.CancelledError):
         await task
@@ -366,7 +370,7 @@ async def _cancelled(task: "asyncio.Task[None]") -> None:
 
 @pytest.fixture(scope="module")
 def lone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveNode]:
-    """The only node of its cluster, without a host; shared by a module's tests, which leave it with an empty configuration."""
+    """Yield a single-node cluster without host loops. A module's tests share it and must leave its configuration empty."""
     settings = make_settings(tmp_path_factory.mktemp("lone"))
     init_cluster(settings, "n1", "san")
     with LiveNode(settings) as node:
@@ -374,9 +378,9 @@ def lone(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LiveNode]:
 
 
 def plant(settings: Settings, *rounds: Mapping[str, Mapping[str, Options | None]]) -> None:
-    """Write edits into the database of a node that does not run: in each round, what the named nodes write concurrently.
+    """Write edits into the database of a stopped node. Each round maps node names to the changes that they write concurrently.
 
-    Nodes that are not members yet are made admins first.
+    Nodes that are not members yet are first added as admins.
     """
 
     async def write() -> None:
@@ -391,7 +395,7 @@ def plant(settings: Settings, *rounds: Mapping[str, Mapping[str, Options | None]
 
 @pytest.fixture(scope="session")
 def settings_in() -> Callable[..., Settings]:
-    """See `make_settings`."""
+    """Return `make_settings`."""
     return make_settings
 
 
@@ -402,18 +406,18 @@ def live_node() -> type[LiveNode]:
 
 @pytest.fixture(scope="session")
 def plant_edits() -> Callable[..., None]:
-    """See `plant`."""
+    """Return `plant`."""
     return plant
 
 
 @pytest.fixture(scope="session")
 def eventually() -> Callable[..., Any]:
-    """See `until`; for coroutines."""
+    """Return `until`, for use in async tests."""
     return until
 
 
 class Hanging:
-    """Lookups that hang until they are let go, and who was asked for."""
+    """A lookup function that blocks until `go` is set. `asked` records the requested keys."""
 
     def __init__(self) -> None:
         self.asked: list[Any] = []
@@ -434,7 +438,7 @@ def hanging() -> Iterator[Hanging]:
 
 @pytest.fixture(scope="session")
 def unavailable() -> Callable[..., Any]:
-    """Awaits what must be refused for want of names; the refusal."""
+    """Return a helper that awaits a call, asserts that it fails with `names-unavailable`, and returns the error."""
 
     async def refused(asking: Awaitable[Any]) -> UnavailableError:
         with pytest.raises(UnavailableError) as caught:

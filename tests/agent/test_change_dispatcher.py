@@ -1,3 +1,5 @@
+"""Batching and ordering of change notifications."""
+
 import asyncio
 
 import pytest
@@ -19,14 +21,14 @@ def dispatcher(immediate, deferred, in_conflict):
     return result
 
 
-async def test_changed_luns_reach_the_picture_at_once_and_followers_together():
+async def test_lun_changes_reach_immediate_subscribers_directly_and_deferred_ones_in_a_batch():
     first, later = [], asyncio.Queue()
-    news = dispatcher(first.append, later.put_nowait, lambda _: False)
-    news.publish(keys("wwid/a", settled=True))
-    news.publish(keys("wwid/b"))
+    changes = dispatcher(first.append, later.put_nowait, lambda _: False)
+    changes.publish(keys("wwid/a", settled=True))
+    changes.publish(keys("wwid/b"))
     assert len(first) == 2 and later.empty()
     assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", "wwid/b", settled=True)
-    news.flush()
+    changes.flush()
     assert later.empty()
 
 
@@ -34,22 +36,22 @@ async def test_changed_luns_reach_the_picture_at_once_and_followers_together():
     "other",
     [keys(), keys(settled=True), keys("storage/s", "wwid/b"), keys("member/n2"), keys("wwid/both"), keys("wwid/b", health={"n2"})],
 )
-async def test_other_news_neither_waits_nor_overtakes(other):
+async def test_other_changes_are_delivered_immediately_and_in_order(other):
     later = []
-    news = dispatcher(lambda _: None, later.append, "wwid/both".__eq__)
-    news.publish(keys("wwid/a"))
-    news.publish(other)
+    changes = dispatcher(lambda _: None, later.append, "wwid/both".__eq__)
+    changes.publish(keys("wwid/a"))
+    changes.publish(other)
     assert later == [keys("wwid/a"), other]
 
 
-async def test_health_is_told_at_once_unless_it_follows_hard_upon_other_health(monkeypatch):
+async def test_health_changes_are_batched_only_in_quick_succession(monkeypatch):
     monkeypatch.setattr("agent.change_dispatcher.HEALTH_BATCH_SECONDS", 600)
     later = asyncio.Queue()
-    news = dispatcher(lambda _: None, later.put_nowait, lambda _: False)
+    changes = dispatcher(lambda _: None, later.put_nowait, lambda _: False)
     for name in ("n1", "n2", "n3"):
-        news.publish(keys(health={name}))
+        changes.publish(keys(health={name}))
     assert later.get_nowait() == keys(health={"n1"}) and later.empty()
-    news.publish(keys("wwid/a"))
+    changes.publish(keys("wwid/a"))
     assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", health={"n2", "n3"}), "an edit does not wait for the rest's end"
-    news.publish(keys(health={"me"}))
+    changes.publish(keys(health={"me"}))
     assert later.get_nowait() == keys(health={"me"})

@@ -1,4 +1,4 @@
-"""Waiting for an event with a bound."""
+"""Debouncing, and waiting for an event with a timeout."""
 
 import asyncio
 
@@ -9,7 +9,7 @@ from agent.debounce import Debouncer, wait_for_event
 pytestmark = pytest.mark.anyio
 
 
-async def test_it_says_whether_the_event_came() -> None:
+async def test_the_wait_returns_whether_the_event_was_set() -> None:
     event = asyncio.Event()
     assert await wait_for_event(event, 0) is False
     asyncio.get_running_loop().call_soon(event.set)
@@ -17,7 +17,7 @@ async def test_it_says_whether_the_event_came() -> None:
     assert await wait_for_event(event, 0) is True, "it stays set"
 
 
-async def test_a_cancellation_that_comes_with_the_event_is_heard() -> None:
+async def test_a_cancellation_that_coincides_with_the_event_is_propagated() -> None:
     event = asyncio.Event()
 
     async def forever() -> None:
@@ -35,7 +35,7 @@ async def test_a_cancellation_that_comes_with_the_event_is_heard() -> None:
         assert done and task.cancelled()
 
 
-async def test_many_edits_wake_once_and_not_at_once() -> None:
+async def test_many_edits_cause_one_delayed_wakeup() -> None:
     calls: asyncio.Queue[None] = asyncio.Queue()
     soon = Debouncer(0, lambda: calls.put_nowait(None))
     for _ in range(2):

@@ -1,4 +1,4 @@
-"""A whole node whose array has settings of its own: what is set for all LUNs is in effect on them, and what wins is said."""
+"""Cluster defaults on an array with its own device settings: which value takes effect, and how that is reported."""
 
 from pathlib import Path
 from typing import Any
@@ -25,7 +25,10 @@ devices {
 
 @pytest.fixture
 def node(request: pytest.FixtureRequest, tmp_path: Path, settings_in: Any, live_node: Any, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """One in a cluster at this level, with the LUN A configured and B not. A file stands for the table of the tools."""
+    """Yield a node at the requested feature level, with LUN A configured and LUN B not.
+
+    A drop-in file replaces the built-in hardware table of multipath-tools.
+    """
     settings = settings_in(tmp_path)
     monkeypatch.setattr(bootstrap, "MAX_LEVEL", request.param)
     bootstrap.init_cluster(settings, "n1", "san")
@@ -43,32 +46,36 @@ def queueing(node: Any) -> str:
     return str(live.maps[A].queueing) if live is not None and A in live.maps else ""
 
 
-def named(node: Any) -> str:
-    """What the doctor says of options that are not in effect."""
+def override_messages(node: Any) -> str:
+    """Return the doctor's messages about options that the array's settings override."""
     return "".join(finding["message"] for finding in node.get("/v1/doctor")["findings"] if finding["code"] == "array-keeps-its-own")
 
 
 def set_defaults(node: Any, **options: str) -> dict[str, str]:
-    """The warnings of an edit, by option."""
+    """Set default options and return the warnings by option."""
     answer = node.write("PATCH", "/v1/config/defaults", {"set": {name.replace("_", "-"): value for name, value in options.items()}})
     assert answer.status == 200, answer
     return {warning["option"]: f"{warning['message']} {warning['hint']}" for warning in answer.json["warnings"]}
 
 
 @pytest.mark.parametrize("node", [2], indirect=True)
-def test_what_is_set_for_all_luns_is_in_effect(node: Any) -> None:
-    told = set_defaults(node, no_path_retry="5", prio="const", dev_loss_tmo="60")
-    assert told.keys() == {"prio", "dev-loss-tmo"} and "LAB SANDISK1 (alua)" in told["prio"]
+def test_defaults_take_effect_on_all_luns(node: Any) -> None:
+    warnings = set_defaults(node, no_path_retry="5", prio="const", dev_loss_tmo="60")
+    assert warnings.keys() == {"prio", "dev-loss-tmo"} and "LAB SANDISK1 (alua)" in warnings["prio"]
     wait_for("it is in effect", lambda: node.applied() and queueing(node) == "5 chk")
 
 
 @pytest.mark.parametrize("node", [1], indirect=True)
-def test_at_the_first_level_it_is_said_what_wins_and_the_next_one_names_what_changes(node: Any) -> None:
+def test_level_1_warns_about_overridden_defaults_and_raising_it_lists_the_changes(node: Any) -> None:
     before = node.apply()["applied"]
-    told = set_defaults(node, no_path_retry="5", failback="immediate")
-    assert told.keys() == {"no-path-retry"} and "LAB SANDISK1 (queue)" in told["no-path-retry"] and "--raise 2" in told["no-path-retry"]
+    warnings = set_defaults(node, no_path_retry="5", failback="immediate")
+    assert (
+        warnings.keys() == {"no-path-retry"}
+        and "LAB SANDISK1 (queue)" in warnings["no-path-retry"]
+        and "--raise 2" in warnings["no-path-retry"]
+    )
     wait_for("it is written", lambda: node.applied() and node.apply()["applied"] != before)
-    assert "no-path-retry 5" in named(node)
+    assert "no-path-retry 5" in override_messages(node)
     desired = node.apply()["desired"]
     changes = node.ask("PUT", "/v1/cluster/level?dry_run=true", {"level": 2}).json["changes"]
     settings = [{"option": "no-path-retry", "now": "queue", "then": "5"}]
@@ -78,7 +85,7 @@ def test_at_the_first_level_it_is_said_what_wins_and_the_next_one_names_what_cha
 
     assert node.ask("PUT", "/v1/cluster/level", {"level": 2}).json["changes"] == changes
     wait_for("it is in effect", lambda: node.applied() and queueing(node) == "5 chk")
-    assert node.apply()["desired"] != desired and not named(node)
+    assert node.apply()["desired"] != desired and not override_messages(node)
 
 
 @pytest.mark.parametrize("node", [2], indirect=True)

@@ -1,4 +1,4 @@
-"""Opening a node: in order, each fault told, and closed as far as it was opened. The running process is tested with the clusters."""
+"""Opening an agent: startup errors, and the cleanup after them. The cluster tests cover the running process."""
 
 import contextlib
 import shutil
@@ -19,12 +19,12 @@ from store.database.sqlite import DATABASE_FILE_NAME, Database
 from store.errors import PathmeshError
 
 pytestmark = pytest.mark.anyio
-Made = Callable[..., Any]
+InitNode = Callable[..., Any]
 
 
 @pytest.fixture
-def made(settings_in: Any) -> Made:
-    """Makes a node in a directory and returns its settings."""
+def init_node(settings_in: Any) -> InitNode:
+    """Return a function that initializes a node in a directory and returns its settings."""
 
     async def make(directory: Path, **tables: Any) -> Any:
         settings = settings_in(directory, **tables)
@@ -34,8 +34,8 @@ def made(settings_in: Any) -> Made:
     return make
 
 
-async def refused(settings: Any) -> PathmeshError:
-    """Why it does not open; afterwards the socket and the lock are free."""
+async def open_error(settings: Any) -> PathmeshError:
+    """Return the error from opening the agent, and assert that no socket is left behind."""
     with pytest.raises(PathmeshError) as caught:
         async with open_agent(settings):
             pass
@@ -44,8 +44,8 @@ async def refused(settings: Any) -> PathmeshError:
     return caught.value
 
 
-async def test_every_start_is_a_new_epoch(tmp_path: Path, made: Made) -> None:
-    settings = await made(tmp_path)
+async def test_every_start_is_a_new_epoch(tmp_path: Path, init_node: InitNode) -> None:
+    settings = await init_node(tmp_path)
     epochs = []
     for _ in range(3):
         async with open_agent(settings) as (node, _, local_socket, _, _):
@@ -57,25 +57,25 @@ async def test_every_start_is_a_new_epoch(tmp_path: Path, made: Made) -> None:
     assert epochs == [1, 2, 3]
 
 
-async def test_a_node_that_was_never_made(tmp_path: Path, settings_in: Any) -> None:
-    fault = await refused(settings_in(tmp_path))
+async def test_an_uninitialized_node_does_not_open(tmp_path: Path, settings_in: Any) -> None:
+    fault = await open_error(settings_in(tmp_path))
     assert fault.code == "not-a-member" and "pathmesh init" in fault.hint and "pathmesh join" in fault.hint
 
 
-async def test_a_port_in_use_is_told_by_its_setting(tmp_path: Path, made: Made) -> None:
-    settings = await made(tmp_path)
+async def test_a_port_in_use_is_reported_with_its_setting(tmp_path: Path, init_node: InitNode) -> None:
+    settings = await init_node(tmp_path)
     for endpoint, setting in ((settings.gossip.listen, "gossip.listen"), (settings.gossip.join_listen, "gossip.join_listen")):
         with socket.socket() as other:
             other.bind(("127.0.0.1", int(endpoint.rpartition(":")[2])))
             other.listen()
-            fault = await refused(settings)
+            fault = await open_error(settings)
         assert fault.code == "address-in-use" and setting in fault.message and endpoint in fault.message
     async with open_agent(settings):
         pass
 
 
-async def test_a_second_agent_on_the_same_state(tmp_path: Path, made: Made) -> None:
-    settings = await made(tmp_path)
+async def test_a_second_agent_on_the_same_state_directory_is_refused(tmp_path: Path, init_node: InitNode) -> None:
+    settings = await init_node(tmp_path)
     async with open_agent(settings):
         with pytest.raises(PathmeshError) as caught:
             async with open_agent(settings):
@@ -83,9 +83,9 @@ async def test_a_second_agent_on_the_same_state(tmp_path: Path, made: Made) -> N
         assert caught.value.code == "already-running" and settings.api.socket.is_socket()
 
 
-async def test_a_socket_that_another_agent_answers_on(tmp_path: Path, made: Made) -> None:
-    first = await made(tmp_path / "a")
-    second = await made(tmp_path / "b", api={"socket": first.api.socket})
+async def test_a_socket_in_use_by_another_agent_is_refused(tmp_path: Path, init_node: InitNode) -> None:
+    first = await init_node(tmp_path / "a")
+    second = await init_node(tmp_path / "b", api={"socket": first.api.socket})
     async with open_agent(first):
         with pytest.raises(PathmeshError) as caught:
             async with open_agent(second):
@@ -108,26 +108,26 @@ async def test_a_startup_notice_is_logged_even_if_the_socket_cannot_be_bound(tmp
     assert [line["code"] for line in lines if "code" in line] == ["guard-missing"]
 
 
-async def test_a_damaged_record_of_the_node(tmp_path: Path, made: Made) -> None:
-    settings = await made(tmp_path)
+async def test_a_damaged_record_of_the_node(tmp_path: Path, init_node: InitNode) -> None:
+    settings = await init_node(tmp_path)
     database = await Database.open(settings.node.state_dir)
     await database.put_meta({"node": b"\xc1 nonsense"})
     await database.close()
-    fault = await refused(settings)
+    fault = await open_error(settings)
     assert fault.code == "database-corrupt" and DATABASE_FILE_NAME in fault.message
 
 
-async def test_a_damaged_log_of_edits(tmp_path: Path, made: Made) -> None:
-    settings = await made(tmp_path)
+async def test_a_damaged_log_of_edits(tmp_path: Path, init_node: InitNode) -> None:
+    settings = await init_node(tmp_path)
     with contextlib.closing(sqlite3.connect(settings.node.state_dir / DATABASE_FILE_NAME)) as file:
         file.execute("UPDATE edits SET raw = x'00'")
         file.commit()
-    fault = await refused(settings)
+    fault = await open_error(settings)
     assert fault.code == "database-corrupt" and "log of edits" in fault.message and "backup" in fault.hint
 
 
-async def test_a_damaged_row_of_health_is_dropped(tmp_path: Path, made: Made) -> None:
-    settings = await made(tmp_path)
+async def test_a_damaged_row_of_health_is_dropped(tmp_path: Path, init_node: InitNode) -> None:
+    settings = await init_node(tmp_path)
     with contextlib.closing(sqlite3.connect(settings.node.state_dir / DATABASE_FILE_NAME)) as file:
         file.execute("INSERT INTO health VALUES ('n2', x'ffff', 1.0)")
         file.commit()
@@ -136,23 +136,23 @@ async def test_a_damaged_row_of_health_is_dropped(tmp_path: Path, made: Made) ->
 
 
 @pytest.mark.parametrize("name", ["mesh.key", "join.key", "signing.key"])
-async def test_keys_that_are_missing_open_to_others_or_damaged(tmp_path: Path, made: Made, name: str) -> None:
-    settings = await made(tmp_path)
+async def test_keys_that_are_missing_open_to_others_or_damaged(tmp_path: Path, init_node: InitNode, name: str) -> None:
+    settings = await init_node(tmp_path)
     path = settings.node.keys_dir / name
     content = path.read_text()
     path.chmod(0o644)
-    fault = await refused(settings)
+    fault = await open_error(settings)
     assert fault.code == "key-mode" and str(path) in fault.message and "chmod 600" in fault.hint
     path.chmod(0o600)
     path.write_text(content.replace("secret = ", "secret = x"))
-    assert (await refused(settings)).code in ("key-malformed", "key-mismatch")
+    assert (await open_error(settings)).code in ("key-malformed", "key-mismatch")
     path.unlink()
-    fault = await refused(settings)
+    fault = await open_error(settings)
     assert fault.code == "key-missing" and str(path) in fault.message
 
 
-async def test_an_older_copy_of_the_state_still_opens(tmp_path: Path, made: Made) -> None:
-    settings = await made(tmp_path)
+async def test_an_older_copy_of_the_state_still_opens(tmp_path: Path, init_node: InitNode) -> None:
+    settings = await init_node(tmp_path)
     shutil.copytree(settings.node.state_dir, tmp_path / "copy")
     async with open_agent(settings) as (node, *_):
         await node.writer.record({"ack/n1/x": {"paths": "a"}})

@@ -1,7 +1,7 @@
-"""Each situation of `docs/situations.md` on running agents: every face says what the table says.
+"""Each situation of `docs/situations.md` on running agents: every interface must match the table.
 
-Two agents have simulated hosts, and the faults are made there. What needs LVM, NVMe or a minute's time is told by two more nodes, within
-this process, as their hosts would tell it.
+Two agents have simulated hosts, where the faults are injected. Two more nodes in this process report prepared cells for the situations
+that need LVM, NVMe or a minute of waiting.
 """
 
 import asyncio
@@ -27,13 +27,13 @@ from tests.agent.pasting import check_syntax, commands_in
 pytestmark = pytest.mark.slow
 
 POOL, WAITS = "3600140500000000a0000000000000001", "3600140500000000b0000000000000002"
-"""A LUN whose I/O ends with errors when all paths are gone, and one whose I/O waits."""
+"""A LUN whose I/O fails when all paths are down, and a LUN whose I/O is queued."""
 GIB = 2**30
 
 
 @dataclass(frozen=True)
 class Disk:
-    """What a host sees by one WWID: a disk for each serial number, and the state of the paths."""
+    """The disks that a host sees behind one WWID: one for each distinct serial number. `state` applies to both paths."""
 
     serials: tuple[str, str] = ("A1", "A1")
     size: int = 128 * GIB
@@ -43,14 +43,14 @@ class Disk:
 
 @dataclass
 class World:
-    """The cluster: `n1` and `n2` with their hosts, `told` the two that tell what they are given."""
+    """The cluster. `nodes` are n1 and n2 with their simulated hosts, and `reporters` are n3 and n4."""
 
     nodes: list[Node]
-    told: list["Teller"]
-    faces: CliRunner = field(default_factory=CliRunner)
+    reporters: list["CellReporter"]
+    cli: CliRunner = field(default_factory=CliRunner)
 
-    def see(self, number: int, **disks: Disk | None) -> None:
-        """Let a node's host see these disks: `pool`, `waits`."""
+    def present_disks(self, number: int, **disks: Disk | None) -> None:
+        """Present these disks to a node's host. The keywords are `pool` and `waits`, and None removes the disk."""
         node, lines = self.nodes[number - 1], []
         both = ((POOL, "ab", disks.get("pool", Disk())), (WAITS, "cd", disks.get("waits", Disk())))
         for lun, (wwid, devices, disk) in enumerate(both):
@@ -69,28 +69,28 @@ class World:
         for command in commands:
             self.nodes[number - 1].ask_host(command)
 
-    def tell(self, situation: Situation) -> None:
-        """Let the two that have no host tell the cells of a situation."""
-        for node, cell in zip(self.told, (situation.n1, situation.n2), strict=True):
+    def report_cells(self, situation: Situation) -> None:
+        """Make n3 and n4 report the cells of a situation."""
+        for node, cell in zip(self.reporters, (situation.n1, situation.n2), strict=True):
             node.cells[:] = [cell] if cell.state != "absent" else []
 
     def run(self, *words: str, status: int = 0) -> str:
-        """A command on the first node, in this process."""
-        result = self.faces.invoke(root, ["--socket", str(self.nodes[0].socket), *words], prog_name="pathmesh")
+        """Run a `pathmesh` command in this process against n1, check its exit status, and return its output."""
+        result = self.cli.invoke(root, ["--socket", str(self.nodes[0].socket), *words], prog_name="pathmesh")
         assert result.exception is None or isinstance(result.exception, SystemExit), result.exception
         assert result.exit_code == status, (words, result.output)
         return result.output
 
 
-class Teller:
-    """A node that has no host and tells the same again and again, as a node does that polls one."""
+class CellReporter:
+    """A node without a host that reports `cells` periodically, as a poll loop does."""
 
     def __init__(self, live: Any) -> None:
         self.live = live
         self.cells: list[Cell] = []
-        self._task = live.call(lambda: asyncio.create_task(self._tell()))
+        self._task = live.call(lambda: asyncio.create_task(self._report()))
 
-    async def _tell(self) -> None:
+    async def _report(self) -> None:
         while True:
             self.live.node.runner.observe(list(self.cells))
             await asyncio.sleep(0.2)
@@ -104,15 +104,15 @@ def world(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in:
     directory = tmp_path_factory.mktemp("situations")
     cluster = Cluster(directory, 2, settings={"multipath": {"poll_interval_ms": 200, "debounce_ms": 0, "flap_failures": 100}})
     made = World(cluster.nodes, [])
-    made.see(1)
-    made.see(2)
+    made.present_disks(1)
+    made.present_disks(2)
     with running(cluster), contextlib.ExitStack() as stack:
         token = json.loads(made.run("token", "create", "--uses", "2", "--role", "admin", "--json"))["token"]
         for name in ("n3", "n4"):
             settings = settings_in(directory / name, node={"name": name})
             join_cluster(settings, token, name)
-            made.told.append(Teller(stack.enter_context(live_node(settings))))
-            stack.callback(made.told[-1].stop)
+            made.reporters.append(CellReporter(stack.enter_context(live_node(settings))))
+            stack.callback(made.reporters[-1].stop)
         made.run("defaults", "set", "learn-window=0", "no-path-retry=fail")
         made.run("storage", "add", "lvm", GROUP, "vgname=data", "nodes=n3,n4")
         for wwid, alias, retry in ((POOL, "pool", "fail"), (WAITS, "waits", "queue")):
@@ -120,29 +120,29 @@ def world(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in:
         yield made
 
 
-# -- how each comes about ---------------------------------------------------------------------------------------------
+# -- causes of the situations ------------------------------------------------------------------------------------------
 
 Cause = Callable[[World], contextlib.AbstractContextManager[object]]
 
 
 def hosts(resource: str = POOL, **seen: Mapping[str, Disk | None]) -> Cause:
-    """The hosts see other disks: `n1={"pool": Disk(...)}`."""
+    """Return a cause that changes the disks of hosts, for example `n1={"pool": Disk(...)}`."""
 
     @contextlib.contextmanager
     def cause(world: World) -> Iterator[None]:
         for name, disks in seen.items():
-            world.see(int(name[1:]), **disks)
+            world.present_disks(int(name[1:]), **disks)
         try:
             yield
         finally:
             for name in seen:
-                world.see(int(name[1:]))
+                world.present_disks(int(name[1:]))
 
     return cause
 
 
-def commands(*made: str, mended: tuple[str, ...], on: tuple[int, ...] = (1,)) -> Cause:
-    """Commands to multipathd."""
+def commands(*made: str, undo: tuple[str, ...], on: tuple[int, ...] = (1,)) -> Cause:
+    """Return a cause that sends commands to multipathd, and the commands in `undo` afterwards."""
 
     @contextlib.contextmanager
     def cause(world: World) -> Iterator[None]:
@@ -152,33 +152,33 @@ def commands(*made: str, mended: tuple[str, ...], on: tuple[int, ...] = (1,)) ->
             yield
         finally:
             for number in on:
-                world.ask(number, *mended)
+                world.ask(number, *undo)
 
     return cause
 
 
 @contextlib.contextmanager
 def grown(world: World) -> Iterator[None]:
-    world.see(1, pool=Disk(size=192 * GIB))
+    world.present_disks(1, pool=Disk(size=192 * GIB))
     world.ask(1, "resize map pool")
     try:
         yield
     finally:
-        world.see(2, pool=Disk(size=192 * GIB))
+        world.present_disks(2, pool=Disk(size=192 * GIB))
         world.ask(2, "resize map pool")
         wait_for("it has one size", lambda: state_of(world.nodes[0], MULTIPATH_MAP, POOL) == "healthy")
         for number in (1, 2):
-            world.see(number)
+            world.present_disks(number)
             world.ask(number, "resize map pool")
-        wait_for("the smaller size is seen", lambda: "lun-shrunk" in said(world.nodes[0], MULTIPATH_MAP, POOL)[2])
+        wait_for("the smaller size is seen", lambda: "lun-shrunk" in reported_state(world.nodes[0], MULTIPATH_MAP, POOL)[2])
         world.run("lun", "accept-size", "pool")
 
 
 @contextlib.contextmanager
 def shrunk(world: World) -> Iterator[None]:
-    """A configuration that is loaded meanwhile gives the maps the smaller size, which they keep until they are resized."""
+    """Shrink the LUN on both hosts. A reconfigure during the test shrinks the maps too, so resize them afterwards."""
     for number in (1, 2):
-        world.see(number, pool=Disk(size=64 * GIB))
+        world.present_disks(number, pool=Disk(size=64 * GIB))
     cells = ("n1", "n2")
     wait_for(
         "both nodes see it", lambda: all(row_of(world.nodes[0], MULTIPATH_MAP, POOL)["nodes"][on]["state"] == "failed" for on in cells)
@@ -187,27 +187,27 @@ def shrunk(world: World) -> Iterator[None]:
         yield
     finally:
         for number in (1, 2):
-            world.see(number)
+            world.present_disks(number)
             world.ask(number, "resize map pool")
 
 
 @contextlib.contextmanager
 def removed_hanging(world: World) -> Iterator[None]:
     dead = Disk(state="faulty", used=True)
-    world.see(1, waits=dead)
+    world.present_disks(1, waits=dead)
     wait_for("its I/O hangs", lambda: state_of(world.nodes[0], MULTIPATH_MAP, WAITS) in ("partial", "failed"))
     world.run("lun", "rm", WAITS)
     try:
         yield
     finally:
-        world.see(1)
+        world.present_disks(1)
         world.run("lun", "add", WAITS, "--alias", "waits", "no-path-retry=queue", "nodes=n1,n2")
 
 
 @contextlib.contextmanager
-def offline(world: World, *, resting: bool = False) -> Iterator[None]:
+def offline(world: World, *, in_maintenance: bool = False) -> Iterator[None]:
     node = world.nodes[1]
-    if resting:
+    if in_maintenance:
         world.run("member", "maintenance", "n2", "on")
     node.stop()
     wait_for("n2 is offline", lambda: world.nodes[0].get("/v1/nodes/n2")["state"] == "offline")
@@ -215,7 +215,7 @@ def offline(world: World, *, resting: bool = False) -> Iterator[None]:
         yield
     finally:
         node.start_agent()
-        if resting:
+        if in_maintenance:
             world.run("member", "maintenance", "n2", "off")
 
 
@@ -229,7 +229,7 @@ def daemon_down(world: World) -> Iterator[None]:
 
 
 def in_effect(node: Node) -> bool:
-    """Whether the node's host has what is configured now."""
+    """Return whether the node has applied the current configuration."""
     return any(each["node"] == node.name and each["state"] == "applied" for each in node.get("/v1/rollout")["nodes"])
 
 
@@ -249,8 +249,8 @@ def apply_failed(world: World) -> Iterator[None]:
 
 @contextlib.contextmanager
 def conflict(world: World) -> Iterator[None]:
-    """One node hears nothing while another one writes, and writes too."""
-    go, node = threading.Event(), world.told[0]
+    """Create a conflict: block the event loop of n3 while n1 writes, then write on n3."""
+    go, node = threading.Event(), world.reporters[0]
 
     async def late() -> None:
         go.wait(20)
@@ -267,15 +267,15 @@ def conflict(world: World) -> Iterator[None]:
 
 
 def planted(name: str) -> Cause:
-    """Nodes tell it as the table has it."""
+    """Return a cause that makes n3 and n4 report the cells from the table."""
 
     @contextlib.contextmanager
     def cause(world: World) -> Iterator[None]:
-        world.tell(SITUATIONS[name])
+        world.report_cells(SITUATIONS[name])
         try:
             yield
         finally:
-            for node in world.told:
+            for node in world.reporters:
                 node.cells.clear()
 
     return cause
@@ -294,8 +294,8 @@ PLANTED = (
 )
 CAUSES: Mapping[str, Cause] = {
     "well": hosts(),
-    "path-failed": commands("fail path sda", mended=("reinstate path sda",)),
-    "path-lost": commands("del path sda", mended=("add path sda",)),
+    "path-failed": commands("fail path sda", undo=("reinstate path sda",)),
+    "path-lost": commands("del path sda", undo=("add path sda",)),
     "standby-only": hosts(n1={"pool": Disk(state="ghost")}),
     "failed-on-one": hosts(n1={"pool": Disk(state="faulty")}),
     "hangs": hosts(n1={"waits": Disk(state="faulty")}, n2={"waits": Disk(state="faulty")}),
@@ -309,8 +309,8 @@ CAUSES: Mapping[str, Cause] = {
     "daemon-down": daemon_down,
     **{name: planted(name) for name in PLANTED},
     "node-offline": offline,
-    "node-rests": lambda world: offline(world, resting=True),
-    "not-visible": hosts(n1={"pool": None}),  # last, for a LUN may take a minute from entering the allow-list to having a map
+    "node-rests": lambda world: offline(world, in_maintenance=True),
+    "not-visible": hosts(n1={"pool": None}),  # last, because a LUN may take a minute from entering the allow-list to having a map
 }
 RESOURCES = {MULTIPATH_MAP: POOL, STORAGE: GROUP, NVME_SUBSYSTEM: SUBSYSTEM, MULTIPATH_APPLY: "config"}
 OTHERS = {
@@ -320,10 +320,10 @@ OTHERS = {
 }
 
 
-# -- what is said -----------------------------------------------------------------------------------------------------
+# -- checks of the interfaces ------------------------------------------------------------------------------------------
 
 
-NOT_OF_THE_CASE = {"module-missing", "disabled-cmdline", "waiting-io"}
+IGNORED_CODES = {"module-missing", "disabled-cmdline", "waiting-io"}
 """Codes to ignore: the first two describe the machine that runs this test, and an apply may wait while I/O is queued."""
 
 
@@ -336,15 +336,15 @@ def state_of(node: Node, kind: str, name: str) -> str:
     return str(row_of(node, kind, name).get("state"))
 
 
-def said(node: Node, kind: str, name: str) -> tuple[str, str, set[str]]:
-    """The resource's state, the cluster's, and the codes of what somebody should do."""
+def reported_state(node: Node, kind: str, name: str) -> tuple[str, str, set[str]]:
+    """Return the resource's state, the cluster's state, and the codes of the problems that need action."""
     status = node.get("/v1/status")
-    codes = {found["code"] for found in status["findings"]} - NOT_OF_THE_CASE
+    codes = {found["code"] for found in status["findings"]} - IGNORED_CODES
     return state_of(node, kind, name), status["cluster_state"], codes
 
 
-def check_faces(world: World, kind: str, name: str) -> None:
-    """All that the first node tells agrees with what its status tells."""
+def check_interfaces(world: World, kind: str, name: str) -> None:
+    """Assert that all interfaces of n1 agree with its status document."""
     node = world.nodes[0]
     status, row = node.get("/v1/status"), row_of(node, kind, name)
     cells = {on: cell["state"] for on, cell in row["nodes"].items()}
@@ -367,12 +367,12 @@ def check_faces(world: World, kind: str, name: str) -> None:
         assert listed.get(name, row["state"]) == row["state"]
     here = {found["code"] for found in status["findings"] if "n1" in found["nodes"] or not found["nodes"]}
     diagnosed = {found["code"] for found in node.get("/v1/doctor")["findings"]}
-    told = json.loads(world.run("-o", "json", "doctor", status=1 if diagnosed else 0))
-    assert here <= {found["code"] for found in told["findings"]} == diagnosed
+    doctor = json.loads(world.run("-o", "json", "doctor", status=1 if diagnosed else 0))
+    assert here <= {found["code"] for found in doctor["findings"]} == diagnosed
 
 
-def while_it_rests(node: Node, check: Callable[[], None]) -> None:
-    """Compare again if the matrix moved meanwhile: the faces are asked one after the other."""
+def retry_on_matrix_change(node: Node, check: Callable[[], None]) -> None:
+    """Run the check, and retry if the matrix changed during it. The interfaces are not queried atomically."""
     for _ in range(20):
         before = node.get("/v1/matrix?limit=1")["version"]
         try:
@@ -384,15 +384,15 @@ def while_it_rests(node: Node, check: Callable[[], None]) -> None:
 
 
 def check_events(world: World, kind: str, name: str, state: str) -> None:
-    """The last event of a LUN says what the LUN reads, or that it comes and goes: one situation after the other is just that."""
+    """Wait until a LUN's last event has this state, or until the quick series of situations is reported as flapping."""
 
-    def told() -> bool:
+    def logged() -> bool:
         events = world.nodes[0].get("/v1/events?since=0&limit=1000")["events"]
         moves = [event["after"] for event in events if event["kind"] == "lun" and event["wwid"] == name]
         return not moves or moves[-1] == state or any(event["kind"] == "flapping" and name in event["ids"] for event in events)
 
     if kind == MULTIPATH_MAP:
-        wait_for("the events say so", told)
+        wait_for("the state is logged", logged)
 
 
 def test_each_situation_has_its_cause() -> None:
@@ -400,7 +400,7 @@ def test_each_situation_has_its_cause() -> None:
 
 
 @pytest.mark.parametrize("name", CAUSES)
-def test_every_face_says_what_the_table_says(world: World, name: str) -> None:
+def test_every_interface_matches_the_table(world: World, name: str) -> None:
     situation = SITUATIONS[name]
     kind = situation.n1.kind
     resource = OTHERS.get(name, RESOURCES[kind])
@@ -410,23 +410,25 @@ def test_every_face_says_what_the_table_says(world: World, name: str) -> None:
     with CAUSES[name](world):
         for node in asked:
             wait_for(
-                f"{node.name} says {wanted}",
-                lambda node=node: (found := said(node, kind, resource)) == wanted or _not(found),
+                f"{node.name} reports {wanted}",
+                lambda node=node: (found := reported_state(node, kind, resource)) == wanted or _Mismatch(found),
                 70 if name == "not-visible" else 30,
             )
-        while_it_rests(world.nodes[0], lambda: check_faces(world, kind, resource))
+        retry_on_matrix_change(world.nodes[0], lambda: check_interfaces(world, kind, resource))
         check_events(world, kind, resource, wanted[0])
     for node in world.nodes:
         wait_for(
-            f"{node.name} says that all is well again", lambda node=node: (f := said(node, MULTIPATH_MAP, POOL)) == WELL or _not(f), 40
+            f"{node.name} reports healthy again",
+            lambda node=node: (f := reported_state(node, MULTIPATH_MAP, POOL)) == HEALTHY or _Mismatch(f),
+            40,
         )
 
 
-WELL = ("healthy", "healthy", set[str]())
+HEALTHY = ("healthy", "healthy", set[str]())
 
 
-class _not:
-    """Something false that says what was seen."""
+class _Mismatch:
+    """A falsy value whose repr shows the observed value in a timeout message."""
 
     def __init__(self, seen: object) -> None:
         self.seen = seen

@@ -1,4 +1,4 @@
-"""Overrides that are stored, and would be refused if somebody wrote them now."""
+"""Stored overrides that validation would reject as a new edit."""
 
 from pathlib import Path
 from typing import Any
@@ -17,7 +17,7 @@ BROKEN = "defaults {\n\twwids_file /elsewhere\n}\n"
 
 
 @pytest.mark.parametrize("line", ["uid 1000", "gid 6", "mode 0666"])
-def test_a_new_text_gives_nobody_access_to_maps(line: str) -> None:
+def test_new_overrides_must_not_grant_access_to_maps(line: str) -> None:
     text = f"defaults {{\n\t{line}\n}}\n"
     stored = {"overrides": {"text": text}}
     for found in (check_edit({}, stored), check_overrides({}, text), check_edit(stored, {"overrides": {"text": text + DEVICE}})):
@@ -26,7 +26,7 @@ def test_a_new_text_gives_nobody_access_to_maps(line: str) -> None:
 
 
 @pytest.mark.slow
-def test_a_stored_text_stays_on_the_host(tmp_path: Path, settings_in: Any, live_node: Any, plant_edits: Any) -> None:
+def test_stored_overrides_stay_applied_on_the_host(tmp_path: Path, settings_in: Any, live_node: Any, plant_edits: Any) -> None:
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
 
@@ -34,7 +34,7 @@ def test_a_stored_text_stays_on_the_host(tmp_path: Path, settings_in: Any, live_
         return {path.name: path.read_text() for path in (settings.multipath.etc_dir / "conf.d").glob("*.conf")}
 
     def with_text(text: str) -> dict[str, str]:
-        """What `doctor` says once that is stored and applied."""
+        """Store and apply the overrides, and return the doctor's messages by code."""
         plant_edits(settings, {"n1": {"overrides": {"text": text}, "defaults": {"no-path-retry": "3"}, f"wwid/{A}": {}}})
         with live_node(settings, luns=(A,)) as node:
             digest = node.call(lambda: node.node.view.config.apply_digest)

@@ -1,4 +1,4 @@
-"""Log lines, for people and for collectors."""
+"""Integration with systemd: log formats, readiness notification and core dumps."""
 
 import json
 import logging
@@ -19,7 +19,7 @@ from store.errors import UsageError
 
 
 @pytest.fixture(autouse=True)
-def as_before() -> Iterator[None]:
+def restore_logging() -> Iterator[None]:
     yield
     structlog.reset_defaults()
     logging.lastResort.setFormatter(None)
@@ -36,14 +36,14 @@ def test_json_is_one_object_a_line(capsys: pytest.CaptureFixture[str]) -> None:
     assert found["timestamp"].endswith("Z")
 
 
-def test_lines_for_people_have_no_colours_when_nobody_looks(capsys: pytest.CaptureFixture[str]) -> None:
+def test_console_logs_have_no_colours_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     configure_logging(LogSettings())
     structlog.get_logger("agent").warning("careful", node="n1")
     assert "\x1b" not in (text := capsys.readouterr().err) and "careful" in text and "node=n1" in text
 
 
 @pytest.mark.parametrize(("level", "shown"), [("debug", 4), ("info", 3), ("warning", 2), ("error", 1)])
-def test_the_level_is_the_least_that_shows(capsys: pytest.CaptureFixture[str], level: str, shown: int) -> None:
+def test_messages_below_the_log_level_are_dropped(capsys: pytest.CaptureFixture[str], level: str, shown: int) -> None:
     configure_logging(LogSettings(level=level))
     log = structlog.get_logger("agent")
     for method in (log.debug, log.info, log.warning, log.error):
@@ -52,7 +52,7 @@ def test_the_level_is_the_least_that_shows(capsys: pytest.CaptureFixture[str], l
 
 
 @pytest.mark.parametrize("form", ["console", "json"])
-def test_a_fault_shows_its_place_and_no_values(capsys: pytest.CaptureFixture[str], form: str) -> None:
+def test_a_traceback_shows_locations_but_no_local_values(capsys: pytest.CaptureFixture[str], form: str) -> None:
     configure_logging(LogSettings(format=form))
     secret = "do-not-" + "show"
     try:
@@ -76,7 +76,7 @@ def test_the_state_is_sent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, abst
 
 
 @pytest.mark.parametrize("address", ["", "/nowhere/at/all", "relative", "x" * 200])
-def test_nobody_there_is_no_fault(monkeypatch: pytest.MonkeyPatch, address: str) -> None:
+def test_a_missing_notify_socket_is_not_an_error(monkeypatch: pytest.MonkeyPatch, address: str) -> None:
     monkeypatch.setenv("NOTIFY_SOCKET", address)
     notify("READY=1")
 
@@ -92,9 +92,9 @@ def test_the_agent_leaves_no_core_dump() -> None:
 import pathlib, resource, types
 from agent import main
 from agent.settings.schema import LogSettings
-async def tell(_):
+async def probe(_):
     print(*resource.getrlimit(resource.RLIMIT_CORE), int(pathlib.Path("/proc/self/coredump_filter").read_text(), 16))
-main._main = tell
+main._main = probe
 main.run_daemon(types.SimpleNamespace(log=LogSettings()))
 """
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=60).stdout == "0 0 0\n"

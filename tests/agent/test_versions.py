@@ -1,4 +1,4 @@
-"""A whole node with a host among peers of a later version: what it applies, what it says, and what it does after its upgrade."""
+"""A live node among peers of a newer version: what it applies and reports, before and after its upgrade."""
 
 import contextlib
 from collections.abc import Iterator, Mapping
@@ -28,7 +28,7 @@ B = "360014050000000100004000800000001"
 
 @dataclass
 class Peer:
-    """The member n2, which the test speaks for: real keys and real frames, put into the node as its transport would."""
+    """The member n2, driven by the test. It has real keys, and its frames are injected as if by the node's transport."""
 
     node: Any
     name: str = "n2"
@@ -46,33 +46,33 @@ class Peer:
         self.node.run(self.node.node.writer.record({MEMBER_PREFIX + self.name: member_value(member)}))
 
     def greet(self) -> None:
-        self.say(Hello(self.engine.replica.cluster_id, self.name, self.actor, 1, 1, self.actor))
+        self.send(Hello(self.engine.replica.cluster_id, self.name, self.actor, 1, 1, self.actor))
 
-    def say(self, message: WireMessage) -> None:
+    def send(self, message: WireMessage) -> None:
         frames = encode_message(message, self.actor[:8])
         self.node.call(lambda: self.node.node.runner.dispatch(MessageReceived(self.keys.mesh_public, *frames)))
 
     def write(self, changes: Mapping[str, Options | None], kind: str = CHANGE) -> None:
-        """An edit that has seen all that the node has; until the node has it."""
-        fold = self.engine.replica.registers
-        context = dict(fold.clock)
+        """Send an edit that follows all edits of the node, and wait until the node has it."""
+        registers = self.engine.replica.registers
+        context = dict(registers.clock)
         number = context.get(self.actor, 0) + 1
-        edit = Edit(self.actor, number, context, fold.lamport + 1, self.name, 1.0, sorted_changes(changes), "by a later version", kind)
+        edit = Edit(self.actor, number, context, registers.lamport + 1, self.name, 1.0, sorted_changes(changes), "by a later version", kind)
         body = encode_body(edit)
         signed = seal(edit, body, self.keys.sign(body))
-        self.say(Delta(edits=(signed.raw,)))
+        self.send(Delta(edits=(signed.raw,)))
         wait_for("the edit is there", lambda: self.engine.replica.has(signed.dot))
 
     def report(self, highest: int, epoch: int) -> None:
-        """Tell which level it speaks."""
+        """Report the highest feature level that this peer supports."""
         own = OwnStream(self.name, self.actor, epoch, self.keys.sign, 0)
         own.report([Cell(NODE_FACTS, "node", "healthy", (), {"level": highest})], 0)
-        self.say(Delta(health=(own.stream.delta(None, 0),)))
+        self.send(Delta(health=(own.stream.delta(None, 0),)))
 
 
 @dataclass
-class Life:
-    """A node that the test restarts, as another version if it likes."""
+class Restartable:
+    """A node that the test can restart, possibly as another version."""
 
     settings: Any
     live_node: Any
@@ -84,21 +84,21 @@ class Life:
 
 
 @pytest.fixture
-def life(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[Life]:
+def restartable(tmp_path: Path, settings_in: Any, live_node: Any) -> Iterator[Restartable]:
     settings = settings_in(tmp_path)
     init_cluster(settings, "n1", "san")
     with contextlib.ExitStack() as stack:
-        yield Life(settings, live_node, stack)
+        yield Restartable(settings, live_node, stack)
 
 
 def files(node: Any) -> dict[str, str]:
-    """All that apply writes on the host."""
+    """Return the contents of all files that an apply writes, by name."""
     etc = node.settings.multipath.etc_dir
     return {path.name: path.read_text() for path in (*(etc / "conf.d").iterdir(), etc / "wwids")}
 
 
-def told(node: Any, code: str = "config-behind") -> set[str]:
-    """Where the node says that it is behind."""
+def interfaces_reporting(node: Any, code: str = "config-behind") -> set[str]:
+    """Return the interfaces that report this code."""
     status = node.get("/v1/status")
     places = {
         "apply": [note["code"] for note in node.apply()["notes"]],
@@ -109,8 +109,8 @@ def told(node: Any, code: str = "config-behind") -> set[str]:
 
 
 @pytest.mark.slow
-def test_what_a_newer_version_wrote_freezes_the_host_until_the_upgrade(life: Life, monkeypatch: pytest.MonkeyPatch) -> None:
-    node = life.start()
+def test_an_edit_from_a_newer_version_blocks_applies_until_the_upgrade(restartable: Restartable, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = restartable.start()
     peer = Peer(node)
     peer.join()
     peer.greet()
@@ -118,37 +118,37 @@ def test_what_a_newer_version_wrote_freezes_the_host_until_the_upgrade(life: Lif
         assert node.write("POST", "/v1/config/wwids", {"wwid": wwid, "options": {"alias": alias}}).status == 200
     wait_for("both are applied", lambda: node.applied() and "second" in files(node)["90-pathmesh.conf"])
     before = files(node)
-    assert told(node) == set()
+    assert interfaces_reporting(node) == set()
 
     peer.write({feature_level.LEVEL_KEY: feature_level.level_value(feature_level.MAX_LEVEL + 1)})
     peer.write({f"wwid/{A}": {"alias": "merged"}}, MERGE)
-    wait_for("it says so at once", lambda: told(node) == {"apply", "status", "doctor"}, 5)
+    wait_for("all interfaces report the problem", lambda: interfaces_reporting(node) == {"apply", "status", "doctor"}, 5)
     assert node.apply()["state"] == "in-sync", "the host is what it was"
     peer.write({f"wwid/{B}": {"alias": "changed"}})
     wait_for("there is something that it does not apply", lambda: node.apply()["state"] == "pending")
     assert node.get(f"/v1/config/wwids/{B}")["options"]["alias"] == "changed", "the edit itself is shown"
     assert node.ask("POST", "/v1/apply").json["apply"]["state"] == "pending", "not even when asked to"
-    assert files(node) == before and told(node) == {"apply", "status", "doctor"}
+    assert files(node) == before and interfaces_reporting(node) == {"apply", "status", "doctor"}
     for path in (f"/v1/config/wwids/{A}", f"/v1/config/wwids/{A}?dry_run=true"):
         refused = node.write("PATCH", path, {"set": {"alias": "mine"}})
         assert (refused.status, refused.json["code"]) == (403, "config-behind")
 
-    node = life.start()
-    wait_for("a restart changes nothing", lambda: told(node) == {"apply", "status", "doctor"})
+    node = restartable.start()
+    wait_for("a restart changes nothing", lambda: interfaces_reporting(node) == {"apply", "status", "doctor"})
     assert node.apply()["state"] == "pending" and files(node) == before
 
     monkeypatch.setattr(feature_level, "KIND_LEVELS", {**feature_level.KIND_LEVELS, MERGE: feature_level.MAX_LEVEL + 1})
     monkeypatch.setattr(feature_level, "MAX_LEVEL", feature_level.MAX_LEVEL + 1)
-    node = life.start()
+    node = restartable.start()
     wait_for("the upgraded node applies all of it", lambda: node.applied() and files(node) != before)
     assert "merged" in files(node)["90-pathmesh.conf"] and "changed" in files(node)["90-pathmesh.conf"]
-    assert told(node) == set()
+    assert interfaces_reporting(node) == set()
     assert node.write("PATCH", f"/v1/config/wwids/{A}", {"set": {"alias": "mine"}}).status == 200
 
 
-def test_a_level_that_this_version_does_not_speak_freezes_the_host_too(life: Life, monkeypatch: pytest.MonkeyPatch) -> None:
-    """What is in force goes by rules that it does not know."""
-    node = life.start()
+def test_an_unsupported_feature_level_blocks_applies(restartable: Restartable, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The node does not know the rules that determine the effective configuration."""
+    node = restartable.start()
     assert node.write("POST", "/v1/config/wwids", {"wwid": A, "options": {"alias": "first"}}).status == 200
     wait_for("it is applied", node.applied)
     before = files(node)
@@ -156,13 +156,16 @@ def test_a_level_that_this_version_does_not_speak_freezes_the_host_too(life: Lif
         later.setattr(feature_level, "MAX_LEVEL", feature_level.MAX_LEVEL + 1)
         assert node.ask("PUT", "/v1/cluster/level", {"level": feature_level.MAX_LEVEL}).status == 200
     assert node.write("PATCH", f"/v1/config/wwids/{A}", {"set": {"alias": "changed"}}).status == 200
-    wait_for("it says why", lambda: told(node, "level-above") >= {"apply", "doctor"} and node.apply()["state"] == "pending")
+    wait_for(
+        "the reason is reported",
+        lambda: interfaces_reporting(node, "level-above") >= {"apply", "doctor"} and node.apply()["state"] == "pending",
+    )
     assert files(node) == before
 
 
 @pytest.mark.slow
-def test_a_level_is_raised_only_when_every_member_reports_that_it_speaks_it(life: Life, monkeypatch: pytest.MonkeyPatch) -> None:
-    node = life.start()
+def test_the_level_is_raised_only_when_every_member_supports_it(restartable: Restartable, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = restartable.start()
     peer = Peer(node)
     peer.join()
     peer.greet()
@@ -171,7 +174,7 @@ def test_a_level_is_raised_only_when_every_member_reports_that_it_speaks_it(life
     def raised() -> Any:
         return node.ask("PUT", "/v1/cluster/level", {"level": later})
 
-    def spoken() -> dict[str, Any]:
+    def supported_levels() -> dict[str, Any]:
         return {each["name"]: each["level"] for each in node.get("/v1/cluster/level")["members"]}
 
     def refused(*names: str) -> None:
@@ -180,13 +183,13 @@ def test_a_level_is_raised_only_when_every_member_reports_that_it_speaks_it(life
         assert all((name in answer.json["detail"]) is (name in names) for name in ("n1", "n2")), answer
 
     assert node.get("/v1/cluster/level")["level"] == present, "a new cluster has what its version brings"
-    assert spoken() == {"n1": present, "n2": None}
+    assert supported_levels() == {"n1": present, "n2": None}
     refused("n1", "n2")
     monkeypatch.setattr(feature_level, "MAX_LEVEL", later)
     refused("n2")
     peer.report(present, epoch=1)
-    wait_for("n2 tells what it speaks", lambda: spoken() == {"n1": later, "n2": present})
+    wait_for("n2 reports its supported level", lambda: supported_levels() == {"n1": later, "n2": present})
     refused("n2")
     peer.report(later, epoch=2)
-    wait_for("n2 was upgraded", lambda: spoken() == {"n1": later, "n2": later})
+    wait_for("n2 was upgraded", lambda: supported_levels() == {"n1": later, "n2": later})
     assert raised().status == 200 and node.get("/v1/cluster/level")["level"] == later

@@ -1,4 +1,4 @@
-"""What feature level 3 has stored is read by this version."""
+"""Compatibility with the key rotation, eviction and expiry data that feature level 3 has stored."""
 
 from pathlib import Path
 
@@ -27,7 +27,7 @@ async def records(kind):
     return found
 
 
-async def test_new_keys_an_eviction_and_what_a_host_keeps():
+async def test_a_stored_key_rotation_eviction_and_last_applied_sections_are_read():
     snapshot = read_snapshot((DIRECTORY / "before.snapshot").read_bytes(), "golden", verify_signature, {})
     replica = Replica("golden", verify_signature, snapshot.log, snapshot.checkpoint)
     assert replica.registry.by_name["n2"].actor == read_key_change(DIRECTORY).actor
@@ -35,14 +35,14 @@ async def test_new_keys_an_eviction_and_what_a_host_keeps():
     replica.commit(decode_edit((DIRECTORY / "eviction.edit").read_bytes()))
     config, sections = ConfigView(replica.registers, (), {}), LastAppliedSections(await records("in-effect"))
     assert config.document == {LUN: {"alias": "honest"}} and config.apply_digest != applied
-    kept = await sections.restore_sections(config, [LUN], applied)
-    assert kept.document == {LUN: {"alias": "forged"}} and kept.apply_digest == applied
+    restored = await sections.restore_sections(config, [LUN], applied)
+    assert restored.document == {LUN: {"alias": "forged"}} and restored.apply_digest == applied
     assert await sections.restore_sections(config, [LUN], "another") is None
 
 
-async def test_a_term_goes_on(memory_cluster):
+async def test_a_stored_expiry_timer_continues(memory_cluster):
     node, value = memory_cluster("n1")["n1"], maintenance_value("", 1000, 1100)
     await node.writer.record({MAINTENANCE_PREFIX + "n1": value})
-    terms = ExpiryTimers(node.engine, lambda: ClockReading("boot", 100.0, 5000.0))
-    async with terms.persisted(await records("terms")):
-        assert terms.local_period(MAINTENANCE_PREFIX + "n1", value).expires == 5070
+    timers = ExpiryTimers(node.engine, lambda: ClockReading("boot", 100.0, 5000.0))
+    async with timers.persisted(await records("terms")):
+        assert timers.local_period(MAINTENANCE_PREFIX + "n1", value).expires == 5070
