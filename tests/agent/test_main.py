@@ -95,10 +95,10 @@ async def test_a_socket_in_use_by_another_agent_is_refused(tmp_path: Path, init_
         pass
 
 
-async def test_a_startup_notice_is_logged_even_if_the_socket_cannot_be_bound(tmp_path: Path, made: Made) -> None:
+async def test_a_startup_notice_is_logged_even_if_the_socket_cannot_be_bound(tmp_path: Path, init_node: InitNode) -> None:
     """Opening the state directory repairs it, so the next start has no notice."""
-    first = await made(tmp_path / "a")
-    second = await made(tmp_path / "b", api={"socket": first.api.socket})
+    first = await init_node(tmp_path / "a")
+    second = await init_node(tmp_path / "b", api={"socket": first.api.socket})
     (second.node.state_dir / WATERMARK_FILE).unlink()
     async with open_agent(first):
         with capture_logs() as lines, pytest.raises(PathmeshError) as caught:
