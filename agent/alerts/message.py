@@ -42,7 +42,7 @@ def compose(due: DueAlert, origin: Origin, wall: float) -> AlertMessage:
     """Build the document for an alert that is due. `wall` is the wall-clock time of sending."""
     max_lines = limit("alert_lines")
     luns, findings = _luns(due.problems, origin), _findings(due.problems, origin)
-    severities = {severity.finding.severity for severity in due.problems}
+    severities = {problem.finding.severity for problem in due.problems}
     message = {
         "schema": ALERT_SCHEMA_VERSION,
         "kind": due.kind.value,
@@ -69,7 +69,7 @@ def _urgency(problem: AlertProblem) -> tuple[object, ...]:
 
 
 def _findings(problems: Iterable[AlertProblem], origin: Origin) -> list[dict[str, Any]]:
-    findings = group_findings((finding.finding for finding in sorted(problems, key=_urgency)), origin.name_of)
+    findings = group_findings((problem.finding for problem in sorted(problems, key=_urgency)), origin.name_of)
     return [finding._replace(hint=finding.hint or "Run `pathmesh doctor` for details").json() for finding in findings]
 
 

@@ -2,6 +2,4 @@
 
 An *operation* is one method and path with its handler. Reads are served from memory, writes become *edits* (signed configuration
 changes), and errors are returned as problem documents (RFC 9457).
-
-Reads are served from memory, writes become edits, and errors are returned as problem documents (RFC 9457).
 """

@@ -1,4 +1,4 @@
-"""The facade that wires and runs this host's loops: apply, health polling and storage polling.
+"""The facade that wires and runs this host's loops: apply, health polling and storage polling. It also builds the preview of an apply.
 
 The apply loop waits for the first health poll, because rendering depends on the installed tools. Every apply is followed
 immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.

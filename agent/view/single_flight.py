@@ -1,4 +1,4 @@
-"""Request coalescing (single-flight) for large responses, with pacing so that other work is not starved."""
+"""Request coalescing (single-flight) for large responses, with paced JSON assembly so that other work is not starved."""
 
 import asyncio
 import time

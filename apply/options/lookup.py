@@ -1,4 +1,7 @@
-"""Lookup, validation and description of options. The option tables are in `apply.options.tables`."""
+"""Lookup, validation and description of options, and their input fields in the web page.
+
+The option tables are in `apply.options.tables`.
+"""
 
 import difflib
 from collections.abc import Mapping

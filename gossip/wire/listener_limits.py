@@ -71,7 +71,7 @@ class InboundConnection:
         return max(0, self.received_bytes - self.read_bytes)
 
 
-class MeshGuard:
+class ListenerLimits:
     """Limits a listener's connections and their unread data, whether in the kernel, in libzmq's queue or in unfinished messages.
 
     - A key may have `key_connections` connections. A further one shuts down its oldest, which may have died unnoticed.

@@ -15,7 +15,7 @@ import zmq
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import MESH_ZAP_DOMAIN, PeerLink, set_mesh_options
-from gossip.wire.listener_limits import MeshGuard
+from gossip.wire.listener_limits import ListenerLimits
 from gossip.wire.sockets import Authenticator, bind_curve_server, make_context, wire_bytes
 from gossip.wire.transport import Frames, MessageReceived, Sink
 from store.limits import limit
@@ -79,7 +79,7 @@ class ZeroMQTransport:
             self._authenticator.close()
             self._context.destroy(linger=0)
             raise
-        self._guard = MeshGuard(
+        self._guard = ListenerLimits(
             self._listener,
             parse_endpoint(self.endpoint, listening=True).port,
             max_connections=lambda: 2 * len(self._links) + SPARE_CONNECTIONS,

@@ -1,4 +1,4 @@
-"""The `pathmesh key` commands, which show and rotate this node's keys."""
+"""The `pathmesh key` commands, which show and rotate this node's keys, and accept another node's new keys."""
 
 from collections.abc import Mapping
 from typing import Any

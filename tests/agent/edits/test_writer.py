@@ -99,7 +99,7 @@ async def test_writes_are_serialized(memory_cluster: Any) -> None:
     digest = node.view.config.digest
     writes = [node.writer.change({WWID_PREFIX + B[:-1] + str(n): {}}, ExpectedDigests(config=digest)) for n in range(5)]
     results = await asyncio.gather(*writes, return_exceptions=True)
-    assert [type(r).__name__ for r in results] == ["Written"] + ["StaleDigest"] * 4
+    assert [type(r).__name__ for r in results] == ["WriteResult"] + ["StaleDigest"] * 4
 
 
 async def test_each_document_has_its_own_digest(memory_cluster: Any) -> None:
@@ -133,7 +133,7 @@ async def test_an_option_without_effect_is_refused_unless_it_was_stored_once(mem
         with pytest.raises(EditRejected) as caught:
             await write(document, ExpectedDigests())
         assert caught.value.code == "detected-instead"
-        written = await write(document, ExpectedDigests(), known=True)
+        written = await write(document, ExpectedDigests(), stored=True)
         assert [(p.code, p.severity) for p in written.warnings if p.option == "prio"] == [("detected-instead", "warning")]
         assert node.view.config.document[KEY] == {"prio": "const"}
         await node.writer.change({KEY: None}, ExpectedDigests())
@@ -343,8 +343,8 @@ async def test_no_node_rebuilds_a_lun_that_an_edit_does_not_change(memory_cluste
         return build_model(document, *more)
 
     for module in [module for name, module in sys.modules.items() if name.startswith(("agent.", "apply."))]:
-        if getattr(module, "build", None) is build_model:
-            monkeypatch.setattr(module, "build", count)
+        if getattr(module, "build_model", None) is build_model:
+            monkeypatch.setattr(module, "build_model", count)
     cluster = memory_cluster("n1", "n2")
     n1, n2 = cluster["n1"], cluster["n2"]
     await cluster.converged()

@@ -155,7 +155,7 @@ class Agent:
             uptime=lambda: 86_400,
         )
         self.host, self.clock_skew, self.port_errors = self, SimpleNamespace(offsets=dict), {}
-        self.logins, self.keys = SimpleNamespace(server_error=""), SimpleNamespace(awaits_signature=False)
+        self.logins, self.key_rotation = SimpleNamespace(server_error=""), SimpleNamespace(awaits_signature=False)
         with patch("agent.alerts.loop.configured_destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
             self.alerts = Alerts(self, disk.records)
         self.runner._perform(engine.start(boottime_ms()))

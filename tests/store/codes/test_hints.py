@@ -24,7 +24,7 @@ def test_a_name_reaches_the_command_unchanged(name):
 
 
 def test_a_host_command_names_its_hosts():
-    assert finding(DAEMON_DOWN, nodes=["n1", "n2"]).json()["hint"].startswith("`systemctl start multipathd` (on n1, n2)")
+    assert finding(DAEMON_DOWN, nodes=["n1", "n2"]).json()["hint"].startswith("run `systemctl start multipathd` (on n1, n2)")
     assert name_host("see `pathmesh matrix` and `min-paths`", "n1") == "see `pathmesh matrix` and `min-paths`"
     assert name_host("on n1: `pathmesh apply`", "n1") == "on n1: `pathmesh apply`"
     assert name_host("on n12 it works: `pathmesh apply`", "n1") == "on n12 it works: `pathmesh apply` (on n1)"

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from agent.membership import feature_level
 from store.codes.finding import Finding
 from store.replica.auth.members import MemberState
+from store.replica.feature_level import MAX_LEVEL
 
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 
@@ -111,14 +111,14 @@ def test_the_doctor_reports_a_problem_once_it_appears(lone: Any) -> None:
 
 
 def test_the_level_is_shown_and_raised_as_far_as_members_support(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    speaks = feature_level.level.LEVEL
+    speaks = MAX_LEVEL
     found = lone.get("/v1/cluster/level")
     present, later = found["level"], speaks + 1
     assert found == {"level": present, "highest": speaks, "members": [{"name": "n1", "level": speaks}]}
     answer = lone.ask("PUT", "/v1/cluster/level", {"level": later})
     assert answer.status == 422 and answer.json["code"] == "level-not-spoken" and "n1" in answer.json["detail"]
     assert lone.ask("PUT", "/v1/cluster/level", {"level": present}).json["code"] == "exists"
-    monkeypatch.setattr(feature_level.level, "LEVEL", later)
+    monkeypatch.setattr("store.replica.feature_level.MAX_LEVEL", later)
     assert lone.ask("PUT", "/v1/cluster/level?dry_run=true", {"level": later}).json["level"] == present
     answer = lone.ask("PUT", "/v1/cluster/level", {"level": later, "reason": "all new"})
     assert answer.status == 200 and answer.json["level"] == later and answer.json["edit"]
@@ -140,5 +140,5 @@ def test_a_lone_node_that_leaves_is_reported_as_left_everywhere(lone: Any) -> No
     assert lone.write("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 5}}).json["code"] == "left"
     assert "left" in [problem["code"] for problem in lone.get("/v1/status")["config"]["problems"]]
     assert "left" in [finding["code"] for finding in lone.get("/v1/doctor")["findings"]]
-    assert lone.ask("PUT", "/v1/cluster/level", {"level": feature_level.level.LEVEL + 2}).status == 403
+    assert lone.ask("PUT", "/v1/cluster/level", {"level": MAX_LEVEL + 2}).status == 403
     assert lone.ask("POST", "/v1/members/tokens", {}).status == 403

@@ -114,7 +114,7 @@ def test_a_returning_node_does_not_rewrite_revoked_edits(story, scribe):
     away = scribe.replica(*s.log, scribe.edit("t", {LUN: BAD}, s.clock()))
     s.write("f", {"defaults": None}, s.end("f", "t"))
     others = s.replica()
-    others.apply_compaction(others.collect(others.registers.clock))
+    others.apply_compaction(others.plan_compaction(others.registers.clock))
     absorbed = merge_snapshot(away, read_snapshot(make_snapshot(others), scribe.cluster, scribe.verify, {}))
     assert not absorbed.late and absorbed.replica.registers.value(LUN) is None
 
