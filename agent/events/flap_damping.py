@@ -49,6 +49,10 @@ class FlapDamper:
         self._worst[key] = max(severity, before)
         return FlapDecision(severity > before, starts_flapping=True)
 
+    def prolong(self, key: FlapKey, now: float) -> None:
+        """Record a change of a flapping resource that leaves its severity as it is."""
+        self.record(key, self._changes[key][-1][1], now)
+
     def is_flapping(self, keys: Iterable[FlapKey]) -> bool:
         """Return whether any of these resources is flapping."""
         return any(key in self._worst for key in keys)

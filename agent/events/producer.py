@@ -8,6 +8,7 @@ many changes, and is rate-limited to a small share of the CPU. Changes that cann
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from itertools import islice
 
 from agent import __version__
@@ -207,7 +208,10 @@ class EventProducer:
         before, after = self._health.pop(name, {}), self._view.entries(name)
         if after:
             self._health[name] = after
-        if not self._debouncer.pending and not (self._engine.published_freshness(name) is Freshness.FRESH and is_uneventful(before, after)):
+        if self._debouncer.pending:
+            return
+        absorb = partial(self._matrix.absorb_path_failure, name, time.monotonic())
+        if self._engine.published_freshness(name) is not Freshness.FRESH or not is_uneventful(before, after, absorb):
             self._debouncer.trigger()
 
     def _log_peer_status(self, names: Iterable[str]) -> None:

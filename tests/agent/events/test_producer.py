@@ -13,6 +13,7 @@ import pytest
 from agent.access.usernames import acting_for
 from agent.edits.writer import ExpectedDigests
 from agent.events import producer as event_sources
+from agent.events.flap_damping import FLAP_CHANGES
 from agent.events.kinds import AGENT_STOPPED, EVENT_KINDS
 from agent.events.log import EventLog
 from agent.events.producer import EventProducer
@@ -521,6 +522,59 @@ async def test_a_loss_after_an_unscanned_change_is_one_event(memory_cluster: Any
     recorder = EventRecorder(node)
     node.runner.observe([msgspec.structs.replace(cell(), detail={"priority": 50})])
     monkeypatch.setattr(node.engine, "published_freshness", lambda _: Freshness.STALE)
+    assert [event["kind"] for event in recorder.of("cell", "cells")] == ["cells"]
+
+
+def with_failed_path(path: str, **detail: Any) -> Cell:
+    return Cell(MULTIPATH_MAP, A, "degraded", ("path-failed",), {"path_list": [{"id": path, "class": "failed"}], **detail})
+
+
+@pytest.fixture
+async def flapping(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> tuple[EventRecorder, list[float]]:
+    """The recorder of a node whose map is flapping, and its clock. No comparison is pending."""
+    node, now = memory_cluster("n1")["n1"], [1000.0]
+    monkeypatch.setattr("agent.events.producer.time.monotonic", lambda: now[0])
+    recorder = EventRecorder(node)
+    for number in range(FLAP_CHANGES):
+        node.runner.observe([with_failed_path(f"p{number}")])
+        logged = recorder.of("flapping")
+    assert logged
+    recorder.producer._debouncer.cancel()
+    return recorder, now
+
+
+async def test_a_further_failure_postpones_the_end_of_flapping_without_a_comparison(flapping: Any) -> None:
+    recorder, now = flapping
+    now[0] += 500
+    recorder.node.runner.observe([with_failed_path("a", flapping_paths=["a"])])
+    assert recorder.new_events(scan=False) == [] and not recorder.producer._debouncer.pending
+    for seconds, kinds in ((10, []), (589, []), (1, ["settled"])):
+        now[0] += seconds
+        assert [event["kind"] for event in recorder.new_events()] == kinds
+    recorder.node.runner.observe([with_failed_path("b")])
+    assert recorder.of("path-failed") and recorder.producer._debouncer.pending
+
+
+@pytest.mark.parametrize(
+    "changed",
+    [
+        with_failed_path("a", size_bytes=1),
+        with_failed_path("a", serials=["x"]),
+        msgspec.structs.replace(with_failed_path("a"), state="failed"),
+    ],
+)
+async def test_any_other_change_of_a_flapping_map_wakes_the_loop(flapping: Any, changed: Cell) -> None:
+    recorder, _ = flapping
+    recorder.node.runner.observe([changed])
+    recorder.new_events(scan=False)
+    assert recorder.producer._debouncer.pending
+
+
+async def test_a_loss_after_an_absorbed_failure_is_one_event(flapping: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    recorder, _ = flapping
+    recorder.node.runner.observe([with_failed_path("a")])
+    recorder.new_events(scan=False)
+    monkeypatch.setattr(recorder.node.engine, "published_freshness", lambda _: Freshness.STALE)
     assert [event["kind"] for event in recorder.of("cell", "cells")] == ["cells"]
 
 
