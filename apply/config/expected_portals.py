@@ -60,6 +60,8 @@ def expected_portals(
 
 def missing_portals(expected: Mapping[str, Iterable[str]], identities: Iterable[str]) -> tuple[str, ...]:
     """Return a sorted placeholder identity for each expected path that none of `identities` accounts for."""
+    if not expected:
+        return ()
     present: Counter[tuple[str, str]] = Counter()
     for path in map(parse_path_identity, identities):
         if path.portal:

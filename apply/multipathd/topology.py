@@ -335,7 +335,7 @@ def parse_paths(text: str) -> dict[str, LunPaths]:
     """Parse the reply to `PATHS_COMMAND` and group the paths by WWID. Paths without a WWID are skipped."""
     rows: dict[str, list[tuple[str, str, PathDiskInfo]]] = {}
     for line in text.splitlines():
-        fields = [part.strip() for part in line.split("|", 6)]
+        fields = list(map(str.strip, line.split("|", 6)))
         if len(fields) == 7 and fields[0]:
             wwid, hcil, dev, size, in_map, serial, device = fields
             vendor, product = _split_vendor_product(device)
@@ -367,9 +367,9 @@ def _build_lun_paths(wwid: str, rows: list[tuple[str, str, PathDiskInfo]]) -> Lu
         first.vendor,
         first.product,
         parse_size_bytes(first.size),
-        frozenset(info.size for *_, info in rows if info.size),
-        frozenset(info.serial for *_, info in rows if info.serial),
-        frozenset(info.product for *_, info in rows if info.product),
+        frozenset(info.size for _, _, info in rows if info.size),
+        frozenset(info.serial for _, _, info in rows if info.serial),
+        frozenset(info.product for _, _, info in rows if info.product),
         paths,
     )
 

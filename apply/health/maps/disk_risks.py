@@ -111,5 +111,7 @@ def pending_size(disk: ObservedDisk, record: DiskRecord, accepted: DiskAcceptanc
 
 def _mismatch(disk: ObservedDisk, accepted: DiskAcceptance) -> DiskMismatch:
     lun = disk.lun_paths
-    vendors = [path.vendor for path in lun.paths.values()]
+    if len(lun.serials) < 2 and len(lun.products) < 2:  # nothing to compare
+        return DiskMismatch.NONE
+    vendors = {path.vendor for path in lun.paths.values()}
     return compare_disks(normalized(lun.serials), normalized(vendors), normalized(lun.products), [accepted.confirmation])

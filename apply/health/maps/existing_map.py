@@ -1,7 +1,7 @@
 """The cell (health on this node) of a map that exists in multipathd."""
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -89,7 +89,7 @@ def existing_map_cell(inputs: MapInputs, baseline: Baseline, disk: ObservedDisk 
         missing_paths=sorted(missing),
         queueing=queueing_mode(mpath.map),
         flags=flags,
-        path_list=[_listed_path(path, disk) for path in mpath.paths[:MAX_PATHS_LISTED]],
+        path_list=_listed_paths(mpath.paths[:MAX_PATHS_LISTED], disk),
         baseline=list(baseline.identities),
         priority=baseline.priority or UNSET,
         read_only=_READ_ONLY.get(mpath.map.write_prot, UNSET),
@@ -150,10 +150,15 @@ def _with_disk_fields(detail: MapDetail, inputs: MapInputs, record: DiskRecord, 
     return replace(detail, size_bytes=size, accepted_size=pending_size(disk, record, accepted) or UNSET, **disk.summary._asdict())
 
 
-def _listed_path(view: PathView, disk: ObservedDisk | None) -> ListedPath:
+def _listed_paths(views: Sequence[PathView], disk: ObservedDisk | None) -> list[ListedPath]:
+    if disk is None or disk.summary.paths_agree:
+        return [_listed_path(view) for view in views]
+    return [with_disk(_listed_path(view), view.path.dev, disk) for view in views]
+
+
+def _listed_path(view: PathView) -> ListedPath:
     path = view.path
-    listed = ListedPath(view.id, view.cls.value, view.group, sanitize(path.chk_st), sanitize(path.dm_st), sanitize(path.dev_st))
-    return listed if disk is None else with_disk(listed, path.dev, disk)
+    return ListedPath(view.id, view.cls.value, view.group, sanitize(path.chk_st), sanitize(path.dm_st), sanitize(path.dev_st))
 
 
 def _measures(mpath: MapView) -> MapMeasures:

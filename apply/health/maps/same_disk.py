@@ -25,6 +25,11 @@ class DiskSummary(NamedTuple):
     path_sizes: Sequence[int]
     lun_numbers: Sequence[int]
 
+    @property
+    def paths_agree(self) -> bool:
+        """Whether no attribute has more than one value."""
+        return max(map(len, self)) < 2
+
 
 class DiskFaults(NamedTuple):
     """The problems of the disk behind a map: those that make it unsafe, those that need attention, and informational flags."""
@@ -68,9 +73,10 @@ def path_size_ranges(lun: LunPaths, exact: Mapping[str, int]) -> SizeRanges:
 
 def summarize_disk(lun: LunPaths, exact: Mapping[str, int]) -> DiskSummary:
     """Summarize the disk attributes of a LUN's paths. See `path_size_ranges` for `exact`."""
+    vendors = {path.vendor for path in lun.paths.values()}
     return DiskSummary(
         serials=_sorted_and_truncated(map(sanitize, lun.serials)),
-        vendors=_sorted_and_truncated({sanitize(path.vendor) for path in lun.paths.values() if path.vendor}),
+        vendors=_sorted_and_truncated({sanitize(vendor) for vendor in vendors if vendor}),
         products=_sorted_and_truncated(map(sanitize, lun.products)),
         path_sizes=_sorted_and_truncated(set(exact.values()) or {size for text in lun.sizes if (size := parse_size_bytes(text))}),
         lun_numbers=_sorted_and_truncated({number for path in lun.paths.values() if (number := lun_number(path.hcil)) is not None}),
@@ -87,16 +93,17 @@ def agreed_size(sizes: SizeRanges, map_size: int | None) -> int | None:
 
 def lun_number(hcil: str) -> int | None:
     """Return the LUN number in `H:C:T:L`. With flat space addressing the kernel adds 0x4000 to it (SAM-5, section 4.7.7.3)."""
-    number = hcil.rpartition(":")[2]
-    if not number.isdecimal():
+    digits = hcil.rpartition(":")[2]
+    if not digits.isdecimal():
         return None
-    return int(number) & 0x3FFF if 0x4000 <= int(number) < 0x8000 else int(number)
+    number = int(digits)
+    return number & 0x3FFF if 0x4000 <= number < 0x8000 else number
 
 
 def with_disk(listed: ListedPath, dev: str, disk: ObservedDisk) -> ListedPath:
     """Return the path of device `dev` with those disk attributes on which the map's paths disagree."""
     info, summary = disk.lun_paths.paths.get(dev), disk.summary
-    if info is None or max(map(len, summary)) < 2:
+    if info is None:
         return listed
     number = lun_number(info.hcil)
     return msgspec.structs.replace(

@@ -80,10 +80,9 @@ def _table_drift(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
     if lacking:
         yield f"its features do not include {' '.join(lacking)}"
     policy, groups = wanted.get("path_grouping_policy"), len(mpath.path_groups)
-    paths = sum(1 for _ in mpath.paths())
     if policy == "multibus" and groups > 1 and all(group.marginal_st == "normal" for group in mpath.path_groups):
         yield f"its paths are in {groups} groups instead of one (path_grouping_policy multibus)"
-    elif policy == "failover" and groups < paths:
+    elif policy == "failover" and groups < (paths := sum(1 for _ in mpath.paths())):
         yield f"its {paths} paths are in {groups} groups instead of one each (path_grouping_policy failover)"
 
 
