@@ -11,10 +11,10 @@ import shutil
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from agent.settings.schema import Settings
 from agent.statedir import watermark
-from agent.statedir.backup_format import BackupLabel, pack_backup, unpack_backup
 from agent.statedir.key_change import KEY_FILES
 from store import atomic_file
 from store.codes.node_lifecycle import STATE_DIR
@@ -22,6 +22,9 @@ from store.database.files import lock_directory
 from store.database.sqlite import DATABASE_FILE_NAME
 from store.errors import UnavailableError, UsageError
 from store.failpoints import failpoint
+
+if TYPE_CHECKING:  # imported lazily below, because it loads msgpack, which a normal start does not need
+    from agent.statedir.backup_format import BackupLabel
 
 RESTORE_DIR = "restoring"
 RESTORE_PREPARING_DIR = RESTORE_DIR + atomic_file.TEMPORARY_SUFFIX
@@ -51,7 +54,7 @@ def write_key_files(directory: Path, files: dict[str, bytes]) -> None:
         atomic_file.write(directory / name, content)
 
 
-def commit_restore(settings: Settings, label: BackupLabel, keys: dict[str, bytes]) -> Path | None:
+def commit_restore(settings: Settings, label: "BackupLabel", keys: dict[str, bytes]) -> Path | None:
     """Commit and finish the prepared restore, or undo it after an error. Return the folder with the former files, if there were any.
 
     The caller holds the directory's lock. Raises UnavailableError.
@@ -90,7 +93,9 @@ def finish_if_interrupted(settings: Settings) -> None:
             finish_restore(settings)
 
 
-def _commit(state: Path, label: BackupLabel, keys: dict[str, bytes]) -> None:
+def _commit(state: Path, label: "BackupLabel", keys: dict[str, bytes]) -> None:
+    from agent.statedir.backup_format import pack_backup
+
     (state / RESTORE_PREPARING_DIR).rename(state / RESTORE_DIR)
     atomic_file.sync_directory(state)
     # A temporary file would leave keys behind after a kill, so this file is written under its final name.
@@ -128,6 +133,8 @@ def _staged_keys(staging: Path) -> dict[str, bytes]:
     """Return the staged keys, if any. Earlier versions staged them as separate files."""
     try:
         with (staging / STAGED_KEYS).open("rb") as file:
+            from agent.statedir.backup_format import unpack_backup
+
             return unpack_backup(file)[1]
     except (FileNotFoundError, UsageError):
         return read_key_files(staging / KEYS_SUBDIR)

@@ -20,12 +20,12 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 from types import MappingProxyType
+from typing import TYPE_CHECKING
 
 from apply.config import recheck_wwid
 from apply.config.defaults_placement import PlacedDefaults, place_defaults
 from apply.config.model import Lun, Model
 from apply.files.header import has_marker, strip_header, with_header
-from apply.files.line_diff import DiffChunk, unified_chunk_diff
 from apply.files.main_file import MainFile, lun_section_text
 from apply.memo import PerKeyCache, cache_last_call
 from apply.options.lookup import spelling_for_version
@@ -38,6 +38,9 @@ from store.codes.finding import Finding, finding_at
 from store.codes.host import RENDER_UNSUPPORTED_OPTION
 from store.document import DEFAULTS, WWID_PREFIX
 from store.replica.feature_level import ALL_RELEASES_LEVEL
+
+if TYPE_CHECKING:
+    from apply.files.line_diff import DiffChunk
 
 MAIN_DROP_IN = "90-pathmesh.conf"
 OVERRIDES_DROP_IN = "95-pathmesh-overrides.conf"
@@ -214,6 +217,8 @@ def is_managed(content: bytes, hashes: Collection[str]) -> bool:
 
 def render_diff(conf_dir: PurePath, current: Mapping[str, bytes], rendered: Rendered) -> str:
     """Return the unified diff from the current files to the rendered ones, or "" if nothing would change."""
+    from apply.files.line_diff import unified_chunk_diff  # imported lazily, because it loads difflib
+
     parts: list[str] = []
     for name in DROP_IN_NAMES:
         wanted = rendered.files.get(name)
@@ -223,8 +228,10 @@ def render_diff(conf_dir: PurePath, current: Mapping[str, bytes], rendered: Rend
     return "".join(f"{line}\n" for line in parts)
 
 
-def _diff_chunks(content: bytes | None) -> list[DiffChunk]:
+def _diff_chunks(content: bytes | None) -> "list[DiffChunk]":
     """Split a file into diff chunks: one for each LUN's section, keyed by its WWID, and one for every other line."""
+    from apply.files.line_diff import DiffChunk
+
     text = "" if content is None else content.decode("utf-8", "replace")
     ends_in_newline = text.endswith("\n") or not text
     lines = text.split("\n")[: -1 if ends_in_newline else None]

@@ -3,7 +3,6 @@
 The option tables are in `apply.options.tables`.
 """
 
-import difflib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum
@@ -44,6 +43,8 @@ def storage_scope(kind: str) -> Scope | None:
 @lru_cache(maxsize=256)
 def closest_option(name: str, scope: Scope) -> str | None:
     """Return the option of `scope` that is most similar to the misspelled `name`, if any."""
+    import difflib  # only needed for a misspelled option
+
     matches = difflib.get_close_matches(canonical_name(name).lower(), OPTION_TABLES[scope], n=1, cutoff=0.7)
     return matches[0] if matches else None
 

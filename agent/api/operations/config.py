@@ -31,7 +31,6 @@ from agent.view.config_view import ConfigView
 from agent.view.lun_names import lun_names
 from apply.config.checks.validate import canonical_document
 from apply.config.importing.own_format import all_issues, section_positions
-from apply.config.importing.read_file import FileFormat, other_format_hint
 from apply.options.lookup import storage_scope
 from apply.options.normalize import normalize_option_name, option_texts
 from apply.options.option import Scope
@@ -136,16 +135,22 @@ async def put_config(node: Node, request: Request) -> Response:
             )
     except EditRejected as error:
         if is_text and any(problem.code == "unknown-storage-type" for problem in error.problems):  # storage.cfg has the same syntax
-            error.hint = await run_in_worker(other_format_hint, text, FileFormat.SECTION_CONFIG) or error.hint
+            error.hint = await run_in_worker(_format_hint, text) or error.hint
         raise
     return json_response(result.json(), etag_header(result.digest))
+
+
+def _format_hint(text: str) -> str:
+    from apply.config.importing.read_file import FileFormat, other_format_hint  # imported lazily: it loads every importer
+
+    return other_format_hint(text, FileFormat.SECTION_CONFIG)
 
 
 def _parse_text(text: str) -> tuple[Document, Mapping[tuple[str, str], int]]:
     """Parse a text into a document, and return it with the line numbers of its sections and options."""
     parsed = parse(text)
     if parsed.issues:
-        raise InvalidText(all_issues(parsed), hint=other_format_hint(text, FileFormat.SECTION_CONFIG))
+        raise InvalidText(all_issues(parsed), hint=_format_hint(text))
     return to_document(parsed), section_positions(parsed.sections)
 
 

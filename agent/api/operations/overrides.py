@@ -12,7 +12,6 @@ from agent.edits.empty_input_check import check_overrides_not_emptied
 from agent.edits.writer import ChangeFunction, EditRejected, ExpectedDigests, WriteResult
 from agent.node import Node
 from apply.config.checks.validate import check_overrides
-from apply.config.importing.read_file import FileFormat, other_format_hint
 from apply.syntax.lexer import conf_comment_start
 from store.document import OVERRIDES, Changes, Document
 from store.errors import UsageError
@@ -51,6 +50,8 @@ async def put_overrides(node: Node, request: Request) -> Response:
     try:
         return await _write_overrides(node, request, replaced, digest)
     except EditRejected as error:
+        from apply.config.importing.read_file import FileFormat, other_format_hint  # imported lazily: it loads every importer
+
         error.hint = await run_in_worker(other_format_hint, text, FileFormat.MULTIPATH_CONF) or error.hint
         raise
 

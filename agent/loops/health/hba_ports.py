@@ -3,7 +3,6 @@
 from contextlib import suppress
 from pathlib import Path
 
-from agent.settings.own_addresses import interface_addresses
 from store.errors import UsageError
 
 
@@ -12,6 +11,8 @@ def host_ports(sysfs: Path = Path("/sys")) -> set[str]:
 
     Raises UsageError if a port's name cannot be read, because that port might be the one that appears to be gone.
     """
+    from agent.settings.own_addresses import interface_addresses  # imported lazily, because it loads ctypes
+
     ports = {str(local.ip) for local in interface_addresses(include_down=True)}
     ports.update(device.name for device in sysfs.glob("bus/pci/devices/*"))
     for host in sysfs.glob("class/fc_host/*"):
