@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from apply.multipathd.client import CommandFailed, DaemonTimeout, MalformedReply
 from apply.multipathd.facts import CommandClient, DaemonVersion, read_version
-from apply.multipathd.map_states import MAP_STATES_COMMAND, PATH_STATES_COMMAND, MapStates, parse_map_states
+from apply.multipathd.map_states import MAP_STATES_COMMAND, PATH_STATES_COMMAND, MapStates
 from apply.multipathd.reply_cache import ReplyCache
 from apply.multipathd.topology import PATHS_COMMAND, DaemonSnapshot, parse_topology
 from apply.syntax.incremental_reader import read_incrementally
@@ -97,7 +97,8 @@ class DaemonControl:
         """Return the present state of all maps and paths, with rounded sizes. Raises MultipathdError."""
         with self._conversation() as daemon:
             maps, paths = await daemon.ask(MAP_STATES_COMMAND), await daemon.ask(PATH_STATES_COMMAND)
-        snapshot = await run_in_thread(parse_map_states, maps, paths)
+        cache = self._reply_cache
+        snapshot = await run_in_thread(lambda: MapStates(cache.read_map_states(maps), cache.read_path_states(paths)))
         if not snapshot.maps and maps.strip() not in ("", "ok"):
             raise MalformedReply(f"multipathd's answer to `{MAP_STATES_COMMAND}` cannot be parsed")
         return snapshot

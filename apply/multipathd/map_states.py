@@ -5,8 +5,10 @@ For the full description of maps and paths that health polls use, see `apply.mul
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from sys import intern
 from typing import NamedTuple
 
+from apply.memo import PerKeyCache
 from apply.multipathd.topology import QUEUE_FEATURE, parse_size_bytes, sanitize
 
 MAP_STATES_COMMAND = 'show maps raw format "%w|%d|%S|%Q|%N|%3|%r|%f|%n"'
@@ -50,24 +52,35 @@ class MapStates:
     paths: Mapping[str, Mapping[str, PathState]]
 
 
-def parse_map_states(maps: str, paths: str) -> MapStates:
-    """Parse the answers to `MAP_STATES_COMMAND` and `PATH_STATES_COMMAND`, ignoring lines of another form. The sizes are rounded."""
-    states = {}
-    for line in maps.splitlines():
-        fields = [field.strip() for field in line.split("|", 8)]
-        if len(fields) == 9 and fields[0]:
-            wwid, device, size, queueing, active, queued, access, features, name = fields
-            size_bytes, queues, read_only = parse_size_bytes(size) or 0, QUEUE_FEATURE in features.split(), access == "ro"
-            states[wwid] = MapState(
-                sanitize(name), device, size_bytes, sanitize(queueing), queues, _count(active), _count(queued), read_only
-            )
+def parse_map_states(text: str, cache: PerKeyCache[str, tuple[str, MapState] | None] | None = None) -> Mapping[str, MapState]:
+    """Parse the reply to `MAP_STATES_COMMAND`, ignoring lines of another form. The sizes are rounded.
+
+    `cache` is a cache of `parse_map_line`. Most edits change one map, and it saves parsing the others again (5 ms for 1,000 maps).
+    """
+    lines = text.splitlines()
+    parsed = (cache or PerKeyCache(parse_map_line))({line: line for line in lines})
+    return dict(entry for line in lines if (entry := parsed[line]) is not None)
+
+
+def parse_map_line(line: str) -> tuple[str, MapState] | None:
+    """Return the WWID and the state of one map, or None if the line has another form."""
+    fields = [field.strip() for field in line.split("|", 8)]
+    if len(fields) != 9 or not fields[0]:
+        return None
+    wwid, device, size, queueing, active, queued, access, features, name = fields
+    size_bytes, queues, read_only = parse_size_bytes(size) or 0, QUEUE_FEATURE in features.split(), access == "ro"
+    return intern(wwid), MapState(sanitize(name), device, size_bytes, sanitize(queueing), queues, _count(active), _count(queued), read_only)
+
+
+def parse_path_states(text: str) -> Mapping[str, Mapping[str, PathState]]:
+    """Parse the reply to `PATH_STATES_COMMAND`, ignoring lines of another form. The sizes are rounded."""
     devices: dict[str, dict[str, PathState]] = {}
-    for line in paths.splitlines():
+    for line in text.splitlines():
         fields = [field.strip() for field in line.split("|")]
         if len(fields) == 4 and fields[0]:
             wwid, device, size, marginal = fields
-            devices.setdefault(wwid, {})[sanitize(device)] = PathState(parse_size_bytes(size) or 0, marginal == "marginal")
-    return MapStates(states, devices)
+            devices.setdefault(intern(wwid), {})[sanitize(device)] = PathState(parse_size_bytes(size) or 0, marginal == "marginal")
+    return devices
 
 
 def _count(text: str) -> int:

@@ -5,13 +5,15 @@ Most replies equal the previous one, and in the others most maps are unchanged. 
 
 import re
 from dataclasses import replace
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import accumulate
 from sys import intern
 from typing import NamedTuple
 
 import msgspec
 
+from apply.memo import PerKeyCache
+from apply.multipathd.map_states import parse_map_line, parse_map_states, parse_path_states
 from apply.multipathd.topology import LunPaths, Map, Topology, parse_paths, parse_sizes, parse_topology
 
 _HEAD = re.compile(r'\{\n   "major_version": [0-9],\n   "minor_version": [0-9],\n   "maps": \[')
@@ -39,6 +41,9 @@ class ReplyCache:
         self._maps = _ParsedReply("", parse_topology(""), [])
         self._paths: tuple[str, dict[str, LunPaths]] = ("", {})
         self.read_sizes = lru_cache(maxsize=1)(parse_sizes)
+        # The guard reads these three times per apply. Parsing them each time costs 50 ms for 1,000 LUNs.
+        self.read_map_states = lru_cache(maxsize=1)(partial(parse_map_states, cache=PerKeyCache(parse_map_line)))
+        self.read_path_states = lru_cache(maxsize=1)(parse_path_states)
 
     def read_maps(self, text: str) -> Topology:
         """Parse a reply like `parse_topology`. An unchanged map stays the same object."""
