@@ -85,19 +85,21 @@ class MapGuard:
 
     async def check(self, attempt: Attempt) -> list[Finding]:
         """Return why the attempt must not run `reconfigure` now. Raises MultipathdError."""
-        return await self._risks(attempt, await self.snapshot())
+        snapshot = await self.snapshot()
+        return await self._risks(attempt, snapshot, maps_at_risk(snapshot, self._node))
 
     async def before(self, attempt: Attempt) -> None:
         """Record the maps. Raises MapsAtRisk if `reconfigure` must not run, and ReconfigurePending or MultipathdError."""
         try:
             await self._repeat_disabling()
             snapshot = await self.snapshot()
-            if errors := await self._risks(attempt, snapshot):
+            at_risk = maps_at_risk(snapshot, self._node)
+            if errors := await self._risks(attempt, snapshot, at_risk):
                 raise MapsAtRisk(errors)
             off = await self._maps_not_queueing(snapshot)
         except DaemonTimeout as error:
             raise ReconfigurePending(f"`reconfigure` was not sent to multipathd: {error.message}") from error
-        rejected = tuple(sorted(wwid for wwid in snapshot.maps if sizes_differ(snapshot.paths.get(wwid, {}))))
+        rejected = tuple(sorted(wwid for wwid in at_risk if sizes_differ(snapshot.paths[wwid])))
         await self._store(LastReconfigure(self._clock(), off, rejected))
         if self._first is None or not self._is_recent(self._first[0]):
             self._first = (self._clock(), snapshot)
@@ -139,9 +141,9 @@ class MapGuard:
         rounded = await self._daemon.read_map_states()
         return rounded if self._kernel is None else await run_in_thread(_with_exact_sizes, rounded, self._kernel)
 
-    async def _risks(self, attempt: Attempt, snapshot: MapStates) -> list[Finding]:
+    async def _risks(self, attempt: Attempt, snapshot: MapStates, at_risk: Mapping[str, Finding]) -> list[Finding]:
         errors = []
-        for wwid, error in sorted(maps_at_risk(snapshot, self._node).items()):
+        for wwid, error in sorted(at_risk.items()):
             removed = wwid in attempt.prunable and not await self._in_use.reason(wwid, snapshot.maps[wwid].name)
             if attempt.desired.may_harm:
                 attempt.sacrificed |= {wwid}

@@ -14,6 +14,7 @@ from apply.reconcile.plan import abbreviate_names
 from store.codes.entry import Code
 from store.codes.finding import Finding
 from store.codes.host import MAP_CHANGED, MAP_HARMED
+from store.document import changed_keys
 
 SideEffect = tuple[Code, str]
 
@@ -21,12 +22,12 @@ SideEffect = tuple[Code, str]
 def side_effects(attempt: Attempt, before: MapStates, after: MapStates) -> list[Finding]:
     """Return a note for each unrequested difference between the two snapshots."""
     notes = []
-    for wwid, old in sorted(before.maps.items()):
-        new, old_paths, new_paths = after.maps.get(wwid), before.paths.get(wwid, {}), after.paths.get(wwid, {})
+    changed = changed_keys(before.maps, after.maps) | changed_keys(before.paths, after.paths)
+    for wwid in sorted(changed & before.maps.keys()):
+        old, new = before.maps[wwid], after.maps.get(wwid)
+        old_paths, new_paths = before.paths.get(wwid, {}), after.paths.get(wwid, {})
         if new is None:
             changes = [(MAP_HARMED, "the map was removed")] if old_paths and not _is_leaving(attempt, wwid) else []
-        elif (old, old_paths) == (new, new_paths):
-            continue
         else:
             changes = [*_map_changes(attempt, wwid, old, new), *_path_changes(old_paths, new_paths)]
         notes += [Finding(code, f"Side effect of an apply on {map_title(wwid, old)}: {text}.", ids=(wwid,)) for code, text in changes]

@@ -23,9 +23,10 @@ def maps_at_risk(snapshot: MapStates, node: str) -> dict[str, Finding]:
     errors = {}
     for wwid, state in snapshot.maps.items():
         paths = snapshot.paths.get(wwid, {})
-        if any(0 < path.size < state.size for path in paths.values()):
+        sizes = {path.size for path in paths.values() if path.size}
+        if sizes and min(sizes) < state.size:
             errors[wwid] = (_partly_smaller if sizes_differ(paths) else _shrunk)(wwid, state, paths, node)
-        elif sizes_differ(paths):
+        elif len(sizes) > 1:
             errors[wwid] = _partly_grown(wwid, state, paths, node)
     return errors
 
