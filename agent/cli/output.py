@@ -100,7 +100,7 @@ def format_table(header: Sequence[str], rows: Iterable[Sequence[TableCell]], *, 
         padded = [text.ljust(width) for text, width in zip(row, widths, strict=True)]
         last = max((i for i, text in enumerate(row) if text), default=0)
         cells = [
-            paint(text.rstrip(), role) + " " * (len(text) - len(text.rstrip())) if color else text
+            paint(text.rstrip(" "), role) + " " * (len(text) - len(text.rstrip(" "))) if color else text
             for text, role in zip(padded[: last + 1], row_roles, strict=False)
         ]
         lines.append(indent + "  ".join(cells).rstrip())

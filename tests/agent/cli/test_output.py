@@ -26,6 +26,7 @@ cells = st.text(max_size=12) | st.builds(ColouredCell, st.text(max_size=12), st.
 
 
 @given(st.lists(st.lists(cells, min_size=3, max_size=3), max_size=5))
+@example([["", "\xa0", "0"]])
 def test_tables_align_and_never_carry_control_characters(rows: list[list[str | ColouredCell]]) -> None:
     plain = format_table(("A", "BB", "C"), rows, color=False)
     assert len(plain) == len(rows) + 1
