@@ -26,11 +26,30 @@ def common_directory() -> Path:
     return cache_dir() / "up"
 
 
-class Lab:
-    """Guests 1 to N with the tools of one Debian release (or the default one). Their disks are stored under `directory`."""
+def populate_share(share: Path) -> None:
+    """Copy the code into the directory `share`, so that running guests never see a partly edited source tree.
 
-    def __init__(self, directory: Path, namespace: str, release: str = "") -> None:
+    Compiling is much faster here than in a guest. A guest with another version of Python adds its own bytecode.
+    """
+    shutil.rmtree(share, ignore_errors=True)
+    shutil.copytree(TREE / "scripts" / "hostlab" / "guest", share / "guest", ignore=shutil.ignore_patterns("__pycache__"))
+    for package in _PACKAGES:
+        shutil.copytree(TREE / package, share / "code" / package, ignore=shutil.ignore_patterns("__pycache__"))
+    compileall.compile_dir(share / "code", quiet=2, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH, stripdir=str(share))
+
+
+class Lab:
+    """Guests 1 to N with the tools of one Debian release (or the default one). Their disks are stored under `directory`.
+
+    `share` is a directory that `populate_share` has filled. Labs that use the same one compile the code only once. By default, a lab
+    makes its own.
+    """
+
+    def __init__(self, directory: Path, namespace: str, release: str = "", share: Path | None = None) -> None:
         self.directory = directory
+        self.share = share or directory / "share"
+        """The directory that the guests mount as /lab."""
+        self._owns_share = share is None
         self._release = release
         self.network = Network(namespace)
         self.guests: list[Guest] = []
@@ -43,7 +62,8 @@ class Lab:
         if self.guests:
             raise LabError("the lab is up already", "./scripts/lab down")
         self.directory.mkdir(parents=True, exist_ok=True)
-        self._populate_share()
+        if self._owns_share:
+            populate_share(self.share)
         self.network.open()
         try:
             for number, name in enumerate(names, 1):
@@ -65,11 +85,6 @@ class Lab:
         self.guests = []
         shutil.rmtree(self.directory, ignore_errors=True)
 
-    @property
-    def share(self) -> Path:
-        """The directory that the guests mount as /lab."""
-        return self.directory / "share"
-
     def guest(self, number: int) -> Guest:
         """Return the guest with this number. Raises LabError if there is none."""
         for guest in self.guests:
@@ -83,16 +98,6 @@ class Lab:
 
     def _boot(self, guest: Guest, *, multipathd: bool) -> None:
         guest.boot(image(self._release), multipathd=multipathd)
-
-    def _populate_share(self) -> None:
-        """Copy the code into the share, so that running guests never see a partly edited source tree."""
-        shutil.rmtree(self.share, ignore_errors=True)
-        shutil.copytree(TREE / "scripts" / "hostlab" / "guest", self.share / "guest", ignore=shutil.ignore_patterns("__pycache__"))
-        for package in _PACKAGES:
-            shutil.copytree(TREE / package, self.share / "code" / package, ignore=shutil.ignore_patterns("__pycache__"))
-        compileall.compile_dir(
-            self.share / "code", quiet=2, invalidation_mode=py_compile.PycInvalidationMode.UNCHECKED_HASH, stripdir=str(self.share)
-        )
 
     def _save_state(self) -> None:
         guests = [{"number": g.number, "name": g.name, "pid": g.pid, "started": g.started} for g in self.guests]
@@ -114,9 +119,11 @@ def found(directory: Path) -> Lab | None:
 
 
 @contextmanager
-def running(directory: Path, names: "list[str]", release: str = "", *, multipathd: bool = True, kind: type[Lab] = Lab) -> Iterator[Lab]:
+def running(
+    directory: Path, names: "list[str]", release: str = "", *, multipathd: bool = True, kind: type[Lab] = Lab, share: Path | None = None
+) -> Iterator[Lab]:
     """Start a lab that is private to this process, and always remove it when the context exits."""
-    lab = kind(directory, f"pathmesh-lab-{os.getpid()}-{time.monotonic_ns() % 10**6}", release)
+    lab = kind(directory, f"pathmesh-lab-{os.getpid()}-{time.monotonic_ns() % 10**6}", release, share)
     lab.up(names, multipathd=multipathd)
     try:
         yield lab

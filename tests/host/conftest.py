@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from scripts.hostlab.image import why_not
-from scripts.hostlab.lab import running
+from scripts.hostlab.lab import populate_share, running
 from scripts.hostlab.node import Node
 
 HERE = Path(__file__).parent
@@ -39,13 +39,21 @@ def real_host(release: str) -> None:
         pytest.skip(reason)
 
 
+@pytest.fixture(scope="session")
+def share(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The copy of the code that the guests of all tests run."""
+    directory = tmp_path_factory.mktemp("share")
+    populate_share(directory)
+    return directory
+
+
 @pytest.fixture
-def guests(tmp_path: Path, release: str) -> LogOn:
+def guests(tmp_path: Path, release: str, share: Path) -> LogOn:
     """Return a context manager that boots the named guests and prints their agent and kernel logs on failure."""
 
     @contextmanager
     def boot(*names: str) -> Iterator[list[Node]]:
-        with running(tmp_path / "lab", list(names), release) as lab:
+        with running(tmp_path / "lab", list(names), release, share=share) as lab:
             nodes = [Node(guest) for guest in lab.guests]
             try:
                 yield nodes
