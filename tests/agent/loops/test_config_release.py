@@ -38,7 +38,8 @@ def test_replaced_configurations_are_freed(tmp_path: Path, settings_in: Any, liv
             change = {"key": f"wwid/{WWID}", "set": {"alias": f"lun-{number}", "nodes": "n1"}}
             assert node.write("POST", "/v1/config/edits", {"changes": [change]}).status == 200
             wanted = node.call(lambda: node.node.view.config.apply_digest)
-            wait_for("it is tried", lambda wanted=wanted: (told := node.apply()).get("desired") == wanted and told["state"] != "pending")
+            wait_for("it is tried", lambda wanted=wanted: (cell := node.apply()).get("desired") == wanted and cell["state"] != "pending")
             views.append(node.call(lambda: weakref.ref(node.node.view.config)))
         assert node.apply()["state"] == ("in-sync" if host == "works" else "failed")
-        assert [view() for view in views[:5]] == [None] * 5
+        # The matrix refers to the configuration of its last update until it is updated again.
+        wait_for("the replaced configurations are freed", lambda: [view() for view in views[:5]] == [None] * 5)

@@ -22,6 +22,7 @@ class Shelf:
     """A node with one subsystem of two controllers. Its devices `nvme0n1` and `nvme0n2` are the namespaces 3 and 8."""
 
     def __init__(self, root: Path, run: Any) -> None:
+        self.root = root
         self.directory = root / "class/nvme-subsystem/nvme-subsys0"
         self.node: Any = None
         self._run = run
@@ -36,7 +37,8 @@ class Shelf:
     def write(self, files: dict[str, str]) -> None:
         for name, text in files.items():
             (self.directory / name).parent.mkdir(parents=True, exist_ok=True)
-            (self.directory / name).write_text(text)
+            (self.root / "new").write_text(text)
+            (self.root / "new").replace(self.directory / name)  # The agent must never read an empty attribute.
 
     def pathmesh(self, line: str) -> str:
         result = self._run("--socket", str(self.node.settings.api.socket), *shlex.split(line))
@@ -55,8 +57,13 @@ class Shelf:
         wait_for(f"the namespaces are {states}", reached, 30)
 
     def paste_hint(self, code: str) -> str:
-        [hint] = [finding["hint"] for finding in self.node.get("/v1/status")["findings"] if finding["code"] == code]
-        [command] = re.findall("`pathmesh ([^`]+)`", hint)
+        """Wait until the hint of this problem contains a command, and run it. A half-removed directory gives another hint."""
+
+        def commands() -> list[str]:
+            hints = [finding["hint"] for finding in self.node.get("/v1/status")["findings"] if finding["code"] == code]
+            return re.findall("`pathmesh ([^`]+)`", " ".join(hints))
+
+        [command] = wait_for(f"the hint of {code} contains a command", commands, 30)
         return self.pathmesh(command)
 
 
@@ -112,6 +119,6 @@ def test_an_outage_reports_queued_io_and_a_missing_subsystem_can_be_accepted(she
     shown = shelf.pathmesh(f"lun show {NQN}")
     assert "2 connecting" in shown and "optimized" not in shown and "multipathd" not in shown and "lun accept" not in shown
     shutil.rmtree(shelf.directory)
-    wait_for("it is gone", lambda: shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["missing_paths"], 30)
+    wait_for("both controllers are lost", lambda: len(shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["missing_paths"]) == 2, 30)
     shelf.paste_hint("controller-lost")
     shelf.wait_for_namespaces()
