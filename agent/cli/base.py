@@ -1,5 +1,6 @@
 """Base classes for all click commands: global options in any position, lazy loading of commands, and usage errors."""
 
+import math
 import os
 import sys
 from collections.abc import Mapping, Sequence
@@ -22,6 +23,16 @@ else:
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
 
 
+class Seconds(click.FloatRange):
+    """A duration within a range. It rejects NaN, which passes every range check, and infinity, which no timer accepts."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        seconds = super().convert(value, param, ctx)
+        if not math.isfinite(seconds):
+            self.fail(f"{value!r} is not a number of seconds", param, ctx)
+        return seconds
+
+
 def global_options(*, environment: bool) -> list[click.Option]:
     """Return the options that every command accepts. Only the root command reads their environment variables (`environment`)."""
 
@@ -37,7 +48,7 @@ def global_options(*, environment: bool) -> list[click.Option]:
             kwargs.pop("envvar", None)
         return click.Option(names, expose_value=False, callback=store, help=help, default=None, **kwargs)
 
-    positive = click.FloatRange(min=0, min_open=True)
+    positive = Seconds(min=0, min_open=True)
     return [
         option(["--socket"], "socket", "The agent's socket.", metavar="PATH", envvar="PATHMESH_SOCKET"),
         option(["--config"], "config", "The settings file.", metavar="FILE", envvar="PATHMESH_CONFIG"),

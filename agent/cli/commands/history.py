@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Command, exit_with
+from agent.cli.base import Command, Seconds, exit_with
 from agent.cli.client import percent_encode
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
@@ -101,7 +101,7 @@ def revert(console: Console, edit: str, write: WriteOptions) -> None:
 @click.argument("edit", required=False)
 @click.option(
     "--wait",
-    type=click.FloatRange(0.1, 86_400),
+    type=Seconds(0.1, 86_400),
     is_flag=False,
     flag_value=ROLLOUT_WAIT_SECONDS,
     metavar="[SECONDS]",

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 import click
 
+from agent.cli.base import Seconds
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.output import TableCell, clip_line, printable_line
@@ -20,22 +21,15 @@ WRAP_OFF, WRAP_ON = "\x1b[?7l", "\x1b[?7h"
 _TIME_FIELDS = frozenset({"age_seconds", "generated", "observed_at"})
 
 
-def _reject_nan(ctx: click.Context, param: click.Parameter, value: float) -> float:
-    if str(value) == "nan":  # NaN passes every range check
-        raise click.BadParameter("'nan' is no number", ctx, param)
-    return value
-
-
 def watch_options(command: _WatchCommand) -> _WatchCommand:
     """Add --watch and --interval to a command."""
     watching = click.option("--watch", is_flag=True, help="Show it again and again, in place on a terminal, until Ctrl-C.")
     interval = click.option(
         "--interval",
-        type=click.FloatRange(0.1, 86_400),
+        type=Seconds(0.1, 86_400),
         default=2.0,
         show_default=True,
         metavar="SECONDS",
-        callback=_reject_nan,
         help="How often --watch looks.",
     )
     return watching(interval(command))

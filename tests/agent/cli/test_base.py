@@ -291,3 +291,10 @@ def test_output_is_complete_in_any_terminal_encoding(fake_agent: Any, encoding: 
     assert output("config", "export") == "wwid: a\n\tcomment Köln – Süd\n\n".encode(), "a document is UTF-8"
     assert json.loads(output("lun", "ls", "--json"))["wwids"][0]["options"]["comment"] == "Köln – Süd"
     assert output("lun", "ls").splitlines()[1].endswith(b"K\xf6ln \\u2013 S\xfcd" if encoding == "latin-1" else "Köln – Süd".encode())
+
+
+@pytest.mark.parametrize("value", ["nan", "inf"])
+@pytest.mark.parametrize("words", [("status", "--timeout"), ("status", "--interval"), ("config", "rollout", "--wait")])
+def test_a_duration_must_be_a_finite_number(run: Any, words: tuple[str, ...], value: str) -> None:
+    result = run(*words, value)
+    assert result.exit_code == 2 and words[-1] in result.stderr
