@@ -1,14 +1,12 @@
-"""API operations that read and change the configuration, as a whole document or entry by entry."""
+"""API operations that read and replace the configuration as a whole document."""
 
-from collections.abc import Callable, Mapping
-from typing import Annotated, Any
+from collections.abc import Mapping
+from typing import Any
 
 import msgspec
-from msgspec import Meta
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 
-from agent.api.operations.overrides import check_preview, preview_field
 from agent.api.requests import (
     OptionValues,
     ReasonText,
@@ -22,21 +20,15 @@ from agent.api.requests import (
     sends_text,
     wants_text,
 )
-from agent.api.routes import DRY_RUN, DRY_RUN_REASON, PREVIEW_QUERY, WRITE, Operation
+from agent.api.routes import DRY_RUN_REASON, WRITE, Operation
 from agent.edits.error_positions import with_line_numbers
-from agent.edits.lun_references import line_numbers_by_wwid, storages_by_wwid
-from agent.edits.writer import MAX_INLINE_SECTIONS, ChangeFunction, EditRejected, ExpectedDigests
+from agent.edits.lun_references import line_numbers_by_wwid
+from agent.edits.writer import MAX_INLINE_SECTIONS, EditRejected, ExpectedDigests
 from agent.node import Node
 from agent.view.config_view import ConfigView
-from agent.view.lun_names import lun_names
-from apply.config.checks.validate import canonical_document
 from apply.config.importing.own_format import all_issues, section_positions
-from apply.options.lookup import storage_scope
-from apply.options.normalize import normalize_option_name, option_texts
-from apply.options.option import Scope
-from apply.options.tables import OPTION_TABLES
-from store.codes.finding import finding_at
-from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys, is_config_key
+from apply.options.normalize import option_texts
+from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
 from store.errors import UsageError
 from store.limits import limit
 from store.section_config import DEFAULTS_ID, free_text_start, parse, to_document
@@ -59,57 +51,12 @@ class DocumentBody(msgspec.Struct, forbid_unknown_fields=True):
     reason: ReasonText = ""
 
 
-class PatchBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A change to one entry. Options that are not listed are kept."""
-
-    set: OptionValues = {}
-    delete: list[str] = []
-    reason: ReasonText = ""
-
-
-class LunBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A new LUN."""
-
-    wwid: str
-    options: OptionValues = {}
-    reason: ReasonText = ""
-
-
-class StorageBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A new storage."""
-
-    id: str
-    type: str
-    options: OptionValues = {}
-    reason: ReasonText = ""
-
-
-class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A change to one entry within an edit. `remove` deletes the entry. With `new`, the entry must not exist under any name."""
-
-    key: str
-    set: OptionValues = {}
-    delete: list[str] = []
-    remove: bool = False
-    new: bool = False
-
-
-class EditBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Changes to several entries, applied atomically in one edit."""
-
-    changes: Annotated[list[ChangeBody], Meta(max_length=limit("edit_keys"))]
-    reason: ReasonText = ""
-
-
-# -- the document -----------------------------------------------------------------------------------------------------
-
-
 async def get_config(node: Node, request: Request) -> Response:
     config = node.view.config
     if wants_text(request):
         return PlainTextResponse(config.text, headers=etag_header(config.digest))
-    sections = [_section_json(key, config.document[key]) for key in config_keys(config.document)]
-    return _read_response(config, sections=sections, problems=[p.problem_json() for p in config.problems], conflicts=list(config.conflicts))
+    sections = [section_json(key, config.document[key]) for key in config_keys(config.document)]
+    return read_response(config, sections=sections, problems=[p.problem_json() for p in config.problems], conflicts=list(config.conflicts))
 
 
 async def put_config(node: Node, request: Request) -> Response:
@@ -154,28 +101,6 @@ def _parse_text(text: str) -> tuple[Document, Mapping[tuple[str, str], int]]:
     return to_document(parsed), section_positions(parsed.sections)
 
 
-async def post_edits(node: Node, request: Request) -> Response:
-    digest = if_match_digest(request)
-    body = await body_as(request, EditBody)
-
-    def compute_changes(document: Document) -> dict[str, Options | None]:
-        changes: dict[str, Options | None] = {}
-        for change in body.changes:
-            key = _config_key(node, change)
-            if key in changes and not (change.remove and changes[key] is None):  # two names may refer to the same LUN
-                raise UsageError(f"changes: {key} is named twice", code="malformed")
-            if change.remove:
-                _require_entry(document, key)
-                changes[key] = None
-            elif change.new and key in document:
-                raise EditRejected([finding_at("there-already", change.key, f"{change.key[:200]} is there already, as {key}")])
-            else:
-                changes[key] = _patched(document.get(key), key, change.set, change.delete)
-        return changes
-
-    return await _write_change(node, request, compute_changes, digest, body.reason)
-
-
 def _document_from_sections(sections: list[SectionBody]) -> dict[str, dict[str, str]]:
     document: dict[str, dict[str, str]] = {}
     for section in sections:
@@ -194,7 +119,8 @@ def _document_from_sections(sections: list[SectionBody]) -> dict[str, dict[str, 
     return document
 
 
-def _section_json(key: str, options: Options) -> dict[str, Any]:
+def section_json(key: str, options: Options) -> dict[str, Any]:
+    """Return the JSON form of one entry of the document."""
     if key == DEFAULTS:
         return {"type": DEFAULTS, "id": DEFAULTS_ID, "options": dict(options)}
     if key.startswith(WWID_PREFIX):
@@ -206,193 +132,9 @@ def _section_json(key: str, options: Options) -> dict[str, Any]:
     }
 
 
-# -- sections ---------------------------------------------------------------------------------------------------------
-
-
-async def get_defaults(node: Node, _: Request) -> Response:
-    config = node.view.config
-    return _read_response(config, options=dict(config.document.get(DEFAULTS, {})))
-
-
-async def patch_defaults(node: Node, request: Request) -> Response:
-    digest = if_match_digest(request)
-    body = await body_as(request, PatchBody)
-
-    def change(document: Document) -> dict[str, Options | None]:
-        return {DEFAULTS: _patched(document.get(DEFAULTS, {}), DEFAULTS, body.set, body.delete) or None}
-
-    return await _write_change(node, request, change, digest, body.reason)
-
-
-async def get_wwids(node: Node, _: Request) -> Response:
-    config = node.view.config
-    return _read_response(config, wwids=[_lun_json(key, config) for key in _keys(config, WWID_PREFIX)])
-
-
-async def get_wwid(node: Node, request: Request) -> Response:
-    config, key = node.view.config, _lun_key(node, request.path_params["wwid"], writing=False)
-    return _read_response(config, **_lun_json(key, config))
-
-
-async def post_wwid(node: Node, request: Request) -> Response:
-    digest = if_match_digest(request)
-    body = await body_as(request, LunBody)
-
-    def added(document: Document) -> dict[str, Options | None]:
-        key = WWID_PREFIX + lun_names(node.view).resolve_new(body.wwid)
-        return {key: _new_options(node, document, key, option_texts(body.options))}
-
-    return await _write_change(node, request, added, digest, body.reason)
-
-
-async def patch_wwid(node: Node, request: Request) -> Response:
-    return await _patch(node, request, lambda: _lun_key(node, request.path_params["wwid"]))
-
-
-async def delete_wwid(node: Node, request: Request) -> Response:
-    return await _delete(node, request, lambda: _lun_key(node, request.path_params["wwid"]))
-
-
-def _lun_key(node: Node, text: str, *, writing: bool = True) -> str:
-    """Return the key of the LUN with this WWID or other name. Raises UsageError `not-found` if it is not on the allow-list."""
-    if WWID_PREFIX + text in node.view.config.document:  # an exact section name takes precedence over all other names
-        return WWID_PREFIX + text
-    names = lun_names(node.view)
-    wwid = names.resolve_existing(text, writing=writing)
-    if WWID_PREFIX + wwid in node.view.config.document:
-        return WWID_PREFIX + wwid
-    hint = f"it is seen: `pathmesh lun add {wwid}`" if wwid in names.visible else names.hint(text)
-    raise _not_allow_listed(wwid, hint)
-
-
-async def get_storages_config(node: Node, _: Request) -> Response:
-    config = node.view.config
-    return _read_response(config, storages=[_storage_json(key, config) for key in _keys(config, STORAGE_PREFIX)])
-
-
-async def get_storage_config(node: Node, request: Request) -> Response:
-    config, key = node.view.config, STORAGE_PREFIX + request.path_params["id"]
-    _require_entry(config.document, key)
-    return _read_response(config, **_storage_json(key, config))
-
-
-async def post_storage(node: Node, request: Request) -> Response:
-    digest = if_match_digest(request)
-    body = await body_as(request, StorageBody)
-    key = STORAGE_PREFIX + body.id
-
-    def change(document: Document) -> dict[str, Options | None]:
-        return {key: _new_options(node, document, key, {"type": body.type.lower()} | option_texts(body.options))}
-
-    return await _write_change(node, request, change, digest, body.reason)
-
-
-async def patch_storage(node: Node, request: Request) -> Response:
-    return await _patch(node, request, lambda: STORAGE_PREFIX + request.path_params["id"])
-
-
-async def delete_storage(node: Node, request: Request) -> Response:
-    return await _delete(node, request, lambda: STORAGE_PREFIX + request.path_params["id"])
-
-
-async def _patch(node: Node, request: Request, key_of: Callable[[], str]) -> Response:
-    """Patch one entry. `key_of()` is evaluated in the state that the write is based on."""
-    digest = if_match_digest(request)
-    body = await body_as(request, PatchBody)
-
-    def patched(document: Document) -> dict[str, Options | None]:
-        key = key_of()
-        return {key: _patched(_require_entry(document, key), key, body.set, body.delete)}
-
-    return await _write_change(node, request, patched, digest, body.reason)
-
-
-async def _delete(node: Node, request: Request, key_of: Callable[[], str]) -> Response:
-    digest = if_match_digest(request)
-
-    def removed(document: Document) -> dict[str, Options | None]:
-        key = key_of()
-        _require_entry(document, key)
-        return {key: None}
-
-    return await _write_change(node, request, removed, digest, request_reason(request))
-
-
-async def _write_change(node: Node, request: Request, change: ChangeFunction, digest: str, reason: str) -> Response:
-    """Write the changes that `change` computes from the document with this digest, and return the response."""
-    check_preview(request)
-    result = await node.writer.change(change, ExpectedDigests(config=digest), reason=reason, dry_run=query_flag(request, "dry_run"))
-    return json_response({**result.json(), **await preview_field(node, request, result)}, etag_header(result.digest))
-
-
-def _read_response(config: ConfigView, **fields: Any) -> Response:
+def read_response(config: ConfigView, **fields: Any) -> Response:
     """Return the fields with the digest that a later write must send in `If-Match`."""
     return json_response({"digest": config.digest, **fields}, etag_header(config.digest))
-
-
-def _lun_json(key: str, config: ConfigView) -> dict[str, Any]:
-    return {"wwid": key.removeprefix(WWID_PREFIX), "options": dict(config.document[key])}
-
-
-def _storage_json(key: str, config: ConfigView) -> dict[str, Any]:
-    section = _section_json(key, config.document[key])
-    return {"id": section["id"], "type": section["type"], "options": section["options"]}
-
-
-def _keys(config: ConfigView, prefix: str) -> list[str]:
-    return sorted(key for key in config.document if key.startswith(prefix))
-
-
-def _config_key(node: Node, change: ChangeBody) -> str:
-    """Return the key that a change refers to, with a LUN's name resolved to its WWID."""
-    if not is_config_key(change.key):
-        raise UsageError(f"key {change.key[:80]!r} is none: it must be `defaults`, `wwid/<WWID>` or `storage/<id>`", code="malformed")
-    if not change.key.startswith(WWID_PREFIX) or change.key in node.view.config.document:
-        return change.key
-    text = change.key.removeprefix(WWID_PREFIX)
-    return _lun_key(node, text) if change.remove else WWID_PREFIX + lun_names(node.view).resolve_new(text)
-
-
-def _require_entry(document: Document, key: str) -> Options:
-    if key in document:
-        return document[key]
-    if key.startswith(WWID_PREFIX):
-        raise _not_allow_listed(key.removeprefix(WWID_PREFIX), "see `pathmesh lun ls`")
-    if key.startswith(STORAGE_PREFIX):
-        raise UsageError(
-            f"there is no storage {key.removeprefix(STORAGE_PREFIX)[:80]!r}", code="not-found", hint="see `pathmesh storage ls`"
-        )
-    raise UsageError(f"{key}: there is no such entry", code="not-found")
-
-
-def _not_allow_listed(wwid: str, hint: str) -> UsageError:
-    return UsageError(f"LUN {wwid[:140]} is not on the allow-list", code="not-found", hint=hint)
-
-
-def _new_options(node: Node, document: Document, key: str, options: Options) -> Options:
-    """Return the options of a new section. Raises UsageError `exists` if the section exists with options that are not equivalent."""
-    if key in document and canonical_document({key: storages_by_wwid({key: options}, node.view)[key] or {}}).get(key) != document[key]:
-        kind, _, name = key.partition("/")
-        message = f"LUN {name} is on the allow-list already" if kind == "wwid" else f"there is a storage {name!r} already"
-        raise UsageError(f"{message}, with other options", code="exists", hint="change it with PATCH (`set`) instead")
-    return options
-
-
-def _patched(options: Options | None, key: str, set_: OptionValues, delete: list[str]) -> dict[str, str]:
-    result = dict(options or {})
-    for name in delete:
-        if result.pop(name if name in result else normalize_option_name(name), None) is None and not _supports_option(options, key, name):
-            raise UsageError(f"{key}: option {name!r} is not set", code="not-found")
-    result.update(option_texts(set_))
-    return result
-
-
-def _supports_option(options: Options | None, key: str, name: str) -> bool:
-    """Return whether the section exists and supports this option. Deleting an unset option is allowed, but a typo is an error."""
-    if options is None:
-        return False
-    scope = storage_scope(options.get("type", "")) if key.startswith(STORAGE_PREFIX) else Scope(key.partition("/")[0])
-    return scope is not None and normalize_option_name(name) in OPTION_TABLES[scope]
 
 
 OPERATIONS = (
@@ -408,28 +150,4 @@ OPERATIONS = (
         digest=True,
         query=DRY_RUN_REASON,
     ),
-    Operation(
-        "POST",
-        "/v1/config/edits",
-        post_edits,
-        "Change several entries in one edit",
-        WRITE,
-        EditBody,
-        digest=True,
-        query=DRY_RUN + PREVIEW_QUERY,
-    ),
-    Operation("GET", "/v1/config/defaults", get_defaults, "The defaults entry"),
-    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the defaults entry", WRITE, PatchBody, digest=True, query=DRY_RUN),
-    Operation("GET", "/v1/config/wwids", get_wwids, "The allow-listed LUNs"),
-    Operation("POST", "/v1/config/wwids", post_wwid, "Allow-list a LUN", WRITE, LunBody, digest=True, query=DRY_RUN),
-    Operation("GET", "/v1/config/wwids/{wwid}", get_wwid, "One LUN's options"),
-    Operation("PATCH", "/v1/config/wwids/{wwid}", patch_wwid, "Change a LUN's options", WRITE, PatchBody, digest=True, query=DRY_RUN),
-    Operation("DELETE", "/v1/config/wwids/{wwid}", delete_wwid, "Take a LUN from the allow-list", WRITE, digest=True, query=DRY_RUN_REASON),
-    Operation("GET", "/v1/config/storages", get_storages_config, "The storages' options"),
-    Operation("POST", "/v1/config/storages", post_storage, "Add a storage", WRITE, StorageBody, digest=True, query=DRY_RUN),
-    Operation("GET", "/v1/config/storages/{id}", get_storage_config, "One storage's options"),
-    Operation(
-        "PATCH", "/v1/config/storages/{id}", patch_storage, "Change a storage's options", WRITE, PatchBody, digest=True, query=DRY_RUN
-    ),
-    Operation("DELETE", "/v1/config/storages/{id}", delete_storage, "Remove a storage", WRITE, digest=True, query=DRY_RUN_REASON),
 )

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.api.app import OPERATIONS
-from agent.api.operations.config import EditBody
+from agent.api.operations.config_entries import EditBody
 from agent.api.operations.conflicts import ResolveBody
 from agent.api.operations.membership import LevelBody, MaintenanceBody
 from agent.api.validation_errors import describe_body_error
