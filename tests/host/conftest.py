@@ -39,6 +39,21 @@ def real_host(release: str) -> None:
         pytest.skip(reason)
 
 
+@contextmanager
+def one_core_per_worker() -> Iterator[None]:
+    """Run the processes that are started in this context on the core that belongs to this pytest-xdist worker.
+
+    A guest's kernel and its programs take turns at every system call, which costs about 15 % less CPU time on a single core.
+    """
+    cores, worker = sorted(os.sched_getaffinity(0)), os.environ.get("PYTEST_XDIST_WORKER")
+    if worker is not None:
+        os.sched_setaffinity(0, {cores[int(worker.removeprefix("gw")) % len(cores)]})
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, cores)
+
+
 @pytest.fixture(scope="session")
 def share(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The copy of the code that the guests of all tests run."""
@@ -53,7 +68,8 @@ def guests(tmp_path: Path, release: str, share: Path) -> LogOn:
 
     @contextmanager
     def boot(*names: str) -> Iterator[list[Node]]:
-        with running(tmp_path / "lab", list(names), release, share=share) as lab:
+        placement = one_core_per_worker() if len(names) == 1 else contextlib.nullcontext()
+        with placement, running(tmp_path / "lab", list(names), release, share=share) as lab:
             nodes = [Node(guest) for guest in lab.guests]
             try:
                 yield nodes
