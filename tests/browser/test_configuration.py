@@ -219,10 +219,10 @@ def test_a_lun_is_added_by_its_wwid(nodes: list[Node], panel: Any) -> None:
     form.get_by_label("WWID").fill(LUN_A)
     form.get_by_role("button", name="Add").click()
     expect(form).to_contain_text("is there already")
-    for typed, told in (("sdzz", "changes from boot to boot"), ("sda", f"is there already, as wwid/{LUN_A}")):
+    for typed, reported in (("sdzz", "changes from boot to boot"), ("sda", f"is there already, as wwid/{LUN_A}")):
         form.get_by_label("WWID").fill(typed)
         form.get_by_role("button", name="Add").click()
-        expect(page.locator("[data-panel=configuration]")).to_contain_text(told)
+        expect(page.locator("[data-panel=configuration]")).to_contain_text(reported)
         page.get_by_role("button", name=f"Undo the changes of {typed}").click()
     form.get_by_label("WWID").fill("360014050000000c00000000000000009")
     form.get_by_label("Name").fill("later")
@@ -768,10 +768,10 @@ def test_sections_in_conflict_are_marked_and_lead_to_it(nodes: list[Node], panel
 
 def test_an_unhealthy_storage_shows_the_cause(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0])
-    told: dict[str, Any] = nodes[0].get("/v1/storages")
+    reported: dict[str, Any] = nodes[0].get("/v1/storages")
     group = {"name": "vg_san", "size_bytes": 2**36, "free_bytes": 2**35, "active": True, "on": [LUN_A], "volumes": 3, "active_volumes": 2}
     errors = [{"code": "login-failed", "message": "the login to 10.0.0.2:3260 failed", "hint": "look at iscsid"}]
-    for storage in told["storages"]:
+    for storage in reported["storages"]:
         if storage["id"] == "san-lvm":
             storage["state"] = "degraded"
             storage["status"]["n1"] |= {"state": "degraded", "reasons": ["below-expected"], "vg": group | {"missing_pvs": 1}}
@@ -779,7 +779,7 @@ def test_an_unhealthy_storage_shows_the_cause(nodes: list[Node], panel: Any, acc
         else:
             sessions = {"there": 1, "expected": 2, "missing": ["10.0.0.2:3260"], "errors": errors}
             storage["status"] = {"n3": {"state": "degraded", "reasons": [], "age_seconds": 1, "sessions": sessions}}
-    page.route("**/v1/storages", lambda route: route.fulfill(json=told))
+    page.route("**/v1/storages", lambda route: route.fulfill(json=reported))
     go(page, "storages")
     card = page.locator(".storage", has=page.get_by_role("heading", name="san-lvm", exact=True))
     expect(card.get_by_role("list", name="Why it is not well").locator("li")).to_have_text(

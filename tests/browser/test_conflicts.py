@@ -117,10 +117,10 @@ def test_a_value_is_chosen_with_one_click(create_conflict: Any, visit: Any, acce
     order = [re.search(r"by \S+@(n\d)", head)[1] for head in heads[1:]]  # type: ignore[index]
     assert sorted(order) == ["n1", "n2"] and "common ancestor" in heads[0]
     left, right = order.index("n1"), order.index("n2")
-    told = rows(table)
-    assert told["alias"][0] == "vmpool-a" and told["alias"][1 + left] == "left" and told["alias"][1 + right] == "right"
-    assert told["comment"][0] == told["comment"][1 + right] == "not set" and told["comment"][1 + left] == "of the left"
-    assert told["min-paths"][1 + right] == "1"
+    reported = rows(table)
+    assert reported["alias"][0] == "vmpool-a" and reported["alias"][1 + left] == "left" and reported["alias"][1 + right] == "right"
+    assert reported["comment"][0] == reported["comment"][1 + right] == "not set" and reported["comment"][1 + left] == "of the left"
+    assert reported["min-paths"][1 + right] == "1"
     winner = next(s["author"] for s in conflicts(nodes[0])[A]["siblings"] if s["winner"])
     assert "in effect" in heads[1 + order.index(winner)] and "in effect" not in heads[1 + order.index("n2" if winner == "n1" else "n1")]
     assert "left is right" in heads[1 + left] and re.search(r"\d\d:\d\d:\d\d", heads[1 + left])
@@ -214,8 +214,8 @@ def test_a_removal_is_a_value_too(create_conflict: Any, visit: Any) -> None:
     nodes = create_conflict(lambda n: edit(n, B), lambda n: edit(n, B, alias="stays"), {B})
     page = visit(nodes[0], "#/conflicts").page
     expect(card(page, B).locator("table")).to_be_visible()
-    told = rows(card(page, B).locator("table"))
-    assert told["Entry"][0] == "there" and sorted(told["Entry"][1:]) == ["removed", "there"]
+    reported = rows(card(page, B).locator("table"))
+    assert reported["Entry"][0] == "there" and sorted(reported["Entry"][1:]) == ["removed", "there"]
     card(page, B).get_by_role("button", name=re.compile("written by .+@n1")).click()
     expect(page.locator(".conflict")).to_have_count(0)
     assert nodes[0].ask("GET", f"/v1/config/wwids/{LUN_B}").status == 404

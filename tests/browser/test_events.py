@@ -225,9 +225,9 @@ def test_every_kind_is_translated_and_incomplete_events_fall_back_to_their_messa
     assert set(SAMPLES) == set(EVENT_KINDS) - {"alarm"}
     page = visit(cluster.nodes[0]).page
     whole = [{"kind": kind, "message": "as told"} | sample for kind, sample in SAMPLES.items()]
-    said = dict(zip(SAMPLES, page.evaluate(DESCRIBE_EVENTS, whole), strict=True))
-    assert all(found["localized"] and "as told" not in found["words"] and "{" not in found["words"] for found in said.values()), said
-    assert {kind: said[kind]["words"] for kind in EXPECTED_TEXTS} == EXPECTED_TEXTS
+    output = dict(zip(SAMPLES, page.evaluate(DESCRIBE_EVENTS, whole), strict=True))
+    assert all(found["localized"] and "as told" not in found["words"] and "{" not in found["words"] for found in output.values()), output
+    assert {kind: output[kind]["words"] for kind in EXPECTED_TEXTS} == EXPECTED_TEXTS
     lacking = [{"kind": kind, "message": "as told"} | dict.fromkeys(sample) for kind, sample in SAMPLES.items()]
     odd = [{"kind": kind, "message": "as told", "node": {"x": 1}} for kind in [*EVENT_KINDS, "of-a-later-version", "constructor"]]
     assert all(found == {"words": "as told", "localized": False} for found in page.evaluate(DESCRIBE_EVENTS, [*lacking, *odd]))

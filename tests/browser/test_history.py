@@ -251,5 +251,5 @@ def test_the_author_of_a_removal_is_found_by_the_name_of_the_lun(cluster: Any, v
     who = f"{n1.get('/v1/whoami')['user']}@n1"
     page = visit(n2, "#/history").page
     page.wait_for_selector(f".entry:has-text('LUN vm-03 removed') .author:text-is('{who}')")
-    told = n2.run("config", "history", "vm-03").stdout
-    assert who in told and "(vm-03) removed" in told
+    reported = n2.run("config", "history", "vm-03").stdout
+    assert who in reported and "(vm-03) removed" in reported

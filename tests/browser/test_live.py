@@ -68,8 +68,8 @@ def test_a_page_whose_reads_fail_shows_that_it_is_not_live_until_they_succeed(cl
     page.route(MATRIX, lambda route: route.abort())
     n2.ask_host(f"fail path {device(0, 1)}")
     state(page, "stale")
-    said = banner(page, "Not current: Multipath")
-    assert "Read last at" in said and "the agent does not answer" in said
+    output = banner(page, "Not current: Multipath")
+    assert "Read last at" in output and "the agent does not answer" in output
     assert page.inner_text("#connection") == "not current"
     assert cell(page, LUN_A, "n2").get_attribute("data-state") == "healthy" and notices(page) == []
     accessible(page)
@@ -118,7 +118,7 @@ def test_a_hung_read_times_out_and_the_banner_shows_possible_causes(cluster: Any
     with page.expect_request(MATRIX):
         n2.ask_host(f"fail path {device(0, 1)}")
     state(page, "stale", 9)
-    assert "Read last at" in (said := banner(page, "Not current: Multipath")) and "still being read" in said
+    assert "Read last at" in (output := banner(page, "Not current: Multipath")) and "still being read" in output
     page.wait_for_selector("#stale:has-text('did not answer for 10 seconds')", timeout=15_000)
     assert "windows" in page.inner_text("#stale") and page.get_attribute("#connection", "data-state") == "stale"
     page.unroute(MATRIX)
@@ -215,8 +215,8 @@ def test_the_banner_distinguishes_stale_data_from_data_that_never_loaded(cluster
     n2.ask_host(f"fail path {device(0, 1)}")
     banner(page, "Not current: Multipath. Read last at")
     page.locator(f".grid-row[data-key='multipath.map {LUN_A}'] button.lun").click()
-    said = banner(page, "Not read yet: Multipath")
-    assert "Not current: Multipath. Read last at" in said
+    output = banner(page, "Not read yet: Multipath")
+    assert "Not current: Multipath. Read last at" in output
 
 
 def test_a_stale_resource_does_not_block_other_reads(cluster: Any, visit: Any) -> None:
@@ -420,7 +420,7 @@ def test_a_repeated_error_is_shown_once_and_only_while_it_lasts(cluster: Any, vi
           for (let times = 0; times < 12; times++) notice("refused", { error: { code: "x" } });
         }"""
     )
-    assert [said.split("\n")[0:2] for said in notices(page)] == [["refused", "12 times"]]
+    assert [output.split("\n")[0:2] for output in notices(page)] == [["refused", "12 times"]]
     page.evaluate("() => { for (let n = 0; n < 9; n++) window.notice(`fault ${n}`, { error: { code: 'y' } }); }")
     assert len(notices(page)) == 5
     page.evaluate("() => window.dismissErrors(({ code }) => code === 'y')")
@@ -439,7 +439,7 @@ def test_the_error_of_an_action_stays_when_the_page_is_live_again(cluster: Any, 
     page.evaluate(HIDE, True)
     page.evaluate(HIDE, False)
     state(page, "live")
-    assert [said.split("\n")[0] for said in notices(page)] == ["not ended"]
+    assert [output.split("\n")[0] for output in notices(page)] == ["not ended"]
 
 
 def test_a_rollout_that_waits_for_an_offline_node_is_not_polled(cluster: Any, visit: Any) -> None:

@@ -158,8 +158,8 @@ def test_a_conflict_merge_starts_with_the_one_sided_changes(page: Page, values: 
     found = page.evaluate(BEGIN, [values, winner, ancestor])
     normalized = [value for value in values if value is not None]
     for name in {name for value in normalized for name in value}:
-        said = [value.get(name) for value in normalized]
-        moved = set(said) if ancestor is None else {value for value in said if value != ancestor.get(name)}
+        output = [value.get(name) for value in normalized]
+        moved = set(output) if ancestor is None else {value for value in output if value != ancestor.get(name)}
         if len(moved) == 1:
             assert found.get(name) == moved.pop()
         elif moved and values[winner] is not None:

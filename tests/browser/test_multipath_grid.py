@@ -72,8 +72,8 @@ def test_flags_of_healthy_cells_are_marked_and_described(open_altered: Any, acce
     expect(cell(page, LUN_B, 2)).to_have_attribute("data-flag", "grave")
     usable = "healthy, 2/2 paths usable"
     expect(cell(page, LUN_B, 2)).to_have_attribute("aria-label", f"n2: {usable}; {CODE_TABLE[MERGED_LUNS].description}")
-    said = f"n1: {usable}; {CODE_TABLE[SINGLE_FAILURE_DOMAIN].description}; {CODE_TABLE[MORE_THAN_PEERS].description}"
-    expect(cell(page, LUN_A, 1)).to_have_attribute("aria-label", said)
+    output = f"n1: {usable}; {CODE_TABLE[SINGLE_FAILURE_DOMAIN].description}; {CODE_TABLE[MORE_THAN_PEERS].description}"
+    expect(cell(page, LUN_A, 1)).to_have_attribute("aria-label", output)
     assert cell(page, LUN_A, 1).get_attribute("data-flag") == "noted"
     assert str(cell(page, LUN_B, 3).get_attribute("aria-label")).endswith("last known: healthy; last known: from-another-version")
     assert cell(page, LUN_A, 2).get_attribute("data-flag") is None

@@ -80,8 +80,8 @@ def test_an_apply_problem_is_shown_with_a_hint(cluster: Any, visit: Any, accessi
         page.wait_for_function(
             "(item) => item.querySelector('.opener').innerText.includes('failed · not-installed')", arg=element, timeout=15000
         )
-        told = node(page, "n3").locator(".problems li").first
-        assert "(not-installed)" in told.inner_text() and "What to do: " in told.inner_text()
+        reported = node(page, "n3").locator(".problems li").first
+        assert "(not-installed)" in reported.inner_text() and "What to do: " in reported.inner_text()
         page.wait_for_selector(".node[data-node=n3] > .opener:has-text('not installed')")
         accessible(page)
     finally:
@@ -107,8 +107,8 @@ def test_maintenance_is_started_with_a_reason_and_an_end_time_and_can_be_ended(c
     dialog.get_by_role("button", name="Begin").click()
     try:
         page.wait_for_selector(".notice:has-text('n2 is in maintenance')")
-        told = next(m["maintenance"] for m in n1.get("/v1/members")["members"] if m["name"] == "n2")
-        assert told["reason"] == "new <b>HBA</b>" and told["expires"] > told["since"]
+        reported = next(m["maintenance"] for m in n1.get("/v1/members")["members"] if m["name"] == "n2")
+        assert reported["reason"] == "new <b>HBA</b>" and reported["expires"] > reported["since"]
         other.wait_for_function("(element) => element.isConnected && element.ariaChecked === 'true'", arg=seen)
         other.wait_for_selector(".node[data-node=n2] .maintenance bdi:has-text('new <b>HBA</b>')")
         expect(node(other, "n2").locator(".badge")).to_be_visible()

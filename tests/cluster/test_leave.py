@@ -80,8 +80,8 @@ def test_a_node_that_left_stays_passive_after_a_restart(cluster: list[Node]) -> 
     assert third.stop() == 0
     third.start_agent(wait=False)
     wait_for("the node reports that it has left", lambda: third.ask("GET", "/readyz").json["code"] == "left")
-    said = {p["code"] for p in third.get("/v1/status")["config"]["problems"]}
-    assert "left" in said
+    output = {p["code"] for p in third.get("/v1/status")["config"]["problems"]}
+    assert "left" in output
     digest = first.ask("GET", "/v1/config").digest
     assert first.ask("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 9}}, if_match=digest).status == 200
     wait_for("the other nodes keep working", lambda: cluster[1].get("/v1/config/defaults")["options"])

@@ -165,10 +165,10 @@ def test_the_file_is_only_read_and_its_secrets_stay_in_it(nodes: list[Node], tmp
         assert (node.storage_cfg.read_text(), node.storage_cfg.stat().st_mtime) == (STORAGE_CFG, 1)
         assert [path.name for path in node.storage_cfg.parent.iterdir()] == ["storage.cfg"]
         node.run("record", str(tmp_path / f"{node.name}.rec"))
-        said = [
+        output = [
             node.run(*words, check=False).stdout for words in (("doctor",), ("status",), ("storage", "ls", "--json"), ("config", "export"))
         ]
-        said += [str(node.get(path)) for path in ("/v1/storages", "/v1/matrix", "/v1/nodes", "/v1/events")]
-        assert SECRET not in "".join(said)
+        output += [str(node.get(path)) for path in ("/v1/storages", "/v1/matrix", "/v1/nodes", "/v1/events")]
+        assert SECRET not in "".join(output)
         files = [path for path in (*node.directory.rglob("*"), *tmp_path.iterdir()) if path.is_file() and path != node.storage_cfg]
         assert [path for path in files if SECRET.encode() in path.read_bytes()] == []

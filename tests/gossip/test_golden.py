@@ -66,13 +66,13 @@ def differences(expected: Any, found: Any, where: str = "") -> Iterator[str]:
 
 def test_differences_are_found() -> None:
     ping = frames.sample_messages()["hello"]
-    told = msgspec.json.decode(sample_members.json_file(ping))
-    assert not list(differences(told, ping))
-    assert list(differences(told | {"name": "n2"}, ping)) == [".name: 'n1' where 'n2' was"]
-    assert list(differences(told | {"more": 1}, ping)) == [".more: gone"]
-    assert list(differences(told | {"features": ["a-feature"]}, ping)) == [".features: 2 where 1 were"]
-    assert list(differences({k: v for k, v in told.items() if k != "hears"}, ping)) == [".hears: b'hears-it' out of nothing"]
-    assert list(differences({k: v for k, v in told.items() if k != "ask"}, ping)) == []
+    reported = msgspec.json.decode(sample_members.json_file(ping))
+    assert not list(differences(reported, ping))
+    assert list(differences(reported | {"name": "n2"}, ping)) == [".name: 'n1' where 'n2' was"]
+    assert list(differences(reported | {"more": 1}, ping)) == [".more: gone"]
+    assert list(differences(reported | {"features": ["a-feature"]}, ping)) == [".features: 2 where 1 were"]
+    assert list(differences({k: v for k, v in reported.items() if k != "hears"}, ping)) == [".hears: b'hears-it' out of nothing"]
+    assert list(differences({k: v for k, v in reported.items() if k != "ask"}, ping)) == []
     assert list(differences({"a": 1}, {"a": True})) == ["[a]: True where 1 was"]
 
 
@@ -132,12 +132,12 @@ def test_a_message_of_every_class_can_be_built_from_its_declaration(kind: type[W
 
 @pytest.mark.parametrize("path", files("frames", ".frames"), ids=lambda path: f"{path.parent.name}/{path.stem}")
 def test_golden_frames_decode_unchanged(path: Path) -> None:
-    told, data = content(path), path.read_bytes()
+    reported, data = content(path), path.read_bytes()
     header, body = data[: codec.HEADER_BYTES], data[codec.HEADER_BYTES :]
     message = codec.decode_message(header, body)
-    assert class_name(type(message)) == told["class"]
-    assert codec.session_of(header).hex() == told["session"]
-    assert list(differences(told["message"], message)) == []
+    assert class_name(type(message)) == reported["class"]
+    assert codec.session_of(header).hex() == reported["session"]
+    assert list(differences(reported["message"], message)) == []
     if isinstance(message, Digest) and message.full:
         assert clock_hash(message.clock) == message.clock_hash
     if path.parent.name == FRAMES:
@@ -149,13 +149,13 @@ def test_golden_frames_decode_unchanged(path: Path) -> None:
 
 @pytest.mark.parametrize("path", files("edits", ".edit"), ids=lambda path: f"{path.parent.name}/{path.stem}")
 def test_a_golden_edit_decodes_unchanged_and_its_signature_verifies(path: Path) -> None:
-    told, signed = content(path), decode_edit(path.read_bytes())
-    assert list(differences(told["edit"], signed.edit)) == []
-    assert signed.signature.hex() == told["signature"]
-    Ed25519PublicKey.from_public_bytes(bytes.fromhex(told["signed_by"])).verify(signed.signature, signed.body)
-    assert verify_signature(bytes.fromhex(told["signed_by"]), signed.body, signed.signature)
-    unknown = {name: value for name, value in msgspec.msgpack.decode(signed.body).items() if name not in told["edit"]}
-    assert unknown == told["unknown"]
+    reported, signed = content(path), decode_edit(path.read_bytes())
+    assert list(differences(reported["edit"], signed.edit)) == []
+    assert signed.signature.hex() == reported["signature"]
+    Ed25519PublicKey.from_public_bytes(bytes.fromhex(reported["signed_by"])).verify(signed.signature, signed.body)
+    assert verify_signature(bytes.fromhex(reported["signed_by"]), signed.body, signed.signature)
+    unknown = {name: value for name, value in msgspec.msgpack.decode(signed.body).items() if name not in reported["edit"]}
+    assert unknown == reported["unknown"]
     if path.parent.name == EDITS_DIRECTORY and not unknown:
         assert encode_body(signed.edit) == signed.body
         assert seal(signed.edit, signed.body, signed.signature).raw == path.read_bytes()
@@ -176,17 +176,17 @@ def test_all_golden_edits_of_a_version_are_accepted(name: str) -> None:
 
 @pytest.mark.parametrize("path", files("heads", ".head"), ids=lambda path: f"{path.parent.name}/{path.stem}")
 def test_the_signed_health_data_is_unchanged(path: Path) -> None:
-    told = content(path)
-    head = told["head"]
+    reported = content(path)
+    head = reported["head"]
     position = Head(bytes.fromhex(head["actor"]), head["epoch"], head["seq"], head["beat"], bytes.fromhex(head["clock_tag"]))
-    entries = [CellEntry(entry["seq"], msgspec.convert(entry["cell"], Cell)) for entry in told["entries"]]
+    entries = [CellEntry(entry["seq"], msgspec.convert(entry["cell"], Cell)) for entry in reported["entries"]]
     marks = [digest_entry(entry) for entry in entries]
-    assert map_hash(sorted(each.digest for each in marks)).hex() == told["map_hash"]
-    assert sum(each.size for each in marks) == told["size"]
-    signature = bytes.fromhex(told["signature"])
-    Ed25519PublicKey.from_public_bytes(bytes.fromhex(told["signed_by"])).verify(signature, path.read_bytes())
-    assert head_body(told["node"], position, bytes.fromhex(told["map_hash"]), told["size"]) == path.read_bytes()
-    stream = HealthStream(told["node"], position)
+    assert map_hash(sorted(each.digest for each in marks)).hex() == reported["map_hash"]
+    assert sum(each.size for each in marks) == reported["size"]
+    signature = bytes.fromhex(reported["signature"])
+    Ed25519PublicKey.from_public_bytes(bytes.fromhex(reported["signed_by"])).verify(signature, path.read_bytes())
+    assert head_body(reported["node"], position, bytes.fromhex(reported["map_hash"]), reported["size"]) == path.read_bytes()
+    stream = HealthStream(reported["node"], position)
     stream.set_entries({entry.cell.key: store_own_entry(entry) for entry in entries})
     assert stream.delta(None, 0).body == path.read_bytes()
 
@@ -196,11 +196,15 @@ def test_the_signed_health_data_is_unchanged(path: Path) -> None:
 
 @pytest.mark.parametrize("path", files("snapshots", ".snapshot"), ids=lambda path: f"{path.parent.name}/{path.stem}")
 def test_a_golden_snapshot_gives_the_same_state(path: Path) -> None:
-    told = content(path)
-    trusted = {bytes.fromhex(who): bytes.fromhex(key) for who, key in told["trusted"].items()}
+    reported = content(path)
+    trusted = {bytes.fromhex(who): bytes.fromhex(key) for who, key in reported["trusted"].items()}
     found = snapshot.read_snapshot(path.read_bytes(), sample_members.CLUSTER, verify_signature, trusted)
     replica = Replica(sample_members.CLUSTER, verify_signature, found.log, found.checkpoint)
-    assert list(differences(told["clock"], replica.registers.clock)) == list(differences(told["floor"], dict(replica.stable_clock))) == []
-    assert len(replica) == told["kept"]
-    assert replica.registers.state_hash.hex() == told["state_hash"]
-    assert {key: [s.value for s in replica.registers.siblings(key)] for key in replica.registers} == told["values"]
+    assert (
+        list(differences(reported["clock"], replica.registers.clock))
+        == list(differences(reported["floor"], dict(replica.stable_clock)))
+        == []
+    )
+    assert len(replica) == reported["kept"]
+    assert replica.registers.state_hash.hex() == reported["state_hash"]
+    assert {key: [s.value for s in replica.registers.siblings(key)] for key in replica.registers} == reported["values"]

@@ -194,8 +194,8 @@ def test_a_new_incarnation_of_a_name_replaces_the_old_one(scribe: Any, sites: tu
     two.registry = Registry({"n1": scribe.member("n1", actor="anew"), "n2": scribe.member("n2")})
     assert two.health.prune(two.registry) == {"n1"}
     assert two.health.prune(two.registry) == set()
-    anew = OwnStream("n1", scribe.actor("anew"), 1, lambda body: scribe.sign("anew", body), 0)
-    assert two.merge(anew.stream.delta(None, 0)) is MergeResult.TAKEN
+    rebuilt = OwnStream("n1", scribe.actor("anew"), 1, lambda body: scribe.sign("anew", body), 0)
+    assert two.merge(rebuilt.stream.delta(None, 0)) is MergeResult.TAKEN
     assert two.merge(one.own.stream.delta(None, 0)) is MergeResult.OLD
     one.own.heartbeat(1)
     assert two.health.merge_heartbeat("n1", one.health.heartbeat("n1", 1), two.registry, 1) is MergeResult.OLD

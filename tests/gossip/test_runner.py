@@ -301,14 +301,14 @@ async def test_a_withdrawn_node_neither_receives_nor_sends(bench: Bench) -> None
     bench.runner.withdraw()
     assert bench.transport.calls[-1] == ("remove", bench.peer.curve_key)
     bench.transport.sent.clear()
-    heard = bench.engine.counters["messages_received"]
+    received = bench.engine.counters["messages_received"]
     bench.receive(Ping(1))
     bench.runner.dispatch(PeerUp(bench.peer.curve_key))
     calls = len(bench.transport.calls)
     await bench.runner.submit({"member/n9": member_value(bench.scribe.member("n9"))})
     bench.runner.observe([Cell("multipath.map", "m1", "healthy")])
     bench.runner.dispatch(Tick())
-    assert bench.transport.sent == [] and bench.engine.counters["messages_received"] == heard
+    assert bench.transport.sent == [] and bench.engine.counters["messages_received"] == received
     assert len(bench.transport.calls) == calls, "no connection is made either"
 
 

@@ -255,7 +255,7 @@ def test_foreign_drop_ins_that_would_break_maps(host: Callable[[], AbstractConte
             node.guest.write(LOCAL, text)
             node.reconfigure()
             reported = node.ask("POST", "/v1/apply").json["apply"]
-            found = {told["code"] for told in (*reported["errors"], *reported["notes"])}
+            found = {reply["code"] for reply in (*reported["errors"], *reported["notes"])}
             if code not in found if code else found or there.unchanged():
                 wrong.append(f"{what}: {there.unchanged()} {json.dumps(reported)[:900]}")
             if f"mpath-{HELD}" not in node.guest.run("dmsetup info -c --noheadings -o uuid").out.split():

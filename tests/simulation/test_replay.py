@@ -69,5 +69,5 @@ def test_an_invalid_recording_is_a_one_line_error(tmp_path: Path, capsys: pytest
     path.write_bytes(b"something else")
     assert main(["--replay", str(path)]) == 2
     assert main(["--replay", str(tmp_path / "missing")]) == 2
-    told = capsys.readouterr()
-    assert len(told.err.splitlines()) == 2 and "Traceback" not in told.err
+    reported = capsys.readouterr()
+    assert len(reported.err.splitlines()) == 2 and "Traceback" not in reported.err

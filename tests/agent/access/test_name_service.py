@@ -25,8 +25,8 @@ def test_a_group_that_does_not_exist_has_no_id() -> None:
 
 def test_the_groups_of_a_user_are_those_of_the_name_service() -> None:
     for user in pwd.getpwall():
-        told = subprocess.run(["id", "-G", user.pw_name], capture_output=True, text=True, check=True, timeout=30).stdout
-        assert groups_of(user.pw_uid) == {int(each) for each in told.split()}, user.pw_name
+        reported = subprocess.run(["id", "-G", user.pw_name], capture_output=True, text=True, check=True, timeout=30).stdout
+        assert groups_of(user.pw_uid) == {int(each) for each in reported.split()}, user.pw_name
         assert user_name(user.pw_uid) == user.pw_name
     assert groups_of(4_000_000_000) == frozenset() and user_name(4_000_000_000) == "4000000000"
 

@@ -40,10 +40,10 @@ def test_a_hanging_lookup_blocks_neither_writes_nor_other_lookups(lone: Any, mon
 
 
 def test_the_cached_name_is_used_until_a_lookup_returns_another(monkeypatch: pytest.MonkeyPatch) -> None:
-    now, said, names = 0.0, ["alice", "7", "b\udcffb"], []
-    monkeypatch.setattr(name_service, "user_name", lambda _: said.pop(0))
+    now, output, names = 0.0, ["alice", "7", "b\udcffb"], []
+    monkeypatch.setattr(name_service, "user_name", lambda _: output.pop(0))
     people = UsernameCache(lambda: now)
-    while said:
+    while output:
         now += USERNAME_CACHE_SECONDS
         people.prefetch(7)
         wait_for("the answer", lambda: people._users[7].refresh_at)

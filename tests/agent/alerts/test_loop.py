@@ -69,8 +69,8 @@ def test_a_failed_path_is_sent_once_to_each_destination(tmp_path: Path, mailbox:
     n2.ask_host("fail path sdb")
     wait_for("the change is sent", lambda: len(box.got) > 2 and len(posts.got) > 2)
     n2.stop()
-    told = [(each["node"], each["kind"], each["cut_off_from"]) for each in posts.got]
-    assert told == [("n1", "problem", []), ("n1", "test", []), ("n2", "change", ["n1"])] and len(box.got) == 3
+    reported = [(each["node"], each["kind"], each["cut_off_from"]) for each in posts.got]
+    assert reported == [("n1", "problem", []), ("n1", "test", []), ("n2", "change", ["n1"])] and len(box.got) == 3
     kept = [file.read_bytes() for pattern in ("n?/agent.log", "n?/state/pathmesh.db*") for file in tmp_path.glob(pattern)]
     assert not any(b"s3cret" in each or b"not worked out" in each for each in (*shown, *kept))
 

@@ -48,7 +48,7 @@ def test_every_decoder_error_has_a_one_line_cause(kind, data):
     try:
         msgspec.json.decode(data, type=kind)
     except (msgspec.MsgspecError, UnicodeDecodeError):
-        told = describe_body_error(data, kind)
-        assert told.isprintable() and told != "not what this operation takes", told
+        reported = describe_body_error(data, kind)
+        assert reported.isprintable() and reported != "not what this operation takes", reported
     else:
         assert describe_body_error(data, kind) == "not what this operation takes"

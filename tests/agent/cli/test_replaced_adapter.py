@@ -75,8 +75,8 @@ def test_a_lun_that_never_had_a_second_path_does_not_turn_healthy(tmp_path: Path
         wait_paths(node, (1, 1))
     with live_node(settings, luns=luns("c", "c")) as node:
         wait_paths(node, (1, 2))
-        said = run(*socket, "lun", "accept-adapter").stderr
-        assert node.get("/v1/dump")["acks"] == {} and "is left out" in said and "single-path" in said
+        output = run(*socket, "lun", "accept-adapter").stderr
+        assert node.get("/v1/dump")["acks"] == {} and "is left out" in output and "single-path" in output
 
 
 @pytest.mark.parametrize(("words", "where"), [("--node n2", "on n2"), ("one two --node n2", "on n2"), ("", "on its node")])

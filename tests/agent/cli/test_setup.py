@@ -119,8 +119,8 @@ def test_a_user_chooses_an_address_and_sees_the_maps_before_the_offer_to_start(r
     addresses["10.0.1.1"] = "san0"
     person(b"\x04", b"\n", b"3\n", b"2\n", b"y\n")
     assert run("init").exit_code == 2
-    said = run("init").stderr
-    assert said.index("2  10.0.1.1 (san0)") < said.index("other maps stay") < said.index("now? [y/N") < said.index("the agent runs")
+    output = run("init").stderr
+    assert output.index("2  10.0.1.1 (san0)") < output.index("other maps stay") < output.index("now? [y/N") < output.index("the agent runs")
     assert registered(file) == "tcp://10.0.1.1:7946" and "enable --now pathmesh\n" in systemctl()
 
 
@@ -153,8 +153,8 @@ def test_maps_are_listed_with_their_planned_changes(file, monkeypatch):
     monkeypatch.setattr("apply.multipathd.client.MultipathdClient.ask", ask)
     assert "has no maps" in next(preview_map_changes(settings, joined=True))
     letters = "abcdefghij"
-    said = "\n".join(preview_map_changes(settings, joined=True))
-    assert "mpathh and 2 more\nas soon as the agent starts" in said and "not renamed" in said
+    output = "\n".join(preview_map_changes(settings, joined=True))
+    assert "mpathh and 2 more\nas soon as the agent starts" in output and "not renamed" in output
     assert "not renamed" not in "\n".join(preview_map_changes(replace(settings, accept_renames=True), joined=True))
 
 
@@ -194,8 +194,8 @@ def test_the_kernels_addresses_are_read():
     made = "ip link add name a type veth peer name b; ip link set dev a up; ip link set lo up; ip address add 10.0.2.1/24 dev b;"
     made += "".join(f"ip address add {each} dev a;" for each in ("10.0.0.1/24", "10.0.1.1/24", "2001:db8::1/64"))
     program = "from agent.settings.own_addresses import external_addresses as f; print(*(each.ip for each in f('tcp://[::]:1')))"
-    said = subprocess.check_output(["unshare", "--net", "sh", "-ec", f'{made} "$@"', "sh", sys.executable, "-c", program], text=True)
-    assert said == "10.0.0.1 10.0.1.1 2001:db8::1\n"
+    output = subprocess.check_output(["unshare", "--net", "sh", "-ec", f'{made} "$@"', "sh", sys.executable, "-c", program], text=True)
+    assert output == "10.0.0.1 10.0.1.1 2001:db8::1\n"
 
 
 @pytest.mark.parametrize(

@@ -136,8 +136,8 @@ def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.Cap
     alike = [{"code": "alias-digit", "severity": "info", "message": f"LUN {number}"} for number in range(4000)]
     console = Console()
     console.print_warnings([*alike, {"code": "in-use", "message": "something stands on it"}])
-    told = capsys.readouterr().err.splitlines()
-    assert told == ["warning: something stands on it", "info: LUN 0 (and 3999 more like it; --verbose shows all)"]
+    reported = capsys.readouterr().err.splitlines()
+    assert reported == ["warning: something stands on it", "info: LUN 0 (and 3999 more like it; --verbose shows all)"]
     console.print_warnings({"code": "alias-changed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(30))
     assert capsys.readouterr().err == "warning: 30 maps are renamed: 0, 1, 2, 3, 4 and 25 more (--verbose shows all); the first: LUN 0\n"
     console.print_warnings({"code": "map-removed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(2))
@@ -150,8 +150,8 @@ def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.Cap
 def test_thousands_of_luns_leave_their_count_on_the_screen(capsys: pytest.CaptureFixture[str]) -> None:
     luns = [{"wwid": f"36001405{number:025x}", "becomes": "removed"} for number in range(4000)]
     print_affected_luns(Console(), {"luns": luns})
-    told = capsys.readouterr().err
-    assert told.startswith("removes 4000 LUNs: ") and told.endswith(" more\n") and len(told) < 4000
+    reported = capsys.readouterr().err
+    assert reported.startswith("removes 4000 LUNs: ") and reported.endswith(" more\n") and len(reported) < 4000
 
 
 def test_a_refused_edit_lists_its_problems_with_hints(run: Run, two_luns: Any) -> None:

@@ -42,10 +42,10 @@ def degraded_lun(name: str, *usable: int, reason: str = "path-failed") -> Situat
 @pytest.mark.parametrize("name", SITUATIONS)
 def test_each_situation_has_its_status_and_a_reason(name: str) -> None:
     whole = evidence(SITUATIONS[name])
-    said = check_cluster(whole)
-    assert said.status is STATUSES[name] and said.summary
-    assert all(each.code in said.summary for each in SITUATIONS[name].diagnosis().findings)
-    assert name == "conflict" or said.status in {check_cluster(scope_to_node(whole, node)).status for node in ("n1", "n2")}
+    output = check_cluster(whole)
+    assert output.status is STATUSES[name] and output.summary
+    assert all(each.code in output.summary for each in SITUATIONS[name].diagnosis().findings)
+    assert name == "conflict" or output.status in {check_cluster(scope_to_node(whole, node)).status for node in ("n1", "n2")}
 
 
 @pytest.mark.parametrize(
@@ -57,22 +57,22 @@ def test_a_node_has_its_own_faults_and_those_that_risk_its_data(name: str, statu
 
 
 def test_the_fewest_paths_come_first_and_hide_no_error() -> None:
-    said = check_cluster(
+    output = check_cluster(
         evidence(degraded_lun("a", 7, 7, reason="lun-shrunk"), degraded_lun("b", 3, 5), degraded_lun("c", 6, 1), degraded_lun("d", 2, 2))
     )
-    *parts, last = said.summary.split("; ")
+    *parts, last = output.summary.split("; ")
     assert last == "one path left: c on n2"
     assert parts[0] == "c on n2: 1 of 8 paths (path-failed), and on n1: 6 of 8 paths (path-failed)"
     assert parts[1] == "d on n1 and 1 more: 2 of 8 paths (path-failed)"
     assert [part.split()[0] for part in parts] == ["c", "d", "b", "and", "a"] and "lun-shrunk" in parts[-1]
-    assert (said.status, said.values["paths_min"]) == (PluginStatus.CRITICAL, 1)
+    assert (output.status, output.values["paths_min"]) == (PluginStatus.CRITICAL, 1)
 
 
 @pytest.mark.parametrize("reporter", [Freshness.STALE, Freshness.SUSPECT, Freshness.UNHEARD])
 def test_healthy_rows_of_an_old_report_are_unknown(reporter: Freshness) -> None:
     old = replace(evidence(SITUATIONS["well"]), reporters={"n1": Freshness.FRESH, "n2": reporter})
-    for said in (check_cluster(old), check_cluster(scope_to_node(old, "n2")), check_lun_health(*next(evidence_per_lun(old)))):
-        assert said.status is PluginStatus.UNKNOWN and "n2" in said.summary
+    for output in (check_cluster(old), check_cluster(scope_to_node(old, "n2")), check_lun_health(*next(evidence_per_lun(old)))):
+        assert output.status is PluginStatus.UNKNOWN and "n2" in output.summary
 
 
 def test_a_lun_that_no_node_sees_is_not_ok() -> None:
@@ -87,14 +87,14 @@ def test_only_its_own_conflict_affects_the_check_of_a_lun() -> None:
 
 
 def test_recent_alarms_are_listed_without_changing_the_status() -> None:
-    said = check_cluster(replace(evidence(SITUATIONS["well"]), recent=[finding(DATABASE_LOST)]))
-    assert said.status is PluginStatus.OK and said.summary.endswith("lately: database-lost")
+    output = check_cluster(replace(evidence(SITUATIONS["well"]), recent=[finding(DATABASE_LOST)]))
+    assert output.status is PluginStatus.OK and output.summary.endswith("lately: database-lost")
 
 
 def test_a_last_path_that_is_accepted_is_ok_and_named() -> None:
     whole = evidence(Situation("", lun_cell(paths=no_paths() | {"usable": 1, "expected": 1}), lun_cell(paths=no_paths() | {"usable": 4})))
-    said = check_cluster(whole)
-    assert said.status is PluginStatus.OK and said.summary.endswith(f"; one path left: {LUN} on n1")
+    output = check_cluster(whole)
+    assert output.status is PluginStatus.OK and output.summary.endswith(f"; one path left: {LUN} on n1")
     assert "one path" not in check_cluster(scope_to_node(whole, "n2")).summary
 
 
@@ -109,7 +109,7 @@ def test_a_finding_names_the_luns_with_the_fewest_paths_first() -> None:
 def test_the_check_of_one_node_sorts_by_its_own_paths(node: str, order: str) -> None:
     part = scope_to_node(evidence(degraded_lun("a", 7, 7), degraded_lun("b", 3, 5), degraded_lun("c", 2, 2), degraded_lun("d", 6, 1)), node)
     assert diagnose_current(part).findings[0].ids == tuple(order)
-    assert [said[0] for said in check_cluster(part).summary.split("; ")[:3]] == list(order[:3])
+    assert [output[0] for output in check_cluster(part).summary.split("; ")[:3]] == list(order[:3])
 
 
 def test_a_failed_lun_is_listed_before_a_lun_on_its_last_path() -> None:

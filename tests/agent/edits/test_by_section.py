@@ -77,12 +77,12 @@ def test_an_incrementally_updated_view_equals_a_rebuilt_one(random: Random) -> N
         )
         registers = registers.copy() if step == 4 else registers
         view = ConfigView(registers, ["n1"], {}, models, texts=texts)
-        anew = ConfigView(
+        rebuilt = ConfigView(
             RegisterMap(registers.clock, {key: registers.siblings(key) for key in registers}, level=registers.level), ["n1"], {}
         )
-        assert (view.document, view.order, view.acks) == (anew.document, anew.order, anew.acks)
-        assert view.model == anew.model and [*view.model.luns] == [*anew.model.luns]
-        assert view.digest == config_digest(anew.document)
+        assert (view.document, view.order, view.acks) == (rebuilt.document, rebuilt.order, rebuilt.acks)
+        assert view.model == rebuilt.model and [*view.model.luns] == [*rebuilt.model.luns]
+        assert view.digest == config_digest(rebuilt.document)
 
 
 def test_luns_that_do_not_change_stay_the_same_objects() -> None:
@@ -127,9 +127,9 @@ def test_validating_changed_sections_matches_validating_the_whole_document(rando
         changes = random_changes(random, random.choice([1, 1, 2, 4]), [*LUNS, *KEYS[-3:]])
         small = make_small_draft(before, {}, changes, known, stored=stored)
         if small is not None:
-            whole, told = make_draft(before, changes, known, 10**6, stored=stored), summarize_draft(before, small, known)
-            assert replace(small, excerpt=None) == whole and told == summarize_draft(before, whole, known)
-            assert told.diff.splitlines() == [
+            whole, reported = make_draft(before, changes, known, 10**6, stored=stored), summarize_draft(before, small, known)
+            assert replace(small, excerpt=None) == whole and reported == summarize_draft(before, whole, known)
+            assert reported.diff.splitlines() == [
                 *unified_chunk_diff(diff_chunks(before), diff_chunks(whole.after), "config (now)", "config (after)")
             ]
 

@@ -52,10 +52,10 @@ def test_last_applied_sections_match_the_disk(steps: list[Any]) -> None:
                 order={key: (rank, b"") for key, (_, rank) in sections.items()},
                 apply_digest=str(sections),
             )
-            await LastAppliedSections(anew := FailingRecords()).record(config)
+            await LastAppliedSections(rebuilt := FailingRecords()).record(config)
             with contextlib.suppress(OSError):
                 await noting.record(config)
-                assert await disk.load("in-effect") == await anew.load("in-effect")
+                assert await disk.load("in-effect") == await rebuilt.load("in-effect")
 
     asyncio.run(run())
 

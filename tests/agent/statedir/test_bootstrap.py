@@ -186,8 +186,8 @@ def test_the_advertised_endpoint_follows_from_the_settings(listen: str, advertis
 
 @pytest.mark.parametrize("listen", ["tcp://0.0.0.0:7946", "tcp://*:7946", "tcp://[::]:7946"])
 def test_a_wildcard_address_is_never_advertised(listen: str) -> None:
-    told = advertised_endpoint(listen, None)
-    assert told.endswith(":7946") and told != listen and "0.0.0.0" not in told and "*" not in told
+    reported = advertised_endpoint(listen, None)
+    assert reported.endswith(":7946") and reported != listen and "0.0.0.0" not in reported and "*" not in reported
 
 
 # -- join -------------------------------------------------------------------------------------------------------------

@@ -173,8 +173,8 @@ async def test_a_storage_rolls_up_over_the_nodes_that_should_have_it(memory_clus
     await viewer.writer.change({"storage/vm": {"type": "lvm", "vgname": "vg", "nodes": "n1,n2"}}, ExpectedDigests())
 
     async def state(expected: RollUp, **cells: str) -> None:
-        for name, told in cells.items():
-            cluster[name].runner.observe([Cell(STORAGE, "vm", told, (), {"type": "lvm"})] if told else [])
+        for name, reported in cells.items():
+            cluster[name].runner.observe([Cell(STORAGE, "vm", reported, (), {"type": "lvm"})] if reported else [])
 
         def reads() -> bool:
             for node in cluster.nodes.values():

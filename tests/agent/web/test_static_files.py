@@ -93,9 +93,9 @@ def test_the_page_has_a_text_for_every_event_kind() -> None:
     assert list(found) == list(EVENT_KINDS)
     for name, kind in EVENT_KINDS.items():
         assert found[name]["en"]["name"] == kind.english and found[name]["de"]["name"] == kind.german
-        members = [set(re.findall(r"{(\w+)}", said.text)) for said in kind.templates or ()]
+        members = [set(re.findall(r"{(\w+)}", output.text)) for output in kind.templates or ()]
         assert not members or members[0] == members[1] <= set(re.findall(r"`(\w+)`", kind.about)) | {"node", "wwid", "paths", "count"}, name
-        assert all(bool(said.singular) is bool(kind.count_field) for said in kind.templates or ()), name
+        assert all(bool(output.singular) is bool(kind.count_field) for output in kind.templates or ()), name
 
 
 def test_every_referenced_text_exists_and_every_text_is_used() -> None:

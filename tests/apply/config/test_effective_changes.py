@@ -62,11 +62,11 @@ class Arrays(NoHostFacts):
 def test_a_plain_default_changes_only_luns_whose_array_has_no_own_setting() -> None:
     luns = {f"wwid/{A}": {"alias": "a"}, f"wwid/{B}": {"alias": "b"}}
     before, after = luns | {"defaults": {"no-path-retry": "12"}}, luns | {"defaults": {"no-path-retry": "5", "prio": "random"}}
-    told = {
+    reported = {
         level: [str(e) for e in effective_changes(build_model(before, {}, level), build_model(after, {}, level), Arrays())]
         for level in (1, 2)
     }
     changed = "b: no-path-retry 5 instead of 12, prio random instead of const"
-    assert told == {1: [changed], 2: ["a: no-path-retry 5 instead of queue", changed]}
+    assert reported == {1: [changed], 2: ["a: no-path-retry 5 instead of queue", changed]}
     raised = effective_changes(build_model(after, {}, 1), build_model(after, {}, 2), Arrays())
     assert [str(e) for e in raised] == ["a: no-path-retry 5 instead of queue"]

@@ -265,6 +265,6 @@ def test_a_candidate_that_went_changes_nothing_for_the_others(polls: list[tuple[
     """The extra candidate forces a full recomputation."""
     baseline = Baseline()
     for usable, now in polls:
-        anew = learn_paths(msgspec.structs.replace(baseline, candidates={**baseline.candidates, C: 0.0}), usable, now, 600)
+        rebuilt = learn_paths(msgspec.structs.replace(baseline, candidates={**baseline.candidates, C: 0.0}), usable, now, 600)
         baseline = learn_paths(baseline, usable, now, 600)
-        assert baseline == anew
+        assert baseline == rebuilt

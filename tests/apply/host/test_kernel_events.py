@@ -128,9 +128,9 @@ def test_an_error_without_errno_is_cleared_from_the_socket(pair: tuple[socket.so
     one.send(b"x")
     select.select([one], [], [], 5)
     monitor = NoErrnoMonitor(one)
-    with pytest.raises(OSError, match="refused") as told:
+    with pytest.raises(OSError, match="refused") as reported:
         drain_events(monitor)
-    assert told.value.errno == errno.ECONNREFUSED, "any other error is raised with its errno"
+    assert reported.value.errno == errno.ECONNREFUSED, "any other error is raised with its errno"
     assert drain_events(monitor) is False, "and it is off the socket"
 
 
@@ -167,10 +167,10 @@ def test_a_missing_libudev_is_reported(monkeypatch: pytest.MonkeyPatch, fault: E
         raise fault
 
     monkeypatch.setattr(pyudev, "Context", fails)
-    with pytest.raises(UnavailableError) as told:
+    with pytest.raises(UnavailableError) as reported:
         open_monitor()
-    assert told.value.code == "no-kernel-events"
-    assert str(fault) in told.value.message
+    assert reported.value.code == "no-kernel-events"
+    assert str(fault) in reported.value.message
 
 
 def test_kernel_events_can_be_monitored_on_this_host() -> None:

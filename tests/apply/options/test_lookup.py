@@ -164,10 +164,10 @@ def test_bad_values_are_refused_in_one_line(scope, name, value):
 def test_a_bad_value_comes_first_then_its_cause_then_the_rule(name, value, cause):
     with pytest.raises(UsageError) as caught:
         check_option(Scope.WWID, name, value)
-    told = caught.value.message
+    reported = caught.value.message
     quoted = value if len(value) <= 60 else value[:57]
-    assert told.startswith(f"{name} cannot be '{quoted}")
-    assert told.index(quoted) < told.index(cause) <= told.index("it must be ")
+    assert reported.startswith(f"{name} cannot be '{quoted}")
+    assert reported.index(quoted) < reported.index(cause) <= reported.index("it must be ")
 
 
 @pytest.mark.parametrize(

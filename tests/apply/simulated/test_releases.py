@@ -33,9 +33,9 @@ def groups(host: Any) -> list[int]:
 )
 def test_the_revision_of_a_path_is_reported_since_0_9_9(started: Callable[[str], Any], release: str, device: str) -> None:
     host = started(release)
-    told = host.ask('show paths raw format "%s"').splitlines()[0]
-    assert told.split(",")[:2] == host.ask('show maps raw format "%v,%p"').strip().split(",")
-    assert len(told.split(",")) == len(device.split(","))
+    reported = host.ask('show paths raw format "%s"').splitlines()[0]
+    assert reported.split(",")[:2] == host.ask('show maps raw format "%v,%p"').strip().split(",")
+    assert len(reported.split(",")) == len(device.split(","))
     assert f"multipath-tools v{release or '0.9.4'} (" in host.ask("show maps version")
 
 

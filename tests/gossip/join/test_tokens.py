@@ -117,8 +117,8 @@ def test_an_invalid_token_is_reported_with_its_cause_and_never_shown(text: str, 
     with pytest.raises(UsageError) as caught:
         JoinToken.parse(text)
     assert cause in caught.value.message
-    told = caught.value.message + caught.value.hint
-    assert not any(text[start : start + 12] in told for start in range(6, len(text) - 12)), told
+    reported = caught.value.message + caught.value.hint
+    assert not any(text[start : start + 12] in reported for start in range(6, len(text) - 12)), reported
 
 
 @pytest.mark.anyio

@@ -280,13 +280,13 @@ STEPS = st.lists(st.tuples(st.integers(0, 3_000), st.sampled_from(["hear", "old"
 @given(STEPS)
 def test_status_invariants_hold_for_any_event_sequence(steps: list[tuple[int, str]]) -> None:
     watcher = Watcher("a")
-    heard = None
+    received = None
     for ms, step in steps:
         watcher.now += ms
         match step:
             case "hear":
                 watcher.record_alive("a")
-                heard = watcher.now
+                received = watcher.now
                 assert watcher.status() is PeerStatus.ONLINE or watcher.detector._watched["a"].link_lost_ms is not None
             case "old":
                 watcher.record_alive("a", 4_000, direct=False)
@@ -296,7 +296,7 @@ def test_status_invariants_hold_for_any_event_sequence(steps: list[tuple[int, st
                 watcher.detector.link_up("a")
             case _:
                 watcher.tick()
-    if heard is None:
+    if received is None:
         assert watcher.status() is PeerStatus.OFFLINE
     watcher.run(OFFLINE_AFTER_MS + TICK)
     assert watcher.status() is PeerStatus.OFFLINE

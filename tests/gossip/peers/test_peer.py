@@ -56,8 +56,8 @@ def test_sessions_stay_bounded_and_one_is_current(steps: list[tuple[int, bool, i
     for number, hello, gap in steps:
         now += gap
         session = b"%08d" % number
-        heard = sessions.classify(session, hello, now)
-        assert (heard in (SessionVerdict.TAKEN, SessionVerdict.NEW, SessionVerdict.CLONE)) == (sessions.current == session)
+        received = sessions.classify(session, hello, now)
+        assert (received in (SessionVerdict.TAKEN, SessionVerdict.NEW, SessionVerdict.CLONE)) == (sessions.current == session)
         assert not sessions.refuses(sessions.current)
-        assert heard is not SessionVerdict.NEW or hello
+        assert received is not SessionVerdict.NEW or hello
         assert sum(sessions.refuses(b"%08d" % n) for n in range(41)) <= limit("refused_sessions")

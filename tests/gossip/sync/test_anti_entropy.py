@@ -383,11 +383,11 @@ def test_the_clock_after_a_push_is_announced_to_peers_that_may_be_behind(scribe:
     commit_edits(scribe, p, 1)
     p.state.clocks.record_same_clock(p.members["n3"].actor)
     p.pull.announce(b"", p.now)
-    told = []
+    reported = []
     for ms in range(0, 1_500, 50):
         p.pull.tick(p.now + ms)
-        told += [(ms, names, digest.full) for names, digest in p.sent(Digest)]
-    assert told == [(ms, ("n2",), False) for ms in ANNOUNCE_MS] and not p.pull.needs_fast_tick
+        reported += [(ms, names, digest.full) for names, digest in p.sent(Digest)]
+    assert reported == [(ms, ("n2",), False) for ms in ANNOUNCE_MS] and not p.pull.needs_fast_tick
 
 
 def test_edits_of_other_nodes_are_relayed_once_with_bounded_memory(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -504,12 +504,12 @@ async def test_a_connection_that_carries_nothing_any_more_is_found_dead_at_both_
     process = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE, cwd=Path(__file__).parents[3])
     try:
         async with asyncio.timeout(30):
-            said, _ = await process.communicate()
+            output, _ = await process.communicate()
     finally:
         if process.returncode is None:
             process.kill()
             await process.wait()
-    sender, receiver = map(float, said.split())
+    sender, receiver = map(float, output.split())
     assert 4 < sender < 9 and 4 < receiver < 9, (sender, receiver)
 
 
@@ -580,8 +580,8 @@ async def test_a_node_that_was_paused_and_then_stalls_survives_that_a_peer_has_h
             context.destroy(linger=0)
             process.stdin.write(b"%f\n" % stall_seconds)
             process.send_signal(signal.SIGCONT)
-            said, _ = await process.communicate()
-        assert (process.returncode, said) == (0, b"62\n")
+            output, _ = await process.communicate()
+        assert (process.returncode, output) == (0, b"62\n")
     finally:
         context.destroy(linger=0)
         if process.returncode is None:

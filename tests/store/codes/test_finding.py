@@ -8,9 +8,9 @@ from store.codes.table import CODE_TABLE
 
 def test_both_forms_of_a_finding_have_the_same_content() -> None:
     found = Finding("frozen", "two keys differ", "write them anew", Severity.ERROR, nodes=("n1",))
-    told = {"code": "frozen", "severity": "error", "message": "two keys differ", "hint": "write them anew"}
-    assert found.json() == {**told, "about": "node", "ids": [], "nodes": ["n1"]}
-    assert found.problem_json() == {**told, "key": "", "option": ""}, "it is about no section of the configuration"
+    reported = {"code": "frozen", "severity": "error", "message": "two keys differ", "hint": "write them anew"}
+    assert found.json() == {**reported, "about": "node", "ids": [], "nodes": ["n1"]}
+    assert found.problem_json() == {**reported, "key": "", "option": ""}, "it is about no section of the configuration"
 
 
 def test_a_finding_defaults_to_the_table_entry_unless_overridden() -> None:

@@ -281,8 +281,8 @@ def test_a_relay_can_change_nothing_and_leave_out_nothing(lie: Any) -> None:
     source.report([cell("m0"), cell("m2", "failed", detail={"x": 1}, measures={"faults": 2}, observed_at=7.0)], 1)
     delta = source.stream.delta(None, 1)
     entries = {e.cell.id: e for e in delta.cells}
-    told = lie(entries["m0"], entries["m1"], entries["m2"])
-    assert new_stream(msgspec.structs.replace(delta, cells=told), 1, verify) == (None, MergeResult.MISMATCH)
+    reported = lie(entries["m0"], entries["m1"], entries["m2"])
+    assert new_stream(msgspec.structs.replace(delta, cells=reported), 1, verify) == (None, MergeResult.MISMATCH)
     assert new_stream(msgspec.structs.replace(delta, cells=tuple(reversed(delta.cells))), 1, verify)[1] is MergeResult.TAKEN
 
 
@@ -459,12 +459,12 @@ def test_a_stream_loaded_from_disk_does_not_refresh_other_nodes() -> None:
     listener = holder_of(source)
     source.heartbeat(10)
     restarted = decode_stream(encode_stream(source.stream), 20)
-    told = restarted.delta(None, 30)
+    reported = restarted.delta(None, 30)
     assert (
-        listener.merge_heartbeat(told.head, told.signature, told.age_ms, 30, verify) is MergeResult.OLD
+        listener.merge_heartbeat(reported.head, reported.signature, reported.age_ms, 30, verify) is MergeResult.OLD
     )  # an honest age of an older beat is worth more
     assert listener.age_ms(30) == 30
-    newcomer, result = new_stream(told, 30, verify)
+    newcomer, result = new_stream(reported, 30, verify)
     assert result is MergeResult.TAKEN
     assert newcomer is not None
     assert not newcomer.fresh
@@ -610,5 +610,5 @@ def test_cells_that_keep_their_positions_are_reported_like_copies(steps: list[An
         assert kept.report(cells, 0) == copied.report(copies, 0)
         assert cell_states(kept.stream) == {each.id: each.state for each in cells if each.state != "absent"}
         holder.merge(kept.stream.delta(holder.head.content, 0), 0, verify)
-        anew = decode_stream(encode_stream(kept.stream), 0)
-        assert len({(each.map_hash, each.size) for each in (kept.stream, copied.stream, holder, anew)}) == 1
+        rebuilt = decode_stream(encode_stream(kept.stream), 0)
+        assert len({(each.map_hash, each.size) for each in (kept.stream, copied.stream, holder, rebuilt)}) == 1

@@ -37,9 +37,11 @@ def test_the_scan_lists_visible_luns_that_are_not_allowed(api: Any) -> None:
 
 def test_local_disks_that_share_a_name_are_marked_and_nothing_is_left_out(api: Any) -> None:
     qemu = "0QEMU_QEMU_HARDDISK_drive-scsi0"
-    told = {"vendor": "V", "product": "P", "size_bytes": 2**30}
-    facts = Cell(NODE_FACTS, "node", "healthy", (), {"visible": [{"wwid": qemu, "paths": 1, **told}, {"wwid": A, "paths": 2, **told}]})
-    more = [{"visible": [{"wwid": f"36{n}", "paths": 1, "local": n == 2, **told}]} for n in (1, 2)]
+    reported = {"vendor": "V", "product": "P", "size_bytes": 2**30}
+    facts = Cell(
+        NODE_FACTS, "node", "healthy", (), {"visible": [{"wwid": qemu, "paths": 1, **reported}, {"wwid": A, "paths": 2, **reported}]}
+    )
+    more = [{"visible": [{"wwid": f"36{n}", "paths": 1, "local": n == 2, **reported}]} for n in (1, 2)]
     api.observe(facts, *(Cell(VISIBLE_LUNS, str(n), "healthy", (), detail) for n, detail in enumerate(more, 1)))
     found = {lun["wwid"]: lun.get("local", False) for lun in api.get("/v1/luns/scan")["luns"]}
     assert found == {qemu: True, A: False, "361": False, "362": True}
@@ -52,8 +54,8 @@ def test_accepting_makes_the_current_paths_the_expected_ones(hosted: Any) -> Non
     assert "path-lost" in cell["reasons"] and cell["missing_paths"] == ["fc:0x2100000e1e000102>0x50014380242b0201"]
     dry = hosted.ask("POST", "/v1/luns/vmpool-a/accept?dry_run=true", {})
     assert dry.json["dry_run"] and dry.json["edit"] is None and [x["node"] for x in dry.json["accepted"]] == ["n1"]
-    told = hosted.get(f"/v1/luns/{A}")
-    assert "path-lost" in told["nodes"]["n1"]["reasons"] and "path-lost" in [found["code"] for found in told["findings"]]
+    reported = hosted.get(f"/v1/luns/{A}")
+    assert "path-lost" in reported["nodes"]["n1"]["reasons"] and "path-lost" in [found["code"] for found in reported["findings"]]
     answer = hosted.ask("POST", "/v1/luns/vmpool-a/accept", {"nodes": ["n1"], "reason": "taken out"})
     assert answer.status == 200 and answer.json["edit"], answer
     gone = ["fc:0x2100000e1e000102>0x50014380242b0201"]
@@ -198,8 +200,8 @@ def test_every_route_accepts_a_lun_by_any_name(api: Any, map_cell: Any, name: st
     storages = [{"key": "storage/san", "set": {"type": "multipath", "wwids": name}}]
     storages += [{"key": "storage/vg", "set": {"type": "lvm", "vgname": "vg", "base": f"san:{name}"}}]
     assert api.write("POST", "/v1/config/edits", {"changes": storages}).status == 200
-    told = {each["id"]: each["options"] for each in api.get("/v1/config/storages")["storages"]}
-    assert (told["san"]["wwids"], told["vg"]["base"]) == (A, f"san:{A}")
+    reported = {each["id"]: each["options"] for each in api.get("/v1/config/storages")["storages"]}
+    assert (reported["san"]["wwids"], reported["vg"]["base"]) == (A, f"san:{A}")
     gone = [{"key": key, "remove": True} for key in ("storage/vg", "storage/san", f"wwid/{name}", f"wwid/{A}")]
     assert api.write("POST", "/v1/config/edits", {"changes": gone}).json["luns"] == [{"wwid": A, "alias": "vm-a", "becomes": "removed"}]
 
@@ -264,6 +266,6 @@ def test_accepting_warns_about_an_expected_path_count_that_stays(api: Any, sourc
         api.observe(Cell(MULTIPATH_MAP, A, "degraded", (), {"paths": paths, "path_list": there}))
         return api.ask("POST", f"/v1/luns/{A}/accept?dry_run=true", {}).json["accepted"][0].get("warning")
 
-    said = warning(4)
-    assert said.startswith("2 usable paths are left of 4") and (f"lun set {A} expected-paths=2" in said) == (source != "peers")
+    output = warning(4)
+    assert output.startswith("2 usable paths are left of 4") and (f"lun set {A} expected-paths=2" in output) == (source != "peers")
     assert warning(2) is None

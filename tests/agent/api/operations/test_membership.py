@@ -36,8 +36,8 @@ def test_a_token_in_a_url_appears_in_no_log_and_no_response(lone: Any, capfd: py
     token = lone.ask("POST", "/v1/members/tokens", {"role": "observer", "uses": 1, "ttl_seconds": 60}).json["token"]
     answer = lone.ask("DELETE", f"/v1/members/tokens/{token}")
     assert answer.status == 404 and "'pmj1....'" in answer.json["detail"]
-    said = capfd.readouterr().out
-    assert "/v1/members/tokens/pmj1.... " in said and token[5:] not in said
+    output = capfd.readouterr().out
+    assert "/v1/members/tokens/pmj1.... " in output and token[5:] not in output
 
 
 @pytest.mark.parametrize("body", [{"role": "king"}, {"uses": 0}, {"uses": 10**9}, {"ttl_seconds": 0}, {"ttl_seconds": 10**9}])
@@ -106,8 +106,8 @@ def test_a_dry_run_of_leaving_changes_nothing(lone: Any) -> None:
 def test_the_doctor_reports_a_problem_once_it_appears(lone: Any) -> None:
     assert lone.get("/v1/doctor") == {"node": "n1", "findings": []}
     lone.call(lambda: lone.node.alarms.raise_alarm(Finding("edits-void", "void", "versions")))
-    told = {"code": "edits-void", "severity": "warning", "message": "void", "hint": "versions"}
-    assert lone.get("/v1/doctor")["findings"] == [{**told, "about": "node", "ids": [], "nodes": ["n1"]}]
+    reported = {"code": "edits-void", "severity": "warning", "message": "void", "hint": "versions"}
+    assert lone.get("/v1/doctor")["findings"] == [{**reported, "about": "node", "ids": [], "nodes": ["n1"]}]
 
 
 def test_the_level_is_shown_and_raised_as_far_as_members_support(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:

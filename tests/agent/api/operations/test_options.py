@@ -7,12 +7,12 @@ from apply.options.tables import OPTION_TABLES, REFUSED_OPTIONS
 
 
 def test_every_option_of_every_section_kind_is_listed(api: Any) -> None:
-    told = api.get("/v1/options")
-    assert told["storage_types"] == list(STORAGE_TYPES)
-    assert told["options"].keys() == {scope.value for scope in OPTION_TABLES}
+    reported = api.get("/v1/options")
+    assert reported["storage_types"] == list(STORAGE_TYPES)
+    assert reported["options"].keys() == {scope.value for scope in OPTION_TABLES}
     for scope, table in OPTION_TABLES.items():
-        assert [option["name"] for option in told["options"][scope.value]] == list(table)
-    by_name = {option["name"]: option for option in told["options"]["defaults"]}
+        assert [option["name"] for option in reported["options"][scope.value]] == list(table)
+    by_name = {option["name"]: option for option in reported["options"]["defaults"]}
     assert by_name["polling-interval"] == {
         "name": "polling-interval",
         "group": "checking-and-timing",
@@ -25,7 +25,7 @@ def test_every_option_of_every_section_kind_is_listed(api: Any) -> None:
         "required": False,
     }
     assert by_name["path-checker"]["form"]["control"] == "choice" and "tur" in by_name["path-checker"]["form"]["words"]
-    assert {option["name"] for option in told["options"]["iscsi"] if option["required"]} == {"portals", "target"}
+    assert {option["name"] for option in reported["options"]["iscsi"] if option["required"]} == {"portals", "target"}
 
 
 def test_unsupported_options_are_listed_with_the_reason(api: Any) -> None:

@@ -118,10 +118,10 @@ def test_removed_or_changed_luns_are_named_before_the_write(run: Run, configured
     configured.document[f"wwid/{LUN_B}"] = {}
     new = f"wwid: {LUN_B}\n\talias b\n\n"
     dry = run("config", "apply", "-", "--dry-run", input=new)
-    said = [f"changes 1 LUN: {LUN_B}", f"removes 1 LUN: {LUN_A} (a)"]
-    assert dry.stderr.splitlines()[:2] == said and len(configured.writes()) == 1
+    output = [f"changes 1 LUN: {LUN_B}", f"removes 1 LUN: {LUN_A} (a)"]
+    assert dry.stderr.splitlines()[:2] == output and len(configured.writes()) == 1
     done = run("config", "apply", "-", input=new)
-    assert done.stderr.splitlines()[:2] == said and done.stderr.splitlines()[2].startswith("changed defaults, ")
+    assert done.stderr.splitlines()[:2] == output and done.stderr.splitlines()[2].startswith("changed defaults, ")
     assert configured.writes()[1:] == [("PUT", "/v1/config?dry_run=true"), ("PUT", "/v1/config")]
 
 
@@ -175,9 +175,9 @@ def test_apply_of_a_broken_text_names_the_line(run: Run, configured: Any) -> Non
 def test_all_errors_in_a_text_are_reported_together(run: Run, configured: Any, output: tuple[str, ...]) -> None:
     result = run("config", "diff", "-", *output, input="\tcomment x\nwwid 3\n\ndefaults: global\nwwid: x\n")
     assert result.exit_code == 1 and configured.text == TEXT
-    said = [line for line in result.stderr.splitlines() if "standard input" in line]
-    assert said[0].startswith("pathmesh: standard input: line 1: ")
-    assert [line.partition(": ")[2][:17] for line in said[1:]] == ["standard input:2:", "standard input:5:"]
+    message = [line for line in result.stderr.splitlines() if "standard input" in line]
+    assert message[0].startswith("pathmesh: standard input: line 1: ")
+    assert [line.partition(": ")[2][:17] for line in message[1:]] == ["standard input:2:", "standard input:5:"]
 
 
 def test_apply_refuses_a_file_that_is_not_utf8(run: Run, configured: Any, tmp_path: Path) -> None:
@@ -212,8 +212,8 @@ def test_import_parses_leniently_and_reports_its_interpretation(run: Run, config
     result = run("config", "import", "-", input=foreign)
     assert result.exit_code == 0
     assert configured.document[f"wwid/{LUN_B}"] == {"alias": "b"}
-    said = result.stderr.splitlines()
-    assert said[0] == f"removes 1 LUN: {LUN_A} (a)" and said[1].startswith(
+    output = result.stderr.splitlines()
+    assert output[0] == f"removes 1 LUN: {LUN_A} (a)" and output[1].startswith(
         "warning: standard input:1: the defaults section has the id 'anything'"
     )
     assert configured.writes() == [("POST", "/v1/config/import?dry_run=true"), ("POST", "/v1/config/import")]

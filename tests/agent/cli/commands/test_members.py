@@ -109,12 +109,12 @@ def test_the_effects_of_a_level_are_shown_before_it_is_raised(run: Run, fake_age
     luns = [{"wwid": "360", "alias": "pool-a", "settings": settings}]
     changes = {"luns": luns, "more_luns": 7, "sections": ["wwid/361"], "warnings": [warning]}
     answers(fake_agent, "/v1/cluster/level", LEVEL | {"changes": changes})
-    said = run("cluster", "level", "--raise", "2").stderr.splitlines()
-    assert said[:2] == ["pool-a: no-path-retry 5 instead of queue, failback 10", "and 7 more LUNs"]
-    assert "wwid/361" in said[2] and "for all ports" in said[3] and said[-1] == "the level is 2 now"
+    output = run("cluster", "level", "--raise", "2").stderr.splitlines()
+    assert output[:2] == ["pool-a: no-path-retry 5 instead of queue, failback 10", "and 7 more LUNs"]
+    assert "wwid/361" in output[2] and "for all ports" in output[3] and output[-1] == "the level is 2 now"
     assert [path.partition("?")[2] for _, path in fake_agent.requests] == ["dry_run=true", ""]
-    said = run("cluster", "level", "--raise", "2", "--dry-run").stderr.splitlines()
-    assert said[0].startswith("pool-a: ") and "nothing was written" in said[-1]
+    output = run("cluster", "level", "--raise", "2", "--dry-run").stderr.splitlines()
+    assert output[0].startswith("pool-a: ") and "nothing was written" in output[-1]
 
 
 @pytest.mark.parametrize("wanted", ["0", "x", "-1"])

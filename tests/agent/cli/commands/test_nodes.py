@@ -6,5 +6,5 @@ from agent.cli.commands.nodes import _describe_disk
 def test_disk_attributes_are_shown_where_paths_disagree() -> None:
     assert _describe_disk({"id": "fc:a>b"}) == ""
     assert _describe_disk({"lun_number": 0}) == "LUN 0"
-    told = {"lun_number": 9, "serial": "SN2\x1b", "product": "FlashArray", "size_bytes": 64 << 30}
-    assert _describe_disk(told) == "LUN 9, serial number SN2\\x1b, FlashArray, 64 GiB"
+    reported = {"lun_number": 9, "serial": "SN2\x1b", "product": "FlashArray", "size_bytes": 64 << 30}
+    assert _describe_disk(reported) == "LUN 9, serial number SN2\\x1b, FlashArray, 64 GiB"

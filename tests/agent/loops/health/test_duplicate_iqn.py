@@ -24,9 +24,9 @@ def sessions(root: Path, *names: str) -> None:
 
 async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Path) -> None:
     facts = {"n1": NodeFacts(), "n2": NodeFacts(initiators=[MASTER]), "n3": NodeFacts()}
-    heard = [*facts]
-    picture: Any = SimpleNamespace(node_facts=facts.__getitem__, fresh_nodes=lambda: heard)
-    found = DuplicateIqnCheck("n1", picture, tmp_path)
+    received = [*facts]
+    view: Any = SimpleNamespace(node_facts=facts.__getitem__, fresh_nodes=lambda: received)
+    found = DuplicateIqnCheck("n1", view, tmp_path)
     checks = PeriodicChecks([found.refresh], dict, lambda: None, peer_notes=found.notes)
     await checks.run_once()
     assert (found.names, checks.notes) == ((), ()), "it has no session"
@@ -36,6 +36,6 @@ async def test_a_duplicate_initiator_name_is_reported_by_both_nodes(tmp_path: Pa
     sessions(tmp_path, OWN, MASTER.upper())
     await checks.run_once()
     assert checks.notes == (f"same-initiator: several hosts have the iSCSI initiator name {MASTER}",)
-    heard.remove("n2")
+    received.remove("n2")
     await checks.run_once()
     assert checks.notes == ()

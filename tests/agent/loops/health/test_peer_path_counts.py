@@ -52,9 +52,9 @@ def test_every_peers_expectation_counts() -> None:
     assert sizes.update(streams, peers, EVERYWHERE) == {A: (4,)}
     del streams["n3"]
     assert sizes.update(streams, peers, EVERYWHERE) == {}
-    anew = Peer("n2", cell(B, ["p1", "p2"])).stream
-    assert anew is not None
-    assert sizes.update({"n2": anew}, peers, EVERYWHERE) == {B: (2,)}
+    rebuilt = Peer("n2", cell(B, ["p1", "p2"])).stream
+    assert rebuilt is not None
+    assert sizes.update({"n2": rebuilt}, peers, EVERYWHERE) == {B: (2,)}
 
 
 def test_only_nodes_on_which_a_lun_is_expected_count() -> None:
@@ -70,8 +70,8 @@ def test_only_nodes_on_which_a_lun_is_expected_count() -> None:
 
 def test_the_best_priority_that_a_peer_knows() -> None:
     sizes = PeerPathCounts()
-    told = [Cell(MULTIPATH_MAP, A, "healthy", (), {"baseline": ["p1"], **more}) for more in ({"priority": 50}, {"priority": 10}, {})]
-    found = {f"n{n}": Peer(f"n{n}", each).stream for n, each in enumerate(told, 2)}
+    reported = [Cell(MULTIPATH_MAP, A, "healthy", (), {"baseline": ["p1"], **more}) for more in ({"priority": 50}, {"priority": 10}, {})]
+    found = {f"n{n}": Peer(f"n{n}", each).stream for n, each in enumerate(reported, 2)}
     streams = {name: stream for name, stream in found.items() if stream is not None}
     sizes.update(streams, set(streams), EVERYWHERE)
     assert sizes.priorities == {A: 50}
@@ -100,12 +100,12 @@ def test_only_changed_cells_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
 @given(st.lists(st.tuples(st.integers(0, 2), st.sampled_from([10, 50]), st.booleans(), st.booleans()), max_size=6))
 def test_an_incremental_update_equals_a_full_one(steps: list[tuple[int, int, bool, bool]]) -> None:
     sizes, peer = PeerPathCounts(), Peer("n2", cell(A, []))
-    for paths, priority, heard, expected in steps:
+    for paths, priority, received, expected in steps:
         stream = peer.report(
             Cell(MULTIPATH_MAP, A, "healthy", (), {"baseline": ["p"] * paths, "priority": priority, "n": peer.own.stream.head.seq})
         )
-        asked, anew = ({"n2": stream}, ["n2"] if heard else [], EVERYWHERE if expected else {}), PeerPathCounts()
-        assert (sizes.update(*asked), sizes.priorities) == (anew.update(*asked), anew.priorities)
+        asked, rebuilt = ({"n2": stream}, ["n2"] if received else [], EVERYWHERE if expected else {}), PeerPathCounts()
+        assert (sizes.update(*asked), sizes.priorities) == (rebuilt.update(*asked), rebuilt.priorities)
 
 
 def test_a_peer_that_knows_a_priority_and_no_path_yet_is_not_compared_with() -> None:

@@ -13,17 +13,17 @@ pytestmark = pytest.mark.anyio
 
 async def test_notes_are_reported_when_they_change() -> None:
     notes: list[str] = []
-    told: list[tuple[str, ...]] = []
-    checks = PeriodicChecks([lambda: notes], dict, lambda: told.append(checks.notes))
+    reported: list[tuple[str, ...]] = []
+    checks = PeriodicChecks([lambda: notes], dict, lambda: reported.append(checks.notes))
     await checks.run_once()
-    assert told == []
+    assert reported == []
     notes.append("initramfs-stale: x")
     for _ in range(3):
         await checks.run_once()
-    assert told == [("initramfs-stale: x",)]
+    assert reported == [("initramfs-stale: x",)]
     notes.clear()
     await checks.run_once()
-    assert told[-1] == ()
+    assert reported[-1] == ()
 
 
 async def test_a_failing_check_hides_no_other() -> None:

@@ -524,14 +524,14 @@ REFUSED: list[tuple[str, Callable[[Rig], None], str]] = [
 @pytest.mark.parametrize(("act", "spoil", "code"), REFUSED)
 async def test_a_dry_run_is_refused_like_the_real_action(rig: Rig, act: str, spoil: Callable[[Rig], None], code: str) -> None:
     spoil(rig)
-    said = set()
+    output = set()
     for dry_run in (True, False):
         actions = rig.actions
         fault = await refused(
             actions.create_group("vm", dry_run=dry_run) if act == "create" else actions.activate("vm", ["a", "gone"], dry_run=dry_run)
         )
-        said.add((fault.code, fault.message, fault.hint))
-    assert [code for code, *_ in said] == [code] and rig.changes() == []
+        output.add((fault.code, fault.message, fault.hint))
+    assert [code for code, *_ in output] == [code] and rig.changes() == []
 
 
 # -- activating -------------------------------------------------------------------------------------------------------

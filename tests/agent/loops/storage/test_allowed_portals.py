@@ -70,8 +70,8 @@ async def test_only_an_editors_new_portal_waits(site: Site) -> None:
     assert await site.allowed() == []
     assert not await site.write("admin", storage(ONE))
     assert await site.allowed() == [ONE]
-    [told] = await site.write("editor", storage(ONE, TWO))
-    assert f"admin, editor will not log in at {TWO} " in told.message and f"`pathmesh storage allow {TWO}`" in told.hint
+    [reported] = await site.write("editor", storage(ONE, TWO))
+    assert f"admin, editor will not log in at {TWO} " in reported.message and f"`pathmesh storage allow {TWO}`" in reported.hint
     with pytest.raises(PathmeshError):
         await site.cluster["editor"].writer.record({PORTAL_PREFIX + TWO: {"login": "yes"}})
     assert await site.allowed() == [ONE]
@@ -136,9 +136,9 @@ async def test_the_note_is_bounded_and_waits_for_room(site: Site, monkeypatch: p
 @pytest.mark.anyio
 async def test_a_removal_warns_about_what_remains(site: Site) -> None:
     await site.write("admin", storage(ONE, TWO, nodes="editor") | {"storage/other": storage(TWO)["storage/tgt"]})
-    [told] = await site.write("admin", {"storage/tgt": None})
-    assert told.code == "sessions-stay" and told.message.endswith(f"{IQN} at {ONE} stay on editor")
-    assert f"iscsiadm -m node -T {IQN} -p {ONE} --logout" in told.hint and "-o delete" in told.hint
+    [reported] = await site.write("admin", {"storage/tgt": None})
+    assert reported.code == "sessions-stay" and reported.message.endswith(f"{IQN} at {ONE} stay on editor")
+    assert f"iscsiadm -m node -T {IQN} -p {ONE} --logout" in reported.hint and "-o delete" in reported.hint
 
 
 @pytest.mark.slow
@@ -192,12 +192,12 @@ async def test_a_portal_is_disallowed_once_the_revocation_of_its_edit_is_confirm
     async def nothing(*_):
         return False
 
-    picture = SimpleNamespace(prepare_config=nothing, config=ConfigView(replica.registers, (), {}))
+    view = SimpleNamespace(prepare_config=nothing, config=ConfigView(replica.registers, (), {}))
     portals = AllowedPortals(
-        (), MemoryRecords(), picture, SimpleNamespace(replica=replica), SimpleNamespace(hold_reason=lambda: None, may_remove=nothing)
+        (), MemoryRecords(), view, SimpleNamespace(replica=replica), SimpleNamespace(hold_reason=lambda: None, may_remove=nothing)
     )
     named, evicted = s.write("t", storage(ONE)), s.end("f", "t")
     for signed, allowed in ((named, True), (evicted, True), (s.write("f", {CONFIRMATION_KEY: CONFIRMATION_VALUE}, named, evicted), False)):
         replica.commit(signed)
-        picture.config = ConfigView(replica.registers, (), {})
+        view.config = ConfigView(replica.registers, (), {})
         assert (ONE in await portals.current()) is allowed

@@ -128,5 +128,5 @@ async def test_a_failed_read_is_retried_and_does_not_log_the_file_content(monkey
 
     with pytest.raises(asyncio.CancelledError):
         await proxmox_polling.poll_periodically(look)
-    said = "".join(capsys.readouterr())
-    assert looks == 3 and "ValueError" in said and "hunter2" not in said
+    output = "".join(capsys.readouterr())
+    assert looks == 3 and "ValueError" in output and "hunter2" not in output

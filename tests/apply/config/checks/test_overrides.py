@@ -69,9 +69,9 @@ defaults {
 	mode 0660
 }
 """
-    told = [(p.line, p.message.partition(": ")[2], p.hint) for p in findings(document, text, "overrides-winner")]
+    reported = [(p.line, p.message.partition(": ")[2], p.hint) for p in findings(document, text, "overrides-winner")]
     section = "in the defaults entry of the configuration"
-    assert told == [
+    assert reported == [
         (5, f"no_path_retry '3' takes precedence over '5' {section}, which is only a default then: for other arrays, too", ""),
         (9, f"no_path_retry '12' takes precedence over '5' {section}", ""),
         (9, "no_path_retry '12' takes precedence over that of the device in line 2", ""),
@@ -85,8 +85,8 @@ defaults {
 
 def test_an_edit_of_defaults_that_overrides_shadow_is_reported() -> None:
     before = {"defaults": {"no-path-retry": "5"}, "overrides": {"text": "overrides {\n\tno_path_retry 12\n}\n"}}
-    (told,) = check_edit(before, before | {"defaults": {"no-path-retry": "6"}}, SEEN)
-    assert "'12' takes precedence over '6'" in told.message
+    (reported,) = check_edit(before, before | {"defaults": {"no-path-retry": "6"}}, SEEN)
+    assert "'12' takes precedence over '6'" in reported.message
     assert check_edit(before, before | {f"wwid/{A}": {}}, SEEN) == []
 
 

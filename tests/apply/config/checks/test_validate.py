@@ -125,8 +125,10 @@ def test_a_lun_can_be_removed_together_with_its_dependents():
     ):
         assert "error" not in {severity for severity, *_ in edit(A_=None, **sections)}
     assert "error" not in {severity for severity, *_ in edit(B_=None)}, "nothing depends on the LUN"
-    [told] = [each for each in check_edit(BASE, {key: BASE[key] for key in BASE if key != f"wwid/{A}"}) if each.severity is Severity.ERROR]
-    assert f"a ({A})" in told.message and "pathmesh storage rm data" in told.hint
+    [reported] = [
+        each for each in check_edit(BASE, {key: BASE[key] for key in BASE if key != f"wwid/{A}"}) if each.severity is Severity.ERROR
+    ]
+    assert f"a ({A})" in reported.message and "pathmesh storage rm data" in reported.hint
     without = {key: BASE[key] for key in BASE if key != f"wwid/{A}"}
     assert not has_errors(check_edit(without, without | {"defaults": {}})), "an already missing LUN does not block other edits"
 

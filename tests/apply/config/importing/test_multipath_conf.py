@@ -184,8 +184,8 @@ def test_comments_that_are_not_ascii_do_no_harm() -> None:
 )
 def test_skipped_settings_are_reported_with_their_line(text: str, line: int, code: str, words: str) -> None:
     found = read_multipath_conf(text)
-    told = [note for note in found.notes if (note.line, note.code) == (line, code)]
-    assert any(words in note.message + note.hint for note in told), found.notes
+    reported = [note for note in found.notes if (note.line, note.code) == (line, code)]
+    assert any(words in note.message + note.hint for note in reported), found.notes
     assert all(note.message.startswith(f"line {note.line}, column {note.column}: ") and len(note.message) < 300 for note in found.notes)
     assert not has_errors(check_edit({}, {k: v for k, v in plan_import(found, {}, NO_HOST_FACTS)[0].items() if v is not None}))
 
@@ -271,12 +271,12 @@ def test_foreign_line_endings_and_a_byte_order_mark_are_tolerated() -> None:
 def test_incompatible_options_are_skipped() -> None:
     luns = "".join(f"\tmultipath {{\n\t\twwid {wwid}\n\t\talias same\n\t}}\n" for wwid in (A, B))
     found = read_multipath_conf(f"multipaths {{\n{luns}}}\ndefaults {{\n\tprio_args x\n\tmarginal_path_err_sample_time 200\n}}\n")
-    changes, told = plan_import(found, {}, NO_HOST_FACTS)
+    changes, reported = plan_import(found, {}, NO_HOST_FACTS)
     assert sorted(changes.items()) == [(f"wwid/{B}", {"alias": "same"}), (f"wwid/{A}", {})] or sorted(changes.items()) == [
         (f"wwid/{B}", {}),
         (f"wwid/{A}", {"alias": "same"}),
     ]
-    assert {note.code for note in told} == {"duplicate-alias", "prio-args", "marginal-path-incomplete"}
+    assert {note.code for note in reported} == {"duplicate-alias", "prio-args", "marginal-path-incomplete"}
 
 
 def test_other_settings_of_the_document_are_preserved() -> None:
@@ -286,22 +286,22 @@ def test_other_settings_of_the_document_are_preserved() -> None:
         "storage/san": {"type": "multipath"},
         "overrides": {"text": "devices {\n}\n"},
     }
-    changes, told = plan_import(
+    changes, reported = plan_import(
         read_multipath_conf(VDSM + f"multipaths {{\nmultipath {{\nwwid {A}\nno_path_retry 4\n}}\n}}\n"), document, NO_HOST_FACTS
     )
     assert changes.keys() == {"defaults", f"wwid/{A}", "overrides"}
     assert changes[f"wwid/{A}"] == {"alias": "mine", "comment": "x", "no-path-retry": "4"}
     assert (changes["defaults"] or {})["min-paths"] == "1"
-    assert changes["overrides"] == {"text": "devices {\n}\n" + read_multipath_conf(VDSM).overrides} and told == ()
+    assert changes["overrides"] == {"text": "devices {\n}\n" + read_multipath_conf(VDSM).overrides} and reported == ()
     same = document | {"overrides": {"text": read_multipath_conf(VDSM).overrides}}
     assert plan_import(read_multipath_conf(VDSM), same, NO_HOST_FACTS)[1] == ()
 
 
 def test_an_import_does_not_hide_the_luns_of_the_document() -> None:
     found = read_multipath_conf('blacklist {\n\tdevnode ".*"\n\tdevnode "^ram"\n}\n')
-    changes, told = plan_import(found, {f"wwid/{A}": {}}, NO_HOST_FACTS)
+    changes, reported = plan_import(found, {f"wwid/{A}": {}}, NO_HOST_FACTS)
     assert changes == {"overrides": {"text": 'blacklist {\n\tdevnode "^ram"\n}\n'}}
-    assert [(note.code, note.line) for note in told] == [("overrides-blacklist", 2)]
+    assert [(note.code, note.line) for note in reported] == [("overrides-blacklist", 2)]
 
 
 @pytest.mark.parametrize(
@@ -335,13 +335,13 @@ pieces = st.sampled_from(
 @given(st.one_of(st.lists(pieces, max_size=25).map("\n".join), st.text(max_size=80)), st.booleans())
 def test_any_import_result_can_be_written(text: str, beside: bool) -> None:
     document = {f"wwid/{B}": {"alias": "x"}, "defaults": {"prio": "alua"}} if beside else {}
-    changes, told = plan_import(read_multipath_conf(text), document, NO_HOST_FACTS)
+    changes, reported = plan_import(read_multipath_conf(text), document, NO_HOST_FACTS)
     after = {**document, **{key: value for key, value in changes.items() if value is not None}}
     problems = check_edit(document, after)
     assert not has_errors(problems), problems
     assert not [p for p in build_model(after, {}).problems if p.severity is Severity.ERROR]
     format_document(after)
-    assert all("\n" not in note.message for note in told)
+    assert all("\n" not in note.message for note in reported)
 
 
 def test_a_reservation_key_is_a_nodes_own() -> None:

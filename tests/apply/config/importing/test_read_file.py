@@ -100,17 +100,17 @@ def test_the_format_is_detected_from_the_content(text: str, kind: FileFormat | N
 
 
 def test_names_of_maps_become_aliases() -> None:
-    changes, told = import_text(BINDINGS + f"other {A}\n", hosts=VisibleLuns({A, B}))
+    changes, reported = import_text(BINDINGS + f"other {A}\n", hosts=VisibleLuns({A, B}))
     assert changes == {f"wwid/{B}": {"alias": "vmpool"}, f"wwid/{A}": {"alias": "other"}}
-    assert [(note.line, note.hint) for note in told] == [(6, f"pathmesh lun add {A} --alias NAME")]
+    assert [(note.line, note.hint) for note in reported] == [(6, f"pathmesh lun add {A} --alias NAME")]
 
 
 def test_an_existing_alias_is_preserved() -> None:
-    changes, told = import_text(f"other {A}\nthird {B}\n", {**DOCUMENT, f"wwid/{B}": {"comment": "x"}})
+    changes, reported = import_text(f"other {A}\nthird {B}\n", {**DOCUMENT, f"wwid/{B}": {"comment": "x"}})
     assert changes == {f"wwid/{B}": {"comment": "x", "alias": "third"}}
-    assert "named data1 already" in told[0].message and told[0].line == 1
-    changes, told = import_text(f"one {B}\ntwo {B}\n", hosts=VisibleLuns({B}))
-    assert changes == {f"wwid/{B}": {"alias": "one"}} and "named one already" in told[0].message
+    assert "named data1 already" in reported[0].message and reported[0].line == 1
+    changes, reported = import_text(f"one {B}\ntwo {B}\n", hosts=VisibleLuns({B}))
+    assert changes == {f"wwid/{B}": {"alias": "one"}} and "named one already" in reported[0].message
 
 
 @pytest.mark.parametrize(("text", "command"), [(f"one {A}\ntwo {B}\n", f"lun add {A} --alias one"), (f"/{A}/\n/{B}/\n", f"lun add {A}")])
@@ -125,25 +125,25 @@ def test_the_allow_list_of_a_host() -> None:
 
 
 def test_storages_of_proxmox() -> None:
-    changes, told = import_text(STORAGE_CFG, DOCUMENT)
+    changes, reported = import_text(STORAGE_CFG, DOCUMENT)
     iscsi = {"type": "iscsi", "portals": "10.0.1.1", "target": "iqn.2001-05.com.example:san", "multipath": "1", "wwids": A}
     assert changes == {
         "storage/san": iscsi,
         "storage/vmdata": {"type": "lvm", "vgname": "vmdata", "shared": "1", "nodes": "n1,n2", "base": f"san:{A}"},
     }
-    assert [(note.line, note.message.partition(": ")[2]) for note in told] == [
+    assert [(note.line, note.message.partition(": ")[2]) for note in reported] == [
         (1, "storage local is skipped: Pathmesh does not manage storages of type dir"),
         (5, "storage share is skipped: Pathmesh does not manage storages of type cifs"),
     ]
-    assert "geheim" not in str((changes, told))
+    assert "geheim" not in str((changes, reported))
 
 
 @pytest.mark.parametrize("link", ["scsi-", "dm-uuid-mpath-"])
 def test_a_base_names_its_lun_by_either_link(link: str) -> None:
     group = f"lvm: guests\n\tvgname guests\n\tbase san:0.0.12.{link}{A}\n"
     assert detect_file_format(group) is FileFormat.STORAGE_CFG
-    changes, told = import_text(f"iscsi: san\n\tportal 10.0.1.1\n\ttarget iqn.2001-05.com.example:san\n\n{group}", DOCUMENT)
-    assert (changes["storage/guests"]["base"], changes["storage/san"]["wwids"], list(told)) == (f"san:{A}", A, [])
+    changes, reported = import_text(f"iscsi: san\n\tportal 10.0.1.1\n\ttarget iqn.2001-05.com.example:san\n\n{group}", DOCUMENT)
+    assert (changes["storage/guests"]["base"], changes["storage/san"]["wwids"], list(reported)) == (f"san:{A}", A, [])
 
 
 def test_every_skipped_storage_is_listed_with_its_line() -> None:
@@ -155,11 +155,11 @@ def test_every_skipped_storage_is_listed_with_its_line() -> None:
         "  lvm: indented\n\tvgname bad\n",
         "lvm: twice\n\tvgname second\n\tcontent images\nlinstor: attached\n",
     ]
-    changes, told = import_text("\n".join(sections), DOCUMENT)
+    changes, reported = import_text("\n".join(sections), DOCUMENT)
     assert changes == {"storage/twice": {"type": "lvm", "vgname": "second"}}
-    assert [note.line for note in told] == [1, 4, 7, 10, 13, 19]
-    assert "flash" in told[0].message and "vendor_plugin" in told[0].message and "line 16" in told[1].message
-    assert "geheim" not in str(told)
+    assert [note.line for note in reported] == [1, 4, 7, 10, 13, 19]
+    assert "flash" in reported[0].message and "vendor_plugin" in reported[0].message and "line 16" in reported[1].message
+    assert "geheim" not in str(reported)
 
 
 def as_json(document: Document) -> str:

@@ -124,13 +124,13 @@ def test_acceptance_clears_a_lost_path() -> None:
 def test_the_active_acceptance_is_reported() -> None:
     given = Acceptance("n1/7", ("fc:0xb>0xbbbb",), 1e9 + 60.0, "two ports\nare enough", "n2")
     accepted = {W: apply_acceptance(LEARNED[W], given, 0.0)}
-    told = {"id": "n1/7", "by": "n2", "reason": "two ports\ufffdare enough", "expires": 1e9 + 60.0}
+    reported = {"id": "n1/7", "by": "n2", "reason": "two ports\ufffdare enough", "expires": 1e9 + 60.0}
     there, gone = [a_map(fc("sdb"))], view([], 30.0)
     one, missing, late = poll(view(there), gone, view(there, 70.0), baselines=accepted)
-    assert (cell(one).detail["acked"], cell(missing).state, cell(missing).detail["acked"]) == (told, "missing", told)
+    assert (cell(one).detail["acked"], cell(missing).state, cell(missing).detail["acked"]) == (reported, "missing", reported)
     assert (cell(late).detail["acked"], cell(late).detail["missing_paths"]) == (None, ["fc:0xa>0xaaaa"]), "it has run out"
     both = only(view([a_map(fc("sda"), fc("sdb"))]), baselines=accepted)
-    assert (both.detail["acked"], both.detail["paths"]["expected"]) == (told, 2), "more was learned; the rest stays let go"
+    assert (both.detail["acked"], both.detail["paths"]["expected"]) == (reported, 2), "more was learned; the rest stays let go"
     assert only(view(there), baselines=LEARNED).detail["acked"] is None
 
 

@@ -65,11 +65,11 @@ def test_a_lun_that_grows_path_by_path_never_reads_as_one_that_shrank() -> None:
 def test_exact_kernel_sizes_reveal_differences_that_the_daemon_rounds_away() -> None:
     """multipathd prints `2.0T` both for 2 TiB and for 40 GiB more."""
     usual, more = 2 << 40, (2 << 40) + (40 << 30)
-    told = path_reports("0:0:0:1 2.0T SN1 PURE,FA", "1:0:0:1 2.0T SN1 PURE,FA")
+    reported = path_reports("0:0:0:1 2.0T SN1 PURE,FA", "1:0:0:1 2.0T SN1 PURE,FA")
     steps = [((usual, usual), usual), ((more, usual), usual), ((more, more), usual), ((more, more), more), ((more, usual), more)]
     polls = poll(
         *(
-            view(BOTH, 10.0 * n, sizes={W: size}, path_sizes={W: dict(zip(("sda", "sdb"), paths, strict=True))}, **told)
+            view(BOTH, 10.0 * n, sizes={W: size}, path_sizes={W: dict(zip(("sda", "sdb"), paths, strict=True))}, **reported)
             for n, (paths, size) in enumerate(steps)
         )
     )
@@ -88,8 +88,8 @@ def test_a_lun_that_shrank_stays_at_risk_when_its_map_is_cut_to_the_new_size() -
 
 def test_disk_details_are_reported_per_path_if_they_differ() -> None:
     alike = only(view(BOTH, **path_reports("0:0:0:1 64G SN1 PURE,FA", "1:0:0:1 64G SN1 PURE,FA")))
-    told = {"serials": ["SN1"], "vendors": ["PURE"], "products": ["FA"], "path_sizes": [64 << 30], "lun_numbers": [1]}
-    assert {name: alike.detail[name] for name in told} == told
+    reported = {"serials": ["SN1"], "vendors": ["PURE"], "products": ["FA"], "path_sizes": [64 << 30], "lun_numbers": [1]}
+    assert {name: alike.detail[name] for name in reported} == reported
     assert all("serial" not in path and "lun_number" not in path for path in alike.detail["path_list"])
     other = only(view(BOTH, **path_reports("0:0:0:1 64G SN1 PURE,FA", "1:0:0:9 64G SN2 PURE,FA"))).read(MapDetail)
     assert [(path.serial, path.lun_number) for path in other.path_list] == [("SN1", 1), ("SN2", 9)]

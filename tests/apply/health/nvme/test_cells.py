@@ -201,10 +201,10 @@ def test_a_subsystem_that_the_kernel_gave_up_has_failed_until_that_is_accepted()
 
 def test_the_active_acceptance_is_reported() -> None:
     accepted = {NQN: apply_acceptance(Baseline((ONE, TWO)), Acceptance("n1/7", (ONE,), 0.0, "one is enough", "n2"), 0.0)}
-    told = {"id": "n1/7", "by": "n2", "reason": "one is enough", "expires": 0.0}
+    reported = {"id": "n1/7", "by": "n2", "reason": "one is enough", "expires": 0.0}
     for found in ([subsystem("live", None)], []):
         [cell] = observe_nvme(found, accepted, {}, 0.0, 1e9).cells
-        assert cell.detail["acked"] == told
+        assert cell.detail["acked"] == reported
 
 
 def test_equal_connections_are_counted() -> None:

@@ -47,9 +47,9 @@ def objected(line: str, release: tuple[int, int, int] = RELEASE) -> bool:
     ],
 )
 def test_a_keyword_of_a_newer_release_is_expected(name: str, line: int, newer: bool) -> None:
-    said = f"conf.d/{name} line {line}, invalid keyword in the defaults section: x"
-    assert objected(said) is not newer
-    assert objected(said, (99, 0, 0)), "a release that knows it has no reason to object"
+    output = f"conf.d/{name} line {line}, invalid keyword in the defaults section: x"
+    assert objected(output) is not newer
+    assert objected(output, (99, 0, 0)), "a release that knows it has no reason to object"
 
 
 def test_a_warning_that_pathmesh_also_gives_is_expected() -> None:
