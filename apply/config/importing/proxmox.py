@@ -29,7 +29,11 @@ def read_proxmox(text: str, node_count: int = 1) -> Importer:
         imported = ImportedFile()
         luns = _luns_by_base(file.storages)
         for storage in file.storages:
-            if _is_per_node(storage, node_count):
+            if storage.nodes == frozenset():  # without the option, the storage would be on all nodes
+                message = f"storage {storage.id} is skipped: its `nodes` line contains no valid node name"
+                hint = "Use short host names that consist of letters, digits and hyphens, then import the file again"
+                imported.note("import-storage", "", Statement("", None, storage.line), message, hint)
+            elif _is_per_node(storage, node_count):
                 message = f"storage {storage.id} is skipped: it is not shared, so each node has its own volume group {storage.vgname}"
                 hint = "Pathmesh monitors it from each node's storage.cfg. If all nodes use the same group, mark it as shared in Proxmox VE"
                 imported.note("import-storage", "", Statement("", None, storage.line), message, hint)
@@ -86,7 +90,7 @@ def _luns_by_base(storages: tuple[ProxmoxStorage, ...]) -> dict[str, set[str]]:
     """Return, by base storage, the LUNs that carry volume groups."""
     luns: dict[str, set[str]] = {}
     for storage in storages:
-        if storage.type == "lvm" and (wwid := _wwid_of(storage.base)):
+        if storage.type == "lvm" and storage.nodes != frozenset() and (wwid := _wwid_of(storage.base)):
             luns.setdefault(storage.base.partition(":")[0], set()).add(wwid)
     return luns
 

@@ -248,6 +248,13 @@ def test_a_volume_group_of_which_each_node_has_its_own_is_skipped(lines: str, no
     assert [note.line for note in notes if "storage own is skipped" in note.message] == ([] if taken else [1])
 
 
+@pytest.mark.parametrize("nodes", ["pve_1", "pve1.example.com,pve2.example.com"])
+def test_a_storage_with_only_invalid_node_names_is_not_imported_for_all_nodes(nodes):
+    changes, notes = import_text(f"iscsi: san\n\tportal 10.0.1.1\n\ttarget iqn.2001-05.com.example:san\n\tnodes {nodes}\n", DOCUMENT)
+    assert not changes
+    assert [note.line for note in notes if "no valid node name" in note.message] == [1]
+
+
 def test_a_file_with_only_plugin_storages_is_a_storage_cfg():
     assert detect_file_format("vendor_plugin: flash\n\taddress 192.0.2.1\n\tcontent images,rootdir\n") is FileFormat.STORAGE_CFG
     assert detect_file_format("name: example\nspec:\n  content: images\n  shared: 1\n") is None
