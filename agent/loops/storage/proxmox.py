@@ -79,9 +79,9 @@ class ProxmoxLoop:
         if self._storages.lvm_state is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
             self._pools = await run_in_thread(pools_on, self._storages.usage.wwids_by_device_number(), self._root)
             self._imported = await run_in_thread(imported_pools, self._root)
-        if self._luns != self._saved_luns:
-            self._saved_luns = dict(self._luns)
-            await save_proxmox_record(self._records, _LUNS, msgspec.json.encode(self._saved_luns))
+        luns = dict(self._luns)
+        if luns != self._saved_luns and await save_proxmox_record(self._records, _LUNS, msgspec.json.encode(luns)):
+            self._saved_luns = luns
 
     def cells(self, cells: list[Cell]) -> list[Cell]:
         """Return the cells of a poll, followed by the cells of Proxmox VE's storages."""

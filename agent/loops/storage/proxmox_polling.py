@@ -48,6 +48,7 @@ class StorageCfgWatcher:
         self._records = records
         self._on_update = on_update
         self._failures = 0
+        self._unsaved = False
         self._text_hash: int | None = None
         """The hash of the text that was last read. The text itself is not kept."""
 
@@ -75,7 +76,9 @@ class StorageCfgWatcher:
             self._failures += 1
         else:
             self._failures = 0
-            await self._update(text)
+            self._update(text)
+        if self._unsaved:
+            self._unsaved = not await save_proxmox_record(self._records, _CFG_RECORD, msgspec.json.encode(self.storages))
         if self.is_stale != was_old:
             self._on_update()
 
@@ -100,15 +103,14 @@ class StorageCfgWatcher:
             log.info("storage.cfg not read", file=str(self._file), why=reason)
         return None
 
-    async def _update(self, text: str) -> None:
+    def _update(self, text: str) -> None:
         if hash(text) == self._text_hash:
             return
         self._text_hash = hash(text)
         storages = tuple(storage for storage in read_storage_cfg(text).storages if storage.type in BLOCK_TYPES)
         if storages != self.storages:
-            self.storages = storages
+            self.storages, self._unsaved = storages, True
             self._on_update()
-            await save_proxmox_record(self._records, _CFG_RECORD, msgspec.json.encode(storages))
 
 
 async def poll_periodically(poll: Callable[[], Awaitable[object]]) -> None:
@@ -134,9 +136,11 @@ async def load_proxmox_record(records: Records, name: str, record_type: type[Rec
         return None
 
 
-async def save_proxmox_record(records: Records, name: str, value: bytes) -> None:
-    """Save a record for the next run of the agent. A failure, such as a full disk, is only logged."""
+async def save_proxmox_record(records: Records, name: str, value: bytes) -> bool:
+    """Save a record for the next run of the agent, and return whether that succeeded. A failure, such as a full disk, is logged."""
     try:
         await records.change(PROXMOX_RECORD_KIND, {name: value})
     except PathmeshError as error:
         log.warning("not kept", what=name, code=error.code)
+        return False
+    return True

@@ -105,7 +105,7 @@ async def test_records_of_another_version_are_dropped(rig: Rig) -> None:
     assert rig.ids() == []
 
 
-async def test_a_full_disk_does_not_prevent_reading(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_full_disk_does_not_prevent_reading_and_the_save_is_retried(rig: Rig, monkeypatch: pytest.MonkeyPatch) -> None:
     async def full(*_: object) -> None:
         raise UnavailableError("the disk is full", code="storage-failed")
 
@@ -113,6 +113,11 @@ async def test_a_full_disk_does_not_prevent_reading(rig: Rig, monkeypatch: pytes
     rig.write(TEXT)
     await rig.cfg.poll()
     assert (rig.ids(), rig.changes) == (["vmdata"], 1)
+    monkeypatch.undo()
+    await rig.cfg.poll()
+    restarted = rig.new_watcher()
+    await restarted.load()
+    assert restarted.storages == rig.cfg.storages
 
 
 async def test_a_failed_read_is_retried_and_does_not_log_the_file_content(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
