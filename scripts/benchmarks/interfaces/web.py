@@ -53,7 +53,7 @@ def measure(quick: bool) -> list[ResultRow]:
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
     """Launch a headless browser."""
-    program = shutil.which("chromium")
+    program = shutil.which("chromium") or shutil.which("chromium-headless-shell")
     assert program is not None, "there is no chromium: apt install chromium"
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=program, args=list(ARGUMENTS))
