@@ -1,36 +1,21 @@
 """Base classes for all click commands: global options in any position, lazy loading of commands, and usage errors."""
 
-import math
 import os
 import sys
 from collections.abc import Mapping, Sequence
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import click
 
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED, EXIT_USAGE
 from agent.cli.output import printable_line
+from agent.cli.param_types import Seconds
 from agent.cli.process import EXIT_INTERRUPTED, run_command
 from store.text_decoding import clean_argument, decode_comment, escape_undecoded_bytes, has_undecoded_bytes
 
-if TYPE_CHECKING:
-    IntParamType = click.ParamType[int]
-else:
-    IntParamType = click.ParamType  # generic only since click 8.4
-
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
-
-
-class Seconds(click.FloatRange):
-    """A duration within a range. It rejects NaN, which passes every range check, and infinity, which no timer accepts."""
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        seconds = super().convert(value, param, ctx)
-        if not math.isfinite(seconds):
-            self.fail(f"{value!r} is not a number of seconds", param, ctx)
-        return seconds
 
 
 def global_options(*, environment: bool) -> list[click.Option]:

@@ -16,11 +16,12 @@ from typing import Any, NamedTuple, TypeVar
 
 import click
 
-from agent.cli.base import CliUsageError, IntParamType, exit_with
+from agent.cli.base import CliUsageError, exit_with
 from agent.cli.client import DEFAULTS_ROUTE, AgentClient
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.output import printable_line, short_digest
+from agent.cli.param_types import IntParamType
 from store.errors import ConflictError, UsageError, abbreviate_list
 from store.limits import limit
 from store.text_decoding import FreeTextLocator, InvalidText, check_length, read_text, strip_punctuation

@@ -8,10 +8,11 @@ from typing import Any, NamedTuple
 
 import click
 
-from agent.cli.base import Command, IntParamType
+from agent.cli.base import Command
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.output import format_tsv, printable, printable_line
+from agent.cli.param_types import IntParamType
 
 EVENTS_ROUTE = "/v1/events"
 SSE_MEDIA_TYPE = "text/event-stream"

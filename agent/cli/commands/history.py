@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Command, Seconds, exit_with
+from agent.cli.base import Command, exit_with
 from agent.cli.client import percent_encode
 from agent.cli.console import Console
 from agent.cli.errors import EXIT_FAILED
@@ -23,6 +23,7 @@ from agent.cli.output import (
     printable,
     printable_line,
 )
+from agent.cli.param_types import Seconds
 from agent.cli.writes import WriteOptions, format_edit, preview_and_write, print_write_result, resolve_digest, write_options
 
 HISTORY_ROUTE = "/v1/history"

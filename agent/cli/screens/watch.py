@@ -8,10 +8,10 @@ from typing import Any, TypeVar
 
 import click
 
-from agent.cli.base import Seconds
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.output import TableCell, clip_line, printable_line
+from agent.cli.param_types import Seconds
 
 _WatchCommand = TypeVar("_WatchCommand", bound=Callable[..., Any])
 _Result = TypeVar("_Result")
