@@ -6,6 +6,7 @@ It errs on the side of rebuilding.
 from collections.abc import Callable, Mapping
 from functools import lru_cache
 from operator import attrgetter
+from typing import NamedTuple
 
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
@@ -21,48 +22,53 @@ IGNORED_FIELDS = frozenset(
     {"alias", "redundancy", "paths", "queueing", "path_sizes", "lun_numbers", "priority", "better_group", "left_out", "acked", "path_list"}
 )
 """The fields of `MapDetail` whose change alone causes no event. Any other field counts. Of `path_list`, the failed paths still count."""
-_compared_fields = attrgetter(*(name for name in MapDetail.__struct_fields__ if name not in IGNORED_FIELDS))
-_fields_while_flapping = attrgetter(*(name for name in MapDetail.__struct_fields__ if name not in {*IGNORED_FIELDS, "flapping_paths"}))
+_other_fields = attrgetter(*(name for name in MapDetail.__struct_fields__ if name not in {*IGNORED_FIELDS, "flapping_paths"}))
 
 StreamEntries = Mapping[tuple[str, str], StoredEntry]
 
 
-def _read_detail(cell: CellView) -> MapDetail:
-    return _decode_cached(cell) if isinstance(cell, PackedCell) else cell.read(MapDetail)
+class _EventFields(NamedTuple):
+    """Everything about a map that events report."""
+
+    failed_paths: frozenset[str]
+    flapping_paths: object
+    others: object
 
 
-def _event_fields(cell: CellView) -> object:
-    detail = _read_detail(cell)
-    return _compared_fields(detail), detail.path_ids(PathClass.FAILED)
+def _read_event_fields(cell: CellView) -> _EventFields:
+    detail = cell.read(MapDetail)
+    others = (cell.state, cell.reasons, _other_fields(detail))
+    return _EventFields(frozenset(detail.path_ids(PathClass.FAILED)), detail.flapping_paths, others)
 
 
-@lru_cache(maxsize=128)
-def _decode_cached(cell: PackedCell) -> MapDetail:
-    """Decode a packed cell. The result is cached, because the new cell of one comparison is the old cell of the next."""
-    return cell.read(MapDetail)
+_cached_event_fields = lru_cache(maxsize=128)(_read_event_fields)
+"""A cache for packed cells, because the new cell of one comparison is the old cell of the next."""
+
+
+def _event_fields(cell: CellView | None) -> _EventFields | None:
+    """Return the fields of a known cell of a map, or None for a cell that only a comparison of rows can interpret."""
+    if cell is None or cell.kind != MULTIPATH_MAP or cell.state == CellState.UNKNOWN:
+        return None
+    if PATHS_NOT_LEARNED in cell.reasons:
+        return None  # while paths are being learned, their number is compared with the other nodes' numbers
+    return _cached_event_fields(cell) if isinstance(cell, PackedCell) else _read_event_fields(cell)
 
 
 def same_event_fields(old: CellView | None, new: CellView | None) -> bool:
     """Return whether two known cells of one map agree in everything that events report."""
-    return _agree_in(_event_fields, old, new)
+    return (fields := _event_fields(new)) is not None and fields == _event_fields(old)
 
 
 def differ_only_in_failed_paths(old: CellView | None, new: CellView | None) -> bool:
     """Return whether two known cells of one map agree in everything that events report, except which paths are failed or flapping."""
-    return _agree_in(lambda cell: _fields_while_flapping(_read_detail(cell)), old, new)
+    before, after = _event_fields(old), _event_fields(new)
+    return before is not None and after is not None and before.others == after.others
 
 
 def has_new_failed_path(old: CellView, new: CellView) -> bool:
     """Return whether a path is failed in the new cell of a map that was not failed in the old one."""
-    return not set(_read_detail(new).path_ids(PathClass.FAILED)).issubset(_read_detail(old).path_ids(PathClass.FAILED))
-
-
-def _agree_in(fields: Callable[[CellView], object], old: CellView | None, new: CellView | None) -> bool:
-    if old is None or new is None or new.kind != MULTIPATH_MAP or new.state == CellState.UNKNOWN:
-        return False
-    if PATHS_NOT_LEARNED in new.reasons:
-        return False  # while paths are being learned, their number is compared with the other nodes' numbers
-    return old.state == new.state and old.reasons == new.reasons and fields(old) == fields(new)
+    before, after = _event_fields(old), _event_fields(new)
+    return before is not None and after is not None and not after.failed_paths <= before.failed_paths
 
 
 def is_uneventful(before: StreamEntries, after: StreamEntries, absorb: Callable[[CellView, CellView], bool] | None = None) -> bool:

@@ -49,9 +49,9 @@ class FlapDamper:
         self._worst[key] = max(severity, before)
         return FlapDecision(severity > before, starts_flapping=True)
 
-    def prolong(self, key: FlapKey, now: float) -> None:
-        """Record a change of a flapping resource that leaves its severity as it is."""
-        self.record(key, self._changes[key][-1][1], now)
+    def starts_flapping_next(self, key: FlapKey) -> bool:
+        """Return whether one more change could make the resource start flapping."""
+        return key not in self._worst and len(self._changes.get(key, ())) >= FLAP_CHANGES - 1
 
     def is_flapping(self, keys: Iterable[FlapKey]) -> bool:
         """Return whether any of these resources is flapping."""

@@ -28,6 +28,10 @@ class EventDraft(NamedTuple):
     fields: dict[str, Any]
 
 
+Drafts = defaultdict[str, list[EventDraft]]
+"""The events that have not been logged yet, by kind."""
+
+
 class MatrixEvents:
     """Comparison of the matrix with its previous state."""
 
@@ -37,21 +41,27 @@ class MatrixEvents:
         self._absorbed: dict[FlapKey, CellView] = {}
         """The newest cells that `absorb_path_failure` has handled since the last comparison."""
 
-    def absorb_path_failure(self, node: str, now: float, old: CellView, new: CellView) -> bool:
-        """Handle a further path failure of a flapping map without comparing rows. Return False for any other change.
+    def absorb_path_failure(self, drafts: Drafts, node: str, now: float, old: CellView, new: CellView) -> bool:
+        """Handle a path failure that leaves a map's state and reasons unchanged, and add its events to `drafts`.
 
-        Such a failure is not reported, and only postpones the end of flapping. This saves 30 % of the CPU time while paths flap.
+        Returns False for any other change. Call this only while no comparison is outstanding, or events would be out of order.
+        Rebuilding rows for such failures would cost 30 % more CPU time while paths flap.
         """
-        key = (new.kind, new.id, node)
-        if not (self._damper.is_flapping([key]) and differ_only_in_failed_paths(old, new) and has_new_failed_path(old, new)):
+        if not (new.state in SEVERITY and differ_only_in_failed_paths(old, new) and has_new_failed_path(old, new)):
             return False
-        self._damper.prolong(key, now)
+        key = (new.kind, new.id, node)
+        if self._damper.starts_flapping_next(key):
+            return False  # the comparison reports all maps that start to flap in one event
+        if not self._damper.is_flapping([key]):
+            for event in path_events(old, new):
+                drafts[event.kind].append(self._path_event(new.id, node, event))
+        self._damper.record(key, SEVERITY[new.state], now)
         self._absorbed[key] = new
         return True
 
     def collect(self, now: float) -> Mapping[str, Sequence[EventDraft]]:
         """Return the events for all changes since the last call, by event kind. `now` is in monotonic seconds."""
-        drafts: dict[str, list[EventDraft]] = defaultdict(list)
+        drafts: Drafts = defaultdict(list)
         freshness_changes: dict[tuple[str, str], Counter[str]] = {}
         started_flapping: list[FlapKey] = []
         absorbed, self._absorbed = self._absorbed, {}
@@ -75,7 +85,7 @@ class MatrixEvents:
 
     def _add_cell_events(
         self,
-        drafts: dict[str, list[EventDraft]],
+        drafts: Drafts,
         started_flapping: list[FlapKey],
         key: FlapKey,
         old: EffectiveCell | None,

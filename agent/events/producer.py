@@ -7,7 +7,8 @@ many changes, and is rate-limited to a small share of the CPU. Changes that cann
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import islice
 
@@ -17,7 +18,7 @@ from agent.edits.history.edit_json import describe_winner, edit_line, explain_wi
 from agent.events.change_filter import StreamEntries, is_uneventful
 from agent.events.kinds import AGENT_STOPPED
 from agent.events.log import EventLog
-from agent.events.matrix_events import EventDraft, MatrixEvents
+from agent.events.matrix_events import Drafts, EventDraft, MatrixEvents
 from agent.view.cluster_view import ClusterView
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -68,6 +69,8 @@ class EventProducer:
         self._last_counters = self._read_counters()
         self._recent_alarms: dict[tuple[str, str], float] = {}
         self._matrix = MatrixEvents(view)
+        self._comparing = False
+        """Whether a comparison has begun and its events are not logged yet."""
         self._health: dict[str, StreamEntries] = {}
         """Each node's cells at its last change."""
 
@@ -122,6 +125,7 @@ class EventProducer:
                 await self._view.matrix.refresh_in_batches()
                 self._log_matrix_changes()
                 continue
+            self._comparing = True
             await self._view.prepare_config()
             started = time.perf_counter()
             await self._view.matrix.refresh_in_batches()
@@ -210,9 +214,12 @@ class EventProducer:
             self._health[name] = after
         if self._debouncer.pending:
             return
-        absorb = partial(self._matrix.absorb_path_failure, name, time.monotonic())
+        drafts: Drafts = defaultdict(list)
+        absorb = None if self._comparing else partial(self._matrix.absorb_path_failure, drafts, name, time.monotonic())
         if self._engine.published_freshness(name) is not Freshness.FRESH or not is_uneventful(before, after, absorb):
             self._debouncer.trigger()
+        if drafts:
+            self._log_by_kind(drafts)
 
     def _log_peer_status(self, names: Iterable[str]) -> None:
         """Log changes of peer status. While a node is flapping, log only a status that is worse than the last one logged."""
@@ -265,7 +272,10 @@ class EventProducer:
 
     def _log_matrix_changes(self) -> None:
         """Log the changes in the matrix since the last comparison."""
-        drafts = self._matrix.collect(time.monotonic())
+        self._log_by_kind(self._matrix.collect(time.monotonic()))
+        self._comparing = False
+
+    def _log_by_kind(self, drafts: Mapping[str, Sequence[EventDraft]]) -> None:
         for kind in _MATRIX_KINDS:
             self._log_drafts(kind, drafts[kind])
 

@@ -135,7 +135,7 @@ def _are_plain_json(values: list[Any]) -> bool:
             elif not (isfinite(value) if isinstance(value, float) else isinstance(value, (str, int))):
                 return False
         values, depth = inner, depth - 1
-    return all(isinstance(key, str) for key in keys)
+    return all(issubclass(key_type, str) for key_type in set(map(type, keys)))
 
 
 def head_body(node: str, head: Head, map_hash: bytes, size: int) -> bytes:

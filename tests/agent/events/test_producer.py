@@ -507,7 +507,7 @@ async def test_only_health_that_can_be_an_event_wakes_the_loop(memory_cluster: A
     first, replace = cell("degraded", A, "path-failed"), msgspec.structs.replace
     other_path = replace(first, detail={"path_list": [{"id": "b"}]})
     assert not wakes(first, other_path)
-    assert wakes(first, replace(first, detail={"path_list": [{"id": "b", "class": "failed"}]}))
+    assert wakes(replace(first, detail={"path_list": [{"id": "b", "class": "failed"}]}), first)
     for detail in ({"missing_paths": ["a"]}, {"baseline": ["a"]}, {"size_bytes": 1}, {"serials": ["x"]}, {"flags": ["io-hangs"]}):
         assert wakes(first, replace(first, detail=detail)), detail
     assert wakes(first, replace(first, state="failed")) and wakes(first, replace(first, reasons=()))
@@ -552,7 +552,33 @@ async def test_a_further_failure_postpones_the_end_of_flapping_without_a_compari
         now[0] += seconds
         assert [event["kind"] for event in recorder.new_events()] == kinds
     recorder.node.runner.observe([with_failed_path("b")])
-    assert recorder.of("path-failed") and recorder.producer._debouncer.pending
+    assert recorder.of("path-failed")
+
+
+@pytest.mark.parametrize("comparing", [False, True])
+async def test_a_failure_that_changes_no_reason_is_logged_exactly_once(memory_cluster: Any, comparing: bool) -> None:
+    node = memory_cluster("n1")["n1"]
+    recorder = EventRecorder(node)
+    node.runner.observe([with_failed_path("a")])
+    recorder.new_events()
+    recorder.producer._debouncer.cancel()
+    recorder.producer._comparing = comparing
+    node.runner.observe([with_failed_path("b")])
+    immediately = recorder.new_events(scan=False)
+    assert recorder.producer._debouncer.pending is comparing and bool(immediately) is not comparing
+    assert [(event["kind"], event["paths"]) for event in (*immediately, *recorder.new_events())] == [("path-failed", ["b"])]
+
+
+async def test_flapping_starts_after_the_same_number_of_failures_without_comparisons(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    recorder, kinds = EventRecorder(node), []
+    for number in range(2 * FLAP_CHANGES):
+        node.runner.observe([with_failed_path(f"p{number}")])
+        kinds += [event["kind"] for event in recorder.new_events(scan=False)]
+        if recorder.producer._debouncer.pending:
+            recorder.producer._debouncer.cancel()
+            kinds += [event["kind"] for event in recorder.new_events()]
+    assert (kinds.count("path-failed"), kinds.count("flapping"), kinds[-1]) == (FLAP_CHANGES - 1, 1, "flapping")
 
 
 @pytest.mark.parametrize(
