@@ -10,7 +10,7 @@ import msgspec
 import structlog
 
 from agent.loops.storage.poll import StorageLoop
-from agent.loops.storage.proxmox_polling import StorageCfgWatcher, load_proxmox_record, poll_periodically, save_proxmox_record
+from agent.loops.storage.proxmox_polling import ProxmoxRecord, StorageCfgWatcher, poll_periodically
 from agent.view.cluster_view import ClusterView
 from apply.cells.node_facts import NodeFacts
 from apply.cells.storage import PROXMOX_PREFIX, DiscoveredProxmoxStorage, ProxmoxStorages
@@ -52,14 +52,12 @@ class ProxmoxLoop:
         self._cfg = cfg
         self._storages = storages
         self._view = view
-        self._records = records
+        self._record = ProxmoxRecord[dict[str, tuple[str, ...]]](records, _LUNS, {})
         self._root = root
         self._pools: Mapping[str, Collection[str]] | None = None
         self._imported: frozenset[str] = frozenset()
         self._luns: dict[str, tuple[str, ...]] = {}
         """The LUNs that last backed each storage, by row id. They are remembered because a lost LUN cannot be inspected."""
-        self._saved_luns: dict[str, tuple[str, ...]] = {}
-        """The stored version of `_luns`."""
         self._omitted = 0
 
     async def run(self) -> None:
@@ -71,17 +69,14 @@ class ProxmoxLoop:
 
     async def load(self) -> None:
         """Load the storages' LUNs that an earlier run of the agent saved."""
-        self._saved_luns = await load_proxmox_record(self._records, _LUNS, dict[str, tuple[str, ...]]) or {}
-        self._luns = {**self._saved_luns, **self._luns}
+        self._luns = {**await self._record.load(dict[str, tuple[str, ...]]), **self._luns}
 
     async def poll(self) -> None:
         """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs if they changed."""
         if self._storages.lvm_state is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
             self._pools = await run_in_thread(pools_on, self._storages.usage.wwids_by_device_number(), self._root)
             self._imported = await run_in_thread(imported_pools, self._root)
-        luns = dict(self._luns)
-        if luns != self._saved_luns and await save_proxmox_record(self._records, _LUNS, msgspec.json.encode(luns)):
-            self._saved_luns = luns
+        await self._record.save(dict(self._luns))
 
     def cells(self, cells: list[Cell]) -> list[Cell]:
         """Return the cells of a poll, followed by the cells of Proxmox VE's storages."""

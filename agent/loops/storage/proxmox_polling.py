@@ -14,7 +14,7 @@ import asyncio
 import os
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
+from typing import Generic, TypeVar
 
 import msgspec
 import structlog
@@ -45,10 +45,9 @@ class StorageCfgWatcher:
         """The storages whose data may be on a LUN."""
         self._file = file
         self._programs = programs
-        self._records = records
+        self._record = ProxmoxRecord[tuple[ProxmoxStorage, ...]](records, _CFG_RECORD, ())
         self._on_update = on_update
         self._failures = 0
-        self._unsaved = False
         self._text_hash: int | None = None
         """The hash of the text that was last read. The text itself is not kept."""
 
@@ -64,7 +63,7 @@ class StorageCfgWatcher:
 
     async def load(self) -> None:
         """Load the storages that an earlier run of the agent saved."""
-        self.storages = await load_proxmox_record(self._records, _CFG_RECORD, tuple[ProxmoxStorage, ...]) or ()
+        self.storages = await self._record.load(tuple[ProxmoxStorage, ...])
 
     async def poll(self) -> None:
         """Read the file once. If that fails, keep the previous storages."""
@@ -77,8 +76,7 @@ class StorageCfgWatcher:
         else:
             self._failures = 0
             self._update(text)
-        if self._unsaved:
-            self._unsaved = not await save_proxmox_record(self._records, _CFG_RECORD, msgspec.json.encode(self.storages))
+        await self._record.save(self.storages)
         if self.is_stale != was_old:
             self._on_update()
 
@@ -109,7 +107,7 @@ class StorageCfgWatcher:
         self._text_hash = hash(text)
         storages = tuple(storage for storage in read_storage_cfg(text).storages if storage.type in BLOCK_TYPES)
         if storages != self.storages:
-            self.storages, self._unsaved = storages, True
+            self.storages = storages
             self._on_update()
 
 
@@ -126,21 +124,33 @@ async def poll_periodically(poll: Callable[[], Awaitable[object]]) -> None:
         await asyncio.sleep(PROXMOX_POLL_SECONDS)
 
 
-async def load_proxmox_record(records: Records, name: str, record_type: type[RecordValue]) -> RecordValue | None:
-    """Return a saved record, or None if it is missing or unreadable. Later polls recreate it."""
-    try:
-        data = (await records.load(PROXMOX_RECORD_KIND)).get(name)
-        return None if data is None else msgspec.json.decode(data, type=record_type)
-    except (PathmeshError, msgspec.MsgspecError) as error:
-        log.info("not recalled", what=name, why=type(error).__name__)
-        return None
+class ProxmoxRecord(Generic[RecordValue]):
+    """A value that is saved for the next run of the agent."""
 
+    def __init__(self, records: Records, name: str, empty: RecordValue) -> None:
+        self._records = records
+        self._name = name
+        self._saved = empty
+        self._failing = False
 
-async def save_proxmox_record(records: Records, name: str, value: bytes) -> bool:
-    """Save a record for the next run of the agent, and return whether that succeeded. A failure, such as a full disk, is logged."""
-    try:
-        await records.change(PROXMOX_RECORD_KIND, {name: value})
-    except PathmeshError as error:
-        log.warning("not kept", what=name, code=error.code)
-        return False
-    return True
+    async def load(self, record_type: type[RecordValue]) -> RecordValue:
+        """Return the saved value, or the empty one if it is missing or unreadable. Later polls recreate it."""
+        try:
+            if (data := (await self._records.load(PROXMOX_RECORD_KIND)).get(self._name)) is not None:
+                self._saved = msgspec.json.decode(data, type=record_type)
+        except (PathmeshError, msgspec.MsgspecError) as error:
+            log.info("not recalled", what=self._name, why=type(error).__name__)
+        return self._saved
+
+    async def save(self, value: RecordValue) -> None:
+        """Save the value unless it is saved already. After a failure, such as a full disk, the next call tries again."""
+        if value == self._saved:
+            return
+        try:
+            await self._records.change(PROXMOX_RECORD_KIND, {self._name: msgspec.json.encode(value)})
+        except PathmeshError as error:
+            if not self._failing:
+                log.warning("not kept", what=self._name, code=error.code)
+            self._failing = True
+        else:
+            self._saved, self._failing = value, False
