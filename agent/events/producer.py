@@ -7,7 +7,7 @@ many changes, and is rate-limited to a small share of the CPU. Changes that cann
 
 import asyncio
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import islice
@@ -37,7 +37,7 @@ COMPARE_DELAY_SECONDS = 0.1
 COMPARE_PAUSE_FACTOR = 20
 """The pause after a comparison, as a multiple of its duration."""
 MIN_COMPARE_PAUSE_SECONDS = 0.25
-"""The minimum pause after a comparison. A change that is undone within a pause is never reported."""
+"""The minimum pause after a comparison. A change that is undone within a pause may not be reported."""
 IDLE_COMPARE_SECONDS = 10.0
 """How often to check for things that come without a notification, such as a compaction or the end of flapping."""
 ALARM_REPEAT_SECONDS = 60.0
@@ -69,8 +69,13 @@ class EventProducer:
         self._last_counters = self._read_counters()
         self._recent_alarms: dict[tuple[str, str], float] = {}
         self._matrix = MatrixEvents(view)
-        self._comparing = False
-        """Whether a comparison has begun and its events are not logged yet."""
+        self._absorbable: set[str] = set()
+        """The nodes whose path failures may be logged without a comparison. It is empty while a comparison is in progress.
+
+        These are the nodes that were fresh at the last comparison, because the rows of other nodes do not reflect their cells.
+        """
+        self._absorbed_events: Counter[str] = Counter()
+        """How many events of each kind were logged that way since the last comparison."""
         self._health: dict[str, StreamEntries] = {}
         """Each node's cells at its last change."""
 
@@ -125,7 +130,7 @@ class EventProducer:
                 await self._view.matrix.refresh_in_batches()
                 self._log_matrix_changes()
                 continue
-            self._comparing = True
+            self._absorbable.clear()
             await self._view.prepare_config()
             started = time.perf_counter()
             await self._view.matrix.refresh_in_batches()
@@ -215,11 +220,14 @@ class EventProducer:
         if self._debouncer.pending:
             return
         drafts: Drafts = defaultdict(list)
-        absorb = None if self._comparing else partial(self._matrix.absorb_path_failure, drafts, name, time.monotonic())
+        absorb = partial(self._matrix.absorb_path_failure, drafts, name, time.monotonic()) if name in self._absorbable else None
         if self._engine.published_freshness(name) is not Freshness.FRESH or not is_uneventful(before, after, absorb):
             self._debouncer.trigger()
         if drafts:
             self._log_by_kind(drafts)
+            self._absorbed_events.update({kind: len(events) for kind, events in drafts.items()})
+            if max(self._absorbed_events.values()) >= limit("events_at_once"):
+                self._absorbable.clear()  # leave the rest of this burst to a comparison, which summarizes it
 
     def _log_peer_status(self, names: Iterable[str]) -> None:
         """Log changes of peer status. While a node is flapping, log only a status that is worse than the last one logged."""
@@ -273,7 +281,8 @@ class EventProducer:
     def _log_matrix_changes(self) -> None:
         """Log the changes in the matrix since the last comparison."""
         self._log_by_kind(self._matrix.collect(time.monotonic()))
-        self._comparing = False
+        self._absorbable = {name for name in self._health if self._engine.published_freshness(name) is Freshness.FRESH}
+        self._absorbed_events.clear()
 
     def _log_by_kind(self, drafts: Mapping[str, Sequence[EventDraft]]) -> None:
         for kind in _MATRIX_KINDS:

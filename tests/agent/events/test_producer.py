@@ -555,18 +555,38 @@ async def test_a_further_failure_postpones_the_end_of_flapping_without_a_compari
     assert recorder.of("path-failed")
 
 
-@pytest.mark.parametrize("comparing", [False, True])
-async def test_a_failure_that_changes_no_reason_is_logged_exactly_once(memory_cluster: Any, comparing: bool) -> None:
+@pytest.mark.parametrize("was_stale", [False, True])
+async def test_a_failure_that_changes_no_reason_is_logged_exactly_once(
+    memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, was_stale: bool
+) -> None:
     node = memory_cluster("n1")["n1"]
     recorder = EventRecorder(node)
     node.runner.observe([with_failed_path("a")])
-    recorder.new_events()
+    with monkeypatch.context() as patch:
+        if was_stale:  # the health of a returning node is published before its freshness
+            patch.setattr(node.engine, "published_freshness", lambda _: Freshness.STALE)
+        recorder.new_events()
     recorder.producer._debouncer.cancel()
-    recorder.producer._comparing = comparing
     node.runner.observe([with_failed_path("b")])
     immediately = recorder.new_events(scan=False)
-    assert recorder.producer._debouncer.pending is comparing and bool(immediately) is not comparing
-    assert [(event["kind"], event["paths"]) for event in (*immediately, *recorder.new_events())] == [("path-failed", ["b"])]
+    assert recorder.producer._debouncer.pending is was_stale and bool(immediately) is not was_stale
+    assert [event["paths"] for event in (*immediately, *recorder.new_events()) if event["kind"] == "path-failed"] == [["b"]]
+
+
+async def test_a_burst_of_failures_is_left_to_a_comparison(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    recorder = EventRecorder(node)
+    cells = [msgspec.structs.replace(with_failed_path("a"), id=f"36{number:031x}") for number in range(limit("events_at_once") + 1)]
+    node.runner.observe(cells)
+    recorder.new_events()
+    recorder.producer._debouncer.cancel()
+    logged = []
+    for index, old in enumerate(cells):
+        cells[index] = msgspec.structs.replace(with_failed_path("b"), id=old.id)
+        node.runner.observe(cells)
+        logged += recorder.new_events(scan=False)
+    assert len(logged) == limit("events_at_once") and recorder.producer._debouncer.pending
+    assert [event["wwid"] for event in recorder.of("path-failed")] == [cells[-1].id]
 
 
 async def test_flapping_starts_after_the_same_number_of_failures_without_comparisons(memory_cluster: Any) -> None:
