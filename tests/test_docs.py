@@ -105,7 +105,7 @@ def test_an_unknown_command_is_detected() -> None:
 
 
 def test_documented_settings_exist() -> None:
-    known = set(re.findall(r"^\| `([a-z]+\.[a-z_]+)`", (ROOT / "docs/settings.md").read_text(), re.MULTILINE))
+    known = set(re.findall(r"^\| `([a-z]+\.[a-z_]+)`", (ROOT / "docs/reference/settings.md").read_text(), re.MULTILINE))
     sections = "|".join({name.partition(".")[0] for name in known})
     named = {name for path in DOCUMENTS for name in re.findall(rf"`((?:{sections})\.[a-z_]+)(?: = [^`]*)?`", path.read_text())}
     assert len(named) > 10
@@ -137,4 +137,4 @@ def test_architecture_names_every_folder() -> None:
         for path in ROOT.glob(f"{package}/*/__init__.py")
     }
     assert len(folders) > 20
-    assert {folder for folder in folders if f"`{folder}`" not in (ROOT / "docs/architecture.md").read_text()} == set()
+    assert {folder for folder in folders if f"`{folder}`" not in (ROOT / "docs/internals/architecture.md").read_text()} == set()

@@ -59,7 +59,7 @@ def find_option(scope: Scope, name: str) -> Option:
     if refusal is not None:
         raise UsageError(f"{canonical} is not set here: {refusal.reason}", code=refusal.code, hint=refusal.hint)
     similar = closest_option(name, scope)
-    available = f"there are {', '.join(OPTION_TABLES[scope])}" if len(OPTION_TABLES[scope]) < 12 else "docs/options.md lists them"
+    available = f"there are {', '.join(OPTION_TABLES[scope])}" if len(OPTION_TABLES[scope]) < 12 else "docs/reference/options.md lists them"
     hint = f"did you mean {similar}?" if similar else available
     raise UsageError(f"there is no option {quote_for_message(name)} here", code="unknown-option", hint=hint)
 

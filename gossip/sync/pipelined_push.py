@@ -2,7 +2,7 @@
 
 Until some node has committed an early edit, it is in no vector clock and nothing depends on it. A receiver must therefore be in the
 same position as the author: its clock must equal the edit's context, and its disk must be idle. Any other receiver declines, and
-gets the edit through the normal push after the commit. See "Early edits" in docs/protocol.md.
+gets the edit through the normal push after the commit. See "Early edits" in docs/internals/protocol.md.
 """
 
 from collections import deque

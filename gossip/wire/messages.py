@@ -3,7 +3,7 @@
 For forward compatibility, unknown fields are ignored, and messages of unknown classes are counted and dropped.
 
 To add a message class, declare it here and add it to the `handlers` of an engine component. Then run `python -m scripts.reference`
-to update docs/protocol.md, and `python -m scripts.golden frames` to create its golden frames.
+to update docs/internals/protocol.md, and `python -m scripts.golden frames` to create its golden frames.
 """
 
 from typing import Annotated, ClassVar
@@ -31,7 +31,7 @@ REPAIR_FAN = 16
 class WireMessage(msgspec.Struct, frozen=True):
     """The base class of all messages.
 
-    The first sentence of a subclass's docstring, its fields and its `ANSWER` form its row in the table in docs/protocol.md.
+    The first sentence of a subclass's docstring, its fields and its `ANSWER` form its row in the table in docs/internals/protocol.md.
     """
 
     CLASS: ClassVar[int]

@@ -8,15 +8,15 @@ from scripts.reference import api, codes, commands, diagnosis, dump, limits, mes
 ROOT = Path(__file__).parents[2]
 
 DOCUMENTS: Mapping[str, Callable[[], str]] = {
-    "docs/api.md": api.reference,
-    "docs/codes.md": codes.reference,
-    "docs/commands.md": commands.reference,
+    "docs/reference/api.md": api.reference,
+    "docs/reference/codes.md": codes.reference,
+    "docs/reference/commands.md": commands.reference,
     "docs/dump.schema.json": dump.reference,
-    "docs/limits.md": limits.reference,
-    "docs/options.md": options.reference,
-    "docs/protocol.md": lambda: messages.replace_message_table((ROOT / "docs/protocol.md").read_text(encoding="utf-8")),
-    "docs/settings.md": settings.reference,
-    "docs/situations.md": diagnosis.reference,
+    "docs/reference/limits.md": limits.reference,
+    "docs/reference/options.md": options.reference,
+    "docs/internals/protocol.md": lambda: messages.replace_message_table((ROOT / "docs/internals/protocol.md").read_text(encoding="utf-8")),
+    "docs/reference/settings.md": settings.reference,
+    "docs/reference/situations.md": diagnosis.reference,
     "packaging/pathmesh.toml.example": settings.example,
 }
 """The function that generates each file's content."""

@@ -1,4 +1,4 @@
-"""Generator of `docs/api.md`, the HTTP API reference, from the table of operations."""
+"""Generator of `docs/reference/api.md`, the HTTP API reference, from the table of operations."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -99,7 +99,7 @@ _EVENTS = """
 With `Accept: text/event-stream` they come as they happen, as server-sent events: `id` is the cursor, `event` the kind, `data` the same JSON
 object. Without `since` or the header `Last-Event-ID` the stream begins now. A comment comes every 5 seconds. The event `gap`, which has no
 `id`, reports that the events between `since` and `next` have been discarded. A client that stops reading for too long is disconnected, and
-can resume with `Last-Event-ID`. See docs/limits.md for the maximum number of concurrent clients. With `matrix=true` the event `matrix`,
+can resume with `Last-Event-ID`. See [Limits](limits.md) for the maximum number of concurrent clients. With `matrix=true` the event `matrix`,
 which has no `id`, reports the matrix's `version` at the start of the stream and whenever it changes.
 
 Every event has `cursor`, `at` (wall time of this node), `kind`, and `message`, one line for people.
@@ -122,7 +122,7 @@ An error is an `application/problem+json` document (RFC 9457) with `status`, `ti
 
 
 def reference() -> str:
-    """Return the text of `docs/api.md`."""
+    """Return the text of `docs/reference/api.md`."""
     return "".join((_HEAD, *_operations(), _BODIES, *_bodies(), _MATRIX, _FINDINGS, _EVENTS, *_events(), _ERRORS, *_errors()))
 
 

@@ -1,4 +1,4 @@
-"""Generator of `docs/codes.md`, the reference of states and problem codes."""
+"""Generator of `docs/reference/codes.md`, the reference of states and problem codes."""
 
 from collections.abc import Iterator
 
@@ -41,7 +41,7 @@ The cluster's state is the worst state of its LUNs, storages and NVMe subsystems
 
 
 def reference() -> str:
-    """Return the text of `docs/codes.md`."""
+    """Return the text of `docs/reference/codes.md`."""
     return "\n".join((_HEAD, *_groups()))
 
 

@@ -1,4 +1,4 @@
-"""Generator of `docs/commands.md`, the command reference, from the CLI's help texts."""
+"""Generator of `docs/reference/commands.md`, the command reference, from the CLI's help texts."""
 
 import inspect
 import re
@@ -34,7 +34,7 @@ The Tab key completes commands, LUNs, nodes, storages, options and their values.
 
 
 def reference() -> str:
-    """Return the text of `docs/commands.md`."""
+    """Return the text of `docs/reference/commands.md`."""
     return "\n".join(_commands()) + "\n"
 
 

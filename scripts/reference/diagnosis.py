@@ -1,4 +1,4 @@
-"""Generator of `docs/situations.md`, which shows the real diagnosis of each example situation."""
+"""Generator of `docs/reference/situations.md`, which shows the real diagnosis of each example situation."""
 
 from collections.abc import Iterator
 
@@ -20,7 +20,7 @@ NVMe subsystem, or the configuration on the hosts), the second is the cluster's,
 
 
 def reference() -> str:
-    """Return the text of `docs/situations.md`."""
+    """Return the text of `docs/reference/situations.md`."""
     return _HEAD + "".join(f"{line}\n" for situation in SITUATIONS.values() for line in _lines(situation))
 
 

@@ -1,4 +1,4 @@
-"""Generator of `docs/limits.md`, the reference of all limits."""
+"""Generator of `docs/reference/limits.md`, the reference of all limits."""
 
 from store.limits import LIMITS
 
@@ -14,6 +14,6 @@ because nodes of one cluster must agree on most of them. Where a counter is name
 
 
 def reference() -> str:
-    """Return the text of `docs/limits.md`."""
+    """Return the text of `docs/reference/limits.md`."""
     rows = (f"| `{name}` | {row.value:,} | {row.unit} | {row.reason} | {row.effect} | {row.counter} |\n" for name, row in LIMITS.items())
     return "".join((_HEAD, *rows))

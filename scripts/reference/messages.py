@@ -1,4 +1,4 @@
-"""Generator of the table of wire messages in `docs/protocol.md`."""
+"""Generator of the table of wire messages in `docs/internals/protocol.md`."""
 
 import inspect
 import re
@@ -21,8 +21,8 @@ def _message(kind: type[WireMessage]) -> str:
 
 
 def replace_message_table(text: str) -> str:
-    """Return the text of `docs/protocol.md` with its message table regenerated."""
+    """Return the text of `docs/internals/protocol.md` with its message table regenerated."""
     before, start, rest = text.partition("| class |")
     _, end, after = rest.partition("\n\n")
-    assert start and end, "docs/protocol.md has no table of messages"
+    assert start and end, "docs/internals/protocol.md has no table of messages"
     return f"{before}{message_table()}\n{after}"

@@ -1,4 +1,4 @@
-"""Generator of `docs/options.md`, the reference of the options in each configuration section."""
+"""Generator of `docs/reference/options.md`, the reference of the options in each configuration section."""
 
 from collections.abc import Iterator
 from itertools import groupby
@@ -48,7 +48,7 @@ _SCOPES = {
 
 
 def reference() -> str:
-    """Return the text of `docs/options.md`."""
+    """Return the text of `docs/reference/options.md`."""
     return "\n".join(_tables())
 
 

@@ -1,4 +1,4 @@
-"""Generator of `docs/settings.md` and the example settings file, from the table of settings."""
+"""Generator of `docs/reference/settings.md` and the example settings file, from the table of settings."""
 
 import textwrap
 from collections.abc import Iterator
@@ -20,7 +20,7 @@ Durations end in `_ms` or `_seconds`.
 
 
 def reference() -> str:
-    """Return the text of `docs/settings.md`."""
+    """Return the text of `docs/reference/settings.md`."""
     parts = [_HEAD]
     for name, table in SETTINGS_TABLES.items():
         parts.append(f"\n## [{name}]\n\n{table.__doc__}\n\n| setting | default | accepts | meaning |\n|--|--|--|--|\n")

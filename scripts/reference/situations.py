@@ -1,4 +1,4 @@
-"""The example situations of `docs/situations.md`. A test reproduces each on simulated hosts and compares all user interfaces."""
+"""The example situations of `docs/reference/situations.md`. A test reproduces each on simulated hosts and compares all user interfaces."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Each situation of `docs/situations.md` on running agents: every interface must match the table.
+"""Each situation of `docs/reference/situations.md` on running agents: every interface must match the table.
 
 Two agents have simulated hosts, where the faults are injected. Two more nodes in this process report prepared cells for the situations
 that need LVM, NVMe or a minute of waiting.

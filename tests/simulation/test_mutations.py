@@ -309,7 +309,7 @@ def restored(seed: int) -> str:
 
 
 class Mutant(NamedTuple):
-    """The patch that injects a bug, the scenario to run for each seed, and the invariants that it breaks (docs/protocol.md)."""
+    """The patch that injects a bug, the scenario to run for each seed, and the invariants that it breaks (docs/internals/protocol.md)."""
 
     plant: Callable[[Patch], None]
     attempt: Callable[[int], str]

@@ -1,4 +1,4 @@
-"""The invariant checker that observes a running simulation. The numbers match the invariants in docs/protocol.md.
+"""The invariant checker that observes a running simulation. The numbers match the invariants in docs/internals/protocol.md.
 
 - 1: An acknowledged edit is never lost.
 - 2: Nodes that can communicate converge.

@@ -15,7 +15,7 @@ from store.replica.edits import SignedEdit
 
 
 class Violation(AssertionError):
-    """A violated invariant. `invariant` is its number in docs/protocol.md."""
+    """A violated invariant. `invariant` is its number in docs/internals/protocol.md."""
 
     def __init__(self, invariant: int, label: str, text: str, now_ms: int) -> None:
         super().__init__(f"invariant {invariant} broken{f' on {label}' if label else ''} at {now_ms} ms: {text}")

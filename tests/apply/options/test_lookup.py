@@ -210,8 +210,8 @@ def test_the_nearest_name(name, meant):
 def test_an_unknown_option_of_a_long_table_names_the_page_that_lists_them():
     with pytest.raises(UsageError) as caught:
         find_option(Scope.DEFAULTS, "xyzzy")
-    assert caught.value.hint == "docs/options.md lists them"
-    assert (Path(__file__).parents[3] / "docs" / "options.md").is_file()
+    assert caught.value.hint == "docs/reference/options.md lists them"
+    assert (Path(__file__).parents[3] / "docs/reference/options.md").is_file()
 
 
 def test_every_rendered_option_of_a_lun_but_its_alias_is_one_of_defaults_too():
