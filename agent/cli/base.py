@@ -2,7 +2,7 @@
 
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from importlib import import_module
 from typing import Any, NoReturn
 
@@ -16,6 +16,10 @@ from agent.cli.process import EXIT_INTERRUPTED, run_command
 from store.text_decoding import clean_argument, decode_comment, escape_undecoded_bytes, has_undecoded_bytes
 
 COMPLETE_ENV_VAR = "_PATHMESH_COMPLETE"
+_HELP_ALL = "pathmesh.help_all"
+"""The key in `Context.meta` that makes the root command's help list all commands."""
+_OLD_NAMES = {"fallen": "revoked", "anew": "force-new"}
+"""Released command names and their replacements. The old names keep working, but are not listed."""
 
 
 def global_options(*, environment: bool) -> list[click.Option]:
@@ -128,9 +132,12 @@ class CommandGroup(Command, click.Group):
             raise _NoCommandError(ctx.get_help(), ctx)  # click's own behaviour differs between versions
         return super().parse_args(ctx, args)
 
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        return super().get_command(ctx, _OLD_NAMES.get(cmd_name, cmd_name))
+
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
-        name, commands = args[0].replace("_", "-"), self.list_commands(ctx)
-        if name not in commands and not name.startswith("-") and not ctx.resilient_parsing:
+        name = args[0].replace("_", "-")
+        if self.get_command(ctx, name) is None and not name.startswith("-") and not ctx.resilient_parsing:
             from agent.cli.suggestions import suggest_commands
 
             suggestions = ", ".join(map(repr, suggest_commands(ctx, name)))
@@ -143,11 +150,15 @@ class CommandGroup(Command, click.Group):
 
 
 class RootGroup(CommandGroup):
-    """The top-level group. It imports a command's module on first use and maps every error to an exit status."""
+    """The top-level group. It imports a command's module on first use and maps every error to an exit status.
 
-    def __init__(self, *args: Any, sections: Mapping[str, Mapping[str, str]], **kwargs: Any) -> None:
+    `--help` lists only the `everyday` commands. The others are not hidden in click's sense, so completion and man pages include them.
+    """
+
+    def __init__(self, *args: Any, sections: Mapping[str, Mapping[str, str]], everyday: Collection[str], **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
         self.sections = sections
+        self.everyday = everyday
         self.import_paths = {name: target for commands in sections.values() for name, target in commands.items()}
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -162,10 +173,15 @@ class RootGroup(CommandGroup):
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        for title, commands in self.sections.items():
-            with formatter.section(title):
-                loaded = ((name, self.get_command(ctx, name)) for name in commands)
-                formatter.write_dl([(name, command.get_short_help_str(100)) for name, command in loaded if command])
+        show_all = ctx.meta.get(_HELP_ALL, False)
+        for title, names in self.sections.items():
+            loaded = ((name, self.get_command(ctx, name)) for name in names if show_all or name in self.everyday)
+            if rows := [(name, command.get_short_help_str(100)) for name, command in loaded if command]:
+                with formatter.section(title):
+                    formatter.write_dl(rows)
+        if not show_all:
+            formatter.write_paragraph()
+            formatter.write_text(f"Run `{ctx.command_path} --help-all` to list all commands.")
 
     def main(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Run the command line and exit with its status. Errors caused by a user or a peer never end in a traceback."""
@@ -192,6 +208,14 @@ class RootGroup(CommandGroup):
             return EXIT_FAILED
         except click.Abort:
             return EXIT_INTERRUPTED
+
+
+def show_full_help(ctx: click.Context, param: click.Parameter, value: bool) -> None:
+    """Print the root command's help with all commands, and exit. This is the callback of `--help-all`."""
+    if value and not ctx.resilient_parsing:
+        ctx.meta[_HELP_ALL] = True
+        click.echo(ctx.get_help())
+        ctx.exit()
 
 
 def _usage_message(error: click.UsageError) -> str:

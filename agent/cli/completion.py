@@ -97,6 +97,12 @@ def _storage_types(ctx: click.Context, _: str) -> Iterable[str]:
     return STORAGE_TYPES
 
 
+def _codes(ctx: click.Context, _: str) -> Iterable[str]:
+    from store.codes.table import CODE_TABLE
+
+    return sorted(CODE_TABLE)
+
+
 def _section(ctx: click.Context) -> Any:
     """Fetch the configuration section that the command line refers to."""
     for name, base in (("wwid", WWIDS_ROUTE), ("storage_id", STORAGES_ROUTE)):
@@ -143,7 +149,7 @@ def _bash_assignment_name() -> str:
 
 _SOURCES: Mapping[str, CandidateSource] = {
     **dict.fromkeys(("wwid", "wwids", "lun", "luns", "resource"), _luns),
-    **dict.fromkeys(("node", "nodes", "node maps name", "member name", "storage create-vg ignored"), _nodes),
+    **dict.fromkeys(("node", "nodes", "node name", "member name", "storage create-vg ignored"), _nodes),
     **dict.fromkeys(("storage", "storages", "storage_id", "storage_ids"), _storages),
     **dict.fromkeys(("options", "lun add more"), _assignments),
     **dict.fromkeys(("lun unset options", "defaults unset options", "storage set unwanted"), lambda ctx, _: _section(ctx)["options"]),
@@ -152,6 +158,7 @@ _SOURCES: Mapping[str, CandidateSource] = {
     "storage add storage_id": lambda ctx, _: (),
     "config history key": lambda ctx, begun: ["defaults", "overrides", *_luns(ctx, begun), *_storages(ctx, begun)],
     "resolve key": _field_source("/v1/conflicts", "key"),
+    "explain code": _codes,
     "token_id": _field_source("/v1/members/tokens", "id"),
     "matrix kind": lambda ctx, _: _get(ctx, "/v1/matrix?limit=1")["kinds"],
     "matrix state": lambda ctx, _: LUN_STATES,

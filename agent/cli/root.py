@@ -2,11 +2,12 @@
 
 import click
 
-from agent.cli.base import RootGroup, global_options
+from agent.cli.base import RootGroup, global_options, show_full_help
 
 COMMAND_SECTIONS = {
-    "Look": {
+    "Status and monitoring": {
         "status": "agent.cli.commands.status:status",
+        "explain": "agent.cli.commands.explain:explain",
         "check": "agent.cli.commands.check:check",
         "metrics": "agent.cli.commands.metrics:metrics",
         "matrix": "agent.cli.commands.matrix:matrix",
@@ -50,6 +51,14 @@ COMMAND_SECTIONS = {
     },
 }
 
+EVERYDAY_COMMANDS = frozenset(
+    {"status", "explain", "matrix", "node", "events"}
+    | {"lun", "defaults", "storage", "config"}
+    | {"doctor", "backup", "web-login"}
+    | {"init", "join", "token"}
+)
+"""The commands that `pathmesh --help` lists. `--help-all` lists all commands."""
+
 
 def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:
     if not value or ctx.resilient_parsing:
@@ -78,6 +87,7 @@ class _Program(RootGroup):
 root = _Program(
     name="pathmesh",
     sections=COMMAND_SECTIONS,
+    everyday=EVERYDAY_COMMANDS,
     params=[
         *global_options(environment=True),
         click.Option(
@@ -86,7 +96,15 @@ root = _Program(
             is_eager=True,
             expose_value=False,
             callback=_show_version,
-            help="Show the version and leave.",
+            help="Show the version and exit.",
+        ),
+        click.Option(
+            ["--help-all"],
+            is_flag=True,
+            is_eager=True,
+            expose_value=False,
+            callback=show_full_help,
+            help="Show this message with all commands and exit.",
         ),
     ],
     context_settings={

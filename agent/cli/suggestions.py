@@ -29,9 +29,11 @@ _EQUIVALENTS = {
     **dict.fromkeys(("web", "ui", "gui"), "pathmesh web-login"),
     **dict.fromkeys(("node add", "member add"), "pathmesh token create"),
     **dict.fromkeys(("setup", "cluster add"), "pathmesh init"),
+    "fallen": "pathmesh node revoked",
+    "anew": "pathmesh cluster force-new",
     "version": "pathmesh --version",
     "config log": "pathmesh config history",
-    "node rm": "pathmesh member retire",
+    "node rm": "pathmesh node retire",
     "node show": "pathmesh status --node NODE",
     "storage show": "pathmesh storage status",
     "storage unset": "pathmesh storage set ID --delete OPTION",
@@ -66,7 +68,7 @@ def _search_all_groups(ctx: click.Context, verb: str) -> Iterator[str]:
     for name in root.list_commands(ctx):
         if name == verb:
             yield f"pathmesh {name}"
-        elif verb in _subcommand_names(ctx, root.get_command(ctx, name)):
+        elif name != "member" and verb in _subcommand_names(ctx, root.get_command(ctx, name)):  # `node` has the same names
             yield f"pathmesh {name} {verb}"
 
 

@@ -58,7 +58,9 @@ def _command(context: click.Context, command: click.Command) -> Iterator[str]:
         yield from _prose(command)
         for name in command.list_commands(context):
             child = command.get_command(context, name)
-            if child is not None:
+            if child is not None and context.info_name == "member" and child is _node_command(context, name):
+                yield f"\n#### `pathmesh member {name}`\n\nThe same as `pathmesh node {name}`."
+            elif child is not None:
                 yield from _command(click.Context(child, context, name), child)
         return
     usage = " ".join(piece for piece in command.collect_usage_pieces(context) if piece != "[OPTIONS]")
@@ -69,6 +71,12 @@ def _command(context: click.Context, command: click.Command) -> Iterator[str]:
     if own:
         yield ""
         yield from _options(context, own)
+
+
+def _node_command(context: click.Context, name: str) -> click.Command | None:
+    node = root.get_command(context, "node")
+    assert isinstance(node, CommandGroup)
+    return node.get_command(context, name)
 
 
 def _prose(command: click.Command) -> Iterator[str]:

@@ -81,11 +81,11 @@ def evict(console: Console, name: str, write: WriteOptions) -> None:
     console.info(f"dry run: {name} would be removed, nothing was written" if write.dry_run else f"{name} is no member any more")
 
 
-@click.command("fallen", cls=Command)
+@click.command("revoked", cls=Command)
 @click.option("--confirm", is_flag=True, help="Let the hosts follow the configuration without it; --digest is that of the list.")
 @write_options
 @click.pass_obj
-def fallen(console: Console, confirm: bool, write: WriteOptions) -> None:
+def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
     """List edits revoked by evictions. Hosts keep their settings for those entries until an admin confirms or rewrites them."""
     body = console.get(REVOKED_EDITS_ROUTE)
     if console.output != "json":
@@ -261,11 +261,11 @@ def take_over(console: Console) -> None:
         console.info(f"{name} is not a read-only copy: nothing to change")
 
 
-@click.command("anew", cls=Command)
+@click.command("force-new", cls=Command)
 @click.option("--as-it-is", is_flag=True, help="Proceed despite damaged, conflicting or revoked edits. The host may change.")
 @click.option("--dry-run", is_flag=True, help="Only say what would happen.")
 @click.pass_obj
-def anew(console: Console, as_it_is: bool, dry_run: bool) -> None:
+def force_new(console: Console, as_it_is: bool, dry_run: bool) -> None:
     """Begin a new cluster with this node as its admin and the configuration that it has, when the old one has no admin left.
 
     Nothing changes on the host. The old members are none of the new cluster, and the history is not taken along. Stop the agent first.

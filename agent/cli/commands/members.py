@@ -7,7 +7,7 @@ import click
 
 from agent.cli.base import CliUsageError, Command, CommandGroup
 from agent.cli.client import percent_encode
-from agent.cli.commands.member_recovery import anew, evict, fallen, find, promote, split, take_over, vote
+from agent.cli.commands.member_recovery import evict, find, force_new, list_revoked, promote, split, take_over, vote
 from agent.cli.console import Console
 from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, short_digest, state_cell
 from agent.cli.writes import Duration, WriteOptions, checked_client, succeed_if_exists, write_options
@@ -58,7 +58,7 @@ def list_members(console: Console) -> None:
     console.table(("MEMBER", "ROLE", "STATE", "LIVENESS", "ACTOR", "AGE", "ENDPOINTS"), rows, empty="no members")
 
 
-for command in (evict, fallen, find, promote, split, take_over, vote):
+for command in (evict, find, list_revoked, promote, split, take_over, vote):
     member.add_command(command)
 
 
@@ -187,7 +187,7 @@ def cluster() -> None:
     """Show the feature level of the cluster, raise it after an upgrade, or begin a new cluster."""
 
 
-cluster.add_command(anew)
+cluster.add_command(force_new)
 
 
 @cluster.command("level")

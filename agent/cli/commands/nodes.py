@@ -33,7 +33,23 @@ _PATH_ROLES = {
 }
 
 
-@click.group(cls=CommandGroup)
+class _NodeGroup(CommandGroup):
+    """The `node` group, which also offers the `member` commands. Its own commands take precedence and do not import the others."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        from agent.cli.commands.members import member
+
+        return sorted({*super().list_commands(ctx), *member.list_commands(ctx)})
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        if (command := super().get_command(ctx, cmd_name)) is not None:
+            return command
+        from agent.cli.commands.members import member
+
+        return member.get_command(ctx, cmd_name)
+
+
+@click.group(cls=_NodeGroup)
 def node() -> None:
     """Show the nodes of the cluster, and what each sees."""
 

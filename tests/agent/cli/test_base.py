@@ -73,9 +73,36 @@ def test_every_help_page_can_be_shown() -> None:
 
 
 def test_help_names_the_exit_statuses_and_the_sections() -> None:
-    text = CliRunner().invoke(root, ["--help"], prog_name="pathmesh").stdout
-    assert "3 agent not reachable" in text
+    text = CliRunner().invoke(root, ["--help-all"], prog_name="pathmesh").stdout
+    assert "3 agent not reachable" in " ".join(text.split())
     assert all(f"\n{title}:\n" in text for title in root.sections)
+
+
+def listed_commands(text: str) -> set[str]:
+    return set(re.findall(r"^  ([a-z][a-z-]+)  ", text, re.MULTILINE))
+
+
+def test_help_lists_the_everyday_commands_and_help_all_lists_all(run: Run) -> None:
+    short, full = run("--help"), run("--help-all")
+    assert (short.exit_code, full.exit_code) == (0, 0)
+    assert listed_commands(short.stdout) == set(root.everyday) and len(root.everyday) <= 16
+    assert short.stdout.endswith("Run `pathmesh --help-all` to list all commands.\n") and "Tools:" not in short.stdout
+    assert listed_commands(full.stdout) == set(root.import_paths)
+
+
+def test_member_commands_are_also_under_node_except_for_ls() -> None:
+    commands = dict(all_commands())
+    names = {path.split()[-1] for path in commands if path.startswith("pathmesh member ")}
+    assert {name for name in names if commands[f"pathmesh node {name}"] is not commands[f"pathmesh member {name}"]} == {"ls"}
+
+
+@pytest.mark.parametrize(
+    ("old", "new"), [("member fallen", "node revoked"), ("node fallen", "member revoked"), ("cluster anew", "cluster force-new")]
+)
+def test_old_command_names_keep_working(run: Run, old: str, new: str) -> None:
+    by_old, by_new = run(*old.split(), "--help"), run(*new.split(), "--help")
+    assert (by_old.exit_code, by_new.exit_code) == (0, 0)
+    assert by_old.stdout.splitlines()[1:] == by_new.stdout.splitlines()[1:]
 
 
 @pytest.mark.parametrize(

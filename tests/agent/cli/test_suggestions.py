@@ -20,8 +20,11 @@ import pytest
         ("lun help", "'pathmesh lun --help'"),
         ("config get", "'show'"),
         ("defaults list", "'show'"),
-        ("node delete n2", "'pathmesh member retire'"),
-        ("node maintenance", "'pathmesh member maintenance'"),
+        ("node delete n2", "'pathmesh node retire'"),
+        ("maintenance", "'pathmesh node maintenance'?"),
+        ("node maintenace", "'maintenance'"),
+        ("fallen", "'pathmesh node revoked'"),
+        ("metrcs", "'metrics'"),
         ("cluster join", "'pathmesh join'"),
     ],
 )

@@ -1,0 +1,77 @@
+"""The `pathmesh explain` command, which describes a problem code. It needs no agent."""
+
+import textwrap
+from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
+
+import click
+
+from agent.cli.base import CliUsageError, Command
+from agent.cli.console import Console
+from agent.cli.manual_pages import troubleshooting_page
+from store.codes.entry import Code
+from store.codes.hints import placeholders
+from store.codes.table import CODE_TABLE, CONDITIONS
+
+MAX_SUGGESTIONS = 5
+_LABEL_WIDTH = 12
+_NO_ACTION = "No action is needed."
+_SEE_MESSAGE = "See the message and the hint that were shown with this code. They describe the specific case."
+
+
+@click.command(cls=Command)
+@click.argument("code")
+@click.pass_context
+def explain(ctx: click.Context, code: str) -> None:
+    """Explain a problem code and show what to do.
+
+    Codes appear in the output of `status` and `doctor`, in alerts and in API errors. This command does not need a running agent.
+
+    \b
+    Example:
+      pathmesh explain path-failed
+    """
+    console = ctx.ensure_object(Console)
+    name = Code(code.strip().removesuffix(":").lower().replace("_", "-"))
+    if name not in CODE_TABLE:
+        suggestions = ", ".join(map(repr, _similar_codes(name)))
+        raise CliUsageError(f"no such code {code!r}" + (f"; did you mean {suggestions}?" if suggestions else ""), ctx)
+    entry = CODE_TABLE[name]
+    body = {
+        "code": name,
+        "severity": entry.severity.value,
+        "description": entry.description,
+        "hint": entry.hint,
+        "page": troubleshooting_page(name),
+    }
+    if console.output == "json":
+        console.json(body)
+    elif console.output == "tsv":
+        console.records(list(body), [body])
+    else:
+        console.lines(_explanation_lines(console, body))
+
+
+def _similar_codes(word: str) -> list[str]:
+    """Return the codes that contain `word`, followed by those that are spelled similarly."""
+    containing = [code for code in CODE_TABLE if word and word in code]
+    return list(dict.fromkeys([*containing, *get_close_matches(word, list(CODE_TABLE))]))[:MAX_SUGGESTIONS]
+
+
+def _explanation_lines(console: Console, body: Mapping[str, str]) -> Iterator[str]:
+    width = max(console.size.columns - _LABEL_WIDTH, 40)
+    yield "Code:".ljust(_LABEL_WIDTH) + body["code"]
+    yield "Severity:".ljust(_LABEL_WIDTH) + console.paint(body["severity"], body["severity"])
+    yield from _field("Meaning:", body["description"], width)
+    yield from _field("What to do:", body["hint"] or (_NO_ACTION if body["code"] in CONDITIONS else _SEE_MESSAGE), width)
+    if names := sorted(placeholders(body["hint"])):
+        yield from _field("", f"Replace {' and '.join(names)} with your own {'value' if len(names) == 1 else 'values'}.", width)
+    yield "Manual:".ljust(_LABEL_WIDTH) + body["page"]
+
+
+def _field(label: str, text: str, width: int) -> Iterator[str]:
+    """Yield a labelled, wrapped text. A command in backticks stays on one line, so that it can be pasted."""
+    parts = text.split("`")
+    parts[1::2] = [command.replace(" ", "\0") for command in parts[1::2]]
+    for number, line in enumerate(textwrap.wrap("`".join(parts), width, break_long_words=False, break_on_hyphens=False)):
+        yield ("" if number else label).ljust(_LABEL_WIDTH) + line.replace("\0", " ")

@@ -1,0 +1,39 @@
+"""The troubleshooting page of the manual that applies to each problem code."""
+
+from collections.abc import Mapping
+
+from store.codes.cluster import MEMBERSHIP_CODES
+from store.codes.entry import Code, CodeGroup
+from store.codes.host import APPLY_CODES, DAEMON_CODES
+from store.codes.maps import FLAG_CODES, MAP_CODES, NO_MAP_CODES, UNKNOWN_STATE_CODES
+from store.codes.node_lifecycle import IDENTITY_CODES, JOIN_CODES, STARTUP_CODES
+from store.codes.revocation import TRUST_CODES
+from store.codes.storages import ISCSI_SESSION_CODES
+
+_INDEX_PAGE = "README"
+
+_GROUPS_BY_PAGE: Mapping[str, tuple[CodeGroup, ...]] = {
+    "paths-down": (MAP_CODES, FLAG_CODES, ISCSI_SESSION_CODES),
+    "lun-missing": (NO_MAP_CODES,),
+    "change-not-applied": (APPLY_CODES, DAEMON_CODES),
+    "node-offline": (UNKNOWN_STATE_CODES, MEMBERSHIP_CODES, STARTUP_CODES, JOIN_CODES),
+    "disaster-recovery": (IDENTITY_CODES,),
+    "compromised-node": (TRUST_CODES,),
+}
+
+CODES_BY_PAGE: Mapping[str, tuple[str, ...]] = {
+    "paths-down": ("proxmox-lun-degraded", "proxmox-lun-lost", "proxmox-no-session", "vg-lun-lost", "no-usable-path"),
+    "lun-missing": ("wwid-not-visible", "wwid-blacklisted", "wwid-create-failed", "lun-not-seen", "device-missing", "proxmox-missing"),
+    "change-not-applied": ("conflicts", "conflict-open", "config-behind", "diverged", "frozen", "map-differs", "stale-digest"),
+    "node-offline": ("version-mismatch", "clock-skew"),
+    "disaster-recovery": ("split", "no-admin", "edits-damaged", "edits-mended", "clone", "database-corrupt", "key-missing"),
+    "compromised-node": ("equivocation", "bad-peer"),
+}
+"""Codes whose page differs from that of their group."""
+
+
+def troubleshooting_page(code: Code) -> str:
+    """Return the path of the page for a code, relative to the repository. Codes without a page of their own get the index."""
+    by_code = (page for page, codes in CODES_BY_PAGE.items() if code in codes)
+    by_group = (page for page, groups in _GROUPS_BY_PAGE.items() if any(code in group.entries for group in groups))
+    return f"docs/troubleshooting/{next(by_code, None) or next(by_group, _INDEX_PAGE)}.md"

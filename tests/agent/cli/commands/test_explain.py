@@ -1,0 +1,64 @@
+"""The `pathmesh explain` command."""
+
+import json
+from typing import Any
+
+import pytest
+
+from agent.cli.manual_pages import CODES_BY_PAGE
+from store.codes.maps import PATH_FAILED
+from store.codes.table import CODE_TABLE
+
+
+def test_a_code_is_explained_without_asking_the_agent(run: Any, fake_agent: Any) -> None:
+    result, entry = run("explain", "path-failed", env={"COLUMNS": "60"}), CODE_TABLE[PATH_FAILED]
+    assert (result.exit_code, fake_agent.requests) == (0, [])
+    assert " ".join(result.stdout.split()) == (
+        f"Code: path-failed Severity: warning Meaning: {entry.description} What to do: {entry.hint} "
+        "Replace NODE with your own value. Manual: docs/troubleshooting/paths-down.md"
+    )
+    assert "`pathmesh node maps NODE`" in result.stdout, "a command is not wrapped"
+    assert max(map(len, result.stdout.splitlines())) <= 60
+
+
+def test_json_and_tsv_have_the_same_fields(run: Any) -> None:
+    entry = CODE_TABLE[PATH_FAILED]
+    body = json.loads(run("explain", "PATH_FAILED:", "-o", "json").stdout)
+    assert body == {
+        "code": "path-failed",
+        "severity": "warning",
+        "description": entry.description,
+        "hint": entry.hint,
+        "page": "docs/troubleshooting/paths-down.md",
+    }
+    assert run("explain", "path-failed", "-o", "tsv").stdout.splitlines() == ["\t".join(body), "\t".join(body.values())]
+
+
+@pytest.mark.parametrize(
+    ("code", "text"),
+    [
+        ("recovering", "No action is needed."),
+        ("bad-wwid", "See the message and the hint"),
+        ("bad-wwid", "troubleshooting/README.md"),
+        ("not-visible", "lun-missing.md"),
+        ("write-failed", "change-not-applied.md"),
+        ("reporter-offline", "node-offline.md"),
+        ("edits-fell", "compromised-node.md"),
+        ("no-admin", "disaster-recovery.md"),
+    ],
+)
+def test_the_advice_and_the_page_depend_on_the_code(run: Any, code: str, text: str) -> None:
+    assert text in run("explain", code).stdout
+
+
+def test_codes_with_their_own_page_exist() -> None:
+    assert {code for codes in CODES_BY_PAGE.values() for code in codes} <= CODE_TABLE.keys()
+
+
+@pytest.mark.parametrize(
+    ("word", "rest"), [("path-faild", "; did you mean 'path-failed'"), ("skew", "; did you mean 'clock-skew'"), ("zzz", "\n"), ("", "\n")]
+)
+def test_an_unknown_code_is_a_usage_error_with_suggestions(run: Any, word: str, rest: str) -> None:
+    result = run("explain", word)
+    assert (result.exit_code, result.stdout) == (2, "")
+    assert result.stderr.startswith(f"pathmesh: no such code {word!r}{rest}")
