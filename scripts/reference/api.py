@@ -99,8 +99,8 @@ _EVENTS = """
 With `Accept: text/event-stream` they come as they happen, as server-sent events: `id` is the cursor, `event` the kind, `data` the same JSON
 object. Without `since` or the header `Last-Event-ID` the stream begins now. A comment comes every 5 seconds. The event `gap`, which has no
 `id`, reports that the events between `since` and `next` have been discarded. A client that stops reading for too long is disconnected, and
-can resume with `Last-Event-ID`. See [Limits](limits.md) for the maximum number of concurrent clients. With `matrix=true` the event `matrix`,
-which has no `id`, reports the matrix's `version` at the start of the stream and whenever it changes.
+can resume with `Last-Event-ID`. See [Limits](limits.md) for the maximum number of concurrent clients. With `matrix=true` the event
+`matrix`, which has no `id`, reports the matrix's `version` at the start of the stream and whenever it changes.
 
 Every event has `cursor`, `at` (wall time of this node), `kind`, and `message`, one line for people.
 
