@@ -13,6 +13,7 @@ DOCUMENTS: Mapping[str, Callable[[], str]] = {
     "docs/reference/commands.md": commands.reference,
     "docs/dump.schema.json": dump.reference,
     "docs/reference/limits.md": limits.reference,
+    "docs/internals/limits.md": limits.internal_reference,
     "docs/reference/options.md": options.reference,
     "docs/internals/protocol.md": lambda: messages.replace_message_table((ROOT / "docs/internals/protocol.md").read_text(encoding="utf-8")),
     "docs/reference/settings.md": settings.reference,
