@@ -16,7 +16,9 @@ NAMESPACE = "pathmesh-lab"
 
 def main() -> int:
     """Run the subcommand and return the exit status."""
-    parser = argparse.ArgumentParser(prog="scripts/lab", description="The real host in User-Mode Linux guests. See docs/lab.md.")
+    parser = argparse.ArgumentParser(
+        prog="scripts/lab", description="The real host in User-Mode Linux guests. See docs/internals/testing.md."
+    )
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
     build = commands.add_parser("build", help="build the images, if they are not there")
     only = build.add_mutually_exclusive_group()
