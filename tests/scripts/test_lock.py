@@ -11,6 +11,7 @@ ROOT = Path(__file__).parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 BASE = [*PROJECT["project"]["dependencies"], *PROJECT["build-system"]["requires"]]
 TEST = [*BASE, *PROJECT["project"]["optional-dependencies"]["test"]]
+DOCS = [*BASE, *PROJECT["project"]["optional-dependencies"]["docs"]]
 
 
 def locked(name):
@@ -27,7 +28,7 @@ def locked(name):
     return found
 
 
-@pytest.mark.parametrize(("name", "wanted"), [("requirements.txt", BASE), ("requirements-test.txt", TEST)])
+@pytest.mark.parametrize(("name", "wanted"), [("requirements.txt", BASE), ("requirements-test.txt", TEST), ("requirements-docs.txt", DOCS)])
 def test_the_lock_fits_the_project(name, wanted):
     versions = locked(name)
     for requirement in map(Requirement, wanted):
@@ -36,6 +37,12 @@ def test_the_lock_fits_the_project(name, wanted):
 
 def test_both_locks_have_the_same_versions():
     assert locked("requirements.txt").items() <= locked("requirements-test.txt").items()
+
+
+def test_the_docs_extra_changes_no_tested_version():
+    docs, test = locked("requirements-docs.txt"), locked("requirements-test.txt")
+    assert locked("requirements.txt").items() <= docs.items()
+    assert {name: version for name, version in docs.items() if test.get(name, version) != version} == {}
 
 
 def test_the_fuzzer_is_locked_separately_from_the_test_dependencies():

@@ -1,0 +1,91 @@
+# The manual as a site. Build it with ./scripts/docs. Paths are relative to this file.
+site_name: Pathmesh
+docs_dir: ../docs
+site_dir: ../build/site
+use_directory_urls: false # Links also work when the site is opened from a directory.
+
+theme:
+  name: readthedocs
+  highlightjs: false # It would be loaded from a CDN.
+  navigation_depth: 3
+
+hooks:
+  - ../scripts/mkdocs_hooks.py
+
+strict: true
+validation:
+  omitted_files: warn
+  not_found: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+# The decision records are listed in internals/README.md.
+not_in_nav: |
+  /internals/decisions/
+
+nav:
+  - README.md
+  - Getting started:
+      - getting-started/overview.md
+      - getting-started/requirements.md
+      - getting-started/demo.md
+      - getting-started/install.md
+      - getting-started/set-up-a-cluster.md
+      - getting-started/take-over.md
+      - getting-started/concepts.md
+  - How-to guides:
+      - how-to/luns.md
+      - how-to/vendor-settings.md
+      - how-to/iscsi.md
+      - how-to/shared-lvm.md
+      - how-to/boot-from-san.md
+      - how-to/proxmox.md
+      - how-to/alerts.md
+      - how-to/monitoring.md
+      - how-to/web-page.md
+      - how-to/reboot-a-host.md
+      - how-to/replace-an-adapter.md
+      - how-to/nodes.md
+      - how-to/keys.md
+      - how-to/undo-and-conflicts.md
+      - how-to/scripting.md
+      - how-to/upgrade.md
+      - how-to/backup.md
+      - how-to/uninstall.md
+  - Troubleshooting:
+      - troubleshooting/README.md
+      - troubleshooting/paths-down.md
+      - troubleshooting/lun-missing.md
+      - troubleshooting/change-not-applied.md
+      - troubleshooting/node-offline.md
+      - troubleshooting/disaster-recovery.md
+      - troubleshooting/compromised-node.md
+  - Reference:
+      - reference/commands.md
+      - reference/options.md
+      - reference/settings.md
+      - reference/codes.md
+      - reference/situations.md
+      - reference/apply.md
+      - reference/luns.md
+      - reference/storages.md
+      - reference/nvme.md
+      - reference/cluster.md
+      - reference/alerts.md
+      - reference/web-page.md
+      - reference/metrics.md
+      - reference/dump.md
+      - reference/api.md
+      - reference/files-and-ports.md
+      - reference/limits.md
+      - reference/security.md
+      - reference/compatibility.md
+  - Internals:
+      - internals/README.md
+      - internals/architecture.md
+      - internals/protocol.md
+      - internals/glossary.md
+      - internals/limits.md
+      - internals/benchmarks.md
+      - internals/testing.md
