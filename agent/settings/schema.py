@@ -59,32 +59,36 @@ class NodeSettings:
     name: str = _setting(
         _default_name,
         PatternType(_NODE_NAME, "letters, digits and '-', at most 63, with a letter or digit at both ends"),
-        "The node's name in the cluster, proposed by `init` and `join`. It is fixed once the node is a member.",
+        "The node name that `init` and `join` use by default. You cannot change it after the node has joined a cluster.",
         default_text="the short host name",
         example="n1",
     )
     keys_dir: Path = _setting(
-        Path("/etc/pathmesh/keys"), AbsolutePath(), "The directory of this node's private keys (mode 0700, its files 0600)."
+        Path("/etc/pathmesh/keys"), AbsolutePath(), "The directory for this node's private keys (mode 0700, files 0600)."
     )
     state_dir: Path = _setting(
         Path("/var/lib/pathmesh"),
         AbsolutePath(),
-        "The directory of the database, its guard file, and the copies that apply keeps (mode 0700).",
+        "The directory for the database, its guard file, and the file copies that an apply saves (mode 0700).",
     )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GossipSettings:
-    """How this node talks with its peers."""
+    """Communication with other nodes."""
 
-    listen: str = _setting("tcp://0.0.0.0:7946", EndpointType("tcp://", wildcard=True), "Where the node accepts its peers.")
+    listen: str = _setting(
+        "tcp://0.0.0.0:7946", EndpointType("tcp://", wildcard=True), "The address on which the agent listens for other nodes."
+    )
     join_listen: str = _setting(
-        "tcp://0.0.0.0:7947", EndpointType("tcp://", wildcard=True), "Where the node accepts joiners that bring a token it made."
+        "tcp://0.0.0.0:7947",
+        EndpointType("tcp://", wildcard=True),
+        "The address on which the agent listens for nodes that join with one of its tokens.",
     )
     advertise: str | None = _setting(
         None,
         EndpointType("tcp://", wildcard=False),
-        "The address that peers connect to. Set it when the node has several networks or is behind a relay.",
+        "The address that other nodes connect to. Set it if this node has several networks or is behind a relay.",
         default_text="`gossip.listen`, with the node's own address in place of a wildcard",
         example="tcp://192.0.2.11:7946",
     )
@@ -98,7 +102,7 @@ class GossipSettings:
     pull_interval_ms: int = _setting(
         1000,
         IntRange(100, 60_000),
-        "How often one peer is asked for what was missed, in milliseconds.",
+        "How often the agent asks another node for missed updates, in milliseconds.",
         "A lower value repairs gaps sooner but causes more traffic. Changes are always pushed immediately.",
     )
 
@@ -107,25 +111,27 @@ class GossipSettings:
 class ApiSettings:
     """The local socket that the command line and scripts use."""
 
-    socket: Path = _setting(Path("/run/pathmesh/pathmesh.sock"), AbsolutePath(for_socket=True), "The unix socket of the HTTP API.")
+    socket: Path = _setting(Path("/run/pathmesh/pathmesh.sock"), AbsolutePath(for_socket=True), "The Unix socket of the HTTP API.")
     group: str = _setting(
-        "pathmesh", PatternType(_GROUP_NAME, "the name of a system group"), "The group that owns the socket: its members may read."
+        "pathmesh", PatternType(_GROUP_NAME, "the name of a system group"), "The group that owns the socket. Its users have read access."
     )
     admin_group: str = _setting(
-        "pathmesh-admin", PatternType(_GROUP_NAME, "the name of a system group"), "The group whose members may write, besides root."
+        "pathmesh-admin",
+        PatternType(_GROUP_NAME, "the name of a system group"),
+        "The group whose users can make changes, in addition to root.",
     )
     mode: int = _setting(0o660, FileMode(), "The permission bits of the socket.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WebSettings:
-    """The web page, and the same API on TCP, behind a login."""
+    """The web page and the API over TCP. Both require a login."""
 
     listen: str | None = _setting(
         None,
         LoopbackEndpoint(),
-        "Where the web page and the API are served; `pathmesh web-login` prints a link into it.",
-        "Only root can take a port below 1024. From elsewhere it is reached through a tunnel: `ssh -L 7980:127.0.0.1:480 NODE`.",
+        "The address for the web page and the API. Run `pathmesh web-login` to get a login link.",
+        "Use a port below 1024, which only root can bind. For remote access, use a tunnel: `ssh -L 7980:127.0.0.1:480 NODE`.",
         default_text="off",
         example="127.0.0.1:480",
     )
@@ -138,7 +144,7 @@ class MetricsSettings:
     listen: str | None = _setting(
         None,
         ListenAddress(),
-        "Where `GET /metrics` is served, and nothing else. It has no login and no TLS: any client can read the names of LUNs.",
+        "The address that serves only `GET /metrics`. There is no login and no TLS, so any client can read the names of your LUNs.",
         default_text="off",
         example="192.0.2.11:7948",
     )
@@ -146,26 +152,26 @@ class MetricsSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MultipathSettings:
-    """How this node drives its own multipathd."""
+    """How the agent controls multipathd on this host."""
 
     etc_dir: Path = _setting(
         Path("/etc/multipath"),
         AbsolutePath(),
-        "The directory of the allow-list `wwids`, and of `conf.d` with the drop-ins that Pathmesh writes.",
+        "The directory that contains the allow-list `wwids` and the directory `conf.d`, where Pathmesh writes its drop-ins.",
     )
     socket: str = _setting(
-        "@/org/kernel/linux/storage/multipathd", DaemonSocket(), "The socket of multipathd; a leading `@` means an abstract one."
+        "@/org/kernel/linux/storage/multipathd", DaemonSocket(), "The socket of multipathd. A leading `@` specifies an abstract socket."
     )
     program: Path = _setting(
         Path("/usr/sbin/multipathd"),
         AbsolutePath(),
-        "The daemon's program file.",
-        "If the socket refuses connections, this file distinguishes `not-installed` (absent) from `daemon-down`.",
+        "The path of the multipathd executable.",
+        "If the socket refuses connections, the agent reports `daemon-down` if this file exists, and `not-installed` otherwise.",
     )
     accept_renames: bool = _setting(
         False,
         BoolType(),
-        "Whether apply may take away names that multipathd gave to live maps. A name by which `/etc/fstab` mounts something stays.",
+        "Whether an apply may replace names that multipathd assigned to existing maps. Names that `/etc/fstab` uses are always kept.",
     )
     udev: str = _setting(
         "auto",
@@ -176,44 +182,47 @@ class MultipathSettings:
     storage_tools: str = _setting(
         "auto",
         OneOf("auto", "off"),
-        "Whether volume groups, mounts and iSCSI sessions are looked at, and LVM and open-iscsi used where that is asked for.",
-        "Off where multipathd is a simulated one.",
+        "Whether the agent monitors volume groups, mounts and iSCSI sessions, and runs LVM and open-iscsi commands when required.",
+        "Use `off` with a simulated multipathd.",
     )
     chap_file: Path = _setting(
         Path("/etc/pathmesh/chap.toml"),
         AbsolutePath(),
-        "The file with this node's CHAP credentials for iSCSI targets, which only root may read.",
-        "It is read at each login, and may be absent.",
+        "The file with this node's CHAP credentials for iSCSI targets. It must be readable only by root.",
+        "The file is optional, and is read at each login.",
     )
     iscsi_portals: tuple[str, ...] = _setting(
-        (), Networks(), "The networks in which this node logs in at any iSCSI portal that a storage names, also one that no admin allowed."
+        (), Networks(), "Trusted networks. This node logs in to any configured iSCSI portal in these networks without an admin's approval."
     )
     flap_failures: int = _setting(
         3,
         IntRange(2, 100),
-        "How many failures of one path within ten minutes make it flapping, which degrades its LUN on this node.",
+        "The number of failures within ten minutes at which a path counts as flapping. Its LUN is then degraded on this node.",
         "With 2, restarting a switch and then a controller already counts as flapping.",
     )
     poll_interval_ms: int = _setting(
         10_000,
         IntRange(100, 3_600_000),
-        "How often multipathd is asked for its maps when nothing has announced a change, in milliseconds.",
-        "Lower shows a quiet loss sooner and costs the daemon work. From 1000 on, a poll may come up to half a second sooner.",
+        "How often the agent polls multipathd if no event has reported a change, in milliseconds.",
+        "A lower value detects unreported failures sooner but increases the load on multipathd.",
+        "With 1000 or more, a poll can start up to half a second early.",
     )
     debounce_ms: int = _setting(
         2000,
         IntRange(0, 60_000),
-        "How long apply waits for further edits before it starts, in milliseconds.",
-        "Higher means fewer reconfigures, lower a faster effect.",
+        "How long the agent waits for further changes before it starts an apply, in milliseconds.",
+        "A higher value reconfigures multipathd less often. A lower value applies changes sooner.",
     )
     reconfigure_timeout_seconds: int = _setting(
-        60, IntRange(1, 3600), "How long a reconfigure may take before it is shown as pending and polled, in seconds."
+        60,
+        IntRange(1, 3600),
+        "How long to wait for multipathd to reconfigure, in seconds. After that, the apply is shown as pending and the agent polls.",
     )
     query_timeout_ms: int = _setting(
         5000,
         IntRange(100, 600_000),
-        "How long multipathd may take to answer one question, in milliseconds.",
-        "Below 4000 a daemon that is merely busy reads as `daemon-timeout`. The option `uxsock-timeout` raises it.",
+        "The timeout for one query to multipathd, in milliseconds.",
+        "Below 4000, a busy multipathd is reported as `daemon-timeout`. The option `uxsock-timeout` increases this timeout.",
     )
 
 
@@ -224,47 +233,47 @@ class ProxmoxSettings:
     storage_cfg: Path | None = _setting(
         Path("/etc/pve/storage.cfg"),
         PathOrNone(),
-        'The file in which Proxmox VE has its storages. It is read, never written; `""` turns that off.',
-        "The default is not read where `multipath.storage_tools` is off, for such a host is a simulated one.",
+        'The storage configuration of Proxmox VE. Pathmesh reads this file but never writes it. Set `""` to disable reading.',
+        "The default file is ignored if `multipath.storage_tools` is `off`, which indicates a simulated host.",
     )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertsSettings:
-    """The receivers of this node's alerts: see [alerts](alerts.md)."""
+    """The destinations of this node's alerts. See [Alerts](alerts.md)."""
 
-    mail_to: tuple[str, ...] = _setting((), MailAddresses(), "Who gets alerts by mail.")
+    mail_to: tuple[str, ...] = _setting((), MailAddresses(), "The mail addresses that receive alerts.")
     mail_from: str | None = _setting(
         None,
         PatternType(MAIL_ADDRESS, "a plain mail address"),
-        "The sender of the mails.",
+        "The sender address of alert mails.",
         default_text="`pathmesh@` and the host's full name",
         example="pathmesh@example.org",
     )
-    smtp: str = _setting("localhost:25", ServerEndpoint(), "The server that takes the mails.")
+    smtp: str = _setting("localhost:25", ServerEndpoint(), "The SMTP server for alert mails.")
     smtp_tls: str = _setting(
         "auto",
         OneOf("auto", "starttls", "tls", "off"),
-        "How mails are encrypted on their way there. `auto` is `tls` on port 465, else `off` on the loopback and `starttls` elsewhere.",
+        "The encryption for SMTP. `auto` uses `tls` on port 465. On other ports, it uses `off` for loopback and `starttls` otherwise.",
     )
     smtp_user: str | None = _setting(
         None,
         PatternType(re.compile("[!-~]+"), "a name in ASCII without blanks"),
-        "Who logs in there.",
+        "The user name for the SMTP server.",
         default_text="no login",
         example="pathmesh",
     )
     smtp_password_file: Path | None = _setting(
         None,
         AbsolutePath(),
-        "The file whose first line is that user's password (mode 0600). It is read at each try.",
+        "The file whose first line is the SMTP password (mode 0600). It is read at each delivery attempt.",
         default_text="none",
         example="/etc/pathmesh/smtp-password",
     )
     webhook: str | None = _setting(
         None,
         UrlOrFile(),
-        "Where alerts are posted as JSON. A URL with a token in it belongs into a file of its own (mode 0600).",
+        "The URL to which alerts are posted as JSON. If the URL contains a token, save it in a file (mode 0600) and specify that file.",
         default_text="none",
         example="/etc/pathmesh/webhook",
         secret=True,
@@ -272,14 +281,16 @@ class AlertsSettings:
     program: Path | None = _setting(
         None,
         AbsolutePath(),
-        "A program that gets each alert as JSON on its standard input.",
+        "A program that receives each alert as JSON on its standard input.",
         default_text="none",
         example="/usr/local/sbin/page-admin",
     )
     gather_seconds: int = _setting(
-        120, IntRange(1, 3600), "The minimum time between two messages, in seconds. A new error does not wait for it."
+        120, IntRange(1, 3600), "The minimum time between two alerts, in seconds. A new error is sent without this delay."
     )
-    remind_seconds: int = _setting(86_400, IntRange(60, 31_536_000), "After how long a message that still holds is sent again, in seconds.")
+    remind_seconds: int = _setting(
+        86_400, IntRange(60, 31_536_000), "How often an alert is repeated while its problems persist, in seconds."
+    )
     grace_seconds: int = _setting(
         30, IntRange(1, 3600), "How long an agent or a multipathd may be unreachable before an alert, in seconds."
     )
@@ -302,7 +313,7 @@ class LogSettings:
     """The agent's log, which is written to standard error."""
 
     level: str = _setting("info", OneOf("debug", "info", "warning", "error"), "The least severe level that is logged.")
-    format: str = _setting("console", OneOf("console", "json"), "Lines for people, or one JSON object a line.")
+    format: str = _setting("console", OneOf("console", "json"), "The log format: human-readable lines, or one JSON object per line.")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

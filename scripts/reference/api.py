@@ -15,41 +15,60 @@ from store.codes.table import CODE_TABLE
 _HEAD = """\
 # HTTP API
 
-Every node serves the API on its Unix socket: `curl --unix-socket /run/pathmesh/pathmesh.sock http://localhost/v1/status`. Responses come
-from the node's local state, without querying other nodes. `GET /v1/openapi.json` returns this reference in machine-readable form.
+Every node serves the API on its Unix socket. Responses come from the node's local state, without querying other nodes. For example:
 
-Any user who can connect can read: root and the members of the socket's group. **W** marks operations that are restricted to root, the
-agent's user and the members of `pathmesh-admin`. Every such call is logged with its uid.
+```sh
+curl --unix-socket /run/pathmesh/pathmesh.sock http://localhost/v1/status
+```
 
-**D** marks writes that need `If-Match` with the digest of what they were made from: the `ETag` of a read, and of a write's answer.
-`?dry_run=true` checks everything, answers with the difference, and writes nothing. Where `preview` is taken too, a dry run with
-`preview=true` shows the resulting files on the nodes, for each release of multipath-tools that they run. A flag without a value
-(`?dry_run`) is true.
+`GET /v1/openapi.json` returns this reference in machine-readable form. For an introduction, see [Scripting](../how-to/scripting.md).
 
-`{wwid}`, `key` and `resource` name a LUN [in any way](operations.md#add-change-and-remove-luns), percent-encoded where it is a path:
-`%2Fdev%2Fmapper%2Fvmpool-a`. Answers name it by its WWID.
+## Access
 
-The response to a configuration write lists the removed or changed LUNs in `luns`: `wwid`, `alias`, and `becomes`, which is
-`removed`, `disabled` or `changed`. Use a dry run to see this list in advance.
+Root and the users in the socket's group can connect and read. Operations marked **W** are restricted to root, the agent's user and the
+users in `pathmesh-admin`. Every such call is logged with its uid.
 
-`edit` identifies the resulting edit. A write that is too large for one edit is split into several, and all or none of them are committed.
-`edits` lists them in order, and `edit` is the last one. Each leaves a valid configuration, and removals come last.
-
-A text without a section empties nothing: a `PUT` of it is refused (`no-section`) unless there is nothing to lose. To empty the
-configuration, say so: `PUT /v1/config` with `{"sections": []}`; the overrides: `DELETE /v1/overrides`.
-
-If `web.listen` is set, the same operations are served on that loopback port to a browser with a session. `POST /v1/web/links` returns
+If you set `web.listen`, the same operations are served on that loopback port to a browser with a session. `POST /v1/web/links` returns
 a single-use link that opens a session. The session acts as the user who requested the link, and can write only while that user is in the
-group. Every write is logged with that user and needs an `Origin` header that matches the page.
+group. Every write request is logged with that user and requires an `Origin` header that matches the page.
 
-Bodies are JSON (`application/json`); **T** marks where text (`text/plain`) is taken or, if `Accept` asks for it, given. Unknown fields
-and unknown query parameters are refused, and so are a parameter with two values and a body where a write takes none, but for the `reason`
-of a `DELETE`. JSON is UTF-8; a text may be saved in any way that [files may](options.md). In the text of `GET /v1/config` comments stand in
-`%` codes wherever they are not plain ASCII: that is the text behind the digest, the same on every node.
+## Requests
+
+Bodies are JSON (`application/json`) in UTF-8. Operations marked **T** accept text (`text/plain`), or return text if you request it in the
+`Accept` header. Text can use any [encoding that is accepted for files](options.md).
+
+A query flag without a value, such as `?dry_run`, is true. A request is rejected if it contains:
+
+- an unknown field or an unknown query parameter
+- a parameter with two values
+- a body for a write operation that expects none, except for the `reason` of a `DELETE`
+
+In `{wwid}`, `key` and `resource`, you can specify a LUN in [any notation](luns.md). Percent-encode a device path, for example
+`%2Fdev%2Fmapper%2Fvmpool-a`. Responses identify a LUN by its WWID.
+
+## Changing the configuration
+
+Operations marked **D** require an `If-Match` header with the configuration version on which your change is based. Use the `ETag` of a
+read, or of the response to your previous change. The version is a hash of the text that `GET /v1/config` returns. That text is identical
+on every node, and non-ASCII characters in its comments are percent-encoded.
+
+Add `?dry_run=true` to validate a change and get the difference without saving anything. If the operation supports `preview`, also add
+`preview=true` to see the resulting files for each release of multipath-tools that the nodes run.
+
+The response to a change contains these fields:
+
+- `luns` lists the removed or changed LUNs, each with `wwid`, `alias` and `becomes` (`removed`, `disabled` or `changed`). Use a dry run to
+  see this list in advance.
+- `edit` is the change ID.
+- `edits` lists the change IDs in order if the request was too large for one change and was split. `edit` is then the last of them. Either
+  all or none of the changes are committed. Each leaves a valid configuration, and removals come last.
+
+To prevent accidents, a `PUT` of a text without any section is rejected with `no-section`, unless there is nothing to delete. To clear the
+configuration, send `PUT /v1/config` with `{"sections": []}`. To clear the overrides, send `DELETE /v1/overrides`.
 
 ## Operations
 
-| operation | | query | body | |
+| operation | marks | query | body | description |
 |--|--|--|--|--|
 """
 
@@ -63,31 +82,47 @@ _BODIES = """
 _MATRIX = """
 ## The matrix
 
-The entity tag of `GET /v1/matrix` is its `version`: with `If-None-Match` an unchanged matrix costs no body (304). With `changed_since`, the
-version of an earlier answer, `resources` holds only the rows that came or changed since then, and `gone` the `kind` and `id` of those that
-are no more; if that is not known any longer (the agent was restarted, or it is long ago), `whole` is true and all rows come. `kind` alone
-can be combined with it. `GET /v1/events?matrix=true` notifies you when the matrix changes.
+`GET /v1/matrix` returns the status of each resource on each node. There are three ways to follow it efficiently:
 
-With `brief=true` rows say what a table shows. A row has `since`, the time since which it reads as it does, and `since_before`, which
-is true if it was found so then and may have begun earlier (LUNs of the status have both too). That of a LUN has `alias`,
-`vendor`, `product`, `size_bytes`, `configured`, `storages` and `expected_nodes`. Instead of `nodes` it has `cells`, a list for each node:
-state, usable paths, expected paths (null where there is none), then, if there is something to say, the reasons, the state that was known
-last of a cell that is not known now (else null), and the flags, worst first.
+- Send the matrix's `version`, which is also its `ETag`, in `If-None-Match`. If nothing has changed, you get status 304 without a body.
+- Set `changed_since` to the `version` of an earlier response. `resources` then contains only new and changed rows, and `gone` lists the
+  `kind` and `id` of removed rows. If the version is too old or the agent has restarted, `whole` is true and you get all rows. The only
+  filter that you can combine with `changed_since` is `kind`.
+- Use `GET /v1/events?matrix=true` to be notified when the matrix changes.
+
+With `brief=true`, each row contains only the data for a table view:
+
+- `since` is the time at which the row entered its current state. If `since_before` is true, the state was first observed at that time and
+  may have begun earlier. The LUNs in `GET /v1/status` have these two fields too.
+- The row of a LUN also has `alias`, `vendor`, `product`, `size_bytes`, `configured`, `storages` and `expected_nodes`.
+- `cells` replaces `nodes`, and contains one list per node. The list starts with the state, the usable paths and the expected paths (null
+  where there is no value). If there is more to report, three items follow: the codes that explain the state, the last known state (null
+  unless the current state is unknown), and the codes that do not affect the state, most severe first.
 """
 
 _FINDINGS = """
-## Findings
+## Problems
 
-`findings` in `GET /v1/status`, `/v1/doctor` and `/v1/luns/{wwid}` lists the problems that need action, worst first: `code` (see
-[codes](codes.md)), `severity`, `message`, `hint`, `about` (`cluster`, `node`, `lun`, `storage` or `subsystem`), `ids` (the WWIDs, storages
-or NQNs that it is about) and `nodes` (where it is so). [Situations](situations.md) has examples. `cluster_state` follows from the same.
+In `GET /v1/status`, `/v1/doctor` and `/v1/luns/{wwid}`, `findings` lists the problems that need action, most severe first. `cluster_state`
+is derived from the same problems. See [Situations](situations.md) for examples. Each problem has these fields:
+
+| field | meaning |
+|--|--|
+| `code`, `severity` | The [problem code](codes.md) and its severity. |
+| `message`, `hint` | What happened, and what to do. |
+| `about` | The affected kind of object: `cluster`, `node`, `lun`, `storage` or `subsystem`. |
+| `ids` | The affected WWIDs, storages or NQNs. |
+| `nodes` | The nodes that have the problem. |
+
 `/v1/doctor` can also contain `recommendations`, which have the same fields and require no action.
 
-`subsystems` in `GET /v1/status` lists the [native NVMe](nvme.md) subsystems, each with `nqn`, `state`, `nodes` and `namespaces`.
-`GET /v1/luns/{wwid}` returns one of them if you give its NQN or the WWID of a namespace. The answer of `POST /v1/luns/{wwid}/accept` lists
-accepted namespaces under `namespaces`. A request for a subsystem that contains `shown` accepts only controllers.
-
 For an unreachable node, `daemon` and `apply.state` are `unknown`, and `last` contains their last known values.
+
+## NVMe subsystems
+
+`subsystems` in `GET /v1/status` lists the [native NVMe](nvme.md) subsystems, each with `nqn`, `state`, `nodes` and `namespaces`.
+`GET /v1/luns/{wwid}` returns a subsystem if you specify its NQN or the WWID of a namespace. The response to `POST /v1/luns/{wwid}/accept`
+lists accepted namespaces under `namespaces`. If a request for a subsystem contains `shown`, only controllers are accepted.
 """
 
 _EVENTS = """
@@ -96,15 +131,20 @@ _EVENTS = """
 `GET /v1/events` returns the newest `limit` events, or the events after the cursor `since`, oldest first. Continue from the cursor `next`.
 `gap` indicates that events between `since` and the first returned event have been discarded.
 
-With `Accept: text/event-stream` they come as they happen, as server-sent events: `id` is the cursor, `event` the kind, `data` the same JSON
-object. Without `since` or the header `Last-Event-ID` the stream begins now. A comment comes every 5 seconds. The event `gap`, which has no
-`id`, reports that the events between `since` and `next` have been discarded. A client that stops reading for too long is disconnected, and
-can resume with `Last-Event-ID`. See [Limits](limits.md) for the maximum number of concurrent clients. With `matrix=true` the event
-`matrix`, which has no `id`, reports the matrix's `version` at the start of the stream and whenever it changes.
+To receive events as they happen, send `Accept: text/event-stream`. The response is a stream of server-sent events:
 
-Every event has `cursor`, `at` (wall time of this node), `kind`, and `message`, one line for people.
+- `id` is the cursor, `event` is the kind, and `data` is the same JSON object as above.
+- The stream starts with the next new event, unless you specify `since` or the header `Last-Event-ID`.
+- The agent sends a comment every 5 seconds.
+- The event `gap` reports that the events between `since` and `next` have been discarded. It has no `id`.
+- With `matrix=true`, the event `matrix` reports the matrix's `version` at the start of the stream and whenever it changes. It has no `id`.
 
-| kind | meaning, and what else it has |
+A client that stops reading for too long is disconnected, and can resume with `Last-Event-ID`. See [Limits](limits.md) for the maximum
+number of concurrent clients.
+
+Every event has `cursor`, `at` (this node's wall-clock time), `kind` and `message` (one human-readable line).
+
+| kind | meaning and additional fields |
 |--|--|
 """
 
@@ -112,9 +152,11 @@ _ERRORS = """
 ## Errors
 
 An error is an `application/problem+json` document (RFC 9457) with `status`, `title`, `detail` (a one-line description and location), `hint`
-(what to do, may be empty) and `code`. Codes are stable. A rejected edit lists all of its errors in `problems`, each with `code`, `key`,
-`option`, `message`, `hint` and `severity`. A code that is not in this table comes with 422 if the request is refused for what it asks,
-503 if something that the node needs cannot be used now.
+(what to do, may be empty) and `code`. Codes are stable. A rejected change lists all of its errors in `problems`, each with `code`, `key`,
+`option`, `message`, `hint` and `severity`.
+
+For a code that is not in this table, the status is 422 if the requested action is rejected. It is 503 if a resource that the node needs is
+currently unavailable.
 
 | code | status | meaning |
 |--|--|--|

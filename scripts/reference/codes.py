@@ -6,37 +6,43 @@ from scripts.reference.markdown import escape_cell
 from store.codes.table import CONDITION_GROUPS, REJECTION_GROUPS, VALIDATION_GROUPS
 
 _HEAD = """\
-# Codes
+# States and problem codes
 
-This page lists every state and problem code that a node reports, and what to do about it. `pathmesh doctor` shows the same information for
-current problems. The codes of [rejected requests](#rejected-requests) and of [validation](#validation-errors) follow at the end. Their
-messages include the details and what to do. A validation code is listed under its usual severity, which can differ in a specific case.
-For HTTP statuses, see [HTTP API](api.md#errors).
+This page lists every state and problem code that a node reports, and what to do about it. To see the current problems, run
+`pathmesh doctor`. To look up one code, run `pathmesh explain CODE`. To start from a symptom, see
+[Troubleshooting](../troubleshooting/README.md).
 
-An **error** requires action: data or access is at risk, or a node is not doing its work. A **warning** means that things work, but you
-should investigate. **Info** marks a condition that clears automatically or is purely informational.
+Each code has a severity:
+
+- **error**: you must act. Data or access is at risk, or a node is not working.
+- **warning**: the system works, but you should investigate.
+- **info**: the condition clears automatically, or is purely informational.
+
+The codes for [rejected requests](#rejected-requests) and for [validation](#validation-errors) are at the end of the page. Their messages
+include the details and what to do. A validation code is listed under its usual severity, which can differ in a specific case. For HTTP
+status codes, see [HTTP API](api.md#errors).
 
 ## States
 
-The state of a LUN on one node, from least to most severe:
+A LUN has one of these states on each node, from least to most severe:
 
 | state | meaning |
 |--|--|
-| `absent` | not there, and not expected |
-| `healthy` | all expected paths are usable |
-| `unexpected` | a map that is not configured, or not on this node |
-| `pending` | the node is still applying, or the paths are still settling |
-| `unknown` | the node or its multipathd cannot be queried. The last known state is also shown |
-| `degraded` | it works, and something is wrong: see the reasons |
-| `missing` | expected here, and there is no map |
-| `failed` | no usable path, or what is behind its paths is not one disk |
+| `absent` | The LUN is not present on this node, and is not expected. |
+| `healthy` | All expected paths are usable. |
+| `unexpected` | A map exists, but the LUN is not configured, or is not configured for this node. |
+| `pending` | The node is still applying the configuration, or the paths are still settling. |
+| `unknown` | The node or its multipathd cannot be queried. The last known state is also shown. |
+| `degraded` | The LUN works, but has a problem. The problem code shows the cause. |
+| `missing` | The LUN is expected on this node, but has no map. |
+| `failed` | No path is usable, or the paths do not all lead to the same disk. |
 
-The state of a LUN across all nodes is one of `unused`, `healthy`, `pending`, `unknown`, `degraded`, `partial` (down on some
+The state of a LUN across all nodes is one of `unused`, `healthy`, `pending`, `unknown`, `degraded`, `partial` (unavailable on some
 nodes) or `failed`. `unknown` never hides a worse state and never counts as healthy. An improvement is shown after two consecutive polls.
 A deterioration is shown immediately.
 
 The cluster's state is the worst state of its LUNs, storages and NVMe subsystems. Any other problem that needs action can lower it further.
-[Situations](situations.md) has examples.
+See [Situations](situations.md) for examples.
 """
 
 

@@ -8,11 +8,11 @@ from scripts.reference.situations import SITUATIONS, Situation
 _HEAD = """\
 # Situations and their diagnoses
 
-A single diagnosis determines whether you must act, why, and what to do. `pathmesh status`, `matrix`, `lun ls`, `doctor`, the events,
-the web page and the API all use it, so they always agree. See [Codes](codes.md) for the meaning of each code.
+This page shows what Pathmesh reports in typical situations, and what you should do. `pathmesh status`, `matrix`, `lun ls`, `doctor`, the
+events, the web page and the API all use the same diagnosis, so they always agree. See [Codes](codes.md) for the meaning of each code.
 
-The examples have two nodes, `n1` and `n2`, and a LUN with the alias `pool`. The first state is that of the LUN (or of the storage, the
-NVMe subsystem, or the configuration on the hosts), the second is the cluster's, `cluster_state` in `pathmesh status --json`.
+The examples use two nodes, `n1` and `n2`, and a LUN with the alias `pool`. The column *state* shows the state of the affected LUN, storage,
+NVMe subsystem or host configuration. The column *cluster* shows the cluster's state, which is `cluster_state` in `pathmesh status --json`.
 
 | situation | state | cluster | message | what to do |
 |--|--|--|--|--|

@@ -11,20 +11,29 @@ from store.section_config import format_document
 _HEAD = """\
 # Options
 
-This page lists the options for each kind of configuration entry. You can write `_` for `-` in a name. Names are stored with `-`.
-A value is kept in the spelling shown here. Options with the name of one of multipath.conf(5) mean the same there; *own* options
-mean something to Pathmesh only and are never rendered. *Since* is the first release of multipath-tools that knows an option: on a
-node with an older release, the option is omitted and a note is shown. If no default is listed, it depends on other factors or is unset.
+Options are part of the configuration that all nodes share. This page lists the options for each kind of section: the defaults, a LUN, and
+each type of storage. For the settings of a single node, see [Settings](settings.md).
 
-For what is not here there are the overrides: `pathmesh overrides --help`.
+- An option that has the same name as one in multipath.conf(5) has the same meaning.
+- Options marked *Pathmesh only* are never written to multipath's files.
+- You can write `_` instead of `-` in a name. Names are stored with `-`, and values are stored in the spelling shown here.
+- *Since* is the first release of multipath-tools that supports the option. A node with an older release omits the option and reports this.
+- If no default is listed, the option is unset by default, or its default depends on other factors.
 
-`pathmesh config export` prints all entries as text; `config edit` and `config apply FILE` take it. It has the form of Proxmox VE's
-`storage.cfg` (SectionConfig): a line `kind: name`, an indented `option value` for each option, and an empty line. Lines that begin with
-`#` are comments and are discarded. The value of `comment` appears as it was written. A line end or another character that would not
-be read back is written as its UTF-8 bytes in `%` codes, and a `%` that would begin such a code as `%25`.
+To set a multipath option that is not listed here, use the overrides. See `pathmesh overrides --help`.
 
-Files, standard input, settings and the editor's text may be UTF-8 or UTF-16, with or without a byte order mark, with the line ends of any
-system. Comments and reasons may be Windows-1252 too. Any other byte that is not UTF-8 is refused, with its line and column.
+`pathmesh config export` prints the configuration as text. `pathmesh config edit` and `pathmesh config apply FILE` read the same format,
+which is that of Proxmox VE's `storage.cfg` (SectionConfig). Each section consists of a line `kind: name`, one indented line `option value`
+for each option, and an empty line. Lines that begin with `#` are comments and are discarded.
+
+The value of `comment` appears as you wrote it, with two exceptions. Line breaks and other characters that could not be read back are
+percent-encoded as UTF-8 bytes. A `%` that would look like the start of such a code is written as `%25`.
+
+Input can be UTF-8 or UTF-16, with or without a byte order mark, and with the line endings of any system. This applies to files, standard
+input, the settings file and text from your editor. Comments and reasons can also be Windows-1252. Any other byte that is not valid UTF-8
+causes an error that shows its line and column.
+
+For example:
 
 ```
 """
@@ -39,10 +48,10 @@ _EXAMPLE = {
 
 _SCOPES = {
     "defaults": (
-        "The one entry for all LUNs: `pathmesh defaults set OPTION=VALUE`. If several entries set the same option, see\n"
-        "[the order of precedence](operations.md#which-setting-holds)."
+        "These options apply to all LUNs. Set them with `pathmesh defaults set OPTION=VALUE`. If several sections set the same\n"
+        "option, see [the order of precedence](apply.md)."
     ),
-    "wwid": "An entry for each allow-listed LUN: `pathmesh lun set WWID OPTION=VALUE`. Its options take precedence over `defaults`.",
+    "wwid": "These options apply to one LUN and take precedence over `defaults`. Set them with `pathmesh lun set WWID OPTION=VALUE`.",
     **{scope.value: kind.description for scope, kind in STORAGE_TYPE_INFO.items()},
 }
 
@@ -65,12 +74,13 @@ def _tables() -> Iterator[str]:
             yield "|--|--|--|--|--|"
             for row in options:
                 default = f"`{escape_cell(row.default)}`" if row.default else ""
-                remarks = ("required" if row.required else "", "" if row.rendered or scope in STORAGE_TYPES else "own", row.note)
+                origin = "" if row.rendered or scope in STORAGE_TYPES else "Pathmesh only"
+                remarks = ("required" if row.required else "", origin, row.note)
                 note = "; ".join(filter(None, remarks))
                 yield f"| `{row.name}` | {escape_cell(row.type)} | {default} | {row.since} | {escape_cell(note)} |"
             yield ""
         refused = [row for row in rows if row.scope == scope and row.refused]
         if refused:
-            yield "### Not taken here\n\n| option | why |\n|--|--|"
+            yield "### Options that are rejected in this section\n\n| option | reason |\n|--|--|"
             yield from (f"| `{row.name}` | {escape_cell(row.refused)} |" for row in refused)
             yield ""

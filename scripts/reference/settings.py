@@ -10,12 +10,13 @@ from agent.settings.schema import SETTINGS_TABLES, value_type_of
 _HEAD = """\
 # Settings
 
-One TOML file per node, `/etc/pathmesh/pathmesh.toml` (another one: `--config FILE` or `PATHMESH_CONFIG`). Every setting
-has a default, so the file may be absent. An unknown name or a bad value is refused with file, setting and what was
-expected. `pathmesh settings check` lists all errors in the file. The file is read when the agent starts.
-Settings belong to one node and are not shared; what the whole cluster shares is the configuration (`pathmesh config`).
+Settings apply to one node and are not shared. For the configuration that the whole cluster shares, see [Options](options.md).
 
-Durations end in `_ms` or `_seconds`.
+Each node reads its settings from the TOML file `/etc/pathmesh/pathmesh.toml`. To use another file, specify `--config FILE` or set
+`PATHMESH_CONFIG`. Every setting has a default, so the file is optional. The names of durations end in `_ms` or `_seconds`.
+
+The agent reads the file at startup. After you edit the file, run `pathmesh settings check` to list all errors, and then restart the agent.
+An unknown name or an invalid value causes an error that shows the file, the setting and the expected value.
 """
 
 

@@ -2,7 +2,7 @@
 
 from store.codes.entry import CodeGroup
 
-MEMBERSHIP_CODES = CodeGroup("The cluster", "`pathmesh doctor` names them, and `status` those that last, under problems.")
+MEMBERSHIP_CODES = CodeGroup("Cluster problems", "`pathmesh doctor` reports these problems. `pathmesh status` lists those that persist.")
 
 JOINING = MEMBERSHIP_CODES.warning(
     "joining",
@@ -114,9 +114,9 @@ AGENT_UNREACHABLE = MEMBERSHIP_CODES.error(
 )
 
 ALARM_CODES = CodeGroup(
-    "Alarms",
-    "What goes wrong in the background is logged as a warning, is an event, and stands in the status under problems for an hour. Codes\n"
-    "from above can be alarms too.",
+    "Background failures",
+    "When a background task fails, the agent logs a warning and records an event. `pathmesh status` lists the problem for one hour. The\n"
+    "codes in the sections above can also be reported in this way.",
 )
 
 STORAGE_FAILED = ALARM_CODES.error(

@@ -2,7 +2,7 @@
 
 from store.codes.entry import CodeGroup
 
-DAEMON_CODES = CodeGroup("multipathd and other programs", "They are errors of apply, and reasons of states that are not known.")
+DAEMON_CODES = CodeGroup("multipathd and other programs", "These codes explain why an apply failed, or why a state is unknown.")
 
 NOT_INSTALLED = DAEMON_CODES.error(
     "not-installed",
@@ -65,7 +65,11 @@ PROGRAM_STUCK = DAEMON_CODES.error(
     "look for a map without paths that queues, and bring a path back: `pathmesh matrix`",
 )
 
-APPLY_CODES = CodeGroup("Apply", "`pathmesh apply` shows this node's outcome, `status` every node's. A note is no fault of the apply.")
+APPLY_CODES = CodeGroup(
+    "Apply",
+    "`pathmesh apply` shows the result on this node, and `pathmesh status` shows it for every node. Some codes only add information and\n"
+    "do not mean that the apply failed.",
+)
 
 FOREIGN_OR_EDITED_FILE = APPLY_CODES.error(
     "foreign-or-edited-file",
@@ -219,7 +223,7 @@ STOPPING = APPLY_CODES.info(
     "do it again once it runs",
 )
 
-NODE_NOTE_CODES = CodeGroup("Notes of a node", "The status lists these under problems. They do not affect the state of any LUN.")
+NODE_NOTE_CODES = CodeGroup("Host problems", "`pathmesh status` lists these problems. They do not affect the state of any LUN.")
 
 DISABLED_CMDLINE = NODE_NOTE_CODES.error(
     "disabled-cmdline",

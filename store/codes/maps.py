@@ -2,7 +2,7 @@
 
 from store.codes.entry import CodeGroup
 
-MAP_CODES = CodeGroup("Reasons: there is a map", "They stand in brackets behind a state.")
+MAP_CODES = CodeGroup("Problems of a LUN that has a map", "These codes appear in brackets after the LUN's state.")
 
 PATH_FAILED = MAP_CODES.warning(
     "path-failed",
@@ -194,7 +194,7 @@ FLAPPING = MAP_CODES.warning(
     "Check the cable, the optics and the ports of this path. The warning ends after ten minutes without a failure",
 )
 
-NO_MAP_CODES = CodeGroup("Reasons: there is no map")
+NO_MAP_CODES = CodeGroup("Problems of a LUN that has no map")
 
 NOT_VISIBLE = NO_MAP_CODES.error(
     "not-visible",
@@ -248,7 +248,7 @@ NOT_REPORTED = NO_MAP_CODES.warning(
 )
 
 UNKNOWN_STATE_CODES = CodeGroup(
-    "Reasons: the state is not known", "The last known state is shown too. Errors of multipathd are listed below."
+    "Causes of an unknown state", "The last known state is also shown. Errors from multipathd are listed in a separate section below."
 )
 
 REPORTER_STALE = UNKNOWN_STATE_CODES.warning(
@@ -293,9 +293,10 @@ NOT_COLLECTED = UNKNOWN_STATE_CODES.error(
 )
 
 FLAG_CODES = CodeGroup(
-    "Flags",
-    "They accompany a state and do not change it. `matrix` marks such cells with `!` and explains them below; `lun show` and `doctor`\n"
-    "name them too. Numbers of paths are compared only with nodes whose report is fresh, and not with nodes in maintenance.",
+    "Problems that do not affect the state",
+    "These problems are reported in addition to a LUN's state. `pathmesh matrix` marks them with `!` and explains them below the table.\n"
+    "`pathmesh lun show` and `pathmesh doctor` also list them. Path counts are compared only with nodes that have a current report and\n"
+    "are not in maintenance.",
 )
 
 IO_HANGS = FLAG_CODES.error(

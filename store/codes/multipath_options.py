@@ -6,9 +6,9 @@ Validation names most of its codes by literals. A test checks that every such li
 from store.codes.entry import CodeGroup, Severity, described_codes
 
 SETTINGS_CODES = CodeGroup(
-    "Settings",
-    "An edit reports these codes, and `pathmesh status` lists those that persist. Most are about one option. "
-    "[Which setting holds](operations.md#which-setting-holds) has the order.",
+    "Multipath options",
+    "These codes are reported when you make a change, and `pathmesh status` lists those that persist. Most concern a single option. See\n"
+    "also [the order of precedence](apply.md).",
 )
 
 ARRAY_KEEPS_ITS_OWN = SETTINGS_CODES.warning(

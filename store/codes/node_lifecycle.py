@@ -3,9 +3,9 @@
 from store.codes.entry import CodeGroup
 
 IDENTITY_CODES = CodeGroup(
-    "Restored, cloned, damaged",
-    "A node reports these codes when its own files have changed unexpectedly. It recovers automatically where possible. The\n"
-    "restrictions during recovery are in [operations](operations.md#a-node-was-restored-cloned-or-damaged).",
+    "Restored, cloned or damaged nodes",
+    "A node reports these codes when its own files have changed unexpectedly. It recovers automatically where possible. For the\n"
+    "restrictions during recovery, see [Disaster recovery](../troubleshooting/disaster-recovery.md).",
 )
 
 RESTORED = IDENTITY_CODES.warning(
@@ -63,7 +63,7 @@ NOT_A_MEMBER = IDENTITY_CODES.error(
     "Run `pathmesh init` on this host to create a cluster, or `pathmesh join -` to join one",
 )
 
-STARTUP_CODES = CodeGroup("The agent does not start", "Where it runs, most of them are findings of `pathmesh doctor`.")
+STARTUP_CODES = CodeGroup("The agent does not start", "If the agent is already running, `pathmesh doctor` reports most of these problems.")
 
 DATABASE_CORRUPT = STARTUP_CODES.error(
     "database-corrupt",
@@ -255,7 +255,7 @@ SIMULATED_PROGRAM = SIMULATOR_CODES.error(
     "choose another `--program`",
 )
 
-JOIN_CODES = CodeGroup("A node does not join")
+JOIN_CODES = CodeGroup("A node cannot join")
 
 JOIN_UNREACHABLE = JOIN_CODES.error(
     "join-unreachable",

@@ -2,7 +2,11 @@
 
 from store.codes.entry import CodeGroup
 
-TRUST_CODES = CodeGroup("Trust", "What follows from evictions, new keys and damage. [Security](security.md) has the steps.")
+TRUST_CODES = CodeGroup(
+    "Evictions and keys",
+    "These problems result from evictions, key rotations and corrupt data. For the procedures, see [Rotate a node's\n"
+    "keys](../how-to/keys.md) and the steps for a [compromised node](../troubleshooting/compromised-node.md).",
+)
 
 EDITS_FELL = TRUST_CODES.warning(
     "edits-fell",

@@ -3,8 +3,7 @@
 from store.codes.entry import CodeGroup
 
 STORAGE_CODES = CodeGroup(
-    "Storages",
-    "`pathmesh storage status ID` shows them for each node. While LVM cannot be queried, its last result is shown.",
+    "Storages", "`pathmesh storage status ID` shows these problems for each node. While LVM cannot be queried, its last result is shown."
 )
 
 VG_MISSING = STORAGE_CODES.warning(
@@ -193,7 +192,7 @@ PROXMOX_NO_SESSION = PROXMOX_CODES.warning(
 )
 
 STORAGE_REFUSAL_CODES = CodeGroup(
-    "Storages: why a command is refused", "`storage activate`, `storage create-vg` and `storage path` also end with the codes above."
+    "Failed storage commands", "`storage activate`, `storage create-vg` and `storage path` can also fail with the codes above."
 )
 
 DEVICE_MISSING = STORAGE_REFUSAL_CODES.error(
