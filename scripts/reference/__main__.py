@@ -11,7 +11,7 @@ DOCUMENTS: Mapping[str, Callable[[], str]] = {
     "docs/reference/api.md": api.reference,
     "docs/reference/codes.md": codes.reference,
     "docs/reference/commands.md": commands.reference,
-    "docs/dump.schema.json": dump.reference,
+    "docs/reference/dump.schema.json": dump.reference,
     "docs/reference/limits.md": limits.reference,
     "docs/internals/limits.md": limits.internal_reference,
     "docs/reference/options.md": options.reference,

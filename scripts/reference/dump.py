@@ -257,5 +257,5 @@ class Dump(Struct):
 
 
 def reference() -> str:
-    """Return the text of `docs/dump.schema.json`."""
+    """Return the text of `docs/reference/dump.schema.json`."""
     return json.dumps({"$schema": "https://json-schema.org/draft/2020-12/schema", **msgspec.json.schema(Dump)}, indent=1) + "\n"

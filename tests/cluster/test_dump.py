@@ -1,4 +1,4 @@
-"""The dump of real agents: its schema and the example commands in docs/dump.md."""
+"""The dump of real agents: its schema and the example commands in docs/how-to/scripting.md."""
 
 import json
 import os
@@ -20,7 +20,9 @@ from scripts.cluster.sample import LUN_A, LUN_B, device, write_luns
 from scripts.reference.dump import Dump
 
 pytestmark = pytest.mark.slow
-PAGE = (Path(__file__).parents[2] / "docs" / "dump.md").read_text()
+DOCS = Path(__file__).parents[2] / "docs"
+REFERENCE = (DOCS / "reference/dump.md").read_text()
+HOW_TO = (DOCS / "how-to/scripting.md").read_text()
 
 
 @pytest.fixture(scope="module")
@@ -47,7 +49,7 @@ def test_the_dump_matches_its_schema_and_contains_no_secret(node: Node, check_fa
     text = node.run("dump").stdout
     dump = msgspec.json.decode(text, type=Dump)
     assert {*json.loads(text), "unavailable"} == set(Dump.__struct_fields__)
-    assert all(f"`{section}`" in PAGE for section in Dump.__struct_fields__)
+    assert all(f"`{section}`" in REFERENCE for section in Dump.__struct_fields__)
     assert dump.events and dump.history and dump.rollout and dump.storages and dump.findings and dump.maps.nodes[1].maps
     secrets = [re.findall(r"secret = (.+)", file.read_text())[0] for file in (node.directory / "keys").iterdir()]
     assert not [secret for secret in (*secrets, token) if secret in text]
@@ -64,7 +66,7 @@ def test_the_five_documented_queries_work(node: Node, tmp_path: Path) -> None:
         (tmp_path / "dump.json").write_text(json.dumps(dump))
         return subprocess.run(["sh", "-c", line], cwd=tmp_path, stdout=subprocess.PIPE, text=True, check=True).stdout
 
-    last_path, users, yesterday, not_applied, versions = re.findall(r"^jq .*", PAGE, re.MULTILINE)
+    last_path, users, yesterday, not_applied, versions = re.findall(r"^n1# (jq .*)", HOW_TO, re.MULTILINE)
     assert answer(last_path) == "vmpool-a on n2\n"
     assert answer(users) == "storage san\nn1: not known\nn2: not known\n"
     assert re.fullmatch(r"n2 \(online\) failed: foreign-or-edited-file: .*90-pathmesh.conf.*\n", answer(not_applied))

@@ -48,5 +48,5 @@ def test_metrics_of_a_storage(lone: Any) -> None:
 
 
 def test_the_manual_has_every_metric() -> None:
-    manual = (Path(__file__).parents[3] / "docs/monitoring.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/reference/metrics.md").read_text()
     assert [name for name in METRICS if f"`{name}`" not in manual] == []
