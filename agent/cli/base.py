@@ -39,18 +39,18 @@ def global_options(*, environment: bool) -> list[click.Option]:
 
     positive = Seconds(min=0, min_open=True)
     return [
-        option(["--socket"], "socket", "The agent's socket.", metavar="PATH", envvar="PATHMESH_SOCKET"),
-        option(["--config"], "config", "The settings file.", metavar="FILE", envvar="PATHMESH_CONFIG"),
+        option(["--socket"], "socket", "Connect to the agent at this socket.", metavar="PATH", envvar="PATHMESH_SOCKET"),
+        option(["--config"], "config", "Use this settings file.", metavar="FILE", envvar="PATHMESH_CONFIG"),
         option(
             ["-o", "--output"],
             "output",
-            "Results as a table, as JSON, or as tab-separated values.",
+            "Print results as a table, as JSON, or as tab-separated values.",
             type=click.Choice(["table", "json", "tsv"]),
         ),
         option(["--json"], "output", "Short for --output json.", const="json", is_flag=True),
-        option(["--no-color"], "color", "No colours, as NO_COLOR does.", const=False, is_flag=True),
+        option(["--no-color"], "color", "Disable colours. You can also set NO_COLOR.", const=False, is_flag=True),
         option(["--timeout"], "timeout", "How long to wait for the agent.", type=positive, metavar="SECONDS"),
-        option(["-q", "--quiet"], "quiet", "Only results and errors, no other messages.", is_flag=True),
+        option(["-q", "--quiet"], "quiet", "Print only results and errors.", is_flag=True),
         option(["-v", "--verbose"], "verbose", "Show more details.", is_flag=True),
     ]
 
@@ -88,7 +88,7 @@ class Command(click.Command):
             formatter.write_dl([record for record in records if record])
         if shared:
             names = " ".join(max(option.opts, key=len) for option in shared)
-            with formatter.section("Global options, here or before the command"):
+            with formatter.section("Global options (before or after the command)"):
                 formatter.write_text(names)
 
 

@@ -113,17 +113,18 @@ root = _Program(
         "max_content_width": 120,
     },
     no_args_is_help=True,
-    help="""One multipath configuration and one health picture for a cluster of storage hosts.
+    help="""Manage and monitor multipath storage across a cluster of Linux hosts.
 
     \b
-    pathmesh status                    how the cluster is
-    pathmesh doctor                    what is wrong on this node, and what to do
-    pathmesh lun scan                  LUNs that nodes see and that are not on the allow-list
-    pathmesh lun add WWID --alias A    put one there: nodes make a map of it, /dev/mapper/A
-    pathmesh COMMAND --help            more about each, with examples
+    pathmesh status                    Show the health of the cluster.
+    pathmesh doctor                    Check this node for problems.
+    pathmesh lun scan                  List LUNs that are not configured yet.
+    pathmesh lun add WWID --alias A    Add a LUN as /dev/mapper/A.
+    pathmesh COMMAND --help            Show a command's options and examples.
 
-    Every command asks the agent on this node, over its local socket. Results go to standard output, messages to standard error.
+    Most commands connect to the agent on this node through its local socket. Results are written to standard output, and messages to
+    standard error.
 
-    Exit status: 0 done, 1 failed, 2 usage, 3 agent not reachable, 4 conflict; `check` has its own.
+    Exit status: 0 success, 1 failure, 2 usage error, 3 agent not reachable, 4 conflict. `check` uses the Nagios exit statuses instead.
     """,
 )

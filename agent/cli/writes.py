@@ -92,8 +92,8 @@ def write_options(command: _Callback) -> _Callback:
     """Add --digest, --reason and --dry-run to a command. The command receives them as one `write` argument."""
 
     @digest_option
-    @click.option("--reason", metavar="TEXT", help="The reason to record in the history.")
-    @click.option("--dry-run", is_flag=True, help="Validate and show the difference, write nothing.")
+    @click.option("--reason", metavar="TEXT", help="Record this reason in the history.")
+    @click.option("--dry-run", is_flag=True, help="Validate the change and show the differences, without saving anything.")
     @wraps(command)
     def with_write(*args: Any, digest: str | None, reason: str | None, dry_run: bool, **kwargs: Any) -> Any:
         return command(*args, write=WriteOptions(digest, reason, dry_run), **kwargs)
@@ -112,7 +112,7 @@ def _parse_digest(ctx: click.Context, param: click.Parameter, value: str | None)
 
 def digest_option(command: _Callback) -> _Callback:
     """Add the --digest option to a command. The API receives the value as `If-Match`."""
-    help_text = "Only if the configuration still has this digest, whole or as `status` shows it."
+    help_text = "Proceed only if the configuration version is still D. Use the full hash or the short form from `status`."
     return click.option("digest", "--digest", "--if-match", metavar="D", callback=_parse_digest, help=help_text)(command)
 
 

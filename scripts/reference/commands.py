@@ -2,6 +2,7 @@
 
 import inspect
 import re
+import textwrap
 from collections.abc import Iterator
 
 import click
@@ -12,24 +13,48 @@ from agent.cli.root import root
 _HEAD = """\
 # Commands
 
-Everything is one program, `pathmesh`. It asks the agent on this node over its local socket, but for `init`, `join`, `agent`,
-`settings check` and `simulate-host`, which work without one. Results go to standard output, messages to standard error.
-`--json` prints the body of the API's answer, `-o tsv` a table with a header for scripts.
-Its values are raw: bytes, seconds, whole digests, lists with commas, nothing for what is not known. Tables have colours on a terminal only.
-Without a terminal, `--watch` prints the result again whenever anything other than an age changes.
+This page describes every `pathmesh` command. `pathmesh --help` lists the everyday commands, and `pathmesh --help-all` lists all of them.
 
-Exit status: 0 done, 1 failed, 2 usage, 3 agent not reachable, 4 conflict: a stale digest, or an edit of an entry with an open
-conflict.
+Most commands connect to the agent on this node through its local socket. `init`, `join`, `agent`, `explain`, `settings check` and
+`simulate-host` work without a running agent. So do `doctor`, `backup` and the recovery commands that tell you to stop the agent first.
 
-Every change takes `--digest`, `--reason` and `--dry-run`. Without `--digest` a command reads, changes, and writes with the
-digest it read. If the write is rejected because another change came first, the command does not retry.
+## Output
 
-A write that is repeated with the same value succeeds with "nothing to change". `add` with other options than those that are there fails,
-and so does `rm` of a missing entry, because the name may be mistyped. `--expires` restarts its timer each time. `storage create-vg`
-succeeds only with a group that is new and empty.
+Results are written to standard output, and messages to standard error. Tables are coloured only on a terminal.
 
-The Tab key completes commands, LUNs, nodes, storages, options and their values. The Debian package sets that up; elsewhere put
-`eval "$(_PATHMESH_COMPLETE=bash_source pathmesh)"` into `~/.bashrc`. There are `zsh_source` and `fish_source` too.
+- `--json` prints the body of the API response.
+- `-o tsv` prints tab-separated values with a header, for scripts. The values are not formatted: sizes are in bytes, times are in seconds,
+  hashes are complete, and lists are separated by commas. An unknown value is empty.
+- If the output is not a terminal, `--watch` prints the result again whenever anything other than an age changes.
+
+## Exit status
+
+| status | meaning |
+|--|--|
+| 0 | The command succeeded. |
+| 1 | The command failed. |
+| 2 | The command line is invalid. |
+| 3 | The agent is not reachable. |
+| 4 | Conflict: the configuration version is out of date, or the section that you tried to change has an open conflict. |
+
+## Changing the configuration
+
+Commands that change the configuration accept `--digest`, `--reason` and `--dry-run`. Use `--digest` to make the change only if the
+configuration still has a specific version. Without `--digest`, the command uses the version that it read when it started. If another
+change is saved first, your change is rejected, and the command does not retry.
+
+You can safely repeat a command that sets the same values again. It succeeds with "nothing to change". Note these special cases:
+
+- `add` fails if the section already exists with different options.
+- `rm` fails if the section does not exist, because the name may be mistyped.
+- `--expires` restarts its timer each time.
+- Repeating `storage create-vg` succeeds only if the volume group is new and empty.
+
+## Shell completion
+
+Press Tab to complete commands, LUNs, nodes, storages, problem codes, options and option values. The Debian package enables completion
+automatically. For other installations, add `eval "$(_PATHMESH_COMPLETE=bash_source pathmesh)"` to `~/.bashrc`. For zsh or fish, use
+`zsh_source` or `fish_source`.
 """
 
 
@@ -41,7 +66,7 @@ def reference() -> str:
 def _commands() -> Iterator[str]:
     context = click.Context(root, info_name="pathmesh", **root.context_settings)
     yield _HEAD
-    yield "## Global options\n\nThey are accepted before the command and after it.\n"
+    yield "## Global options\n\nYou can put these options before or after the command.\n"
     yield from _options(context, list(global_options(environment=True)))
     for title, names in root.sections.items():
         yield f"\n## {title}"
@@ -59,7 +84,7 @@ def _command(context: click.Context, command: click.Command) -> Iterator[str]:
         for name in command.list_commands(context):
             child = command.get_command(context, name)
             if child is not None and context.info_name == "member" and child is _node_command(context, name):
-                yield f"\n#### `pathmesh member {name}`\n\nThe same as `pathmesh node {name}`."
+                yield f"\n#### `pathmesh member {name}`\n\nThis is the same command as `pathmesh node {name}`."
             elif child is not None:
                 yield from _command(click.Context(child, context, name), child)
         return
@@ -87,7 +112,7 @@ def _prose(command: click.Command) -> Iterator[str]:
             yield ""
         first = False
         if block.startswith("\b"):
-            yield "\n".join(["```", *(line.strip() for line in block.splitlines()[2:]), "```"])
+            yield "\n".join(["```", textwrap.dedent("\n".join(block.splitlines()[2:])), "```"])
         else:
             yield " ".join(block.split())
 

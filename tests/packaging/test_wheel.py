@@ -75,7 +75,7 @@ def test_no_string_names_a_module_by_its_short_name(site):
 
 def test_all_commands_load_without_the_short_names(site):
     program = f"import sys; sys.modules.update(dict.fromkeys({PACKAGES})); from pathmesh.agent.cli import main; main()"
-    assert "simulate-host" in output(sys.executable, "-c", program, "--help", cwd=site)
+    assert "simulate-host" in output(sys.executable, "-c", program, "--help-all", cwd=site)
     (info,) = site.glob("*.dist-info")
     assert output(sys.executable, "-c", program, "--version", cwd=site) == info.stem.replace("-", " ")
 

@@ -10,15 +10,17 @@ from store.limits import limit
 
 @click.group(cls=CommandGroup)
 def alerts() -> None:
-    """Try the mail, webhook and program of this node's settings."""
+    """Test this node's alert destinations (mail, webhook and program)."""
 
 
 @alerts.command("test")
 @click.pass_obj
 def test(console: Console) -> None:
-    """Have the agent send a test to each destination; exit status 1 if one fails.
+    """Send a test alert to each destination.
 
-    It uses the settings with which it was started. A test counts as a try: one that works ends `alert-failed`.
+    The agent uses the settings that it was started with. A successful test clears the problem `alert-failed`.
+
+    The exit status is 1 if any destination fails.
     """
     body = console.client(3 * limit("alert_seconds")).request("POST", "/v1/alerts/test").json()
     results = body["destinations"]

@@ -19,9 +19,12 @@ def _parse_backup_path(_: click.Context, __: click.Parameter, text: str) -> Path
 @click.argument("file", type=click.Path(readable=False), callback=_parse_backup_path)
 @click.pass_obj
 def backup(console: Console, file: Path) -> None:
-    """Save this node's database and keys to a new FILE, even while the agent runs.
+    """Back up this node's database and keys.
 
-    Who has the file can act as this node: it gets mode 0600, and is not encrypted. The settings file and CHAP credentials are not in it.
+    FILE must not exist yet. You can run this command while the agent is running. The backup does not contain the settings file or the CHAP
+    credentials.
+
+    Warning: Anyone who has the file can act as this node. The file is created with mode 0600 and is not encrypted.
 
     \b
     Example:
@@ -40,10 +43,12 @@ def backup(console: Console, file: Path) -> None:
 @click.argument("file", type=click.Path(readable=False), callback=_parse_backup_path)
 @click.pass_obj
 def restore(console: Console, file: Path) -> None:
-    """Bring this node's database and keys back from a backup; stop the agent first.
+    """Restore this node's database and keys from a backup.
 
-    The current files are kept in the state directory as `before-restore-N`. The node fetches newer edits from its peers. Host settings that
-    are not in the configuration stay until you run `pathmesh apply --now`.
+    Stop the agent first. The current files are kept in the state directory as `before-restore-N`. When you start the agent again, it
+    fetches newer changes from the other nodes.
+
+    Host settings that are not in the restored configuration are kept until you run `pathmesh apply --now`.
 
     \b
     Example:

@@ -44,15 +44,18 @@ def _single_value(ctx: click.Context, param: click.Parameter, values: Sequence[s
 
 
 @click.command(cls=_PluginCommand)
-@click.option("--lun", metavar="LUN", multiple=True, callback=_single_value, help="Only this LUN, or NVMe subsystem.")
-@click.option("--node", metavar="NODE", multiple=True, callback=_single_value, help="Only this node.")
-@click.option("--storage", metavar="ID", multiple=True, callback=_single_value, help="Only this storage and its LUNs.")
-@click.option("--checkmk", is_flag=True, help="One line for each LUN and one for the whole, as local checks of Checkmk.")
+@click.option("--lun", metavar="LUN", multiple=True, callback=_single_value, help="Check only this LUN or NVMe subsystem.")
+@click.option("--node", metavar="NODE", multiple=True, callback=_single_value, help="Check only this node.")
+@click.option("--storage", metavar="ID", multiple=True, callback=_single_value, help="Check only this storage and its LUNs.")
+@click.option("--checkmk", is_flag=True, help="Print Checkmk local checks: one line per LUN and one summary line.")
 @click.pass_obj
 def check(console: Console, lun: str | None, node: str | None, storage: str | None, checkmk: bool) -> None:
-    """Check the cluster as a plugin of Nagios or Icinga does: one line, with performance data.
+    """Run a Nagios, Icinga or Checkmk health check.
 
-    Exit status: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN. No agent, an old picture and a wrong argument are UNKNOWN.
+    The output is one line with performance data.
+
+    Exit status: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN. The result is UNKNOWN if the agent is unreachable, the health data is out of date,
+    or an argument is invalid.
 
     \b
     Examples:

@@ -41,7 +41,7 @@ EXIT_DIFFERS = 1
 
 @click.group(cls=CommandGroup)
 def config() -> None:
-    """Show, edit, import and export the whole configuration; see who changed what, and undo it."""
+    """Edit, import or export the configuration, and undo changes."""
 
 
 config.add_command(history)
@@ -50,10 +50,13 @@ config.add_command(rollout)
 
 
 @config.command("show")
-@click.option("--raw", is_flag=True, help="The stored text alone, without problems and conflicts as comments.")
+@click.option("--raw", is_flag=True, help="Show only the stored text, without comments about problems and conflicts.")
 @click.pass_obj
 def show(console: Console, raw: bool) -> None:
-    """Show the configuration; problems and open conflicts stand in it as comments."""
+    """Show the configuration.
+
+    Problems and open conflicts are included as comments.
+    """
     if console.output == "json":
         console.json(console.get(CONFIG_ROUTE))
         return
@@ -78,7 +81,10 @@ def show(console: Console, raw: bool) -> None:
 @config.command("export")
 @click.pass_obj
 def export(console: Console) -> None:
-    """Write the stored text to standard output, for `config apply` and version control."""
+    """Write the configuration to standard output.
+
+    You can keep the output in version control and load it again with `pathmesh config apply`.
+    """
     if console.output == "json":
         console.json(console.get(CONFIG_ROUTE))
         return
@@ -90,10 +96,13 @@ def export(console: Console) -> None:
 @write_options
 @click.pass_obj
 def apply(console: Console, source: str, write: WriteOptions) -> None:
-    """Replace the whole configuration by the text of a file, or of standard input for `-`, all of it or nothing.
+    """Replace the whole configuration with a file.
 
-    The LUNs that go or change are named first, and at a terminal you are asked if any goes. A text without an entry is refused: to
-    empty the configuration, name /dev/null as the FILE.
+    Use `-` to read standard input. The change is atomic: if any part is rejected, nothing changes.
+
+    The command first lists the LUNs that will be removed or changed. On a terminal, it asks for confirmation before it removes a LUN.
+
+    A file without any section is rejected. To empty the configuration, specify /dev/null as FILE.
 
     \b
     Examples:
@@ -106,11 +115,14 @@ def apply(console: Console, source: str, write: WriteOptions) -> None:
 
 @config.command("diff")
 @click.argument("source", metavar="FILE|-")
-@click.option("--exit-code", is_flag=True, help="Exit as diff does: 0 the same, 1 it differs, 2 and more a failure.")
+@click.option("--exit-code", is_flag=True, help="Set the exit status as diff does: 0 no differences, 1 differences, 2 or higher an error.")
 @digest_option
 @click.pass_obj
 def diff(console: Console, source: str, exit_code: bool, digest: str | None) -> None:
-    """Show what `config apply` would change, and what it would refuse, without writing."""
+    """Compare a file with the configuration.
+
+    The command shows what `pathmesh config apply` would change or reject. It changes nothing.
+    """
     try:
         answer = _replace(console, source, read_document(source, free_text_start), WriteOptions(digest, None, True))
     except PathmeshError as error:
@@ -127,17 +139,22 @@ def diff(console: Console, source: str, exit_code: bool, digest: str | None) -> 
 @write_options
 @click.pass_obj
 def import_file(console: Console, source: str, write: WriteOptions) -> None:
-    """Take over a configuration file from elsewhere; what of it is left out is listed with its line and the reason.
+    """Import multipath.conf or another existing file.
 
-    The format is detected automatically. Other settings are kept. To replace the whole configuration, use `config apply`.
+    The format is detected automatically. Options that the file does not mention are kept. Anything that is skipped is listed with its line
+    number and the reason. To replace the whole configuration, use `pathmesh config apply`.
 
     \b
-    Files that are known:
-    multipath.conf       defaults and multipath sections become options, the others are added to the overrides
-    SectionConfig, JSON  what `config export` writes, also with --json: options are added or changed, and an entry's other options are kept
-    bindings             of /etc/multipath: the names become aliases of LUNs that have none
-    wwids                of /etc/multipath: LUNs that a node sees are added
-    storage.cfg          of Proxmox VE: volume groups and iSCSI targets become storages
+    Supported files:
+    multipath.conf       The defaults and multipath sections become options.
+                         Other sections are added to the overrides.
+    SectionConfig, JSON  The output of `config export`, with or without --json.
+                         Options are added or changed. Other options are kept.
+    bindings             From /etc/multipath. The names become the aliases of
+                         LUNs that have no alias yet.
+    wwids                From /etc/multipath. LUNs that a node sees are added.
+    storage.cfg          From Proxmox VE. Volume groups and iSCSI targets
+                         become storages.
 
     \b
     Examples:
@@ -161,7 +178,10 @@ def import_file(console: Console, source: str, write: WriteOptions) -> None:
 @write_options
 @click.pass_obj
 def edit(console: Console, write: WriteOptions) -> None:
-    """Edit the configuration in $VISUAL or $EDITOR; the difference is shown before it is written."""
+    """Edit the configuration in a text editor.
+
+    The command opens $VISUAL or $EDITOR. It shows the differences before it saves them.
+    """
     import tempfile
 
     client = console.client()

@@ -36,9 +36,12 @@ _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
 @click.command(cls=Command)
 @click.pass_obj
 def conflicts(console: Console) -> None:
-    """List the entries that were changed on both sides; exit status 4 while there is any.
+    """List conflicting changes to the configuration.
 
-    Every node uses the version marked `applied` until the conflict is resolved. The reason is shown below the versions.
+    A conflict occurs when two nodes change the same section before either has received the other's change. All nodes use the version marked
+    `applied` until you run `pathmesh resolve`. The reason is shown below the versions.
+
+    The exit status is 4 if there is an open conflict.
     """
     body = console.get("/v1/conflicts")
     open_conflicts = body["conflicts"]
@@ -58,16 +61,20 @@ def conflicts(console: Console) -> None:
 
 @click.command(cls=Command)
 @click.argument("key")
-@click.option("--take", metavar="N", help="Keep this version: its number in `conflicts`, or its edit.")
-@click.option("--value", "source", metavar="FILE|-", help="Use this value instead: `option value` lines, or JSON.")
+@click.option("--take", metavar="N", help="Keep this version. Specify its number in `pathmesh conflicts`, or its change ID.")
+@click.option("--value", "source", metavar="FILE|-", help="Use a new value from this file, as `option value` lines or as JSON.")
 @write_options
 @click.pass_obj
 def resolve(console: Console, key: str, take: str | None, source: str | None, write: WriteOptions) -> None:
-    """Settle the conflict of an entry: keep one version, or give a new value.
+    """Resolve a conflict by keeping one version or setting a new value.
 
-    KEY is the entry as `conflicts` names it. A value is a file with lines `option value` as `config show` prints them, or a JSON object;
-    JSON `null` removes the entry. For the key `overrides` it is the text itself. Only the versions that exist when the command runs are
-    settled; one that arrives later stays a conflict. Where versions may still arrive, name the edit, not the number.
+    KEY is the section, as shown by `pathmesh conflicts`.
+
+    The file for --value contains either `option value` lines, as printed by `pathmesh config show`, or a JSON object. JSON `null` removes
+    the section. For the section `overrides`, the file contains the text of the overrides.
+
+    The command resolves only the versions that this node has received. A version that arrives later remains a conflict. If more versions
+    may still arrive, pass the change ID to --take instead of the number.
 
     \b
     Examples:

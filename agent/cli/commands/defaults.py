@@ -10,13 +10,13 @@ from agent.cli.writes import WriteOptions, canonical_option_name, digest_for, pa
 
 @click.group(cls=CommandGroup)
 def defaults() -> None:
-    """Show and change the defaults entry, which holds for every LUN."""
+    """Manage the default multipath options for all LUNs."""
 
 
 @defaults.command("show")
 @click.pass_obj
 def show(console: Console) -> None:
-    """Show the options of the defaults entry."""
+    """Show the default options."""
     body = console.get(DEFAULTS_ROUTE)
     if console.output == "json":
         console.json(body)
@@ -29,7 +29,9 @@ def show(console: Console) -> None:
 @write_options
 @click.pass_obj
 def set_options(console: Console, options: tuple[str, ...], write: WriteOptions) -> None:
-    """Set default options; those not named stay.
+    """Set default options.
+
+    Options that you do not specify are kept.
 
     \b
     Example:
@@ -43,7 +45,10 @@ def set_options(console: Console, options: tuple[str, ...], write: WriteOptions)
 @write_options
 @click.pass_obj
 def unset_options(console: Console, options: tuple[str, ...], write: WriteOptions) -> None:
-    """Remove default options; an entry without options goes as a whole."""
+    """Remove default options.
+
+    If you remove the last option, the defaults section is removed too.
+    """
     _patch_defaults(console, write, {}, [canonical_option_name(name) for name in options])
 
 

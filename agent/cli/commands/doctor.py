@@ -14,9 +14,11 @@ from agent.cli.errors import EXIT_FAILED, AgentUnreachable
 @click.command(cls=Command)
 @click.pass_obj
 def doctor(console: Console) -> None:
-    """Find what is wrong on this node, and say what to do; exit status 1 if there is anything.
+    """Check this node for problems and show how to fix them.
 
-    It asks the agent. If none runs, it checks the files of this node: settings, keys, database and guard.
+    If the agent is not running, the command checks this node's files instead: the settings, the keys, the database and the guard file.
+
+    The exit status is 1 if a problem is found.
     """
     try:
         body = console.get("/v1/doctor")

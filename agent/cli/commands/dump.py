@@ -15,12 +15,13 @@ DUMP_TIMEOUT_SECONDS = 120.0
 
 
 @click.command(cls=Command)
-@click.option("--section", "sections", multiple=True, metavar="S", help="Only this top-level part; may be repeated.")
+@click.option("--section", "sections", multiple=True, metavar="S", help="Include only this top-level JSON key. Can be repeated.")
 @click.pass_obj
 def dump(console: Console, sections: tuple[str, ...]) -> None:
-    """Write everything that the agent knows as one JSON document, for scripts and support.
+    """Print the agent's complete state as JSON.
 
-    It has status, configuration, maps, storages, events, history, rollout, reach, findings and versions, and no key, token or password.
+    Use the output in scripts or attach it to a support request. It contains the status, configuration, maps, storages, events, history,
+    rollout state, connectivity, problems and versions. It contains no keys, tokens or passwords.
 
     \b
     Examples:
@@ -56,10 +57,12 @@ def _fetch_dump(console: Console, sections: str) -> Response:
 @click.argument("file", type=click.Path(path_type=Path))
 @click.pass_obj
 def record(console: Console, file: Path) -> None:
-    """Save a trace of the agent's recent input to a new FILE, to attach to a bug report.
+    """Save a protocol trace for a bug report.
 
-    The file contains the whole configuration and this node's health, but no keys. It is intended for debugging Pathmesh: in the
-    source tree, `./scripts/simulate --replay FILE` repeats the run.
+    FILE must not exist yet. The trace contains the agent's recent input, including the whole configuration and this node's health data. It
+    contains no keys.
+
+    Developers can replay the trace with `./scripts/simulate --replay FILE` in the source tree.
 
     \b
     Example:

@@ -60,16 +60,24 @@ class ServerSentEvent(NamedTuple):
 
 
 @click.command(cls=Command)
-@click.option("--follow", "-f", is_flag=True, help="Show new events until Ctrl-C. If the agent stops, wait for it to return.")
-@click.option("--since", type=CursorParamType(), metavar="CURSOR", help="What came after this event; 0 = all that is kept.")
+@click.option("--follow", "-f", is_flag=True, help="Show new events until you press Ctrl-C. If the agent stops, wait for it to restart.")
+@click.option("--since", type=CursorParamType(), metavar="CURSOR", help="Show the events after this one. Use 0 for all stored events.")
 @click.option(
-    "--limit", type=click.IntRange(1, 1000), default=100, show_default=True, metavar="N", help="At most so many, unless --follow."
+    "--limit",
+    type=click.IntRange(1, 1000),
+    default=100,
+    show_default=True,
+    metavar="N",
+    help="Show at most N events. Ignored with --follow.",
 )
 @click.pass_obj
 def events(console: Console, follow: bool, since: int | None, limit: int) -> None:
-    """Show what happened: edits, conflicts, nodes and LUNs that changed their state, applies, alarms.
+    """Show recent events in the cluster.
 
-    Without --since it is the newest events, with --follow what comes from now on. With --json, --follow prints one event a line.
+    Events include configuration changes, conflicts, state changes of nodes and LUNs, apply results and problems.
+
+    By default, the command shows the most recent events. With --follow, it shows new events as they occur. With --follow and --json, it
+    prints one event per line.
 
     \b
     Examples:

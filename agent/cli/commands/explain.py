@@ -27,6 +27,8 @@ def explain(ctx: click.Context, code: str) -> None:
 
     Codes appear in the output of `status` and `doctor`, in alerts and in API errors. This command does not need a running agent.
 
+    The output includes the manual's troubleshooting page for the code. The Debian package installs the manual in /usr/share/doc/pathmesh.
+
     \b
     Example:
       pathmesh explain path-failed

@@ -48,14 +48,15 @@ _ROLLOUT_ROLES = {
 
 @click.command("history", cls=Command)
 @click.argument("key", required=False)
-@click.option("--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, metavar="N", help="At most so many edits.")
+@click.option("--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, metavar="N", help="Show at most N changes.")
 @click.pass_obj
 def history(console: Console, key: str | None, limit: int) -> None:
-    """Show who changed what and why, newest first; of one entry if KEY is given.
+    """Show who changed the configuration, and why.
 
-    KEY is an entry (`defaults`, `overrides`, `wwid/…`, `storage/…`), a WWID, a storage or a LUN's alias, also a former one.
-    What a value was before an edit is left out where this node no longer knows it.
-    -v shows every change of every edit, members' keys too.
+    The newest change is listed first. To see the history of one section, specify KEY. KEY is a section (`defaults`, `overrides`, `wwid/…`,
+    `storage/…`), a WWID, a storage ID, or a LUN's current or former alias.
+
+    Previous values are omitted if this node no longer has them. Use -v to show all details of each change, including changes to node keys.
 
     \b
     Examples:
@@ -82,10 +83,15 @@ def history(console: Console, key: str | None, limit: int) -> None:
 @write_options
 @click.pass_obj
 def revert(console: Console, edit: str, write: WriteOptions) -> None:
-    """Undo an edit by a new one: each entry that it changed gets the value that it had before.
+    """Undo a change.
 
-    EDIT is named as `config history` shows it. Refused if one of the entries was changed again since or has an open conflict, or if
-    this node no longer knows what was before. The LUNs that go or change are named first, and at a terminal you are asked if any goes.
+    EDIT is a change ID, as shown by `pathmesh config history`. The command makes a new change that restores the previous value of each
+    affected section.
+
+    The command first lists the LUNs that will be removed or changed. On a terminal, it asks for confirmation before it removes a LUN.
+
+    You cannot undo a change if one of its sections was changed again later or has an open conflict, or if this node no longer has the
+    previous values.
 
     \b
     Examples:
@@ -106,14 +112,16 @@ def revert(console: Console, edit: str, write: WriteOptions) -> None:
     is_flag=False,
     flag_value=ROLLOUT_WAIT_SECONDS,
     metavar="[SECONDS]",
-    help=f"Wait until it has come everywhere or failed somewhere, at most so long ({ROLLOUT_WAIT_SECONDS:g}).",
+    help=f"Wait until all nodes have applied the change or one has failed, for at most SECONDS (default: {ROLLOUT_WAIT_SECONDS:g}).",
 )
-@click.option("--watch", is_flag=True, help="Wait too, and show every step.")
+@click.option("--watch", is_flag=True, help="Wait as with --wait, and show the progress.")
 @click.pass_obj
 def rollout(console: Console, edit: str | None, wait: float | None, watch: bool) -> None:
-    """Show which node has committed and applied an edit; by default the newest one of the configuration.
+    """Show which nodes have stored and applied a change.
 
-    Exit status 0 if every node has applied it (or has nothing to apply), 1 if one failed or is not there yet.
+    EDIT is a change ID, as shown by `pathmesh config history`. The default is the latest change to the configuration.
+
+    The exit status is 0 if every node has applied the change or has nothing to apply. It is 1 if a node has failed or has not finished yet.
 
     \b
     Examples:

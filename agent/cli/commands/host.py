@@ -17,14 +17,16 @@ APPLY_TIMEOUT_SECONDS = 120.0
 
 
 @click.command(cls=Command)
-@click.option("--node", metavar="N", help="As this node would; default: the node of the agent asked.")
-@click.option("--diff", is_flag=True, help="Show the difference to the files that are there now.")
+@click.option("--node", metavar="N", help="Show the files for node N instead of this node.")
+@click.option("--diff", is_flag=True, help="Show the differences from the current files.")
 @click.pass_obj
 def render(console: Console, node: str | None, diff: bool) -> None:
-    """Show the files that a node would write for multipathd, without writing them.
+    """Preview the files that Pathmesh writes for multipathd.
 
-    For another node, the files are rendered for that node's multipath-tools. Additional settings that it keeps, such as the names of maps
-    in use, and --diff are shown on that node only.
+    The command changes nothing.
+
+    With --node, the files are generated for that node's version of multipath-tools. To use --diff, or to see additional settings that a
+    node keeps (such as the names of maps in use), run the command on that node.
     """
     body = console.get("/v1/render", {"node": node})
     if "other_node" in body:
@@ -74,15 +76,18 @@ def _other_changes(body: Mapping[str, Any]) -> Iterator[str]:
 
 
 @click.command(cls=Command)
-@click.option("--now", is_flag=True, help="Apply again now, without waiting for a change.")
+@click.option("--now", is_flag=True, help="Apply the configuration again immediately.")
 @click.option(
-    "--force", is_flag=True, help="With --now: apply even if that damages a map whose paths differ in size or whose LUN has shrunk."
+    "--force", is_flag=True, help="With --now: apply even if this damages a map whose paths differ in size or whose LUN has shrunk."
 )
 @click.pass_obj
 def apply(console: Console, now: bool, force: bool) -> None:
-    """Show how far the configuration is applied on this node; with --now, apply it again.
+    """Show whether this node has applied the configuration.
 
-    The output includes what the apply is waiting for. With --now the exit status is 1 when the outcome is `failed`.
+    If the apply is pending, the output shows what the agent is waiting for. The agent applies changes automatically. Use --now to apply the
+    configuration again.
+
+    With --now, the exit status is 1 if the result is `failed`.
     """
     if force and not now:
         raise CliUsageError("--force requires --now")

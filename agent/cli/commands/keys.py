@@ -16,13 +16,13 @@ from store.section_config import free_text_start
 
 @click.group(cls=CommandGroup)
 def key() -> None:
-    """Show this node's keys, and change them."""
+    """Show and rotate this node's keys."""
 
 
 @key.command("show")
 @click.pass_obj
 def show(console: Console) -> None:
-    """Show the public halves of this node's keys."""
+    """Show this node's public keys."""
     body = console.get("/v1/keys")
     if console.output == "json":
         console.json(body)
@@ -33,18 +33,22 @@ def show(console: Console) -> None:
 @key.command("status")
 @click.pass_obj
 def status(console: Console) -> None:
-    """Show how far the last change of keys is."""
+    """Show the progress of the last key rotation."""
     _print_key_status(console, console.get("/v1/keys"))
 
 
 @key.command("rotate")
-@click.option("--leaked", is_flag=True, help="The old keys may be in other hands: print a request that another admin has to sign.")
+@click.option(
+    "--leaked", is_flag=True, help="Use this if the old keys may be compromised. Prints a request that another admin node must accept."
+)
 @write_options
 @click.pass_obj
 def rotate(console: Console, leaked: bool, write: WriteOptions) -> None:
-    """Give this node new keys. Its host is not touched; its join tokens and web sessions end.
+    """Replace this node's keys with new ones.
 
-    Older backups of this node become obsolete. Make a new one afterwards.
+    The host's multipath setup is not affected. This node's join tokens and web sessions become invalid.
+
+    Older backups of this node become obsolete. Create a new backup afterwards.
 
     \b
     Examples:
@@ -65,9 +69,13 @@ def rotate(console: Console, leaked: bool, write: WriteOptions) -> None:
 @write_options
 @click.pass_obj
 def accept(console: Console, source: str, write: WriteOptions) -> None:
-    """Sign the new keys of another member after a leak. Its old keys are evicted immediately: see `member evict`.
+    """Accept another node's new keys after a leak.
 
-    Anyone can create such a request. Accept it only from that node's own `key rotate --leaked` or `key status`.
+    The command signs the new keys and immediately evicts the old ones (see `pathmesh node evict`). Use `-` to read the request from
+    standard input.
+
+    Warning: Anyone can create such a request. Accept only the output of `pathmesh key rotate --leaked` or `pathmesh key status` from the
+    node itself.
     """
     text = read_document(source, free_text_start)
     answer = write.send(checked_client(console, write), "POST", "/v1/keys/accept", text=text)

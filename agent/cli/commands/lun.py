@@ -33,20 +33,28 @@ from store.errors import PathmeshError, abbreviate_list
 
 @click.group(cls=CommandGroup)
 def lun() -> None:
-    """Say which LUNs get a multipath map on the nodes (the allow-list), and with which options."""
+    """Add, change, remove and inspect LUNs.
+
+    Each configured LUN gets a multipath map on the nodes that see it.
+    """
 
 
 @lun.command("ls")
 @click.option(
-    "--state", type=click.Choice([*LUN_STATES, "disabled"]), metavar="S", help="Only LUNs in this state, as a whole or on a node."
+    "--state",
+    type=click.Choice([*LUN_STATES, "disabled"]),
+    metavar="S",
+    help="Show only LUNs that are in this state, overall or on any node.",
 )
-@click.option("--node", metavar="N", help="Only the LUNs of this node, with their state there.")
+@click.option("--node", metavar="N", help="Show only the LUNs of node N, with their status on that node.")
 @watch_options
 @click.pass_obj
 def list_luns(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
-    """List the allow-listed LUNs with their health; the table has the fewest usable paths first.
+    """List the configured LUNs and their health.
 
-    Native NVMe subsystems and their namespaces follow in a second table, and under `subsystems` in JSON. TSV lists only the LUNs.
+    The LUNs with the fewest usable paths are listed first.
+
+    Native NVMe subsystems and their namespaces follow in a second table, or under `subsystems` in JSON. TSV output contains only the LUNs.
 
     \b
     Example:
@@ -123,12 +131,12 @@ def _list_rows(body: Mapping[str, Any]) -> list[list[TableCell]]:
 @click.argument("wwid")
 @click.pass_obj
 def show(console: Console, wwid: str) -> None:
-    """Show the options of one LUN and its health on every node.
+    """Show a LUN's options and its status on each node.
 
-    A LUN is named by its WWID in any notation (0x…, naa.…, a link in /dev/disk/by-id), by its alias, or as this node's host calls it: sdb,
-    /dev/mapper/mpatha. So it is wherever a command takes a LUN.
+    You can specify the LUN by its alias, by its WWID in any notation (0x…, naa.…, a link in /dev/disk/by-id), or by a device name on this
+    node (sdb, /dev/mapper/mpatha). All commands that expect a LUN accept these forms.
 
-    To show a native NVMe subsystem with its controllers and namespaces, give its NQN or the WWID of one of its namespaces.
+    To show a native NVMe subsystem with its controllers and namespaces, specify its NQN or the WWID of one of its namespaces.
     """
     health, health_error = _get_or_not_found(console, f"{LUNS_ROUTE}/{percent_encode(wwid)}")
     if health is not None and "nqn" in health:
@@ -150,14 +158,14 @@ def show(console: Console, wwid: str) -> None:
 @lun.command("add")
 @click.argument("wwid")
 @click.argument("options", nargs=-1, metavar="[OPTION=VALUE]...")
-@click.option("--alias", metavar="A", help="The name of the map, /dev/mapper/A.")
-@click.option("--set", "more", multiple=True, metavar="OPTION=VALUE", help="An option of the LUN; may be repeated.")
+@click.option("--alias", metavar="A", help="Name the map /dev/mapper/A.")
+@click.option("--set", "more", multiple=True, metavar="OPTION=VALUE", help="Set an option of the LUN. Can be repeated.")
 @write_options
 @click.pass_obj
 def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None, more: tuple[str, ...], write: WriteOptions) -> None:
-    """Put a LUN on the allow-list: every node that sees it makes a multipath map of it.
+    """Add a LUN to the configuration.
 
-    `pathmesh lun scan` lists the LUNs that could be added.
+    Every node that sees the LUN creates a multipath map for it. Run `pathmesh lun scan` to list the LUNs that you can add.
 
     \b
     Examples:
@@ -181,7 +189,9 @@ def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None
 @write_options
 @click.pass_obj
 def set_options(console: Console, wwid: str, options: tuple[str, ...], write: WriteOptions) -> None:
-    """Set options of a LUN, named by WWID or alias; those not named stay.
+    """Set options of a LUN.
+
+    Specify the LUN by its WWID or alias. Options that you do not specify are kept.
 
     \b
     Example:
@@ -196,7 +206,10 @@ def set_options(console: Console, wwid: str, options: tuple[str, ...], write: Wr
 @write_options
 @click.pass_obj
 def unset_options(console: Console, wwid: str, options: tuple[str, ...], write: WriteOptions) -> None:
-    """Remove options of a LUN, named by WWID or alias, so that their defaults hold again."""
+    """Remove options from a LUN.
+
+    Specify the LUN by its WWID or alias. The default values of the removed options apply again.
+    """
     _patch_lun(console, wwid, write, {}, [canonical_option_name(name) for name in options])
 
 
@@ -205,7 +218,12 @@ def unset_options(console: Console, wwid: str, options: tuple[str, ...], write: 
 @write_options
 @click.pass_obj
 def remove(console: Console, wwids: tuple[str, ...], write: WriteOptions) -> None:
-    """Take LUNs, named by WWID or alias, off the allow-list, all of them or none. A map that is in use stays until it is free."""
+    """Remove LUNs from the configuration.
+
+    Specify each LUN by its WWID or alias. If one LUN cannot be removed, none is removed.
+
+    If a map is in use on a node, its removal is postponed until it is no longer in use.
+    """
     client = console.client()
     resolved, digest = _resolve_aliases(client, write, wwids)
     changes = [{"key": f"wwid/{wwid}", "remove": True} for wwid in dict.fromkeys(resolved)]
@@ -216,9 +234,9 @@ def remove(console: Console, wwids: tuple[str, ...], write: WriteOptions) -> Non
 @lun.command("scan")
 @click.pass_obj
 def scan(console: Console) -> None:
-    """List the LUNs that nodes see and that are not allow-listed.
+    """List visible LUNs that are not configured yet.
 
-    A disk inside a host is marked `local`: disks of several hosts may have one name, and are no shared LUN even so.
+    A host's internal disks are marked `local`. Such disks can have the same WWID on several hosts, although they are not shared.
     """
     body = console.get(f"{LUNS_ROUTE}/scan")
     if console.output == "json":

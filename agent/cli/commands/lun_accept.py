@@ -16,19 +16,23 @@ ACCEPT_ADAPTER_ROUTE = "/v1/adapters/accept"
 
 @click.command("accept", cls=Command)
 @click.argument("wwids", nargs=-1, metavar="WWID")
-@click.option("--node", "nodes", multiple=True, metavar="N", help="Only on this node; may be repeated.")
-@click.option("--expires", type=Duration(), metavar="D", help="Ask again after this time, for example 7d.")
+@click.option("--node", "nodes", multiple=True, metavar="N", help="Accept the paths only on node N. Can be repeated.")
+@click.option("--expires", type=Duration(), metavar="D", help="Expect the lost paths again after this time, for example 7d.")
 @write_options
 @click.pass_obj
 def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], expires: int | None, write: WriteOptions) -> None:
-    """Take the paths that a LUN has now as the expected ones.
+    """Accept a LUN's current paths as the expected paths.
 
-    Only missing paths stop being expected. A failed path that is present stays expected. Without --expires, the change is permanent.
-    After an adapter was replaced, `pathmesh lun accept-adapter` does it for all LUNs of a node.
-    A native NVMe subsystem is named by its NQN, as `pathmesh lun ls` shows it. Its paths are its controllers, and its lost namespaces
-    are accepted with them. To accept the loss of one namespace only, give the WWID of that namespace.
-    It is refused for a node whose state is not known now, and for one that sees paths and can use none of them. Without --node,
-    nodes that are not known, or see no path at all, are left out: that a LUN is gone is accepted only of nodes that are named.
+    Use this command after you have removed paths on purpose. Pathmesh then stops expecting the lost paths. A failed path that is still
+    present remains expected. The change is permanent unless you specify --expires. If you have replaced an adapter, use `pathmesh lun
+    accept-adapter`, which handles all LUNs of a node.
+
+    The command is rejected for a node whose current state is unknown, and for a node that has paths but no usable path. Without --node, it
+    skips nodes whose state is unknown and nodes that have no path at all. To accept that a node has lost the whole LUN, specify that node
+    with --node.
+
+    For a native NVMe subsystem, specify its NQN as shown by `pathmesh lun ls`. The paths of a subsystem are its controllers. Lost
+    namespaces are accepted too. To accept the loss of only one namespace, specify the WWID of that namespace.
 
     \b
     Examples:
@@ -73,10 +77,13 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
 @write_options
 @click.pass_obj
 def accept_adapter(console: Console, write: WriteOptions) -> None:
-    """After replacing an adapter, permanently stop expecting paths through ports that this node no longer has.
+    """Accept the new paths after replacing an adapter.
 
-    Run it on that node. It shows the paths by LUN first, and asks at a terminal. A LUN is left out unless it has as many new, usable
-    paths in their place. Paths that are lost or fail for another reason stay expected.
+    Run this command on the node whose adapter you replaced. Pathmesh permanently stops expecting paths through ports that the node no
+    longer has. The command first lists the paths of each LUN. On a terminal, it asks for confirmation.
+
+    A LUN is skipped if it has fewer new, usable paths than the paths that they replace. Paths that are lost or failed for another reason
+    remain expected.
 
     \b
     Example:
@@ -106,11 +113,15 @@ def accept_adapter(console: Console, write: WriteOptions) -> None:
 @write_options
 @click.pass_obj
 def confirm_disk(console: Console, wwid: str, write: WriteOptions) -> None:
-    """Confirm that a LUN is one disk although its paths report different serial numbers or product names.
+    """Confirm that a LUN's paths lead to the same disk.
 
-    Some arrays report one serial number per controller. Verify on the array that only one LUN has this WWID before you confirm.
-    The command shows the values and asks at a terminal. It applies to all nodes, and only to this LUN and the values shown:
-    a new serial number raises the error again.
+    Use this command if the paths of a LUN report different serial numbers or product names. For example, some arrays report one serial
+    number per controller.
+
+    Warning: Before you confirm, verify on the array that only one LUN has this WWID.
+
+    The command first shows the reported values. On a terminal, it asks for confirmation. The confirmation applies on all nodes, but only to
+    this LUN and these values. A new serial number raises the error again.
 
     \b
     Example:
@@ -134,10 +145,11 @@ def confirm_disk(console: Console, wwid: str, write: WriteOptions) -> None:
 @write_options
 @click.pass_obj
 def accept_size(console: Console, wwid: str, write: WriteOptions) -> None:
-    """Accept the smaller size of a LUN that was shrunk on purpose.
+    """Accept the size of a LUN that you have shrunk.
 
-    The command shows the size and asks at a terminal. It applies to all nodes, and it resizes no map: a node reports the error until
-    its map has the new size.
+    The command first shows the new size. On a terminal, it asks for confirmation.
+
+    The change applies on all nodes, but does not resize any map. Each node reports the error until its map has the new size.
 
     \b
     Example:

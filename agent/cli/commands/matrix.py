@@ -23,10 +23,10 @@ class _MatrixData(NamedTuple):
 
 
 @click.command(cls=Command)
-@click.option("--kind", metavar="K", help="Only resources of this kind, for example multipath.map.")
-@click.option("--state", metavar="S", help="Only resources in this state.")
-@click.option("--node", metavar="N", help="Only this node.")
-@click.option("--resource", metavar="R", help="Only this resource: its id, or a LUN by any name.")
+@click.option("--kind", metavar="K", help="Show only resources of this kind, for example multipath.map.")
+@click.option("--state", metavar="S", help="Show only resources in this state.")
+@click.option("--node", metavar="N", help="Show only node N.")
+@click.option("--resource", metavar="R", help="Show only this resource. Specify its ID, or any name of a LUN.")
 @watch_options
 @click.pass_obj
 def matrix(
@@ -38,10 +38,13 @@ def matrix(
     watch: bool,
     interval: float,
 ) -> None:
-    """Show every resource on every node: the state, and usable/expected paths.
+    """Show the status of every LUN on every node.
 
-    The worst resources and nodes come first; nodes that do not fit the screen are counted. -v shows all of them, with WWIDs and in
-    whole words. A ! marks a cell with additional information, which is explained below the table.
+    The table shows the state and the usable/expected paths of each resource, such as a LUN, on each node. A `!` marks a status that is
+    explained below the table.
+
+    The resources and nodes with the worst state come first. Nodes that do not fit on the screen are only counted. Use -v to show all nodes,
+    with WWIDs and without abbreviations.
 
     \b
     Examples:

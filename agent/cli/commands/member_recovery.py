@@ -54,13 +54,16 @@ def print_revocations(console: Console, answer: Mapping[str, Any]) -> None:
 @write_options
 @click.pass_obj
 def evict(console: Console, name: str, write: WriteOptions) -> None:
-    """Remove an untrusted member. Its edits that this node has not seen are revoked, as are members that those edits admitted.
+    """Remove a node that you no longer trust.
 
-    The command first lists what is revoked and what is kept. It does not change any host: see `member fallen`.
+    Changes from the evicted node that this node has not received are revoked. Any nodes that joined through those changes are revoked too.
+
+    The command first lists what is revoked and what is kept. The eviction does not change any host's multipath setup. Run `pathmesh node
+    revoked` afterwards to review and confirm the revoked changes.
 
     \b
     Example:
-      pathmesh member evict n3 --reason "stolen"
+      pathmesh node evict n3 --reason "stolen"
     """
     client, path = checked_client(console, write), f"/v1/members/{percent_encode(name)}"
     with succeed_if_exists(console, lambda: {"retired": name, "dry_run": write.dry_run}):
@@ -82,11 +85,21 @@ def evict(console: Console, name: str, write: WriteOptions) -> None:
 
 
 @click.command("revoked", cls=Command)
-@click.option("--confirm", is_flag=True, help="Let the hosts follow the configuration without it; --digest is that of the list.")
+@click.option(
+    "--confirm",
+    is_flag=True,
+    help="Let the hosts apply the configuration without the revoked changes. Here, --digest is the version of this list.",
+)
 @write_options
 @click.pass_obj
 def list_revoked(console: Console, confirm: bool, write: WriteOptions) -> None:
-    """List edits revoked by evictions. Hosts keep their settings for those entries until an admin confirms or rewrites them."""
+    """List or confirm changes revoked by an eviction.
+
+    Each host keeps its current settings for the affected sections until an admin runs this command with --confirm, or changes those
+    sections again.
+
+    The former name of this command, `pathmesh member fallen`, still works.
+    """
     body = console.get(REVOKED_EDITS_ROUTE)
     if console.output != "json":
         console.table(
@@ -119,7 +132,11 @@ def _revoked_row(edit: Mapping[str, Any]) -> list[str]:
 @click.argument("name")
 @click.pass_obj
 def vote(console: Console, name: str) -> None:
-    """Print this node's vote for making a member an admin, while no admin is reachable. Run as root, for `member promote`."""
+    """Vote to make a node an admin.
+
+    Use this command if no admin node is reachable. Run it as root. It prints this node's vote for the node NAME. Pass the vote to `pathmesh
+    node promote` on that node.
+    """
     answer = console.client().request("POST", f"/v1/members/{percent_encode(name)}/vote").json()
     if console.output == "json":
         console.json(answer)
@@ -132,11 +149,16 @@ def vote(console: Console, name: str) -> None:
 @write_options
 @click.pass_obj
 def promote(console: Console, source: str, write: WriteOptions) -> None:
-    """Make this node an admin, with new keys, when none is left: by the votes of a majority of three or more members, its own counted.
+    """Make this node an admin if no admin node is left.
+
+    The command reads the output of `pathmesh node vote` from FILE, or from standard input if you specify `-`. It requires votes from a
+    majority of the nodes, in a cluster of at least three nodes. This node's own vote is counted automatically.
+
+    This node gets new keys.
 
     \b
     Example:
-      ssh root@n3 pathmesh member vote n2 | pathmesh member promote -
+      ssh root@n3 pathmesh node vote n2 | pathmesh node promote -
     """
     text = read_document(source, free_text_start)
     answer = write.send(checked_client(console, write), "POST", "/v1/cluster/admin", text=text)
@@ -175,11 +197,14 @@ def wait_for_new_keys(console: Console) -> dict[str, Any]:
 @click.argument("address")
 @click.pass_obj
 def find(console: Console, name: str, address: str) -> None:
-    """Look for a member at a new address. If all nodes have moved together, name one of them on each of the others.
+    """Connect to a node at its new address.
+
+    If the addresses of all nodes have changed at the same time, choose one node. Then run this command on each of the other nodes, with the
+    name and the new address of the chosen node.
 
     \b
     Example:
-      pathmesh member find n1 10.1.0.11:7946
+      pathmesh node find n1 10.1.0.11:7946
     """
     endpoint, seconds = address if "://" in address else f"tcp://{address}", console.timeout or FIND_TIMEOUT_SECONDS
     deadline = time.monotonic() + seconds
@@ -203,14 +228,17 @@ def find(console: Console, name: str, address: str) -> None:
 @click.argument("source", metavar="[FILE|-]", required=False)
 @click.pass_obj
 def split(console: Console, source: str | None) -> None:
-    """After two sides have retired each other: print the entries that were written here since, for `config import` over there.
+    """Export this side's changes after a cluster split.
 
-    An import does not remove entries or options. To carry over removals too, pass an export of the other side as FILE. The command then
-    prints that export with all of this side's changes, for `config apply`.
+    Use this command if two parts of the cluster have retired each other. It prints the sections that were changed on this side since the
+    split. Load the output on the other side with `pathmesh config import`.
+
+    An import does not remove sections or options. To transfer removals too, pass an export of the other side as FILE. The command then
+    prints that export with all changes from this side. Load the result with `pathmesh config apply`.
 
     \b
     Example:
-      ssh root@n1 pathmesh config export | pathmesh member split - > both.cfg
+      ssh root@n1 pathmesh config export | pathmesh node split - > both.cfg
     """
     body = console.get("/v1/cluster/split")
     if not body["sides"]:
@@ -239,14 +267,16 @@ def split(console: Console, source: str | None) -> None:
 @click.command("take-over", cls=Command)
 @click.pass_obj
 def take_over(console: Console) -> None:
-    """Let this restored copy replace its original, which must be gone permanently. Stop the agent first.
+    """Replace the original node with this restored copy.
 
-    A copy that has found its original running stays read-only and disconnected until you run this command on it. Never start the
-    original again afterwards.
+    A restored copy that has detected its original running stays read-only and disconnected until you run this command on the copy. Stop the
+    agent first.
+
+    Warning: The original must be permanently out of service. Never start it again.
 
     \b
     Example:
-      systemctl stop pathmesh && pathmesh member take-over && systemctl start pathmesh
+      systemctl stop pathmesh && pathmesh node take-over && systemctl start pathmesh
     """
     import asyncio
 
@@ -262,13 +292,20 @@ def take_over(console: Console) -> None:
 
 
 @click.command("force-new", cls=Command)
-@click.option("--as-it-is", is_flag=True, help="Proceed despite damaged, conflicting or revoked edits. The host may change.")
-@click.option("--dry-run", is_flag=True, help="Only say what would happen.")
+@click.option(
+    "--as-it-is", is_flag=True, help="Proceed despite damaged, conflicting or revoked changes. This may change the host's multipath setup."
+)
+@click.option("--dry-run", is_flag=True, help="Show what would happen, without changing anything.")
 @click.pass_obj
 def force_new(console: Console, as_it_is: bool, dry_run: bool) -> None:
-    """Begin a new cluster with this node as its admin and the configuration that it has, when the old one has no admin left.
+    """Create a new cluster from this node's configuration.
 
-    Nothing changes on the host. The old members are none of the new cluster, and the history is not taken along. Stop the agent first.
+    Use this command if the old cluster has no admin node left. Stop the agent first. This node becomes the admin of the new cluster and
+    keeps its configuration. The host's multipath setup does not change.
+
+    Warning: This node leaves the old cluster permanently. The other nodes are not part of the new cluster, and the history is not copied.
+
+    The former name of this command, `pathmesh cluster anew`, still works.
     """
     import asyncio
 

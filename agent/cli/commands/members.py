@@ -26,13 +26,20 @@ MAX_REACH_COLUMNS = 12
 
 @click.group(cls=CommandGroup)
 def member() -> None:
-    """List the nodes that belong to the cluster, begin their maintenance, or remove them."""
+    """Manage cluster membership.
+
+    All of these commands except `ls` are also available under `pathmesh node`. `member ls` shows membership details, while `node ls` shows
+    the state of multipathd and of the configuration.
+    """
 
 
 @member.command("ls")
 @click.pass_obj
 def list_members(console: Console) -> None:
-    """List the members with their role, state and liveness as this node sees it."""
+    """List the nodes with their roles and addresses.
+
+    The output includes each node's membership state, and whether the node is online as seen from this node.
+    """
     body = console.get("/v1/members")
     if console.output == "json":
         console.json(body)
@@ -67,7 +74,11 @@ for command in (evict, find, list_revoked, promote, split, take_over, vote):
 @write_options
 @click.pass_obj
 def retire(console: Console, name: str, write: WriteOptions) -> None:
-    """Remove a member permanently, but keep its edits. To return, the node must join again."""
+    """Remove a node from the cluster permanently.
+
+    The changes that the node made are kept. To return, the node must join the cluster again. If you no longer trust the node, use `pathmesh
+    node evict` instead.
+    """
     client = checked_client(console, write)
     if write.dry_run:  # look the member up here, so that no removal request is sent at all
         target = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
@@ -89,15 +100,17 @@ def retire(console: Console, name: str, write: WriteOptions) -> None:
 @member.command("maintenance")
 @click.argument("name")
 @click.argument("state", type=click.Choice(["on", "off"]))
-@click.option("--expires", type=Duration(), metavar="D", help="End automatically after this time, for example 2h.")
+@click.option("--expires", type=Duration(), metavar="D", help="End the maintenance automatically after this time, for example 2h.")
 @write_options
 @click.pass_obj
 def maintenance(console: Console, name: str, state: str, expires: int | None, write: WriteOptions) -> None:
-    """Begin or end a member's maintenance: what it reports is still shown, and makes no LUN and not the cluster look bad.
+    """Start or end maintenance for a node.
+
+    The status of a node in maintenance is still shown, but does not affect the overall state of any LUN or of the cluster.
 
     \b
     Example:
-      pathmesh member maintenance n3 on --expires 2h --reason "new HBA"
+      pathmesh node maintenance n3 on --expires 2h --reason "new HBA"
     """
     if state == "off" and expires is not None:
         raise CliUsageError("maintenance that ends now cannot expire: --expires goes with `on`")
@@ -120,10 +133,12 @@ _REACH_ROLES = {"ok": "healthy", "self": "dim", "unheard": "degraded", "unreache
 @member.command("reach")
 @click.pass_obj
 def reach(console: Console) -> None:
-    """Show connectivity: each row shows how one node sees the others.
+    """Show the connectivity between the nodes.
 
-    `unheard`: no messages arrive from the node. `unreached`: there is no connection to it. `cut`: both. Nodes report only what is
-    wrong, after they have found it twice.
+    Each row shows how one node sees the others. `unheard` means that no messages arrive from the other node. `unreached` means that there
+    is no connection to the other node. `cut` means both.
+
+    Nodes report only connection problems, and only after they have detected a problem twice.
     """
     body = console.get("/v1/members/reach")
     if console.output == "json":
@@ -154,13 +169,19 @@ def _broken_links(sees: dict[str, str]) -> str:
 
 
 @click.command(cls=Command)
-@click.option("--purge", is_flag=True, help="First take off what apply wrote on this host; what is in use goes when it is free.")
+@click.option(
+    "--purge",
+    is_flag=True,
+    help="First remove the multipath setup that Pathmesh wrote on this host. Removal is postponed for devices in use.",
+)
 @write_options
 @click.pass_obj
 def leave(console: Console, purge: bool, write: WriteOptions) -> None:
-    """Remove this node from the cluster, and wait until another member has received the change.
+    """Remove this node from the cluster.
 
-    The node's reports are then ignored. This is final: to return, the node must join again with new keys and an empty state directory.
+    The command waits until another node has received the change. After that, the cluster ignores this node's reports.
+
+    Warning: You cannot undo this. To return, the node must join again with new keys and an empty state directory.
     """
     wait = max(1, int(console.timeout or LEAVE_WAIT_SECONDS))
     client = checked_client(console, write)
@@ -184,20 +205,22 @@ def leave(console: Console, purge: bool, write: WriteOptions) -> None:
 
 @click.group(cls=CommandGroup)
 def cluster() -> None:
-    """Show the feature level of the cluster, raise it after an upgrade, or begin a new cluster."""
+    """Manage the feature level, or force a new cluster."""
 
 
 cluster.add_command(force_new)
 
 
 @cluster.command("level")
-@click.option("--raise", "wanted", type=click.IntRange(min=1), metavar="N", help="Raise it; it is never taken back.")
+@click.option("--raise", "wanted", type=click.IntRange(min=1), metavar="N", help="Raise the feature level to N. You cannot undo this.")
 @write_options
 @click.pass_obj
 def level(console: Console, wanted: int | None, write: WriteOptions) -> None:
-    """Show the feature level, and the highest that each member speaks; raise it once all members are upgraded.
+    """Show or raise the cluster's feature level.
 
-    The command first lists the LUNs whose settings would change, with their old and new values.
+    The output includes the highest level that each node supports. Raise the level after you have upgraded all nodes.
+
+    With --raise, the command first lists the LUNs whose options would change, with their old and new values.
     """
     if wanted is None:
         body = console.get(LEVEL_ROUTE)
@@ -241,22 +264,26 @@ def _describe_change(setting: Mapping[str, Any]) -> str:
 
 @click.group(cls=CommandGroup)
 def token() -> None:
-    """Make and revoke the one-time tokens with which nodes join."""
+    """Manage the tokens that let new nodes join."""
 
 
 @token.command("create")
-@click.option("--ttl", type=Duration(), default="1h", show_default=True, metavar="D", help="How long it is valid.")
-@click.option("--uses", type=click.IntRange(min=1), default=1, show_default=True, metavar="N", help="How many nodes may join with it.")
+@click.option("--ttl", type=Duration(), default="1h", show_default=True, metavar="D", help="How long the token is valid.")
+@click.option(
+    "--uses", type=click.IntRange(min=1), default=1, show_default=True, metavar="N", help="How many nodes can join with the token."
+)
 @click.option(
     "--role",
     type=click.Choice(["observer", "editor", "admin"]),
     default="editor",
     show_default=True,
-    help="What the node may do in the cluster.",
+    help="The role of the nodes that join with the token.",
 )
 @click.pass_obj
 def create(console: Console, ttl: int, uses: int, role: str) -> None:
-    """Make a token; it is shown this once. The node that made it must be reachable while others join with it.
+    """Create a join token.
+
+    The token is shown only once. This node must be reachable while other nodes join with the token.
 
     \b
     Example:
@@ -275,7 +302,10 @@ def create(console: Console, ttl: int, uses: int, role: str) -> None:
 @token.command("ls")
 @click.pass_obj
 def list_tokens(console: Console) -> None:
-    """List the tokens that this node made, without their secrets."""
+    """List the tokens created on this node.
+
+    The secret part of each token is not shown.
+    """
     body = console.get(TOKENS_ROUTE)
     if console.output == "json":
         console.json(body)
@@ -289,7 +319,10 @@ def list_tokens(console: Console) -> None:
 @click.argument("token_id", metavar="ID")
 @click.pass_obj
 def revoke(console: Console, token_id: str) -> None:
-    """Make a token invalid: the one with this ID, or the token itself."""
+    """Revoke a join token.
+
+    Specify the ID shown by `pathmesh token ls`, or the token itself.
+    """
     if "pmj" in token_id:  # a whole token (no ID contains these letters): send only its ID, not its secret
         from gossip.join.tokens import JoinToken
 

@@ -14,10 +14,10 @@ _AGENT_DOWN_METRICS = "# HELP pathmesh_up Whether the agent answered.\n# TYPE pa
 
 
 @click.command(cls=Command)
-@click.option("--file", metavar="FILE", help="Replace this *.prom file in one step. Without an agent it gets `pathmesh_up 0`.")
+@click.option("--file", metavar="FILE", help="Write to this *.prom file atomically. If the agent is unreachable, write `pathmesh_up 0`.")
 @click.pass_obj
 def metrics(console: Console, file: str | None) -> None:
-    """Print this node's metrics in Prometheus' text format.
+    """Print this node's metrics in Prometheus text format.
 
     \b
     Examples:

@@ -15,14 +15,17 @@ from agent.cli.output import format_value
 if TYPE_CHECKING:
     from agent.settings.schema import Settings
 
-_name_option = click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
+_name_option = click.option("--name", metavar="N", help="The name of this node. Default: the setting node.name, or else the host name.")
 _address_option = click.option(
     "--address",
     metavar="IP",
-    help="The address of this host that other nodes reach; it goes into the settings file. If there are several, a terminal asks for it.",
+    help="The address at which other nodes reach this host. It is saved in the settings file. "
+    "If the host has several addresses, you are asked on a terminal.",
 )
 _start_option = click.option(
-    "--start/--no-start", default=None, help="Whether to run `systemctl enable --now pathmesh`; default: a terminal asks, else not."
+    "--start/--no-start",
+    default=None,
+    help="Whether to run `systemctl enable --now pathmesh`. Default: ask on a terminal, otherwise do not start.",
 )
 
 
@@ -33,7 +36,9 @@ _start_option = click.option(
 @_start_option
 @click.pass_obj
 def init(console: Console, name: str | None, cluster: str, address: str | None, start: bool | None) -> None:
-    """Make this node's keys and database, and a new cluster with it as the first admin.
+    """Create a new cluster with this node as its first admin.
+
+    The command creates this node's keys and database. To add more nodes, use `pathmesh token create` and `pathmesh join`.
 
     \b
     Example:
@@ -59,10 +64,13 @@ def init(console: Console, name: str | None, cluster: str, address: str | None, 
 @_start_option
 @click.pass_obj
 def join(console: Console, token: tuple[str, ...], name: str | None, address: str | None, start: bool | None) -> None:
-    """Make this node's keys and join the cluster that TOKEN is for; `-` reads it from standard input.
+    """Join this node to an existing cluster.
 
-    `pathmesh token create` makes one, on a node that is in the cluster. Blanks, line breaks and quotes that came into it do not matter.
-    Prefer `-`: every user of this host can read a command line in the process list. On a terminal it asks for the token.
+    First run `pathmesh token create` on an admin node of the cluster. Then run this command on the new node. It creates the node's keys.
+    Spaces, line breaks and quotes in the token are ignored.
+
+    Specify `-` as TOKEN to read the token from standard input, or to be prompted for it on a terminal. This is safer, because every user of
+    this host can see command-line arguments in the process list.
 
     \b
     Example:
@@ -105,7 +113,10 @@ def _read_token() -> str:
 @click.command(cls=Command)
 @click.pass_obj
 def agent(console: Console) -> None:
-    """Run the agent of this node in the foreground, as the systemd unit does."""
+    """Run the agent in the foreground.
+
+    The systemd unit runs this command.
+    """
     settings = console.settings()
     # structlog imports rich if it is installed, but the agent never uses it. Hiding it saves 4 MB, 5 % of an idle agent's memory.
     sys.modules.setdefault("rich", None)  # type: ignore[arg-type]
@@ -116,15 +127,17 @@ def agent(console: Console) -> None:
 
 @click.group(cls=CommandGroup)
 def settings() -> None:
-    """Check this node's settings file, and its file of CHAP credentials."""
+    """Check this node's settings file and CHAP credentials."""
 
 
 @settings.command("check")
 @click.pass_obj
 def check(console: Console) -> None:
-    """Check the settings file and list everything that is wrong; --verbose shows the values that hold.
+    """Check the settings file and list all errors.
 
-    The file of CHAP credentials is checked too, if there is one and this user may read it. Nothing of it is shown.
+    Use --verbose to show the effective values.
+
+    The CHAP credentials file is checked too, if it exists and you are allowed to read it. Its contents are never shown.
     """
     from agent.settings.file import DEFAULT_PATH, check_settings
     from agent.settings.schema import effective_settings

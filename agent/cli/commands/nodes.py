@@ -51,16 +51,21 @@ class _NodeGroup(CommandGroup):
 
 @click.group(cls=_NodeGroup)
 def node() -> None:
-    """Show the nodes of the cluster, and what each sees."""
+    """Inspect nodes, start maintenance, and remove nodes."""
 
 
 @node.command("ls")
-@click.option("--state", type=click.Choice(NODE_STATES), metavar="S", help="Only nodes that are in this state, or whose apply or a map is.")
-@click.option("--node", metavar="N", help="Only this node.")
+@click.option(
+    "--state", type=click.Choice(NODE_STATES), metavar="S", help="Show only nodes whose own state, apply state or state of any map is S."
+)
+@click.option("--node", metavar="N", help="Show only node N.")
 @watch_options
 @click.pass_obj
 def list_nodes(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
-    """List the nodes with the state of their agent, their multipathd and their configuration.
+    """List the nodes and their state.
+
+    The output shows the state of each node's agent and multipathd, and whether the node has applied the configuration. For addresses and
+    membership details, use `pathmesh member ls`.
 
     \b
     Example:
@@ -99,7 +104,10 @@ def _list_rows(body: Mapping[str, Any]) -> list[list[TableCell]]:
 @click.argument("name", metavar="[NODE]", required=False)
 @click.pass_obj
 def maps(console: Console, name: str | None) -> None:
-    """Show the maps, path groups and paths of a node; default: the node of the agent asked."""
+    """Show a node's maps, path groups and paths.
+
+    The default is this node.
+    """
     node_name = name or str(console.get("/v1/status")["node"])
     body = console.get(f"/v1/nodes/{percent_encode(node_name)}/maps")
     if console.output == "json":

@@ -21,7 +21,7 @@ from apply.syntax.lexer import conf_comment_start
 
 @click.group(cls=CommandGroup)
 def overrides() -> None:
-    """Show and replace the overrides: raw parts of multipath.conf, such as device sections."""
+    """Manage raw multipath.conf sections, such as vendor settings."""
 
 
 @overrides.command("show")
@@ -45,9 +45,11 @@ def show(console: Console) -> None:
 @write_options
 @click.pass_obj
 def replace(console: Console, source: str, write: WriteOptions) -> None:
-    """Replace the overrides by the text of a file, or of standard input for `-`.
+    """Replace the overrides with the contents of a file.
 
-    A text without a section does not replace one that has some: `overrides clear` removes them.
+    Use `-` to read standard input.
+
+    A file without any section cannot replace overrides that contain sections. To remove the overrides, use `pathmesh overrides clear`.
 
     \b
     Example:
@@ -68,10 +70,13 @@ def replace(console: Console, source: str, write: WriteOptions) -> None:
 @click.argument("source", metavar="FILE|-")
 @click.pass_obj
 def check(console: Console, source: str) -> None:
-    """Check a text as overrides of this cluster without storing it; exit status 1 if it would be refused.
+    """Validate an overrides file without saving it.
 
-    Errors are what multipathd would break on, and rules that hide allow-listed LUNs. Warnings are what it would ignore or change, what is
-    obsolete, and what the oldest multipath-tools of a node do not know. Remarks show which of several settings of one keyword applies.
+    Errors are reported for text that would break multipathd, and for rules that hide configured LUNs. Warnings are reported for settings
+    that multipathd would ignore or change, that are obsolete, or that the oldest multipath-tools version in the cluster does not support.
+    If a keyword is set several times, a note shows which value applies.
+
+    The exit status is 1 if the file would be rejected.
     """
     text = read_document(source, conf_comment_start)
     with errors_with_filename(source):
@@ -94,6 +99,6 @@ def check(console: Console, source: str) -> None:
 @write_options
 @click.pass_obj
 def clear(console: Console, write: WriteOptions) -> None:
-    """Remove the overrides."""
+    """Remove all overrides."""
     client = console.client()
     print_write_result(console, write.send_text(client, "DELETE", OVERRIDES_ROUTE, digest_for(client, write, OVERRIDES_ROUTE)))

@@ -9,18 +9,24 @@ from agent.cli.console import Console
 
 
 @click.command(cls=Command)
-@click.option("--socket", "address", required=True, metavar="PATH", help="The socket to listen on; @NAME is abstract.")
-@click.option("--etc-dir", required=True, metavar="DIR", type=click.Path(path_type=Path), help="Stands for /etc/multipath.")
-@click.option("--luns", required=True, metavar="FILE", type=click.Path(path_type=Path), help="What the host sees, TOML.")
+@click.option("--socket", "address", required=True, metavar="PATH", help="Listen on this socket. Use @NAME for an abstract socket.")
+@click.option(
+    "--etc-dir", required=True, metavar="DIR", type=click.Path(path_type=Path), help="Use this directory in place of /etc/multipath."
+)
+@click.option(
+    "--luns", required=True, metavar="FILE", type=click.Path(path_type=Path), help="The TOML file that describes the host's LUNs."
+)
 @click.option(
     "--program",
     metavar="FILE",
     type=click.Path(path_type=Path),
-    help="Make this stand-in for the daemon's program file, and remove it at the end.",
+    help="Create this file as a placeholder for the multipathd executable, and remove it on exit.",
 )
 @click.pass_obj
 def simulate_host(console: Console, address: str, etc_dir: Path, luns: Path, program: Path | None) -> None:
-    """Play a host with multipathd, for tests and demos, until SIGTERM or Ctrl-C.
+    """Simulate a host with multipathd, for tests and demos.
+
+    The simulator runs until it receives SIGTERM or you press Ctrl-C.
 
     \b
     Example:

@@ -13,14 +13,19 @@ from agent.cli.screens.watch import poll_and_show, watch_options
 
 
 @click.command(cls=Command)
-@click.option("--state", type=click.Choice(sorted({*LUN_STATES, *NODE_STATES})), metavar="S", help="Only LUNs and nodes in this state.")
-@click.option("--node", metavar="N", help="Only this node, its LUNs and its problems.")
+@click.option(
+    "--state", type=click.Choice(sorted({*LUN_STATES, *NODE_STATES})), metavar="S", help="Show only LUNs and nodes in this state."
+)
+@click.option("--node", metavar="N", help="Show only node N, with its LUNs and problems.")
 @watch_options
 @click.pass_obj
 def status(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
-    """Show the cluster on one screen: nodes, LUNs with the bad ones first, conflicts and problems.
+    """Show the health of the cluster.
 
-    --state and --node select as in `lun ls` and `node ls`. The state of the cluster and its counts are always those of the whole.
+    The output lists nodes, LUNs, conflicts and problems. The LUNs with the worst state come first.
+
+    --state and --node filter the output as they do for `lun ls` and `node ls`. The cluster state and the totals always cover the whole
+    cluster.
 
     \b
     Examples:

@@ -39,13 +39,19 @@ _MAX_LISTED = 8
 
 @click.group(cls=CommandGroup)
 def storage() -> None:
-    """Manage storages on the LUNs, such as volume groups. They determine which nodes should see a LUN."""
+    """Manage volume groups, iSCSI targets and other storages.
+
+    The storages determine which nodes are expected to see a LUN.
+    """
 
 
 @storage.command("ls")
 @click.pass_obj
 def list_storages(console: Console) -> None:
-    """List the configured storages, and those that Proxmox VE has on LUNs."""
+    """List the storages.
+
+    The list contains the configured storages and the Proxmox VE storages that use LUNs.
+    """
     body = console.get(STORAGES_ROUTE)
     proxmox = [entry for entry in console.get("/v1/storages")["storages"] if entry.get("owner") == "proxmox"]
     if console.output == "json":
@@ -71,7 +77,9 @@ def list_storages(console: Console) -> None:
 @write_options
 @click.pass_obj
 def add(console: Console, type: str, storage_id: str, options: tuple[str, ...], write: WriteOptions) -> None:
-    """Add a storage under the name ID. TYPE is fc, iscsi, lvm, multipath or nvme.
+    """Add a storage to the configuration.
+
+    TYPE is fc, iscsi, lvm, multipath or nvme. ID is the name of the new storage.
 
     \b
     Examples:
@@ -88,11 +96,13 @@ def add(console: Console, type: str, storage_id: str, options: tuple[str, ...], 
 @storage.command("set")
 @click.argument("storage_id", metavar="ID")
 @click.argument("options", nargs=-1, metavar="[OPTION=VALUE]...")
-@click.option("--delete", "unwanted", multiple=True, metavar="OPTION", help="Remove an option; may be repeated.")
+@click.option("--delete", "unwanted", multiple=True, metavar="OPTION", help="Remove this option. Can be repeated.")
 @write_options
 @click.pass_obj
 def set_options(console: Console, storage_id: str, options: tuple[str, ...], unwanted: tuple[str, ...], write: WriteOptions) -> None:
-    """Set or remove options of a storage; those not named stay.
+    """Set or remove options of a storage.
+
+    Options that you do not specify are kept.
 
     \b
     Example:
@@ -111,7 +121,10 @@ def set_options(console: Console, storage_id: str, options: tuple[str, ...], unw
 @write_options
 @click.pass_obj
 def remove(console: Console, storage_ids: tuple[str, ...], write: WriteOptions) -> None:
-    """Remove storages from the configuration, all of them in one edit or none; nothing is removed from disk."""
+    """Remove storages from the configuration.
+
+    All storages are removed in one change. If one cannot be removed, none is removed. No data is deleted from disk.
+    """
     client = console.client()
     changes = [{"key": f"storage/{name}", "remove": True} for name in dict.fromkeys(storage_ids)]
     print_write_result(console, write.send(client, "POST", EDITS_ROUTE, digest_for(client, write), changes=changes))
@@ -119,14 +132,16 @@ def remove(console: Console, storage_ids: tuple[str, ...], write: WriteOptions) 
 
 @storage.command("allow")
 @click.argument("portals", nargs=-1, required=True, metavar="PORTAL...")
-@click.option("--revoke", is_flag=True, help="Disallow the portals, regardless of who added them. Sessions stay open.")
-@click.option("--reason", default="", metavar="TEXT", help="The reason to record in the history.")
-@click.option("--dry-run", is_flag=True, help="Check everything, write nothing.")
+@click.option("--revoke", is_flag=True, help="Disallow the portals, regardless of who added them. Existing sessions stay open.")
+@click.option("--reason", default="", metavar="TEXT", help="Record this reason in the history.")
+@click.option("--dry-run", is_flag=True, help="Run all checks without changing anything.")
 @click.pass_obj
 def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str, dry_run: bool) -> None:
-    """Let nodes log in at iSCSI portals that an editor named; on an admin node.
+    """Allow nodes to log in to iSCSI portals.
 
-    Any target at an allowed portal can present disks to the hosts. Allow only your own arrays.
+    Portals that were added on an editor node need this approval. Run the command on an admin node.
+
+    Warning: Any target at an allowed portal can present disks to the hosts. Allow only your own arrays.
 
     \b
     Example:
@@ -147,7 +162,10 @@ def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str,
 @click.argument("storage_id", metavar="[ID]", required=False)
 @click.pass_obj
 def status(console: Console, storage_id: str | None) -> None:
-    """Show the state of the storages; with ID, that of one on each of its nodes."""
+    """Show the state of the storages.
+
+    If you specify ID, the command shows the state of that storage on each of its nodes.
+    """
     body = console.get("/v1/storages")
     entries = [entry for entry in body["storages"] if storage_id in (None, entry["id"])]
     if storage_id is not None and not entries:
@@ -202,10 +220,13 @@ def _node_row(name: str, node_status: Mapping[str, Any]) -> list[TableCell]:
 
 @storage.command("volumes")
 @click.argument("storage_id", metavar="ID")
-@click.option("--node", "node", metavar="NODE", help="The node whose volumes are shown; this one without it.")
+@click.option("--node", "node", metavar="NODE", help="Show the volumes on NODE instead of this node.")
 @click.pass_obj
 def volumes(console: Console, storage_id: str, node: str | None) -> None:
-    """List the LUNs that a storage offers as volumes, and who uses them."""
+    """List a storage's LUNs and what uses them.
+
+    These are the LUNs that the storage offers as volumes.
+    """
     body = console.client().get(f"/v1/storages/{percent_encode(storage_id)}/volumes", {"node": node})
     if console.output == "json":
         console.json(body)
@@ -230,16 +251,18 @@ def volumes(console: Console, storage_id: str, node: str | None) -> None:
 @storage.command("activate")
 @click.argument("storage_id", metavar="ID")
 @click.argument("volumes", nargs=-1, metavar="[VOLUME]...")
-@click.option("--all", "everything", is_flag=True, help="Activate all logical volumes, though other nodes have the volume group too.")
-@click.option("--dry-run", is_flag=True, help="Check everything, activate nothing.")
+@click.option("--all", "everything", is_flag=True, help="Activate all logical volumes, even if other nodes share the volume group.")
+@click.option("--dry-run", is_flag=True, help="Run all checks without activating anything.")
 @click.pass_obj
 def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everything: bool, dry_run: bool) -> None:
     """Make a storage ready for use on this node.
 
-    Of an lvm storage it activates the logical volumes VOLUME: name those that this node needs now. Without VOLUME it activates all, but
-    where other nodes have the storage too only with --all. It first lists the other nodes on which they are active.
+    For an lvm storage, the command activates logical volumes. Specify the volumes that this node needs now. Without VOLUME, all volumes are
+    activated, which requires --all if other nodes share the storage. The command first lists the other nodes on which the volumes are
+    active.
 
-    Of a storage whose volumes are LUNs it checks that each has its device, and that this is the LUN's map. VOLUME is a WWID or an alias.
+    For a storage whose volumes are LUNs, the command verifies that the device of each volume exists and is the LUN's map. In this case,
+    VOLUME is a WWID or an alias.
 
     \b
     Examples:
@@ -275,7 +298,10 @@ def _print_active_elsewhere(console: Console, storage_id: str, volumes: tuple[st
 @click.argument("volumes", nargs=-1, metavar="[VOLUME]...")
 @click.pass_obj
 def deactivate(console: Console, storage_id: str, volumes: tuple[str, ...]) -> None:
-    """Deactivate logical volumes of an lvm storage on this node: each VOLUME, or all. Those that are open stay active."""
+    """Deactivate logical volumes on this node.
+
+    ID must be an lvm storage. Without VOLUME, all of its logical volumes are deactivated. Volumes that are open stay active.
+    """
     body = _run_action(console, storage_id, "deactivate", {"volumes": volumes})
     if console.output == "json":
         console.json(body)
@@ -293,21 +319,24 @@ def _volumes_phrase(body: Mapping[str, Any]) -> str:
 
 @storage.command("create-vg")
 @click.argument("storage_id", metavar="ID")
-@click.option("--dry-run", is_flag=True, help="Check everything, make nothing.")
+@click.option("--dry-run", is_flag=True, help="Run all checks without creating the volume group.")
 @click.option(
     "--ignore-node",
     "ignored",
     multiple=True,
     metavar="NODE",
-    help="Proceed although NODE's use of the LUN is unknown. Verify first that NODE does not use it. May be repeated.",
+    help="Proceed although it is unknown whether NODE uses the LUN. First verify that it does not. Can be repeated.",
 )
-@click.option("--reason", default="", metavar="TEXT", help="Why; for the agent's log.")
+@click.option("--reason", default="", metavar="TEXT", help="Record this reason in the agent's log.")
 @click.pass_obj
 def create_vg(console: Console, storage_id: str, dry_run: bool, ignored: tuple[str, ...], reason: str) -> None:
-    """Make the volume group of an lvm storage on the map of its base, from this node.
+    """Create the volume group of an lvm storage.
 
-    It is refused if the map is missing, has no usable path, is in use on any node, or has anything written on it: nothing is wiped. It is
-    also refused while another node does not report whether it uses the LUN. Do it on one node; the others see the group then.
+    The volume group is created on the map of the LUN in the storage's `base` option. Run the command on one node only. The other nodes then
+    see the volume group.
+
+    The command never wipes data. It is rejected if the map is missing, has no usable path, is in use on any node, or already contains data.
+    It is also rejected if another node does not report whether it uses the LUN.
 
     \b
     Examples:

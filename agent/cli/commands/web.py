@@ -16,10 +16,12 @@ TUNNEL_PORT = 7980
 @click.command("web-login", cls=Command)
 @click.pass_obj
 def web_login(console: Console) -> None:
-    """Print a one-time link to this node's web page.
+    """Print a one-time login link for this node's web page.
 
-    The first person to open it is logged in as the user who requested it, until the session ends or logs out. From another machine the
-    page is reached through a tunnel; the link then works as it is, unless the tunnel begins at another port.
+    Anyone who opens the link first is logged in as you, until they log out or the session ends.
+
+    To open the page from another machine, use an SSH tunnel. The link works unchanged if the tunnel uses the same local port. Otherwise,
+    change the port in the link.
     """
     body = console.client().request("POST", "/v1/web/links").json()
     if console.output == "json":
@@ -41,11 +43,11 @@ def web_login(console: Console) -> None:
 
 
 @click.command("web-sessions", cls=Command)
-@click.option("--end", "label", metavar="LABEL", help="End this one.")
-@click.option("--end-all", is_flag=True, help="End all sessions and invalidate unopened links.")
+@click.option("--end", "label", metavar="LABEL", help="End the session with this label.")
+@click.option("--end-all", is_flag=True, help="End all sessions and invalidate unused login links.")
 @click.pass_obj
 def web_sessions(console: Console, label: str | None, end_all: bool) -> None:
-    """List the open sessions of this node's web page, or end them.
+    """List or end the sessions of this node's web page.
 
     \b
     Example:

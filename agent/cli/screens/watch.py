@@ -23,14 +23,14 @@ _TIME_FIELDS = frozenset({"age_seconds", "generated", "observed_at"})
 
 def watch_options(command: _WatchCommand) -> _WatchCommand:
     """Add --watch and --interval to a command."""
-    watching = click.option("--watch", is_flag=True, help="Show it again and again, in place on a terminal, until Ctrl-C.")
+    watching = click.option("--watch", is_flag=True, help="Refresh the output until you press Ctrl-C. A terminal is updated in place.")
     interval = click.option(
         "--interval",
         type=Seconds(0.1, 86_400),
         default=2.0,
         show_default=True,
         metavar="SECONDS",
-        help="How often --watch looks.",
+        help="The refresh interval for --watch.",
     )
     return watching(interval(command))
 

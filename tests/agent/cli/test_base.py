@@ -70,6 +70,7 @@ def test_every_help_page_can_be_shown() -> None:
         result = CliRunner().invoke(root, [*path.split()[1:], "--help"], prog_name="pathmesh")
         assert result.exit_code == 0, path
         assert result.stdout.startswith(f"Usage: {path} "), path
+        assert "..." not in result.stdout.partition("\nCommands:\n")[2], f"{path}: a summary is cut off"
 
 
 def test_help_names_the_exit_statuses_and_the_sections() -> None:
