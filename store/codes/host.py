@@ -247,7 +247,7 @@ BOOT_NAME = NODE_NOTE_CODES.error(
     "boot-name",
     "the root is looked for by a name that the initramfs does not have: this host would not start again",
     "die Wurzel wird unter einem Namen gesucht, den das initramfs nicht hat: dieser Host würde nicht wieder starten",
-    "name the LUN in `/etc/multipath.conf` too, then `update-initramfs -u`: see operations, hosts that boot from a LUN",
+    "name the LUN in `/etc/multipath.conf` too, then `update-initramfs -u`: see docs/how-to/boot-from-san.md",
 )
 DUPLICATE_MULTIPATH_OWNER = NODE_NOTE_CODES.warning(
     "duplicate-multipath-owner",
