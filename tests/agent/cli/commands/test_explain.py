@@ -1,11 +1,12 @@
 """The `pathmesh explain` command."""
 
 import json
+from pathlib import Path
 from typing import Any
 
 import pytest
 
-from agent.cli.manual_pages import CODES_BY_PAGE
+from agent.cli.manual_pages import CODES_BY_PAGE, troubleshooting_page
 from store.codes.maps import PATH_FAILED
 from store.codes.table import CODE_TABLE
 
@@ -49,6 +50,11 @@ def test_json_and_tsv_have_the_same_fields(run: Any) -> None:
 )
 def test_the_advice_and_the_page_depend_on_the_code(run: Any, code: str, text: str) -> None:
     assert text in run("explain", code).stdout
+
+
+def test_every_troubleshooting_page_exists() -> None:
+    repository = Path(__file__).parents[4]
+    assert {page for page in map(troubleshooting_page, CODE_TABLE) if not (repository / page).is_file()} == set()
 
 
 def test_codes_with_their_own_page_exist() -> None:
