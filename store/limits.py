@@ -18,24 +18,33 @@ class Limit:
 
 
 LIMITS: dict[str, Limit] = {
-    "members": Limit(2048, "members", "a digest lists every member", "the join is refused"),
-    "config_bytes": Limit(4 * MIB, "bytes", "the whole configuration is kept in memory and rendered", "the edit is refused"),
-    "wwid_sections": Limit(4096, "sections", "the number of LUNs that a host can support", "the edit is refused"),
-    "import_lines": Limit(131_072, "lines", "fits the maximum number of LUNs with every option set", "the import is refused"),
-    "nesting_depth": Limit(16, "levels", "nested sections, arrays or tables in a file (valid files have few)", "the file is refused"),
-    "settings_file_bytes": Limit(MIB, "bytes", "the file is read into memory, and its path could be a device", "the file is refused"),
+    "members": Limit(2048, "members", "the number of nodes in a cluster (a sync message lists all of them)", "the join is rejected"),
+    "config_bytes": Limit(4 * MIB, "bytes", "the size of the whole configuration, which is kept in memory", "the change is rejected"),
+    "wwid_sections": Limit(4096, "sections", "configured LUNs (the number that a host can support)", "the change is rejected"),
+    "import_lines": Limit(
+        131_072, "lines", "an imported file (enough for the maximum number of LUNs with every option set)", "the import is rejected"
+    ),
+    "nesting_depth": Limit(16, "levels", "nested sections, arrays or tables in a file (valid files have few)", "the file is rejected"),
+    "settings_file_bytes": Limit(
+        MIB, "bytes", "the settings file, which is read into memory (its path could be a device)", "the file is rejected"
+    ),
     "simulated_lun_file_bytes": Limit(64 * MIB, "bytes", "a simulated host's LUN file is read into memory", "the file is refused"),
     "wwid_search_chars": Limit(512, "characters", "a mistyped WWID is searched for the digits of known LUNs", "the rest is not searched"),
-    "value_bytes": Limit(64 * KIB, "bytes", "the value of one option", "the edit is refused"),
-    "edit_bytes": Limit(768 * KIB, "bytes", "an edit must fit in one bulk message", "the edit is split, or refused if it cannot be split"),
-    "edit_keys": Limit(8192, "keys", "importing or clearing a configuration usually fits in one edit", "the edit is split"),
-    "changed_luns": Limit(100, "LUNs", "LUNs with changed settings that a response lists", "the rest are only counted"),
+    "value_bytes": Limit(64 * KIB, "bytes", "the value of one option", "the change is rejected"),
+    "edit_bytes": Limit(
+        768 * KIB,
+        "bytes",
+        "the size of one change, which must fit in one message",
+        "the change is split, or rejected if it cannot be split",
+    ),
+    "edit_keys": Limit(8192, "keys", "sections in one change (usually enough to import or clear a configuration)", "the change is split"),
+    "changed_luns": Limit(100, "LUNs", "LUNs with changed options that a response lists", "the rest are only counted"),
     "maps_noted": Limit(4096, "maps", "a map's state before an apply is recorded until it is restored", "further maps are not repaired"),
     "portals_noted": Limit(
         4096, "portals", "portals that a node records as allowed for login", "portals that no storage logs in to are dropped"
     ),
-    "luns_per_node": Limit(4096, "LUNs", "LUNs in one health stream", "the rest are omitted, and the node's facts report their number"),
-    "paths_per_lun": Limit(32, "paths", "paths listed in one cell", "the list is truncated, but all paths are counted"),
+    "luns_per_node": Limit(4096, "LUNs", "LUNs whose status one node reports", "the rest are omitted, and the node reports their number"),
+    "paths_per_lun": Limit(32, "paths", "paths listed for one LUN on one node", "the list is truncated, but all paths are counted"),
     "disk_values": Limit(
         8,
         "values",
@@ -79,11 +88,14 @@ LIMITS: dict[str, Limit] = {
     "unstable_edits": Limit(
         100_000,
         "edits",
-        "edits retained for members that have not received them",
-        "edits are refused (an observer's at half the limit, resolutions at twice the limit, an admin's membership edits never)",
+        "changes retained for nodes that have not received them",
+        (
+            "new changes are rejected (an observer's at half the limit, "
+            "conflict resolutions at twice the limit, an admin's membership changes never)"
+        ),
         "writes_refused",
     ),
-    "unstable_bytes": Limit(64 * MIB, "bytes", "total size of the retained edits", "as for `unstable_edits`", "writes_refused"),
+    "unstable_bytes": Limit(64 * MIB, "bytes", "total size of the retained changes", "as for `unstable_edits`", "writes_refused"),
     "void_edits": Limit(
         16,
         "edits",
@@ -105,10 +117,13 @@ LIMITS: dict[str, Limit] = {
         600, "seconds", "the time in which `allowance` regains one unit", "the member's edits are delayed", "edits_slowed"
     ),
     "pending_local_edits": Limit(
-        64, "edits", "local edits that wait to be written to disk", "the edit is refused as busy", "writes_refused"
+        64, "edits", "local changes that wait to be written to disk", "the change is rejected because the agent is busy", "writes_refused"
     ),
     "api_clients": Limit(
-        64, "connections", "per class (root, writers, readers), where one user gets half of the slots that others leave free", "HTTP 503"
+        64,
+        "connections",
+        "connections per class of user (root, writers, readers); one user gets half of the slots that others leave free",
+        "HTTP 503",
     ),
     "api_refused": Limit(16, "connections", "refused clients that may still send their request", "the oldest is closed"),
     "catch_up_ms": Limit(
@@ -215,12 +230,14 @@ LIMITS: dict[str, Limit] = {
         "repairs_cut",
     ),
     "recording_bytes": Limit(4 * MIB, "bytes", "the engine's input events, recorded for replay", "the oldest are dropped"),
-    "dump_edits": Limit(5_000, "edits", "the history in a dump", "the newest are included, and `next` points to the rest"),
+    "dump_edits": Limit(
+        5_000, "edits", "changes in the history section of a dump", "the newest are included, and `next` points to the rest"
+    ),
     "dump_maps_bytes": Limit(64 * MIB, "bytes", "the maps in a dump, which is built in memory", "further nodes are listed in `left_out`"),
     "backup_row_bytes": Limit(128 * MIB, "bytes", "a backup is written and read one row at a time", "the backup or restore is refused"),
-    "person_chars": Limit(64, "characters", "the user name in an edit, as stored and displayed", "the name is truncated"),
+    "person_chars": Limit(64, "characters", "the user name that is stored and shown with a change", "the name is truncated"),
     "people": Limit(256, "users", "user names are cached so that edits do not wait for a lookup", "the oldest is dropped"),
-    "search_characters": Limit(512, "characters", "the text of a LUN search", "the search is refused"),
+    "search_characters": Limit(512, "characters", "the text of a LUN search", "the search is rejected"),
     "history_answer_bytes": Limit(4 * MIB, "bytes", "one response with edits from the history", "the rest is on the next page"),
     "applied_clock": Limit(
         256, "actors", "the clock of applied edits in a node's apply cell", "the clock is omitted and digests are compared instead"
@@ -230,31 +247,33 @@ LIMITS: dict[str, Limit] = {
     ),
     "events_at_once": Limit(64, "events", "events of one kind caused by a single change", "one event reports the number of omitted events"),
     "event_streams": Limit(
-        16, "streams", "each stream occupies a local connection, and streams are shared between users like connections", "HTTP 503"
+        16, "streams", "open event streams, which are divided between users in the same way as `api_clients`", "HTTP 503"
     ),
     "event_send_seconds": Limit(
         20,
         "seconds",
-        "a stalled reader must not block other readers",
+        "how long a reader of events may stall, so that it cannot block other readers",
         "the connection is closed, and the reader resumes at its last position",
     ),
     "matrix_rows_gone": Limit(
         4096, "rows", "deleted rows remembered for clients with an older matrix", "clients with an even older matrix read the full matrix"
     ),
     "web_links": Limit(16, "links", "one-time links to the web page", "the oldest link of the user with the most links is dropped"),
-    "web_link_seconds": Limit(300, "seconds", "enough time to set up a tunnel before opening the link", "the link is refused"),
+    "web_link_seconds": Limit(300, "seconds", "how long a link is valid (enough time to set up a tunnel)", "the link is rejected"),
     "web_sessions": Limit(32, "sessions", "open web sessions on one node", "the oldest session of the user with the most sessions ends"),
     "web_strangers": Limit(
         16, "connections", "connections to the metrics port, and unauthenticated connections to the web port", "the oldest is closed"
     ),
     "web_session_connections": Limit(8, "connections", "connections per web session (a browser opens six)", "the oldest is closed"),
-    "web_session_seconds": Limit(12 * 3600, "seconds", "one login lasts for a working day", "the session ends, and a new link is required"),
+    "web_session_seconds": Limit(
+        12 * 3600, "seconds", "how long a login is valid (one working day)", "the session ends, and a new link is required"
+    ),
     "web_request_bytes": Limit(4 * KIB, "bytes", "a login request, which is not authenticated yet", "HTTP 413"),
-    "history_edits": Limit(20_000, "edits", "compacted edits that remain visible in the history", "the oldest is dropped"),
-    "history_bytes": Limit(32 * MIB, "bytes", "total size of the compacted edits in the history", "the oldest is dropped"),
+    "history_edits": Limit(20_000, "edits", "changes that remain in the history after compaction", "the oldest is dropped"),
+    "history_bytes": Limit(32 * MIB, "bytes", "total size of the changes in the history after compaction", "the oldest is dropped"),
     "events": Limit(10_000, "events", "a node's event log, for users and subscribers", "the oldest is dropped"),
     "rare_events": Limit(
-        2_000, "events", "events about edits, nodes and members, in addition to the frequent LUN events", "the oldest is dropped"
+        2_000, "events", "events about changes, nodes and membership, kept in addition to the frequent LUN events", "the oldest is dropped"
     ),
     "receive_ms": Limit(
         5, "ms", "time spent receiving messages before yielding to the event loop", "the rest is received in the next iteration"
@@ -262,19 +281,21 @@ LIMITS: dict[str, Limit] = {
     "expulsion_ms": Limit(
         10_000, "ms", "how long a peer is blocked after sending invalid messages", "the peer's messages are dropped", "messages_expelled"
     ),
-    "overrides_line_bytes": Limit(1000, "bytes", "multipathd splits a line of 1,024 bytes or more in two", "the overrides are refused"),
+    "overrides_line_bytes": Limit(
+        1000, "bytes", "one line of the overrides (multipathd splits a line of 1,024 bytes or more)", "the overrides are rejected"
+    ),
     "overrides_findings": Limit(
-        200, "findings", "findings reported by one check of the overrides, errors first", "the rest are only counted"
+        200, "findings", "problems reported by one check of the overrides, errors first", "the rest are only counted"
     ),
     "program_output_bytes": Limit(4 * MIB, "bytes", "the output of a host program (lvm, iscsiadm)", "the rest is dropped"),
     "storage_cfg_bytes": Limit(MIB, "bytes", "the maximum file size in the Proxmox VE cluster file system", "the rest is not read"),
     "storage_cfg_storages": Limit(
-        256, "storages", "storages in storage.cfg that may use LUNs, which a node reports", "the rest are omitted"
+        256, "storages", "storages in storage.cfg that a node reports (only those that may use LUNs)", "the rest are omitted"
     ),
     "alert_marks": Limit(
         256, "findings", "fingerprints that a node reports for the last alert, one per node and code", "the rest are combined into one"
     ),
-    "alert_lines": Limit(50, "lines", "LUNs, and findings, listed in one alert, most urgent first", "the rest are only counted"),
+    "alert_lines": Limit(50, "lines", "LUNs, and problems, listed in one alert, most urgent first", "the rest are only counted"),
     "alert_seconds": Limit(
         15, "seconds", "the timeout of one attempt to send an alert", "the attempt fails and the next node sends the alert"
     ),
@@ -282,13 +303,18 @@ LIMITS: dict[str, Limit] = {
         256 * KIB, "bytes", "the CHAP credentials file (room for well over a thousand entries)", "the whole file is ignored"
     ),
     "nvme_subsystems": Limit(256, "subsystems", "native NVMe subsystems that a node reports", "the rest are omitted"),
-    "nvme_namespaces": Limit(64, "namespaces", "namespaces listed in one subsystem's cell", "the list is truncated, but all are diagnosed"),
-    "inferred_groups": Limit(512, "LUNs", "volume groups without a base that a node reports in one cell", "the rest are omitted"),
-    "active_volumes": Limit(256, "logical volumes", "active volumes listed in a volume group's cell", "the rest are only counted"),
-    "expression_states": Limit(
-        4096, "states", "each regular expression in the overrides is matched against every LUN", "the overrides are refused"
+    "nvme_namespaces": Limit(
+        64, "namespaces", "namespaces listed for one subsystem on one node", "the list is truncated, but all are diagnosed"
     ),
-    "overrides_states": Limit(131_072, "states", "the total for all regular expressions in the overrides", "the overrides are refused"),
+    "inferred_groups": Limit(512, "LUNs", "volume groups without a `base` option that a node reports", "the rest are omitted"),
+    "active_volumes": Limit(256, "logical volumes", "active volumes listed for one volume group on one node", "the rest are only counted"),
+    "expression_states": Limit(
+        4096,
+        "states",
+        "the complexity of one regular expression in the overrides, which is matched against every LUN",
+        "the overrides are rejected",
+    ),
+    "overrides_states": Limit(131_072, "states", "the total for all regular expressions in the overrides", "the overrides are rejected"),
 }
 
 

@@ -185,8 +185,8 @@ def _describe_operation(operation: Operation, path: str) -> dict[str, Any]:
         "summary": operation.summary,
         "parameters": parameters,
         "responses": {
-            "200": {"description": "done"},
-            "default": {"description": "a problem document", "content": {"application/problem+json": {}}},
+            "200": {"description": "Success"},
+            "default": {"description": "An error, as a problem document", "content": {"application/problem+json": {}}},
         },
     }
     content: dict[str, Any] = {}

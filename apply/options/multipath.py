@@ -22,9 +22,9 @@ def option_table(group: OptionGroup, *options: Option) -> dict[str, Option]:
 
 _OFF = {"0": "no", "off": "no", "false": "no"}
 _PATH_ERROR = Integer(1, 2147483647, ("no",), _OFF)
-_QUEUEING = "with queueing, I/O blocks indefinitely while all paths are down"
+_QUEUEING = "with queueing, I/O blocks indefinitely while no path is usable"
 _SUPERSEDED = "superseded by marginal-path-*"
-_ALL_FOUR = "all four or none"
+_ALL_FOUR = "set all four marginal-path-* options or none"
 
 PER_MAP: Mapping[str, Option] = (
     option_table(
@@ -33,14 +33,14 @@ PER_MAP: Mapping[str, Option] = (
             "path-grouping-policy",
             Choice(("failover", "multibus", "group_by_serial", "group_by_prio", "group_by_node_name", "group_by_tpg")),
             "failover",
-            "which paths share a group and carry I/O together; group_by_tpg needs prio alua",
+            "how paths are grouped to carry I/O together; group_by_tpg requires prio alua",
             values_since={"group_by_tpg": (0, 9, 6)},
         ),
         Option(
             "path-selector",
             Selector(),
             "service-time",
-            "how I/O is spread over the paths of a group; historical-service-time needs kernel 5.8",
+            "how I/O is spread over the paths of a group; historical-service-time requires kernel 5.8",
             suffix=" 0",
         ),
         Option(
@@ -52,14 +52,14 @@ PER_MAP: Mapping[str, Option] = (
                 )
             ),
             "const",
-            "who ranks the paths; weightedpath, path_latency, datacore and iet need prio-args",
+            "the prioritizer that ranks the paths; weightedpath, path_latency, datacore and iet require prio-args",
         ),
-        Option("prio-args", Printable(255), note="what the prioritizer is given; only with prio in the same entry"),
+        Option("prio-args", Printable(255), note="the arguments for the prioritizer; requires prio in the same section"),
         Option(
             "failback",
             Integer(1, 86400, ("immediate", "manual", "followover"), unit="seconds"),
             "manual",
-            "when I/O returns to the best group; followover keeps nodes that share an active/passive array from moving it to and fro",
+            "when I/O returns to the best path group; followover stops nodes from moving a LUN back and forth on an active/passive array",
         ),
     )
     | option_table(
@@ -68,18 +68,18 @@ PER_MAP: Mapping[str, Option] = (
             "no-path-retry",
             Integer(1, 100000, ("fail", "queue"), {"0": "fail"}, "checks"),
             "fail",
-            f"how long I/O is kept once every path has failed; {_QUEUEING}",
+            f"how long I/O is queued after all paths have failed; {_QUEUEING}",
         ),
-        Option("features", Features(), "0", f"words for the kernel's map; prefer no-path-retry to queue_if_no_path: {_QUEUEING}"),
+        Option("features", Features(), "0", f"device-mapper features of the map; prefer no-path-retry to queue_if_no_path: {_QUEUEING}"),
         Option(
             "flush-on-last-del",
             Choice(("always", "unused", "never"), {"yes": "always", "no": "unused", "1": "always", "0": "unused"}),
             "unused",
-            "when a map goes whose last path was deleted; rendered as yes or no for releases before 0.9.9",
+            "when to disable queueing for a map whose last path was deleted; written as yes or no for releases before 0.9.9",
             legacy_spellings=((0, 9, 9), {"always": "yes", "unused": "no", "never": "no"}),
         ),
-        Option("deferred-remove", YesNo(), "no", "a map in use whose last path was deleted goes with its last user"),
-        Option("purge-disconnected", YesNo(), "no", "paths that the array has unmapped are deleted", since=(0, 14, 0)),
+        Option("deferred-remove", YesNo(), "no", "if a map is in use when its last path is deleted, remove the map when it is closed"),
+        Option("purge-disconnected", YesNo(), "no", "delete paths to LUNs that the array has unmapped", since=(0, 14, 0)),
     )
     | option_table(
         OptionGroup.MARGINAL,
@@ -87,19 +87,19 @@ PER_MAP: Mapping[str, Option] = (
             "marginal-path-double-failed-time",
             Integer(1, 86400, ("no",), _OFF, "seconds"),
             "no",
-            f"a path that fails twice within it is watched; {_ALL_FOUR}",
+            f"a path that fails twice within this time is tested for errors; {_ALL_FOUR}",
         ),
         Option(
             "marginal-path-err-sample-time",
             Integer(120, 86400, ("no",), _OFF, "seconds"),
             "no",
-            f"how long such a path is tested with reads; {_ALL_FOUR}",
+            f"how long a path that failed twice is tested with reads; {_ALL_FOUR}",
         ),
         Option(
             "marginal-path-err-rate-threshold",
             Integer(1, 1000, ("no",), _OFF, "per mille"),
             "no",
-            f"with more failed reads than this the path is marginal; {_ALL_FOUR}",
+            f"a path with a higher read error rate is marginal; {_ALL_FOUR}",
         ),
         Option(
             "marginal-path-err-recheck-gap-time",
@@ -107,28 +107,42 @@ PER_MAP: Mapping[str, Option] = (
             "no",
             f"how long a marginal path waits for its next test; {_ALL_FOUR}",
         ),
-        Option("san-path-err-threshold", _PATH_ERROR, "no", f"failures until a path is held back; {_SUPERSEDED}", since=(0, 7, 0)),
-        Option("san-path-err-forget-rate", _PATH_ERROR, "no", f"checks within which those failures count; {_SUPERSEDED}", since=(0, 7, 0)),
-        Option("san-path-err-recovery-time", _PATH_ERROR, "no", f"seconds for which the path is held back; {_SUPERSEDED}", since=(0, 7, 0)),
+        Option(
+            "san-path-err-threshold",
+            _PATH_ERROR,
+            "no",
+            f"the number of failures after which a path is kept out of use; {_SUPERSEDED}",
+            since=(0, 7, 0),
+        ),
+        Option(
+            "san-path-err-forget-rate",
+            _PATH_ERROR,
+            "no",
+            f"the number of checks within which failures count towards the threshold; {_SUPERSEDED}",
+            since=(0, 7, 0),
+        ),
+        Option(
+            "san-path-err-recovery-time", _PATH_ERROR, "no", f"how many seconds the path is kept out of use; {_SUPERSEDED}", since=(0, 7, 0)
+        ),
     )
     | option_table(
         OptionGroup.MAPS,
-        Option("skip-kpartx", YesNo(), "no", "no partition mappings on maps"),
+        Option("skip-kpartx", YesNo(), "no", "do not create partition mappings on maps"),
         Option(
             "max-sectors-kb",
             Integer(4, 65536),
-            note="the largest single I/O, in KiB; takes effect only when a map is made (0.9.9 and later)",
+            note="the largest single I/O, in KiB; takes effect only when a map is created (0.9.9 and later)",
         ),
         Option(
             "ghost-delay",
             Integer(1, 3600, ("no",), _OFF, "seconds"),
             "no",
-            "how long a new map with standby paths alone waits for an active one before it counts as ready",
+            "how long a new map with only standby paths waits for an active path before it is marked as ready",
         ),
         Option(
             "reservation-key",
             ReservationKey(),
-            note="the key for persistent reservations by mpathpersist; the file that is written is readable for root alone then",
+            note="the key for persistent reservations with mpathpersist; if it is set, only root can read the generated file",
         ),
     )
 )
@@ -139,36 +153,46 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
         OptionGroup.FAILOVER,
         Option("detect-prio", YesNo(), "yes", "for ALUA arrays, the prioritizer is selected from the array's reported capabilities"),
         Option(
-            "detect-pgpolicy", YesNo(), "yes", "for arrays with ALUA paths are grouped by priority, whatever the policy", since=(0, 9, 6)
+            "detect-pgpolicy",
+            YesNo(),
+            "yes",
+            "for ALUA arrays, group paths by priority, regardless of path-grouping-policy",
+            since=(0, 9, 6),
         ),
-        Option("detect-pgpolicy-use-tpg", YesNo(), "no", "that grouping goes by target port group instead", since=(0, 9, 6)),
+        Option(
+            "detect-pgpolicy-use-tpg",
+            YesNo(),
+            "no",
+            "make detect-pgpolicy group paths by target port group instead of by priority",
+            since=(0, 9, 6),
+        ),
     )
     | option_table(
         OptionGroup.QUEUEING,
         Option(
-            "queue-without-daemon", YesNo(), "no", "yes: queueing continues while multipathd is stopped, and cannot be ended until it runs"
+            "queue-without-daemon", YesNo(), "no", "keep queueing I/O while multipathd is stopped; queueing cannot end until it runs again"
         ),
         Option(
             "fast-io-fail-tmo",
             Integer(0, 600, ("off",), unit="seconds"),
             "5",
-            "how soon I/O fails after a remote port is lost, so that another path gets it; must be below dev-loss-tmo",
+            "how soon I/O fails after a remote port is lost, so that it is retried on another path; must be below dev-loss-tmo",
         ),
         Option(
             "dev-loss-tmo",
             Integer(1, 4294967295, ("infinity",), {"4294967295": "infinity"}, "seconds"),
-            note="how long a lost remote port keeps its devices (Fibre Channel and SAS); at most 600 with fast-io-fail-tmo off",
+            note="how long the devices of a lost Fibre Channel or SAS remote port are kept; at most 600 if fast-io-fail-tmo is off",
         ),
         Option(
             "eh-deadline",
             Integer(0, 3600, ("off",), unit="seconds"),
-            note="how long the kernel tries to recover a device before it resets the whole adapter, with all paths over it",
+            note="how long the kernel tries to recover a device before it resets the adapter, which affects all of its paths",
             since=(0, 8, 6),
         ),
         Option(
             "max-retries",
             Integer(0, 5, ("off",)),
-            note="how often the kernel repeats a failed SCSI command; less means that another path gets it sooner",
+            note="how many times the kernel retries a failed SCSI command; a lower value makes failover faster",
             since=(0, 9, 7),
         ),
     )
@@ -180,20 +204,25 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
             "tur",
             "how a path is tested; readsector0 is deprecated",
         ),
-        Option("detect-checker", YesNo(), "yes", "arrays with ALUA are tested by tur, whatever the checker"),
+        Option("detect-checker", YesNo(), "yes", "for ALUA arrays, use the tur checker, regardless of path-checker"),
         Option(
             "checker-timeout",
             Integer(1, 3600, unit="seconds"),
-            note="how long a path may take to answer its check; without it, the timeout of its device",
+            note="the timeout of a path check; the default is the device's timeout",
         ),
-        Option("polling-interval", Integer(1, 600, unit="seconds"), "5", "how often paths are checked at first, and while they fail"),
+        Option(
+            "polling-interval",
+            Integer(1, 600, unit="seconds"),
+            "5",
+            "the initial interval between path checks, and the interval for failed paths",
+        ),
         Option(
             "max-polling-interval",
             Integer(1, 3600, unit="seconds"),
-            note="how seldom good paths are checked; not below polling-interval; 4 times it without this option",
+            note="the longest interval between checks of a working path; at least polling-interval, and by default 4 times that value",
         ),
-        Option("strict-timing", YesNo(), "no", "checks start each second on the dot, and multipathd warns when they take too long"),
-        Option("force-sync", YesNo(), "no", "paths are checked one after the other: less load, but one slow path delays all"),
+        Option("strict-timing", YesNo(), "no", "start a round of checks exactly every second, and warn if a round takes too long"),
+        Option("force-sync", YesNo(), "no", "check one path at a time; this reduces load, but a slow path delays all other checks"),
         Option(
             "recheck-wwid",
             YesNo(),
@@ -201,7 +230,7 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
             "verify the WWID of a failed path before it is used again, on the whole host; the default is yes from feature level 4 on",
             since=(0, 8, 6),
         ),
-        Option("log-checker-err", Choice(("once", "always")), "always", "whether each failed check of a path is logged, or the first"),
+        Option("log-checker-err", Choice(("once", "always")), "always", "whether to log every failed check of a path or only the first"),
     )
     | option_table(
         OptionGroup.MARGINAL,
@@ -209,8 +238,8 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
             "marginal-pathgroups",
             Choice(("off", "on", "fpin"), {"no": "off", "yes": "on", "0": "off", "1": "on"}),
             "off",
-            "on: marginal paths are used when no other is left; fpin excludes marginal-path-* and san-path-err-*; "
-            "a change from or to fpin needs a restart of multipathd",
+            "on uses marginal paths only if no other path is left; fpin cannot be combined with marginal-path-* or san-path-err-*; "
+            "restart multipathd after you switch to or from fpin",
             since=(0, 8, 3),
             values_since={"fpin": (0, 9, 0)},
         ),
@@ -218,23 +247,32 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
     | option_table(
         OptionGroup.MAPS,
         Option(
-            "auto-resize", Choice(("never", "grow_only", "grow_shrink")), "never", "maps follow when all paths change size", since=(0, 9, 7)
+            "auto-resize",
+            Choice(("never", "grow_only", "grow_shrink")),
+            "never",
+            "whether to resize a map automatically when all of its paths have changed size",
+            since=(0, 9, 7),
         ),
-        Option("reassign-maps", YesNo(), "no", "device-mapper devices that use a single path are moved onto the map"),
+        Option("reassign-maps", YesNo(), "no", "make device-mapper devices that use a path directly use the map instead"),
         Option("partition-delimiter", Printable(8, forbidden="/"), note="the separator before the number in partition names"),
         Option("all-tg-pt", YesNo(), "no", "reservation keys are registered for all target ports of the array together"),
-        Option("allow-usb-devices", YesNo(), "no", "USB disks may be paths, too", since=(0, 8, 5)),
-        Option("enable-foreign", Printable(255, regex=True), note="shows foreign devices in listings only", since=(0, 8, 3)),
-        Option("find-multipaths-timeout", Integer(1, 3600, unit="seconds"), note="no effect with find_multipaths strict"),
+        Option("allow-usb-devices", YesNo(), "no", "allow USB disks as paths", since=(0, 8, 5)),
+        Option(
+            "enable-foreign",
+            Printable(255, regex=True),
+            note="the foreign libraries to load; affects only which devices are listed",
+            since=(0, 8, 3),
+        ),
+        Option("find-multipaths-timeout", Integer(1, 3600, unit="seconds"), note="has no effect, because find_multipaths is always strict"),
         Option(
             "missing-uev-wait-timeout",
             Integer(1, 600, unit="seconds"),
             "30",
-            "how long multipathd waits for udev to know a new map before it reloads it all the same",
+            "how long multipathd waits for the udev event of a new map before it allows reloads anyway",
         ),
-        Option("retrigger-tries", Integer(0, 1000), "3", "how often udev is asked again for the WWID of a device that has none"),
-        Option("retrigger-delay", Integer(0, 3600, unit="seconds"), "10", "how long multipathd waits between those tries"),
-        Option("remove-retries", Integer(0, 1000), "0", "how often the removal of a map in use is tried again, once a second"),
+        Option("retrigger-tries", Integer(0, 1000), "3", "how many times multipathd retriggers udev for a device that has no WWID"),
+        Option("retrigger-delay", Integer(0, 3600, unit="seconds"), "10", "the delay between the attempts of retrigger-tries"),
+        Option("remove-retries", Integer(0, 1000), "0", "how many times to retry the removal of a map that is in use, once per second"),
     )
     | option_table(
         OptionGroup.DAEMON,
@@ -242,12 +280,15 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
             "uxsock-timeout",
             Integer(4000, 600000, unit="milliseconds"),
             "4000",
-            "how long commands wait, the agent's too; raise it with many LUNs",
+            "the timeout of multipathd commands, including the agent's; increase it if you have many LUNs",
         ),
         Option(
-            "max-fds", Integer(1024, 1048576, ("max",)), "max", "how many files multipathd may have open: a few more than there are paths"
+            "max-fds",
+            Integer(1024, 1048576, ("max",)),
+            "max",
+            "the maximum number of open files; multipathd needs a few more than the number of paths",
         ),
-        Option("verbosity", Integer(0, 4), "2", "how much multipathd logs; more than 2 is for finding faults"),
+        Option("verbosity", Integer(0, 4), "2", "the log level of multipathd; use values above 2 for debugging"),
     )
 )
 """Options that multipathd accepts only for all maps."""

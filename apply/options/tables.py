@@ -18,53 +18,61 @@ def _merge_by_group(*tables: Mapping[str, Option]) -> dict[str, Option]:
 
 _NODES = NameList("node names", NODE_NAME_PATTERN)
 _EXPECTED = Integer(1, 64, ("auto", "none"), unit="paths")
-_COMMENT = Option("comment", Comment(), note="for people", rendered=False)
+_COMMENT = Option("comment", Comment(), note="a free-text description", rendered=False)
 
 _DEFAULTS_META = option_table(
     OptionGroup.EXPECTATIONS,
     _COMMENT,
-    Option("min-paths", Integer(1, 64, unit="paths"), "2", "fewer usable paths are degraded", rendered=False),
-    Option("expected-paths", _EXPECTED, "auto", "paths a node should see; auto = as learned", rendered=False),
+    Option("min-paths", Integer(1, 64, unit="paths"), "2", "a LUN with fewer usable paths is degraded", rendered=False),
+    Option(
+        "expected-paths", _EXPECTED, "auto", "the number of paths that each node should have; auto uses the learned paths", rendered=False
+    ),
     Option(
         "learn-window",
         Integer(0, 604800, unit="seconds"),
         "600",
-        "how long a path is usable until it is expected; 0 = immediately",
+        "how long a path must be usable before it becomes an expected path; 0 means immediately",
         rendered=False,
     ),
     Option(
         "forget-after",
         Integer(0, 3650, unit="days"),
         "0",
-        "how long a path is lost until it is expected no more, while others are there; 0 = never",
+        "how long a lost path remains expected while the LUN has other paths; 0 means forever",
         rendered=False,
     ),
 )
 
 _WWID_META = option_table(
     OptionGroup.EXPECTATIONS,
-    Option("alias", AliasType(), note="the map's name; without it, its WWID"),
+    Option("alias", AliasType(), note="the name of the map; the default is the WWID"),
     _COMMENT,
-    Option("disable", NumericFlag(), "0", "the entry is kept, the LUN is not allow-listed", rendered=False),
-    Option("nodes", _NODES, note="the nodes that should have the LUN, instead of those derived", rendered=False),
-    Option("min-paths", Integer(1, 64, unit="paths"), note="as in defaults, for this LUN", rendered=False),
-    Option("expected-paths", _EXPECTED, "auto", "as in defaults, for this LUN; auto = that", rendered=False),
+    Option("disable", NumericFlag(), "0", "1 keeps the section, but leaves the LUN out of the allow-list", rendered=False),
+    Option("nodes", _NODES, note="the nodes that should have the LUN; by default, Pathmesh determines them automatically", rendered=False),
+    Option("min-paths", Integer(1, 64, unit="paths"), note="overrides min-paths in the defaults", rendered=False),
+    Option(
+        "expected-paths",
+        _EXPECTED,
+        "auto",
+        "overrides expected-paths in the defaults; auto uses the value from the defaults",
+        rendered=False,
+    ),
 )
 
 _STORAGE = option_table(
     OptionGroup.STORAGE,
     _COMMENT,
-    Option("disable", NumericFlag(), "0", "the entry is kept, no node is expected to have the storage", rendered=False),
-    Option("nodes", _NODES, note="the nodes that have the storage; all without it", rendered=False),
+    Option("disable", NumericFlag(), "0", "1 keeps the section, but no node is expected to have the storage", rendered=False),
+    Option("nodes", _NODES, note="the nodes that have the storage; the default is all nodes", rendered=False),
 )
 
 _YES = {"yes": "1", "on": "1", "true": "1"}
-_ALWAYS_MAPS = Option("multipath", Choice(("1",), _YES), "1", "its volumes are always multipath maps", rendered=False)
+_ALWAYS_MAPS = Option("multipath", Choice(("1",), _YES), "1", "the storage's volumes are always multipath maps", rendered=False)
 _MAPS = option_table(
     OptionGroup.STORAGE,
-    Option("content", Choice(("images", "none")), "images", "images: guests may use its LUNs as disks", rendered=False),
-    Option("shared", Choice(("1",), _YES), "1", "always shared", rendered=False),
-    Option("wwids", NameList("WWIDs", WWID_IN_LISTS), note="only these LUNs; all without it", rendered=False),
+    Option("content", Choice(("images", "none")), "images", "images allows guests to use the storage's LUNs as disks", rendered=False),
+    Option("shared", Choice(("1",), _YES), "1", "this type of storage is always shared", rendered=False),
+    Option("wwids", NameList("WWIDs", WWID_IN_LISTS), note="restricts the storage to these LUNs; the default is all LUNs", rendered=False),
 )
 
 OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
@@ -75,24 +83,34 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
     | _MAPS
     | option_table(
         OptionGroup.STORAGE,
-        Option("portals", PortalList(), note="each is expected to be one path of every LUN", rendered=False, required=True),
         Option(
-            "target",
-            PatternText("an iSCSI target's name, as iqn.2001-05.com.example:san", TARGET_NAME),
-            note="the target that all portals lead to",
+            "portals",
+            PortalList(),
+            note="the target's portals; every LUN is expected to have one path through each portal",
             rendered=False,
             required=True,
         ),
-        Option("login", YesNo(), "no", "yes: the nodes of the storage log in to all portals automatically", rendered=False),
+        Option(
+            "target",
+            PatternText("an iSCSI target's name, as iqn.2001-05.com.example:san", TARGET_NAME),
+            note="the name of the iSCSI target, which is the same for all portals",
+            rendered=False,
+            required=True,
+        ),
+        Option("login", YesNo(), "no", "yes makes the storage's nodes log in to all portals automatically", rendered=False),
         Option(
             "ifaces",
             NameList("interface records of open-iscsi", re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,63}")),
             "default",
-            "each portal is logged in to, and expected, by each of them",
+            "the interfaces to log in through; a session is expected from each interface to each portal",
             rendered=False,
         ),
         Option(
-            "multipath", NumericFlag(), "0", "its volumes are multipath maps, which other storages can use as their base", rendered=False
+            "multipath",
+            NumericFlag(),
+            "0",
+            "1 means that the volumes are multipath maps, which other storages can use as their base",
+            rendered=False,
         ),
     ),
     Scope.FC: _STORAGE | _MAPS | option_table(OptionGroup.STORAGE, _ALWAYS_MAPS),
@@ -101,7 +119,9 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
     | option_table(
         OptionGroup.STORAGE,
         _ALWAYS_MAPS,
-        Option("subnqn", NameList("NVMe subsystem names", SUBSYSTEM_NAME), note="the subsystems of the array, for people", rendered=False),
+        Option(
+            "subnqn", NameList("NVMe subsystem names", SUBSYSTEM_NAME), note="the array's subsystems, for information only", rendered=False
+        ),
     ),
     Scope.LVM: _STORAGE
     | option_table(
@@ -109,7 +129,7 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
         Option(
             "vgname",
             PatternText("the name of a volume group", re.compile(r"(?!\.{1,2}$)[a-zA-Z0-9+_.][a-zA-Z0-9+_.-]{0,126}")),
-            note="the volume group as LVM calls it",
+            note="the name of the volume group in LVM",
             rendered=False,
             required=True,
         ),
@@ -119,16 +139,22 @@ OPTION_TABLES: Mapping[Scope, Mapping[str, Option]] = {
                 "a volume of another storage, '<storage>:<volume>'",
                 re.compile(r"[a-zA-Z][a-zA-Z0-9._-]*[a-zA-Z0-9]:[!-~]+"),
             ),
-            note="the volume under the group, for a LUN '<multipath storage>:<WWID>'",
+            note="the volume that contains the volume group; for a LUN, use '<multipath storage>:<WWID>'",
             rendered=False,
         ),
         Option(
             "content",
             NameList("images, rootdir, none", re.compile("images|rootdir|none")),
-            note="what guests may keep on it: disks of machines (images), file systems of containers (rootdir)",
+            note="the allowed content: virtual machine disks (images) or container file systems (rootdir)",
             rendered=False,
         ),
-        Option("shared", NumericFlag(), "0", "1: it is the same group on all its nodes, not one of each node's own", rendered=False),
+        Option(
+            "shared",
+            NumericFlag(),
+            "0",
+            "1 means that the storage's nodes share one volume group; 0 means that each has its own",
+            rendered=False,
+        ),
     ),
 }
 
@@ -138,11 +164,9 @@ OPTIONS_BY_KEYWORD: Mapping[str, Option] = {option.keyword: option for option in
 STORAGE_TYPE_INFO: Mapping[Scope, StorageType] = {
     Scope.MULTIPATH: StorageType("A storage whose volumes are LUNs: `pathmesh storage add multipath ID`.", offers_maps=True),
     Scope.ISCSI: StorageType("An iSCSI target: `pathmesh storage add iscsi ID target=IQN portals=ADDRESS,…`. See [Storages](storages.md)."),
-    Scope.FC: StorageType("LUNs that come over Fibre Channel: `pathmesh storage add fc ID`.", offers_maps=True),
-    Scope.NVME: StorageType(
-        "Namespaces that come over NVMe, where multipathd gathers their paths: `pathmesh storage add nvme ID`.", offers_maps=True
-    ),
-    Scope.LVM: StorageType("A storage that is a volume group: `pathmesh storage add lvm ID vgname=VG`."),
+    Scope.FC: StorageType("LUNs that are connected over Fibre Channel: `pathmesh storage add fc ID`.", offers_maps=True),
+    Scope.NVME: StorageType("NVMe namespaces whose paths multipathd manages: `pathmesh storage add nvme ID`.", offers_maps=True),
+    Scope.LVM: StorageType("An LVM volume group: `pathmesh storage add lvm ID vgname=VG`."),
 }
 """The supported storage types."""
 

@@ -9,47 +9,47 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The agent at {{ $labels.instance }} does not answer"
-          description: "Nobody watches that host's paths. There: systemctl status pathmesh"
+          summary: "The agent at {{ $labels.instance }} is not responding"
+          description: "The paths of this host are not being monitored. On the host, run: systemctl status pathmesh"
 
       - alert: PathmeshMetricsOld
         expr: time() - pathmesh_report_timestamp_seconds > 300
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The metrics of {{ $labels.node }} are old"
-          description: "Look at the job that runs pathmesh metrics there, and at that host's clock."
+          summary: "The metrics of {{ $labels.node }} are out of date"
+          description: "On this node, check the clock and the job that runs 'pathmesh metrics'."
 
       - alert: PathmeshLunCritical
         expr: pathmesh_lun_status == 2
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.alias }} on {{ $labels.node }}: access or data is at risk"
-          description: "Why, and what to do: pathmesh lun show {{ $labels.wwid }}"
+          description: "For the cause and the next steps, run: pathmesh lun show {{ $labels.wwid }}"
 
       - alert: PathmeshLunLastPath
         expr: pathmesh_lun_paths_usable == 1 and (pathmesh_lun_paths_expected > 1 or pathmesh_lun_paths_failed > 0) and pathmesh_lun_status == 1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.alias }} on {{ $labels.node }} is on its last path"
-          description: "Bring the others back. They are named by: pathmesh lun show {{ $labels.wwid }}"
+          summary: "{{ $labels.alias }} on {{ $labels.node }} has only one usable path"
+          description: "Restore the failed or lost paths. To list them, run: pathmesh lun show {{ $labels.wwid }}"
 
       - alert: PathmeshLunWarning
         expr: pathmesh_lun_status == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.alias }} on {{ $labels.node }} works, but not as it should"
-          description: "Why, and what to do: pathmesh lun show {{ $labels.wwid }}"
+          summary: "{{ $labels.alias }} on {{ $labels.node }} is usable but has a problem"
+          description: "For the cause and the next steps, run: pathmesh lun show {{ $labels.wwid }}"
 
       - alert: PathmeshNodeUnknown
         expr: pathmesh_node_status == 3
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "It is not known how the LUNs of {{ $labels.node }} are"
-          description: "There: pathmesh doctor"
+          summary: "The status of the LUNs on {{ $labels.node }} is unknown"
+          description: "On {{ $labels.node }}, run: pathmesh doctor"
 
       # multipathd, apply, storages, NVMe subsystems, membership.
       - alert: PathmeshNodeError
@@ -58,7 +58,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.node }}: {{ $labels.code }}"
-          description: "There: pathmesh doctor"
+          description: "On {{ $labels.node }}, run: pathmesh doctor"
 
       - alert: PathmeshNodeWarning
         expr: sum by (cluster, node, code) (pathmesh_node_findings{severity="warning", about!="lun"})
@@ -66,20 +66,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.node }}: {{ $labels.code }}"
-          description: "There: pathmesh doctor"
+          description: "On {{ $labels.node }}, run: pathmesh doctor"
 
       - alert: PathmeshNodesSilent
         expr: max by (cluster) (pathmesh_cluster_nodes_silent) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Not all nodes of {{ $labels.cluster }} hear each other"
-          description: "Start them, or look at the network. They are named by: pathmesh node ls"
+          summary: "Some nodes of {{ $labels.cluster }} are offline or unreachable"
+          description: "Start the affected nodes or check the network. To list them, run: pathmesh node ls"
 
       - alert: PathmeshConfiguration
         expr: max by (cluster, code) (pathmesh_cluster_findings{severity!="info"})
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The configuration of {{ $labels.cluster }}: {{ $labels.code }}"
-          description: "What to do: pathmesh status"
+          summary: "Configuration problem in {{ $labels.cluster }}: {{ $labels.code }}"
+          description: "For the next steps, run: pathmesh status"

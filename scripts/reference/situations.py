@@ -77,29 +77,29 @@ _DEAD = ("path-failed", "all-paths-failed")
 SITUATIONS: Mapping[str, Situation] = {
     "well": Situation("A LUN has all its paths on all nodes", lun_cell(), lun_cell()),
     "path-failed": Situation("A path fails on a node", lun_cell("degraded", "path-failed", "single-path"), lun_cell()),
-    "path-lost": Situation("A path is gone", lun_cell("degraded", "path-lost", "single-path"), lun_cell()),
+    "path-lost": Situation("A path is lost on a node", lun_cell("degraded", "path-lost", "single-path"), lun_cell()),
     "standby-only": Situation("Only standby paths are left on a node", lun_cell("failed", "standby-only"), lun_cell()),
-    "failed-on-one": Situation("All paths fail on one node; I/O ends with errors", lun_cell("failed", *_DEAD), lun_cell()),
+    "failed-on-one": Situation("All paths fail on one node, and I/O returns errors", lun_cell("failed", *_DEAD), lun_cell()),
     "hangs": Situation(
-        "All paths fail on all nodes; I/O waits",
+        "All paths fail on all nodes, and I/O is queued",
         lun_cell("failed", *_DEAD, flags=["io-hangs"]),
         lun_cell("failed", *_DEAD, flags=["io-hangs"]),
     ),
     "not-visible": Situation("A node does not see a LUN that it should have", lun_cell("missing", "not-visible"), lun_cell()),
     "merged": Situation(
-        "On one node the paths of a LUN lead to two disks", lun_cell(), lun_cell("failed", "merged-luns", serials=["A1", "B7"])
+        "The paths of a LUN lead to two different disks on one node", lun_cell(), lun_cell("failed", "merged-luns", serials=["A1", "B7"])
     ),
-    "two-disks": Situation("Two nodes see different disks by one WWID", lun_cell(), lun_cell(serials=["B7"])),
-    "grown": Situation("A LUN grew, and one node was not rescanned", lun_cell(size_bytes=192 * _GIB), lun_cell()),
-    "shrunk": Situation("A LUN became smaller", lun_cell("failed", "lun-shrunk"), lun_cell("failed", "lun-shrunk")),
+    "two-disks": Situation("Two nodes see different disks with the same WWID", lun_cell(), lun_cell(serials=["B7"])),
+    "grown": Situation("A LUN has grown, and one node has not rescanned it", lun_cell(size_bytes=192 * _GIB), lun_cell()),
+    "shrunk": Situation("A LUN has shrunk", lun_cell("failed", "lun-shrunk"), lun_cell("failed", "lun-shrunk")),
     "removed-hanging": Situation(
-        "A LUN without paths was taken off the configuration, and I/O waits on it",
+        "A LUN without paths was removed from the configuration while I/O is queued",
         lun_cell("failed", *_DEAD, flags=["io-hangs"], health="failed"),
         lun_cell("absent"),
         configured=False,
     ),
     "used-unconfigured": Situation(
-        "A map that is mounted and not configured loses a path",
+        "A path fails on an unmanaged map that is mounted",
         lun_cell("unexpected", "path-failed", health="degraded", used_by=["mount /srv"]),
         lun_cell("absent"),
         configured=False,
@@ -108,44 +108,44 @@ SITUATIONS: Mapping[str, Situation] = {
     "node-rests": Situation(
         "A node in maintenance is offline", lun_cell(), lun_cell(), offline=frozenset({"n2"}), in_maintenance=frozenset({"n2"})
     ),
-    "daemon-down": Situation("multipathd does not run on a node", lun_cell("unknown", "daemon-down"), lun_cell()),
+    "daemon-down": Situation("multipathd is not running on a node", lun_cell("unknown", "daemon-down"), lun_cell()),
     "apply-failed": Situation(
-        "A host did not take the configuration",
+        "A node fails to apply the configuration",
         outcome_cell("failed", "foreign-or-edited-file", state="failed", errors=[_EDITED]),
         outcome_cell(),
     ),
     "apply-behind": Situation(
-        f"The configuration is not in effect on a host after {BEHIND_SECONDS:.0f} seconds",
+        f"The configuration is not in effect on a node after {BEHIND_SECONDS:.0f} seconds",
         outcome_cell("degraded", "apply-behind", state="pending"),
         outcome_cell(),
     ),
     "group-missing": Situation(
-        "LVM does not find a volume group on one node, whose filter leaves out the map",
+        "LVM does not find a volume group on one node, because its filter excludes the map",
         vg_cell("missing", "lvm-ignores-map", luns=[LUN], aliases={LUN: "pool"}),
         vg_cell(size_bytes=128 * _GIB),
     ),
     "group-copied": Situation(
-        "A node sees both a LUN and the array's snapshot of it, and no volume of the group on it is active",
+        "A node sees both a LUN and its array snapshot, and the volume group has no active volumes",
         vg_cell("failed", "copied-lun", luns=["3624a9370e92ace0b12e941bf000cb4d6"], on=[LUN], aliases={LUN: "pool"}, size_bytes=128 * _GIB),
         vg_cell(size_bytes=128 * _GIB),
     ),
     "group-at-boot": Situation(
-        "LVM activates the volumes of a shared group on each node that boots",
+        "LVM activates the volumes of a shared volume group on every node at boot",
         vg_cell(size_bytes=128 * _GIB, flags=["shared-autoactivation"]),
         vg_cell(size_bytes=128 * _GIB, flags=["shared-autoactivation"]),
     ),
     "host-starting": Situation(
-        "A host started a minute ago, and a volume group has not come up there yet",
+        "A node booted a minute ago, and a volume group is not available on it yet",
         vg_cell("pending", "host-starting"),
         vg_cell(size_bytes=128 * _GIB),
     ),
     "no-session": Situation(
-        "A node has no session at an iSCSI target",
+        "A node has no session with an iSCSI target",
         iscsi_cell("missing", "session-missing", missing=["10.0.0.1:3260"]),
         iscsi_cell(),
     ),
     "proxmox-degraded": Situation(
-        "A LUN under a storage of Proxmox VE has lost paths on a node",
+        "A LUN that a Proxmox VE storage uses has lost paths on a node",
         proxmox_cell("degraded", "proxmox-lun-degraded", luns=[LUN], aliases={LUN: "pool"}),
         proxmox_cell(),
     ),
@@ -154,6 +154,6 @@ SITUATIONS: Mapping[str, Situation] = {
         subsystem_cell("failed", "controller-lost", "all-paths-failed"),
         subsystem_cell(),
     ),
-    "conflict": Situation("Two nodes changed one entry at the same time", lun_cell(), lun_cell(), conflicts=("defaults",)),
+    "conflict": Situation("Two nodes changed the same section at the same time", lun_cell(), lun_cell(), conflicts=("defaults",)),
 }
 """The situations, keyed by a short identifier."""

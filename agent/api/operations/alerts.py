@@ -21,7 +21,7 @@ OPERATIONS = (
         "POST",
         "/v1/alerts/test",
         post_test_alert,
-        "Send a test to each destination in this node's settings, and say how it went",
+        "Send a test alert to each destination in this node's settings, and return the results",
         WRITE,
     ),
 )

@@ -145,20 +145,28 @@ async def get_readyz(node: Node, _: Request) -> Response:
 
 OPERATIONS = (
     Operation("GET", "/v1/status", get_status, "The status of the cluster", skip_startup_gate=True),
-    Operation("GET", "/v1/nodes", get_nodes, "The nodes and how they fare"),
+    Operation("GET", "/v1/nodes", get_nodes, "All nodes and their status"),
     Operation("GET", "/v1/nodes/{name}", get_node, "One node"),
     Operation("GET", "/v1/nodes/{name}/maps", get_node_maps, "A node's maps, path groups and paths"),
     Operation(
         "GET",
         "/v1/render",
         get_render,
-        "What a node would write; of this one also the difference, and what else an apply would do",
+        "The files that a node would write; for this node, also the diff and the other actions of an apply",
         query=(QueryParam("node"),),
     ),
     Operation("GET", "/v1/apply", get_apply, "This node's apply state"),
-    Operation("POST", "/v1/apply", post_apply, "Apply again now", WRITE),
-    Operation("POST", "/v1/apply/force", post_forced_apply, "Apply again now, even if that damages a map whose sizes are wrong", WRITE),
-    Operation("GET", "/v1/trace", get_trace, "When changes arrived here", query=(QueryParam("after", ParameterKind.NUMBER),)),
-    Operation("GET", "/healthz", get_healthz, "Whether the agent answers", skip_startup_gate=True),
+    Operation("POST", "/v1/apply", post_apply, "Apply the configuration again now", WRITE),
+    Operation(
+        "POST",
+        "/v1/apply/force",
+        post_forced_apply,
+        "Apply the configuration again now, even if this damages a map with a size mismatch",
+        WRITE,
+    ),
+    Operation(
+        "GET", "/v1/trace", get_trace, "The times at which changes arrived on this node", query=(QueryParam("after", ParameterKind.NUMBER),)
+    ),
+    Operation("GET", "/healthz", get_healthz, "Whether the agent responds", skip_startup_gate=True),
     Operation("GET", "/readyz", get_readyz, "Whether the agent has the cluster's state, and is `caught_up` with its peers"),
 )

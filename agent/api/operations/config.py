@@ -37,7 +37,7 @@ from store.threads import parse_in_worker, run_in_worker
 
 
 class SectionBody(msgspec.Struct, forbid_unknown_fields=True):
-    """One entry of the configuration."""
+    """One section of the configuration."""
 
     type: str
     id: str
@@ -143,7 +143,7 @@ OPERATIONS = (
         "PUT",
         "/v1/config",
         put_config,
-        "Replace the configuration, all of it or nothing",
+        "Replace the whole configuration atomically",
         WRITE,
         DocumentBody,
         text=True,

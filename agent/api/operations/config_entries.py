@@ -38,7 +38,7 @@ from store.limits import limit
 
 
 class PatchBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A change to one entry. Options that are not listed are kept."""
+    """A change to one section. Options that are not listed are kept."""
 
     set: OptionValues = {}
     delete: list[str] = []
@@ -63,7 +63,7 @@ class StorageBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A change to one entry within an edit. `remove` deletes the entry. With `new`, the entry must not exist under any name."""
+    """The part of a change that affects one section. `remove` deletes the section. With `new`, it must not exist under any name."""
 
     key: str
     set: OptionValues = {}
@@ -73,7 +73,7 @@ class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class EditBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Changes to several entries, applied atomically in one edit."""
+    """A change to several sections, applied atomically."""
 
     changes: Annotated[list[ChangeBody], Meta(max_length=limit("edit_keys"))]
     reason: ReasonText = ""
@@ -287,20 +287,22 @@ OPERATIONS = (
         "POST",
         "/v1/config/edits",
         post_edits,
-        "Change several entries in one edit",
+        "Modify several sections in one change",
         WRITE,
         EditBody,
         digest=True,
         query=DRY_RUN + PREVIEW_QUERY,
     ),
-    Operation("GET", "/v1/config/defaults", get_defaults, "The defaults entry"),
-    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the defaults entry", WRITE, PatchBody, digest=True, query=DRY_RUN),
-    Operation("GET", "/v1/config/wwids", get_wwids, "The allow-listed LUNs"),
-    Operation("POST", "/v1/config/wwids", post_wwid, "Allow-list a LUN", WRITE, LunBody, digest=True, query=DRY_RUN),
+    Operation("GET", "/v1/config/defaults", get_defaults, "The default options"),
+    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the default options", WRITE, PatchBody, digest=True, query=DRY_RUN),
+    Operation("GET", "/v1/config/wwids", get_wwids, "The configured LUNs"),
+    Operation("POST", "/v1/config/wwids", post_wwid, "Add a LUN to the configuration", WRITE, LunBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/config/wwids/{wwid}", get_wwid, "One LUN's options"),
     Operation("PATCH", "/v1/config/wwids/{wwid}", patch_wwid, "Change a LUN's options", WRITE, PatchBody, digest=True, query=DRY_RUN),
-    Operation("DELETE", "/v1/config/wwids/{wwid}", delete_wwid, "Take a LUN from the allow-list", WRITE, digest=True, query=DRY_RUN_REASON),
-    Operation("GET", "/v1/config/storages", get_storages_config, "The storages' options"),
+    Operation(
+        "DELETE", "/v1/config/wwids/{wwid}", delete_wwid, "Remove a LUN from the configuration", WRITE, digest=True, query=DRY_RUN_REASON
+    ),
+    Operation("GET", "/v1/config/storages", get_storages_config, "The options of all storages"),
     Operation("POST", "/v1/config/storages", post_storage, "Add a storage", WRITE, StorageBody, digest=True, query=DRY_RUN),
     Operation("GET", "/v1/config/storages/{id}", get_storage_config, "One storage's options"),
     Operation(

@@ -22,7 +22,7 @@ from store.replica.clocks import Vector, meet_clocks
 
 
 class ResolveBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A conflict resolution: the `dots` as listed, and either `take` (a position among them, from 1) or a `value` (null deletes)."""
+    """A conflict resolution: the listed change IDs (`dots`), and `take` (a position among them, from 1) or `value` (null deletes)."""
 
     dots: list[str]
     take: int | None = None
@@ -94,6 +94,14 @@ async def post_resolve(node: Node, request: Request) -> Response:
 
 
 OPERATIONS = (
-    Operation("GET", "/v1/conflicts", get_conflicts, "Entries that were changed on both sides"),
-    Operation("POST", "/v1/conflicts/{key:path}/resolve", post_resolve, "End a conflict with one value", WRITE, ResolveBody, query=DRY_RUN),
+    Operation("GET", "/v1/conflicts", get_conflicts, "Sections that have conflicting changes"),
+    Operation(
+        "POST",
+        "/v1/conflicts/{key:path}/resolve",
+        post_resolve,
+        "Resolve a conflict by choosing a value",
+        WRITE,
+        ResolveBody,
+        query=DRY_RUN,
+    ),
 )

@@ -165,7 +165,7 @@ OPERATIONS = (
         "GET",
         "/v1/dump",
         get_dump,
-        "The state, for scripts and support; `sections` is `all`, or names with commas between",
+        "The agent's state, for scripts and support; `sections` is `all` or a comma-separated list of names",
         query=(QueryParam("sections"),),
     ),
 )

@@ -86,7 +86,7 @@ OPERATIONS = (
         "GET",
         "/v1/events",
         get_events,
-        "What happened; with `Accept: text/event-stream` as it happens",
+        "The event log; send `Accept: text/event-stream` for a live stream",
         query=(
             QueryParam("since", ParameterKind.NUMBER),
             QueryParam("limit", ParameterKind.NUMBER),

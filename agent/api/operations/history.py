@@ -15,7 +15,7 @@ _MAX_PAGE_SIZE = 1_000
 
 
 class RevertBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A request to revert an edit."""
+    """A request to undo a change."""
 
     reason: ReasonText = ""
 
@@ -51,11 +51,20 @@ OPERATIONS = (
         "GET",
         "/v1/history",
         get_history,
-        "The edits, newest first",
+        "The history of changes, newest first",
         query=(QueryParam("key"), QueryParam("limit", ParameterKind.NUMBER), QueryParam("cursor")),
     ),
-    Operation("GET", "/v1/history/{edit}", get_edit, "One edit, whole"),
-    Operation("POST", "/v1/history/{edit}/revert", post_revert, "Undo an edit by a new one", WRITE, RevertBody, digest=True, query=DRY_RUN),
-    Operation("GET", "/v1/rollout", get_rollout, "How far the newest edit of the configuration has come"),
-    Operation("GET", "/v1/rollout/{edit}", get_rollout, "How far an edit has come"),
+    Operation("GET", "/v1/history/{edit}", get_edit, "One change in full"),
+    Operation(
+        "POST",
+        "/v1/history/{edit}/revert",
+        post_revert,
+        "Undo a change by making a new change",
+        WRITE,
+        RevertBody,
+        digest=True,
+        query=DRY_RUN,
+    ),
+    Operation("GET", "/v1/rollout", get_rollout, "The rollout progress of the latest configuration change"),
+    Operation("GET", "/v1/rollout/{edit}", get_rollout, "The rollout progress of a change"),
 )

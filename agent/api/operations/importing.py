@@ -104,7 +104,7 @@ OPERATIONS = (
         "POST",
         "/v1/config/import",
         post_import,
-        "Take over a configuration file from elsewhere, which is known by its content (plain text)",
+        "Import a configuration file (plain text); the format is detected automatically",
         WRITE,
         text=True,
         digest=True,

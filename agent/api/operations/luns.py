@@ -62,7 +62,7 @@ class AcceptBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class AdapterBody(msgspec.Struct, forbid_unknown_fields=True):
-    """With `shown` (the digest that a dry run returned), the request is refused unless it accepts exactly what that dry run listed."""
+    """With `shown` (the hash that a dry run returned), the request is refused unless it accepts exactly what that dry run listed."""
 
     shown: str | None = None
     reason: ReasonText = ""
@@ -221,9 +221,19 @@ OPERATIONS = (
         AcceptSizeBody,
         query=DRY_RUN,
     ),
-    Operation("GET", "/v1/luns/scan", get_scan, "LUNs that are seen and not allow-listed"),
-    Operation("GET", "/v1/luns/{wwid}/paths", get_lun_paths, "A LUN's paths on each node, also of a native NVMe subsystem by its NQN"),
-    Operation("POST", "/v1/luns/{wwid}/accept", post_accept_paths, "Expect the paths that are there now", WRITE, AcceptBody, query=DRY_RUN),
+    Operation("GET", "/v1/luns/scan", get_scan, "LUNs that are visible but not configured"),
+    Operation(
+        "GET", "/v1/luns/{wwid}/paths", get_lun_paths, "The paths on each node of a LUN, or of a native NVMe subsystem specified by its NQN"
+    ),
+    Operation(
+        "POST",
+        "/v1/luns/{wwid}/accept",
+        post_accept_paths,
+        "Accept a LUN's current paths as its expected paths",
+        WRITE,
+        AcceptBody,
+        query=DRY_RUN,
+    ),
     Operation(
         "POST",
         "/v1/adapters/accept",

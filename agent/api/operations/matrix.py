@@ -126,7 +126,7 @@ OPERATIONS = (
         "GET",
         "/v1/matrix",
         get_matrix,
-        "Every resource on every node",
+        "The status of every resource on every node",
         query=(
             *map(QueryParam, _FILTERS),
             QueryParam("limit", ParameterKind.NUMBER),

@@ -29,14 +29,14 @@ class CarriedBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Confirm the list of revoked edits that has this digest."""
+    """Confirm the list of revoked changes that has this hash."""
 
     digest: str
     reason: ReasonText = ""
 
 
 class AddressBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A member's new address, as `tcp://HOST:PORT`."""
+    """A node's new address, as `tcp://HOST:PORT`."""
 
     endpoint: str
 
@@ -110,23 +110,23 @@ async def put_address(node: Node, request: Request) -> Response:
 
 
 OPERATIONS = (
-    Operation("GET", "/v1/keys", get_keys, "This node's public keys, and how far their last change is"),
-    Operation("POST", "/v1/keys/rotate", post_rotate, "Give this node new keys", WRITE, RotateBody, query=DRY_RUN),
+    Operation("GET", "/v1/keys", get_keys, "This node's public keys, and the progress of the last key rotation"),
+    Operation("POST", "/v1/keys/rotate", post_rotate, "Rotate this node's keys", WRITE, RotateBody, query=DRY_RUN),
+    Operation("POST", "/v1/keys/accept", post_accept_keys, "Sign another node's new keys after a leak", WRITE, CarriedBody, query=DRY_RUN),
+    Operation("POST", "/v1/members/{name}/vote", post_vote, "Cast this node's vote to promote a node to admin", WRITE),
+    Operation("PUT", "/v1/members/{name}/address", put_address, "Try to reach a node at another address", WRITE, AddressBody),
     Operation(
-        "POST", "/v1/keys/accept", post_accept_keys, "Sign another member's new keys after a leak", WRITE, CarriedBody, query=DRY_RUN
+        "POST", "/v1/cluster/admin", post_promote, "Promote this node to admin with the collected votes", WRITE, CarriedBody, query=DRY_RUN
     ),
-    Operation("POST", "/v1/members/{name}/vote", post_vote, "This node's vote for making a member an admin", WRITE),
-    Operation("PUT", "/v1/members/{name}/address", put_address, "Look for a member at another address", WRITE, AddressBody),
-    Operation("POST", "/v1/cluster/admin", post_promote, "Make this node an admin, by votes", WRITE, CarriedBody, query=DRY_RUN),
-    Operation("GET", "/v1/cluster/fallen", get_revoked, "Edits that were revoked by evictions"),
+    Operation("GET", "/v1/cluster/fallen", get_revoked, "Changes that were revoked by evictions"),
     Operation(
         "POST",
         "/v1/cluster/fallen",
         post_confirm_revoked,
-        "Confirm revoked edits, so that hosts follow",
+        "Confirm revoked changes, so that nodes apply the resulting configuration",
         WRITE,
         ConfirmBody,
         query=DRY_RUN,
     ),
-    Operation("GET", "/v1/cluster/split", get_split, "What was written here since another side retired this node"),
+    Operation("GET", "/v1/cluster/split", get_split, "Changes made here since the other side of a split cluster retired this node"),
 )

@@ -26,7 +26,7 @@ class TokenBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class MaintenanceBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Start or end a member's maintenance."""
+    """Start or end maintenance for a node."""
 
     on: bool
     reason: ReasonText = ""
@@ -34,7 +34,7 @@ class MaintenanceBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class LeaveBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Leave the cluster. With `purge`, first remove what apply wrote to this host.
+    """Leave the cluster. With `purge`, first remove what Pathmesh wrote to this host.
 
     `wait_seconds` is how long to wait until another member knows.
     """
@@ -137,15 +137,15 @@ async def get_doctor(node: Node, _: Request) -> Response:
 
 
 OPERATIONS = (
-    Operation("GET", "/v1/members", get_members, "The members"),
+    Operation("GET", "/v1/members", get_members, "The nodes that belong to the cluster"),
     Operation("GET", "/v1/members/tokens", get_tokens, "The join tokens of this node"),
-    Operation("POST", "/v1/members/tokens", post_token, "Make a join token", WRITE, TokenBody),
+    Operation("POST", "/v1/members/tokens", post_token, "Create a join token", WRITE, TokenBody),
     Operation("DELETE", "/v1/members/tokens/{id}", delete_token, "Revoke a join token", WRITE),
     Operation(
         "DELETE",
         "/v1/members/{name}",
         delete_member,
-        "Retire or evict a member permanently",
+        "Retire or evict a node permanently",
         WRITE,
         query=(*DRY_RUN_REASON, QueryParam("evict", ParameterKind.FLAG)),
     ),
@@ -153,14 +153,14 @@ OPERATIONS = (
         "PUT",
         "/v1/members/{name}/maintenance",
         put_maintenance,
-        "Begin or end a member's maintenance",
+        "Start or end maintenance for a node",
         WRITE,
         MaintenanceBody,
         query=DRY_RUN,
     ),
-    Operation("GET", "/v1/members/reach", get_reach, "Who sees whom"),
-    Operation("POST", "/v1/leave", post_leave, "Leave the cluster with this node", WRITE, LeaveBody, query=DRY_RUN),
-    Operation("GET", "/v1/cluster/level", get_level, "The feature level of the cluster, and what members speak"),
+    Operation("GET", "/v1/members/reach", get_reach, "Which nodes can reach each other"),
+    Operation("POST", "/v1/leave", post_leave, "Remove this node from the cluster", WRITE, LeaveBody, query=DRY_RUN),
+    Operation("GET", "/v1/cluster/level", get_level, "The feature level of the cluster, and the levels that the nodes support"),
     Operation("PUT", "/v1/cluster/level", put_level, "Raise the feature level", WRITE, LevelBody, query=DRY_RUN),
-    Operation("GET", "/v1/doctor", get_doctor, "What is wrong here and what to do about it"),
+    Operation("GET", "/v1/doctor", get_doctor, "The problems on this node and how to fix them"),
 )

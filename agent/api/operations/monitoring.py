@@ -36,7 +36,7 @@ OPERATIONS = (
         "GET",
         "/v1/check",
         get_check,
-        "`status`, `summary` and `values` for a monitoring plugin; with `luns` also of each LUN",
+        "`status`, `summary` and `values` for a monitoring plugin; set `luns` to include each LUN",
         query=(QueryParam("lun"), QueryParam("node"), QueryParam("storage"), QueryParam("luns", ParameterKind.FLAG)),
     ),
     Operation("GET", "/metrics", get_metrics, "This node's metrics, in Prometheus' text format", skip_startup_gate=True),

@@ -44,4 +44,6 @@ async def get_options(_: Node, __: Request) -> Response:
     return json_response(options_json())
 
 
-OPERATIONS = (Operation("GET", "/v1/options", get_options, "The options of each kind of entry: values, defaults, what they mean"),)
+OPERATIONS = (
+    Operation("GET", "/v1/options", get_options, "The options of each kind of section, with their values, defaults and descriptions"),
+)

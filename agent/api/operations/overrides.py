@@ -79,8 +79,8 @@ async def _write_overrides(node: Node, request: Request, change: Changes | Chang
 
 _QUERY = DRY_RUN_REASON + PREVIEW_QUERY
 OPERATIONS = (
-    Operation("GET", "/v1/overrides", get_overrides, "The free-form overrides", text=True),
+    Operation("GET", "/v1/overrides", get_overrides, "The text of the overrides", text=True),
     Operation("PUT", "/v1/overrides", put_overrides, "Replace the overrides (plain text)", WRITE, text=True, digest=True, query=_QUERY),
     Operation("DELETE", "/v1/overrides", delete_overrides, "Clear the overrides", WRITE, digest=True, query=_QUERY),
-    Operation("POST", "/v1/overrides/check", post_overrides_check, "Check overrides without writing them (plain text)", text=True),
+    Operation("POST", "/v1/overrides/check", post_overrides_check, "Validate overrides without saving them (plain text)", text=True),
 )

@@ -21,7 +21,7 @@ OPERATIONS = (
         "GET",
         "/v1/recording",
         get_recording,
-        "A replay file with this agent's input of the last few minutes and the state that it started from",
+        "A protocol trace for replay: the agent's input of the last few minutes and its state before that input",
         WRITE,
     ),
 )

@@ -24,5 +24,11 @@ async def get_search(node: Node, request: Request) -> Response:
 
 
 OPERATIONS = (
-    Operation("GET", "/v1/search", get_search, "LUNs by name, former name, WWID, serial number, device or port", query=(QueryParam("q"),)),
+    Operation(
+        "GET",
+        "/v1/search",
+        get_search,
+        "Search for LUNs by name, former name, WWID, serial number, device or port",
+        query=(QueryParam("q"),),
+    ),
 )

@@ -110,14 +110,14 @@ OPERATIONS = (
         "GET",
         "/v1/storages/{id}/volumes",
         get_volumes,
-        "The volumes of a storage on a node, and who uses them",
+        "The volumes of a storage on a node, and what uses them",
         query=(QueryParam("node"),),
     ),
     Operation(
         "POST",
         "/v1/storages/{id}/activate",
         post_activate,
-        "Make a storage or volumes of it ready on this node",
+        "Activate a storage or some of its volumes on this node",
         WRITE,
         ActivateBody,
         query=DRY_RUN,
@@ -127,12 +127,10 @@ OPERATIONS = (
         "POST",
         "/v1/storages/{id}/create-vg",
         post_create_vg,
-        "Make a storage's volume group on its base",
+        "Create a storage's volume group on its base volume",
         WRITE,
         CreateGroupBody,
         query=DRY_RUN,
     ),
-    Operation(
-        "POST", "/v1/portals/allow", post_allow_portals, "Let nodes log in at iSCSI portals, or no longer", WRITE, AllowBody, query=DRY_RUN
-    ),
+    Operation("POST", "/v1/portals/allow", post_allow_portals, "Allow or forbid logins to iSCSI portals", WRITE, AllowBody, query=DRY_RUN),
 )

@@ -88,9 +88,11 @@ async def _sessions_json(sessions: Sequence[WebSession]) -> list[dict[str, Any]]
 
 _SESSIONS = "/v1/web/sessions"
 OPERATIONS = (
-    Operation("GET", "/v1/whoami", get_whoami, "Whom the agent takes the client for, and who the agent is"),
-    Operation("POST", "/v1/web/links", post_link, "A one-time link to the web page; not for web sessions"),
-    Operation("GET", _SESSIONS, get_sessions, "The open web sessions; not for web sessions", WRITE),
-    Operation("DELETE", _SESSIONS, delete_sessions, "End all web sessions, and forget unused links; not for web sessions", WRITE),
-    Operation("DELETE", f"{_SESSIONS}/{{label}}", delete_session, "End a web session; not for web sessions", WRITE),
+    Operation("GET", "/v1/whoami", get_whoami, "The identity of the client and of the agent"),
+    Operation("POST", "/v1/web/links", post_link, "Create a one-time link to the web page (not allowed from a web session)"),
+    Operation("GET", _SESSIONS, get_sessions, "The open web sessions (not allowed from a web session)", WRITE),
+    Operation(
+        "DELETE", _SESSIONS, delete_sessions, "End all web sessions and invalidate unused links (not allowed from a web session)", WRITE
+    ),
+    Operation("DELETE", f"{_SESSIONS}/{{label}}", delete_session, "End a web session (not allowed from a web session)", WRITE),
 )

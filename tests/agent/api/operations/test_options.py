@@ -20,7 +20,7 @@ def test_every_option_of_every_section_kind_is_listed(api: Any) -> None:
         "form": {"control": "number", "words": [], "low": 1, "high": 600, "unit": "seconds", "longest": 0},
         "default": "5",
         "since": "",
-        "note": "how often paths are checked at first, and while they fail",
+        "note": "the initial interval between path checks, and the interval for failed paths",
         "rendered": True,
         "required": False,
     }
