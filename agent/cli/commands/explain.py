@@ -9,6 +9,7 @@ import click
 from agent.cli.base import CliUsageError, Command
 from agent.cli.console import Console
 from agent.cli.manual_pages import troubleshooting_page
+from agent.cli.usual_causes import USUAL_CAUSES
 from store.codes.entry import Code
 from store.codes.hints import placeholders
 from store.codes.table import CODE_TABLE, CONDITIONS
@@ -45,6 +46,7 @@ def explain(ctx: click.Context, code: str) -> None:
         "description": entry.description,
         "hint": entry.hint,
         "page": troubleshooting_page(name),
+        "causes": USUAL_CAUSES.get(name, ""),
     }
     if console.output == "json":
         console.json(body)
@@ -65,6 +67,7 @@ def _explanation_lines(console: Console, body: Mapping[str, str]) -> Iterator[st
     yield "Code:".ljust(_LABEL_WIDTH) + body["code"]
     yield "Severity:".ljust(_LABEL_WIDTH) + console.paint(body["severity"], body["severity"])
     yield from _field("Meaning:", body["description"], width)
+    yield from _field("Causes:", body["causes"], width)
     yield from _field("What to do:", body["hint"] or (_NO_ACTION if body["code"] in CONDITIONS else _SEE_MESSAGE), width)
     if names := sorted(placeholders(body["hint"])):
         yield from _field("", f"Replace {' and '.join(names)} with your own {'value' if len(names) == 1 else 'values'}.", width)

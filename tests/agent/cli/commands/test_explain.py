@@ -1,21 +1,24 @@
 """The `pathmesh explain` command."""
 
 import json
+import re
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from agent.cli.manual_pages import CODES_BY_PAGE, troubleshooting_page
+from agent.cli.usual_causes import USUAL_CAUSES
+from store.codes.entry import Severity
 from store.codes.maps import PATH_FAILED
-from store.codes.table import CODE_TABLE
+from store.codes.table import CODE_TABLE, CONDITIONS
 
 
 def test_a_code_is_explained_without_asking_the_agent(run: Any, fake_agent: Any) -> None:
     result, entry = run("explain", "path-failed", env={"COLUMNS": "60"}), CODE_TABLE[PATH_FAILED]
     assert (result.exit_code, fake_agent.requests) == (0, [])
     assert " ".join(result.stdout.split()) == (
-        f"Code: path-failed Severity: warning Meaning: {entry.description} What to do: {entry.hint} "
+        f"Code: path-failed Severity: warning Meaning: {entry.description} Causes: {USUAL_CAUSES[PATH_FAILED]} What to do: {entry.hint} "
         "Replace NODE with your own value. Manual: docs/troubleshooting/paths-down.md"
     )
     assert "`pathmesh node maps NODE`" in result.stdout, "a command is not wrapped"
@@ -31,6 +34,7 @@ def test_json_and_tsv_have_the_same_fields(run: Any) -> None:
         "description": entry.description,
         "hint": entry.hint,
         "page": "docs/troubleshooting/paths-down.md",
+        "causes": USUAL_CAUSES[PATH_FAILED],
     }
     assert run("explain", "path-failed", "-o", "tsv").stdout.splitlines() == ["\t".join(body), "\t".join(body.values())]
 
@@ -55,6 +59,20 @@ def test_the_advice_and_the_page_depend_on_the_code(run: Any, code: str, text: s
 def test_every_troubleshooting_page_exists() -> None:
     repository = Path(__file__).parents[4]
     assert {page for page in map(troubleshooting_page, CODE_TABLE) if not (repository / page).is_file()} == set()
+
+
+def test_exactly_the_warnings_and_errors_have_causes() -> None:
+    assert USUAL_CAUSES.keys() == {code for code, entry in CONDITIONS.items() if entry.severity is not Severity.INFO}
+
+
+def test_causes_are_one_to_three_sentences() -> None:
+    assert [code for code, text in USUAL_CAUSES.items() if not text.endswith(".") or len(re.findall(r"\.(?: |$)", text)) > 3] == []
+
+
+@pytest.mark.parametrize("code", ["recovering", "bad-wwid"])
+def test_other_codes_show_no_causes(run: Any, code: str) -> None:
+    assert "Causes:" not in run("explain", code).stdout
+    assert json.loads(run("explain", code, "-o", "json").stdout)["causes"] == ""
 
 
 def test_codes_with_their_own_page_exist() -> None:
