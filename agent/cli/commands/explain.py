@@ -8,8 +8,8 @@ import click
 
 from agent.cli.base import CliUsageError, Command
 from agent.cli.console import Console
-from agent.cli.manual_pages import troubleshooting_page
-from agent.cli.usual_causes import USUAL_CAUSES
+from agent.cli.explanations.manual_pages import troubleshooting_page
+from agent.cli.explanations.usual_causes import USUAL_CAUSES
 from store.codes.entry import Code
 from store.codes.hints import placeholders
 from store.codes.table import CODE_TABLE, CONDITIONS

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from agent.cli.manual_pages import CODES_BY_PAGE, troubleshooting_page
-from agent.cli.usual_causes import USUAL_CAUSES
+from agent.cli.explanations.manual_pages import CODES_BY_PAGE, troubleshooting_page
+from agent.cli.explanations.usual_causes import USUAL_CAUSES
 from store.codes.entry import Severity
 from store.codes.maps import PATH_FAILED
 from store.codes.table import CODE_TABLE, CONDITIONS
