@@ -24,7 +24,7 @@ _SEE_MESSAGE = "See the message and the hint that were shown with this code. The
 @click.argument("code")
 @click.pass_context
 def explain(ctx: click.Context, code: str) -> None:
-    """Explain a problem code and show what to do.
+    """Explain a problem code, its usual causes and what to do.
 
     Codes appear in the output of `status` and `doctor`, in alerts and in API errors. This command does not need a running agent.
 
