@@ -10,6 +10,7 @@ import pytest
 
 from agent.cli.base import global_options
 from agent.cli.root import root
+from scripts.mkdocs_hooks import GitHubAnchors
 
 ROOT = Path(__file__).parents[1]
 DOCUMENTS = sorted(path for pattern in ("*.md", "docs/**/*.md", "packaging/**/*.md") for path in ROOT.glob(pattern))
@@ -23,11 +24,9 @@ def prose(path: Path) -> str:
 
 def anchors(path: Path) -> set[str]:
     """Return the anchors of all headings: lower case, with dashes for spaces and without other punctuation."""
-    found: list[str] = []
-    for heading in re.findall(r"^#+ +(.*?)\s*$", prose(path), re.MULTILINE):
-        slug = re.sub(r"[^\w\- ]", "", re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading).lower()).replace(" ", "-")
-        found.append(f"{slug}-{found.count(slug)}" if slug in found else slug)
-    return set(found)
+    anchor_of = GitHubAnchors()
+    headings = re.findall(r"^#+ +(.*?)\s*$", prose(path), re.MULTILINE)
+    return {anchor_of(re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading), "-") for heading in headings}
 
 
 def broken(path: Path) -> list[str]:
