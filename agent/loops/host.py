@@ -164,7 +164,7 @@ class Host:
             engine=engine,
             store=TaskStore(records),
             removal_gate=removal_gate,
-            open_host=partial(_open_task_host, name, settings, client),
+            open_host=partial(_open_task_host, name, settings, client, programs),
             finish_poll=self._poll_loop.collector.finish_poll,
             is_booting=lambda: multipath.storage_tools == "auto" and self._poll_loop.is_booting(view.config),
         )
@@ -295,10 +295,10 @@ class Host:
         }
 
 
-def _open_task_host(name: str, settings: Settings, client: MultipathdClient) -> TaskHost:
+def _open_task_host(name: str, settings: Settings, client: MultipathdClient, programs: HostProgramRunner) -> TaskHost:
     from agent.loops.tasks.host_access import open_task_host  # imported lazily, because most agents never run a task
 
-    return open_task_host(name, settings, client)
+    return open_task_host(name, settings, client, programs)
 
 
 def _io_counters(settings: Settings) -> KernelIoCounters | None:

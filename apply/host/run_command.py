@@ -87,7 +87,11 @@ class HostProgramRunner:
     _overdue: dict[str, list["subprocess.Popen[bytes]"]] = field(default_factory=dict)
     """Modifying programs that are still running after their timeout."""
     _device_readers: list[tuple["subprocess.Popen[bytes] | asyncio.subprocess.Process", float]] = field(default_factory=list)
-    """Programs that may have devices open, each with its deadline in monotonic seconds."""
+    """Programs that may have devices open, each with its deadline in monotonic seconds. Siblings share this list."""
+
+    def sibling(self) -> "HostProgramRunner":
+        """Return a runner that shares the record of device readers with this one, but is not blocked by this one's hung programs."""
+        return HostProgramRunner(self.search, self.read_only, _device_readers=self._device_readers)
 
     def has(self, name: str) -> bool:
         return shutil.which(name, path=self.search) is not None
@@ -160,7 +164,7 @@ class HostProgramRunner:
         deadline = time.monotonic() + seconds
         while True:
             now = time.monotonic()
-            self._device_readers = [(process, end) for process, end in self._device_readers if _is_running(process)]
+            self._device_readers[:] = [(process, end) for process, end in self._device_readers if _is_running(process)]
             if now >= deadline or all(end < now for _, end in self._device_readers):  # an overdue program may hang indefinitely
                 return frozenset(process.pid for process, _ in self._device_readers)
             await asyncio.sleep(_POLL_SECONDS)

@@ -17,14 +17,16 @@ from apply.tasks.context import TaskHost
 from apply.tasks.inspect import LunInspector
 
 
-def open_task_host(node: str, settings: Settings, client: MultipathdClient) -> TaskHost:
+def open_task_host(node: str, settings: Settings, client: MultipathdClient, host_programs: HostProgramRunner) -> TaskHost:
     """Return the access to the real host if `client` leads to the real multipathd, and otherwise to the simulated host.
 
     Only the socket's address decides. No other setting can make the agent of a simulated host delete this machine's disks.
     """
     multipath = settings.multipath
     real, read_only = multipath.socket in ADDRESSES, multipath.monitor_only
-    paths, runner = HostPaths(multipath.etc_dir, settings.node.state_dir), HostProgramRunner(read_only=read_only)
+    paths = HostPaths(multipath.etc_dir, settings.node.state_dir)
+    # The periodic LVM query must not count as a user of a LUN. If it hangs on one LUN, it must not block the tasks of the others.
+    runner = host_programs.sibling()
     root = Path("/") if real else settings.simulated_root or settings.node.state_dir / "simulated-host"
     devices: ScsiDevices = KernelScsiDevices(read_only=read_only) if real else SimulatedScsiDevices(client, read_only=read_only)
     programs = runner if real and multipath.storage_tools == "auto" else None

@@ -243,6 +243,26 @@ async def test_programs_that_briefly_open_devices_are_waited_for(host: Any, tmp_
     assert await waiting == frozenset() and [(await task).status for task in tasks] == [0, 0, 0]
 
 
+async def test_siblings_know_each_others_readers_and_do_not_block_each_other(host: Any, tmp_path: Path) -> None:
+    first = host("lvm", f'while [ "$1" = hang ] && [ ! -e {tmp_path}/go ]; do sleep 0.02; done')
+    second = first.sibling()
+    assert await first.wait_for_readers(0.0) == await second.wait_for_readers(0.0) == frozenset()
+    with pytest.raises(UnavailableError):
+        await first.run_modifying("lvm", "hang", seconds=0.1)
+    assert len(await second.wait_for_readers(0.0)) == 1
+    assert (await refused(first, "lvm")).code == "program-stuck"
+    assert (await second.run("lvm", seconds=20)).status == 0
+    (tmp_path / "go").touch()
+    async with asyncio.timeout(20):
+        while await second.wait_for_readers(0.0):
+            await asyncio.sleep(0.01)
+
+
+def test_a_sibling_keeps_the_search_path_and_monitor_mode() -> None:
+    sibling = HostProgramRunner("/opt/bin", read_only=True).sibling()
+    assert (sibling.search, sibling.read_only) == ("/opt/bin", True)
+
+
 async def test_hung_programs_are_not_waited_for(host: Any, tmp_path: Path) -> None:
     lvm = host("lvm", f"while [ ! -e {tmp_path}/go ]; do sleep 0.02; done")
     with pytest.raises(UnavailableError):
