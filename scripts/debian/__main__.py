@@ -20,6 +20,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/package", description=__doc__)
     parser.add_argument("--check", action="store_true", help="then install, run, upgrade and purge them in bare roots; needs root")
     parser.add_argument("--no-lintian", action="store_true", help="with --check: skip lintian, which takes minutes to install and run")
+    parser.add_argument("--quick", action="store_true", help="with --check: skip lintian, the release upgrade and Ansible's rarer cases")
     arguments = parser.parse_args()
     if arguments.check and os.geteuid() != 0:
         raise LabError("--check needs root", "it makes root file systems and starts them; building alone needs none")
@@ -37,7 +38,7 @@ def main() -> None:
             packages[release] = build.build_package(wheel, release, Path(work) / release.name, out)
             print(packages[release], flush=True)
         if arguments.check:
-            check.check_packages(packages, Path(work) / "check", lintian=not arguments.no_lintian)
+            check.check_packages(packages, Path(work) / "check", lintian=not arguments.no_lintian, quick=arguments.quick)
 
 
 if __name__ == "__main__":

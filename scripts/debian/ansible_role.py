@@ -38,19 +38,13 @@ class RoleTest:
 
     def __init__(self, hosts: Mapping[str, DebianRoot], packages: Mapping[DebianRelease, Path]) -> None:
         self._hosts, self._packages = hosts, packages
-        self.steps = [
-            self._follow_the_page,
-            self._no_second_cluster,
-            self._add_a_node_in_monitor_mode,
-            self._invalid_files,
-            self._check_mode,
-            self._another_cluster,
-            self._reinstalled_first_host,
-        ]
 
-    def run(self) -> None:
-        """Run all steps and print the result of each. Raises LabError at the first failure."""
-        for step in self.steps:
+    def run(self, *, quick: bool) -> None:
+        """Run the steps and print the result of each. `quick` omits the rarer cases. Raises LabError at the first failure."""
+        steps = [self._follow_the_page, self._no_second_cluster, self._add_a_node_in_monitor_mode, self._check_mode]
+        if not quick:
+            steps += [self._invalid_files, self._another_cluster, self._reinstalled_first_host]
+        for step in (*steps, self._no_token_in_the_journals):
             began, title = time.monotonic(), f"Ansible:{step.__name__.replace('_', ' ')}"
             try:
                 step()
@@ -99,13 +93,6 @@ class RoleTest:
         n3.sh(f"grep -x 'mode = \"monitor\"' /{CONFFILE}; ! grep -r vmpool-a /etc/multipath/conf.d")
         n3.sh("rm /etc/multipath/conf.d/pve-test.conf")  # The later steps show that the node keeps its mode.
 
-    def _invalid_files(self) -> None:
-        before = self._snapshot()
-        self._play("--limit n2", {"pathmesh_settings": {"log": {"level": "loud"}}}, error="log.level")
-        (self._hosts["n1"].path / "srv/bad.cfg").write_text(f"wwid: {LUN_A}\n\tno-path-retry often\n")
-        self._play("--limit n2", {"pathmesh_config_file": "/srv/bad.cfg"}, error="pathmesh: /srv/bad.cfg: ")
-        _require(self._snapshot() == before, "an invalid file changed a host")
-
     def _check_mode(self) -> None:
         before = self._snapshot()
         output = self._play("--check", {}, control="n2")
@@ -114,6 +101,13 @@ class RoleTest:
         output = self._play("--check --diff --limit n1", {"pathmesh_config_file": "/srv/new.cfg", "pathmesh_mode": "monitor"})
         _require("alias vmpool-b" in output and '+mode = "monitor"' in output, f"check mode does not show the changes\n{output}")
         _require(self._snapshot() == before, "check mode changed a node")
+
+    def _invalid_files(self) -> None:
+        before = self._snapshot()
+        self._play("--limit n2", {"pathmesh_settings": {"log": {"level": "loud"}}}, error="log.level")
+        (self._hosts["n1"].path / "srv/bad.cfg").write_text(f"wwid: {LUN_A}\n\tno-path-retry often\n")
+        self._play("--limit n2", {"pathmesh_config_file": "/srv/bad.cfg"}, error="pathmesh: /srv/bad.cfg: ")
+        _require(self._snapshot() == before, "an invalid file changed a host")
 
     def _another_cluster(self) -> None:
         for cluster, error in (("other", "n3 belongs to the cluster other"), ("san", "different clusters named san")):
@@ -131,6 +125,8 @@ class RoleTest:
         self._play("--limit n1,n2 -vvv --diff", {"pathmesh_mode": "monitor"})
         self._require_members("n1", {"n1": "admin", "n2": "admin"})
         self._hosts["n2"].sh("timeout 30 sh -c 'until pathmesh node ls | grep ^n2.*monitor; do sleep 0.2; done'")  # It was restarted.
+
+    def _no_token_in_the_journals(self) -> None:
         _require(_TOKEN.search(self._hosts["n2"].sh("pathmesh token create")) is not None, "the test does not recognize a token")
         for name, host in self._hosts.items():
             _require(not _TOKEN.search(host.sh("journalctl --no-pager --all")), f"the journal of {name} contains a token")

@@ -20,7 +20,7 @@ from scripts.hostlab.errors import LabError
 from scripts.hostlab.packages import Archive
 
 
-def check_packages(packages: Mapping[DebianRelease, Path], work: Path, *, lintian: bool) -> None:
+def check_packages(packages: Mapping[DebianRelease, Path], work: Path, *, lintian: bool, quick: bool) -> None:
     """Test both packages in parallel under the new directory `work`. Raises LabError or NotReached at the first failure."""
     require_tools(["perl", "unshare", "nsenter", "mount", "ip"], "checking the packages")
     Archive(work / "archive").unpack(["mmdebstrap"], work / "tools")
@@ -33,10 +33,10 @@ def check_packages(packages: Mapping[DebianRelease, Path], work: Path, *, lintia
                 shutil.copy(package, work / release.name / f"srv/{target.name}.deb")
             _build_older_package(packages[release], work / f"older-{release.name}", work / release.name / "srv/older.deb")
             trials.append(LifecycleTest(running.enter_context(booted(work / release.name)), release))
-        results = as_completed(pool.submit(trial.run, lintian=lintian) for trial in trials)
+        results = as_completed(pool.submit(trial.run, lintian=lintian, quick=quick) for trial in trials)
         next(results).result()  # The test of the role uses the core that the faster release leaves idle.
         with running_hosts(work, packages) as hosts:
-            RoleTest(hosts, packages).run()
+            RoleTest(hosts, packages).run(quick=quick)
         for future in results:
             future.result()
 
@@ -60,14 +60,14 @@ class LifecycleTest:
         self._cluster = PackagedCluster(root)
         self._install_command = f"dpkg --force-confold --install /srv/{release.name}.deb"
 
-    def run(self, *, lintian: bool) -> None:
-        """Run all steps and print the result of each."""
+    def run(self, *, lintian: bool, quick: bool) -> None:
+        """Run the steps and print the result of each. `quick` omits the upgrade to Debian 13 and lintian."""
         steps = [self._install, self._cluster_of_three, self._groups_and_completion, self._upgrade, self._remove_and_install_again]
         if self._release == BOOKWORM:
-            steps += [self._upgrade_to_debian_13, self._purge]
+            steps += [self._purge] if quick else [self._upgrade_to_debian_13, self._purge]
         else:
             steps += [self._stopped_stays_stopped, self._come_over_from_opt, self._purge, self._follow_the_manual]
-            if lintian:
+            if lintian and not quick:
                 steps.append(self._lintian)
         for step in steps:
             began, title = time.monotonic(), f"Debian {self._release.number}:{step.__name__.replace('_', ' ')}"

@@ -13,14 +13,18 @@ from scripts.hostlab.lab import populate_share, running
 from scripts.hostlab.node import Node
 
 HERE = Path(__file__).parent
-LONGEST_FIRST = ("test_manual.py", "test_boot.py", "test_iscsi.py", "test_unrelated_edit.py")
-"""The files whose tests take minutes. At the end of a run, such a test would leave the other cores idle."""
+LONGEST_FIRST = ("test_tasks.py", "test_manual.py", "test_boot.py", "test_unrelated_edit.py")
+"""The files whose tests take minutes, in the order in which they start. At the end of a run, they would leave the other cores idle.
+
+pytest-xdist gives the first two tests to the same worker. Both boot two guests, so they should not run at the same time.
+"""
 LogOn = Callable[..., AbstractContextManager[list[Node]]]
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Add the `lab` marker to all tests in this directory, and move the longest of them to the front."""
-    items.sort(key=lambda item: item.path.parent != HERE or item.path.name not in LONGEST_FIRST)
+    positions = {HERE / name: position for position, name in enumerate(LONGEST_FIRST)}
+    items.sort(key=lambda item: positions.get(item.path, len(positions)))
     for item in items:
         if HERE in item.path.parents:
             item.add_marker(pytest.mark.lab)
