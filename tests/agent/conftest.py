@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import threading
 import time
-from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -186,8 +186,13 @@ class MemoryCluster:
 
 
 @pytest.fixture
-def memory_cluster(scribe: Any) -> Callable[..., MemoryCluster]:
-    """Return a factory of in-memory clusters. Call it in the event loop. `roles` lists the nodes that are not admins."""
+async def memory_cluster(scribe: Any) -> AsyncIterator[Callable[..., MemoryCluster]]:
+    """Yield a factory of in-memory clusters. `roles` lists the nodes that are not admins.
+
+    The nodes are stopped after the test. Otherwise, an edit that is still in flight could start a commit while the event loop closes,
+    and the warning about that task would fail whichever test runs during the next garbage collection.
+    """
+    started: list[MemoryNode] = []
 
     def make(*names: str, roles: Mapping[str, Role] | None = None) -> MemoryCluster:
         network = MemoryNetwork(later=asyncio.get_running_loop().call_later)
@@ -195,9 +200,14 @@ def memory_cluster(scribe: Any) -> Callable[..., MemoryCluster]:
         for name in names[1:]:
             member = scribe.member(name, (roles or {}).get(name, Role.ADMIN))
             log.append(scribe.registration(names[0], member, {scribe.actor(names[0]): len(log)}))
-        return MemoryCluster(network, {name: _memory_node(scribe, network, name, log) for name in names})
+        nodes = {name: _memory_node(scribe, network, name, log) for name in names}
+        started.extend(nodes.values())
+        return MemoryCluster(network, nodes)
 
-    return make
+    yield make
+    for node in started:
+        node.log.gate.set()  # a test that failed may have left it closed
+        await node.runner.stop()
 
 
 def _memory_node(scribe: Any, network: MemoryNetwork, name: str, log: list[SignedEdit]) -> MemoryNode:
