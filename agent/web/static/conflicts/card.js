@@ -137,9 +137,9 @@ export class ConflictCard {
       const content = placeholder ?? (name === "" ? labels[value] : value);
       cell.classList.toggle("differs", this.key !== OVERRIDES && sibling !== null && before !== null && value !== before);
       attr(cell, "data-column", sibling === null ? t("conflicts.ancestor") : t("conflicts.at", { who: authorLabel(sibling) }));
-      const key = JSON.stringify([content, before]);
-      if (cell.dataset.said === key) return;
-      cell.dataset.said = key;
+      const fingerprint = JSON.stringify([content, before]);
+      if (cell.dataset.fingerprint === fingerprint) return;
+      cell.dataset.fingerprint = fingerprint;
       if (placeholder !== null) fill(cell, h("span", { class: "muted" }, placeholder));
       else if (this.key !== OVERRIDES || name === "") fill(cell, textValue(content));
       else fill(cell, diffView(sibling === null || before === null ? content.split("\n").map((line) => [" ", line]) : diffLines(before, content)));

@@ -129,15 +129,15 @@ export class HistoryEntry {
     if (entry.concurrent_with.length) facts.push(["concurrent", t("history.concurrent"), entry.concurrent_with.map((other) => this.#link(other))]);
     syncChildren(this.facts, facts, ([key]) => key, ([, name]) => h("div", {}, h("dt", {}, name), h("dd")), (element, [, , content]) => {
       const fingerprint = [content].flat().map((part) => part.textContent ?? part).join(" ");
-      if (element.dataset.said !== fingerprint) fill(element.lastElementChild, content);
-      element.dataset.said = fingerprint;
+      if (element.dataset.fingerprint !== fingerprint) fill(element.lastElementChild, content);
+      element.dataset.fingerprint = fingerprint;
     });
     syncChildren(this.changes, entry.changes, ({ key }) => key,
       () => h("section", { class: "change" }, h("header", {}, h("h2"), h("span", { class: "muted" })), h("div")),
       (element, change) => {
         const fingerprint = JSON.stringify(change) + changeName(change, this.#names);
-        if (element.dataset.said === fingerprint) return;
-        element.dataset.said = fingerprint;
+        if (element.dataset.fingerprint === fingerprint) return;
+        element.dataset.fingerprint = fingerprint;
         const [header, body] = element.children;
         fill(header.firstElementChild, isolated(changeName(change, this.#names)));
         attr(header.firstElementChild, "title", change.key);

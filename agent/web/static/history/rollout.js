@@ -88,8 +88,10 @@ export class Rollout {
     const reached = hosts ? counts.applied + counts["not-applicable"] : counts.committed;
     const style = counts.failed ? "failed" : done ? "healthy" : counts.unknown && reached + counts.unknown === nodes.length ? "unknown" : "pending";
     const summary = t(hosts ? "history.rollout.sum-applied" : "history.rollout.sum-committed", { done: reached, n: nodes.length });
-    if (this.state.dataset.said !== style + summary) fill(this.state, h("span", { class: "state", "data-state": style }, stateIcon(style), summary));
-    this.state.dataset.said = style + summary;
+    if (this.state.dataset.fingerprint !== style + summary) {
+      fill(this.state, h("span", { class: "state", "data-state": style }, stateIcon(style), summary));
+    }
+    this.state.dataset.fingerprint = style + summary;
     const parts = STATES.filter((state) => counts[state] > 0).reverse();
     syncChildren(this.bar, parts, (state) => state, (state) => h("span", { "data-state": hosts || state !== "committed" ? STATE_STYLES[state] : "healthy" }), (part, state) => {
       part.style.flexGrow = counts[state];

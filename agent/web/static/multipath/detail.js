@@ -64,8 +64,8 @@ export class Detail {
       ({ name }) => h("div", {}, h("dt", { hidden: !name }, name), h("dd")),
       (element, { content }) => {
         const fingerprint = [content].flat().map((part) => part.textContent ?? part).join(" ");
-        if (element.dataset.said !== fingerprint) fill(element.lastElementChild, content);
-        element.dataset.said = fingerprint;
+        if (element.dataset.fingerprint !== fingerprint) fill(element.lastElementChild, content);
+        element.dataset.fingerprint = fingerprint;
       });
     this.load();
   }
@@ -140,8 +140,8 @@ export class Detail {
     const [header, reasons, guests, ports] = element.children;
     const [, state, counts, accept] = header.children;
     attr(state, "data-state", cell.state);
-    if (state.dataset.said !== cell.state) fill(state, stateIcon(cell.state), stateLabel(cell.state));
-    state.dataset.said = cell.state;
+    if (state.dataset.fingerprint !== cell.state) fill(state, stateIcon(cell.state), stateLabel(cell.state));
+    state.dataset.fingerprint = cell.state;
     const { usable = 0, expected = null, expected_source: source } = cell.paths ?? {};
     const known = isCurrent(cell);
     const age = (cell.age_seconds ?? 0) + (performance.now() - this.#readAt) / 1000;

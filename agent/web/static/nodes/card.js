@@ -140,8 +140,8 @@ export class NodeCard {
 function paintFacts(list, facts) {
   syncChildren(list, facts, ([key]) => key, ([, name]) => h("div", {}, h("dt", {}, name), h("dd")), (element, [, , content]) => {
     const fingerprint = [content].flat().map((part) => part.textContent ?? part).join(" ");
-    if (element.dataset.said !== fingerprint) fill(element.lastElementChild, content);
-    element.dataset.said = fingerprint;
+    if (element.dataset.fingerprint !== fingerprint) fill(element.lastElementChild, content);
+    element.dataset.fingerprint = fingerprint;
   });
 }
 

@@ -322,8 +322,8 @@ function createSelect(label, changed) {
 function setChoices(element, anyLabel, values, chosen) {
   const choices = [...new Set(chosen ? [...values, chosen] : values)].sort(compare);
   const fingerprint = JSON.stringify([choices, chosen]);
-  if (element.dataset.said === fingerprint) return;
-  element.dataset.said = fingerprint;
+  if (element.dataset.fingerprint === fingerprint) return;
+  element.dataset.fingerprint = fingerprint;
   element.replaceChildren(h("option", { value: "" }, anyLabel), ...choices.map((value) => h("option", { value }, value)));
   element.value = chosen;
   element.hidden = choices.length === 0;

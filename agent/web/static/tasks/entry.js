@@ -70,8 +70,8 @@ export class TaskEntry {
 }
 
 function paintState(element, state) {
-  if (element.dataset.said === state) return;
-  element.dataset.said = state;
+  if (element.dataset.fingerprint === state) return;
+  element.dataset.fingerprint = state;
   attr(element, "data-state", taskStyle(state));
   fill(element, stateIcon(taskStyle(state)), taskStateLabel(state));
 }
@@ -85,8 +85,8 @@ function paintNode(element, progress) {
   paintState(state, progress.state);
   // Unchanged details are kept, so that polling does not clear selected text or move the focus.
   const fingerprint = JSON.stringify(progress);
-  if (details.dataset.said === fingerprint) return;
-  details.dataset.said = fingerprint;
+  if (details.dataset.fingerprint === fingerprint) return;
+  details.dataset.fingerprint = fingerprint;
   const { reachable, ignored, step, message, hint, notes, commands, size_bytes: bytes } = progress;
   const remarks = [
     !reachable && progress.state !== "unknown" && t("tasks.node.unreachable"),
