@@ -48,6 +48,8 @@ _PACKAGES: Mapping[Distribution, Mapping[str, str]] = {
 _APT_INSTALL = re.compile(r"(Run )?`apt install ([a-z0-9.+-]+)`")
 UPDATE_INITRAMFS = "`update-initramfs -u`"
 DRACUT = "`dracut --force`"
+_DRACUT_FINDS_IMAGE = frozenset({Distribution.RED_HAT, Distribution.SUSE})
+"""The families on which dracut's default output file is the image that boots. Arch Linux names its image after the kernel package."""
 _DRACUT_FOR_IMAGE = re.compile(r"`dracut --force /[\w./+~-]+ [\w.+~-]+`")
 _START_DAEMON = "Run `systemctl start multipathd`"
 _ENABLE_AND_START_DAEMON = (
@@ -84,7 +86,10 @@ def adapt_hint(hint: str, distribution: Distribution) -> str:
             return f"Install {package} with the host's package manager" if verb else f"the host's package manager to install {package}"
         return f"{verb}`{_INSTALLERS[distribution]} {_PACKAGES[distribution].get(package, package)}`"
 
-    return _APT_INSTALL.sub(install, hint).replace(UPDATE_INITRAMFS, DRACUT)  # elsewhere, only dracut's images are checked
+    hint = _APT_INSTALL.sub(install, hint)
+    if distribution in _DRACUT_FINDS_IMAGE:
+        return hint.replace(UPDATE_INITRAMFS, DRACUT)
+    return hint.replace(f"Run {UPDATE_INITRAMFS}", "Rebuild the initramfs").replace(f"run {UPDATE_INITRAMFS}", "rebuild the initramfs")
 
 
 def with_initramfs_command(hint: str, message: str) -> str:

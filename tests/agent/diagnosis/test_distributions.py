@@ -1,5 +1,7 @@
 """Hints fit the distribution of the node that they are about."""
 
+import pytest
+
 from agent.diagnosis.cluster import RESOURCE_KINDS, Evidence, diagnose_cluster
 from store.codes.distributions import Distribution, adapt_hint
 from store.codes.table import hint_for
@@ -29,3 +31,17 @@ def test_only_red_hat_needs_mpathconf_and_a_reported_hint_is_not_extended_twice(
     adapted = {distribution: adapt_hint(hint_for("daemon-down"), distribution) for distribution in Distribution}
     assert [distribution for distribution, hint in adapted.items() if "`mpathconf --enable`" in hint] == [Distribution.RED_HAT]
     assert all(adapt_hint(hint, distribution) == hint for distribution, hint in adapted.items())
+
+
+@pytest.mark.parametrize("distribution", [Distribution.RED_HAT, Distribution.SUSE])
+def test_dracut_needs_no_image_name_where_its_default_is_the_image_that_boots(distribution: Distribution) -> None:
+    assert "then run `dracut --force`." in adapt_hint(hint_for("boot-name"), distribution)
+
+
+@pytest.mark.parametrize("distribution", [Distribution.ARCH, Distribution.OTHER])
+def test_elsewhere_dracut_is_named_only_with_the_image_that_the_node_reports(distribution: Distribution) -> None:
+    assert "then rebuild the initramfs." in adapt_hint(hint_for("boot-name"), distribution)
+    assert adapt_hint(hint_for("initramfs-stale"), distribution).startswith("Rebuild the initramfs before the next reboot.")
+    command = "`dracut --force /boot/initramfs-linux.img 6.1`"
+    reported = hints({"n1": [f"initramfs-stale: outdated. Run {command}"]}, n1=distribution)
+    assert reported == {("n1",): f"Run {command} (on n1) before the next reboot"}
