@@ -9,6 +9,7 @@ from agent.diagnosis.disks import DATA_RISK_CODES
 from agent.node import Node
 from agent.reports.diagnose import current_diagnosis
 from agent.reports.node_findings import list_names
+from agent.settings.file import settings_findings
 from agent.settings.notify_file import notify_findings
 from agent.statedir.bootstrap import advertised_endpoint
 from agent.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
@@ -60,6 +61,10 @@ def doctor_findings(node: Node) -> list[Finding]:
 
 def recommendations(node: Node) -> list[Finding]:
     """Return advice for this node. It is separate from the findings, because any finding makes `pathmesh doctor` exit with status 1."""
+    return [*settings_findings(node.settings), *_multipath_recommendations(node)]
+
+
+def _multipath_recommendations(node: Node) -> list[Finding]:
     if node.host.monitor_only:  # advice about the configuration would have no effect on this host
         files = ", ".join(map(str, node.host.written_files()))
         return [finding(EARLIER_FILES, f"this node is in monitor mode, but Pathmesh wrote these files earlier: {files}")] if files else []

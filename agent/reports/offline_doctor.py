@@ -7,7 +7,7 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from agent.settings.file import DEFAULT_PATH, check_settings
+from agent.settings.file import DEFAULT_PATH, check_settings, settings_findings
 from agent.settings.notify_file import notify_findings
 from agent.settings.schema import Settings
 from agent.statedir.node_identity import decode_node_identity
@@ -44,7 +44,7 @@ def check_offline(config: Path | None) -> list[Finding]:
     file = config or DEFAULT_PATH
     locations = [f"{file}: {error.key}" if error.key else f"{file}" for error in errors]
     invalid = [finding(SETTINGS_INVALID, f"{location}: {f.message}", f.hint) for location, f in zip(locations, errors, strict=True)]
-    return [*invalid, *notify_findings(settings), *_check_keys(settings), *_check_state_dir(settings)]
+    return [*(invalid or settings_findings(settings)), *notify_findings(settings), *_check_keys(settings), *_check_state_dir(settings)]
 
 
 def _error_finding(error: PathmeshError) -> Finding:

@@ -197,6 +197,12 @@ SETTINGS_UNREADABLE = STARTUP_CODES.error(
     "die Einstellungsdatei ist nicht lesbar",
     "Check the file's owner and permissions",
 )
+SETTING_IGNORED = STARTUP_CODES.warning(
+    "setting-ignored",
+    "a setting has no effect without another setting",
+    "eine Einstellung hat ohne eine andere Einstellung keine Wirkung",
+    "Run `pathmesh settings check` on this host to see which setting is missing",
+)
 FILE_LIMIT = STARTUP_CODES.warning(
     "file-limit",
     "the agent's limit of open files is too low for this cluster",

@@ -143,21 +143,22 @@ def settings() -> None:
 def check(console: Console) -> None:
     """Check the settings file and list all errors.
 
-    Use --verbose to show the effective values.
+    Use --verbose to show the effective values. A setting that has no effect causes a warning, which does not change the exit status.
 
     The CHAP credentials file and the file in `alerts.notify` are checked too, if you may read them. Their contents are never shown.
     """
-    from agent.settings.file import DEFAULT_PATH, check_settings
+    from agent.settings.file import DEFAULT_PATH, check_settings, settings_warnings
     from agent.settings.schema import effective_settings
 
     path = Path(console.config) if console.config else None
     loaded, errors = check_settings(path)
     file = str(path or DEFAULT_PATH)
     values = effective_settings(loaded)
+    warnings = [] if errors else [warning._asdict() for warning in settings_warnings(loaded)]
     credentials = _check_chap_file(console, loaded.multipath.chap_file) + _check_notify_file(console, loaded.alerts.notify)
     if console.output == "json":
         problems = [*(error._asdict() for error in errors), *credentials]
-        console.json({"file": file, "problems": problems, "settings": None if errors else values})
+        console.json({"file": file, "problems": problems, "warnings": warnings, "settings": None if errors else values})
     elif console.output == "tsv" or (console.verbose and not errors):
         rows = [(f"{table}.{name}", format_value(value)) for table, row in values.items() for name, value in row.items()]
         console.table(("SETTING", "VALUE"), rows)
@@ -165,6 +166,8 @@ def check(console: Console) -> None:
         console.problem({"key": error.key, "message": f"{error.message} ({file})", "hint": error.hint})
     for problem in credentials:
         console.problem(problem)
+    for warning in warnings:
+        console.problem({**warning, "severity": "warning", "message": f"{warning['message']} ({file})"})
     if errors or credentials:
         exit_with(EXIT_FAILED)
     console.info(f"{file} is valid" if loaded.source else f"{file} does not exist, so all settings have their default values")

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from agent.reports.offline_doctor import check_offline
 from agent.settings.file import load_settings
 from agent.settings.value_types import HttpsOrigin
 from agent.statedir.bootstrap import init_cluster
@@ -54,6 +55,18 @@ def test_anything_but_an_https_origin_is_rejected(tmp_path: Path, written: str) 
     with pytest.raises(PathmeshError, match=r'web\.public_url: .* expected "https://HOST"') as caught:
         load_settings(file)
     assert "hunter2" not in caught.value.message
+
+
+def test_without_a_listener_the_agent_starts_and_the_doctor_warns(tmp_path: Path, live_node: Any, settings_in: Any) -> None:
+    settings = settings_in(tmp_path, web={"public_url": PUBLIC})
+    init_cluster(settings, "n1", "san")
+    assert [finding.code for finding in check_offline(settings.source)] == ["setting-ignored"]
+    with live_node(settings) as running:
+        doctor = running.get("/v1/doctor")
+    [advice] = doctor["recommendations"]
+    assert (advice["code"], advice["severity"]) == ("setting-ignored", "warning")
+    assert advice["message"].startswith("web.public_url has no effect") and "`listen = " in advice["hint"]
+    assert "setting-ignored" not in [finding["code"] for finding in doctor["findings"]]  # a finding would change the exit status
 
 
 @pytest.fixture(scope="module")

@@ -145,6 +145,22 @@ def test_checking_good_settings(run: Run, file: Path) -> None:
     assert body["settings"]["node"]["name"] == "n7"
 
 
+def test_a_public_url_without_a_listener_is_only_a_warning(run: Run, file: Path) -> None:
+    def check(web: str, *options: str) -> Any:
+        file.write_text(f"[web]\npublic_url = 'https://san.example'\n{web}", encoding="utf-8")
+        return run("settings", "check", *options, "--config", str(file))
+
+    result = check("")
+    warning, hint, verdict = result.stderr.splitlines()
+    assert warning == f"warning: web.public_url: has no effect, because the web page is off without web.listen ({file})"
+    assert (result.exit_code, verdict) == (0, f"{file} is valid")
+    body = json.loads(check("", "--json").stdout)
+    assert (body["problems"], [warning["key"] for warning in body["warnings"]]) == ([], ["web.public_url"])
+    assert check(hint.split("`")[1]).stderr == f"{file} is valid\n"
+    invalid = check("listen = 480")
+    assert invalid.exit_code == 1 and "warning" not in invalid.stderr
+
+
 def test_checking_bad_settings_lists_all_errors(run: Run, file: Path) -> None:
     file.write_text("[log]\nlevle = 'info'\nformat = 3\n", encoding="utf-8")
     result = run("settings", "check", "--config", str(file))
