@@ -1,4 +1,4 @@
-"""Decoding and bounds checks of all user-supplied text: files, arguments and requests. This module does no I/O.
+"""Decoding of all user-supplied text: files, arguments and requests. This module does no I/O.
 
 Input may have a byte order mark, be UTF-16, or use Windows or classic Mac line ends. All of these are normalised.
 
@@ -8,9 +8,6 @@ position.
 
 Until that decision is made, such bytes stay in the string as surrogates, as they do in Python's arguments and file names
 (`surrogateescape`, PEP 383).
-
-Length and nesting are checked before a parser sees a text, because parsers recurse once per level and their own errors name no line.
-Each check takes linear time and raises InvalidText with the line at which the bound is exceeded.
 """
 
 import re
@@ -20,7 +17,6 @@ from typing import NamedTuple
 from unicodedata import category
 
 from store.errors import UsageError
-from store.limits import limit
 
 FreeTextLocator = Callable[[str], int]
 """A function that returns the offset where a line's free text begins, or the line's length if it has none."""
@@ -192,45 +188,3 @@ def _describe_char(char: str) -> str:
 def strip_punctuation(word: str) -> str:
     """Strip the whitespace, quotes and punctuation that may be copied along with a digest or an edit ID."""
     return word.strip(" \t\r\n\"'`,.;()")
-
-
-_STRING = r'"(?:[^"\\\n]|\\.)*+"?'
-_JSON_TOKEN = re.compile(_STRING + r"|[\[\]{}]")
-_TOML_TOKEN = re.compile(
-    r'"""(?:[^"\\]|\\.|"(?!""))*+"{0,5}' + r"|'''(?:[^']|'(?!''))*+'{0,5}|" + _STRING + r"|'[^'\n]*+'?|#[^\n]*+|[\[\]{}.,=\n]", re.DOTALL
-)
-
-
-def check_length(data: bytes, max_bytes: int) -> None:
-    """Refuse more than `max_bytes` bytes. The caller reads `max_bytes + 1` bytes, so that an endless file is refused too."""
-    if len(data) > max_bytes:
-        issue = Issue(data.count(b"\n", 0, max_bytes) + 1, f"the file is longer than {max_bytes:,} bytes, or never ends")
-        raise InvalidText([issue], hint="Check that this is the right file")
-
-
-def check_json_nesting(text: str) -> None:
-    """Refuse JSON whose arrays and objects are nested too deeply."""
-    _check_nesting(text, _JSON_TOKEN)
-
-
-def check_toml_nesting(text: str) -> None:
-    """Refuse TOML whose arrays, inline tables or dotted keys are nested too deeply."""
-    _check_nesting(text, _TOML_TOKEN)
-
-
-def _check_nesting(text: str, tokens: re.Pattern[str]) -> None:
-    max_depth = limit("nesting_depth")
-    brackets = dots = 0
-    for token in tokens.finditer(text):
-        match token[0]:
-            case "[" | "{":
-                brackets += 1
-            case "]" | "}":
-                brackets = max(brackets - 1, 0)
-            case ".":
-                dots += 1
-            case "," | "=" | "\n":
-                dots = 0
-        if max(brackets, dots) > max_depth:
-            issue = Issue(text.count("\n", 0, token.start()) + 1, f"values are nested too deeply (more than {max_depth} levels)")
-            raise InvalidText([issue], hint="Check for missing closing brackets")

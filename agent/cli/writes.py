@@ -24,7 +24,8 @@ from agent.cli.output import printable_line, short_digest
 from agent.cli.param_types import IntParamType
 from store.errors import ConflictError, UsageError, abbreviate_list, amount
 from store.limits import limit
-from store.text_decoding import FreeTextLocator, InvalidText, check_length, read_text, strip_punctuation
+from store.text_bounds import check_length
+from store.text_decoding import FreeTextLocator, InvalidText, read_text, strip_punctuation
 
 _Callback = TypeVar("_Callback", bound=Callable[..., Any])
 

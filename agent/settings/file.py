@@ -13,7 +13,8 @@ from store.codes.finding import Finding, finding
 from store.codes.node_lifecycle import SETTING_IGNORED, SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
-from store.text_decoding import InvalidText, check_length, check_toml_nesting, read_text
+from store.text_bounds import check_length, check_toml_nesting
+from store.text_decoding import InvalidText, read_text
 
 DEFAULT_PATH = Path("/etc/pathmesh/pathmesh.toml")
 

@@ -14,7 +14,8 @@ from apply.simulated.releases import ReleaseQuirks
 from apply.simulated.users import DISK_TYPES, GUEST_TYPES, GuestSpec, Users
 from store.errors import UsageError
 from store.limits import limit
-from store.text_decoding import InvalidText, check_length, check_toml_nesting, read_text
+from store.text_bounds import check_length, check_toml_nesting
+from store.text_decoding import InvalidText, read_text
 
 UNDEFINED = "[undef]"
 SECTOR_BYTES = 512

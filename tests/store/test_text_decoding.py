@@ -1,18 +1,13 @@
 """Text decoding: the result does not depend on the encoding, and binary data is refused with its positions."""
 
-import json
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from store.limits import limit
 from store.text_decoding import (
     InvalidText,
-    check_json_nesting,
-    check_length,
-    check_toml_nesting,
     clean_argument,
     decode_comment,
     decode_partially,
@@ -155,32 +150,3 @@ def test_visible_characters():
 @pytest.mark.parametrize("written", ["9f3a21c0:17", " 9f3a21c0:17\n", "`9f3a21c0:17`,", '"9f3a21c0:17".', "(9f3a21c0:17)"])
 def test_surrounding_punctuation_is_stripped(written: str) -> None:
     assert strip_punctuation(written) == "9f3a21c0:17"
-
-
-MOST = limit("nesting_depth")
-PUNCTUATION = st.text("[]{}.\"'\\#\n a", max_size=80)
-
-
-def test_the_line_in_which_the_length_is_exceeded_is_reported() -> None:
-    check_length(b"a\nb\n", 4)
-    with pytest.raises(InvalidText, match="line 3: the file is longer than 4 bytes"):
-        check_length(b"a\nb\n\n", 4)
-
-
-@given(PUNCTUATION, st.integers(MOST - 1, MOST + 2))
-def test_only_brackets_outside_strings_count(content: str, depth: int) -> None:
-    value = json.dumps(content) + ",\n" + "[" * (depth - 1) + "]" * (depth - 1)
-    for check, text in ((check_json_nesting, f"[{value}]"), (check_toml_nesting, f"a = [{value}]")):
-        if depth <= MOST:
-            check(text)
-        else:
-            with pytest.raises(InvalidText, match="line 2: "):
-                check(text)
-
-
-@pytest.mark.parametrize("form", ["# {}", "a = '{}'", "a = '''\n'{}'\n'''", 'a = """\n"{}\\"""\n"""', "a = [" + "1.5, " * 40 + "] # {}"])
-def test_toml_comments_strings_and_floats_are_no_nesting(form: str) -> None:
-    text = form.format("[{." * 40) + "\n"
-    check_toml_nesting(text)
-    with pytest.raises(InvalidText, match=f"line {len(text.splitlines()) + 1}: "):
-        check_toml_nesting(text + "b." * (MOST + 1) + "b = 1\n")

@@ -28,7 +28,8 @@ from agent.cli.writes import (
 )
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
-from store.text_decoding import InvalidText, check_json_nesting, strip_punctuation
+from store.text_bounds import check_json_nesting
+from store.text_decoding import InvalidText, strip_punctuation
 
 _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
 

@@ -15,7 +15,8 @@ from store.codes.finding import Finding, finding_at
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, config_keys
 from store.errors import UsageError, abbreviate_list, quote_for_message
 from store.section_config import DEFAULTS_ID, MAX_ISSUES, ParsedConfig, Section, parse, to_document
-from store.text_decoding import InvalidText, Issue, check_json_nesting
+from store.text_bounds import check_json_nesting
+from store.text_decoding import InvalidText, Issue
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,51 @@
+"""Checks of the length and nesting of user-supplied text, which run before a parser sees it.
+
+Parsers recurse once per level, and their own errors name no line. Each check takes linear time and raises InvalidText with the line at
+which the bound is exceeded.
+"""
+
+import re
+
+from store.limits import limit
+from store.text_decoding import InvalidText, Issue
+
+_STRING = r'"(?:[^"\\\n]|\\.)*+"?'
+_JSON_TOKEN = re.compile(_STRING + r"|[\[\]{}]")
+_TOML_TOKEN = re.compile(
+    r'"""(?:[^"\\]|\\.|"(?!""))*+"{0,5}' + r"|'''(?:[^']|'(?!''))*+'{0,5}|" + _STRING + r"|'[^'\n]*+'?|#[^\n]*+|[\[\]{}.,=\n]", re.DOTALL
+)
+
+
+def check_length(data: bytes, max_bytes: int) -> None:
+    """Refuse more than `max_bytes` bytes. The caller reads `max_bytes + 1` bytes, so that an endless file is refused too."""
+    if len(data) > max_bytes:
+        issue = Issue(data.count(b"\n", 0, max_bytes) + 1, f"the file is longer than {max_bytes:,} bytes, or never ends")
+        raise InvalidText([issue], hint="Check that this is the right file")
+
+
+def check_json_nesting(text: str) -> None:
+    """Refuse JSON whose arrays and objects are nested too deeply."""
+    _check_nesting(text, _JSON_TOKEN)
+
+
+def check_toml_nesting(text: str) -> None:
+    """Refuse TOML whose arrays, inline tables or dotted keys are nested too deeply."""
+    _check_nesting(text, _TOML_TOKEN)
+
+
+def _check_nesting(text: str, tokens: re.Pattern[str]) -> None:
+    max_depth = limit("nesting_depth")
+    brackets = dots = 0
+    for token in tokens.finditer(text):
+        match token[0]:
+            case "[" | "{":
+                brackets += 1
+            case "]" | "}":
+                brackets = max(brackets - 1, 0)
+            case ".":
+                dots += 1
+            case "," | "=" | "\n":
+                dots = 0
+        if max(brackets, dots) > max_depth:
+            issue = Issue(text.count("\n", 0, token.start()) + 1, f"values are nested too deeply (more than {max_depth} levels)")
+            raise InvalidText([issue], hint="Check for missing closing brackets")
