@@ -9,8 +9,8 @@ from agent.diagnosis.disks import DATA_RISK_CODES
 from agent.node import Node
 from agent.reports.diagnose import current_diagnosis
 from agent.reports.node_findings import list_names
-from agent.settings.file import settings_findings
 from agent.settings.notify_file import notify_findings
+from agent.settings.warnings import settings_findings
 from agent.statedir.bootstrap import advertised_endpoint
 from agent.view.clock_skew import MAX_TOLERATED_SKEW_SECONDS
 from agent.view.connectivity import describe_broken_links, read_connectivity

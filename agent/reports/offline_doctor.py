@@ -7,9 +7,10 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from agent.settings.file import DEFAULT_PATH, check_settings, settings_findings
+from agent.settings.file import DEFAULT_PATH, check_settings
 from agent.settings.notify_file import notify_findings
 from agent.settings.schema import Settings
+from agent.settings.warnings import settings_findings
 from agent.statedir.node_identity import decode_node_identity
 from agent.statedir.watermark import WATERMARK_FILE, Watermark, WatermarkDamaged, read_watermark
 from gossip.wire.keys import NodeKeys

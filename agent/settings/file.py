@@ -9,8 +9,7 @@ from typing import Any, NamedTuple
 
 from agent.settings.schema import SETTINGS_TABLES, AlertsSettings, Settings, value_type_of
 from agent.settings.value_types import WILDCARDS, OneOf, is_loopback
-from store.codes.finding import Finding, finding
-from store.codes.node_lifecycle import SETTING_IGNORED, SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
+from store.codes.node_lifecycle import SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 from store.text_bounds import check_length, check_toml_nesting
@@ -71,22 +70,6 @@ def check_settings(path: Path | None = None) -> tuple[Settings, list[SettingIssu
         line = max(enumerate(text.split("\n"), start=1), key=lambda row: sum(map(str.isdigit, row[1])))[0]
         return Settings(source=file), [SettingIssue("", f"line {line}: a number has too many digits")]
     return _parse_document(document, file)
-
-
-def settings_warnings(settings: Settings) -> list[SettingIssue]:
-    """Return the settings that are valid but have no effect. They neither stop the agent nor change an exit status.
-
-    Call this only for a file without errors, because an invalid setting looks like one that is not set.
-    """
-    if settings.web.public_url is not None and settings.web.listen is None:
-        hint = 'Add `listen = "127.0.0.1:480"` to [web], point the proxy at that address, and restart the agent. Or remove web.public_url'
-        return [SettingIssue("web.public_url", "has no effect, because the web page is off without web.listen", hint)]
-    return []
-
-
-def settings_findings(settings: Settings) -> list[Finding]:
-    """Return the warnings of `settings_warnings` for `pathmesh doctor`."""
-    return [finding(SETTING_IGNORED, f"{issue.key} {issue.message}", issue.hint) for issue in settings_warnings(settings)]
 
 
 def _lookalike_hint(text: str, message: str) -> str:

@@ -203,6 +203,12 @@ SETTING_IGNORED = STARTUP_CODES.warning(
     "eine Einstellung hat ohne eine andere Einstellung keine Wirkung",
     "Run `pathmesh settings check` on this host to see which setting is missing",
 )
+SECRET_FILE_OWNER = STARTUP_CODES.warning(
+    "secret-file-owner",
+    "a file with alert secrets is not owned by root",
+    "eine Datei mit Zugangsdaten für Alarme gehört nicht root",
+    "Run `pathmesh settings check` on this host to see which file it is",
+)
 FILE_LIMIT = STARTUP_CODES.warning(
     "file-limit",
     "the agent's limit of open files is too low for this cluster",

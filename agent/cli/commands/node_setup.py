@@ -143,12 +143,13 @@ def settings() -> None:
 def check(console: Console) -> None:
     """Check the settings file and list all errors.
 
-    Use --verbose to show the effective values. A setting that has no effect causes a warning, which does not change the exit status.
+    Use --verbose to show the effective values. Warnings, for example about a setting that has no effect, do not change the exit status.
 
     The CHAP credentials file and the file in `alerts.notify` are checked too, if you may read them. Their contents are never shown.
     """
-    from agent.settings.file import DEFAULT_PATH, check_settings, settings_warnings
+    from agent.settings.file import DEFAULT_PATH, check_settings
     from agent.settings.schema import effective_settings
+    from agent.settings.warnings import settings_warnings
 
     path = Path(console.config) if console.config else None
     loaded, errors = check_settings(path)

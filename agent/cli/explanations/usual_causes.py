@@ -284,6 +284,7 @@ USUAL_CAUSES: Mapping[str, str] = {
     "settings-missing": "The path of the settings file was given explicitly and is mistyped, or the file was moved.",
     "settings-unreadable": "The current user has no permission to read the file, or the path is a directory.",
     "setting-ignored": "`web.public_url` is set for a proxy, but the web page is off because `web.listen` is not set.",
+    "secret-file-owner": "The file was written by an ordinary user and then moved or copied with its owner.",
     "directory-blocked": "LVM or open-iscsi was installed after the agent had started, or the directory was deleted and created again.",
     "file-limit": "The cluster has grown, or the agent was started with a low hard limit for open files.",
     "socket-failed": "The agent cannot write to the socket's directory, or the path exists and is not a socket.",

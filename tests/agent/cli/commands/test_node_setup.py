@@ -14,7 +14,9 @@ from typing import Any
 import pytest
 from click.testing import Result
 
+from agent.settings.file import load_settings
 from agent.settings.schema import Settings
+from agent.settings.warnings import settings_findings
 from gossip.join.messages import JoinReply
 from gossip.join.token_text import decode_token_text, encode_token_text
 from store.errors import UnavailableError, UsageError
@@ -143,6 +145,23 @@ def test_checking_good_settings(run: Run, file: Path) -> None:
     body = json.loads(run("settings", "check", "--json", "--config", str(file)).stdout)
     assert body["problems"] == []
     assert body["settings"]["node"]["name"] == "n7"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a file to another user")
+@pytest.mark.parametrize("setting", ["notify", "webhook", "smtp_password_file"])
+def test_a_secret_that_another_user_owns_is_a_warning(run: Run, file: Path, setting: str) -> None:
+    secret = file.with_name("the secret")
+    secret.write_text("https://chat.example/hook\n" if setting != "notify" else "json://chat.example/hook\n", encoding="utf-8")
+    secret.chmod(0o600)
+    mail = "mail_to = ['ops@example.org']\nsmtp = 'mail.example:587'\nsmtp_user = 'san'\n" if setting == "smtp_password_file" else ""
+    file.write_text(f"[alerts]\n{mail}{setting} = '{secret}'\n", encoding="utf-8")
+    os.chown(secret, 1234, 0)
+    result = run("settings", "check", "--json", "--config", str(file))
+    [warning] = json.loads(result.stdout)["warnings"]
+    assert (result.exit_code, warning["key"]) == (0, f"alerts.{setting}") and "user 1234" in warning["message"]
+    assert [finding.code for finding in settings_findings(load_settings(file))] == ["secret-file-owner"]
+    subprocess.run(warning["hint"].split("`")[1], shell=True, check=True)
+    assert settings_findings(load_settings(file)) == []
 
 
 def test_a_public_url_without_a_listener_is_only_a_warning(run: Run, file: Path) -> None:
