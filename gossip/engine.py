@@ -69,11 +69,13 @@ class Engine:
         """Create an engine. Call `start` before passing it events.
 
         If local health is not observed for `snapshot_within_ms`, heartbeats stop, so that peers do not trust the node's last
-        report. `compact_after_edits` is the number of new edits that makes a compaction worthwhile.
+        report. With that limit, the node also reports nothing before its first observation. `compact_after_edits` is the number of
+        new edits that makes a compaction worthwhile.
         """
         counters: Counter[str] = Counter()
         own = OwnStream(identity.name, identity.actor, identity.epoch, identity.sign, now_ms)
         health = HealthStreams(own, streams, identity.verify, counters)
+        health.awaits_first_report = snapshot_within_ms is not None
         self._state = EngineState(identity, replica, MemberClocks(replica.registers.clock), health, counters, random)
         self.mesh = Mesh(self._state, self._forget_peer, now_ms)
         self._heartbeats = Heartbeats(self._state, self.mesh, now_ms)

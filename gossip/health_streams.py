@@ -96,6 +96,8 @@ class HealthStreams:
     def __init__(self, own: OwnStream, streams: Mapping[str, HealthStream], verify: Verify, counters: Counter[str]) -> None:
         self.own = own
         self.streams: dict[str, HealthStream] = {**streams, own.stream.node: own.stream}
+        self.awaits_first_report = False
+        """Whether this node has yet to observe its host. Its empty stream is withheld, because it would replace the last report."""
         self._verify = verify
         self._counters = counters
         self._assemblies: dict[str, _Assembly] = {}
@@ -124,8 +126,11 @@ class HealthStreams:
         return {
             name: StreamVersion(stream.head.actor[:4], stream.head.epoch, stream.head.seq, stream.head.beat, stream.map_hash[:4])
             for name, stream in self.streams.items()
-            if first <= name and (not last or name <= last)
+            if first <= name and (not last or name <= last) and not self._is_withheld(name)
         }
+
+    def _is_withheld(self, node: str) -> bool:
+        return self.awaits_first_report and node == self.own.stream.node
 
     def heartbeat(self, node: str, now_ms: int) -> Beat:
         """Return the latest heartbeat of a node, whose stream must be present."""
@@ -146,6 +151,8 @@ class HealthStreams:
         for name, stream in self.streams.items():
             head, version = stream.head, digest.health.get(name)
             if name < first or (last and name > last) or name == asker or digest.refused.get(name) == head.content:
+                continue
+            if self._is_withheld(name):
                 continue
             if version is None or name in wants_full or version.actor_tag != head.actor[:4] or (version.epoch, version.seq) < head.content:
                 content.append(name)

@@ -149,7 +149,7 @@ LIMITS: dict[str, Limit] = {
     ),
     "api_refused": Limit(16, "connections", "refused clients that may still send their request", "the oldest is closed"),
     "catch_up_ms": Limit(
-        2000, "ms", "how long after startup requests wait for edits that the node missed", "requests are answered without those edits"
+        2000, "ms", "how long after startup requests wait for missed edits and the first poll", "requests are answered without them"
     ),
     "last_request_ms": Limit(
         500, "ms", "how long a shutdown or key rotation waits for connected clients to send a request", "the connection is closed"

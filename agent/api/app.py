@@ -91,7 +91,7 @@ def make_app(node: Node) -> Starlette:
         by_path.setdefault(operation.path, {})[operation.method] = operation
         if operation.digest and operation.body is not None:
             json_decoder_for(operation.body)  # build the decoder now, so that the first edit does not wait for it
-    gate = StartupGate(lambda: is_caught_up(node.runner.engine))
+    gate = StartupGate(lambda: is_caught_up(node.runner.engine) and not node.runner.engine.health.awaits_first_report)
     routes = [
         Route(_route_pattern(path), _Endpoint(node, operations, gate), methods=list(operations)) for path, operations in by_path.items()
     ]

@@ -1,4 +1,4 @@
-"""A short delay for API requests after startup, while the node fetches the edits that it missed.
+"""A short delay for API requests after startup, while the node fetches the edits that it missed and polls its host.
 
 A write made without those edits would conflict with them. Reads wait too, because a write is based on the digest of an earlier read.
 """

@@ -55,6 +55,11 @@ class FlapDamper:
         self._worst[key] = max(severity, before)
         return FlapDecision(severity > before, starts_flapping=True)
 
+    def forget_node(self, node: str) -> None:
+        """Discard the recent changes of a node's resources, except for those that are already flapping."""
+        for key in [key for key in self._changes if key[2] == node and key not in self._worst]:
+            del self._changes[key]
+
     def starts_flapping_next(self, key: FlapKey) -> bool:
         """Return whether one more change could make the resource start flapping."""
         return key not in self._worst and len(self._changes.get(key, ())) >= FLAP_CHANGES - 1

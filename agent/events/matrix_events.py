@@ -14,7 +14,7 @@ from agent.events.flap_damping import FlapDamper, FlapDecision, FlapKey
 from agent.events.path_events import PathEvent, path_events
 from agent.view.cluster_view import ClusterView
 from apply.cells.apply_outcome import ApplyDetail
-from store.codes.maps import FLAPPING, RECOVERING
+from store.codes.maps import FLAPPING, RECOVERING, REPORTER_UNHEARD
 from store.errors import abbreviate_list
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, CellView
 from store.health.matrix import ROLL_UP_SEVERITY, SEVERITY, CellState, EffectiveCell, RollUp, Row
@@ -57,6 +57,10 @@ class MatrixEvents:
         self._planned: set[Location] = set()
         """The resources that the maintenance of a part explained at the last comparison."""
 
+    def record_restart(self, node: str) -> None:
+        """Count a node's changes from zero, so that the changes that each restart of its agent causes do not add up to flapping."""
+        self._damper.forget_node(node)
+
     def absorb_path_failure(self, drafts: Drafts, node: str, now: float, old: CellView, new: CellView) -> bool:
         """Handle a path failure that leaves a map's state and reasons unchanged, and add its events to `drafts`.
 
@@ -79,14 +83,14 @@ class MatrixEvents:
         """Add the events for all changes since the last call to `drafts`. `now` is in monotonic seconds.
 
         The generator yields after each batch of rows, so that the caller can run other work. It must be exhausted before the next call.
-        Changes that the maintenance of a part explains do not count as flapping.
+        Changes that the maintenance of a part or the removal of a LUN explains do not count as flapping.
         """
         before_planned, self._planned = self._planned, {place for place, why in outages.explained.items() if why.planned}
         self._formatted.clear()
         freshness_changes: dict[tuple[str, str], Counter[str]] = {}
         started_flapping: list[FlapKey] = []
         absorbed, self._absorbed = self._absorbed, {}
-        batch = self._view.matrix.rows_per_batch
+        batch, retiring = self._view.matrix.rows_per_batch, self._retiring_luns()
         for number, ((kind, name), (before, after)) in enumerate(self._view.matrix.pop_row_changes().items(), 1):
             if number % batch == 0:
                 yield
@@ -94,12 +98,15 @@ class MatrixEvents:
                 old = _with_absorbed(compared, absorbed.get((kind, name, node)))
                 if kind == MULTIPATH_APPLY:
                     drafts["apply"] += _apply_events(node, old, new)
+                elif _has_no_report(old) and new is None:
+                    continue  # the node never had the resource
                 elif _only_freshness_changed(old, new):
                     freshness_changes.setdefault((node, _freshness_reason(new)), Counter())[_cell_state(new)] += 1
                 else:
                     planned = (node, name) in (before_planned if _cell_state(new) == CellState.HEALTHY else self._planned)
+                    planned = planned or name in retiring or _is_removal(old, new)
                     self._add_cell_events(drafts, started_flapping, (kind, name, node), old, new, now, planned=planned)
-            if kind == MULTIPATH_MAP and _row_state(before) != _row_state(after):
+            if kind == MULTIPATH_MAP and _row_state(before) != _row_state(after) and not _turned_out_unused(before, after):
                 decision = self._damper.record((kind, name, ""), ROLL_UP_SEVERITY[_row_state(after)], now)
                 if decision.report or not self._is_flapping(kind, name, before, after):
                     states = _row_state(before), _row_state(after)
@@ -107,6 +114,11 @@ class MatrixEvents:
         drafts["cells"] = [_freshness_event(node, reason, states) for (node, reason), states in freshness_changes.items()]
         drafts["flapping"] = [self._flapping_event(*group) for group in _group_keys(started_flapping)]
         drafts["settled"] = [self._settled_event(*group) for group in _group_keys(key for key in self._damper.pop_settled(now) if key[2])]
+
+    def _retiring_luns(self) -> set[str]:
+        """Return the WWIDs of the LUNs that a task retires or has retired, unless they were added again."""
+        entries = self._view.config.tasks.values()
+        return {entry.task.wwid for entry in entries if entry.task and entry.task.operation.retires and not entry.lun_added_again}
 
     def _add_cell_events(
         self,
@@ -246,14 +258,30 @@ def _is_not_fresh(cell: EffectiveCell | None) -> bool:
     return bool(_freshness_reason(cell))
 
 
+def _has_no_report(cell: EffectiveCell | None) -> bool:
+    """Return whether the cell only stands in for a node that has not reported yet."""
+    return cell is not None and cell.cell is None and REPORTER_UNHEARD in cell.reasons
+
+
+def _turned_out_unused(before: Row | None, after: Row | None) -> bool:
+    """Return whether an unused LUN was unknown only because a node had not reported yet."""
+    was_unknown = before is not None and before.state is RollUp.UNKNOWN and any(map(_has_no_report, before.nodes.values()))
+    return was_unknown and _row_state(after) == RollUp.UNUSED
+
+
+def _is_removal(old: EffectiveCell | None, new: EffectiveCell | None) -> bool:
+    """Return whether a resource is no longer wanted on a node, or was removed cleanly. A lost resource is missing or failed instead."""
+    return new is None or (_cell_state(old), new.state) == (CellState.HEALTHY, CellState.UNEXPECTED)
+
+
 def _only_freshness_changed(old: EffectiveCell | None, new: EffectiveCell | None) -> bool:
     """Return whether only the freshness of the node changed. That affects all its cells, so a single event reports it."""
     if old is None or new is None:
         return False
-    if _is_not_fresh(old):
-        return old.cell == new.cell
-    # A filtered change may not have been compared yet.
-    return _is_not_fresh(new) and (old.cell == new.cell or same_event_fields(old.cell, new.cell))
+    if _has_no_report(old) and new.state in (CellState.HEALTHY, CellState.UNEXPECTED):
+        return True
+    # The cells need not be equal: a restart renews their timestamps, and a filtered change may not have been compared yet.
+    return (_is_not_fresh(old) or _is_not_fresh(new)) and (old.cell == new.cell or same_event_fields(old.cell, new.cell))
 
 
 def _freshness_reason(cell: EffectiveCell | None) -> str:

@@ -93,6 +93,8 @@ class EventProducer:
         """How many events of each kind were logged that way since the last comparison."""
         self._health: dict[str, StreamEntries] = {}
         """Each node's cells at its last change."""
+        self._epochs: dict[str, int] = {name: stream.head.epoch for name, stream in engine.health.streams.items()}
+        """The boot counter of each node's agent at its last change."""
         self._burst_ends = 0.0
         """The monotonic time at which the current burst of large reports counts as over."""
         self._comparison: Iterator[None] = iter(())
@@ -126,6 +128,7 @@ class EventProducer:
         if change.keys or change.freshness:
             self._debouncer.trigger()
         for name in change.health:
+            self._check_restart(name)
             self._check_health(name)
             self._direct_use.check(name)
         task_drafts = self._tasks.on_change(change)
@@ -247,6 +250,13 @@ class EventProducer:
             self._log_drafts(kind, drafts)
 
     # -- nodes --------------------------------------------------------------------------------------------------------
+
+    def _check_restart(self, name: str) -> None:
+        before = self._epochs.pop(name, None)
+        if (stream := self._engine.health.streams.get(name)) is not None:
+            self._epochs[name] = stream.head.epoch
+            if stream.head.epoch != before:
+                self._matrix.record_restart(name)
 
     def _check_health(self, name: str) -> None:
         before, after = self._health.pop(name, {}), self._view.entries(name)

@@ -95,6 +95,8 @@ class Heartbeats:
         """Return the current freshness of a node's health."""
         state = self._state
         if name == state.identity.name:
+            if state.health.awaits_first_report:
+                return Freshness.UNHEARD
             return Freshness.STALE if state.health.own.stream.age_ms(now_ms) > STALE_MS else Freshness.FRESH
         member = state.replica.registry.by_name.get(name)
         if member is None or member.state is not MemberState.JOINED:

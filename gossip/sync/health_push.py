@@ -65,6 +65,9 @@ class HealthPush:
         before = own.truncation
         own.clock_tag = state.clocks.tag
         changed = own.report(event.cells, now_ms, self._fit_cell)
+        if state.health.awaits_first_report:
+            state.health.awaits_first_report = False
+            self._heartbeats.publish_changes((state.identity.name,), now_ms)
         if own.truncation > before:
             state.alarm(HEALTH_CUT, f"this node's health report is too large and is sent without {own.truncation.name.lower()}")
         if changed:
@@ -79,8 +82,9 @@ class HealthPush:
 
     @property
     def may_send(self) -> bool:
-        """Whether this node may send its own health and heartbeats: its epoch is durable, and it is not a clone."""
-        return self._requested_epoch <= self._state.identity.epoch and not self._passive()
+        """Whether this node may send its own health and heartbeats: it has a report, its epoch is durable, and it is not a clone."""
+        state = self._state
+        return not state.health.awaits_first_report and self._requested_epoch <= state.identity.epoch and not self._passive()
 
     def _fit_cell(self, cell: Cell) -> Cell:
         """Return the cell, without its detail if peers would otherwise reject it."""
@@ -152,6 +156,8 @@ class HealthPush:
         if result is MergeResult.TAKEN:
             self._anti_entropy.full_streams_wanted.discard(delta.node)
             state.clocks.record_tag(delta.head.actor, delta.head.clock_tag)
+            if before is not None and before.epoch != delta.head.epoch:
+                self._heartbeats.failure_detector.record_restart(delta.node)
             if delta.node != peer.name:
                 self._heartbeats.record_alive(delta.node, now_ms, delta.age_ms)
             if push and not self._mesh.view.full_mesh:

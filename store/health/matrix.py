@@ -155,12 +155,16 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class RowInputs(msgspec.Struct, frozen=True):
-    """The inputs for one kind's rows: each node's cells by ID, its freshness, and the nodes that are applying or in maintenance."""
+    """The inputs for one kind's rows: each node's cells by ID, its freshness, and the nodes that are applying or in maintenance.
+
+    `unpolled` nodes have not polled their hosts yet. They may have any resource, so they are unknown in every row.
+    """
 
     cells: Mapping[str, Mapping[str, CellView]]
     freshness: Mapping[str, Freshness]
     unsettled: Collection[str] = ()
     maintenance: Collection[str] = ()
+    unpolled: Collection[str] = ()
 
 
 class RowDiagnosis(msgspec.Struct, frozen=True):
@@ -206,15 +210,18 @@ def build_rows(
             effective = effective_cell(cell, freshness, expected=node in expectation.nodes, settled=node not in inputs.unsettled)
             if effective is not None:
                 cells[node] = effective
+        if not (cells or expectation.wanted or name in expectations):
+            continue
+        for node in inputs.unpolled:
+            cells[node] = EffectiveCell(CellState.UNKNOWN, (REPORTER_UNHEARD,), None)
         diagnosis = diagnose(name, cells, expectation, inputs.maintenance)
         counted = {
             node: effective.state
             for node, effective in diagnosis.nodes.items()
             if node not in inputs.maintenance and (node in expectation.nodes or _counts_in_roll_up(effective, expectation))
         }
-        if cells or expectation.wanted or name in expectations:
-            state = worst((roll_up(counted, expectation), diagnosis.min_state))
-            rows.append(Row(kind, name, state, dict(diagnosis.nodes), diagnosis.findings))
+        state = worst((roll_up(counted, expectation), diagnosis.min_state))
+        rows.append(Row(kind, name, state, dict(diagnosis.nodes), diagnosis.findings))
     return rows
 
 

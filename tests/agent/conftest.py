@@ -359,6 +359,8 @@ class LiveNode:
             serving = [asyncio.create_task(self.server.serve(sockets=[local_socket]))]
             if self.page is not None:
                 serving.append(asyncio.create_task(self.page.run()))
+            if not self._host:
+                self.node.runner.observe([])  # stands in for the first poll
             self._ready.set()
             await self._stop.wait()
             self.server.finish()

@@ -1385,3 +1385,15 @@ def test_real_signatures_work_end_to_end(scribe: Any) -> None:
     assert [c.state for c in n2.health.streams["n1"].cells()] == ["healthy"]
     forged = decode_edit(commit.batch[0].raw.replace(b"\xa1x\xa11", b"\xa1x\xa19"))
     assert n2.replica.signer(forged) is None
+
+
+def test_a_node_reports_nothing_before_its_first_observation(scribe: Any) -> None:
+    engine = single_engine(scribe, scribe.founding("n1"))
+    engine = Engine(engine.identity, engine.replica, {}, Random(1), 0, snapshot_within_ms=5_000)
+    engine.start(0)
+    engine.handle(Tick(), 1_000)
+    assert engine.published_freshness("n1") is Freshness.UNHEARD and engine.health.own.stream.head.beat == 0
+    assert engine.health.places() == {} and engine.health.missing_at_peer(digest({}, {}), "n2", 1_000) == ([], {})
+    engine.handle(LocalSnapshot((Cell("k", "i", "healthy"),)), 1_100)
+    assert engine.published_freshness("n1") is Freshness.FRESH
+    assert list(engine.health.places()) == engine.health.missing_at_peer(digest({}, {}), "n2", 1_100)[0] == ["n1"]

@@ -253,8 +253,9 @@ class PollLoop:
             self._cells = [mark_unknown(cell, NOT_COLLECTED) if cell.kind == MULTIPATH_MAP else cell for cell in self._cells]
         if self.collector.awaits_usage and self._usage is not None:
             self._usage.request_scan()
-        cells = self._add_storage_cells(self._cells) if self._cells else []  # the maps are unknown until the first complete poll
-        cells = self._boot_grace.mask(cells, booting=self.is_booting(self._view.config))
+        if not self._cells:
+            return  # no poll has succeeded yet, and a report without maps would mean that the host has none
+        cells = self._boot_grace.mask(self._add_storage_cells(self._cells), booting=self.is_booting(self._view.config))
         report = [self._with_agent_facts(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
         now = boottime_ms() / 1000
         self.link_ages.record_poll(self._cells if observed else None, now)

@@ -103,7 +103,8 @@ class Matrix:
         unsettled, excluded = self._tracker.unsettled, self._excluded - {node}
         rows = {}
         for kind in ROW_KINDS:
-            sources = RowInputs({name: self._view.cells_of(name, kind) for name in reporters}, reporters, unsettled, excluded)
+            cells = {name: self._view.cells_of(name, kind) for name in reporters}
+            sources = RowInputs(cells, reporters, unsettled, excluded, self._unpolled)
             rows[kind] = {row.id: row for row in diagnosed_rows(kind, sources, expectations.get(kind, {}))}
         return rows
 
@@ -200,7 +201,7 @@ class Matrix:
         for kind in ROW_KINDS:
             if ids := [name for k, name in dirty if k == kind]:
                 cells = {node: self._raw_cells(node, kind, ids) for node in self._freshness}
-                sources = RowInputs(cells, self._freshness, tracker.unsettled, self._excluded)
+                sources = RowInputs(cells, self._freshness, tracker.unsettled, self._excluded, self._unpolled)
                 rows = {row.id: row for row in diagnosed_rows(kind, sources, tracker.expectations.get(kind, {}), ids=ids)}
                 for name in ids:
                     self._store_row((kind, name), rows.get(name))
@@ -209,6 +210,12 @@ class Matrix:
             self._rows = {kind: {name: rows[name] for name in sorted(rows)} for kind, rows in self._rows.items()}
             self._ordered = [(kind, name) for kind in ROW_KINDS for name in self._rows[kind]]
             self._needs_sort = False
+
+    @property
+    def _unpolled(self) -> tuple[str, ...]:
+        """This node, until its first poll. Other nodes are shown with their last report instead."""
+        own = self._engine.identity.name
+        return (own,) if self._freshness.get(own) is Freshness.UNHEARD else ()
 
     def _published_freshness(self) -> dict[str, Freshness]:
         """Return each member's freshness as the engine last published it.

@@ -22,15 +22,17 @@ from agent.events.log import EventLog
 from agent.events.producer import BURST_CELLS, EventProducer
 from agent.events.task_events import TASK_KINDS
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
+from apply.tasks.entry import Operation, Task, creation_changes
 from gossip.events import Publish
 from gossip.peers.failure_detector import FailureDetector
+from gossip.runner import boottime_ms
 from store.codes.finding import Finding
 from store.document import WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Freshness
 from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
-from store.replica.feature_level import LEVEL_KEY, VALUE_BEATS_DELETION_LEVEL, level_value
+from store.replica.feature_level import LEVEL_KEY, MAX_LEVEL, VALUE_BEATS_DELETION_LEVEL, level_value
 
 pytestmark = pytest.mark.anyio
 
@@ -691,3 +693,55 @@ async def test_only_a_large_report_delays_the_comparison_and_only_for_a_bounded_
     recorder.new_events(scan=False)
     assert recorder.producer._burst_ends > time.monotonic() + 1000
     await asyncio.wait_for(recorder.producer._wait_for_end_of_burst(), 60)
+
+
+@pytest.mark.parametrize("restarts", [True, False])
+async def test_the_changes_around_restarts_of_an_agent_are_not_flapping(memory_cluster: Any, restarts: bool) -> None:
+    node = memory_cluster("n1")["n1"]
+    node.runner.observe([cell()])
+    recorder, logged = EventRecorder(node), []
+    for epoch in range(2, 2 + FLAP_CHANGES):
+        if restarts:
+            node.engine.health.own.begin_epoch(epoch, boottime_ms())
+        for report in (cell("pending", A, "host-starting"), cell()):
+            node.runner.observe([report])
+            logged += recorder.of("flapping")
+    assert len(logged) == (0 if restarts else 1)
+
+
+async def test_the_removal_of_a_lun_is_not_flapping(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    node.runner.observe([cell()])
+    recorder, logged = EventRecorder(node), []
+    failure = [[cell("degraded", A, "path-failed")], [cell()]]
+    for report in (*failure * (FLAP_CHANGES // 2 - 1), [cell("unexpected")], []):
+        node.runner.observe(report)
+        logged += recorder.of("cell", "flapping")
+    assert [(event["kind"], event.get("after")) for event in logged[-2:]] == [("cell", "unexpected"), ("cell", "absent")]
+
+
+async def test_a_dead_lun_does_not_flap_while_it_is_retired(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    task = Task(id="0123abcd", operation=Operation.RETIRE_DEAD, nodes=("n1",), wwid=A)
+    await write(node, {LEVEL_KEY: level_value(MAX_LEVEL)})
+    await node.writer.record(creation_changes(task))
+    assert [entry.task for entry in node.view.config.tasks.values()] == [task]
+    recorder = EventRecorder(node)
+    for reason in ("all-paths-failed", "no-paths") * FLAP_CHANGES:
+        node.runner.observe([cell("failed", A, reason)])
+        assert [event["kind"] for event in recorder.of("cell", "flapping")] == ["cell"]
+
+
+async def test_the_first_poll_logs_only_the_luns_with_problems(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    healthy, degraded, unused = luns = [f"3{n:032x}" for n in range(3)]
+    await write(node, {WWID_PREFIX + wwid: {} for wwid in luns})
+    node.engine.health.awaits_first_report = True
+    node.engine._heartbeats.publish_changes(["n1"], boottime_ms())
+    node.tick()
+    recorder = EventRecorder(node)
+    assert [row.state for row in node.view.matrix.rows(MULTIPATH_MAP).values()] == ["unknown"] * 3
+    node.runner.observe([cell(wwid=healthy), cell("degraded", degraded, "path-lost")])
+    logged = recorder.new_events()
+    assert [event["id"] for event in logged if event["kind"] == "cell"] == [degraded]
+    assert not any(unused in event["message"] for event in logged)

@@ -320,7 +320,7 @@ async def test_problems_of_a_map_are_remembered_while_polls_fail(memory_cluster:
 
     collector.poll = fails  # type: ignore[method-assign]
     await watched.loop._poll()
-    assert handed == [], "an unknown list of maps is not an empty list"
+    assert handed == [] and watched.node.view.entries(watched.node.name) == {}, "an unknown list of maps is not an empty list"
     collector.poll = answer  # type: ignore[method-assign]
     await watched.loop._poll()
     assert len(handed) == 1
