@@ -142,11 +142,6 @@ class FailureDetector:
         watch = self._watched.get(name)
         return watch is not None and len(watch.losses) == FLAP_COUNT and now_ms - watch.losses[0] < FLAP_WINDOW_MS
 
-    def record_restart(self, name: str) -> None:
-        """Record that the member's agent has restarted. Its earlier losses no longer count as flapping."""
-        if (watch := self._watched.get(name)) is not None:
-            watch.losses.clear()
-
     def direct_age_ms(self, name: str, now_ms: int) -> int | None:
         """Return the time since the member's last direct message, or None if there was none or it is not monitored."""
         watch = self._watched.get(name)

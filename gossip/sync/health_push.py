@@ -156,8 +156,6 @@ class HealthPush:
         if result is MergeResult.TAKEN:
             self._anti_entropy.full_streams_wanted.discard(delta.node)
             state.clocks.record_tag(delta.head.actor, delta.head.clock_tag)
-            if before is not None and before.epoch != delta.head.epoch:
-                self._heartbeats.failure_detector.record_restart(delta.node)
             if delta.node != peer.name:
                 self._heartbeats.record_alive(delta.node, now_ms, delta.age_ms)
             if push and not self._mesh.view.full_mesh:

@@ -11,7 +11,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gossip.events import LocalSnapshot, Publish, SetEpoch
-from gossip.peers.failure_detector import FLAP_COUNT, LOST_SUSPECT_AFTER_MS
 from gossip.peers.heartbeats import STALE_MS
 from gossip.sync.health_push import EPOCH_JUMP_INTERVAL_MS, HEALTH_FANOUT, HEALTH_PUSH_INTERVAL_MS, MAX_EPOCH_JUMP
 from gossip.wire.messages import Delta, Digest, StreamVersion
@@ -297,23 +296,3 @@ def test_only_reported_states_are_shown_in_any_delivery_order(scribe: Any, parts
             before = stream.head.content
     receive(p, own.stream.delta(None, p.now))
     assert cell_states(p, "n2") == truth.get(own.stream.head.content, {})
-
-
-@pytest.mark.parametrize("restarts", [True, False])
-def test_the_losses_of_a_member_that_restarted_are_not_flapping(parts: Make, scribe: Any, restarts: bool) -> None:
-    p = parts("n2")
-    p.open("n2")
-    peer, detector = p.mesh.by_name["n2"], p.heartbeats.failure_detector
-    own = stream_of(scribe, "n2", p.now)
-    for number in range(1, FLAP_COUNT + 1):
-        if restarts:
-            own.begin_epoch(number, p.now)
-        own.report([Cell("k", str(number), "healthy")], p.now)
-        p.health_push.on_delta(peer, Delta(health=(own.stream.delta(None, p.now),)), 0, p.now)
-        assert p.state.health.streams["n2"].head == own.stream.head
-        detector.link_up("n2")
-        detector.record_alive("n2", p.now, direct=True)
-        detector.link_down("n2", p.now)
-        p.now += LOST_SUSPECT_AFTER_MS + 1
-        detector.tick(p.now)
-    assert detector.flapping("n2", p.now) is not restarts
