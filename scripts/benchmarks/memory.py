@@ -64,7 +64,7 @@ def measure(quick: bool) -> list[ResultRow]:
             "MB",
             tuple(all_nodes_mb),
             Target(Statistic.WORST, MAX_MB),
-            note=f"resident; with the rows of the matrix and its JSON, once somebody has asked for it, {max(matrix_mb):.0f} MB",
+            note=f"resident; with the rows of the matrix and its JSON, after the first request for it, {max(matrix_mb):.0f} MB",
         ),
         ResultRow(
             f"memory: {NODES} nodes against {NODES // 2}",
@@ -78,7 +78,7 @@ def measure(quick: bool) -> list[ResultRow]:
             "x",
             (many / few,),
             Target(Statistic.WORST, 1.2),
-            note=f"{few} and {many} bytes, {AUTHORS} authors, everything collected that can be",
+            note=f"{few} and {many} bytes, {AUTHORS} authors, fully compacted",
         ),
     ]
 
@@ -96,7 +96,10 @@ def _memory_growth(nodes: int) -> tuple[float, float]:
         pipe.send(None)
         if not pipe.poll(300):
             raise AssertionError("the process that holds the health did not answer")
-        health_mb, matrix_mb = pipe.recv()
+        try:
+            health_mb, matrix_mb = pipe.recv()
+        except EOFError:
+            raise AssertionError("the process that holds the health failed") from None
         return health_mb, matrix_mb
 
 
@@ -106,6 +109,7 @@ def _measured_process(names: list[str]) -> Iterator[Connection]:
     parent_end, child_end = spawn.Pipe()
     process = spawn.Process(target=_receive_health, args=(child_end, names), daemon=True)
     process.start()
+    child_end.close()  # Otherwise the pipe would stay open if the process fails.
     try:
         yield parent_end
         process.join(10)
@@ -131,12 +135,12 @@ def _receive_health(pipe: Connection, names: list[str]) -> None:
         assert isinstance(message, Delta)
         for delta in message.health:
             if delta.node == names[0]:
-                own.report([entry.cell for entry in delta.cells], 0)
+                own.report([*own.stream.cells(), *(entry.cell for entry in delta.cells)], 0)  # A report can have several parts.
             elif exchange.merge_delta(delta, registry, 0, delta.node) not in (MergeResult.TAKEN, MergeResult.OLD):
-                raise AssertionError(f"the health of {delta.node} was not taken")
+                raise AssertionError(f"the health of {delta.node} was rejected")
         del message, delta
     if any(len(exchange.streams[name].entries) != LUNS for name in names):
-        raise AssertionError("not all of the health was taken")
+        raise AssertionError("some of the health is missing")
     health_mb = rss_mb(os.getpid()) - before
     cells = {name: {cell.id: cell for cell in stream.cells()} for name, stream in exchange.streams.items()}
     rows = diagnosed_rows(
