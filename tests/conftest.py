@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import structlog
 from hypothesis import HealthCheck, settings
 
 import apply.files.header
@@ -38,6 +39,10 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Screens are wrapped if COLUMNS is set. The readline module sets it, so parallel workers would inherit it from their controller.
 os.environ.pop("COLUMNS", None)
+
+# Agents in threads log to the file descriptor, which pytest captures. By default, structlog prints to `sys.stdout`, which click's runner
+# replaces. Log lines would then appear in a command's output, and `print` can crash the interpreter (CPython issue 130163).
+structlog.configure(logger_factory=structlog.WriteLoggerFactory(os.fdopen(1, "w", errors="backslashreplace", closefd=False)))
 
 # `quick` runs a few fixed examples, and `--hypothesis-profile=thorough` runs more, and `exhaustive` runs many.
 # `searching` generates new examples and prints how to reproduce a failure.

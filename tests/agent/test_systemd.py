@@ -20,8 +20,9 @@ from store.errors import UsageError
 
 @pytest.fixture(autouse=True)
 def restore_logging() -> Iterator[None]:
+    before = structlog.get_config()
     yield
-    structlog.reset_defaults()
+    structlog.configure(**before)
     logging.lastResort.setFormatter(None)
 
 

@@ -55,8 +55,7 @@ def test_the_same_write_again_changes_nothing(pathmesh: Any, node: Any, line: st
     edits = node.get("/v1/status")["config"]["edits"]
     again = pathmesh(line)
     assert again.exit_code == 0 and "nothing to change" in again.stderr, again.stderr
-    printed = pathmesh(f"{line} --json").stdout.splitlines()  # the in-process agent also logs to stdout
-    (answer,) = (json.loads(each) for each in printed if each.startswith("{"))
+    answer = json.loads(pathmesh(f"{line} --json").stdout)
     assert (answer["edit"], answer["dry_run"]) == (None, False)
     assert node.get("/v1/status")["config"]["edits"] == edits
 

@@ -59,8 +59,7 @@ def agent(tmp_path: Any, settings_in: Any, live_node: Any, plant_edits: Any, run
 
 
 def printed_json(result: Any) -> Any:
-    (line,) = (line for line in result.stdout.splitlines() if line.startswith("{"))  # the in-process agent also logs to stdout
-    return json.loads(line)
+    return json.loads(result.stdout)
 
 
 def test_no_retirement_is_created_without_every_confirmation(agent: Agent, monkeypatch: pytest.MonkeyPatch) -> None:

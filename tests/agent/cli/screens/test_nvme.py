@@ -46,7 +46,7 @@ class Shelf:
         return str(result.stdout + result.stderr)
 
     def json(self, line: str) -> Any:
-        return next(json.loads(each) for each in self.pathmesh(f"{line} --json").splitlines() if each.startswith("{"))
+        return json.loads(self.pathmesh(f"{line} --json"))
 
     def wait_for_namespaces(self, *states: str) -> None:
         def reached() -> bool:

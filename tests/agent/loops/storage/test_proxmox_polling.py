@@ -120,7 +120,7 @@ async def test_a_full_disk_does_not_prevent_reading_and_the_save_is_retried(rig:
     assert restarted.storages == rig.cfg.storages
 
 
-async def test_a_failed_read_is_retried_and_does_not_log_the_file_content(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
+async def test_a_failed_read_is_retried_and_does_not_log_the_file_content(monkeypatch: pytest.MonkeyPatch, capfd: Any) -> None:
     monkeypatch.setattr(proxmox_polling, "PROXMOX_POLL_SECONDS", 0)
     looks = 0
 
@@ -133,7 +133,7 @@ async def test_a_failed_read_is_retried_and_does_not_log_the_file_content(monkey
 
     with pytest.raises(asyncio.CancelledError):
         await proxmox_polling.poll_periodically(look)
-    output = "".join(capsys.readouterr())
+    output = "".join(capfd.readouterr())
     assert looks == 3 and "ValueError" in output and "hunter2" not in output
 
 
