@@ -19,7 +19,6 @@ from scripts.cluster.relay import Relays, process_of_port
 PATHMESH = Path(sys.executable).with_name("pathmesh")
 START_SECONDS = 120.0
 """The startup timeout. Starting many processes together on a busy machine can take this long."""
-"""Independent of the generator that tests seed, because parallel tests would otherwise pick the same ports."""
 _Found = TypeVar("_Found")
 
 

@@ -20,7 +20,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="scripts/package", description=__doc__)
     parser.add_argument("--check", action="store_true", help="then install, run, upgrade and purge them in bare roots; needs root")
     parser.add_argument("--no-lintian", action="store_true", help="with --check: skip lintian, which takes minutes to install and run")
-    parser.add_argument("--quick", action="store_true", help="with --check: skip lintian, the release upgrade and Ansible's rarer cases")
+    parser.add_argument("--quick", action="store_true", help="with --check: skip lintian, pip, the release upgrade and rare Ansible cases")
     arguments = parser.parse_args()
     if arguments.check and os.geteuid() != 0:
         raise LabError("--check needs root", "it makes root file systems and starts them; building alone needs none")

@@ -13,7 +13,7 @@ from scripts.debian.ansible_hosts import copy_roots, running_hosts
 from scripts.debian.ansible_role import RoleTest
 from scripts.debian.build import BOOKWORM, CONFFILE, DOCS, RELEASES, TRIXIE, DebianRelease
 from scripts.debian.cluster import PEERS, PackagedCluster
-from scripts.debian.manual_steps import follow_manual
+from scripts.debian.manual_steps import follow_apt_instructions, follow_pip_instructions
 from scripts.debian.root import DebianRoot, booted, bootstrap_root
 from scripts.hostlab.cache import TREE, require_tools, run
 from scripts.hostlab.errors import LabError
@@ -61,12 +61,14 @@ class LifecycleTest:
         self._install_command = f"dpkg --force-confold --install /srv/{release.name}.deb"
 
     def run(self, *, lintian: bool, quick: bool) -> None:
-        """Run the steps and print the result of each. `quick` omits the upgrade to Debian 13 and lintian."""
+        """Run the steps and print the result of each. `quick` omits the upgrade to Debian 13, pip and lintian."""
         steps = [self._install, self._cluster_of_three, self._groups_and_completion, self._upgrade, self._remove_and_install_again]
         if self._release == BOOKWORM:
             steps += [self._purge] if quick else [self._upgrade_to_debian_13, self._purge]
         else:
-            steps += [self._stopped_stays_stopped, self._come_over_from_opt, self._purge, self._follow_the_manual]
+            steps += [self._stopped_stays_stopped, self._come_over_from_opt, self._purge, self._follow_the_manual_with_apt]
+            if not quick:
+                steps.append(self._follow_the_manual_with_pip)
             if lintian and not quick:
                 steps.append(self._lintian)
         for step in steps:
@@ -152,8 +154,11 @@ class LifecycleTest:
         _expect("the maps", self._cluster.map_names(), {"vm-a", "vm-b"})
         _expect("what is left", self._sh("find /etc /usr /var -name '*pathmesh*' ! -path '/etc/multipath/*' ! -path '/etc/may-run/*'"), "")
 
-    def _follow_the_manual(self) -> None:
-        follow_manual(self._root)
+    def _follow_the_manual_with_apt(self) -> None:
+        follow_apt_instructions(self._root)
+
+    def _follow_the_manual_with_pip(self) -> None:
+        follow_pip_instructions(self._root)
 
     def _lintian(self) -> None:
         self._root.apt("install lintian")

@@ -37,13 +37,17 @@ REMOVE_PACKAGE = Excerpt(_UNINSTALL, "### Step 2: Remove the package", "#### If 
 REMOVE_PIP = Excerpt(_UNINSTALL, "#### If you installed with pip", "### Step 3: Check the maps")
 
 
-def follow_manual(root: DebianRoot) -> None:
-    """Install and remove Pathmesh with apt, then with pip. The packages must be in dist/. Raises LabError if a step fails."""
+def follow_apt_instructions(root: DebianRoot) -> None:
+    """Install and remove Pathmesh with apt. The packages must be in dist/. Raises LabError if a step fails."""
     _copy_sources(root.path / _CLONE)
     for package in (TREE / "dist").glob("pathmesh_*.deb"):
         shutil.copy(package, root.path / _CLONE)
     _follow(root, INSTALL_PACKAGE)
     _follow(root, REMOVE_PACKAGE)
+
+
+def follow_pip_instructions(root: DebianRoot) -> None:
+    """Install and remove Pathmesh with pip, from the clone that `follow_apt_instructions` left. Raises LabError if a step fails."""
     root.apt("install python3-venv")
     _share_package_index(root)
     _follow(root, INSTALL_PIP)

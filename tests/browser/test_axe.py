@@ -76,6 +76,7 @@ def test_multipath_nodes_history_and_events(cluster: Cluster, visit: Any, axe: C
     axe(page, "events")
 
 
+@pytest.mark.nightly
 def test_configuration(cluster: Cluster, visit: Any, axe: Check, check_dialog: Any) -> None:
     n1 = cluster.nodes[0]
     page = visit(n1, "#/configuration?part=defaults", allowed=(STALE,)).page

@@ -272,6 +272,7 @@ def test_a_write_that_a_conflict_refuses_leads_to_it(create_conflict: Any, visit
     expect(card(page, A).get_by_role("button", name=re.compile("Use this value")).first).to_be_focused()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize("options", [{"locale": "de-DE"}, {"color_scheme": "dark"}], ids=["german", "dark"])
 def test_a_conflict_is_accessible_on_a_small_screen(create_conflict: Any, visit: Any, accessible: Any, options: dict[str, Any]) -> None:
     nodes = create_conflict(lambda n: edit(n, A, alias="a" * 127), lambda n: edit(n, A, alias="b" * 127, comment=MARKUP), {A})

@@ -82,6 +82,7 @@ def test_an_offline_node_shows_its_last_known_paths(cluster: Any, visit: Any, ac
     cluster.wait_online()
 
 
+@pytest.mark.nightly
 def test_ages_are_requested_again(cluster: Any, visit: Any, alter_paths: Any) -> None:
     page, ages = visit(cluster.nodes[0]).page, iter(range(10, 10_000, 10))
     alter_paths(page, LUN_A, lambda nodes: nodes["n2"].update(age_seconds=float(next(ages))))

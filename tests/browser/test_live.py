@@ -79,6 +79,7 @@ def test_a_page_whose_reads_fail_shows_that_it_is_not_live_until_they_succeed(cl
     assert page.locator("#stale").is_hidden() and notices(page) == []
 
 
+@pytest.mark.nightly
 def test_the_first_read_is_tried_again_too(cluster: Any, visit: Any) -> None:
     n1 = cluster.nodes[0]
     opened = visit(n1, "#/events", allowed=(FAILED,))
@@ -109,6 +110,7 @@ def test_an_unreadable_row_makes_the_page_stale_only_while_it_is_open(cluster: A
     state(page, "live")
 
 
+@pytest.mark.nightly
 def test_a_hung_read_times_out_and_the_banner_shows_possible_causes(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
@@ -143,6 +145,7 @@ def test_a_read_without_a_session_ends_the_stream(cluster: Any, visit: Any, logi
     shows(page, LUN_A, "n2", "degraded")
 
 
+@pytest.mark.nightly
 def test_a_script_error_stops_neither_a_loader_nor_other_listeners(cluster: Any, visit: Any) -> None:
     opened = visit(cluster.nodes[0], allowed=(REPORTED,))
     found = opened.page.evaluate(
@@ -206,6 +209,7 @@ def test_overrides_that_the_agent_refuses_to_check_show_the_reason(cluster: Any,
     area.fill("")
 
 
+@pytest.mark.nightly
 def test_the_banner_distinguishes_stale_data_from_data_that_never_loaded(cluster: Any, visit: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1, allowed=(FAILED,)).page
@@ -219,6 +223,7 @@ def test_the_banner_distinguishes_stale_data_from_data_that_never_loaded(cluster
     assert "Out of date: Multipath. Last loaded at" in output
 
 
+@pytest.mark.nightly
 def test_a_stale_resource_does_not_block_other_reads(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0], allowed=(FAILED,)).page
     shows(page, LUN_A, "n2", "healthy")
@@ -442,6 +447,7 @@ def test_the_error_of_an_action_stays_when_the_page_is_live_again(cluster: Any, 
     assert [output.split("\n")[0] for output in notices(page)] == ["not ended"]
 
 
+@pytest.mark.nightly
 def test_a_rollout_that_waits_for_an_offline_node_is_not_polled(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     asked: list[str] = []

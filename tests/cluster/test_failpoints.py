@@ -189,9 +189,11 @@ def stored(node: Node, scratch: Path) -> Stored:
     return Stored(base[0] if base else None, logged, compacted)
 
 
-def crashes() -> list[str]:
-    """Return the failpoints outside log compaction."""
-    return sorted(name for name, drive in DRIVES.items() if drive is not force_compaction)
+def crashes() -> list[Any]:
+    """Return the failpoints outside log compaction. Most run nightly, because the tests of the reconciler crash at each step too."""
+    sample = ("store.commit.after", "apply.files.allow_list_file.appended", "apply.install.renamed", "apply.pruned")
+    names = sorted(name for name, drive in DRIVES.items() if drive is not force_compaction)
+    return [pytest.param(name, marks=() if name in sample else pytest.mark.nightly) for name in names]
 
 
 @pytest.mark.parametrize("name", [name for name, drive in DRIVES.items() if drive is force_compaction])

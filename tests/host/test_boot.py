@@ -6,7 +6,7 @@ import pytest
 
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.errors import LabError
-from scripts.hostlab.image import image
+from scripts.hostlab.image import RELEASES, image
 from scripts.hostlab.manual_hosts import install_stand_ins, run_as_typed
 from scripts.hostlab.node import WWIDS, Node, begin, wait_in_sync
 from scripts.hostlab.san import lun
@@ -54,7 +54,8 @@ def follow_the_manual(node: Node) -> None:
     assert "boot-name" not in problems and "initramfs-stale" not in problems
 
 
-@on_both_releases(nightly="bookworm")
+@pytest.mark.nightly
+@pytest.mark.parametrize("release", RELEASES)
 def test_a_friendly_name_survives_a_reboot(guests: Any, release: str) -> None:
     with guests("n1") as [n1]:
         n1.guest.write("/etc/multipath.conf", "defaults {\n\tuser_friendly_names yes\n}\n")

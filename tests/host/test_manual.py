@@ -5,6 +5,8 @@ test_boot.py runs boot-from-san.md, because it already has a host that boots fro
 
 from typing import Any
 
+import pytest
+
 from scripts.cluster.sample import LUN_A
 from scripts.debian.manual_steps import REMOVE_PACKAGE, REMOVE_PIP
 from scripts.hostlab.manual_hosts import ManualHosts
@@ -37,6 +39,7 @@ def configure_like_proxmox(node: Node) -> None:
     node.disk(LUN_A, "mpatha")
 
 
+@pytest.mark.nightly
 def test_the_pages_that_need_a_real_host(guests: Any) -> None:
     with guests("n1", "n2") as nodes:
         n1, n2 = nodes

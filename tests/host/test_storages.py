@@ -122,6 +122,7 @@ def test_a_volume_group_expected_on_two_nodes(guests: Any) -> None:
         assert "snap_tier1 " in refused(n1, "storage", "activate", "vm", "lv1")
 
 
+@pytest.mark.nightly
 def test_a_volume_group_without_a_base_reports_which_nodes_need_it(guests: Any) -> None:
     with guests("n1") as [node]:
         node.san.up(1)

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
+import pytest
+
 from scripts.hostlab.checks.fault_latency import Stopwatch
 from scripts.hostlab.node import Node, begin, each, wait_cells
 from scripts.hostlab.san import lun
@@ -13,6 +15,7 @@ BOUND_MS = 5_000
 """A generous bound, because the machine may be busy."""
 
 
+@pytest.mark.nightly
 def test_path_failures_are_detected_by_events_alone(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1", "n2") as nodes:
         n1, n2 = nodes

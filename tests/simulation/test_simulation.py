@@ -94,8 +94,8 @@ def test_a_seed_gives_the_same_trace_in_every_process() -> None:
     assert simulated("1", "--seed", "5", "--steps", "50", "--churn")[-1] != lines[0][-1]
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("churn", [pytest.param(False, marks=pytest.mark.nightly), True])
+@pytest.mark.nightly
+@pytest.mark.parametrize("churn", [False, True])
 def test_the_trace_does_not_depend_on_set_order(churn: bool) -> None:
     """The order of edits must not depend on the hash seed of the process."""
     words = ("--seed", "190", "--seeds", "11", "--jobs", "1", *(("--churn",) if churn else ()))

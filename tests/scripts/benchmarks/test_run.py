@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 
-@pytest.mark.slow
+@pytest.mark.nightly
 def test_the_smallest_run_reports_every_measurement_with_its_limit(tmp_path: Path) -> None:
     done = subprocess.run(
         [sys.executable, "-m", "scripts.benchmarks.run", "--try", "--json", str(tmp_path / "out.json")],
