@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from agent.san.controllers import assign
 from agent.san.labels import PortLabel
-from agent.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKind, components
+from agent.san.parts import NAMED_KINDS, Link, Part, PartBuilder, PartKind, Topology, components
 from agent.san.paths import DOWN_STATES, UP_STATES, Group, SanNode
 from agent.san.ports import names_port
 from store.errors import UsageError, abbreviate_list, quote_for_message
@@ -39,14 +39,23 @@ class LinkStatus(NamedTuple):
 class San:
     """The SAN as all nodes see it. The work depends on the number of patterns and links, and hardly on the number of LUNs."""
 
-    def __init__(self, nodes: Iterable[SanNode], labels: Mapping[str, PortLabel] | None = None) -> None:
+    def __init__(self, nodes: Iterable[SanNode], labels: Mapping[str, PortLabel] | None = None, previous: "San | None" = None) -> None:
+        """Build a snapshot. If the `previous` snapshot has the same topology, its parts are reused, which saves most of the work."""
         self.nodes: Mapping[str, SanNode] = {node.name: node for node in sorted(nodes, key=lambda node: node.name)}
         self.labels = labels or {}
         self.links: Mapping[Link, LinkStatus] = {link: status for node in self.nodes.values() for link, status in _links_of(node).items()}
         arrays = _arrays(self.nodes.values())
         self._controllers, self.proposals = assign((node.ports for node in self.nodes.values()), self.labels, arrays)
-        controllers = {port: controller.name for port, controller in self._controllers.items()}
-        self.parts: tuple[Part, ...] = PartBuilder(self.nodes, self.links, self.labels).build(controllers, arrays)
+        self._topology: Topology = Topology(
+            links=tuple(self.links),
+            host_ports={(node.name, port.id): port for node in self.nodes.values() for port in node.ports.host_ports},
+            labels=self.labels,
+            controllers={port: controller.name for port, controller in self._controllers.items()},
+            arrays={port: first for ports in arrays for first in [min(ports)] for port in ports},
+        )
+        self.parts: tuple[Part, ...] = (
+            previous.parts if previous is not None and previous._topology == self._topology else PartBuilder(self._topology).build()
+        )
         """The parts of all kinds, from narrow to wide."""
         self.by_id: Mapping[str, Part] = {part.id: part for part in self.parts}
 

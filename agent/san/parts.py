@@ -6,8 +6,8 @@ from enum import StrEnum
 from typing import NamedTuple, TypeVar
 
 from agent.san.labels import PortLabel
-from agent.san.paths import SanNode
 from agent.san.ports import port_name
+from apply.cells.ports import HostPort
 
 _Item = TypeVar("_Item", bound=Hashable)
 
@@ -71,22 +71,32 @@ def components(sets: Iterable[Collection[_Item]]) -> list[set[_Item]]:
     return list({id(merged): merged for merged in owner.values()}.values())
 
 
+class Topology(NamedTuple):
+    """All inputs of the parts. The states of the paths are not among them."""
+
+    links: tuple[Link, ...]
+    host_ports: Mapping[tuple[str, str], HostPort]
+    """The facts of each host port, by node and port ID."""
+    labels: Mapping[str, PortLabel]
+    controllers: Mapping[str, str]
+    """The name of each array port's controller."""
+    arrays: Mapping[str, str]
+    """For each array port, the lowest port ID of its array."""
+
+
 class PartBuilder:
-    """Derives all parts from the links."""
+    """Derives all parts from a topology."""
 
-    def __init__(self, nodes: Mapping[str, SanNode], links: Collection[Link], labels: Mapping[str, PortLabel]) -> None:
-        self._links = links
-        self._labels = labels
-        self._host_ports = {(node.name, port.id): port for node in nodes.values() for port in node.ports.host_ports}
+    def __init__(self, topology: Topology) -> None:
+        self._links, self._host_ports, self._labels, self._controllers, self._arrays = topology
 
-    def build(self, controllers: Mapping[str, str], arrays: Iterable[Collection[str]]) -> tuple[Part, ...]:
-        """Return the parts from narrow to wide. `controllers` has the controller of each array port, and `arrays` each array's ports."""
-        array_of = {port: first for ports in arrays for first in [min(ports)] for port in ports}
+    def build(self) -> tuple[Part, ...]:
+        """Return the parts from narrow to wide."""
         fabrics = self._fabrics()
         members: dict[Part, set[Link]] = defaultdict(set)
         for link in self._links:
-            parts = (*self._parts_of(link, controllers.get(link.array_port, "")), *fabrics.get(link, ()))
-            for part in (*parts, self._unnamed(PartKind.ARRAY, array_of[link.array_port])) if link.array_port else parts:
+            parts = (*self._parts_of(link, self._controllers.get(link.array_port, "")), *fabrics.get(link, ()))
+            for part in (*parts, self._unnamed(PartKind.ARRAY, self._arrays[link.array_port])) if link.array_port else parts:
                 members[part].add(link)
         parts_with_links = (part._replace(links=frozenset(links)) for part, links in members.items())
         return tuple(sorted(parts_with_links, key=lambda part: (KIND_ORDER[part.kind], part.id)))

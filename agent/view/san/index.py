@@ -194,7 +194,7 @@ class SanIndex:
             for name, index in self._nodes.items()
         }
         if self._san is None or self._san.nodes != nodes or self._san.labels != config.port_labels:
-            self._san = San(nodes.values(), config.port_labels)
+            self._san = San(nodes.values(), config.port_labels, self._san)
         return self._san
 
     def snapshot_of(self, name: str) -> San:
@@ -222,8 +222,13 @@ class SanIndex:
         return sum(index.backlog for index in self._nodes.values()) > VIEW_BATCH_SIZE
 
     def may_have_causes(self) -> bool:
-        """Return whether there is a cause, or finding out would decode more than one batch of cells and block the event loop."""
-        return self.has_down_paths() and (self.has_large_backlog() or bool(self.causes()))
+        """Return False only if there is no cause.
+
+        The causes are not computed if there were some at the last call of `causes`, or if that would decode more than one batch of
+        cells and block the event loop.
+        """
+        had_causes = self._causes is not None and bool(self._causes[2])
+        return self.has_down_paths() and (had_causes or self.has_large_backlog() or bool(self.causes()))
 
     def causes(self) -> list[Cause]:
         """Return the current causes. The caller must not change the list."""

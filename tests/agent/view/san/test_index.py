@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from agent.edits.writer import ExpectedDigests
 from agent.san.causes import find_causes
 from agent.san.graph import LinkState
+from agent.san.labels import PortLabel
 from agent.san.paths import Attachment, InUse, PathState, Pattern
 from agent.san.patterns import _shared_pattern, map_pattern
 from agent.view.reported_cells import ReportedCells
@@ -23,6 +24,7 @@ from store.health.matrix import Freshness
 from store.health.streams import StoredEntry
 
 IDS = [f"fc:0x10000000c900000{host}>0x500143800000000{target}" for host, target in ((1, 1), (1, 2), (2, 3), (2, 4))]
+ARRAY_PORT = "fc:5001438000000001"
 FACTS = Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running"})
 UP, ONE_DOWN = ("active",) * 4, ("failed", "active", "active", "active")
 
@@ -54,6 +56,9 @@ class FakeView(ReportedCells):
         luns = {wwid: SimpleNamespace(min_paths=value) for wwid, value in min_paths.items()}
         model = SimpleNamespace(luns=luns, settings=SimpleNamespace(min_paths=default))
         self.config: Any = SimpleNamespace(model=model, port_labels={}, command_name=str)
+
+    def label(self, port: str, label: PortLabel) -> None:
+        self.config = SimpleNamespace(**{**vars(self.config), "port_labels": {port: label}})
 
     def report(self, node: str, *cells: Cell) -> "FakeView":
         self.streams[node] = {**self.entries(node), **{cell.key: StoredEntry(0, pack(cell), b"", 0) for cell in cells}}
@@ -170,7 +175,7 @@ def test_each_nvme_namespace_has_its_own_paths() -> None:
 
 CLASSES = st.lists(st.sampled_from(["active", "active", "standby", "failed", "lost"]), min_size=4, max_size=4)
 STEPS = st.tuples(
-    st.sampled_from(["map", "map", "map", "unknown", "absent", "drop", "direct", "facts", "silence", "retire", "configure"]),
+    st.sampled_from(["map", "map", "map", "unknown", "absent", "drop", "direct", "facts", "silence", "retire", "label", "configure"]),
     st.sampled_from(["n1", "n2"]),
     st.sampled_from("abc"),
     CLASSES,
@@ -197,13 +202,39 @@ def test_the_incremental_index_equals_a_fresh_one(steps: list[tuple[str, str, st
                 view.silent ^= {node}
             case "retire":
                 view.streams.pop(node, None)
+            case "label":
+                view.label(ARRAY_PORT, PortLabel(fabric=wwid, controller=node))
             case _:
                 view.configure(1 + classes.count("active"), **{wwid: 3})
         fresh = SanIndex(view).snapshot()
         if read != "nothing":
+            assert index.may_have_causes() or not find_causes(fresh)
             assert index.causes() == find_causes(fresh)
         if read == "snapshot":
             assert (index.snapshot().nodes, index.snapshot().parts) == (fresh.nodes, fresh.parts)
+
+
+def test_parts_are_rebuilt_only_if_the_topology_changes() -> None:
+    view = FakeView().report("n1", map_cell("a"), map_cell("b"))
+    index = SanIndex(view)
+    parts = index.snapshot().parts
+    view.report("n1", map_cell("a", ONE_DOWN))
+    assert index.snapshot().parts is parts
+    view.label(ARRAY_PORT, PortLabel(name="left"))
+    assert index.snapshot().by_id[ARRAY_PORT].name == "left"
+    view.report("n2", map_cell("a"))
+    assert "host:n2" in index.snapshot().by_id
+
+
+def test_a_known_cause_is_not_computed_again_to_show_that_there_may_be_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    view = FakeView().report("n1", map_cell("a", ONE_DOWN), map_cell("b", ONE_DOWN))
+    index = SanIndex(view)
+    assert index.causes()
+    view.report("n1", map_cell("a"))
+    with monkeypatch.context() as patch:
+        patch.setattr(san_index, "find_causes", lambda *_: pytest.fail("the causes were computed"))
+        assert index.may_have_causes()
+    assert index.causes() == [] and not index.may_have_causes()
 
 
 @pytest.mark.anyio
