@@ -46,7 +46,12 @@ def _measure(nodes: list[Node], rounds: int) -> list[ResultRow]:
 
     def remove(node: Node) -> tuple[Callable[[], None], Callable[[], None]]:
         device = node.san.paths(LUN)[1].device
-        return lambda: node.san.delete(device), node.san.rescan
+
+        def delete() -> None:
+            # `san.delete` waits for udev. By then, a later report has replaced the first one, and the stopwatch would time that.
+            node.guest.start(["sh", "-c", f"echo 1 > /sys/block/{device}/device/delete"], "/var/log/delete.log")
+
+        return delete, node.san.rescan
 
     def turns(label: str, faults: Callable[[Node], tuple[Callable[[], None], Callable[[], None]]]) -> list[FaultTiming]:
         samples = []
