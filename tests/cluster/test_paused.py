@@ -42,7 +42,6 @@ def write_until(node: Node, moment: float) -> None:
         time.sleep(TRAFFIC_SECONDS)
 
 
-@pytest.mark.nightly
 def test_an_agent_that_was_paused_under_traffic_is_online_again(tmp_path: Path, nodes_in: Any) -> None:
     nodes: list[Node] = nodes_in(tmp_path, 3)
     n1, n2, n3 = nodes
