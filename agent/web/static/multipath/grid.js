@@ -1,16 +1,15 @@
 // The virtualized grid, with one row per LUN and one column per node. Only rows near the viewport exist as elements.
 //
 // Rows are keyed. A row keeps its element while it stays near the viewport, and updates are written into its cells. This preserves the
-// scroll position, selection, focus and expanded rows. All rows have the same height. An expanded row has a second element below it, whose
-// height is measured.
+// scroll position, selection, focus and expanded rows. An expanded row has a second element below it, whose height is measured.
 
 import { afterPaint, attr, escapeInvisible, h, isolated, orderChildren, text } from "../dom.js";
 import { t } from "../strings.js";
 import { GridCursor } from "./input/cursor.js";
 import { PointerTracker } from "./input/pointer.js";
+import { ROW_PX, RowOffsets } from "./row_offsets.js";
 import { FIXED_COLUMNS, rowTemplate, RowView } from "./row_view.js";
 
-const ROW_PX = 42;
 /** The minimum heights of the grid header and of the content above the grid. */
 const HEAD_PX = 40;
 const ABOVE_PX = 160;
@@ -43,7 +42,7 @@ export class Grid {
   #index = new Map();
   #views = new Map();
   #open = new Map();
-  #heights = [];
+  #offsets = new RowOffsets();
   #conflicts = new Map();
   #rowTemplate = null;
   #renderScheduled = false;
@@ -82,7 +81,7 @@ export class Grid {
       for (const { element } of this.#open.values()) this.#setDetailWidth(element);
       if (taller) this.render();
     }).observe(this.element);
-    this.#detailObserver = new ResizeObserver(() => this.#layout());
+    this.#detailObserver = new ResizeObserver(() => this.#onDetailResize());
     const print = matchMedia("print");
     print.addEventListener("change", () => this.#print(print.matches));
   }
@@ -143,7 +142,7 @@ export class Grid {
 
   /** Scroll just far enough to show a row, and render it. */
   reveal(key) {
-    const y = this.#offset(this.#index.get(key));
+    const y = this.#offsets.top(this.#index.get(key));
     const { scrollTop, clientHeight } = this.element;
     const head = this.head.offsetHeight;
     if (y < scrollTop) this.element.scrollTop = y;
@@ -256,35 +255,28 @@ export class Grid {
     requestAnimationFrame(() => this.#renderDeferred());
   }
 
-  #layout() {
+  /** Position and render the rows. The row with the index `anchor` keeps its place on the screen. */
+  #layout(anchor = 0) {
+    const before = this.#offsets.top(anchor);
+    this.#offsets = new RowOffsets(this.#order.length, [...this.#open].map(([key, { height }]) => [this.#index.get(key), height]));
     this.element.classList.toggle("with-open", this.#open.size > 0);
-    this.#heights = [...this.#open]
-      .map(([key, { element }]) => [this.#index.get(key), element.offsetHeight])
-      .filter(([index]) => index !== undefined)
-      .sort(([a], [b]) => a - b);
-    const extra = this.#heights.reduce((sum, [, height]) => sum + height, 0);
-    this.body.style.height = `${this.#order.length * ROW_PX + extra}px`;
+    this.body.style.height = `${this.#offsets.totalHeight}px`;
+    const shift = this.#offsets.top(anchor) - before;
+    this.#scrollTop += shift;
+    if (shift !== 0) this.element.scrollTop = this.#scrollTop;
     this.render();
   }
 
-  #offset(index) {
-    let extra = 0;
-    for (const [openIndex, height] of this.#heights) if (openIndex < index) extra += height;
-    return index * ROW_PX + extra;
-  }
-
-  #indexAt(pixels) {
-    let extra = 0;
-    for (const [openIndex, height] of this.#heights) {
-      if (openIndex * ROW_PX + ROW_PX + extra >= pixels) break;
-      extra = Math.min(extra + height, Math.max(extra, pixels - (openIndex + 1) * ROW_PX));
-    }
-    return Math.max(0, Math.floor((pixels - extra) / ROW_PX));
+  /** Keep the topmost visible row in place. Scrolling to the focused row instead could hide a LUN that has just failed. */
+  #onDetailResize() {
+    for (const open of this.#open.values()) open.height = open.element.offsetHeight || open.height; // zero while the panel is hidden
+    this.#layout(this.#offsets.indexAt(this.#scrollTop));
   }
 
   /** Return the index of the first visible row and the index after the last. */
   #visibleRange() {
-    return this.#printing ? [0, this.#order.length] : [this.#indexAt(this.#scrollTop), this.#indexAt(this.#scrollTop + this.#viewportHeight - HEAD_PX) + 1];
+    if (this.#printing) return [0, this.#order.length];
+    return [this.#offsets.indexAt(this.#scrollTop), this.#offsets.indexAt(this.#scrollTop + this.#viewportHeight - HEAD_PX) + 1];
   }
 
   #renderDeferred() {
@@ -320,7 +312,7 @@ export class Grid {
       const view = this.#views.get(key) ?? this.#createView(key);
       if (view === null) continue;
       attr(view.element, "aria-rowindex", index + 2);
-      const y = this.#offset(index);
+      const y = this.#offsets.top(index);
       view.element.style.top = `${y}px`;
       elements.push(view.element);
       const open = this.#open.get(key);
@@ -368,9 +360,9 @@ export class Grid {
       const content = this.#openRow(row);
       const element = h("div", { class: "grid-detail", role: "row" },
         h("div", { class: "grid-detail-cell", role: "gridcell", "aria-colspan": FIXED_COLUMNS.length + this.#nodes.length, "aria-label": escapeInvisible(row.name) }, content.element));
-      this.#open.set(key, { element, content });
       this.#setDetailWidth(element);
       this.body.append(element);
+      this.#open.set(key, { element, content, height: element.offsetHeight });
       this.#detailObserver.observe(element);
       const view = this.#views.get(key);
       if (view) view.open = true;

@@ -163,7 +163,7 @@ class Multipath {
     if (metadataChanged) this.#ranks = null;
     this.#paintHead();
     this.#paintSan();
-    this.#arrange(); // may measure expanded rows, so it must run before they are updated
+    this.#arrange();
     this.#grid.update(keys);
     if (metadataChanged) this.#updateFilterChoices();
     this.#recordTiming(start);
