@@ -304,8 +304,9 @@ class LiveNode:
 
     def applied(self) -> bool:
         """Return whether the current configuration is applied and the outcome has no notes."""
+        digest = self.call(lambda: self.node.view.config.apply_digest)  # just after a write, the outcome is still the previous one
         state = self.apply()
-        return bool(state["state"] == "in-sync" and state["desired"] == state["applied"] and not state["notes"])
+        return bool(state["state"] == "in-sync" and state["desired"] == state["applied"] == digest and not state["notes"])
 
     def digest(self, path: str = "/v1/config") -> str:
         """Return the current entity tag of a document."""

@@ -58,8 +58,10 @@ def assert_working(node: Node) -> None:
     """Assert that the node still answers requests, accepts edits and applies them to its host."""
     assert node.alive()
     digest = node.ask("GET", "/v1/config").digest
-    answer = node.ask("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 5 + time.time_ns() % 90}}, if_match=digest)
+    interval = 5 + time.time_ns() % 90
+    answer = node.ask("PATCH", "/v1/config/defaults", {"set": {"polling-interval": interval}}, if_match=digest)
     assert answer.status == 200, answer
+    wait_for("it is written", lambda: f'polling_interval "{interval}"' in (node.etc / "conf.d" / "90-pathmesh.conf").read_text(), 30)
     wait_for("it is in sync", lambda: node.get("/v1/apply")["apply"]["state"] == "in-sync", 30)
     wait_for("its LUN is healthy", lambda: node.get(f"/v1/luns/{LUN_A}")["nodes"]["n1"]["state"] == "healthy", 30)
     for command in ("status", "matrix"):

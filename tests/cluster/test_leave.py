@@ -26,6 +26,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, nodes_in: Callable[..., li
         node.start_agent()
     digest = first.ask("GET", "/v1/config").digest
     assert first.ask("POST", "/v1/config/wwids", {"wwid": LUN_A, "options": {}}, if_match=digest).status == 200
+    wait_for("all nodes have applied the LUN", lambda: first.get("/v1/rollout")["done"], 30)
     for node in nodes[:3]:
         wait_for("in sync", lambda node=node: node.get("/v1/apply")["apply"]["state"] == "in-sync", 30)
     for node in nodes[:3]:
