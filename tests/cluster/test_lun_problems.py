@@ -32,9 +32,12 @@ def codes(node: Node) -> list[str]:
 
 def test_a_flapping_path_is_a_named_warning_while_it_is_up(nodes: list[Node]) -> None:
     n1, n2 = nodes
+    # The event log compares states in batches, so it can miss a state that the test does not wait for.
+    wait_for("the LUN is logged as healthy", lambda: "LUN pool is healthy" in run(n1, "events")[1])
     for _ in range(3):
         n2.ask_host("fail path sda")
         wait_for("the failure is seen", lambda: "path-failed" in codes(n1))
+        wait_for("an event names the path", lambda: f"{path_id(n2, 1)} (sda) failed" in run(n1, "events")[1])
         n2.ask_host("reinstate path sda")
         wait_for("the path is up", lambda: "path-failed" not in codes(n1))
     status, line = run(n1, "check")
@@ -42,7 +45,6 @@ def test_a_flapping_path_is_a_named_warning_while_it_is_up(nodes: list[Node]) ->
     for node, command in ((n1, "status"), (n1, "lun show pool"), (n2, "doctor")):
         assert f"path {path_id(n2, 1)} is flapping" in run(node, command)[1], command
     assert [float(line.split()[-1]) for line in run(n2, "metrics")[1].splitlines() if line.startswith("pathmesh_lun_status{")] == [1]
-    wait_for("an event names the path", lambda: f"{path_id(n2, 1)} (sda) failed" in run(n1, "events")[1])
 
 
 def test_a_shrunk_lun_stays_an_error_while_the_agent_that_saw_it_stops_and_starts(nodes: list[Node]) -> None:

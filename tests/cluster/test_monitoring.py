@@ -243,6 +243,9 @@ def test_a_dead_array_port_is_one_event_and_can_be_put_into_maintenance(nodes: l
             node.ask_host(f"{verb} path sdc")
         wait_for(awaited, lambda: awaited in run(n1, "events")[1], every=0.3)
 
+    # The event log compares states in batches. It logs a failed path only if it has seen that path working.
+    for alias in ("pool-a", "pool-b"):
+        wait_for("the LUN is logged as healthy", lambda alias=alias: f"LUN {alias} is healthy" in run(n1, "events -v")[1], every=0.3)
     change_paths("fail", f"All 6 paths to array port {port}")
     assert f"WARNING - All 6 paths to array port {port}" in run(n1, "check")[1]
     assert run(n1, "events -v")[1].count("path-failed  ") == 6 > run(n1, "events")[1].count("path-failed  ")
