@@ -302,11 +302,11 @@ class LiveNode:
         found: dict[str, Any] = self.get("/v1/apply")["apply"]
         return found
 
-    def applied(self) -> bool:
-        """Return whether the current configuration is applied and the outcome has no notes."""
+    def applied(self, *, allow_notes: bool = False) -> bool:
+        """Return whether the current configuration is applied and, unless they are allowed, the outcome has no notes."""
         digest = self.call(lambda: self.node.view.config.apply_digest)  # just after a write, the outcome is still the previous one
         state = self.apply()
-        return bool(state["state"] == "in-sync" and state["desired"] == state["applied"] == digest and not state["notes"])
+        return bool(state["state"] == "in-sync" and state["desired"] == state["applied"] == digest and (allow_notes or not state["notes"]))
 
     def digest(self, path: str = "/v1/config") -> str:
         """Return the current entity tag of a document."""

@@ -24,19 +24,13 @@ def settings(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) 
     return settings
 
 
-def in_sync(node: Any) -> bool:
-    """Return whether the current configuration is applied. Unlike `applied`, this allows notes about omitted options."""
-    outcome = node.apply()
-    return bool(outcome["state"] == "in-sync" and outcome["applied"] == node.call(lambda: node.node.view.config.apply_digest))
-
-
 def configure(node: Any, main_file: Path) -> list[dict[str, str]]:
     """Add a LUN and `eh-deadline`, wait until they are applied, and return the warnings about the option."""
     assert node.write("POST", "/v1/config/wwids", {"wwid": A, "options": {}}).status == 200
     wait_for("the LUN is applied", lambda: node.applied() and main_file.exists())
     wait_for("the back-ports are reported", lambda: node.call(lambda: node.node.writer.hosts.node_tools()[0].backports is not None))
     warnings: list[dict[str, str]] = node.write("PATCH", "/v1/config/defaults", {"set": {"eh-deadline": "10"}}).json["warnings"]
-    wait_for("the option is applied", lambda: in_sync(node))
+    wait_for("the option is applied", lambda: node.applied(allow_notes=True))
     return [warning for warning in warnings if warning["code"] == "unsupported-option"]
 
 
@@ -85,5 +79,5 @@ def test_the_level_does_not_touch_a_host_without_back_ports(
 
         monkeypatch.setattr(DaemonControl, "reconfigure", record)
         assert node.ask("PUT", "/v1/cluster/level", {"level": 6}).status == 200
-        wait_for("the level is applied", lambda: in_sync(node) and node.apply()["applied"] != digest)
+        wait_for("the level is applied", lambda: node.applied(allow_notes=True) and node.apply()["applied"] != digest)
         assert (main_file.read_bytes(), main_file.stat().st_mtime_ns) == before and not reconfigures

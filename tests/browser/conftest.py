@@ -211,6 +211,27 @@ def visit(browser: Browser, login_link: Callable[[Node], str]) -> Iterator[Calla
     assert [error for made in visits for error in made.unexpected()] == []
 
 
+@pytest.fixture
+def open_altered(cluster: Any, visit: Any) -> Callable[..., Page]:
+    """Return a function that opens the first node's page with an altered matrix."""
+
+    def open_page(alter: Callable[[dict[str, Any]], None], **options: Any) -> Page:
+        page = visit(cluster.nodes[0], **options).page
+
+        def altered(route: Any) -> None:
+            answer = route.fetch(url=route.request.url.partition("&changed_since")[0])
+            body = answer.json() | {"whole": True}
+            alter(body)
+            route.fulfill(response=answer, json=body)
+
+        page.route("**/v1/matrix?*", altered)
+        page.reload()
+        page.wait_for_selector("#connection[data-state=live]")
+        return page  # type: ignore[no-any-return]
+
+    return open_page
+
+
 @pytest.fixture(scope="session")
 def accessible() -> Callable[[Page], None]:
     """Return a function that checks the names, headings, ids, contrast and width of a page."""

@@ -5,29 +5,17 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page, expect
 
+from tests.browser.test_multipath_grid import brief
+
 ROWS = 100
 TWO_FRAMES = "() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))"
 
 
-def fake_row(number: int) -> dict[str, Any]:
-    """Return a matrix row that sorts after the sample's LUNs."""
-    names = {"kind": "multipath.map", "id": f"36{number:030x}", "alias": f"z-{number:03}", "vendor": "PURE", "product": "FlashArray"}
-    about = {"since": "2026-01-01T00:00:00Z", "size_bytes": 2**36, "configured": True, "storages": [], "expected_nodes": []}
-    return {**names, **about, "state": "healthy", "cells": {"n1": ["healthy", 2, 2]}}
-
-
 @pytest.fixture
-def page(cluster: Any, visit: Any) -> Page:
-    """A page with many rows. The first row is expanded and has loaded its paths."""
-    page = visit(cluster.nodes[0]).page
-
-    def add_rows(route: Any) -> None:
-        answer = route.fetch(url=route.request.url.partition("&changed_since")[0])
-        body = answer.json()
-        route.fulfill(response=answer, json=body | {"whole": True, "resources": body["resources"] + [fake_row(n) for n in range(ROWS)]})
-
-    page.route("**/v1/matrix?*", add_rows)
-    page.reload()
+def page(open_altered: Any) -> Page:
+    """A page with many rows after the sample's LUNs. The first row is expanded and has loaded its paths."""
+    rows = [brief(f"36{number:030x}", {"n1": ["healthy", 2, 2]}, alias=f"z-{number:03}") for number in range(ROWS)]
+    page = open_altered(lambda body: body["resources"].extend(rows))
     page.wait_for_selector(f".grid[aria-rowcount='{ROWS + 3}']")
     page.locator("button.lun").first.press("Enter")
     page.wait_for_selector(".detail .path")

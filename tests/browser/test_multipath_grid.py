@@ -1,7 +1,6 @@
 """The grid of the Multipath panel: flags of working LUNs, long names, the empty state and narrow screens."""
 
 import re
-from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -13,7 +12,6 @@ from store.codes.maps import MERGED_LUNS, MORE_THAN_PEERS, SINGLE_FAILURE_DOMAIN
 from store.codes.table import CODE_TABLE
 
 NARROW = {"viewport": {"width": 360, "height": 740}}
-Alter = Callable[[dict[str, Any]], None]
 
 
 def row(page: Page, wwid: str) -> Any:
@@ -29,27 +27,6 @@ def brief(wwid: str, cells: dict[str, Any], **more: Any) -> dict[str, Any]:
     """Return a matrix row in the brief format."""
     about = {"vendor": "PURE", "product": "FlashArray", "size_bytes": 2**36, "configured": True, "storages": [], "expected_nodes": []}
     return {"kind": "multipath.map", "id": wwid, "state": "healthy", "since": "2026-01-01T00:00:00Z", **about, "cells": cells, **more}
-
-
-@pytest.fixture
-def open_altered(cluster: Any, visit: Any) -> Callable[..., Page]:
-    """Return a function that opens the first node's page with an altered matrix."""
-
-    def open_page(alter: Alter, **options: Any) -> Page:
-        page = visit(cluster.nodes[0], **options).page
-
-        def altered(route: Any) -> None:
-            answer = route.fetch(url=route.request.url.partition("&changed_since")[0])
-            body = answer.json() | {"whole": True}
-            alter(body)
-            route.fulfill(response=answer, json=body)
-
-        page.route("**/v1/matrix?*", altered)
-        page.reload()
-        page.wait_for_selector("#connection[data-state=live]")
-        return page  # type: ignore[no-any-return]
-
-    return open_page
 
 
 # -- flags ------------------------------------------------------------------------------------------------------------
