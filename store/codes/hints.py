@@ -5,8 +5,9 @@ A hint in the code table is a template. Its commands are in backticks, and a wor
 """
 
 import re
-import shlex
 from collections.abc import Mapping
+
+from store.shell import shell_command
 
 NODE = "NODE"
 _COMMAND_OR_NODE = re.compile(rf"`[^`]*`|\b{NODE}\b")
@@ -32,7 +33,7 @@ def fill_placeholders(hint: str, values: Mapping[str, str]) -> str:
     def replace_part(part: re.Match[str]) -> str:
         if part[0] == NODE:
             return values.get(NODE, NODE)
-        return _PLACEHOLDER.sub(lambda word: _quote(values[word[0]]) if word[0] in values else word[0], part[0])
+        return _PLACEHOLDER.sub(lambda word: shell_command(values[word[0]]) if word[0] in values else word[0], part[0])
 
     return _COMMAND_OR_NODE.sub(replace_part, hint)
 
@@ -42,8 +43,3 @@ def name_host(hint: str, hosts: str) -> str:
     if re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint):
         return hint
     return _HOST_COMMAND_AND_PLACE.sub(lambda command: f"{command[1]} (on {hosts})", hint, count=1)
-
-
-def _quote(value: str) -> str:
-    """Quote a value for the shell. A backtick would end the command in the hint's text, so it is written as an escape sequence."""
-    return shlex.quote(value).replace("`", r"'$'\x60''")
