@@ -14,7 +14,7 @@ from apply.options.wwid_notations import resembles_wwid
 from apply.tasks.retire.refusals import refusals
 from apply.tasks.task import Operation, Task
 from store.codes.finding import Finding, finding_at
-from store.codes.tasks import RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE, RETIRE_UNKNOWN
+from store.codes.retire import RETIRE_HAS_VOLUMES, RETIRE_MAYBE_OUTAGE, RETIRE_UNKNOWN
 from store.errors import UsageError, abbreviate_list, amount, quote_for_message
 from store.health.cells import MULTIPATH_MAP
 from store.limits import limit

@@ -5,8 +5,8 @@ from apply.tasks.context import TaskHost
 from apply.tasks.lun_sizes import CannotContinue
 from apply.volumes.lvm import Lvm, PhysicalVolume
 from apply.volumes.vg_report import LvmDevice, LvmReport
+from store.codes.resize import PVRESIZE_FAILED
 from store.codes.storages import LVM_FAILED
-from store.codes.tasks import PVRESIZE_FAILED
 from store.errors import UnavailableError, format_precise_size
 from store.failpoints import failpoint
 

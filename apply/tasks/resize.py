@@ -15,7 +15,7 @@ from apply.tasks.context import Outcome, TaskContext
 from apply.tasks.lun_sizes import CannotContinue, LunSizes, device_list, read_sizes
 from apply.tasks.pvresize import find_physical_volume, grow_physical_volume
 from store.codes.maps import PATH_LEFT_OUT
-from store.codes.tasks import PVRESIZE_FAILED, PVRESIZE_WAITING, RESIZE_MAP_FAILED, RESIZE_SIZES_DIFFER
+from store.codes.resize import PVRESIZE_FAILED, PVRESIZE_WAITING, RESIZE_MAP_FAILED, RESIZE_SIZES_DIFFER
 from store.errors import UnavailableError, abbreviate_list, format_precise_size
 from store.failpoints import failpoint
 

@@ -14,9 +14,11 @@ from store.codes.maps import DRIFT_CODES, FLAG_CODES, MAP_CODES, NO_MAP_CODES, U
 from store.codes.multipath_options import SETTINGS_CODES, VALIDATION_ERRORS, VALIDATION_NOTES, VALIDATION_WARNINGS
 from store.codes.node_lifecycle import IDENTITY_CODES, JOIN_CODES, SIMULATOR_CODES, STARTUP_CODES
 from store.codes.rejections import EDIT_ERRORS, FILE_ERRORS, MEMBERSHIP_ERRORS, REQUEST_ERRORS, STORAGE_ERRORS
+from store.codes.resize import RESIZE_CODES
+from store.codes.retire import RETIRE_CODES
 from store.codes.revocation import TRUST_CODES
 from store.codes.storages import ISCSI_SESSION_CODES, PROXMOX_CODES, STORAGE_CODES, STORAGE_REFUSAL_CODES
-from store.codes.tasks import RESIZE_CODES, RETIRE_CODES, TASK_CODES, TASK_ERRORS
+from store.codes.tasks import TASK_CODES, TASK_ERRORS
 
 CONDITION_GROUPS = (
     MAP_CODES,

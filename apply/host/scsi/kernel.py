@@ -17,7 +17,7 @@ from apply.host.scsi.blocking_calls import BlockingCalls, NoResult
 from apply.host.scsi.commands import SendCommand, ask_capacity, ask_identity, open_disk
 from apply.host.scsi.devices import Answer, Identity, ScsiDevice
 from apply.host.sysfs import read_attribute
-from store.codes.tasks import SCSI_FAILED
+from store.codes.resize import SCSI_FAILED
 from store.errors import MonitorModeError, UnavailableError, abbreviate_list
 
 _Result = TypeVar("_Result")

@@ -21,7 +21,7 @@ from apply.tasks.retire.steps import RetireSteps, queues
 from apply.tasks.task import Operation
 from store.codes.entry import Code
 from store.codes.finding import Finding
-from store.codes.tasks import (
+from store.codes.retire import (
     RETIRE_BOOTING,
     RETIRE_BY_HAND,
     RETIRE_DEVICES_REMAIN,

@@ -9,8 +9,7 @@ from apply.cells.tasks import LunInspection
 from apply.tasks.task import Operation, Task
 from store.codes.entry import Code
 from store.codes.finding import Finding, Subject, finding
-from store.codes.table import hint_for
-from store.codes.tasks import (
+from store.codes.retire import (
     RETIRE_BOOT_DISK,
     RETIRE_HAS_VOLUMES,
     RETIRE_IN_USE,
@@ -20,6 +19,7 @@ from store.codes.tasks import (
     RETIRE_SHARED_GROUP,
     RETIRE_UNKNOWN,
 )
+from store.codes.table import hint_for
 
 _MAX_NAMED = 8
 """How many users, volumes or devices one message names."""

@@ -6,7 +6,7 @@ import pytest
 from apply.cells.tasks import FoundLun, StepState
 from apply.tasks.rescan import MAX_FOUND_LUNS, MAX_NOTES
 from apply.tasks.task import Operation
-from store.codes.tasks import SCSI_FAILED
+from store.codes.resize import SCSI_FAILED
 from store.errors import UnavailableError
 from store.failpoints import FAILPOINTS
 from store.limits import limit

@@ -1,0 +1,47 @@
+"""Problem codes of `lun rescan` and `lun resize`."""
+
+from store.codes.entry import CodeGroup
+
+RESIZE_CODES = CodeGroup("Rescanning and resizing LUNs", "A node reports these codes for its part of `lun rescan` or `lun resize`.")
+SCSI_FAILED = RESIZE_CODES.warning(
+    "scsi-failed",
+    "the kernel's SCSI devices could not be read or changed",
+    "die SCSI-Geräte des Kernels konnten nicht gelesen oder geändert werden",
+    "Check the node's kernel log, and its paths with `pathmesh matrix`",
+)
+RESIZE_PATH_DOWN = RESIZE_CODES.warning(
+    "resize-path-down",
+    "the resize is waiting for a path that is down",
+    "die Vergrößerung wartet auf einen ausgefallenen Pfad",
+    "Restore the path. The resize continues automatically",
+)
+RESIZE_SIZES_DIFFER = RESIZE_CODES.warning(
+    "resize-sizes-differ",
+    "the resize is waiting for all paths to report the same size",
+    "die Vergrößerung wartet, bis alle Pfade dieselbe Größe melden",
+    "Check that the array has finished growing the LUN on all controllers. The resize continues automatically",
+)
+RESIZE_OTHER_DISK = RESIZE_CODES.error(
+    "resize-other-disk",
+    "data at risk: a path of the map leads to another disk",
+    "Daten in Gefahr: ein Pfad der Map führt zu einer anderen Platte",
+    "Stop using the LUN on this node. Check whether the array has given its LUN number to another disk",
+)
+RESIZE_MAP_FAILED = RESIZE_CODES.warning(
+    "resize-map-failed",
+    "multipathd did not resize the map",
+    "multipathd hat die Map nicht vergrößert",
+    "Check the node's log with `journalctl -u multipathd`, then repeat the command",
+)
+PVRESIZE_WAITING = RESIZE_CODES.info(
+    "pvresize-waiting",
+    "pvresize is waiting until every node has the new size",
+    "pvresize wartet, bis jeder Knoten die neue Größe hat",
+    "Bring the listed nodes online, and let them finish the resize. pvresize then runs automatically",
+)
+PVRESIZE_FAILED = RESIZE_CODES.warning(
+    "pvresize-failed",
+    "the physical volume was not resized",
+    "das Physical Volume wurde nicht vergrößert",
+    "Check the physical volume with `pvs`, then repeat the command",
+)

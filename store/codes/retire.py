@@ -1,0 +1,84 @@
+"""Problem codes of `lun retire`."""
+
+from store.codes.entry import CodeGroup
+
+RETIRE_CODES = CodeGroup("Retiring LUNs", "A node reports these codes for its part of `lun retire`.")
+
+RETIRE_UNKNOWN = RETIRE_CODES.warning(
+    "retire-unknown",
+    "the node cannot determine whether the LUN can be retired",
+    "der Knoten kann nicht feststellen, ob die LUN stillgelegt werden kann",
+    "Fix the cause that the message names. If the array has already removed the LUN, run `pathmesh lun retire LUN --dead`",
+)
+RETIRE_BOOT_DISK = RETIRE_CODES.error(
+    "retire-boot-disk",
+    "the host boots from the LUN",
+    "der Host startet von der LUN",
+    "Check that you named the right LUN. A host's system must be moved to another disk before its LUN can be retired",
+)
+RETIRE_IN_USE = RETIRE_CODES.error(
+    "retire-in-use",
+    "the LUN is in use",
+    "die LUN wird verwendet",
+    "Stop its users, unmount its file systems and deactivate its logical volumes. Then run `pathmesh lun retire LUN` again",
+)
+RETIRE_LISTED = RETIRE_CODES.error(
+    "retire-listed",
+    "fstab or crypttab refers to the LUN",
+    "fstab oder crypttab verweist auf die LUN",
+    "Remove the entry, because the next boot would wait for the device. Then run `pathmesh lun retire LUN` again",
+)
+RETIRE_SHARED_GROUP = RETIRE_CODES.error(
+    "retire-shared-group",
+    "the LUN is part of a volume group with other disks",
+    "die LUN gehört zu einer Volume-Gruppe mit weiteren Datenträgern",
+    "Move the data off the LUN with pvmove, and remove it from the group with vgreduce. Then run `pathmesh lun retire LUN` again",
+)
+RETIRE_HAS_VOLUMES = RETIRE_CODES.error(
+    "retire-has-volumes",
+    "the LUN contains logical volumes whose loss was not confirmed",
+    "die LUN enthält logische Volumes, deren Verlust nicht bestätigt wurde",
+    "Move the volumes that you need, such as the disks of stopped guests. To give up the rest, "
+    "run `pathmesh lun retire LUN --with-volumes`",
+)
+RETIRE_NOT_DEAD = RETIRE_CODES.error(
+    "retire-not-dead",
+    "the LUN has a path that works or is standby",
+    "die LUN hat einen Pfad, der funktioniert oder im Standby ist",
+    "The array still exports the LUN. To retire it, stop its users and run `pathmesh lun retire LUN`",
+)
+RETIRE_MAYBE_OUTAGE = RETIRE_CODES.error(
+    "retire-maybe-outage",
+    "the array does not confirm that the LUN was removed, so this may be an outage",
+    "das Array bestätigt nicht, dass die LUN entfernt wurde, es kann also ein Ausfall sein",
+    "Check the fabric and the array. If the LUN is permanently gone, run `pathmesh lun retire LUN --dead --lose-queued-writes`",
+)
+RETIRE_USERS_REMAIN = RETIRE_CODES.warning(
+    "retire-users-remain",
+    "I/O to the dead LUN now fails, but the LUN still has users",
+    "E/A auf die tote LUN schlägt jetzt fehl, aber die LUN wird noch verwendet",
+    "Stop the users, unmount the file systems and remove the logical volumes' devices with dmsetup. The node then finishes automatically",
+)
+RETIRE_MAP_REMAINS = RETIRE_CODES.warning(
+    "retire-map-remains",
+    "the LUN's map could not be removed yet",
+    "die Map der LUN konnte noch nicht entfernt werden",
+    "The node tries again automatically. If this persists, run `dmsetup info --columns` to see whether the map is open",
+)
+RETIRE_DEVICES_REMAIN = RETIRE_CODES.error(
+    "retire-devices-remain",
+    "the LUN's map is removed, but path devices remain",
+    "die Map der LUN ist entfernt, aber Pfadgeräte bleiben bestehen",
+    "Do not unmap the LUN yet. Fix the cause that the message names, and run `pathmesh lun retire LUN` again",
+)
+RETIRE_BOOTING = RETIRE_CODES.info(
+    "retire-booting",
+    "the host has just booted, and waits up to two minutes for its paths before it removes the LUN",
+    "der Host ist gerade gestartet und wartet bis zu zwei Minuten auf seine Pfade, bevor er die LUN entfernt",
+)
+RETIRE_BY_HAND = RETIRE_CODES.info(
+    "retire-by-hand",
+    "the node is in monitor mode, so the LUN must be removed by hand",
+    "der Knoten ist im Überwachungsmodus, daher muss die LUN von Hand entfernt werden",
+    "Run the commands on that node in the order shown. Stop if one of them fails",
+)
