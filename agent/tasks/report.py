@@ -143,6 +143,7 @@ def _node_json(task: Task, name: str, report: NodeReport | None) -> dict[str, An
         "notes": [note[:max_chars] for note in progress.notes[:max_lines]],
         "commands": _whole_commands(progress.commands),
         "size_bytes": progress.size_bytes,
+        "grown": progress.grown,
     }
 
 

@@ -55,6 +55,8 @@ class NodeFacts(Detail, frozen=True):
     """The family of the host's distribution (see `store.codes.distributions`). Older versions do not report it."""
     backports: Sequence[str] | UnsetType = UNSET
     """The keywords that multipathd supports although its release is older. UNSET until it has answered, and in older versions."""
+    guarded_tasks: bool | UnsetType = UNSET
+    """Whether the agent deletes a dead LUN's stale devices and limits `pvresize`. Versions that do neither do not report this."""
 
     @property
     def monitor_only(self) -> bool:

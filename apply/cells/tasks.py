@@ -63,6 +63,12 @@ class TaskProgress(Detail, frozen=True):
     """The task's age, rounded up to the end of its step (see `agent.tasks.rules.reported_age`), or None if the node does not know it."""
     finished: Sequence[str] = ()
     """The nodes that this node has seen finish. A node that was restored from a backup learns from it that it must not start again."""
+    done: Sequence[str] = ()
+    """The nodes in `finished` that succeeded. Older versions do not report this."""
+    lun_added_again: bool = False
+    """Whether this node has ever seen that the LUN of a retirement was added again."""
+    grown: bool | None = None
+    """Whether a resize has grown the map or the physical volume on this node. None in older versions."""
 
 
 class LunInspection(Detail, frozen=True):

@@ -98,7 +98,8 @@ def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[Vis
     """Build the cell with this node's facts. `visible` are the unconfigured LUNs that the daemon sees."""
     unresponsive = facts.state not in ("running", "not-installed")
     version = ".".join(map(str, facts.version)) if facts.version else None
-    detail = NodeFacts(version, facts.state, list(notes), visible, answered=facts.answered if unresponsive and facts.answered else UNSET)
+    answered = facts.answered if unresponsive and facts.answered else UNSET
+    detail = NodeFacts(version, facts.state, list(notes), visible, answered=answered, guarded_tasks=True)
     state = "unknown" if unresponsive and facts.state != "busy" else "healthy"
     measures = DaemonMeasures(facts.pid, facts.doing)
     return Cell(NODE_FACTS, FACTS_ID, state, tuple(map(Code, notes)), detail.to_plain(), measures.to_plain(), wall)

@@ -73,6 +73,8 @@ class TaskContext:
     """Returns the WWIDs that were retired on this node and have not been added again."""
     nodes_without_size: Callable[[int], Mapping[str, str]]
     """Returns the other nodes that have or expect the LUN and are not known to have a map of this size, each with the reason."""
+    is_recent: Callable[[], bool | None] = lambda: None
+    """Returns whether the task was requested less than `RECENT_SECONDS` ago, or None if this node cannot tell at present."""
     booting: bool = False
     """Whether the host booted so recently that paths may still be coming up."""
 

@@ -3,6 +3,9 @@
 from dataclasses import dataclass
 from enum import StrEnum
 
+RECENT_SECONDS = 600
+"""How long after its request a task may start `pvresize`. Later, the admin may be changing the volume group again."""
+
 
 class Operation(StrEnum):
     """The operations that a task can name."""

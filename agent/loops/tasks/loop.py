@@ -29,7 +29,7 @@ from agent.view.config_view import ConfigView
 from apply.cells.tasks import LunInspection, StepState, TaskProgress
 from apply.tasks.context import Outcome, TaskContext, TaskHost
 from apply.tasks.entry import TaskEntry, task_id_of
-from apply.tasks.task import Operation, Task
+from apply.tasks.task import RECENT_SECONDS, Operation, Task
 from gossip.engine import Engine
 from gossip.events import Publish
 from store.codes.table import hint_for
@@ -283,9 +283,14 @@ class TaskLoop:
             configured=lambda: {wwid: lun.alias or "" for wwid, lun in self._view.config.model.luns.items()},
             retired=lambda: tuple(self._store.retired),
             nodes_without_size=partial(nodes_without_size, self._view, task.wwid),
+            is_recent=partial(self._is_recent, task.id),
             booting=self._is_booting(),
         )
         return await self._perform(context)
+
+    def _is_recent(self, task_id: str) -> bool | None:
+        created = self._created.get(task_id)
+        return None if created is None else asyncio.get_running_loop().time() - created < RECENT_SECONDS
 
     def _show_step(self, task_id: str, step: str) -> None:
         """Publish a step of the first pass. A waiting task keeps its state, which would otherwise alternate with every retry."""
