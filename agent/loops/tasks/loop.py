@@ -20,7 +20,8 @@ from agent.loops.tasks.gate import TaskGate
 from agent.loops.tasks.inspections import InspectionExchange
 from agent.loops.tasks.journal import OperationJournal, TaskRecord, TaskStore
 from agent.loops.tasks.passes import Exclusive, run_pass, skipped
-from agent.loops.tasks.peers import PeerReports, nodes_without_size
+from agent.loops.tasks.peer_sizes import nodes_without_size
+from agent.loops.tasks.peers import PeerReports
 from agent.loops.tasks.report import TaskReport, open_retirements
 from agent.tasks.cleanup import TaskCleanup
 from agent.tasks.rules import AGE_STEP_SECONDS, Verdict, known_age
