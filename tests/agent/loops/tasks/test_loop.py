@@ -13,7 +13,7 @@ from agent.loops.shared_state import HostState
 from agent.loops.tasks import inspections, loop, passes
 from agent.loops.tasks.journal import TaskStore
 from agent.loops.tasks.loop import TaskLoop
-from agent.loops.tasks.peers import nodes_without_size
+from agent.loops.tasks.peer_sizes import nodes_without_size
 from agent.view.expiry.maintenance import MAINTENANCE_PREFIX, maintenance_value
 from apply.cells.direct_disks import DirectDisk, direct_disk_cells
 from apply.cells.tasks import INSPECTIONS_CELL, TASK_PROGRESS, InspectionRequest, Inspections, LunInspection, StepState, TaskProgress
