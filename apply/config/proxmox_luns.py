@@ -10,7 +10,7 @@ from apply.cells.storage import RequestedLun
 from apply.config.expected_nodes import NO_PROXMOX_USERS, ExpectedNodes, ProxmoxUsers
 from apply.config.model import Lun, Model
 from apply.syntax.multipath_cfg import PROXMOX_WWID, ProxmoxLun
-from apply.syntax.storage_cfg import ProxmoxStorage, lun_link
+from apply.syntax.storage_cfg import ProxmoxStorage, wwid_in_base
 
 PROXMOX_MULTIPATH = "proxmox-multipath"
 """The source of the expected nodes of a LUN whose map Proxmox VE manages."""
@@ -34,8 +34,7 @@ def requested_on_host(luns: Iterable[ProxmoxLun], storages: Iterable[ProxmoxStor
 
     enabled = [storage for storage in storages if not storage.disable and is_here(storage.nodes)]
     managed = {storage.id for storage in enabled if storage.type == "iscsi" and storage.managed_multipath}
-    links = (lun_link(storage.base) for storage in enabled if storage.base.partition(":")[0] in managed)
-    bases = (link.removeprefix("dm-uuid-mpath-").removeprefix("scsi-") for link in links)
+    bases = (wwid_in_base(storage.base) for storage in enabled if storage.base.partition(":")[0] in managed)
     requested = {wwid: RequestedLun() for wwid in bases if PROXMOX_WWID.fullmatch(wwid)}
     return requested | {lun.wwid: RequestedLun(lun.alias, lun.paths_expected) for lun in luns if is_here(lun.nodes)}
 

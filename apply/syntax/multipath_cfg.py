@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from apply.options.values import NODE_NAME_PATTERN, split_list
-from apply.syntax.storage_cfg import HEADER, PROPERTY, Skipped
+from apply.syntax.storage_cfg import HEADER, PROPERTY, Skipped, bounded_lines
 from store.errors import quote_for_message
 from store.limits import limit
 
@@ -60,10 +60,9 @@ def read_multipath_cfg(text: str | bytes) -> MultipathCfg:
     Only an empty line ends a section. Of two properties with the same name, the first is used. Of two sections with the same WWID,
     the second is used. An invalid property is skipped, and the rest of its section still applies.
     """
-    decoded = text.decode("utf-8", "replace") if isinstance(text, bytes) else text
     luns: dict[str, ProxmoxLun] = {}
     skipped: list[Skipped] = []
-    for block in _blocks(decoded, skipped):
+    for block in _blocks(bounded_lines(text, skipped), skipped):
         if block.kind != "wwid" or not PROXMOX_WWID.fullmatch(block.name):
             skipped.append(Skipped(block.line, "this section is skipped: its first line must be `wwid:` and a valid WWID"))
             continue
@@ -76,9 +75,9 @@ def read_multipath_cfg(text: str | bytes) -> MultipathCfg:
     return MultipathCfg(tuple(listed[:max_luns]), tuple(sorted(skipped)))
 
 
-def _blocks(text: str, skipped: list[Skipped]) -> Iterator[_Block]:
+def _blocks(lines: list[str], skipped: list[Skipped]) -> Iterator[_Block]:
     block: _Block | None = None
-    for number, line in enumerate([*text.split("\n"), ""], start=1):
+    for number, line in enumerate([*lines, ""], start=1):
         if line.lstrip().startswith("#"):
             continue
         if line in ("", "0"):  # the strings that are false in Perl

@@ -30,6 +30,7 @@ _CREDENTIAL = re.compile(r"pass|pw|secret|token|key|user|auth|cred")
 PROPERTY = re.compile(r"\s+(\S+)(?:\s++(.*\S))?\s*", re.ASCII)
 _WORD = re.compile(r"[!-~]{1,255}")
 _LUN_VOLUME = re.compile(r"(?:\d+\.)*((?:scsi|dm-uuid-mpath)-.+)")
+_WWID_LINK = re.compile(r"dm-uuid-mpath-(.+)|scsi-([23][0-9a-f]{16,})")
 _FLAGS = frozenset({"shared", "disable", "managed-multipath"})
 _ALWAYS_SHARED = frozenset({"iscsi", "iscsidirect"})
 """Types that are always shared, regardless of their `shared` property."""
@@ -87,24 +88,40 @@ def lun_link(base: str) -> str:
     return match[1] if match else ""
 
 
+def wwid_in_base(base: str) -> str:
+    """Return the WWID that a `base` contains, or "" if its link may be named after something else.
+
+    udev creates a `scsi-` link for each identifier of a disk, such as `scsi-SVENDOR_MODEL_SERIAL`. The WWID is the NAA or EUI
+    identifier if the disk has one, so a link of another kind does not reveal the WWID.
+    """
+    match = _WWID_LINK.fullmatch(lun_link(base))
+    return (match[1] or match[2]) if match else ""
+
+
+def bounded_lines(text: str | bytes, skipped: list[Skipped]) -> list[str]:
+    """Return the lines of a Proxmox VE file that are within the size limit. If the file is longer, add a note to `skipped`."""
+    max_bytes = limit("storage_cfg_bytes")
+    head = text[:max_bytes]
+    lines = (head.decode("utf-8", "replace") if isinstance(head, bytes) else head).split("\n")
+    if len(text) > max_bytes:
+        skipped.append(Skipped(len(lines), f"the rest of the file is skipped: only {max_bytes:,} bytes are read"))
+        lines.pop()  # a truncated line could name a different LUN
+    return lines
+
+
 def read_storage_cfg(text: str | bytes) -> StorageCfg:
     """Return the storages in a text with LF line endings, in file order. This never raises.
 
     Only an empty line ends a section. Of two properties with the same name, the first is used. Of two sections with the same ID,
     the second is used. Undocumented types are skipped, as is everything beyond the limits on bytes and storages.
     """
-    head = text[: limit("storage_cfg_bytes")]
-    decoded = head.decode("utf-8", "replace") if isinstance(head, bytes) else head
     reader = _Reader()
-    for number, line in enumerate(decoded.split("\n"), start=1):
+    for number, line in enumerate(bounded_lines(text, reader.skipped), start=1):
         reader.feed(number, line)
     reader.end_section()
     storages, max_storages, skipped = list(reader.storages.values()), limit("storage_cfg_storages"), reader.skipped
     for storage in storages[max_storages:]:
         skipped.append(Skipped(storage.line, f"storage {storage.id} is skipped: only {max_storages} storages are read"))
-    if len(text) > limit("storage_cfg_bytes"):
-        message = f"the rest of the file is skipped: only {limit('storage_cfg_bytes'):,} bytes are read"
-        skipped.append(Skipped(decoded.count("\n") + 1, message))
     return StorageCfg(tuple(storages[:max_storages]), tuple(reader.swallowed), tuple(sorted(skipped)))
 
 

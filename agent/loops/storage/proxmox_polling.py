@@ -24,6 +24,7 @@ from apply.syntax.multipath_cfg import ProxmoxLun, read_multipath_cfg
 from apply.syntax.storage_cfg import BLOCK_TYPES, ProxmoxStorage, read_storage_cfg
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records
+from store.threads import run_in_thread
 
 PROXMOX_POLL_SECONDS = 10.0
 STORAGE_CFG_TIMEOUT_SECONDS = 5.0
@@ -86,7 +87,7 @@ class StorageCfgWatcher:
             luns_error = ""  # pmxcfs is mounted, so Proxmox VE has no entries
         self._luns_failures = self._luns_failures + 1 if luns_error else 0
         if not luns_error:
-            self._update_luns(luns_text)
+            await self._update_luns(luns_text)
         elif self._luns_failures == 1 and self.luns:
             log.info("failed to read multipath.cfg", why=luns_error)
         if error:
@@ -95,7 +96,7 @@ class StorageCfgWatcher:
             self._failures += 1
         else:
             self._failures = 0
-            self._update(text)
+            await self._update(text)
         await self._record.save(self.storages)
         await self._luns_record.save(self.luns)
         if self.is_stale != was_old:
@@ -119,19 +120,21 @@ class StorageCfgWatcher:
             return "", _NO_SUCH_FILE if "No such file" in output.stderr else "unreadable"
         return output.stdout, ""
 
-    def _update_luns(self, text: str) -> None:
+    async def _update_luns(self, text: str) -> None:
         if hash(text) == self._luns_hash:
             return
         self._luns_hash = hash(text)
-        if (luns := read_multipath_cfg(text).luns) != self.luns:
+        luns = (await run_in_thread(read_multipath_cfg, text)).luns
+        if luns != self.luns:
             self.luns = luns
             self._on_update()
 
-    def _update(self, text: str) -> None:
+    async def _update(self, text: str) -> None:
         if hash(text) == self._text_hash:
             return
         self._text_hash = hash(text)
-        storages = tuple(storage for storage in read_storage_cfg(text).storages if storage.type in BLOCK_TYPES)
+        parsed = await run_in_thread(read_storage_cfg, text)
+        storages = tuple(storage for storage in parsed.storages if storage.type in BLOCK_TYPES)
         if storages != self.storages:
             self.storages = storages
             self._on_update()

@@ -12,7 +12,7 @@ from apply.config.model import build_model
 from apply.config.model_cache import ModelBuilder
 from apply.options.wwid import parse_wwid
 from apply.syntax.reader import Statement
-from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, read_storage_cfg
+from apply.syntax.storage_cfg import ProxmoxStorage, read_storage_cfg, wwid_in_base
 from store.codes.entry import Severity
 from store.document import STORAGE_PREFIX, Document
 from store.errors import UsageError
@@ -102,8 +102,8 @@ def _luns_by_base(storages: tuple[ProxmoxStorage, ...]) -> dict[str, set[str]]:
 
 
 def _wwid_of(base: str) -> str:
-    link = lun_link(base)
+    wwid = wwid_in_base(base)
     try:
-        return parse_wwid(link) if link else ""
+        return parse_wwid(wwid) if wwid else ""
     except UsageError:
         return ""

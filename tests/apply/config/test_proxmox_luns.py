@@ -66,3 +66,20 @@ def test_a_pathmesh_file_with_a_misspelled_option_is_not_read_as_multipath_cfg()
 def test_the_import_of_storage_cfg_translates_managed_multipath() -> None:
     changes, _ = imported(f"{TARGET}\tmanaged-multipath 1\n", FileFormat.STORAGE_CFG)
     assert changes == {"storage/san": {"type": "iscsi", "target": "iqn.2001-05.com.example:a", "portals": "192.0.2.1", "multipath": "1"}}
+
+
+@pytest.mark.parametrize(
+    ("link", "wwids"),
+    [
+        (f"scsi-{A}", [A]),
+        ("dm-uuid-mpath-1IET_00010001", ["1IET_00010001"]),
+        ("scsi-SPURE_FlashArray_C5A1E3F2B7D84C0000011003", []),
+        ("scsi-1LIO-ORG_disk1", []),
+        ("scsi-0QEMU_QEMU_HARDDISK_1", []),
+    ],
+)
+def test_a_base_names_a_lun_only_if_its_link_contains_the_wwid(link: str, wwids: list[str]) -> None:
+    text = f"{TARGET}\tmanaged-multipath 1\n\nlvm: vm\n\tvgname vm\n\tbase san:0.0.1.{link}\n"
+    assert list(requested_on_host((), read_storage_cfg(text).storages, ["n1"])) == wwids
+    changes, _ = imported(text, FileFormat.STORAGE_CFG)
+    assert ("'base'" in str(changes)) == bool(wwids)

@@ -40,3 +40,8 @@ def test_the_number_of_luns_is_bounded() -> None:
 def test_any_text_yields_only_valid_luns(lines: list[tuple[str, str]]) -> None:
     for lun in read_multipath_cfg("wwid: 36a\n" + "\n".join(map("".join, lines))).luns:
         assert lun.paths_expected >= 0 and (not lun.alias or PROXMOX_ALIAS.fullmatch(lun.alias))
+
+
+def test_the_size_limit_does_not_truncate_a_wwid() -> None:
+    file = read_multipath_cfg("wwid: 36a\n\n".ljust(limit("storage_cfg_bytes") - len("\nwwid: 36b"), "#") + "\nwwid: 36bcd\n")
+    assert (file.luns, [skipped.line for skipped in file.skipped]) == ((ProxmoxLun("36a", 1),), [4])

@@ -16,6 +16,10 @@ import structlog
 from apply.cells.guests import Guest, GuestType
 from apply.host.run_command import ProgramRunner
 from store.errors import UnavailableError
+from store.limits import limit
+from store.text_bounds import check_json_nesting, check_length
+from store.text_decoding import InvalidText
+from store.threads import run_in_thread
 
 READ_TIMEOUT_SECONDS = 5.0
 REFRESH_SECONDS = 60.0
@@ -36,6 +40,14 @@ class _ListedGuest(msgspec.Struct):
 
 class _GuestList(msgspec.Struct):
     ids: dict[int, _ListedGuest] = {}
+
+
+def _parse_guest_list(text: str, ids: Collection[int]) -> dict[int, _ListedGuest]:
+    """Return the entries of `.vmlist` for these guests. Raises InvalidText or MsgspecError."""
+    check_length(text.encode(), limit("storage_cfg_bytes"))
+    check_json_nesting(text)
+    entries = msgspec.json.decode(text, type=_GuestList).ids.items()
+    return {vmid: entry for vmid, entry in entries if vmid in ids and entry.type in _TYPES and _NODE_NAME.fullmatch(entry.node)}
 
 
 class GuestNames:
@@ -68,16 +80,15 @@ class GuestNames:
         """Read the names of these guests. Keep the previous name of a guest whose files cannot be read."""
         try:
             output = await self._programs.run("cat", str(self._directory / ".vmlist"), seconds=READ_TIMEOUT_SECONDS)
-            entries = msgspec.json.decode(output.stdout, type=_GuestList).ids.items()
-            listed = {vmid: entry for vmid, entry in entries if vmid in ids and entry.type in _TYPES and _NODE_NAME.fullmatch(entry.node)}
+            listed = await run_in_thread(_parse_guest_list, output.stdout, ids)
             files = [f"{self._directory}/nodes/{entry.node}/{_TYPES[entry.type][1]}/{vmid}.conf" for vmid, entry in listed.items()]
             argv = ("grep", "--with-filename", "--text", "--max-count=1", "--extended-regexp", _NAME_OR_SECTION, *files)
             output = await self._programs.run(*argv, seconds=READ_TIMEOUT_SECONDS)
-        except (UnavailableError, msgspec.MsgspecError) as error:
+        except (UnavailableError, InvalidText, msgspec.MsgspecError) as error:
             log.debug("failed to read the names of guests", why=type(error).__name__)
             return
         names = {vmid: guest.name for vmid, guest in self.by_id.items()} if output.stderr else {}
-        names |= {int(vmid): name or None for vmid, name in _NAME_LINE.findall(output.stdout)}
+        names |= {int(vmid): name or None for vmid, name in await run_in_thread(_NAME_LINE.findall, output.stdout)}
         guests = {vmid: Guest(_TYPES[entry.type][0].value, vmid, names.get(vmid)) for vmid, entry in listed.items()}
         if guests != self.by_id:
             self.by_id = guests

@@ -17,6 +17,7 @@ from apply.simulated.multipathd import SimulatedDaemon
 from apply.simulated.tree.host import HostTree
 from apply.volumes.usage import scan_usage
 from store.errors import UsageError
+from store.limits import limit
 
 pytestmark = pytest.mark.anyio
 
@@ -135,3 +136,12 @@ async def test_a_hanging_file_delays_no_poll_and_keeps_the_names(host: Host, mon
 def test_invalid_users_are_rejected_with_their_place(host: Host, users: str, error: str) -> None:
     with pytest.raises(UsageError, match=error):
         host.describe(a=users)
+
+
+@pytest.mark.parametrize("value", ["[" * 100_000, " " * limit("storage_cfg_bytes") + "1"], ids=["nesting", "size"])
+async def test_a_guest_list_beyond_the_limits_keeps_the_names(host: Host, value: str) -> None:
+    host.describe(a=ON_LVM)
+    await host.names.read({104})
+    (host.pve / ".vmlist").write_text(f'{{"version": {value}}}')
+    await host.names.read({104})
+    assert host.names.by_id == {104: DB1}

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -152,3 +153,17 @@ async def test_multipath_cfg_survives_an_unmounted_pmxcfs_and_a_restart_but_not_
     rig.write("")
     await rig.cfg.poll()
     assert ([lun.wwid for lun in rig.cfg.luns], rig.cfg.is_stale) == ([], False)
+
+
+@pytest.mark.parametrize("parser", ["read_storage_cfg", "read_multipath_cfg"])
+async def test_the_files_are_parsed_off_the_event_loop(rig: Rig, monkeypatch: pytest.MonkeyPatch, parser: str) -> None:
+    parse, threads = getattr(proxmox_polling, parser), []
+
+    def observed_parse(text: str) -> Any:
+        threads.append(threading.current_thread())
+        return parse(text)
+
+    monkeypatch.setattr(proxmox_polling, parser, observed_parse)
+    rig.write(TEXT)
+    await rig.cfg.poll()
+    assert threads and threading.current_thread() not in threads
