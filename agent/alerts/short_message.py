@@ -23,6 +23,7 @@ _IN_CONTEXT = (
     (re.compile(r"(?<![^\W_])_|_(?![^\W_])"), "＿"),  # a single underscore inside a word is not emphasis
     (re.compile(r"\](?=[(\[:])"), "］"),
     (re.compile(r"&(?=\w+;)"), "＆"),
+    (re.compile(r"!(?=\S*>)"), "！"),  # Apprise 1.9.3 completes `!channel>` to Slack's `<!channel>`
     (re.compile(r"://"), ":∕∕"),
     (re.compile(r"^\s*>"), "›"),
 )

@@ -68,7 +68,7 @@ def read_notify_file(file: Path) -> NotifyFile:
 
 def invalid_line(number: int) -> SettingIssue:
     """Return the issue for a line that is malformed, or that Apprise rejects."""
-    hint = "Write one URL per line, in a form that the installed version of Apprise supports. Then restart the agent"
+    hint = "Write one URL per line, in a form that the installed version of Apprise supports (Teams needs 1.13). Then restart the agent"
     return SettingIssue(SETTING, f"line {number} is not a valid Apprise URL", hint)
 
 

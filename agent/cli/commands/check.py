@@ -144,7 +144,8 @@ def _checkmk_line(result: Mapping[str, Any]) -> str:
     """Format a result as a Checkmk local check. The service is named after the WWID, so it keeps its history if the alias changes."""
     name = "Pathmesh LUN " + re.sub(r"[^A-Za-z0-9_.:-]", "_", result["id"]) if "id" in result else "Pathmesh"
     values = "|".join(f"{name}={value}" for name, value in result["values"].items())
-    return f'{STATUSES.index(result["status"])} "{name}" {values or "-"} {_summary(result)}'
+    summary = _summary(result).replace("\\", "\N{SET MINUS}")  # Checkmk reads a backslash and `n` as a line break, and has no escape
+    return f'{STATUSES.index(result["status"])} "{name}" {values or "-"} {summary}'
 
 
 def _summary(result: Mapping[str, Any]) -> str:

@@ -24,7 +24,10 @@ from scripts.cluster.ports import free_ports
 URLS = {
     "slack": "https://hooks.slack.com/services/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",
     "discord": "https://discord.com/api/webhooks/123456789012345678/s3crets3crets3crets3cret",
-    "teams": "workflows://prod-01.westeurope.logic.azure.com:443/s3cretworkflow/s3cretsignature",
+    "teams": (
+        "https://default01.23.environment.api.powerplatform.com:443/powerautomate/automations/direct/cu/08/workflows/s3cretworkflow"
+        "/triggers/manual/paths/invoke?api-version=1&sp=%2Ftriggers%2Fmanual%2Frun&sv=1.0&sig=s3cretsignature"
+    ),
     "teams-connector": "msteams://team/s3cret01-0000@s3cret02-0000/abcdef0123456789abcdef0123456789/s3cret03-0000",
 }
 """Use these only with `redirected_worker`, which sends their requests to the mocks."""
@@ -45,15 +48,16 @@ def redirected(adapter, request, send=HTTPAdapter.send, **options):
         request.url = f"http://127.0.0.1:{sys.argv[2]}/{url.hostname}{url.path}?{url.query}"
     return send(adapter, request, **options)
 
+sys.path[:0] = sys.argv[3:]
 sys.addaudithook(loopback_only)
 HTTPAdapter.send = redirected
 runpy.run_path(sys.argv[1], run_name="__main__")
 """
 
 
-def redirected_worker(python: str, port: int) -> tuple[str, ...]:
+def redirected_worker(python: str, port: int, *import_paths: str) -> tuple[str, ...]:
     """Return a command for the real worker that sends every request to the mocks on this port and cannot reach another host."""
-    return (python, "-I", "-c", _REDIRECT, client.__file__.replace("client.py", "worker.py"), str(port))
+    return (python, "-I", "-c", _REDIRECT, client.__file__.replace("client.py", "worker.py"), str(port), *import_paths)
 
 
 MENTIONS = {
@@ -165,7 +169,7 @@ def _small(request: _Request) -> _Response:
 _ROUTES = {
     r"/hooks\.slack\.com/services/\w+/\w+/\w+": ("slack", _slack),
     r"/discord\.com/api/webhooks/\d+/[\w-]+": ("discord", _discord),
-    r"/prod-01\.westeurope\.logic\.azure\.com/workflows/\w+/triggers/manual/paths/invoke": ("teams", _teams),
+    r"/[\w.]+\.powerplatform\.com/powerautomate/automations/direct/cu/08/workflows/\w+/triggers/manual/paths/invoke": ("teams", _teams),
     r"/team\.webhook\.office\.com/webhookb2/[^/]+/IncomingWebhook/.+": ("teams-connector", _teams_connector),
     r"/message": ("gotify", _gotify),
     r"/small": ("small", _small),

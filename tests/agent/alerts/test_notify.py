@@ -132,16 +132,38 @@ def test_an_agent_sends_a_failed_fabric_as_one_message(outage: dict[str, Any]) -
         assert_one_readable_message(name, outage["shown"][name])
 
 
-@pytest.fixture(params=["locked", "debian"])
+@pytest.fixture(scope="module")
+def debian_13_apprise(tmp_path_factory: pytest.TempPathFactory) -> str:
+    """Install the version of Apprise that Debian 13 has from the package index, and return its directory."""
+    directory = str(tmp_path_factory.mktemp("apprise"))
+    install = [sys.executable, "-m", "pip", "install", "--no-deps", "--no-compile", "--target", directory, "apprise==1.9.3"]
+    result = subprocess.run(install, capture_output=True, text=True, timeout=SECONDS, check=False)
+    if result.returncode:
+        assert os.environ.get("PATHMESH_REQUIRE_TOOLS") != "1", result.stderr
+        pytest.skip("Apprise 1.9.3 cannot be installed")
+    return directory
+
+
+@pytest.fixture(params=["locked", "debian", "debian-13"])
 def teams(request: pytest.FixtureRequest, services: Services, monkeypatch: pytest.MonkeyPatch) -> str:
     """Select the version of Apprise. Return the kind of Teams webhook that it supports."""
     if request.param == "locked":
         return "teams"
+    if request.param == "debian-13":
+        worker = redirected_worker(sys.executable, services.server_port, request.getfixturevalue("debian_13_apprise"))
+        monkeypatch.setattr(client, "WORKER_COMMAND", worker)
+        return "teams-connector"
     if not DEBIAN_APPRISE.exists():
         assert os.environ.get("PATHMESH_REQUIRE_TOOLS") != "1", "the Debian package apprise is not installed"
         pytest.skip("the Debian package apprise is not installed")
     monkeypatch.setattr(client, "WORKER_COMMAND", redirected_worker("/usr/bin/python3", services.server_port))
-    return "teams" if (DEBIAN_APPRISE / "plugins/workflows.py").exists() else "teams-connector"
+    return "teams-connector"
+
+
+@pytest.mark.slow
+def test_the_check_reports_an_apprise_that_is_too_old_for_teams(teams: str, tmp_path: Path) -> None:
+    issues = asyncio.run(client.check_notify_file(url_file(tmp_path, URLS["teams"])))
+    assert ["Teams needs 1.13" in issue.hint for issue in issues] == ([] if teams == "teams" else [True])
 
 
 @pytest.mark.slow
@@ -165,8 +187,6 @@ def test_no_mocked_service_receives_a_mention(services: Services, teams: str, tm
 @pytest.mark.slow
 @pytest.mark.parametrize("teams", ["debian"], indirect=True)
 def test_a_throttled_teams_connector_is_a_temporary_failure(services: Services, teams: str, tmp_path: Path) -> None:
-    if teams != "teams-connector":
-        pytest.skip("this version of Apprise is tested with workflows")
     services.connector_throttled = True
     [error] = deliver(alert(problem()), notify=url_file(tmp_path, URLS[teams])).values()
     assert isinstance(error, DeliveryError) and (error.reason, error.refused) == ("the server returned status 429", False)

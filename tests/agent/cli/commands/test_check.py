@@ -100,3 +100,8 @@ def test_without_permission_the_line_names_the_group_of_the_socket(run: Any, mon
         os.chown(path, -1, 0)
         path.chmod(0o660)
         assert "api.group" in line()
+
+
+def test_a_backslash_starts_no_new_line_in_checkmk(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    stub_response(monkeypatch, {"status": "WARNING", "summary": r"port rack\north is down", "values": {}})
+    assert run("check", "--checkmk").stdout == '1 "Pathmesh" - port rack\N{SET MINUS}north is down\n'
