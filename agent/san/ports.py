@@ -13,7 +13,7 @@ import re
 from functools import lru_cache
 from ipaddress import ip_address
 
-from apply.host.path_identity import ANY_ENDPOINT, UNKNOWN_ENDPOINT, PathKind, parse_path_identity
+from apply.host.path_identity import ANY_ENDPOINT, UNKNOWN_ENDPOINT, UNREADABLE_PORT, PathKind, parse_path_identity
 from apply.options.portals import canonical_portal
 
 _TRANSPORTS = ("fc", "iscsi", "sas", "nvme")
@@ -75,7 +75,7 @@ def _split(text: str) -> tuple[str, str]:
 
 
 def _port(transport: str, name: str) -> str:
-    return "" if name in ("", UNKNOWN_ENDPOINT, ANY_ENDPOINT) else f"{transport}:{name}"
+    return "" if name in ("", UNKNOWN_ENDPOINT, UNREADABLE_PORT, ANY_ENDPOINT) else f"{transport}:{name}"
 
 
 def _wwn_port(transport: str, text: str) -> str:

@@ -10,6 +10,7 @@ from apply.host.path_facts import NoFacts, PathFacts
 from apply.host.path_identity import (
     PHANTOM,
     UNKNOWN_ENDPOINT,
+    UNREADABLE_PORT,
     PathIdentity,
     PathKind,
     iscsi_identity,
@@ -19,13 +20,15 @@ from apply.host.path_identity import (
 )
 from apply.multipathd.topology import DaemonPath, sanitize
 
-_UNKNOWN = ("", "[undef]", "(null)", "-")
+_UNKNOWN = ("", "[undef]", UNREADABLE_PORT, "(null)", "-")
 
 
 def identify_path(path: DaemonPath, facts: PathFacts, hcil: str = "") -> PathIdentity:
     """Return the identity of one path, without a duplicate count. `hcil` is its H:C:T:L, if known."""
     if _is_set(path.host_wwpn) and _is_set(path.target_wwpn):
         return PathIdentity(PathKind.FC, path.host_wwpn.lower(), path.target_wwpn.lower())
+    if UNREADABLE_PORT in (path.host_wwpn, path.target_wwpn) and not path.dev.startswith("nvme"):
+        return PathIdentity(PathKind.FC, _or_placeholder(path.host_wwpn).lower(), _or_placeholder(path.target_wwpn).lower())
     if path.dev.startswith("nvme"):
         address = facts.nvme_address(path.dev)
         fallback = PathIdentity(PathKind.NVME, _or_placeholder(path.host_adapter), _or_placeholder(path.target_wwnn))
@@ -91,9 +94,11 @@ def _complete_identities(named: list[tuple[str, DaemonPath]], previous: Iterable
     """Complete each partial identity with a matching previous identity that no other path has.
 
     The kernel does not know the initiator address of an iSCSI session that has lost its connection. When the session ends, it does
-    not know the portal either.
+    not know the portal either. multipathd cannot name a Fibre Channel port that the kernel has removed.
     """
-    partial = {name: parsed for name, _ in named if name.startswith("iscsi:") and (parsed := parse_path_identity(name)).is_partial}
+    # This saves parsing the identities of ordinary Fibre Channel paths at each poll.
+    candidates = (name for name, _ in named if name.startswith("iscsi:") or UNKNOWN_ENDPOINT in name)
+    partial = {name: parsed for name in candidates if (parsed := parse_path_identity(name)).is_partial}
     if not partial:
         return named
     free = Counter(msgspec.structs.replace(parse_path_identity(name), count=1) for name in sorted(set(previous)))

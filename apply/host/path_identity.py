@@ -20,6 +20,8 @@ from apply.host.path_facts import IscsiPortal, NvmeAddress
 
 UNKNOWN_ENDPOINT = "-"
 """An endpoint that this host cannot determine."""
+UNREADABLE_PORT = "[unknown]"
+"""multipathd's text for a Fibre Channel port that is no longer in sysfs. Older nodes report it as an endpoint."""
 ANY_ENDPOINT = "*"
 """A wildcard endpoint, used because the initiator of a missing path is unknown."""
 _COUNT = re.compile(r"(.*)#([2-9]|[1-9][0-9]{1,8})", re.DOTALL)
@@ -95,12 +97,19 @@ class PathIdentity(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_partial(self) -> bool:
-        """Whether this is an iSCSI path without a connection. The kernel then reports no initiator, and eventually no portal."""
+        """Whether this is a Fibre Channel path whose port has vanished, or an iSCSI path without a connection.
+
+        For such an iSCSI path, the kernel reports no initiator, and eventually no portal.
+        """
+        if self.kind is PathKind.FC:
+            return UNKNOWN_ENDPOINT in (self.initiator, self.target)
         return self.kind is PathKind.ISCSI and (self.initiator == UNKNOWN_ENDPOINT or not self.portal)
 
     def is_part_of(self, whole: "PathIdentity") -> bool:
-        """Return whether this equals the iSCSI identity `whole` with its initiator, its portal or both missing."""
-        if not self.is_partial or whole.kind is not PathKind.ISCSI or self.target != whole.target:
+        """Return whether this equals the identity `whole` with a port, its initiator or its portal missing."""
+        if not self.is_partial or whole.kind is not self.kind:
+            return False
+        if self.target not in (UNKNOWN_ENDPOINT, whole.target):
             return False
         return self.initiator in (UNKNOWN_ENDPOINT, whole.initiator) and (
             not self.portal or self.storage_endpoint == whole.storage_endpoint

@@ -17,7 +17,8 @@ _PCI_FUNCTION = re.compile(r"([0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2})\.[0-7]")
 _WWN = re.compile(r"0x[0-9a-f]{1,16}")
 _NO_FABRIC = ("0" * 16, "f" * 16)
 """The fabric names that drivers report for a port that is not connected to a switch."""
-_FC_LINK = {"Online": "up", "Linkdown": "down", "Offline": "down"}
+_FC_LINK = {"Online": "up", "Linkdown": "down", "Offline": "down", "Error": "down", "Bypassed": "down"}
+"""lpfc reports `Error` for a failed adapter, and `Bypassed` for a link without a completed login."""
 _NETWORK_LINK = {"up": "up", "down": "down", "lowerlayerdown": "down"}
 MAX_INTERFACE_DEPTH = 8
 """How many layers of VLANs, bridges and bonds are followed. The kernel has the same limit."""

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.health.identify_paths import identify_map_paths, identify_path, single_failure_domain
+from apply.health.identify_paths import identify_map_paths, identify_path, is_stable_identity, single_failure_domain
 from apply.host.path_facts import IscsiPortal, NoFacts, NvmeAddress
 from apply.multipathd.topology import DaemonPath
 
@@ -200,3 +200,14 @@ def test_losing_a_path_loses_exactly_one_identity(ports: Sequence[str], data: st
 )
 def test_single_failure_domain(names: list[str], single: bool) -> None:
     assert single_failure_domain(names) is single
+
+
+@pytest.mark.parametrize(
+    ("host", "target", "partial"),
+    [("0xa", "[unknown]", "fc:0xa>-"), ("[unknown]", "0x2", "fc:->0x2"), ("[unknown]", "[unknown]", "fc:->-")],
+)
+def test_a_port_that_multipathd_cannot_read_is_not_a_new_port(host: str, target: str, partial: str) -> None:
+    path = DaemonPath("sdb", host_wwpn=host, target_wwpn=target, target_wwnn="0x9")
+    assert identify_map_paths([path]) == [(partial, path)] and not is_stable_identity(partial)
+    other = DaemonPath("sdc", host_wwpn="0xa", target_wwpn="0x1")
+    assert identify_map_paths([path, other], previous=["fc:0xa>0x1", "fc:0xa>0x2"]) == [("fc:0xa>0x1", other), ("fc:0xa>0x2", path)]

@@ -192,3 +192,9 @@ def test_a_simulated_host_shows_its_network_ports(tmp_path: Path) -> None:
     sysfs = port_sysfs(tmp_path / "socket.host")
     assert list(sysfs.addresses()) == [("10.0.1.11", "eth1")]
     assert (sysfs.interface("eth1").adapter, sysfs.interface_link("eth1")) == ("0000:5e:00", "down")
+
+
+@pytest.mark.parametrize(("state", "link"), [("Error", "down"), ("Bypassed", "down"), ("Unknown", "")])
+async def test_the_port_states_of_lpfc(host: Host, state: str, link: str) -> None:
+    host.write("class/fc_host/host3/port_state", state)
+    assert (await host.poll({"a": lun(("sda", FC_PATH), cls=PathClass.FAILED)})).host_ports[0].link == link
