@@ -8,6 +8,7 @@ import click
 from agent.cli.base import CommandGroup
 from agent.cli.client import percent_encode
 from agent.cli.console import Console
+from agent.cli.errors import ApiError
 from agent.cli.output import ColouredCell, FormattedValue, TableCell, format_age, format_value, state_cell
 from agent.cli.screens.filters import NODE_STATES, StatusFilter
 from agent.cli.screens.node_maps import maps_screen
@@ -96,7 +97,7 @@ def maps(console: Console, name: str | None) -> None:
     For this node's busy maps, each path also shows its request rate, latency, errors and timeouts.
     """
     node_name = name or str(console.get("/v1/status")["node"])
-    body = console.get(f"/v1/nodes/{percent_encode(node_name)}/maps", {"priorities": "true"} if console.output == "table" else None)
+    body = _fetch_maps(console, node_name)
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
@@ -105,6 +106,18 @@ def maps(console: Console, name: str | None) -> None:
         console.lines(maps_screen(console, body))
         if not body["maps"]:
             console.info(f"{node_name} reports no maps")
+
+
+def _fetch_maps(console: Console, node_name: str) -> Any:
+    """Request a node's maps. The table also shows priorities, unless the agent is older and rejects that parameter."""
+    route = f"/v1/nodes/{percent_encode(node_name)}/maps"
+    if console.output == "table":
+        try:
+            return console.get(route, {"priorities": "true"})
+        except ApiError as error:
+            if error.code != "malformed":
+                raise
+    return console.get(route)
 
 
 def _tsv_records(body: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:

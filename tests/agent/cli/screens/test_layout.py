@@ -5,7 +5,9 @@ from typing import Any
 
 import pytest
 
+from agent.cli.client import AgentClient
 from agent.cli.console import Console
+from agent.cli.errors import ApiError
 from agent.cli.screens.filters import NO_FILTER
 from agent.cli.screens.layout import wrap_lines
 from agent.cli.screens.node_maps import maps_screen
@@ -120,3 +122,16 @@ def test_node_maps_shows_priorities_and_the_active_group() -> None:
         "  2 (active)  50    sdc     active  ready    active  fc:a>c",
         "  lost path fc:a>d",
     ]
+
+
+def test_node_maps_works_with_an_agent_that_has_no_priorities(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    def older_agent(client: AgentClient, route: str, query: object = None) -> object:
+        if query:
+            raise ApiError(400, "query parameter 'priorities': this operation has none", code="malformed", problems=[])
+        path = {"id": "fc:a>b", "dev": "sdb", "class": "active", "chk": "ready", "dm": "active"}
+        entry = {"wwid": "36a", "alias": "vm-01", "state": "healthy", "path_groups": [{"group": 1, "paths": [path]}], "missing_paths": []}
+        return {"node": "n2", "age_seconds": 0.4, "maps": [entry]}
+
+    monkeypatch.setattr(AgentClient, "get", older_agent)
+    result = run("node", "maps", "n2")
+    assert result.exit_code == 0 and "sdb" in result.stdout
