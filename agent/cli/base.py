@@ -30,8 +30,12 @@ def global_options(*, environment: bool) -> list[click.Option]:
 
         def store(ctx: click.Context, param: click.Parameter, value: Any) -> None:
             console = ctx.ensure_object(Console)
-            if value is not None and value is not False:
-                setattr(console, attribute, value if const is None else const)
+            if value is None or value is False:
+                return
+            if attribute == "output":
+                console.csv = value == "csv"
+                value = "tsv" if console.csv else value
+            setattr(console, attribute, value if const is None else const)
 
         if not environment:
             kwargs.pop("envvar", None)
@@ -44,8 +48,8 @@ def global_options(*, environment: bool) -> list[click.Option]:
         option(
             ["-o", "--output"],
             "output",
-            "Print results as a table, as JSON, or as tab-separated values.",
-            type=click.Choice(["table", "json", "tsv"]),
+            "Print results as a table, as JSON, as TSV for scripts, or as CSV for spreadsheets.",
+            type=click.Choice(["table", "json", "tsv", "csv"]),
         ),
         option(["--json"], "output", "Short for --output json.", const="json", is_flag=True),
         option(["--no-color"], "color", "Disable colours. You can also set NO_COLOR.", const=False, is_flag=True),

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, default_hint
-from agent.cli.output import TableCell, format_table, format_tsv, paint, printable, printable_line
+from agent.cli.output import TableCell, format_records, format_table, paint, printable, printable_line
 from agent.cli.problems import group_problems, problem_text
 from store.errors import PathmeshError
 
@@ -25,11 +25,13 @@ DEFAULT_TIMEOUT_SECONDS = 30.0
 class Console:
     """The context object that every command receives.
 
-    `output` is `table`, `json` or `tsv`. If `color` is None, the terminal and NO_COLOR decide.
+    `output` is `table`, `json` or `tsv`. CSV has the same records as TSV, so commands see `tsv` for both, and `csv` selects
+    the notation. If `color` is None, the terminal and NO_COLOR decide.
     """
 
     def __init__(self) -> None:
         self.output = "table"
+        self.csv = False
         self.color: bool | None = None
         self.timeout: float | None = None
         self.quiet = False
@@ -136,9 +138,9 @@ class Console:
         return format_table(header, rows, color=self.use_color, indent=indent)
 
     def table(self, header: Sequence[str], rows: Sequence[Sequence[TableCell]], *, empty: str = "") -> None:
-        """Print rows as an aligned table or as TSV. `empty` is the message to show if there are no rows."""
+        """Print rows as an aligned table, TSV or CSV. `empty` is the message to show if there are no rows."""
         if self.output == "tsv":
-            self.lines(format_tsv(header, rows))
+            self.lines(format_records(header, rows, csv=self.csv))
         elif rows:
             self.lines(self.table_lines(header, rows))
         elif empty:

@@ -1,4 +1,4 @@
-"""Formatting of results: aligned tables, TSV, colours, sizes and ages. This module does no I/O."""
+"""Formatting of results: aligned tables, TSV and CSV, colours, sizes and ages. This module does no I/O."""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -107,14 +107,29 @@ def format_table(header: Sequence[str], rows: Iterable[Sequence[TableCell]], *, 
     return lines
 
 
-def format_tsv(header: Sequence[str], rows: Iterable[Sequence[TableCell]]) -> Iterator[str]:
-    """Yield the lines of a TSV document: the header, then raw values. Tabs and newlines are escaped, and missing values are empty.
+def format_records(header: Sequence[str], rows: Iterable[Sequence[TableCell]], *, csv: bool = False) -> Iterator[str]:
+    """Yield the lines of a TSV or CSV document: the header, then raw values. Tabs and newlines are escaped, and missing values are empty.
 
     A title that is a FormattedValue keeps its raw name here, so that a column can be renamed for people without breaking scripts.
     """
-    yield "\t".join((title.raw if isinstance(title, FormattedValue) else title).lower().replace(" ", "_") for title in header)
+
+    def line(values: Iterable[str]) -> str:
+        return ",".join(map(_csv_field, values)) if csv else "\t".join(values)
+
+    yield line((title.raw if isinstance(title, FormattedValue) else title).lower().replace(" ", "_") for title in header)
     for row in rows:
-        yield "\t".join(printable(text.raw if isinstance(text, FormattedValue) else text) for text in map(_cell_text, row))
+        yield line(printable(text.raw if isinstance(text, FormattedValue) else text) for text in map(_cell_text, row))
+
+
+def _csv_field(text: str) -> str:
+    """Return a printable text as a field of RFC 4180, with an apostrophe wherever a spreadsheet could see the start of a formula."""
+    if re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", text):
+        return text
+    # In many locales, a spreadsheet starts a new cell at each semicolon, even within these quotes.
+    text = re.sub(r"""(?:^|(?<=;))(?=[\s"]*[-=+@\uff0d\uff1d\uff0b\uff20])""", "'", text)
+    if re.search(r'[",; ]', text):
+        return '"' + text.replace('"', '""') + '"'
+    return text
 
 
 def format_size(size: Any) -> str:

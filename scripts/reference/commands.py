@@ -25,6 +25,7 @@ Results are written to standard output, and messages to standard error. Tables a
 - `--json` prints the body of the API response.
 - `-o tsv` prints tab-separated values with a header, for scripts. The values are not formatted: sizes are in bytes, times are in seconds,
   hashes are complete, and lists are separated by commas. An unknown value is empty.
+- `-o csv` prints the same records [for spreadsheets](../how-to/scripting.md#export-to-a-spreadsheet). Text never becomes a formula.
 - If the output is not a terminal, `--watch` prints the result again whenever anything other than an age changes.
 
 ## Exit status

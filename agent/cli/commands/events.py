@@ -11,7 +11,7 @@ import click
 from agent.cli.base import Command
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.output import format_tsv, printable, printable_line
+from agent.cli.output import format_records, printable, printable_line
 from agent.cli.param_types import IntParamType
 
 EVENTS_ROUTE = "/v1/events"
@@ -119,7 +119,7 @@ def _follow(console: Console, since: int | None) -> None:
     position = str(client.get(EVENTS_ROUTE, {"limit": "1"})["newest"] if since is None else since)
     connected_once, wait = False, MIN_RECONNECT_SECONDS
     if console.output == "tsv":
-        console.lines(format_tsv(_HEADER, []))
+        console.lines(format_records(_HEADER, [], csv=console.csv))
     try:
         while True:
             try:
@@ -175,7 +175,7 @@ def _show(console: Console, message: ServerSentEvent) -> None:
     if console.output == "json":
         click.echo(json.dumps(event, ensure_ascii=False))
     elif console.output == "tsv":
-        console.lines(list(format_tsv(_HEADER, [_tsv_record(event)]))[1:])
+        console.lines(list(format_records(_HEADER, [_tsv_record(event)], csv=console.csv))[1:])
     elif not _is_folded(console, event):
         console.lines([_event_line(console, event)])
     sys.stdout.flush()

@@ -1,5 +1,7 @@
 """Output formatting: tables, TSV, colours, sizes and ages."""
 
+import csv
+
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -10,9 +12,9 @@ from agent.cli.output import (
     clip_line,
     format_age,
     format_counts,
+    format_records,
     format_size,
     format_table,
-    format_tsv,
     format_value,
     paint,
     printable,
@@ -49,7 +51,7 @@ def test_colours_follow_the_state() -> None:
 
 
 def test_tsv_has_a_header_and_one_line_a_row() -> None:
-    lines = list(format_tsv(("WWID", "USES LEFT"), [("a\tb\nc", "")]))
+    lines = list(format_records(("WWID", "USES LEFT"), [("a\tb\nc", "")]))
     assert lines == ["wwid\tuses_left", "a\\tb\\nc\t"]
 
 
@@ -94,7 +96,7 @@ def test_a_missing_value_is_a_dash_for_people_and_empty_in_tsv() -> None:
         "-",
     ]
     header = [str(number) for number in range(len(row))]
-    assert list(format_tsv(header, [row]))[1] == "\t" * 7 + "-"
+    assert list(format_records(header, [row]))[1] == "\t" * 7 + "-"
     assert format_table(header, [row], color=False)[1].split() == ["-"] * 8
 
 
@@ -113,3 +115,20 @@ def test_counts_explain_the_partial_state() -> None:
 
 def test_table_rows_may_be_an_iterator() -> None:
     assert format_table(("A",), iter([["x"]]), color=False) == ["A", "x"]
+
+
+@pytest.mark.parametrize(
+    ("text", "cell"),
+    [
+        ("=1+1", "'=1+1"),
+        (" @SUM(A1)", "' @SUM(A1)"),
+        ("+A1", "'+A1"),
+        ("-1+A1", "'-1+A1"),
+        ("a;=1", "a;'=1"),
+        ('a",=1', 'a",=1'),
+        ("-1.5", "-1.5"),
+    ],
+)
+def test_text_is_never_a_formula_in_csv_and_stays_raw_in_tsv(text: str, cell: str) -> None:
+    assert list(csv.reader(format_records(["A", "B"], [["x", text]], csv=True))) == [["a", "b"], ["x", cell]]
+    assert list(format_records(["A"], [[text]])) == ["a", text]

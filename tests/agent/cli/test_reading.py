@@ -1,5 +1,6 @@
 """The read-only commands, with table, TSV and JSON output."""
 
+import csv
 import json
 import os
 import pty
@@ -501,3 +502,9 @@ def test_dump_and_its_sections(run: Run) -> None:
     unknown = run("dump", "--section", "nope")
     assert unknown.exit_code == 2
     assert "(available: matrix, members, status)" in unknown.stderr
+
+
+@pytest.mark.parametrize("command", ["status", "matrix", "lun show vmpool-a"])
+def test_csv_has_the_records_of_tsv(run: Run, command: str) -> None:
+    records = [line.split("\t") for line in run("-o", "csv", *command.split(), "-o", "tsv").stdout.splitlines()]
+    assert len(records) > 1 and list(csv.reader(run(*command.split(), "-o", "csv").stdout.splitlines())) == records
