@@ -61,6 +61,12 @@ class TaskProgress(Detail, frozen=True):
     found: Sequence[FoundLun] = ()
     age_seconds: int | None = None
     """The task's age, rounded up to the end of its step (see `agent.tasks.rules.reported_age`), or None if the node does not know it."""
+    age_request: int = 0
+    """The number with which this node asks the author for the task's exact age (see `agent.loops.tasks.recency`), or 0."""
+    answered_requests: Sequence[int] = ()
+    """The other nodes' `age_request` numbers that `age_answer` answers."""
+    age_answer: int = 0
+    """The task's age in seconds, which the author measured after it had received `answered_requests`."""
     finished: Sequence[str] = ()
     """The nodes that this node has seen finish. A node that was restored from a backup learns from it that it must not start again."""
     done: Sequence[str] = ()

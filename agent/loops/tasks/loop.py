@@ -114,9 +114,14 @@ class TaskLoop:
 
     # -- the interface for the rest of the agent ----------------------------------------------------------------------
 
-    def created(self, task_id: str) -> None:
-        """Record that this node is about to create a task, so that it knows the task's age. Call this before the write."""
+    async def created(self, task_id: str) -> None:
+        """Durably record that this node is about to create a task. Raises PathmeshError.
+
+        Call this before the write. If the agent stopped with only the entry stored, no node could learn the task's age.
+        """
         self._created[task_id] = asyncio.get_running_loop().time()
+        await self._store.load()
+        await self._store.update(task_id, created_at=self._store.now())
         self._wake.set()
 
     async def inspect_everywhere(self, wwid: str, seconds: float) -> Mapping[str, LunInspection | str]:
@@ -170,7 +175,7 @@ class TaskLoop:
         """Update all tasks, and return the seconds until the next round is due, or None if only a change requires one."""
         store = self._store
         await store.load()
-        await self._record_creations()
+        self._expire_creations()
         self._gate.track_startup(self._created.keys())
         await self._forget_removed()
         if not self._view.config.tasks:
@@ -197,12 +202,9 @@ class TaskLoop:
             await self.cleanup.run({task_id: store.age(task_id) for task_id in entries}, store.now())
         return wait
 
-    async def _record_creations(self) -> None:
+    def _expire_creations(self) -> None:
         now, entries = asyncio.get_running_loop().time(), self._view.config.tasks
         self._created = {task_id: at for task_id, at in self._created.items() if task_id in entries or now - at < CREATION_SECONDS}
-        for task_id, at in list(self._created.items()):
-            if self._store.age(task_id) is None:
-                await self._store.update(task_id, created_at=self._store.now() - (now - at))
 
     async def _forget_removed(self) -> None:
         """Delete the records of the tasks that no longer exist, and of the retired LUNs that were added again."""

@@ -91,7 +91,7 @@ async def _prepare(node: Node) -> None:
 async def _create(node: Node, request: Request, plan: Plan, reason: str) -> Response:
     dry_run, task_id = query_flag(request, "dry_run"), plan.task.id
     if not dry_run:
-        node.host.tasks.created(task_id)
+        await node.host.tasks.created(task_id)
     dot = await create_task(node.view, node.writer, plan.task, reason=reason, dry_run=dry_run)
     report = None if dry_run else task_report(node.view, resolve_task_id(node.view, task_id))
     return json_response({"task": report, "plan": plan.json(), "edit": str(dot) if dot else None, "dry_run": dry_run})

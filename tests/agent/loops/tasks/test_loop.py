@@ -107,7 +107,7 @@ class Agent:
     async def create(self, operation: Operation = Operation.RESIZE, wwid: str = A, *, author_knows_age: bool = True) -> str:
         task = Task(id=new_task_id(), operation=operation, nodes=tuple(sorted(self.node.view.config.members)), wwid=wwid)
         if author_knows_age:
-            self.tasks.created(task.id)
+            await self.tasks.created(task.id)
         await create_task(self.node.view, self.node.writer, task)
         return task.id
 
@@ -282,6 +282,14 @@ async def test_a_lun_that_a_storage_has_come_to_need_is_not_retired(cluster: Sta
     await n1.node.writer.record({"storage/vm": {"type": "multipath", "wwids": A}})
     n1.caught_up = True
     assert "the storage vm" in (await n1.reports(task_id, "skipped", "task-lun-needed")).message and not n1.passes
+
+
+async def test_a_task_that_is_created_while_the_agent_stops_runs_after_the_restart(cluster: Start) -> None:
+    [n1] = await cluster("n1")
+    await n1.stop()
+    task_id = await n1.create()
+    await n1.start()
+    await n1.reports(task_id, "done")
 
 
 async def test_a_task_of_unknown_age_does_not_run(cluster: Start) -> None:

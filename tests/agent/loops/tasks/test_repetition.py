@@ -31,7 +31,7 @@ def result(live: Any) -> tuple[StepState, str]:
 
 def test_a_task_that_returns_after_its_deletion_does_not_run_again(settings: Any, live_node: Any) -> None:
     with live_node(settings, luns=(WWID,)) as live:
-        live.call(lambda: live.node.host.tasks.created(TASK.id))
+        live.run(live.node.host.tasks.created(TASK.id))
         live.run(create_task(live.node.view, live.node.writer, TASK))
         assert result(live) == (StepState.DONE, "")
         live.run(live.node.writer.record(dict.fromkeys(creation_changes(TASK))))
